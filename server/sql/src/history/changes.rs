@@ -1,7 +1,8 @@
 //! The multiset difference between two consecutive steps, for `changes()` and `diff()`.
 
-use std::collections::HashMap;
 use std::hash::Hash;
+
+use datafusion::common::HashMap;
 
 use super::output::{Event, Events};
 use super::timeline::{RowId, Timeline};
@@ -17,7 +18,15 @@ pub(super) fn compare(timeline: &Timeline, step: usize, before: &[RowId], key: O
         Some(timeline.came[row as usize].unwrap_or(reading.came).revision)
     };
     // A new version can equal the old one: at a block boundary, or if only hidden columns changed.
-    pair(&mut removed, &mut added, |row| (timeline.encode(0..timeline.columns.len(), row), revision(row)), |_, _| true);
+    let columns = || timeline.columns_with_values();
+    let is_equal = |(old, new): &(&RowId, &RowId)| {
+        revision(**old) == revision(**new) && columns().all(|column| timeline.is_equal(column, **old, **new))
+    };
+    // An unchanged table usually has the same order in both blocks, which saves encoding its rows.
+    let unchanged = removed.iter().zip(&added).take_while(is_equal).count();
+    removed.drain(..unchanged);
+    added.drain(..unchanged);
+    pair(&mut removed, &mut added, |row| (timeline.encode(columns(), row), revision(row)), |_, _| true);
     let event = |old, new, kind| Event { step, old, new, kind, ..Event::default() };
     if let Some(key) = key {
         let is_unique = |removed, added| removed == 1 && added == 1;
@@ -39,7 +48,7 @@ fn pair<I: Eq + Hash>(
     if removed.is_empty() || added.is_empty() {
         return pairs;
     }
-    let mut groups: HashMap<I, (Vec<RowId>, Vec<RowId>)> = HashMap::new();
+    let mut groups: HashMap<I, (Vec<RowId>, Vec<RowId>)> = HashMap::default();
     removed.drain(..).for_each(|row| groups.entry(identity(row)).or_default().0.push(row));
     added.drain(..).for_each(|row| groups.entry(identity(row)).or_default().1.push(row));
     for (old, new) in groups.into_values() {

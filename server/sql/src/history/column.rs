@@ -6,7 +6,9 @@ use arrow::array::{
     Array, ArrayRef, AsArray, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, StringArray,
     TimestampMicrosecondArray, UInt64Array, new_null_array,
 };
+use arrow::compute::concat;
 use arrow::datatypes::{DataType as ArrowType, Field};
+use arrow::error::ArrowError;
 use unum_catalog::columnar;
 use unum_proto::model::{DataType, ValueRef};
 
@@ -155,5 +157,18 @@ impl Values {
 
 /// The size of the array's own values, without buffers that it shares with other slices.
 pub(super) fn bytes(array: &ArrayRef) -> usize {
-    array.to_data().get_slice_memory_size().unwrap_or_else(|_| array.get_array_memory_size())
+    let strings = |offsets: &[i32]| size_of_val(offsets) + (offsets[offsets.len() - 1] - offsets[0]) as usize;
+    match array.data_type() {
+        ArrowType::Utf8 => strings(array.as_string::<i32>().value_offsets()),
+        ArrowType::Binary => strings(array.as_binary::<i32>().value_offsets()),
+        other => other.primitive_width().map_or(array.len() / 8, |width| width * array.len()),
+    }
+}
+
+/// Concatenates at least one array, without copying if all values are NULL.
+pub(super) fn concatenate(arrays: &[&dyn Array]) -> Result<ArrayRef, ArrowError> {
+    match arrays.iter().all(|array| array.null_count() == array.len()) {
+        true => Ok(new_null_array(arrays[0].data_type(), arrays.iter().map(|array| array.len()).sum())),
+        false => concat(arrays),
+    }
 }

@@ -3,8 +3,8 @@
 //! A timeline covers one block. To compare across blocks, it starts with a [`Carry`]: the rows at the last sample of
 //! the node's previous timeline.
 
-use arrow::array::{ArrayRef, UInt32Array};
-use arrow::compute::{concat, take};
+use arrow::array::{Array, ArrayRef, UInt32Array, new_null_array};
+use arrow::compute::take;
 use arrow::error::ArrowError;
 use bytes::Bytes;
 use unum_catalog::Came;
@@ -67,12 +67,17 @@ pub(super) struct Timeline {
     /// By stored column; `None` if the query does not need it.
     pub(super) columns: Vec<Option<ArrayRef>>,
     values: Vec<Values>,
+    /// The columns that are not entirely NULL. Most of a built-in table's are, for any one kind of database.
+    with_values: Vec<usize>,
     /// By row: its own provenance, which only rows of append-only tables have.
     pub(super) came: Vec<Option<Came>>,
     /// By step: the rows that start there.
     starts: Vec<Vec<RowId>>,
     /// By row: its last step.
     ends: Vec<usize>,
+    /// By step: whether a row starts there, or ends just before.
+    has_changes: Vec<bool>,
+    bytes: usize,
 }
 
 pub(super) fn arrow_failed(error: ArrowError) -> Error {
@@ -99,16 +104,16 @@ impl Timeline {
             timeline.start_with(&carry);
             for (column, carried) in columns.iter_mut().zip(&carry.columns) {
                 if let (Some(column), Some(carried)) = (column, carried) {
-                    *column = concat(&[carried.as_ref(), column.as_ref()]).map_err(arrow_failed)?;
+                    *column = column::concatenate(&[carried.as_ref(), column.as_ref()]).map_err(arrow_failed)?;
                 }
             }
         }
+        let step = |id: u64| samples[offset..=last].partition_point(|sample| sample.id < id);
         for reading in &item.readings {
-            timeline.steps[position(reading.sample) - offset].reading = Some(*reading);
+            timeline.steps[step(reading.sample)].reading = Some(*reading);
         }
         for version in &item.versions {
-            let (start, end) = (position(version.first_sample), position(version.last_sample + 1));
-            timeline.add_row(start - offset..end - offset, version.came);
+            timeline.add_row(step(version.first_sample)..step(version.last_sample + 1), version.came);
         }
         Ok(timeline.with_columns(columns))
     }
@@ -123,8 +128,22 @@ impl Timeline {
     fn empty(node: NodeKey, samples: &[Sample], offset: usize, last: usize) -> Self {
         let steps: Vec<Step> = samples[offset..=last].iter().map(|&sample| Step { sample, reading: None }).collect();
         let starts = vec![Vec::new(); steps.len()];
-        let (columns, values, came, ends) = Default::default();
-        Self { node, offset, steps, is_continued: false, columns, values, came, starts, ends }
+        let has_changes = vec![false; steps.len() + 1];
+        let (columns, values, with_values, came, ends) = Default::default();
+        Self {
+            node,
+            offset,
+            steps,
+            is_continued: false,
+            columns,
+            values,
+            with_values,
+            came,
+            starts,
+            ends,
+            has_changes,
+            bytes: 0,
+        }
     }
 
     fn start_with(&mut self, carry: &Carry) {
@@ -135,14 +154,18 @@ impl Timeline {
     fn add_row(&mut self, steps: std::ops::Range<usize>, came: Option<Came>) {
         if !steps.is_empty() {
             self.starts[steps.start].push(self.ends.len() as RowId);
+            (self.has_changes[steps.start], self.has_changes[steps.end]) = (true, true);
         }
         self.ends.push(steps.end.saturating_sub(1));
         self.came.push(came);
     }
 
     fn with_columns(self, columns: Vec<Option<ArrayRef>>) -> Self {
-        let values = columns.iter().map(|column| column.as_ref().map_or(Values::Null, Values::of)).collect();
-        Self { columns, values, ..self }
+        let values: Vec<Values> =
+            columns.iter().map(|column| column.as_ref().map_or(Values::Null, Values::of)).collect();
+        let with_values = (0..values.len()).filter(|column| !matches!(values[*column], Values::Null)).collect();
+        let bytes = columns.iter().flatten().map(column::bytes).sum();
+        Self { columns, values, with_values, bytes, ..self }
     }
 
     /// The number of row versions.
@@ -151,7 +174,16 @@ impl Timeline {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.columns.iter().flatten().map(column::bytes).sum()
+        self.bytes
+    }
+
+    pub(super) fn columns_with_values(&self) -> impl Iterator<Item = usize> {
+        self.with_values.iter().copied()
+    }
+
+    /// Whether a step can have other rows than the one before it.
+    pub(super) fn has_changes(&self, step: usize) -> bool {
+        self.has_changes[step]
     }
 
     /// Hides the rows for which `keep` is false.
@@ -184,6 +216,14 @@ impl Timeline {
         self.values[column].get(row as usize)
     }
 
+    /// Whether two rows have the same encoding in a column.
+    pub(super) fn is_equal(&self, column: usize, a: RowId, b: RowId) -> bool {
+        match (self.value(column, a), self.value(column, b)) {
+            (ValueRef::Float64(a), ValueRef::Float64(b)) => a.to_bits() == b.to_bits(),
+            (a, b) => a == b,
+        }
+    }
+
     /// The encoded values of some columns, for comparing and hashing.
     pub(super) fn encode(&self, columns: impl IntoIterator<Item = usize>, row: RowId) -> Bytes {
         let mut writer = CellsWriter::default();
@@ -203,8 +243,16 @@ impl Timeline {
         let last = self.steps.len() - 1;
         let rows = self.starts.iter().flatten().copied().filter(|row| self.exists_at(*row, last));
         let rows = UInt32Array::from_iter_values(rows);
-        let copy = |column: &Option<ArrayRef>| column.as_ref().map(|column| take(column, &rows, None)).transpose();
-        let columns = self.columns.iter().map(copy).collect::<Result<Vec<_>, _>>().map_err(arrow_failed)?;
+        let copy = |column: &ArrayRef| match column.null_count() == column.len() {
+            true => Ok(new_null_array(column.data_type(), rows.len())),
+            false => take(column, &rows, None),
+        };
+        let columns = self
+            .columns
+            .iter()
+            .map(|column| column.as_ref().map(copy).transpose())
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(arrow_failed)?;
         let bytes = columns.iter().flatten().map(column::bytes).sum();
         let came = rows.values().iter().map(|row| self.came[*row as usize]).collect();
         Ok(Carry { position: self.offset + last, reading: self.steps[last].reading, came, columns, bytes })

@@ -231,6 +231,9 @@ impl Cursor {
         let Self { timeline, rows, deltas, events, .. } = self;
         let step = self.step;
         self.step += 1;
+        if matches!(function, Function::Changes { .. }) && !timeline.has_changes(step) {
+            return;
+        }
         let before = if matches!(function, Function::Rows) { Vec::new() } else { rows.clone() };
         timeline.advance(rows, step);
         match (function, deltas) {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, UInt64Array, new_null_array};
-use arrow::compute::{concat, take};
+use arrow::array::{Array, ArrayRef, UInt64Array};
+use arrow::compute::take;
 use unum_catalog::history::History;
 use unum_history::Store;
 use unum_history::derived::{Content, Header, StagedDerived};
@@ -15,9 +15,9 @@ use super::source::{self, Access, Piece, Source};
 use super::stored::PartWriter;
 use super::sums;
 use crate::Error;
-use crate::history::files;
 use crate::history::functions::is_stored;
 use crate::history::timeline::arrow_failed;
+use crate::history::{column, files};
 
 /// The nodes of one step, unless they need too much memory.
 const GROUP_NODES: usize = 8;
@@ -140,10 +140,7 @@ impl Merge {
 fn concatenate(parts: &[Part], columns: fn(&Part) -> &[ArrayRef]) -> Result<Vec<ArrayRef>, Error> {
     let column = |position: usize| {
         let arrays: Vec<&dyn Array> = parts.iter().map(|part| columns(part)[position].as_ref()).collect();
-        match arrays.iter().all(|array| array.null_count() == array.len()) {
-            true => Ok(new_null_array(arrays[0].data_type(), arrays.iter().map(|array| array.len()).sum())),
-            false => concat(&arrays).map_err(arrow_failed),
-        }
+        column::concatenate(&arrays).map_err(arrow_failed)
     };
     (0..parts.first().map_or(0, |part| columns(part).len())).map(column).collect()
 }
