@@ -11,6 +11,7 @@ use arrow::datatypes::{DataType as ArrowType, Field};
 use arrow::error::ArrowError;
 use unum_catalog::columnar;
 use unum_proto::model::{DataType, ValueRef};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const DECIMAL: ArrowType = ArrowType::Decimal128(20, 0);
 
@@ -79,6 +80,20 @@ impl ColumnType {
 fn parse(text: &str) -> Option<ValueRef<'static>> {
     let whole = text.parse().ok().map(from_integer).filter(|value| *value != ValueRef::Null);
     whole.or_else(|| text.parse().ok().filter(|number: &f64| number.is_finite()).map(ValueRef::Float64))
+}
+
+/// A hash that distinguishes the values of one column. Derived files store it.
+pub(super) fn hash(value: ValueRef<'_>, seed: u64) -> u64 {
+    let number = |bits: u64| xxh3_64_with_seed(&bits.to_le_bytes(), seed);
+    match value {
+        ValueRef::Null => xxh3_64_with_seed(&[], !seed),
+        ValueRef::Bool(value) => xxh3_64_with_seed(&[2, value.into()], seed),
+        ValueRef::Int64(value) | ValueRef::Timestamp(value) => number(value as u64),
+        ValueRef::UInt64(value) => number(value),
+        ValueRef::Float64(value) => number(value.to_bits()),
+        ValueRef::Text(text) => xxh3_64_with_seed(text.as_bytes(), seed),
+        ValueRef::Bytes(bytes) => xxh3_64_with_seed(bytes, seed),
+    }
 }
 
 /// A numeric value.

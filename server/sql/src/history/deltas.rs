@@ -9,9 +9,9 @@ use std::cell::OnceCell;
 use std::collections::HashSet;
 
 use datafusion::common::HashMap;
-use unum_proto::model::{CellsWriter, ValueRef};
+use unum_proto::model::ValueRef;
 
-use super::column::{from_integer, integer};
+use super::column::{from_integer, hash, integer};
 use super::counters::Counters;
 use super::output::{Event, Events};
 use super::resets::{Cause, Reset};
@@ -103,10 +103,9 @@ impl Deltas {
             {
                 return None;
             }
-            let mut key = CellsWriter::default();
-            rules.key.iter().for_each(|column| key.push(key_value(timeline, rules, *column, row)));
+            let key = rules.key.iter().fold(0, |seed, column| hash(key_value(timeline, rules, *column, row), seed));
             let next = numbers.len();
-            Some(*numbers.entry(key.finish()).or_insert(next))
+            Some(*numbers.entry(key).or_insert(next))
         };
         let keys = (0..timeline.rows() as RowId).map(number).collect();
         Self { keys, key_count: numbers.len(), resets }

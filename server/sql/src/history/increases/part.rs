@@ -7,8 +7,8 @@ use arrow::compute::{FilterBuilder, take_arrays};
 use datafusion::common::HashMap;
 use unum_catalog::NodeStatus;
 use unum_catalog::history::{History, Sample};
-use unum_proto::model::{CellsWriter, NodeKey, TableName, ValueRef};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use unum_proto::model::{NodeKey, TableName, ValueRef};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::Error;
 use crate::history::column::{self, ColumnType};
@@ -91,15 +91,8 @@ impl Selection {
 
     /// Identifies a series within its node. The hash depends neither on NULL columns nor on the order of columns.
     pub(super) fn hash<'a>(&self, labels: impl Iterator<Item = (usize, ValueRef<'a>)>) -> u64 {
-        let hash = |(column, value): (usize, ValueRef<'a>)| {
-            let seed = xxh3_64(self.stored[column].name.as_bytes());
-            if let ValueRef::Text(text) = value {
-                return xxh3_64_with_seed(text.as_bytes(), seed);
-            }
-            let mut cell = CellsWriter::default();
-            cell.push(value);
-            xxh3_64_with_seed(&cell.finish(), seed)
-        };
+        let hash =
+            |(column, value): (usize, ValueRef<'a>)| column::hash(value, xxh3_64(self.stored[column].name.as_bytes()));
         labels.filter(|(_, value)| *value != ValueRef::Null).map(hash).fold(0, u64::wrapping_add)
     }
 }
