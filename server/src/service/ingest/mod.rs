@@ -2,8 +2,8 @@
 //!
 //! Concurrent pushes share a batch, which becomes one Raft entry on the leader or one request relayed to the leader. A
 //! batch closes when it is full, or when the queue is empty and an in-flight slot is free. Batching thus adds no delay
-//! under light load, and batches fill up under heavy load. Under overload, `queue` rejects pushes that have waited too
-//! long.
+//! under light load, and batches fill up under heavy load. In between, the delta pushes of a large fleet wait briefly
+//! for each other; see `linger`. Under overload, `queue` rejects pushes that have waited too long.
 //!
 //! Pushes relayed by other replicas have separate batches and in-flight slots. They are proposed here or returned,
 //! never relayed again, so they wait only for Raft. With shared slots, two replicas could deadlock during a leadership
@@ -15,6 +15,7 @@
 //!
 //! Pushes that change nothing bypass batching; see `unchanged`.
 
+mod linger;
 mod outcome;
 mod overload;
 mod queue;
@@ -42,6 +43,7 @@ use unum_proto::model::{
 use unum_raft::transport::PeerError;
 use unum_raft::{Group, Leader, ProposeError, Route};
 
+use self::linger::Linger;
 pub use self::outcome::Outcome;
 use self::outcome::{exhausted, not_written, unknown};
 use self::overload::ShedPushes;
@@ -243,6 +245,8 @@ impl IngestService {
 
 async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue) {
     let places = Arc::new(Semaphore::new(BATCHES_IN_FLIGHT));
+    // Relayed pushes have already waited at the replica that received them.
+    let mut linger = (origin == Origin::Here).then(Linger::default);
     loop {
         // While all in-flight slots are busy, reject pushes that exceed the queue timeout.
         let place = tokio::select! {
@@ -250,7 +254,7 @@ async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue
             Ok(place) = Arc::clone(&places).acquire_owned() => place,
             () = queue.give_back_late() => return,
         };
-        let Some(batch) = queue.batch().await else { return };
+        let Some(batch) = queue.batch(linger.as_mut()).await else { return };
         metrics::counter!("unum_push_batches_total").increment(1);
         metrics::counter!("unum_pushes_total").increment(batch.len() as u64);
         let deltas = batch.iter().map(|waiting| waiting.push.deltas.len() as u64).sum();

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use unum_proto::model::{DeltaPush, Push, ReplicaId, TableDelta, TableSchema, TableSnapshot, Value, limits};
 
+use super::linger::Linger;
 use super::outcome::{Outcome, exhausted, unknown};
 use super::overload::ShedPushes;
 use crate::service::builtin_tables;
@@ -108,8 +109,11 @@ impl Entrance {
 
 impl Queue {
     /// Waits for a push, then returns up to one batch, or `None` once the queue is closed. A push that does not fit
-    /// starts the next batch.
-    pub(super) async fn batch(&mut self) -> Option<Vec<Waiting>> {
+    /// starts the next batch. With `linger`, a batch of only delta pushes may wait to fill up.
+    pub(super) async fn batch(&mut self, mut linger: Option<&mut Linger>) -> Option<Vec<Waiting>> {
+        let mut wait_limit = |Waiting { push, since, .. }: &Waiting| {
+            linger.as_mut().filter(|_| !push.deltas.is_empty())?.record(&push.push.node.key, *since)
+        };
         let first = loop {
             let next = self.next().await?;
             if let Some(wanted) = self.still_wanted(next) {
@@ -118,15 +122,21 @@ impl Queue {
         };
         let mut schemas = Vec::new();
         let mut bytes = grows_by(&first, &mut schemas);
+        let mut wait_until = wait_limit(&first);
         let mut batch = vec![first];
         while batch.len() < BATCH_PUSHES {
-            let Ok(next) = self.pushes.try_recv() else { break };
+            let next = match (self.pushes.try_recv().ok(), wait_until) {
+                (None, Some(until)) => timeout_at(until, self.pushes.recv()).await.ok().flatten(),
+                (next, _) => next,
+            };
+            let Some(next) = next else { break };
             let Some(next) = self.still_wanted(next) else { continue };
             bytes += grows_by(&next, &mut schemas);
             if bytes > BATCH_BYTES {
                 self.held_back = Some(next);
                 break;
             }
+            wait_until = wait_limit(&next).and(wait_until);
             batch.push(next);
         }
         Some(batch)
@@ -222,7 +232,7 @@ mod tests {
         assert!(pushes.as_mut().now_or_never().is_none(), "all of them wait");
         let mut decided = 0;
         while decided <= BATCH_PUSHES {
-            let batch = queue.batch().await.unwrap();
+            let batch = queue.batch(None).await.unwrap();
             decided += batch.len();
             let pushes = batch.into_iter().map(|waiting| StampedPush::new(waiting.push.push)).collect();
             let entry = Command::Pushes { received_at_us: 0, pushes }.encode().unwrap();
@@ -243,7 +253,7 @@ mod tests {
         let mut pushes = std::pin::pin!(futures::future::join_all(pushes));
         assert!(pushes.as_mut().now_or_never().is_none());
         let padded = |waiting: Waiting| StampedPush::new(builtin_tables::conformed(waiting.push.push));
-        let pushes = queue.batch().await.unwrap().into_iter().map(padded).collect();
+        let pushes = queue.batch(None).await.unwrap().into_iter().map(padded).collect();
         Command::Pushes { received_at_us: 0, pushes }.encode().unwrap();
     }
 
@@ -259,7 +269,7 @@ mod tests {
         let mut wanted = std::pin::pin!(entrance.wait(push(3, 0), 0));
         assert!(wanted.as_mut().now_or_never().is_none());
 
-        let mut batch = queue.batch().await.unwrap();
+        let mut batch = queue.batch(None).await.unwrap();
         let retry = late.await.unwrap_err();
         assert_eq!(retry.reason, RetryReason::ResourceExhausted);
         assert!(retry.message.contains("replica 7 could not write the push within 2000 ms"), "{retry:?}");

@@ -1,0 +1,70 @@
+//! Decides whether a batch of delta pushes waits for more.
+//!
+//! A fleet's agents push independently, so most of their pushes would get a log entry, a sync and a round of messages of
+//! their own. Agents do not notice a short delay. A client that pushes in a loop would, so its batches never wait.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use unum_proto::model::NodeKey;
+
+/// How long after its arrival the first push of a batch may still wait.
+const LINGER: Duration = Duration::from_millis(30);
+
+/// The period over which the load is measured.
+const WINDOW: Duration = Duration::from_secs(1);
+
+/// With fewer nodes in a window, a batch would rarely gain a push.
+const NODES_MIN: usize = 40;
+
+/// An agent sends one push per feed and reading. A higher average indicates clients that push in a loop.
+const PUSHES_PER_NODE_MAX: usize = 4;
+
+/// The recent delta pushes of one queue.
+#[derive(Debug, Default)]
+pub(super) struct Linger {
+    window_start: Option<Instant>,
+    nodes: HashSet<NodeKey>,
+    pushes: usize,
+    /// Whether the previous window had the load of a fleet.
+    is_fleet: bool,
+}
+
+impl Linger {
+    /// Records a delta push, and returns the time until which its batch may wait.
+    pub(super) fn record(&mut self, node: &NodeKey, arrived: Instant) -> Option<Instant> {
+        let age = arrived - *self.window_start.get_or_insert(arrived);
+        if age >= WINDOW {
+            let nodes = self.nodes.len();
+            let is_fleet = age < 2 * WINDOW && nodes >= NODES_MIN && self.pushes <= PUSHES_PER_NODE_MAX * nodes;
+            *self = Self { window_start: Some(arrived), is_fleet, ..Self::default() };
+        }
+        self.nodes.insert(node.clone());
+        self.pushes += 1;
+        self.is_fleet.then_some(arrived + LINGER)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_pushes_of_a_busy_fleet_wait() {
+        for (case, nodes, per_second, pause_s, waits) in [
+            ("a fleet", 1000, 70, 0, true),
+            ("a small fleet", 100, 20, 0, false),
+            ("one client in a loop", 1, 1000, 0, false),
+            ("many clients in loops", 64, 1000, 0, false),
+            ("a lone push after a fleet has stopped", 1000, 70, 5, false),
+        ] {
+            let (mut linger, start) = (Linger::default(), Instant::now());
+            let node = |number: u32| NodeKey::parse("db", &format!("n{}", number % nodes)).unwrap();
+            for push in 0..per_second {
+                assert_eq!(linger.record(&node(push), start + WINDOW * push / per_second), None, "{case}");
+            }
+            assert_eq!(linger.record(&node(0), start + WINDOW * (1 + pause_s)).is_some(), waits, "{case}");
+        }
+    }
+}
