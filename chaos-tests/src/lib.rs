@@ -3,7 +3,7 @@
 //! This crate uses the client SDK and never the server's code.
 //!
 //! - `scenarios` are run by `unum-chaos`: a `workload` drives a cluster while `faults` are injected, `checker` verifies
-//!   the recorded `history`, and `report` summarizes the result.
+//!   the recorded `op_log`, and `run_report` summarizes the result.
 //! - `trials` are run by `unum-trial`. Each verifies one guarantee whose test is slow or nondeterministic, or needs
 //!   load or root.
 //! - `sql_diff` is a differential test of Unum's SQL against MariaDB.
@@ -17,9 +17,9 @@ pub mod counter;
 pub mod faults;
 pub mod findings;
 pub mod harness;
-pub mod history;
 pub mod load;
-pub mod report;
+pub mod op_log;
+pub mod run_report;
 pub mod sample_model;
 pub mod scenarios;
 pub mod sql_diff;

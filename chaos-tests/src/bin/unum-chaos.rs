@@ -14,8 +14,8 @@ use unum_chaos_tests::checker::Verdict;
 use unum_chaos_tests::faults::packets;
 use unum_chaos_tests::harness::host::tell;
 use unum_chaos_tests::harness::sandbox;
-use unum_chaos_tests::history::{self, Operation};
-use unum_chaos_tests::report::{self, Report};
+use unum_chaos_tests::op_log::{self, Operation};
+use unum_chaos_tests::run_report::{self, Report};
 use unum_chaos_tests::scenarios::planted::{PLANTED, Planted, control};
 use unum_chaos_tests::scenarios::{ALL, Options, Scenario};
 
@@ -270,7 +270,7 @@ impl Runs {
         let dir = self.dir_of(&report.scenario, report.seed);
         std::fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
         if !report.valid || !self.keep_bad_only {
-            history::save(&dir.join(HISTORY), history)?;
+            op_log::save(&dir.join(HISTORY), history)?;
         } else if dir.join(HISTORY).exists() {
             // Remove the history of an earlier run with the same name.
             std::fs::remove_file(dir.join(HISTORY))?;
@@ -281,7 +281,7 @@ impl Runs {
 }
 
 fn summary(reports: &[Report], not_run: &[String]) -> String {
-    not_run.iter().fold(report::markdown(reports), |text, line| text + "\n" + line + "\n")
+    not_run.iter().fold(run_report::markdown(reports), |text, line| text + "\n" + line + "\n")
 }
 
 fn say(line: &str) -> std::io::Result<()> {
@@ -299,12 +299,12 @@ fn check_again(dir: &Path) -> anyhow::Result<bool> {
         good &= report.valid;
         reports.push(report);
         if dir.join(HISTORY).is_file() {
-            let verdict = checker::check(&history::load(&dir.join(HISTORY))?);
+            let verdict = checker::check(&op_log::load(&dir.join(HISTORY))?);
             say(&format!("{}: {verdict}", dir.file_name().unwrap_or_default().to_string_lossy()))?;
             good &= verdict == Verdict::Valid;
         }
     }
     anyhow::ensure!(!reports.is_empty(), "{} has no reports; `run --out` writes some", dir.display());
-    say(report::markdown(&reports).trim_end())?;
+    say(run_report::markdown(&reports).trim_end())?;
     Ok(good)
 }

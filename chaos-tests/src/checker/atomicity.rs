@@ -3,7 +3,7 @@
 //! Each push writes the same value to two tables and includes the node's name in the row.
 
 use super::verdict::{Verdict, judged};
-use crate::history::Operation;
+use crate::op_log::Operation;
 
 /// Checks that no read saw a partial push or another node's row.
 pub fn check(history: &[Operation]) -> Verdict {
@@ -24,7 +24,7 @@ pub fn check(history: &[Operation]) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Action, Outcome, Seen};
+    use crate::op_log::{Action, Outcome, Seen};
 
     fn read(seen: Seen) -> Operation {
         let action = Action::Read { replica: 1, seen: vec![seen] };

@@ -2,7 +2,7 @@
 //! must see a successful change or a newer one.
 
 use super::verdict::{Verdict, judged};
-use crate::history::{Action, Operation, Outcome};
+use crate::op_log::{Action, Operation, Outcome};
 
 /// Checks that configuration changes neither conflict nor get lost.
 pub fn check(history: &[Operation]) -> Verdict {

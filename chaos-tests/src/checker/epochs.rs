@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::verdict::{Verdict, judged};
-use crate::history::{Action, Operation};
+use crate::op_log::{Action, Operation};
 
 /// Checks that no push from a superseded epoch succeeded.
 pub fn check(history: &[Operation]) -> Verdict {
@@ -29,7 +29,7 @@ pub fn check(history: &[Operation]) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Outcome;
+    use crate::op_log::Outcome;
 
     fn write(begin_us: u64, end_us: u64, epoch: u32) -> Operation {
         let action = Action::Write { node: 1, value: begin_us, epoch };

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::verdict::{Verdict, judged};
-use crate::history::{Action, Operation};
+use crate::op_log::{Action, Operation};
 
 /// Checks that each push was applied at only one revision.
 pub fn check(history: &[Operation]) -> Verdict {
@@ -40,7 +40,7 @@ pub fn check(history: &[Operation]) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Outcome, Seen};
+    use crate::op_log::{Outcome, Seen};
 
     #[test]
     fn push_seen_at_two_revisions_is_detected() {

@@ -29,7 +29,7 @@ pub mod watches;
 pub mod well_formed;
 
 pub use self::verdict::{INVALID, Verdict};
-use crate::history::Operation;
+use crate::op_log::Operation;
 
 /// Runs all checkers and combines their verdicts.
 pub fn check(history: &[Operation]) -> Verdict {

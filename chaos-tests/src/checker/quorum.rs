@@ -2,7 +2,7 @@
 //! replica that is partitioned from the quorum.
 
 use super::verdict::{Verdict, judged};
-use crate::history::{Action, Operation};
+use crate::op_log::{Action, Operation};
 
 /// Checks that no operation succeeded without a quorum.
 pub fn check(history: &[Operation]) -> Verdict {
@@ -36,7 +36,7 @@ pub fn check(history: &[Operation]) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Outcome;
+    use crate::op_log::Outcome;
 
     #[test]
     fn success_without_quorum_is_detected() {

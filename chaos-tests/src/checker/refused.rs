@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use super::verdict::{Verdict, judged};
-use crate::history::{Action, Operation, Outcome};
+use crate::op_log::{Action, Operation, Outcome};
 
 /// Checks that every rejection has a legitimate cause.
 pub fn check(history: &[Operation]) -> Verdict {

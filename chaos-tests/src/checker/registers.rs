@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use super::graph::Graph;
 use super::verdict::{SHOWN_MAX, Verdict, judged};
-use crate::history::{Action, Operation, Outcome};
+use crate::op_log::{Action, Operation, Outcome};
 use crate::workload::is_removable;
 
 /// Checks that reads and writes are linearizable.
@@ -138,7 +138,7 @@ fn shown(history: &[Operation], cycle: &[u32]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Seen;
+    use crate::op_log::Seen;
 
     fn write(begin_us: u64, end_us: u64, node: u32, value: u64) -> Operation {
         let outcome = Outcome::Done { end_us, revision: 0 };

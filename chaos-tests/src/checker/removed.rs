@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::verdict::{Verdict, judged};
-use crate::history::{Action, Operation, Outcome};
+use crate::op_log::{Action, Operation, Outcome};
 use crate::workload::is_removable;
 
 /// The bounds of a node's lifetime between a push and its removal.
@@ -79,7 +79,7 @@ fn epochs(history: &[Operation]) -> BTreeMap<u32, BTreeMap<u64, Incarnation>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Seen;
+    use crate::op_log::Seen;
     use crate::workload::FIRST_REMOVABLE;
 
     fn operation(begin_us: u64, end_us: u64, action: Action) -> Operation {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::verdict::{Verdict, judged};
-use crate::history::{Action, Operation, Seen};
+use crate::op_log::{Action, Operation, Seen};
 
 /// Checks that revisions are monotonic and that each identifies one state.
 pub fn check(history: &[Operation]) -> Verdict {
@@ -65,7 +65,7 @@ fn is_fault(operation: &Operation) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Outcome;
+    use crate::op_log::Outcome;
 
     fn read(begin_us: u64, end_us: u64, revision: u64, value: u64) -> Operation {
         let action = Action::Read { replica: 1, seen: vec![Seen { value, other: value, ..Seen::nothing(1) }] };

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::verdict::{Verdict, judged};
-use crate::history::{Action, Operation, Outcome, RowChange};
+use crate::op_log::{Action, Operation, Outcome, RowChange};
 use crate::workload::is_removable;
 
 /// The watched query returns each node's row once for each of two tables.

@@ -2,7 +2,7 @@
 //! push, or missing fields.
 
 use super::verdict::{Verdict, judged};
-use crate::history::{Operation, Outcome};
+use crate::op_log::{Operation, Outcome};
 
 /// Checks that no response was malformed.
 pub fn check(history: &[Operation]) -> Verdict {
@@ -16,7 +16,7 @@ pub fn check(history: &[Operation]) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Action;
+    use crate::op_log::Action;
 
     #[test]
     fn malformed_response_is_detected() {

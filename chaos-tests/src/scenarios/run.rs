@@ -15,8 +15,8 @@ use crate::checker::Verdict;
 use crate::faults::{Active, BEGIN_ANEW, Fault, Group, Installed};
 use crate::harness::cluster::{Cluster, PATIENCE, Setup, until};
 use crate::harness::host::ToolFailed;
-use crate::history::{Action, Operation, Outcome};
-use crate::report::{Covered, Report};
+use crate::op_log::{Action, Operation, Outcome};
+use crate::run_report::{Covered, Report};
 use crate::workload::{Traffic, User};
 
 /// Writes must resume within this time after the last fault ends (invariant I10).

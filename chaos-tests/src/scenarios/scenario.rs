@@ -7,7 +7,7 @@ use crate::faults::Fault;
 use crate::harness::cluster::Setup;
 use crate::harness::host::{is_root, is_there};
 use crate::harness::sandbox;
-use crate::report::Covered;
+use crate::run_report::Covered;
 use crate::workload::Workload;
 
 /// A named run.

@@ -14,7 +14,7 @@ use crate::harness::cluster::{Cluster, Process, Setup, binary, until};
 use crate::harness::fails_with;
 use crate::harness::host::tell;
 use crate::harness::release::{Fixture, connection_flags, succeed};
-use crate::report::Covered;
+use crate::run_report::Covered;
 use crate::scenarios::planted;
 use crate::scenarios::run::{until_written, user};
 use crate::violation::BROKEN;

@@ -10,7 +10,7 @@ use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType, config_table};
 use unum_client::{Client, Error, NodeDescription, NodeKey};
 
 use super::context::{Context, Endpoints, failed};
-use crate::history::{Action, Operation, Outcome};
+use crate::op_log::{Action, Operation, Outcome};
 
 const NODE_TYPE: &str = "chaos_config";
 const NODE: &str = "one";

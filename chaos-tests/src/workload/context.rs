@@ -8,7 +8,7 @@ use rand::Rng;
 use rand::rngs::SmallRng;
 use unum_client::{Certificates, Client, DataType, Error, NodeDescription, NodeKey, Publisher, Table, TableSnapshot};
 
-use crate::history::{Outcome, Recorder};
+use crate::op_log::{Outcome, Recorder};
 
 /// The operation timeout. It exceeds a failover, so that interrupted operations complete elsewhere, but is shorter than
 /// most partitions, so that some fail.

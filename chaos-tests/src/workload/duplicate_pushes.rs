@@ -17,7 +17,7 @@ use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire::ingest_client::IngestClient;
 
 use super::context::{Context, TIMEOUT, key, tables};
-use crate::history::{Action, Operation, Outcome, Recorder};
+use crate::op_log::{Action, Operation, Outcome, Recorder};
 
 /// This writer never restarts, so it has one epoch.
 const EPOCH: u64 = 1;

@@ -30,7 +30,7 @@ use unum_client::Error;
 
 use self::context::{Context, Endpoints};
 pub use self::context::{FIRST_REMOVABLE, User, is_removable};
-use crate::history::{Operation, Recorder};
+use crate::op_log::{Operation, Recorder};
 
 /// The number of clients of each kind.
 #[derive(Debug, Clone, Copy)]

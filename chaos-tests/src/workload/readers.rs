@@ -8,7 +8,7 @@ use unum_client::{Client, Error};
 
 use super::context::{Context, NODE_TYPE, User, client_of, failed, id};
 use super::ledger;
-use crate::history::{Action, Operation, Outcome, Seen};
+use crate::op_log::{Action, Operation, Outcome, Seen};
 
 /// One in this many reads uses a new session, because session consistency would mask a replica that regressed.
 const STRANGER_ONE_IN: u32 = 4;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use unum_client::{Change, Error};
 
 use super::context::{Context, Endpoints, agent, failed, key, tables};
-use crate::history::{Action, Operation, Outcome};
+use crate::op_log::{Action, Operation, Outcome};
 
 /// Maximum pause before or after a removal.
 const REST_MAX: Duration = Duration::from_millis(2500);

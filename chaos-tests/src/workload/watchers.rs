@@ -5,7 +5,7 @@ use std::time::Duration;
 use unum_client::{Error, WatchBatch};
 
 use super::context::{Context, Endpoints, FIRST_REMOVABLE, failed};
-use crate::history::{Action, Operation, Outcome, RowChange};
+use crate::op_log::{Action, Operation, Outcome, RowChange};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 

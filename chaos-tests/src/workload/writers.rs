@@ -10,7 +10,7 @@ use unum_client::{Client, Publisher};
 
 use super::context::{Context, Endpoints, agent, failed, tables};
 use super::ledger;
-use crate::history::{Action, Operation, Outcome, Recorder};
+use crate::op_log::{Action, Operation, Outcome, Recorder};
 
 /// The mean number of pushes before a simulated agent crash.
 const PUSHES_OF_AN_EPOCH: u32 = 60;

@@ -8,7 +8,7 @@ use unum_chaos_tests::checker::{self, Verdict};
 use unum_chaos_tests::harness::cluster::{Cluster, binary};
 use unum_chaos_tests::harness::host::skip_unless;
 use unum_chaos_tests::harness::third_party;
-use unum_chaos_tests::history;
+use unum_chaos_tests::op_log;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
@@ -57,7 +57,7 @@ async fn python_package_is_linearizable_when_the_leader_is_killed() -> anyhow::R
     let script = format!("{ROOT}/client/python/tests/failover.py");
     let command = ["env", &path, "python3", "-B", &script, &file].map(str::to_owned);
     third_party::goes_on(&mut cluster, &command, |member| &member.http_addr).await?;
-    let history = history::load(Path::new(&file))?;
+    let history = op_log::load(Path::new(&file))?;
     assert!(history.len() > 100, "only {} operations", history.len());
     assert_eq!(checker::check(&history), Verdict::Valid);
     Ok(())

@@ -9,7 +9,7 @@ use todc_utils::linearizability::WGLChecker;
 use todc_utils::linearizability::history::{Action as Event, History};
 use todc_utils::specifications::Specification;
 use unum_chaos_tests::checker::{Verdict, registers};
-use unum_chaos_tests::history::{Action, Operation, Outcome, Seen};
+use unum_chaos_tests::op_log::{Action, Operation, Outcome, Seen};
 
 const NODES: u32 = 2;
 const HISTORIES: u64 = 5_000;

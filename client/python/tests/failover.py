@@ -1,4 +1,4 @@
-"""Records pushes, reads and a watch while the harness kills the leader, in the format of chaos-tests/src/history.
+"""Records pushes, reads and a watch while the harness kills the leader, in the format of chaos-tests/src/op_log.rs.
 
 usage: failover.py HISTORY_FILE HOST LEADER_PORT,PORT,PORT
 

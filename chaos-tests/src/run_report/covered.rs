@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::{Action, Operation, Outcome};
+use crate::op_log::{Action, Operation, Outcome};
 use crate::workload::is_removable;
 
 /// Counts of the events that a run exercised.
