@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use unum_client::Client;
 
 use crate::counter::{counter, counter_with, publisher, read_counter};
-use crate::violation::Promise;
+use crate::violation::Violation;
 
 /// The results of one or more writers and readers.
 #[derive(Debug, Default, Clone)]
@@ -50,7 +50,7 @@ impl Tally {
             let result = client.query(&sql).await?;
             let row = result.rows().next().with_context(|| format!("{node} has no row"))?;
             let found: (i64, u64) = (row.get("value")?, row.get("revision")?);
-            Promise::Lost.ensure(found == (*value, *revision), || {
+            Violation::Lost.ensure(found == (*value, *revision), || {
                 format!("{node} is at {found:?}, acknowledged {value} at {revision}")
             })?;
         }
@@ -159,7 +159,7 @@ async fn read(client: Client, reader: usize, acked: Arc<Vec<AtomicI64>>, stop: A
             Ok(value) if value >= at_least => tally.reads += 1,
             Ok(value) => {
                 let stale = format!("read {value} of writer {writer} after {at_least}");
-                tally.failures.push(Promise::Stale.broken(stale).to_string());
+                tally.failures.push(Violation::Stale.error(stale).to_string());
             }
             Err(error) => tally.failures.push(format!("read of writer {writer}: {error}")),
         }

@@ -10,7 +10,7 @@ use unum_client::{Client, DataType, Error, Publisher, Table};
 
 use crate::counter::publisher;
 use crate::harness::cluster::{Cluster, until};
-use crate::violation::Promise;
+use crate::violation::Violation;
 
 const NODES: [&str; 3] = ["a", "b", "c"];
 
@@ -76,7 +76,7 @@ impl Model {
             let rows = rows.with_context(|| format!("sample {id}: {last:?}\n{}", cluster.log(replica)))?;
             let expected = &self.samples[&id];
             let difference = || format!("sample {id} on replica {replica} has {rows:?} instead of {expected:?}");
-            Promise::WrongRows.ensure(rows == *expected, difference)?;
+            Violation::WrongRows.ensure(rows == *expected, difference)?;
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ pub const BROKEN: &str = "broken promise";
 
 /// A kind of guarantee violation, named by its symptom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Promise {
+pub enum Violation {
     /// Acknowledged data is missing.
     Lost,
     /// An atomic operation is partly visible.
@@ -17,16 +17,16 @@ pub enum Promise {
     /// A read missed a write that was acknowledged before it began.
     Stale,
     /// Two replicas, or two answers of one revision, that differ.
-    TwoTruths,
+    Divergence,
     /// Rows that no table has.
     WrongRows,
     /// An unauthorized party gained access.
-    Intruder,
+    UnauthorizedAccess,
 }
 
-impl Promise {
+impl Violation {
     /// Builds the error for this violation.
-    pub fn broken(self, what: impl fmt::Display) -> anyhow::Error {
+    pub fn error(self, what: impl fmt::Display) -> anyhow::Error {
         anyhow::anyhow!("{BROKEN} ({self}): {what}")
     }
 
@@ -35,19 +35,19 @@ impl Promise {
     /// # Errors
     /// Fails if `kept` is false.
     pub fn ensure(self, kept: bool, what: impl FnOnce() -> String) -> anyhow::Result<()> {
-        if kept { Ok(()) } else { Err(self.broken(what())) }
+        if kept { Ok(()) } else { Err(self.error(what())) }
     }
 }
 
-impl fmt::Display for Promise {
+impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Lost => "lost",
             Self::Torn => "torn",
             Self::Stale => "stale",
-            Self::TwoTruths => "two truths",
+            Self::Divergence => "two truths",
             Self::WrongRows => "wrong rows",
-            Self::Intruder => "an intruder",
+            Self::UnauthorizedAccess => "an intruder",
         })
     }
 }

@@ -12,7 +12,7 @@ use clap::{Parser, Subcommand};
 use unum_chaos_tests::checker;
 use unum_chaos_tests::checker::Verdict;
 use unum_chaos_tests::faults::packets;
-use unum_chaos_tests::harness::host::tell;
+use unum_chaos_tests::harness::host::print_line;
 use unum_chaos_tests::harness::sandbox;
 use unum_chaos_tests::op_log::{self, Operation};
 use unum_chaos_tests::run_report::{self, Report};
@@ -137,7 +137,7 @@ fn enter_sandbox(scenarios: &[&'static Scenario]) -> anyhow::Result<Option<ExitC
         match sandbox::unavailable() {
             None => return Ok(Some(sandbox::run_inside()?)),
             Some(why) if scenarios.iter().any(|scenario| scenario.rig.hosts || scenario.rig.disks) => {
-                tell(&format!("no sandbox: {why}"));
+                print_line(&format!("no sandbox: {why}"));
             }
             Some(_) => {}
         }
@@ -167,15 +167,15 @@ async fn hunt(bugs: &[&'static Planted], seed: u64) -> anyhow::Result<bool> {
     let (mut found, mut looked_for) = (0, 0);
     for planted in bugs {
         if let Some(why) = planted.unavailable() {
-            tell(&format!("not looked for: {}: {why}", planted.bug));
+            print_line(&format!("not looked for: {}: {why}", planted.bug));
             continue;
         }
         if !controlled.contains(&planted.scenario) {
-            tell(&format!("{} without a bug", planted.scenario));
+            print_line(&format!("{} without a bug", planted.scenario));
             control(planted.scenario(), seed).await?;
             controlled.push(planted.scenario);
         }
-        tell(&format!("{} in {}", planted.bug, planted.scenario));
+        print_line(&format!("{} in {}", planted.bug, planted.scenario));
         looked_for += 1;
         let (after, by) = match planted.hunt(seed).await? {
             Some(caught) => {
@@ -185,7 +185,7 @@ async fn hunt(bugs: &[&'static Planted], seed: u64) -> anyhow::Result<bool> {
             }
             None => ("**not found**".to_owned(), String::new()),
         };
-        tell(&format!("  {after} {by}"));
+        print_line(&format!("  {after} {by}"));
         let within = planted.within.as_secs();
         lines.push(format!("| {} | {} | {within} | {after} | {by} |", planted.bug, planted.scenario));
     }
@@ -228,7 +228,7 @@ impl Runs {
                 Some(why) => not_run.push(format!("not run: {}: {why}", scenario.name)),
             }
         }
-        not_run.iter().for_each(|line| tell(line));
+        not_run.iter().for_each(|line| print_line(line));
         anyhow::ensure!(!can.is_empty(), "no scenario can run here");
         let each = Duration::from_secs(self.seconds).min(time / can.len() as u32).max(Duration::from_secs(3));
         let mut good = true;
@@ -238,19 +238,19 @@ impl Runs {
                 break;
             }
             let seed = seed + number as u64;
-            tell(&format!("{}, seed {seed}, {} s", scenario.name, each.as_secs()));
+            print_line(&format!("{}, seed {seed}, {} s", scenario.name, each.as_secs()));
             let logs = Some(self.dir_of(scenario.name, seed));
             let options =
                 Options { unumd: self.unumd.clone(), secured: self.secured, logs, ..Options::new(each, seed) };
             match scenario.run(&options).await {
                 Ok((report, history)) => {
-                    tell(&format!("  {}", report.verdict));
+                    print_line(&format!("  {}", report.verdict));
                     self.keep(&report, &history)?;
                     good &= report.valid;
                     reports.push(report);
                 }
                 Err(error) => {
-                    tell(&format!("  could not run: {error:#}"));
+                    print_line(&format!("  could not run: {error:#}"));
                     not_run.push(format!("could not run: {}, seed {seed}: {error:#}", scenario.name));
                     good = false;
                 }

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{Parser, Subcommand};
-use unum_chaos_tests::harness::host::tell;
+use unum_chaos_tests::harness::host::print_line;
 use unum_chaos_tests::sql_diff;
 use unum_chaos_tests::sql_diff::generate::Kind;
 use unum_chaos_tests::sql_diff::runner::{Runner, Word};
@@ -19,7 +19,7 @@ use unum_chaos_tests::trials::{ALL, Case, Trial};
 const USAGE: u8 = 2;
 
 /// The exit code for a violated guarantee.
-const PROMISE_BROKEN: u8 = 3;
+const EXIT_VIOLATION: u8 = 3;
 
 /// Run tests that are slow or nondeterministic, or need load, root or external tools.
 #[derive(Debug, Parser)]
@@ -102,17 +102,17 @@ impl Judge {
         if let Some(why) = mariadb::unavailable() {
             anyhow::bail!("not run: {why}");
         }
-        let mut court = Runner::open(&self.unumd, self.nodes as usize).await?;
+        let mut runner = Runner::open(&self.unumd, self.nodes as usize).await?;
         if let Some(socket) = &self.mysql {
             let word = if self.mysql_alone { Word::MySql } else { Word::MariaDb };
-            court.call(socket, word, self.nodes as usize).await?;
+            runner.call(socket, word, self.nodes as usize).await?;
         }
         if let Some(path) = &self.corpus {
-            return self.run_corpus(&court, path).await;
+            return self.run_corpus(&runner, path).await;
         }
         if let Some(path) = &self.ask {
             for sql in std::fs::read_to_string(path)?.lines().filter(|line| !line.trim().is_empty()) {
-                say(&court.both(sql).await?)?;
+                say(&runner.both(sql).await?)?;
             }
             return Ok(ExitCode::SUCCESS);
         }
@@ -120,30 +120,30 @@ impl Judge {
             JudgedKind::Expression => Kind::Expression,
             JudgedKind::Select => Kind::Select,
             JudgedKind::Matrix => {
-                let matrix = sql_diff::matrix::run(&court, self.seed).await?;
+                let matrix = sql_diff::matrix::run(&runner, self.seed).await?;
                 self.write(&matrix.text)?;
                 say(&matrix.summary())?;
-                return Ok(if matrix.broken() == 0 { ExitCode::SUCCESS } else { ExitCode::from(PROMISE_BROKEN) });
+                return Ok(if matrix.broken() == 0 { ExitCode::SUCCESS } else { ExitCode::from(EXIT_VIOLATION) });
             }
         };
-        let report = sql_diff::run(&court, &sql_diff::Options { cases: self.cases, seed: self.seed, kind }).await?;
+        let report = sql_diff::run(&runner, &sql_diff::Options { cases: self.cases, seed: self.seed, kind }).await?;
         self.write(&report.text())?;
         say(&report.counts.to_string())?;
         let is_kept = report.counts.wrong + report.counts.broken == 0;
-        Ok(if is_kept { ExitCode::SUCCESS } else { ExitCode::from(PROMISE_BROKEN) })
+        Ok(if is_kept { ExitCode::SUCCESS } else { ExitCode::from(EXIT_VIOLATION) })
     }
 
-    async fn run_corpus(&self, court: &Runner, path: &std::path::Path) -> anyhow::Result<ExitCode> {
+    async fn run_corpus(&self, runner: &Runner, path: &std::path::Path) -> anyhow::Result<ExitCode> {
         let mut tally = corpus::Tally::default();
         for (number, file) in corpus::files(path)?.iter().enumerate() {
-            corpus::run(court, file, number, self.cases, &mut tally).await?;
-            tell(&format!("{}: {tally}", file.display()));
+            corpus::run(runner, file, number, self.cases, &mut tally).await?;
+            print_line(&format!("{}: {tally}", file.display()));
         }
         let refusals = tally.refusals.iter().map(|(why, count)| format!("{count} × refused: {why}"));
         let lines: Vec<String> = tally.told.iter().cloned().chain(refusals).collect();
         self.write(&format!("{tally}\n{}\n", lines.join("\n")))?;
         say(&tally.to_string())?;
-        Ok(if tally.wrong == 0 { ExitCode::SUCCESS } else { ExitCode::from(PROMISE_BROKEN) })
+        Ok(if tally.wrong == 0 { ExitCode::SUCCESS } else { ExitCode::from(EXIT_VIOLATION) })
     }
 
     fn write(&self, text: &str) -> std::io::Result<()> {
@@ -175,17 +175,17 @@ fn main() -> anyhow::Result<ExitCode> {
                 anyhow::bail!("{name} has no case {unknown:?}; `unum-trial list` names them");
             }
             if slice && case.is_none() && !trial.cases.iter().any(|case| case.in_slice) {
-                tell(&format!("{name} has no slice, so nothing ran; omit --slice to run its cases"));
+                print_line(&format!("{name} has no slice, so nothing ran; omit --slice to run its cases"));
                 return Ok(ExitCode::from(USAGE));
             }
             let wanted = |of: &Case| match &case {
                 Some(wanted) => of.name == wanted,
                 None => of.in_slice || !slice,
             };
-            let tally = trial.run(wanted, seed, tell);
+            let tally = trial.run(wanted, seed, print_line);
             say(&format!("{name}: {} passed, {} failed, {} skipped", tally.passed, tally.failed, tally.skipped))?;
             Ok(match tally {
-                _ if tally.broken => ExitCode::from(PROMISE_BROKEN),
+                _ if tally.broken => ExitCode::from(EXIT_VIOLATION),
                 _ if tally.failed > 0 || (tally.passed == 0 && tally.skipped > 0) => ExitCode::FAILURE,
                 _ => ExitCode::SUCCESS,
             })

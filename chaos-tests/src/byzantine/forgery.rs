@@ -26,7 +26,8 @@ impl Lies {
     pub async fn begin(cluster: &mut Cluster, seed: u64) -> anyhow::Result<Self> {
         let member = Arc::new(Member::join(cluster, true).await?);
         let mut tasks = JoinSet::new();
-        let ids: Vec<u64> = cluster.members.iter().filter(|member| member.runs()).map(|member| member.id).collect();
+        let ids: Vec<u64> =
+            cluster.members.iter().filter(|member| member.is_running()).map(|member| member.id).collect();
         for &to in &ids {
             for &from in ids.iter().filter(|from| **from != to).take(1).chain([&member.id]) {
                 // Skip a replica that has just died.

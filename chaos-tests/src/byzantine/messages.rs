@@ -12,7 +12,7 @@ use unum_proto::wire::{self, RaftMessage, SnapshotPart, SnapshotPiece};
 const VERSION: u8 = 2;
 
 /// Timeout for a request, which may never be answered.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A claim of leadership or candidacy.
 #[derive(Debug, Clone, Copy)]
@@ -118,7 +118,7 @@ impl Liar {
     /// Connects to a replica. The caller then sets the sender and data directory IDs.
     pub async fn at(addr: &str, cluster_id: u64, to: u64) -> anyhow::Result<Self> {
         // Connecting to a paused replica blocks once its accept backlog is full.
-        let client = tokio::time::timeout(PATIENCE, ReplicaClient::connect(format!("http://{addr}"))).await??;
+        let client = tokio::time::timeout(REQUEST_TIMEOUT, ReplicaClient::connect(format!("http://{addr}"))).await??;
         Ok(Self { client, cluster_id, to, from: 0, from_store: 0, to_store: 0 })
     }
 
@@ -190,7 +190,7 @@ impl Liar {
             to: 0,
         };
         // A paused replica never responds.
-        let told = tokio::time::timeout(PATIENCE, self.client.report(request)).await;
+        let told = tokio::time::timeout(REQUEST_TIMEOUT, self.client.report(request)).await;
         let told = told.map_err(|_| Status::deadline_exceeded("no answer"))??.into_inner().stores;
         Ok(told.into_iter().map(|known| (known.replica, known.store)).collect())
     }
@@ -203,7 +203,7 @@ impl Liar {
 }
 
 async fn answered<T>(sent: impl Future<Output = Result<T, Status>>) -> Result<(), Status> {
-    let answer = tokio::time::timeout(PATIENCE, sent).await;
+    let answer = tokio::time::timeout(REQUEST_TIMEOUT, sent).await;
     let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))?.map(drop);
     if let Err(status) = &answer {
         // A forged message that fails to decode tests nothing.

@@ -10,7 +10,7 @@ use rand::rngs::SmallRng;
 
 use super::membership;
 use super::process::pause;
-use crate::harness::cluster::{Cluster, Frozen, PATIENCE, Process, until, until_in};
+use crate::harness::cluster::{Cluster, Frozen, Process, WAIT_TIMEOUT, until, until_in};
 use crate::harness::host::ToolFailed;
 
 /// How long a replica may take to exit after sync failures are injected. It syncs constantly under load.
@@ -113,7 +113,7 @@ impl Tracer {
             return Ok(());
         }
         // On SIGTERM, strace detaches from each thread between system calls, then exits with that signal.
-        self.strace.terminate(PATIENCE)?;
+        self.strace.terminate(WAIT_TIMEOUT)?;
         Ok(())
     }
 }
@@ -227,7 +227,7 @@ pub async fn flip_bits(cluster: &mut Cluster, id: u64, random: &mut SmallRng) ->
     .await?;
     if let Err((code, log)) = came_up {
         anyhow::ensure!(code == Some(1), "replica {id} ended with {code:?} over flipped bits:\n{log}");
-        let check = cluster.of_directories(&["check", "--data-dir", &cluster.member(id).data_dir.to_string_lossy()])?;
+        let check = cluster.run_offline(&["check", "--data-dir", &cluster.member(id).data_dir.to_string_lossy()])?;
         anyhow::ensure!(
             check.code == Some(1),
             "replica {id} does not start, and its directory passes: {check:?}\n{log}"

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use unum_client::{Change, Client, Error, ReplicaId};
 
-use crate::harness::cluster::{Cluster, PATIENCE, until};
+use crate::harness::cluster::{Cluster, WAIT_TIMEOUT, until};
 
 /// Timeout for one membership change, which may involve a Raft snapshot and an election.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -18,7 +18,7 @@ pub(super) async fn change(cluster: &Cluster, change: Change) -> anyhow::Result<
     let client = cluster.client_of_all()?.with_timeout(CHANGE_TIMEOUT);
     let mut last = None;
     let done = until(&format!("{change:?}"), async || {
-        if is_there(&client, &change).await == Some(true) {
+        if has_taken_effect(&client, &change).await == Some(true) {
             return Some(());
         }
         match client.change(change.clone()).await {
@@ -37,7 +37,7 @@ pub(super) async fn change(cluster: &Cluster, change: Change) -> anyhow::Result<
 }
 
 /// Whether a change of members was made already.
-async fn is_there(client: &Client, change: &Change) -> Option<bool> {
+async fn has_taken_effect(client: &Client, change: &Change) -> Option<bool> {
     let role = async |id: &ReplicaId| -> Result<Option<String>, Error> {
         let result = client.query(&format!("SELECT role FROM replicas WHERE id = {id}")).await?;
         result.rows().next().map(|row| row.get("role")).transpose()
@@ -55,7 +55,7 @@ async fn is_there(client: &Client, change: &Change) -> Option<bool> {
 
 /// A replica joins under a new id, is promoted, and leaves.
 pub async fn join_and_leave(cluster: &mut Cluster) -> anyhow::Result<()> {
-    cluster.join_at_one_that_answers().await?;
+    cluster.choose_join_target().await?;
     let id = cluster.next_id();
     cluster.join(id)?;
     cluster.wait_until_answers(id).await?;
@@ -69,7 +69,7 @@ pub async fn join_and_leave(cluster: &mut Cluster) -> anyhow::Result<()> {
 
 /// A replica is removed and its directory wiped; one with a new id joins at the same address.
 pub async fn replace(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
-    if cluster.member(id).runs() {
+    if cluster.member(id).is_running() {
         match cluster.ended(id)? {
             None => cluster.kill(id)?,
             Some((code, log)) => {
@@ -78,8 +78,8 @@ pub async fn replace(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
         }
     }
     change(cluster, Change::RemoveMember { id: id.into(), force: false }).await?;
-    cluster.join_at_one_that_answers().await?;
-    let new = cluster.succeed(id)?;
+    cluster.choose_join_target().await?;
+    let new = cluster.replace(id)?;
     cluster.wait_until_answers(new).await?;
     change(cluster, Change::PromoteMember { id: new.into(), force: false }).await?;
     Ok(())
@@ -87,13 +87,13 @@ pub async fn replace(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
 
 /// Atomically replaces a voter with a temporary replica, then replaces that with a new replica at the original address.
 pub async fn give_vote(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
-    cluster.join_at_one_that_answers().await?;
+    cluster.choose_join_target().await?;
     let guest = cluster.next_id();
     cluster.join(guest)?;
     cluster.wait_until_answers(guest).await?;
     replaced_by(cluster, id, guest).await?;
-    cluster.join_at_one_that_answers().await?;
-    let new = cluster.succeed(id)?;
+    cluster.choose_join_target().await?;
+    let new = cluster.replace(id)?;
     cluster.wait_until_answers(new).await?;
     replaced_by(cluster, guest, new).await?;
     cluster.forget(guest);
@@ -114,7 +114,7 @@ async fn replaced_by(cluster: &mut Cluster, old: u64, new: u64) -> anyhow::Resul
 
 /// Transfers leadership to the most up-to-date voter. A rejection or unknown outcome is returned as the inner error.
 pub async fn transfer_lead(cluster: &Cluster) -> anyhow::Result<Result<(), String>> {
-    let client = cluster.client_of_all()?.with_timeout(PATIENCE);
+    let client = cluster.client_of_all()?.with_timeout(WAIT_TIMEOUT);
     match client.change(Change::TransferLeader { to: None }).await {
         Ok(_) => Ok(Ok(())),
         Err(Error::Refused(why)) => Ok(Err(why)),

@@ -235,7 +235,7 @@ impl Fault {
                 Undo::Nothing
             }
             Self::BeginAnew => {
-                recovery::begin_anew(cluster, &hit, hit[random.random_range(0..hit.len())]).await?;
+                recovery::recover(cluster, &hit, hit[random.random_range(0..hit.len())]).await?;
                 Undo::Nothing
             }
             Self::OldMajorityReturns => recovery::return_old_majority(cluster, &hit).await.map(|()| Undo::Nothing)?,

@@ -54,7 +54,7 @@ pub async fn return_empty(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> 
 
 /// Kills all replicas, wipes one and recovers a new cluster from the most up-to-date survivor. The replicas get new IDs
 /// at their old addresses.
-pub async fn begin_anew(cluster: &mut Cluster, all: &[u64], lost: u64) -> anyhow::Result<()> {
+pub async fn recover(cluster: &mut Cluster, all: &[u64], lost: u64) -> anyhow::Result<()> {
     for id in all {
         cluster.kill(*id)?;
     }
@@ -64,7 +64,7 @@ pub async fn begin_anew(cluster: &mut Cluster, all: &[u64], lost: u64) -> anyhow
     founds_nothing(cluster, lost, None).await?;
     cluster.kill(lost)?;
     let survivors: Vec<u64> = all.iter().copied().filter(|id| *id != lost).collect();
-    let first = cluster.begin_anew(&survivors)?;
+    let first = cluster.recover(&survivors)?;
     cluster.wait_until_answers(first).await?;
     replace_all(cluster, &[&survivors[1..], &[lost]].concat()).await
 }
@@ -72,7 +72,7 @@ pub async fn begin_anew(cluster: &mut Cluster, all: &[u64], lost: u64) -> anyhow
 /// Recovers a new cluster in place of the first replica and restarts the others, which clients still use. They must exit.
 pub async fn return_old_majority(cluster: &mut Cluster, all: &[u64]) -> anyhow::Result<()> {
     all.iter().try_for_each(|id| cluster.kill(*id))?;
-    let first = cluster.begin_anew(all)?;
+    let first = cluster.recover(all)?;
     cluster.wait_until_answers(first).await?;
     all[1..].iter().try_for_each(|id| cluster.spawn(*id))?;
     for id in &all[1..] {
@@ -120,7 +120,7 @@ pub async fn start_clones(cluster: &mut Cluster, ids: &[u64]) -> anyhow::Result<
 /// Replaces stopped replicas of a former cluster with new voters.
 async fn replace_all(cluster: &mut Cluster, ids: &[u64]) -> anyhow::Result<()> {
     for id in ids {
-        let new = cluster.succeed(*id)?;
+        let new = cluster.replace(*id)?;
         cluster.wait_until_answers(new).await?;
         change(cluster, Change::PromoteMember { id: new.into(), force: false }).await?;
     }

@@ -10,7 +10,7 @@ use rand::seq::SliceRandom;
 use crate::harness::cluster::{Cluster, until_in};
 
 /// The fault is skipped if there is no leader for this long, which another fault may cause.
-const LEADER_PATIENCE: Duration = Duration::from_secs(5);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The replicas that a fault affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,16 +30,16 @@ pub enum Target {
 impl Target {
     /// Selects matching replicas that are running and not `spared`. Returns `None` if none is found in time.
     pub(super) async fn choose(self, cluster: &Cluster, spared: &[u64], random: &mut SmallRng) -> Option<Vec<u64>> {
-        let running = cluster.members.iter().filter(|member| member.runs()).map(|member| member.id);
+        let running = cluster.members.iter().filter(|member| member.is_running()).map(|member| member.id);
         let running: Vec<u64> = running.filter(|id| !spared.contains(id)).collect();
         if running.is_empty() || self == Self::All {
             return Some(running).filter(|some| !some.is_empty());
         }
         let look = async || {
-            let roles = tokio::time::timeout(LEADER_PATIENCE, cluster.roles()).await.ok()?.ok()?;
+            let roles = tokio::time::timeout(LEADER_TIMEOUT, cluster.roles()).await.ok()?.ok()?;
             Some(self.of(&running, &roles, random)).filter(|some| !some.is_empty())
         };
-        until_in(LEADER_PATIENCE, "somebody can be hit", look).await.ok()
+        until_in(LEADER_TIMEOUT, "somebody can be hit", look).await.ok()
     }
 
     /// Selects among the running replicas by role.

@@ -72,7 +72,7 @@ impl Database {
                 let replica = Self::start(self.kind, &["--server-id=2"]).await?;
                 let source =
                     format!("MASTER_HOST='127.0.0.1', MASTER_PORT={port}, MASTER_USER='root', MASTER_CONNECT_RETRY=1");
-                replica.ask(&format!("CHANGE MASTER TO {source}, MASTER_USE_GTID=slave_pos; START SLAVE"))?;
+                replica.query(&format!("CHANGE MASTER TO {source}, MASTER_USE_GTID=slave_pos; START SLAVE"))?;
                 Ok(replica)
             }
             Kind::Mysql => {
@@ -83,21 +83,21 @@ impl Database {
                      SOURCE_AUTO_POSITION=1; START REPLICA"
                 );
                 let legacy = start.replace("REPLICATION ", "").replace("SOURCE", "MASTER").replace("REPLICA", "SLAVE");
-                replica.ask(if replica.ask("SELECT VERSION()")?.starts_with("8.0.") { &legacy } else { &start })?;
+                replica.query(if replica.query("SELECT VERSION()")?.starts_with("8.0.") { &legacy } else { &start })?;
                 Ok(replica)
             }
             Kind::Postgres => {
                 let mut replica = Self::new(self.kind, self.bin.clone())?;
                 let (backup, from) =
                     (format!("{}pg_basebackup", self.bin), format!("host=127.0.0.1 port={port} user=postgres"));
-                let data = replica.place("data");
+                let data = replica.path("data");
                 run(&unprivileged(&[&backup, "-D", &data, "-R", "--checkpoint=fast", "--no-sync", "-d", &from]))?;
                 replica.serve(&[]).await?;
                 Ok(replica)
             }
             Kind::Redis => {
                 let replica = Self::start_in(self.kind, self.bin.clone(), &[]).await?;
-                replica.ask(&format!("REPLICAOF 127.0.0.1 {port}"))?;
+                replica.query(&format!("REPLICAOF 127.0.0.1 {port}"))?;
                 Ok(replica)
             }
         }
@@ -130,7 +130,7 @@ impl Database {
 
     async fn start_in(kind: Kind, bin: String, more: &[&str]) -> anyhow::Result<Self> {
         let mut database = Self::new(kind, bin)?;
-        let data = database.place("data");
+        let data = database.path("data");
         match kind {
             Kind::Mysql => run(&unprivileged(&[
                 &format!("{}mysqld", database.bin),
@@ -168,7 +168,7 @@ impl Database {
             Kind::Redis => {
                 std::fs::write(database.dir.path().join("redis.conf"), "save \"\"\n")?;
                 if host::is_root() {
-                    host::sh("chown", &[UNPRIVILEGED, &database.place("redis.conf")])?;
+                    host::sh("chown", &[UNPRIVILEGED, &database.path("redis.conf")])?;
                 }
             }
         }
@@ -177,16 +177,16 @@ impl Database {
     }
 
     /// The path of `name` in the database's directory.
-    pub fn place(&self, name: &str) -> String {
+    pub fn path(&self, name: &str) -> String {
         self.dir.path().join(name).to_string_lossy().into_owned()
     }
 
     /// Starts the server on its existing data.
     pub async fn serve(&mut self, more: &[&str]) -> anyhow::Result<()> {
-        let (port, data, socket) = (self.port.to_string(), self.place("data"), self.place("socket"));
+        let (port, data, socket) = (self.port.to_string(), self.path("data"), self.path("socket"));
         let own: Vec<String> = match self.kind {
             Kind::Mariadb | Kind::Mysql => {
-                let file = self.place("my.cnf");
+                let file = self.path("my.cnf");
                 let first = if PathBuf::from(&file).exists() {
                     format!("--defaults-file={file}")
                 } else {
@@ -197,7 +197,7 @@ impl Database {
                     format!("--socket={socket}"),
                     format!("--tmpdir={}", self.dir.path().display()),
                     format!("--port={port}"),
-                    format!("--pid-file={}", self.place("pid")),
+                    format!("--pid-file={}", self.path("pid")),
                     "--bind-address=127.0.0.1".into(),
                     "--performance-schema=ON".into(),
                     "--slow-query-log=ON".into(),
@@ -219,7 +219,7 @@ impl Database {
             Kind::Redis => {
                 let set = ["--port", &port, "--dir", &self.dir.path().to_string_lossy(), "--bind", "127.0.0.1"]
                     .map(str::to_owned);
-                [format!("{}redis-server", self.bin), self.place("redis.conf")].into_iter().chain(set).collect()
+                [format!("{}redis-server", self.bin), self.path("redis.conf")].into_iter().chain(set).collect()
             }
         };
         let words: Vec<&str> = own.iter().map(String::as_str).chain(more.iter().copied()).collect();
@@ -228,7 +228,7 @@ impl Database {
         let args = if host::is_root() { &command[..] } else { &command[1..] };
         self.process = Some(Process::spawn(&PathBuf::from(program), args, &self.dir.path().join("log"))?);
         let alive = if self.kind == Kind::Redis { "PING" } else { "SELECT 1" };
-        let answers = until("the database answers", async || self.ask(alive).ok().map(drop)).await;
+        let answers = until("the database answers", async || self.query(alive).ok().map(drop)).await;
         answers.with_context(|| {
             self.process.as_ref().map_or_else(String::new, |process| format!("its log: {}", process.log()))
         })
@@ -240,7 +240,7 @@ impl Database {
     }
 
     /// Runs a statement with the database's own CLI and returns tab-separated rows.
-    pub fn ask(&self, statement: &str) -> anyhow::Result<String> {
+    pub fn query(&self, statement: &str) -> anyhow::Result<String> {
         let output = self.client(statement).output()?;
         let (said, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
         ensure!(output.status.success() && !said.starts_with("ERR"), "{statement}: {said}{error}");
@@ -261,8 +261,8 @@ impl Database {
         ))
     }
 
-    /// Like [`Self::ask`], in another PostgreSQL database.
-    pub fn ask_in(&self, database: &str, statement: &str) -> anyhow::Result<String> {
+    /// Like [`Self::query`], in another PostgreSQL database.
+    pub fn query_in(&self, database: &str, statement: &str) -> anyhow::Result<String> {
         let output = self.client(statement).args(["-d", database]).output()?;
         ensure!(output.status.success(), "{statement}: {output:?}");
         Ok(String::from_utf8(output.stdout)?.trim_end().to_owned())

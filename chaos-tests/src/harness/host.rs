@@ -9,14 +9,14 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Names the first missing prerequisite: one of `programs`, or root privileges.
 pub fn missing(root: bool, programs: &[&str]) -> Option<String> {
-    match programs.iter().find(|program| !is_there(program)) {
+    match programs.iter().find(|program| !is_installed(program)) {
         Some(program) => Some(format!("{program} is not installed")),
         None => (root && !is_root()).then(|| "it needs root".to_owned()),
     }
 }
 
 /// Writes directly to stderr, because the test harness captures `eprintln!`.
-pub fn tell(line: &str) {
+pub fn print_line(line: &str) {
     // A failed write to stderr cannot be reported.
     let _ = writeln!(std::io::stderr(), "{line}");
 }
@@ -40,7 +40,7 @@ pub fn may_skip(why: &str) -> bool {
 /// # Panics
 /// In CI, unless the reason is on the allowlist.
 pub fn skip(why: &str) {
-    tell(&format!("not run: {}: {why}", std::thread::current().name().unwrap_or("a test")));
+    print_line(&format!("not run: {}: {why}", std::thread::current().name().unwrap_or("a test")));
     assert!(may_skip(why), "a prerequisite is missing and {FORBID_SKIPS} is set: {why}");
 }
 
@@ -55,7 +55,7 @@ pub fn skip_unless(probe: &[impl AsRef<str>]) -> bool {
 }
 
 /// Whether a program is installed.
-pub fn is_there(program: &str) -> bool {
+pub fn is_installed(program: &str) -> bool {
     let found = Command::new("sh").args(["-c", &format!("command -v {program}")]).output();
     found.is_ok_and(|output| output.status.success())
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Context;
 use unum_client::{Client, FromValue};
 
-use super::cluster::{Cluster, PATIENCE, Process, binary, until, until_in};
+use super::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until, until_in};
 
 /// Faster polling would take more CPU time than the guard.
 const POLL_PAUSE: Duration = Duration::from_millis(250);
@@ -58,7 +58,7 @@ pub async fn until_state(client: &Client, id: u64, states: &[&str]) -> anyhow::R
     );
     let (states, mut last) =
         ([states, &["completed", "rolled back", "rollback failed", "cancelled"]].concat(), String::new());
-    let reached = until_in(3 * PATIENCE, "the rollout gets there", async || {
+    let reached = until_in(3 * WAIT_TIMEOUT, "the rollout gets there", async || {
         tokio::time::sleep(POLL_PAUSE).await;
         last = first(client, &sql, "s").await.ok()?;
         states.iter().any(|state| last.starts_with(state)).then(|| last.clone())

@@ -7,7 +7,7 @@ use std::process::{Command, ExitCode};
 
 use anyhow::Context;
 
-use crate::harness::host::{is_root, is_there, sh};
+use crate::harness::host::{is_installed, is_root, sh};
 
 /// The environment variable that marks a process inside the sandbox.
 const INSIDE: &str = "UNUM_CHAOS_SANDBOX";
@@ -20,7 +20,7 @@ pub fn unavailable() -> Option<String> {
     if !is_root() {
         return Some("it needs root".into());
     }
-    let missing = TOOLS.iter().find(|tool| !is_there(tool))?;
+    let missing = TOOLS.iter().find(|tool| !is_installed(tool))?;
     Some(format!("{missing} is not installed"))
 }
 

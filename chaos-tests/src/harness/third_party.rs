@@ -17,12 +17,12 @@ pub const JAVA_QUICK_START: &str = "-XX:TieredStopAtLevel=1";
 /// Starts one replica and waits until it appears in `nodes`.
 pub async fn cluster_with_a_node() -> anyhow::Result<Cluster> {
     let cluster = Cluster::start(1).await?;
-    has_a_node(&cluster).await?;
+    wait_for_node(&cluster).await?;
     Ok(cluster)
 }
 
 /// Waits until `nodes` has a row.
-pub async fn has_a_node(cluster: &Cluster) -> anyhow::Result<()> {
+pub async fn wait_for_node(cluster: &Cluster) -> anyhow::Result<()> {
     let client = cluster.client_of_all()?;
     until("the replica has published itself", async || {
         client.query("SELECT id FROM nodes").await.ok().filter(|nodes| nodes.row_count() > 0)
@@ -71,7 +71,7 @@ pub fn show_output(output: &str) {
 /// Tests a client program's failover and returns its output. The program gets `HOST` and `PORT,PORT,…` with the leader
 /// first, prints "asks" once it is querying, and exits when another replica answers. The leader is killed in between,
 /// and restarted afterwards.
-pub async fn goes_on(
+pub async fn verify_failover(
     cluster: &mut Cluster,
     command: &[String],
     address: fn(&Member) -> &str,

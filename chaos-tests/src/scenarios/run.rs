@@ -13,7 +13,7 @@ use super::scenario::{Must, Scenario, Step};
 use crate::checker;
 use crate::checker::Verdict;
 use crate::faults::{Active, BEGIN_ANEW, Fault, Group, Installed};
-use crate::harness::cluster::{Cluster, PATIENCE, Setup, until};
+use crate::harness::cluster::{Cluster, Setup, WAIT_TIMEOUT, until};
 use crate::harness::host::ToolFailed;
 use crate::op_log::{Action, Operation, Outcome};
 use crate::run_report::{Covered, Report};
@@ -78,7 +78,7 @@ impl Scenario {
         covered.snapshots_installed = snapshots_installed(&cluster);
         covered.lead_changes = lead_changes;
         if whole {
-            found.wrong.extend(cluster.equal_states().await.err().map(|error| format!("{error:#}")));
+            found.wrong.extend(cluster.verify_equal_states().await.err().map(|error| format!("{error:#}")));
         }
         let verdict = self.judge(&history, &covered, &mut found);
         if let Some(dir) = options.logs.as_ref().filter(|_| verdict != Verdict::Valid) {
@@ -150,7 +150,7 @@ pub(crate) async fn user(cluster: &Cluster) -> anyhow::Result<Option<User>> {
     let client = cluster.client_of_all()?;
     client.query(&format!("CREATE USER {name} IDENTIFIED BY '{password}'")).await?;
     client.query(&format!("GRANT admin TO {name}")).await?;
-    Ok(Some(User { name, password, believed: authority.believed()?, shown: authority.operator()? }))
+    Ok(Some(User { name, password, believed: authority.trust_only()?, shown: authority.operator()? }))
 }
 
 /// Room for a store under this traffic, its compaction, and the reserve.
@@ -336,7 +336,7 @@ pub(crate) async fn until_written(traffic: &Traffic, after_us: u64) -> anyhow::R
         _ => None,
     };
     let look = async || traffic.recorder().least(written);
-    let end_us = until("a write is acknowledged", look).await.context(format!("{} s", PATIENCE.as_secs()))?;
+    let end_us = until("a write is acknowledged", look).await.context(format!("{} s", WAIT_TIMEOUT.as_secs()))?;
     Ok((end_us - after_us) / 1000)
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::faults::Fault;
 use crate::harness::cluster::Setup;
-use crate::harness::host::{is_root, is_there};
+use crate::harness::host::{is_installed, is_root};
 use crate::harness::sandbox;
 use crate::run_report::Covered;
 use crate::workload::Workload;
@@ -121,7 +121,7 @@ impl Scenario {
         {
             return Some(why);
         }
-        let missing = rig.tools.iter().find(|tool| !is_there(tool))?;
+        let missing = rig.tools.iter().find(|tool| !is_installed(tool))?;
         Some(format!("{missing} is not installed"))
     }
 }

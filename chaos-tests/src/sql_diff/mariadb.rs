@@ -27,7 +27,7 @@ const STATEMENT_TIMEOUT_S: u32 = 10;
 
 /// The client-side timeout, after which the server is restarted. Some statements, such as set operations with ROLLUP,
 /// ignore the server's own.
-const PATIENCE: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Maximum attempts for a statement that is interrupted by a server restart.
 const TRIES_MAX: usize = 5;
@@ -114,7 +114,7 @@ impl MariaDb {
     ///
     /// # Errors
     /// Fails if MariaDB is unavailable. A rejected statement is not an error.
-    pub async fn ask(&self, sql: &str) -> anyhow::Result<Answer> {
+    pub async fn query(&self, sql: &str) -> anyhow::Result<Answer> {
         let mut tries = 0;
         loop {
             tries += 1;
@@ -123,7 +123,7 @@ impl MariaDb {
                 let mut connection = self.pool.get_conn().await?;
                 read(&mut connection, sql).await
             };
-            match tokio::time::timeout(PATIENCE, asked).await {
+            match tokio::time::timeout(REQUEST_TIMEOUT, asked).await {
                 Ok(Ok(rows)) => return Ok(Answer::Rows(rows)),
                 Ok(Err(mysql_async::Error::Server(error))) if UNDECIDED.contains(&error.code) => {
                     return Ok(Answer::Late);

@@ -43,9 +43,9 @@ fn sign(cell: &Cell, verdict: &Verdict) -> char {
 }
 
 /// Runs every cell on both databases.
-pub async fn run(court: &Runner, seed: u64) -> anyhow::Result<Matrix> {
+pub async fn run(runner: &Runner, seed: u64) -> anyhow::Result<Matrix> {
     let judged = |cell: Cell| async move {
-        let verdict = court.judge(&cell.case).await?;
+        let verdict = runner.judge(&cell.case).await?;
         anyhow::Ok((sign(&cell, &verdict), cell))
     };
     let judged: Vec<(char, Cell)> = stream::iter(cells(seed)).map(judged).buffered(IN_FLIGHT).try_collect().await?;
@@ -79,7 +79,7 @@ pub async fn run(court: &Runner, seed: u64) -> anyhow::Result<Matrix> {
     // Append a detailed report of the mismatched cells.
     let is_same = |sign: &char| matches!(sign, '=' | '2');
     let failing = judged.into_iter().filter(|(sign, _)| !is_same(sign)).map(|(_, cell)| vec![cell.case]).collect();
-    let report = super::judge_all(court, failing).await?;
+    let report = super::judge_all(runner, failing).await?;
     let _ = writeln!(text, "\nof the cells that are not the same: {}", report.text());
     let _ = writeln!(text, "not judged:");
     for function in FUNCTIONS {

@@ -38,7 +38,7 @@ use report::{Failure, Report, group_of};
 use runner::{IN_FLIGHT, Runner};
 use tree::Dialect;
 
-use crate::harness::host::tell;
+use crate::harness::host::print_line;
 
 /// Maximum number of failures to shrink. The rest are only counted.
 const SHRUNK_MAX: usize = 1500;
@@ -55,7 +55,7 @@ pub struct Options {
 }
 
 /// Generates and runs cases.
-pub async fn run(court: &Runner, options: &Options) -> anyhow::Result<Report> {
+pub async fn run(runner: &Runner, options: &Options) -> anyhow::Result<Report> {
     let mut made = Vec::new();
     let mut statements = 0;
     for number in 0.. {
@@ -66,17 +66,17 @@ pub async fn run(court: &Runner, options: &Options) -> anyhow::Result<Report> {
         statements += cases.len();
         made.push(cases);
     }
-    judge_all(court, made).await
+    judge_all(runner, made).await
 }
 
 /// Runs the groups concurrently and each group's cases in order, then shrinks the failures.
-pub async fn judge_all(court: &Runner, groups: Vec<Vec<Case>>) -> anyhow::Result<Report> {
+pub async fn judge_all(runner: &Runner, groups: Vec<Vec<Case>>) -> anyhow::Result<Report> {
     let started = Instant::now();
     let judged: Vec<Vec<Judged>> =
-        stream::iter(groups).map(|cases| in_turn(court, cases)).buffered(IN_FLIGHT).try_collect().await?;
+        stream::iter(groups).map(|cases| in_turn(runner, cases)).buffered(IN_FLIGHT).try_collect().await?;
     let judged: Vec<Judged> = judged.into_iter().flatten().collect();
     let took = started.elapsed().as_secs_f64();
-    tell(&format!("{} statements in {took:.0} s, {:.0} a second", judged.len(), judged.len() as f64 / took));
+    print_line(&format!("{} statements in {took:.0} s, {:.0} a second", judged.len(), judged.len() as f64 / took));
     let mut report = Report::default();
     let (mut failing, mut grouped) = (Vec::new(), Vec::new());
     for judged in judged {
@@ -90,7 +90,7 @@ pub async fn judge_all(court: &Runner, groups: Vec<Vec<Case>>) -> anyhow::Result
         }
     }
     failing.sort_by_key(|failure| matches!(failure.verdict, Verdict::Shape(_)));
-    let smaller = |(position, failure)| smaller(court, failure, position < SHRUNK_MAX);
+    let smaller = |(position, failure)| smaller(runner, failure, position < SHRUNK_MAX);
     let shrunk: Vec<Failure> =
         stream::iter(failing.into_iter().enumerate()).map(smaller).buffered(IN_FLIGHT).try_collect().await?;
     for failure in shrunk {
@@ -107,8 +107,8 @@ pub async fn judge_all(court: &Runner, groups: Vec<Vec<Case>>) -> anyhow::Result
         }
         report.failures.push(failure);
     }
-    refusals(court, grouped, &mut report).await?;
-    tell(&format!("and made smaller in {:.0} s", started.elapsed().as_secs_f64() - took));
+    refusals(runner, grouped, &mut report).await?;
+    print_line(&format!("and made smaller in {:.0} s", started.elapsed().as_secs_f64() - took));
     Ok(report)
 }
 
@@ -116,14 +116,14 @@ pub async fn judge_all(court: &Runner, groups: Vec<Vec<Case>>) -> anyhow::Result
 type Judged = Failure;
 
 /// Runs a group's cases in order. If a later case passes only with a fresh plan, blames the cached plan.
-async fn in_turn(court: &Runner, cases: Vec<Case>) -> anyhow::Result<Vec<Judged>> {
+async fn in_turn(runner: &Runner, cases: Vec<Case>) -> anyhow::Result<Vec<Judged>> {
     let mut judged = Vec::with_capacity(cases.len());
     let mut before: Option<String> = None;
     for case in cases {
-        let verdict = court.judge(&case).await?;
+        let verdict = runner.judge(&case).await?;
         let mut kept_from = None;
         if let (false, Some(before)) = (verdict.is_fine(), &before) {
-            let fresh = court.judge_with_a_fresh_plan(&case).await?;
+            let fresh = runner.judge_with_a_fresh_plan(&case).await?;
             kept_from = fresh.is_fine().then(|| before.clone());
         }
         before = Some(case.statement(Dialect::Unum));
@@ -133,16 +133,16 @@ async fn in_turn(court: &Runner, cases: Vec<Case>) -> anyhow::Result<Vec<Judged>
 }
 
 /// Shrinks a failure if `wanted`, except for plan cache failures and timeouts.
-async fn smaller(court: &Runner, failure: Failure, wanted: bool) -> anyhow::Result<Failure> {
+async fn smaller(runner: &Runner, failure: Failure, wanted: bool) -> anyhow::Result<Failure> {
     if !wanted || failure.kept_from.is_some() || failure.verdict == Verdict::Late {
         return Ok(failure);
     }
-    let (case, verdict) = shrink::shrink(court, failure.case, failure.verdict).await?;
+    let (case, verdict) = shrink::shrink(runner, failure.case, failure.verdict).await?;
     Ok(Failure { case, verdict, kept_from: None })
 }
 
 /// Groups the statements that only one database rejects by error, and shrinks the shortest of each group.
-async fn refusals(court: &Runner, mut all: Vec<Judged>, report: &mut Report) -> anyhow::Result<()> {
+async fn refusals(runner: &Runner, mut all: Vec<Judged>, report: &mut Report) -> anyhow::Result<()> {
     all.sort_by_key(|judged| judged.case.weight());
     for judged in all {
         let (groups, why) = match &judged.verdict {
@@ -156,7 +156,7 @@ async fn refusals(court: &Runner, mut all: Vec<Judged>, report: &mut Report) -> 
     }
     for (groups, is_refusal) in [(&mut report.refused, true), (&mut report.taken, false)] {
         let examples: Vec<Failure> = groups.values().filter_map(|(_, example)| example.clone()).collect();
-        let asked = stream::iter(examples).map(|failure| smaller(court, failure, true)).buffered(IN_FLIGHT);
+        let asked = stream::iter(examples).map(|failure| smaller(runner, failure, true)).buffered(IN_FLIGHT);
         let shrunk: Vec<Failure> = asked.try_collect().await?;
         for ((count, example), smallest) in groups.values_mut().zip(shrunk) {
             let counted = match (smallest.is_listed(), is_refusal) {

@@ -59,7 +59,7 @@ impl MySql {
     ///
     /// # Errors
     /// Fails if MySQL stays unavailable. A rejected statement is not an error.
-    pub async fn ask(&self, sql: &str) -> anyhow::Result<Answer> {
+    pub async fn query(&self, sql: &str) -> anyhow::Result<Answer> {
         // Retry, because a concurrent statement may have crashed the server.
         for _ in 0..TRIES_MAX {
             let asked = async {

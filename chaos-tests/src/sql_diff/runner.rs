@@ -37,16 +37,16 @@ pub struct Runner {
 impl Runner {
     /// Starts MariaDB and Unum, and loads the tables with their rows spread over `nodes` nodes.
     pub async fn open(unumd: &str, nodes: usize) -> anyhow::Result<Self> {
-        let court = Self {
+        let runner = Self {
             mariadb: MariaDb::start(IN_FLIGHT).await?,
             unum: Unum::start(unumd).await?,
             witness: None,
             fresh: AtomicUsize::new(0),
         };
         let tables = tables::all();
-        court.mariadb.create(&tables, nodes).await?;
-        court.unum.push(&tables, nodes).await?;
-        Ok(court)
+        runner.mariadb.create(&tables, nodes).await?;
+        runner.unum.push(&tables, nodes).await?;
+        Ok(runner)
     }
 
     /// Adds the MySQL server at `socket` as a reference, and loads the same tables.
@@ -72,22 +72,22 @@ impl Runner {
         match &self.witness {
             None => {
                 let ours = case.statement(Dialect::MariaDb);
-                let (mariadb, unum) = tokio::join!(self.mariadb.ask(&ours), self.unum.ask(sql));
+                let (mariadb, unum) = tokio::join!(self.mariadb.query(&ours), self.unum.query(sql));
                 Ok(compare::judge(mariadb?, unum?, ordered))
             }
             Some((mysql, Word::MySql)) => {
                 let ours = case.statement(Dialect::Unum);
-                let (mysql, unum) = tokio::join!(mysql.ask(&ours), self.unum.ask(sql));
+                let (mysql, unum) = tokio::join!(mysql.query(&ours), self.unum.query(sql));
                 Ok(compare::judge(mysql?, unum?, ordered))
             }
             Some((mysql, Word::MariaDb)) => {
                 let ours = case.statement(Dialect::MariaDb);
-                let (mariadb, unum) = tokio::join!(self.mariadb.ask(&ours), self.unum.ask(sql));
+                let (mariadb, unum) = tokio::join!(self.mariadb.query(&ours), self.unum.query(sql));
                 let (mariadb, unum) = (mariadb?, unum?);
                 let verdict = compare::judge(mariadb, unum.clone(), ordered);
                 let is_heard = !verdict.is_fine() && !matches!(unum, Answer::Late | Answer::Broken(_));
                 if is_heard {
-                    let witnessed = compare::judge(mysql.ask(&case.statement(Dialect::Unum)).await?, unum, ordered);
+                    let witnessed = compare::judge(mysql.query(&case.statement(Dialect::Unum)).await?, unum, ordered);
                     if matches!(witnessed, Verdict::Same | Verdict::BothRefuse) {
                         return Ok(Verdict::Upheld);
                     }
@@ -99,14 +99,14 @@ impl Runner {
 
     /// Formats every database's response to `sql`.
     pub async fn both(&self, sql: &str) -> anyhow::Result<String> {
-        let (mariadb, unum) = tokio::join!(self.mariadb.ask(sql), self.unum.ask(sql));
+        let (mariadb, unum) = tokio::join!(self.mariadb.query(sql), self.unum.query(sql));
         let (mariadb, unum) = (mariadb?.shown(), unum?.shown());
         let mut said = match mariadb == unum {
             true => format!("{sql}\n  both     {unum}"),
             false => format!("{sql}\n  MariaDB  {mariadb}\n  Unum     {unum}"),
         };
         if let Some((mysql, _)) = &self.witness {
-            let mysql = mysql.ask(sql).await?.shown();
+            let mysql = mysql.query(sql).await?.shown();
             let is_same = if mysql == unum { "MySQL    as Unum".to_owned() } else { format!("MySQL    {mysql}") };
             said.push_str(&format!("\n  {is_same}"));
         }

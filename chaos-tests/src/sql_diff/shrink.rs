@@ -11,8 +11,8 @@ use super::tree::{Dialect, Sort, Tree};
 const TRIES_MAX: usize = 150;
 
 /// Shrinks a failing case. Returns the smallest one found and its verdict.
-pub async fn shrink(court: &Runner, case: Case, verdict: Verdict) -> anyhow::Result<(Case, Verdict)> {
-    let (mut smallest, mut found) = whatever_the_order(court, case, verdict).await?;
+pub async fn shrink(runner: &Runner, case: Case, verdict: Verdict) -> anyhow::Result<(Case, Verdict)> {
+    let (mut smallest, mut found) = whatever_the_order(runner, case, verdict).await?;
     let mut tries = 0;
     let is_listed = |case: &Case, verdict: &Verdict| differences::listed(case, verdict).is_some();
     'smaller: loop {
@@ -25,7 +25,7 @@ pub async fn shrink(court: &Runner, case: Case, verdict: Verdict) -> anyhow::Res
             if tries > TRIES_MAX {
                 break 'smaller;
             }
-            let verdict = court.judge(&candidate).await?;
+            let verdict = runner.judge(&candidate).await?;
             // Do not shrink an unexplained failure into a known difference, unless it already contained that
             // difference.
             let slips =
@@ -42,10 +42,10 @@ pub async fn shrink(court: &Runner, case: Case, verdict: Verdict) -> anyhow::Res
 
 /// Ignores row order if the case still fails without it. Ordered cases shrink less, because substituting a subquery
 /// could leave the order underdetermined.
-async fn whatever_the_order(court: &Runner, case: Case, verdict: Verdict) -> anyhow::Result<(Case, Verdict)> {
+async fn whatever_the_order(runner: &Runner, case: Case, verdict: Verdict) -> anyhow::Result<(Case, Verdict)> {
     if let Case::Query { tree, ordered: true } = &case {
         let unordered = Case::Query { tree: tree.clone(), ordered: false };
-        let found = court.judge(&unordered).await?;
+        let found = runner.judge(&unordered).await?;
         if is_same_failure(&found, &verdict) {
             return Ok((unordered, found));
         }

@@ -55,7 +55,7 @@ impl Unum {
     ///
     /// # Errors
     /// Fails if Unum is unavailable. A rejected statement is not an error.
-    pub async fn ask(&self, sql: &str) -> anyhow::Result<Answer> {
+    pub async fn query(&self, sql: &str) -> anyhow::Result<Answer> {
         match self.client.query(sql).await {
             Ok(result) => Ok(match cells(&result) {
                 Ok(rows) => Answer::Rows(rows),

@@ -15,7 +15,7 @@ use crate::counter::counter;
 use crate::findings::{HIGH_COUNTER, evaluate, rows};
 use crate::harness::alertmanager::{Alertmanager, PROGRAM};
 use crate::harness::cluster::{Cluster, Process, Setup, binary, run, until, until_in};
-use crate::harness::host::{Mount, missing, tell};
+use crate::harness::host::{Mount, missing, print_line};
 use crate::webhook_receiver::Receiver;
 
 pub(super) const TRIAL: Trial = Trial {
@@ -81,7 +81,7 @@ impl Operator {
                 until_in(left, &format!("{name} is {status} at the {route}"), has_status).await?;
             }
         }
-        tell(&format!("{} {status} after {} s", names.join(" and "), started.elapsed().as_secs()));
+        print_line(&format!("{} {status} after {} s", names.join(" and "), started.elapsed().as_secs()));
         Ok(())
     }
 }
@@ -277,7 +277,7 @@ async fn restore(_: u64) -> anyhow::Result<()> {
     operator.hears(BOTH, "firing", &["lost"]).await?;
     cluster.kill(1)?;
     cluster.roll_back(1, &copy)?;
-    let replica = cluster.begin_anew(&[1])?;
+    let replica = cluster.recover(&[1])?;
     cluster.wait_until_answers(replica).await?;
     operator.hears(&[ALERTMANAGER], "resolved", &["lost"]).await?;
     operator.hears(BOTH, "firing", &["kept"]).await?;

@@ -11,7 +11,7 @@ use crate::faults::disk::{hold_syncs, traced};
 use crate::harness::cluster::{Cluster, until};
 use crate::harness::host::{Mount, missing};
 use crate::load::Load;
-use crate::violation::Promise;
+use crate::violation::Violation;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "disk",
@@ -169,7 +169,7 @@ async fn a_disk_without_a_reserve_ends_the_process_and_it_starts_again_with_all_
     cluster.spawn(1)?;
     cluster.wait_until_answers(1).await?;
     let found = read_counter(&cluster.client(1)?, "a").await?;
-    Promise::Lost.ensure(found >= acked, || format!("{found} after {acked} was acknowledged"))?;
+    Violation::Lost.ensure(found >= acked, || format!("{found} after {acked} was acknowledged"))?;
     assert!(found <= acked + 1, "{found} after {acked} was acknowledged");
     assert_eq!(cluster.stop(1)?, Some(0));
     disk.unmount()

@@ -12,7 +12,7 @@ use unum_client::{Change, Client};
 use super::trial::{Trial, case};
 use crate::counter::{counter_with, publisher};
 use crate::harness::cluster::{Cluster, until_in};
-use crate::harness::host::tell;
+use crate::harness::host::print_line;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "disk-use",
@@ -88,19 +88,19 @@ async fn what_was_removed_gives_back_disk_and_memory(_: u64) -> anyhow::Result<(
         ids.iter().map(|id| size(&cluster.member(*id).data_dir)).collect::<anyhow::Result<Vec<_>>>()
     };
     let empty = memory(&cluster)?;
-    tell(&format!("empty: {empty:?} KiB of memory, {:?} bytes of disk", disk(&cluster)?));
+    print_line(&format!("empty: {empty:?} KiB of memory, {:?} bytes of disk", disk(&cluster)?));
     let pushes = futures::stream::iter(0..LARGE_NODES).map(async |node| {
         publisher(&client, &format!("n{node}")).push_whole(counter_with(node as i64, LARGE_BYTES)).await.map(drop)
     });
     pushes.buffer_unordered(AT_ONCE).try_collect::<()>().await?;
-    tell(&format!("full: {:?} KiB of memory, {:?} bytes of disk", memory(&cluster)?, disk(&cluster)?));
+    print_line(&format!("full: {:?} KiB of memory, {:?} bytes of disk", memory(&cluster)?, disk(&cluster)?));
     let leader = cluster.leader(1).await?;
     let restarted = 1 + leader % 3;
     assert_eq!(cluster.stop(restarted)?, Some(0));
     cluster.spawn(restarted)?;
     cluster.wait_until_answers(restarted).await?;
     let peak = peak_kib(&cluster, restarted)?;
-    tell(&format!(
+    print_line(&format!(
         "replica {restarted} was restarted: {:?} KiB of memory, it had {peak} at the most",
         memory(&cluster)?
     ));
@@ -112,7 +112,7 @@ async fn what_was_removed_gives_back_disk_and_memory(_: u64) -> anyhow::Result<(
     // The new replica must also apply the entries after the snapshot.
     let answers = async || cluster.answers(joins).await.then_some(());
     until_in(GIVEN_BACK_WITHIN, "the new replica has all", answers).await?;
-    tell(&format!(
+    print_line(&format!(
         "replica {joins} got a raft snapshot: the leader had {} KiB at the most instead of {serving}, and it had {} at the most, then {}",
         peak_kib(&cluster, leader)?,
         peak_kib(&cluster, joins)?,
@@ -128,7 +128,7 @@ async fn what_was_removed_gives_back_disk_and_memory(_: u64) -> anyhow::Result<(
     until_in(GIVEN_BACK_WITHIN, "all nodes are down", are_down).await?;
     let reaped =
         client.change(Change::ReapNodes { node_type: Some("test".parse()?), down_for: Duration::ZERO }).await?;
-    tell(&reaped);
+    print_line(&reaped);
     let started = Instant::now();
     let is_given_back = async || {
         let metric = |id, name| cluster.metric(id, name);
@@ -143,7 +143,7 @@ async fn what_was_removed_gives_back_disk_and_memory(_: u64) -> anyhow::Result<(
     };
     let given_back = until_in(GIVEN_BACK_WITHIN, "disk and memory are given back", is_given_back).await;
     let seconds = started.elapsed().as_secs();
-    tell(&format!(
+    print_line(&format!(
         "{seconds} s after it was emptied: {:?} KiB of memory, {:?} bytes of disk",
         memory(&cluster)?,
         disk(&cluster)?
@@ -185,7 +185,7 @@ async fn the_directory_does_not_grow_with_the_number_of_pushes(_: u64) -> anyhow
             largest = largest.max(size(&cluster.member(id).data_dir)?);
         }
         sizes.push(largest);
-        tell(&format!(
+        print_line(&format!(
             "{} pushes in {} s: the largest directory has {} KiB; the most that was live (catalog and log) is {} KiB",
             part * PUSHES / 4,
             started.elapsed().as_secs(),
@@ -194,7 +194,7 @@ async fn the_directory_does_not_grow_with_the_number_of_pushes(_: u64) -> anyhow
         ));
     }
     let (first_half, second_half) = (sizes[..4].iter().max(), sizes[4..].iter().max());
-    tell(&format!("largest in the first {PUSHES}: {first_half:?} bytes, in the next {PUSHES}: {second_half:?}"));
+    print_line(&format!("largest in the first {PUSHES}: {first_half:?} bytes, in the next {PUSHES}: {second_half:?}"));
     let largest = *sizes.iter().max().expect("eight sizes") as f64;
     assert!(largest <= 8.0 * live_max, "{largest} bytes for {live_max} live ones");
     Ok(())

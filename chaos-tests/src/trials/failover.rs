@@ -12,7 +12,7 @@ use unum_client::{Change, Client};
 use super::trial::{Trial, case};
 use crate::counter::{counter, publisher, read_counter};
 use crate::harness::cluster::{Cluster, until};
-use crate::harness::host::tell;
+use crate::harness::host::print_line;
 use crate::load::Load;
 
 pub(super) const TRIAL: Trial = Trial {
@@ -40,7 +40,7 @@ fn percentile(sorted: &[u128], percent: usize) -> u128 {
 
 fn show(what: &str, mut times_ms: Vec<u128>) {
     times_ms.sort_unstable();
-    tell(&format!(
+    print_line(&format!(
         "{what}: p50 {} ms, p90 {} ms, p99 {} ms, max {} ms of {}",
         percentile(&times_ms, 50),
         percentile(&times_ms, 90),
@@ -82,7 +82,7 @@ async fn kill_leaders(kills: usize, clients: usize) -> anyhow::Result<(Vec<u128>
     for id in 1..=3 {
         tally.check(&cluster.client(id)?).await?;
     }
-    tell(&format!("meanwhile {} pushes and {} reads, none failed", tally.pushes, tally.reads));
+    print_line(&format!("meanwhile {} pushes and {} reads, none failed", tally.pushes, tally.reads));
     Ok((reads, pushes))
 }
 
@@ -128,7 +128,7 @@ async fn planned_stops(times: usize) -> anyhow::Result<Vec<(Duration, Duration)>
 }
 
 async fn a_planned_stop_hands_the_lead_over_and_no_request_fails(_: u64) -> anyhow::Result<()> {
-    tell(&format!("longest push and read: {:?}", planned_stops(2).await?));
+    print_line(&format!("longest push and read: {:?}", planned_stops(2).await?));
     Ok(())
 }
 
@@ -175,7 +175,7 @@ async fn the_lead_moves_while_all_replicas_are_pushed_to_and_no_push_waits(_: u6
     for pusher in pushing {
         longest = longest.max(pusher.await??);
     }
-    tell(&format!("longest push {longest:?}"));
+    print_line(&format!("longest push {longest:?}"));
     // A deadlock would last for the five-second batch timeout.
     assert!(longest < Duration::from_millis(2_500), "a push took {longest:?}");
     Ok(())
@@ -193,7 +193,7 @@ async fn a_rolling_restart_under_load_fails_no_read_and_loses_no_push(_: u64) ->
         cluster.wait_until_answers(id).await?;
     }
     let tally = load.stop().await?;
-    tell(&format!(
+    print_line(&format!(
         "{} pushes, {} reads, longest push {:?}, longest read {:?}",
         tally.pushes, tally.reads, tally.longest_push, tally.longest_read
     ));
@@ -212,7 +212,7 @@ async fn no_false_election_in_ten_minutes_of_full_load(_: u64) -> anyhow::Result
     tokio::time::sleep(Duration::from_secs(60 * MINUTES)).await;
     let after = term(&client).await?;
     let tally = load.stop().await?;
-    tell(&format!(
+    print_line(&format!(
         "{} pushes and {} reads in {MINUTES} minutes, longest push {:?}, longest read {:?}, term {before} to {after}",
         tally.pushes, tally.reads, tally.longest_push, tally.longest_read
     ));

@@ -12,7 +12,7 @@ use super::sources::{load, prepare, start_agent};
 use super::trial::{Trial, cannot_run, case};
 use crate::harness::cluster::{Cluster, Process, binary, run, until};
 use crate::harness::databases::{self, Database, Kind};
-use crate::harness::host::tell;
+use crate::harness::host::print_line;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "fleet",
@@ -93,7 +93,7 @@ async fn record(_: u64) -> anyhow::Result<()> {
             "--seconds",
             RECORDED_SECONDS,
         ];
-        tell(&format!("{node}: {}", unum(args.map(str::to_owned).into()).await?.trim()));
+        print_line(&format!("{node}: {}", unum(args.map(str::to_owned).into()).await?.trim()));
         anyhow::Ok(())
     });
     tokio::select! {
@@ -124,7 +124,7 @@ async fn cost_per_reading(_: u64) -> anyhow::Result<()> {
         let metrics: Vec<_> = cluster.members.iter().map(|member| member.http_addr.as_str()).collect();
         let (endpoints, metrics) = (cluster.endpoints().join(","), metrics.join(","));
         let args = format!("--nodes 200 --seconds 60 --select-rate 0 --endpoints {endpoints} --metrics {metrics}");
-        tell(&format!("{node}: {}", unum(replay_args(&[node], &args)?).await?.trim()));
+        print_line(&format!("{node}: {}", unum(replay_args(&[node], &args)?).await?.trim()));
     }
     Ok(())
 }

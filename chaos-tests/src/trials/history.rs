@@ -8,9 +8,9 @@ use anyhow::{Context, ensure};
 use super::trial::{Trial, cannot_run, case};
 use crate::faults::disk::cut_power;
 use crate::harness::cluster::{Cluster, Process, Setup, binary, free_address, run, until};
-use crate::harness::host::{missing, tell};
+use crate::harness::host::{missing, print_line};
 use crate::sample_model::{Model, samples_where};
-use crate::violation::Promise;
+use crate::violation::Violation;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "history",
@@ -40,7 +40,7 @@ async fn power_loss(_: u64) -> anyhow::Result<()> {
         }
     }
     let lost = samples_where(&model.client, "is_lost").await?;
-    Promise::Lost.ensure(lost.is_empty(), || format!("acknowledged samples {lost:?} were declared lost"))
+    Violation::Lost.ensure(lost.is_empty(), || format!("acknowledged samples {lost:?} were declared lost"))
 }
 
 async fn spark_reads_two_clusters_from_s3(_: u64) -> anyhow::Result<()> {
@@ -79,6 +79,6 @@ async fn spark_reads_two_clusters_from_s3(_: u64) -> anyhow::Result<()> {
     let Some(result) = result else { anyhow::bail!("{}{}", output.stdout, output.stderr) };
     let found: BTreeMap<String, (usize, i64)> = serde_json::from_str(result)?;
     ensure!(found == expected, "Spark found {found:?} instead of {expected:?}");
-    tell(&format!("Spark's totals of {} samples from two clusters equal the model's", found.len()));
+    print_line(&format!("Spark's totals of {} samples from two clusters equal the model's", found.len()));
     Ok(())
 }

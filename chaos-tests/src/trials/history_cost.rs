@@ -13,7 +13,7 @@ use super::sources::{load, prepare, start_agent};
 use super::trial::{Trial, cannot_run, case};
 use crate::harness::cluster::{Cluster, Process, binary, run, until, until_in};
 use crate::harness::databases::{self, Database, Kind};
-use crate::harness::host::tell;
+use crate::harness::host::print_line;
 use crate::harness::third_party::export_history;
 use crate::sample_model::number;
 
@@ -70,7 +70,7 @@ async fn disk_per_day(_: u64) -> anyhow::Result<()> {
         sizes = hour => sizes?,
     };
     let [database, host, idle] = [database - idle, host - idle, idle].map(|bytes| 24.0 * bytes as f64 / 1e6);
-    tell(&format!("MB per day: MariaDB {database:.1}, host {host:.1}, a replica's own node {idle:.1}"));
+    print_line(&format!("MB per day: MariaDB {database:.1}, host {host:.1}, a replica's own node {idle:.1}"));
     Ok(())
 }
 
@@ -107,7 +107,7 @@ async fn one_node_for_a_day(_: u64) -> anyhow::Result<()> {
     pushes.kill()?;
     sealed_bytes(&cluster, 24).await?;
     let directory = cluster.dir().join("export");
-    tell(export_history(&cluster, &directory)?.trim());
+    print_line(export_history(&cluster, &directory)?.trim());
 
     let sql = "SELECT sampled_at, cpu, memory FROM history.node_info WHERE node_id = 'n000500'";
     let query = async || {
@@ -119,7 +119,7 @@ async fn one_node_for_a_day(_: u64) -> anyhow::Result<()> {
         ON sample_id BETWEEN first_sample_id AND last_sample_id WHERE node_id = 'n000500'";
     let output = run(Path::new("python3"), &["-c", TIME_DUCKDB, &directory.to_string_lossy(), sql], "")?;
     let duckdb_s = output.stdout.trim().strip_prefix("1440 ").with_context(|| format!("{output:?}"))?.parse::<f64>()?;
-    tell(&format!("one node's day among 1,000: Unum {:.1} ms, DuckDB {:.1} ms", 1e3 * unum_s, 1e3 * duckdb_s));
+    print_line(&format!("one node's day among 1,000: Unum {:.1} ms, DuckDB {:.1} ms", 1e3 * unum_s, 1e3 * duckdb_s));
     Ok(())
 }
 
@@ -142,7 +142,7 @@ async fn report_by_size(_: u64) -> anyhow::Result<()> {
         let args = ["report", "--endpoints", &cluster.member(1).addr, "--from", &times[0], "--to", &times[59]];
         let seconds = median_s(async || unum(args.map(str::to_owned).into()).await.map(drop), 1).await?;
         let resident = cluster.metric(1, "process_resident_memory_bytes").unwrap_or_default() / 1e6;
-        tell(&format!("{nodes} databases: report {seconds:.1} s, block {bytes} bytes, replica {resident:.0} MB"));
+        print_line(&format!("{nodes} databases: report {seconds:.1} s, block {bytes} bytes, replica {resident:.0} MB"));
     }
     Ok(())
 }

@@ -7,8 +7,8 @@ use unum_client::{CertificateRequest, Certificates, Client, EnrolmentToken, Erro
 
 use super::trial::{Trial, case};
 use crate::counter::{counter, publisher};
-use crate::harness::cluster::{Authority, Cluster, PATIENCE, Setup, until};
-use crate::harness::host::tell;
+use crate::harness::cluster::{Authority, Cluster, Setup, WAIT_TIMEOUT, until};
+use crate::harness::host::print_line;
 use crate::load::Load;
 
 pub(super) const TRIAL: Trial = Trial {
@@ -77,7 +77,7 @@ async fn change_hands(rounds: u64) -> anyhow::Result<()> {
     for id in 1..=3 {
         tally.check(&cluster.client(id)?).await?;
     }
-    tell(&format!(
+    print_line(&format!(
         "{rounds} leaders died while certificates were made, renewed, replaced and revoked: {} pushes and {} reads, none failed; the \
          longest push took {:?}; who was revoked was cut off after {longest:?} at most",
         tally.pushes, tally.reads, tally.longest_push
@@ -96,7 +96,7 @@ struct Changes<'a> {
 impl Changes<'_> {
     fn client_of(&self, who: &str) -> anyhow::Result<Client> {
         let certificates = self.authority.certificates(who)?;
-        Ok(Client::builder(self.endpoints.clone()).timeout(PATIENCE).certificates(Some(certificates)).build()?)
+        Ok(Client::builder(self.endpoints.clone()).timeout(WAIT_TIMEOUT).certificates(Some(certificates)).build()?)
     }
 
     /// Enrolls an agent with a single-use token, and checks that a second use fails.
@@ -105,7 +105,8 @@ impl Changes<'_> {
         let token = self.root.create_enrolment_token(&whom, Duration::from_secs(60), 1).await?;
         let token: EnrolmentToken = token.parse()?;
         let newcomer = Certificates::of_newcomer(token.authority)?;
-        let client = Client::builder(self.endpoints.clone()).timeout(PATIENCE).certificates(Some(newcomer)).build()?;
+        let client =
+            Client::builder(self.endpoints.clone()).timeout(WAIT_TIMEOUT).certificates(Some(newcomer)).build()?;
         let of = |name: &str| -> anyhow::Result<_> {
             let node = NodeKey::parse("test", &format!("{name}_{}", self.round))?;
             Ok(CertificateRequest::of_node(node, &PUBLIC_KEY))

@@ -7,8 +7,8 @@ use unum_client::{Client, Error};
 use super::trial::{Trial, case};
 use crate::counter::{counter, publisher, read_counter};
 use crate::harness::cluster::{Cluster, binary, run};
-use crate::harness::host::tell;
-use crate::violation::Promise;
+use crate::harness::host::print_line;
+use crate::violation::Violation;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "load",
@@ -57,8 +57,8 @@ async fn hostile_queries_do_not_cost_the_group_its_leader(_: u64) -> anyhow::Res
     assert_eq!(cluster.leader(leader).await?, leader);
     // And the threads of queries are free again.
     let found = read_counter(&client, "w").await?;
-    Promise::Lost.ensure(found == pushes, || format!("{found} after {pushes} was acknowledged"))?;
-    tell(&format!("{pushes} pushes beside six hostile queries on three replicas in {} s", time.as_secs()));
+    Violation::Lost.ensure(found == pushes, || format!("{found} after {pushes} was acknowledged"))?;
+    print_line(&format!("{pushes} pushes beside six hostile queries on three replicas in {} s", time.as_secs()));
     Ok(())
 }
 

@@ -4,12 +4,12 @@
 //! by construct.
 
 use super::trial::{Trial, cannot_run, case};
-use crate::harness::host::tell;
+use crate::harness::host::print_line;
 use crate::sql_diff;
 use crate::sql_diff::generate::Kind;
 use crate::sql_diff::runner::Runner;
 use crate::sql_diff::{Options, mariadb};
-use crate::violation::Promise;
+use crate::violation::Violation;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "mysql",
@@ -32,14 +32,14 @@ const REFUSED_MAX: usize = 10;
 
 async fn agree(kind: Kind, cases: usize, nodes: usize, seed: u64) -> anyhow::Result<()> {
     cannot_run(mariadb::unavailable())?;
-    let court = Runner::open("unumd", nodes).await?;
-    let report = sql_diff::run(&court, &Options { cases, seed, kind }).await?;
+    let runner = Runner::open("unumd", nodes).await?;
+    let report = sql_diff::run(&runner, &Options { cases, seed, kind }).await?;
     let counts = &report.counts;
-    tell(&counts.to_string());
+    print_line(&counts.to_string());
     let is_at_most = |count: usize, of_a_thousand: usize| count * 1000 <= of_a_thousand * counts.total();
     let refused = counts.unum_refuses + counts.late;
     let is_kept = counts.wrong + counts.broken == 0 && is_at_most(refused, REFUSED_MAX);
-    Promise::WrongRows.ensure(is_kept, || report.text())
+    Violation::WrongRows.ensure(is_kept, || report.text())
 }
 
 async fn expressions_on_one_node(seed: u64) -> anyhow::Result<()> {

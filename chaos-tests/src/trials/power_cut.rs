@@ -10,9 +10,9 @@ use super::trial::{Trial, cannot_run, case};
 use crate::counter::read_counter;
 use crate::faults::disk::cut_power;
 use crate::harness::cluster::{Cluster, Setup, until};
-use crate::harness::host::{missing, tell};
+use crate::harness::host::{missing, print_line};
 use crate::load::Load;
-use crate::violation::Promise;
+use crate::violation::Violation;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "power-cut",
@@ -53,7 +53,7 @@ async fn cuts(size: u64, cuts: i64) -> anyhow::Result<()> {
         for (node, value) in acked {
             for id in &all {
                 let found = read_counter(&cluster.client(*id)?, &node).await?;
-                Promise::Lost.ensure(found >= value, || {
+                Violation::Lost.ensure(found >= value, || {
                     format!("cut {cut}: replica {id} has {found} of {node}, acknowledged was {value}")
                 })?;
             }
@@ -63,7 +63,7 @@ async fn cuts(size: u64, cuts: i64) -> anyhow::Result<()> {
     for id in &all {
         anyhow::ensure!(cluster.stop(*id)? == Some(0), "replica {id} does not stop");
     }
-    tell(&format!("{cuts} power cuts of {size} voter(s): {checked} acknowledged pushes, none lost"));
+    print_line(&format!("{cuts} power cuts of {size} voter(s): {checked} acknowledged pushes, none lost"));
     Ok(())
 }
 

@@ -8,10 +8,10 @@ use rand::prelude::*;
 
 use super::trial::{Trial, cannot_run, case};
 use crate::harness::cluster::{Cluster, Setup};
-use crate::harness::host::tell;
+use crate::harness::host::print_line;
 use crate::harness::rollouts::{Applied, JournaledFleet, first, until_rows, until_state};
 use crate::scenarios::planted::VARIABLE;
-use crate::violation::Promise;
+use crate::violation::Violation;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "rollout-chaos",
@@ -70,7 +70,7 @@ async fn run(setup: Setup, seed: u64, harmed: &[Option<usize>]) -> anyhow::Resul
             cluster.spawn(leader)?;
             cluster.wait_until_answers(leader).await?;
         };
-        tell(&format!("{value}, with {kills} leaders and agents killed: {verdict}"));
+        print_line(&format!("{value}, with {kills} leaders and agents killed: {verdict}"));
         if harmed.is_none() {
             current = value;
         }
@@ -87,17 +87,17 @@ fn check(journal: &[Applied], id: u64, harmed: Option<usize>, final_value: &str)
         NODES.map(|node| journal.iter().find(|line| line.change == id && line.node == node).map(|line| line.at_s));
     for (index, pair) in times.windows(2).enumerate() {
         let has_passed = |next_s: f64| harmed != Some(index) && pair[0].is_some_and(|at_s| next_s - at_s >= BAKE_S);
-        Promise::Torn
+        Violation::Torn
             .ensure(pair[1].is_none_or(has_passed), || format!("stage {} was skipped: {journal:?}", index + 1))?;
     }
     ensure!(times[harmed.unwrap_or(NODES.len() - 1)].is_some(), "the rollout ended early: {journal:?}");
     let rollbacks: BTreeSet<_> = journal.iter().map(|line| line.change).filter(|change| *change > id).collect();
-    Promise::Lost.ensure(rollbacks.len() == usize::from(harmed.is_some()), || {
+    Violation::Lost.ensure(rollbacks.len() == usize::from(harmed.is_some()), || {
         format!("a rollback is lost or repeated: {journal:?}")
     })?;
     for node in NODES {
         let value = journal.iter().rfind(|line| line.node == node).map_or("initial", |line| &line.value);
-        Promise::Lost
+        Violation::Lost
             .ensure(value == final_value, || format!("{node} has {value} instead of {final_value}: {journal:?}"))?;
     }
     Ok(())

@@ -13,7 +13,7 @@ use unum_client::Client;
 use super::trial::{Trial, cannot_run, case};
 use crate::harness::cluster::{Cluster, Process, binary, signal, until};
 use crate::harness::databases::{self, Database, Kind, Running};
-use crate::harness::host::tell;
+use crate::harness::host::print_line;
 use crate::harness::rollouts::{first, sample_quickly, until_rows, until_sampled, until_state};
 
 pub(super) const TRIAL: Trial = Trial {
@@ -94,7 +94,7 @@ async fn all_rounds(engine: &'static Engine) -> anyhow::Result<()> {
         }
         correct[3] += usize::from(fleet.completes(200 + round, 1).await?);
         correct[4] += usize::from(fleet.completes(300 + round, SURGE).await?);
-        tell(&format!(
+        print_line(&format!(
             "correct of {round} (planner, timeout, connections, harmless, harmless in a surge): {correct:?}"
         ));
     }
@@ -123,7 +123,7 @@ impl Fleet {
             format!("endpoints = {:?}\nstate_dir = {:?}\n", cluster.endpoints(), cluster.dir().join("agent"));
         for node in 1..=nodes {
             let server = Database::start(engine.kind, engine.options).await?;
-            server.ask(engine.setup)?;
+            server.query(engine.setup)?;
             let (kind, user, path) = if engine.kind == Kind::Postgres {
                 ("postgres", "postgres", "/postgres")
             } else {
@@ -153,7 +153,7 @@ impl Fleet {
 
     fn values(&self, key: &str) -> anyhow::Result<Vec<String>> {
         let show = if self.engine.kind == Kind::Postgres { "SHOW " } else { "SELECT @@GLOBAL." };
-        self.servers.iter().map(|server| server.ask(&format!("{show}{key}"))).collect()
+        self.servers.iter().map(|server| server.query(&format!("{show}{key}"))).collect()
     }
 
     /// Starts a rollout once the previous one has left the reference period.
@@ -180,7 +180,7 @@ impl Fleet {
             let applied = "SELECT 1 FROM config_change_nodes WHERE state = 'needs restart'";
             until_rows(&self.client, applied, 0).await?;
         }
-        tell(&format!("{key} = {value}, after {} s: {verdict}", started.elapsed().as_secs()));
+        print_line(&format!("{key} = {value}, after {} s: {verdict}", started.elapsed().as_secs()));
         if !verdict.starts_with("roll") {
             self.client.query(&format!("ROLLBACK CHANGE {id} WAIT 1m")).await?;
         }
@@ -196,7 +196,7 @@ impl Fleet {
         self.statements_per_s.store(surge * STATEMENTS_PER_S, Ordering::Relaxed);
         let verdict = until_state(&self.client, id, &[]).await?;
         self.statements_per_s.store(STATEMENTS_PER_S, Ordering::Relaxed);
-        tell(&format!("{key} = {value} at {surge}x load, after {} s: {verdict}", started.elapsed().as_secs()));
+        print_line(&format!("{key} = {value} at {surge}x load, after {} s: {verdict}", started.elapsed().as_secs()));
         Ok(verdict.starts_with("completed") && self.values(key)?.iter().all(|own| *own == value))
     }
 
@@ -223,7 +223,7 @@ impl Fleet {
     async fn restart_canary(&mut self) -> anyhow::Result<()> {
         let server = &mut self.servers[0];
         signal(server.process_id().context("the server is not running")?, "INT")?;
-        let pid_file = server.place("data/postmaster.pid");
+        let pid_file = server.path("data/postmaster.pid");
         until("the server has stopped", async || (!std::fs::exists(&pid_file).ok()?).then_some(())).await?;
         server.serve(self.engine.options).await
     }

@@ -12,7 +12,7 @@ use tokio::io::AsyncWriteExt;
 use super::trial::{Trial, cannot_run, case};
 use crate::harness::cluster::{Cluster, Process, binary, until};
 use crate::harness::databases::{Database, Kind};
-use crate::harness::host::tell;
+use crate::harness::host::print_line;
 
 pub(super) const TRIAL: Trial =
     Trial { name: "sources", about: "the CPU cost of database sources", cases: &[case!(long 900 overhead_measured)] };
@@ -59,10 +59,10 @@ pub(super) fn prepare(kind: Kind, server: &Database) -> anyhow::Result<String> {
     let table = |number| {
         format!("CREATE TABLE app.t{number} (id SERIAL PRIMARY KEY, v INT); INSERT INTO app.t{number} VALUES (1, 1);")
     };
-    server.ask(&format!("CREATE SCHEMA app; {}", (0..TABLES).map(table).collect::<String>()))?;
-    server.ask(&(0..2 * TABLES).map(|number| statement(kind, number)).collect::<String>())?;
+    server.query(&format!("CREATE SCHEMA app; {}", (0..TABLES).map(table).collect::<String>()))?;
+    server.query(&(0..2 * TABLES).map(|number| statement(kind, number)).collect::<String>())?;
     if kind == Kind::Postgres {
-        server.ask("CREATE EXTENSION pg_stat_statements")?;
+        server.query("CREATE EXTENSION pg_stat_statements")?;
         return Ok(format!("postgres://postgres@{address}/postgres"));
     }
     Ok(format!("mysql://root@{address}"))
@@ -109,7 +109,7 @@ async fn measure(cluster: &Cluster, kind: Kind, server: &Database, url: &str) ->
     let (in_agent, in_database) = tokio::try_join!(percent(agent.id(), MONITORED), percent(database, MONITORED))?;
     let rows = rows(cluster, kind).await;
     ensure!(rows.is_some(), "{id} is no longer ok: {}", agent.log());
-    tell(&format!(
+    print_line(&format!(
         "{id}: {} rows; agent {in_agent:.2}% of a core, database {:.2}% ({baseline:.2}% without the agent, {in_database:.2}% with it)",
         rows.unwrap_or(0),
         in_database - baseline

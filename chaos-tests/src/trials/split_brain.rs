@@ -9,7 +9,7 @@ use super::trial::{Trial, case};
 use crate::checker::{Verdict, check};
 use crate::counter::{counter, publisher, read_counter};
 use crate::harness::cluster::{Cluster, binary, run, until};
-use crate::harness::host::tell;
+use crate::harness::host::print_line;
 use crate::scenarios::run::until_written;
 use crate::violation::BROKEN;
 use crate::workload::{Traffic, Workload};
@@ -42,7 +42,7 @@ async fn rollback_30_times(seed: u64) -> anyhow::Result<()> {
     for seed in seed..seed + 30 {
         reused += u32::from(fork(seed).await.with_context(|| format!("seed {seed}"))?);
     }
-    tell(&format!("{reused} of 30 runs reused the term of the lost writes"));
+    print_line(&format!("{reused} of 30 runs reused the term of the lost writes"));
     ensure!(reused >= 10, "too few runs reused a term");
     Ok(())
 }
@@ -124,7 +124,7 @@ async fn clones(_: u64) -> anyhow::Result<()> {
         std::fs::rename(original.copy_directory(id)?, &drill.member(id).data_dir)?;
     }
     original.start_all().await?;
-    drill.name_places();
+    drill.advertise_peer_addresses();
     (1..=3).try_for_each(|id| drill.spawn(id))?;
     let dropped = drill.client_of_all()?.with_timeout(Duration::from_secs(5)).query("DROP NODE a").await;
     ensure!(read_counter(&client, "a").await.ok() == Some(7), "{BROKEN}: a clone changed the original: {dropped:?}");
@@ -150,7 +150,7 @@ async fn recovery(_: u64) -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let old_id = cluster.client(3)?.status().await?.cluster_id.context("a cluster id")?.to_string();
     (1..=3).try_for_each(|id| cluster.kill(id))?;
-    let successor = cluster.begin_anew(&[3])?;
+    let successor = cluster.recover(&[3])?;
     cluster.wait_until_answers(successor).await?;
     let (endpoint, unum) = (cluster.member(successor).addr.clone(), binary("unum")?);
     let new_id = cluster.client(successor)?.status().await?.cluster_id.context("a cluster id")?.to_string();

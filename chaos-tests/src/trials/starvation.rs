@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::trial::{Trial, cannot_run, case};
 use crate::faults::process::pause;
 use crate::harness::cluster::Cluster;
-use crate::harness::host::tell;
+use crate::harness::host::print_line;
 use crate::load::Load;
 
 pub(super) const TRIAL: Trial = Trial {
@@ -50,8 +50,8 @@ async fn check_recovery(cluster: &mut Cluster, load: Load) -> anyhow::Result<()>
     let tally = load.stop().await?;
     cluster.wait_until_answers(FOLLOWER).await?;
     tally.check(&cluster.client(FOLLOWER)?).await?;
-    tell(&format!("{} pushes, none failed or lost", tally.pushes));
-    cluster.equal_states().await
+    print_line(&format!("{} pushes, none failed or lost", tally.pushes));
+    cluster.verify_equal_states().await
 }
 
 async fn replica_exits_and_recovers_after_a_raft_panic(_: u64) -> anyhow::Result<()> {
@@ -82,7 +82,7 @@ async fn starved_follower_catches_up(seed: u64) -> anyhow::Result<()> {
     }
     check_recovery(&mut cluster, load).await?;
     let snapshots = cluster.metric(FOLLOWER, "unum_raft_snapshots_installed_total").unwrap_or(0.0);
-    tell(&format!("{panics} Raft panics; {snapshots} snapshots installed since the follower's last start"));
+    print_line(&format!("{panics} Raft panics; {snapshots} snapshots installed since the follower's last start"));
     ensure!(panics > 0 || snapshots > 1.0, "the load was too low to make the follower install snapshots");
     Ok(())
 }

@@ -138,7 +138,7 @@ impl Case {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::violation::Promise;
+    use crate::violation::Violation;
 
     async fn holds(_: u64) -> anyhow::Result<()> {
         Ok(())
@@ -147,7 +147,7 @@ mod tests {
         anyhow::bail!("planted")
     }
     async fn breaks(_: u64) -> anyhow::Result<()> {
-        Err(Promise::Lost.broken("planted").context("after a while"))
+        Err(Violation::Lost.error("planted").context("after a while"))
     }
     async fn hangs(_: u64) -> anyhow::Result<()> {
         std::future::pending().await

@@ -12,7 +12,7 @@ use super::trial::{Trial, cannot_run, case};
 use crate::checker::{Verdict, check};
 use crate::harness::cluster::{Cluster, Process, Setup, binary, until};
 use crate::harness::fails_with;
-use crate::harness::host::tell;
+use crate::harness::host::print_line;
 use crate::harness::release::{Fixture, connection_flags, succeed};
 use crate::run_report::Covered;
 use crate::scenarios::planted;
@@ -147,9 +147,9 @@ impl Upgrade {
         self.verify_service().await?;
 
         let history = self.traffic.stop().await?;
-        self.cluster.equal_states().await.context(BROKEN)?;
+        self.cluster.verify_equal_states().await.context(BROKEN)?;
         let (verdict, covered) = (check(&history), Covered::of(&history));
-        tell(&format!(
+        print_line(&format!(
             "{} writes, {} reads, longest pause of writes {} ms: {verdict}",
             covered.writes, covered.reads, covered.longest_without_write_ms
         ));
@@ -249,7 +249,9 @@ impl Upgrade {
         self.cluster.kill(leader)?;
         let was_acknowledged = finalizing.await?.is_ok();
         let level = self.cluster.client_of_all()?.upgrade_status().await?.feature_level;
-        tell(&format!("killed the leader {delay:.0?} into finalizing: acknowledged {was_acknowledged}, level {level}"));
+        print_line(&format!(
+            "killed the leader {delay:.0?} into finalizing: acknowledged {was_acknowledged}, level {level}"
+        ));
         ensure!(!was_acknowledged || level == FeatureLevel::NEWEST, "{BROKEN}: the finalization was lost");
         self.cluster.spawn(leader)?;
         self.cluster.wait_until_answers(leader).await?;

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::trial::{Trial, case};
 use crate::counter::{counter, publisher, read_counter};
 use crate::harness::cluster::{Cluster, Setup, until};
-use crate::harness::host::tell;
+use crate::harness::host::print_line;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "wan",
@@ -49,7 +49,7 @@ async fn preset_is_stable_and_fails_over(_: u64) -> anyhow::Result<()> {
     cluster.kill(leader)?;
     let killed = Instant::now();
     node.push(counter(-1)).await?;
-    tell(&format!("first push {} ms after the leader was killed", killed.elapsed().as_millis()));
+    print_line(&format!("first push {} ms after the leader was killed", killed.elapsed().as_millis()));
     Ok(())
 }
 

@@ -117,7 +117,7 @@ impl DuplicatePush {
     }
 
     async fn send(&self, addr: &str, recorder: &Recorder) -> Outcome {
-        match tokio::time::timeout(TIMEOUT, self.ask(addr)).await {
+        match tokio::time::timeout(TIMEOUT, self.send_to(addr)).await {
             Ok(Ok(PushOutcome::Accepted { revision, .. })) => Outcome::Done { end_us: recorder.now_us(), revision },
             Ok(Ok(PushOutcome::Refused { message })) => Outcome::Refused { end_us: recorder.now_us(), why: message },
             // Disaster recovery can lose the base.
@@ -130,7 +130,7 @@ impl DuplicatePush {
         }
     }
 
-    async fn ask(&self, addr: &str) -> Result<PushOutcome, Outcome> {
+    async fn send_to(&self, addr: &str) -> Result<PushOutcome, Outcome> {
         let failed = |why: String| Outcome::Failed { why };
         let unknown = |why: String| Outcome::Unknown { why };
         let endpoint = Endpoint::from_shared(format!("http://{addr}")).map_err(|error| failed(error.to_string()))?;

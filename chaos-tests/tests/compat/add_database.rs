@@ -12,11 +12,8 @@ const PASSWORD: &str = "hush#/@:%?&";
 
 /// Makes PostgreSQL require a password of every role but the administrator.
 pub(crate) fn require_passwords(database: &Database) -> Result<()> {
-    std::fs::write(
-        database.place("data/pg_hba.conf"),
-        "host all postgres all trust\nhost all all all scram-sha-256\n",
-    )?;
-    database.ask("SELECT pg_reload_conf()").map(drop)
+    std::fs::write(database.path("data/pg_hba.conf"), "host all postgres all trust\nhost all all all scram-sha-256\n")?;
+    database.query("SELECT pg_reload_conf()").map(drop)
 }
 
 struct Host {
@@ -96,7 +93,7 @@ impl Host {
             let is_private = path.metadata()?.mode() & 0o077 == 0 && path.extension().unwrap() == "password";
             assert!(is_private || !std::fs::read_to_string(&path)?.contains("hush"), "{path:?}");
         }
-        assert!(!agent.log().contains("hush") && !std::fs::read_to_string(database.place("log"))?.contains("hush"));
+        assert!(!agent.log().contains("hush") && !std::fs::read_to_string(database.path("log"))?.contains("hush"));
         Ok(())
     }
 }
@@ -104,12 +101,13 @@ impl Host {
 #[tokio::test(flavor = "multi_thread")]
 async fn postgres_needs_one_script() -> Result<()> {
     let Some(database) = Database::start_current(Kind::Postgres, &[]).await? else { return Ok(()) };
-    database.ask(&format!("CREATE ROLE bare LOGIN PASSWORD '{PASSWORD}'"))?;
-    database.ask("CREATE SCHEMA ext; CREATE EXTENSION pg_stat_statements SCHEMA ext; CREATE TABLE open (id serial)")?;
-    database.ask("CREATE DATABASE closed")?;
-    database.ask_in("closed", r#"CREATE SCHEMA "A b"; CREATE TABLE "A b".closed (id serial)"#)?;
-    database.ask(r#"REVOKE CONNECT ON DATABASE closed FROM PUBLIC; ALTER DATABASE closed RENAME TO "a='b"" \c""#)?;
-    database.ask("ALTER SYSTEM SET log_statement = 'ddl'")?;
+    database.query(&format!("CREATE ROLE bare LOGIN PASSWORD '{PASSWORD}'"))?;
+    database
+        .query("CREATE SCHEMA ext; CREATE EXTENSION pg_stat_statements SCHEMA ext; CREATE TABLE open (id serial)")?;
+    database.query("CREATE DATABASE closed")?;
+    database.query_in("closed", r#"CREATE SCHEMA "A b"; CREATE TABLE "A b".closed (id serial)"#)?;
+    database.query(r#"REVOKE CONNECT ON DATABASE closed FROM PUBLIC; ALTER DATABASE closed RENAME TO "a='b"" \c""#)?;
+    database.query("ALTER SYSTEM SET log_statement = 'ddl'")?;
     require_passwords(&database)?;
     let (host, port) = (Host::start().await?, database.port);
     host.rejects(&format!("postgres://bare@127.0.0.1:{port}/none"), PASSWORD, "such as /postgres")?;
@@ -122,8 +120,8 @@ async fn postgres_needs_one_script() -> Result<()> {
 
 async fn mysql_family(kind: Kind, node_type: &str, more: &str) -> Result<()> {
     let Some(database) = Database::start_current(kind, &["--log-bin=bin"]).await? else { return Ok(()) };
-    let log = database.place("general");
-    database.ask(&format!(
+    let log = database.path("general");
+    database.query(&format!(
         "CREATE USER bare IDENTIFIED BY '{PASSWORD}'; CREATE DATABASE app; {more} \
          CREATE TABLE app.t (id INT AUTO_INCREMENT PRIMARY KEY, a INT, KEY by_a (a)); INSERT INTO app.t (a) VALUES (1); \
          SET GLOBAL general_log_file = '{log}', GLOBAL log_output = 'TABLE,FILE', GLOBAL general_log = ON"
@@ -138,7 +136,7 @@ async fn mysql_family(kind: Kind, node_type: &str, more: &str) -> Result<()> {
     host.adds(&database, node_type, "root", &proofs).await?;
     let log = std::fs::read_to_string(log)?;
     assert!(log.contains("GRANT PROCESS") && !log.contains("hush"));
-    assert!(!database.ask("SELECT Select_priv FROM mysql.user WHERE User = 'unum'")?.contains('Y'));
+    assert!(!database.query("SELECT Select_priv FROM mysql.user WHERE User = 'unum'")?.contains('Y'));
     Ok(())
 }
 
@@ -158,7 +156,7 @@ async fn valkey_needs_one_script_and_keeps_the_user() -> Result<()> {
     else {
         return Ok(());
     };
-    database.ask(&format!("ACL SETUSER bare on >{PASSWORD}"))?;
+    database.query(&format!("ACL SETUSER bare on >{PASSWORD}"))?;
     let host = Host::start().await?;
     host.rejects(&format!("redis://127.0.0.1:{}", database.port), PASSWORD, "redis://unum@")?;
     host.adds(&database, "redis", "default", &["cluster_config WHERE `key` = 'maxmemory'"]).await?;

@@ -17,7 +17,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::Value as Json;
 use unum_chaos_tests::harness::cluster::{binary, until};
-use unum_chaos_tests::harness::host::{is_there, skip, tell};
+use unum_chaos_tests::harness::host::{is_installed, print_line, skip};
 use unum_client::Program;
 use unum_client::config::file::{ConfigFile, Format};
 use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType};
@@ -76,7 +76,7 @@ impl Judge {
     }
 
     /// The file's settings as the real program reads them, or its rejection message.
-    fn ask(&mut self, kind: &str, path: &Path) -> anyhow::Result<Result<Said, String>> {
+    fn parse(&mut self, kind: &str, path: &Path) -> anyhow::Result<Result<Said, String>> {
         writeln!(self.to, "{kind} {}", path.display())?;
         let mut line = String::new();
         self.from.read_line(&mut line)?;
@@ -107,7 +107,7 @@ impl Postgres {
     const BIN: &str = "/usr/lib/postgresql/15/bin";
 
     async fn start() -> anyhow::Result<Option<Self>> {
-        if !Path::new(Self::BIN).exists() || !is_there("runuser") {
+        if !Path::new(Self::BIN).exists() || !is_installed("runuser") {
             skip("PostgreSQL's files, as PostgreSQL 15 is not installed");
             return Ok(None);
         }
@@ -345,7 +345,7 @@ struct Count {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn random_edits_apply_exactly_or_leave_the_file_unchanged() -> anyhow::Result<()> {
-    if !is_there("python3") || !Command::new("python3").args(["-c", "import yaml, tomllib"]).status()?.success() {
+    if !is_installed("python3") || !Command::new("python3").args(["-c", "import yaml, tomllib"]).status()?.success() {
         skip("there is no Python with tomllib and PyYAML");
         return Ok(());
     }
@@ -358,8 +358,8 @@ async fn random_edits_apply_exactly_or_leave_the_file_unchanged() -> anyhow::Res
     let has_crossplane =
         Command::new("python3").args(["-c", "import crossplane"]).stderr(Stdio::null()).status()?.success();
     let there = |shipped: &Shipped| {
-        let found =
-            shipped.path.exists() && (is_there(shipped.needs) || Path::new("/usr/sbin").join(shipped.needs).exists());
+        let found = shipped.path.exists()
+            && (is_installed(shipped.needs) || Path::new("/usr/sbin").join(shipped.needs).exists());
         let found = found
             && (shipped.kind != "postgresql" || postgres.is_some())
             && (shipped.kind != "nginx" || has_crossplane);
@@ -400,7 +400,7 @@ async fn random_edits_apply_exactly_or_leave_the_file_unchanged() -> anyhow::Res
         let entries: Vec<&ConfigEntry> = entries.iter().filter(known).collect();
         let entry = entries.choose(&mut rng).with_context(|| format!("{name} has no keys"))?;
         let value = value(&mut rng, shipped.kind, entry);
-        let before = match judge.ask(shipped.kind, &path)? {
+        let before = match judge.parse(shipped.kind, &path)? {
             Ok(said) => said,
             Err(why) => bail!("{name} as it is shipped: {why}"),
         };
@@ -419,7 +419,7 @@ async fn random_edits_apply_exactly_or_leave_the_file_unchanged() -> anyhow::Res
             Ok(_) => {
                 count.changed += 1;
                 let key = judged_key(shipped.kind, &entry.key);
-                match judge.ask(shipped.kind, &path)? {
+                match judge.parse(shipped.kind, &path)? {
                     // These programs also reject invalid values, which does not mean that the syntax is broken.
                     Err(_) if ["ssh", "redis"].contains(&shipped.kind) => {}
                     Err(why) if shipped.kind == "postgresql" && why.contains("invalid name syntax") => {}
@@ -446,7 +446,7 @@ async fn random_edits_apply_exactly_or_leave_the_file_unchanged() -> anyhow::Res
         }
     }
     for (name, Count { changed, refused }) in &counts {
-        tell(&format!("{name}: {changed} changed, {refused} refused"));
+        print_line(&format!("{name}: {changed} changed, {refused} refused"));
     }
     ensure!(faults.is_empty(), "{} faults:\n{}", faults.len(), faults.join("\n"));
     Ok(())

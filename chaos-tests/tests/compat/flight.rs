@@ -53,7 +53,7 @@ async fn flight_clients_authenticate_with_a_password() -> anyhow::Result<()> {
     let authority = dir.join("replicas-authority.pem");
     let authority = authority.to_string_lossy();
     third_party::python(SCRIPT, &["users", &format!("grpc+tls://{}", cluster.endpoints()[0]), &authority])?;
-    third_party::has_a_node(&cluster).await?;
+    third_party::wait_for_node(&cluster).await?;
     java(&cluster, &["correct: horses", &authority])
 }
 
@@ -63,8 +63,8 @@ async fn flight_client_survives_leader_failure() -> anyhow::Result<()> {
         return Ok(());
     }
     let mut cluster = Cluster::start(3).await?;
-    third_party::has_a_node(&cluster).await?;
+    third_party::wait_for_node(&cluster).await?;
     let command = ["python3", SCRIPT, "go-on"].map(str::to_owned);
-    eprintln!("{}", third_party::goes_on(&mut cluster, &command, |member| &member.addr).await?);
+    eprintln!("{}", third_party::verify_failover(&mut cluster, &command, |member| &member.addr).await?);
     Ok(())
 }

@@ -101,8 +101,8 @@ async fn a_secure_cluster_with_a_database_and_a_login_takes_eight_commands() -> 
             workstation.output(&format!("(cd cluster/replica-{number}; exec {command} 2>unumd.log) &"))?;
         } else {
             // A user waits for the replicas to start.
-            let patience = if command.starts_with("unum setup") { "" } else { " --timeout 2m" };
-            printed += &workstation.output(&(command + patience))?;
+            let timeout = if command.starts_with("unum setup") { "" } else { " --timeout 2m" };
+            printed += &workstation.output(&(command + timeout))?;
         }
     }
     let nodes = "SELECT node_type FROM nodes WHERE id LIKE 'db1%' AND status = 'up' ORDER BY 1";

@@ -51,7 +51,7 @@ fn assert_time_series(title: &str, result: &[Vec<String>]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn fleet_dashboard_shows_a_lock_queue_in_postgres() -> Result<()> {
     let Some(primary) = Database::start_current(Kind::Postgres, &[]).await? else { return Ok(()) };
-    primary.ask("CREATE EXTENSION IF NOT EXISTS pg_stat_statements; CREATE TABLE orders AS SELECT 1 AS id")?;
+    primary.query("CREATE EXTENSION IF NOT EXISTS pg_stat_statements; CREATE TABLE orders AS SELECT 1 AS id")?;
     let _standby = primary.replica().await?;
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let (client, certs) = (cluster.client(1)?, authority.issue("user/root")?);
@@ -100,7 +100,7 @@ async fn fleet_dashboard_shows_a_lock_queue_in_postgres() -> Result<()> {
         let result = until(title, async || {
             let result = source.query(sql, "'pg_1'").ok().filter(|result| result.iter().skip(1).any(is_expected));
             if result.is_none() {
-                primary.ask("SELECT txid_current()").ok()?;
+                primary.query("SELECT txid_current()").ok()?;
                 client.query("CREATE SAMPLE").await.ok()?;
             }
             result

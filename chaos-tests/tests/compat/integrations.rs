@@ -56,7 +56,7 @@ async fn python_package_is_linearizable_when_the_leader_is_killed() -> anyhow::R
     let path = format!("PYTHONPATH={ROOT}/client/python/src");
     let script = format!("{ROOT}/client/python/tests/failover.py");
     let command = ["env", &path, "python3", "-B", &script, &file].map(str::to_owned);
-    third_party::goes_on(&mut cluster, &command, |member| &member.http_addr).await?;
+    third_party::verify_failover(&mut cluster, &command, |member| &member.http_addr).await?;
     let history = op_log::load(Path::new(&file))?;
     assert!(history.len() > 100, "only {} operations", history.len());
     assert_eq!(checker::check(&history), Verdict::Valid);

@@ -78,7 +78,7 @@ async fn mysql_drivers_run_queries() -> anyhow::Result<()> {
 async fn mysql_drivers_authenticate_over_tls() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;
-    third_party::has_a_node(&cluster).await?;
+    third_party::wait_for_node(&cluster).await?;
     let root = cluster.client_of_all()?;
     root.query("CREATE USER ann IDENTIFIED BY 'correct: horses'").await?;
     root.query("GRANT reader TO ann").await?;
@@ -90,9 +90,9 @@ async fn mysql_drivers_authenticate_over_tls() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn mysql_drivers_survive_leader_failure() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
-    third_party::has_a_node(&cluster).await?;
+    third_party::wait_for_node(&cluster).await?;
     for program in programs() {
-        let told = third_party::goes_on(&mut cluster, &program.command, |member| &member.mysql_addr).await?;
+        let told = third_party::verify_failover(&mut cluster, &program.command, |member| &member.mysql_addr).await?;
         eprintln!("{}\n{told}", program.language);
     }
     Ok(())

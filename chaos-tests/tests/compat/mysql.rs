@@ -157,16 +157,16 @@ async fn postgresql_reads_rows_through_mysql_fdw() -> anyhow::Result<()> {
     let cluster = third_party::cluster_with_a_node().await?;
     let (host, port) = cluster.member(1).mysql_addr.split_once(':').expect("a port");
     let postgres = Database::start(Kind::Postgres, &[]).await?;
-    postgres.ask(&format!(
+    postgres.query(&format!(
         "CREATE EXTENSION mysql_fdw; \
          CREATE SERVER unum FOREIGN DATA WRAPPER mysql_fdw OPTIONS (host '{host}', port '{port}'); \
          CREATE USER MAPPING FOR postgres SERVER unum OPTIONS (username 'ann', password ''); \
          IMPORT FOREIGN SCHEMA unum LIMIT TO (nodes, replicas) FROM SERVER unum INTO public"
     ))?;
-    assert_eq!(postgres.ask("SELECT id, status FROM nodes WHERE node_type = 'unum'")?, "unum_1\tup");
-    assert_eq!(postgres.ask("SELECT count(*) FROM nodes")?, "1");
+    assert_eq!(postgres.query("SELECT id, status FROM nodes WHERE node_type = 'unum'")?, "unum_1\tup");
+    assert_eq!(postgres.query("SELECT count(*) FROM nodes")?, "1");
     // The subquery opens a second cursor on the same connection.
-    assert_eq!(postgres.ask("SELECT id, (SELECT max(r.id) FROM replicas r) FROM nodes")?, "unum_1\t1");
+    assert_eq!(postgres.query("SELECT id, (SELECT max(r.id) FROM replicas r) FROM nodes")?, "unum_1\t1");
     Ok(())
 }
 

@@ -16,7 +16,7 @@ async fn read(connection: &mut Conn) -> mysql_async::Result<i64> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_ends_when_it_does_in_mariadb() -> anyhow::Result<()> {
     let Some(server) = Database::start_current(Kind::Mariadb, &[]).await? else { return Ok(()) };
-    server.ask("CREATE DATABASE unum; CREATE TABLE unum.cluster_counter AS SELECT 'a' AS node_id, 0 AS value")?;
+    server.query("CREATE DATABASE unum; CREATE TABLE unum.cluster_counter AS SELECT 'a' AS node_id, 0 AS value")?;
     let cluster = Cluster::start(1).await?;
     let mut publisher = publisher(&cluster.client(1)?, "a");
     publisher.push(counter(0)).await?;
@@ -40,7 +40,7 @@ async fn a_snapshot_ends_when_it_does_in_mariadb() -> anyhow::Result<()> {
             connection.query_drop(format!("{before}; {START}")).await?;
             connections.push(connection);
         }
-        server.ask(&format!("UPDATE unum.cluster_counter SET value = {value}"))?;
+        server.query(&format!("UPDATE unum.cluster_counter SET value = {value}"))?;
         publisher.push(counter(value)).await?;
         let mut seen = Vec::new();
         for connection in &mut connections {

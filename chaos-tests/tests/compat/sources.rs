@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, run, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, run, until};
 use unum_chaos_tests::harness::databases;
 use unum_chaos_tests::harness::databases::{Database, Kind};
 use unum_chaos_tests::harness::host::skip;
@@ -36,9 +36,9 @@ impl Site {
             Database::start(Kind::Postgres, &[]),
             Database::start(Kind::Redis, &["--slowlog-log-slower-than", "50000", "--enable-debug-command", "yes"]),
         )?;
-        maria.ask(GRANTS)?;
+        maria.query(GRANTS)?;
         for statement in ["CREATE ROLE unum LOGIN", "GRANT pg_monitor TO unum", "CREATE EXTENSION pg_stat_statements"] {
-            postgres.ask(statement)?;
+            postgres.query(statement)?;
         }
         let dir = tempfile::tempdir()?;
         std::fs::write(dir.path().join("password"), "hush\n")?;
@@ -149,21 +149,21 @@ async fn different_databases_publish_into_common_tables() -> anyhow::Result<()> 
     // The agent follows the slow log through changes of destination and rotation.
     let logged = "SELECT COUNT(*) AS n FROM cluster_slow_query WHERE node_id = 'maria' AND query LIKE '%AS logged%'";
     let _ends_last = maria.begin("SELECT SLEEP(1.5) AS logged")?;
-    maria.ask("SELECT SLEEP(0.6) AS logged")?;
+    maria.query("SELECT SLEEP(0.6) AS logged")?;
     site.until_rows("both are there, whichever began first", logged, &["2"]).await?;
-    maria.ask("SET GLOBAL log_output = 'FILE'")?;
-    maria.ask("SELECT SLEEP(0.6) AS logged")?;
+    maria.query("SET GLOBAL log_output = 'FILE'")?;
+    maria.query("SELECT SLEEP(0.6) AS logged")?;
     site.until_rows("it is in the file", logged, &["3"]).await?;
-    let file = maria.place(&format!("data/{}", maria.ask("SELECT @@GLOBAL.slow_query_log_file")?));
+    let file = maria.path(&format!("data/{}", maria.query("SELECT @@GLOBAL.slow_query_log_file")?));
     std::fs::rename(&file, format!("{file}.1"))?;
-    maria.ask("FLUSH SLOW LOGS")?;
-    maria.ask("SELECT SLEEP(0.6) AS logged")?;
+    maria.query("FLUSH SLOW LOGS")?;
+    maria.query("SELECT SLEEP(0.6) AS logged")?;
     site.until_rows("it is in the next file", logged, &["4"]).await?;
-    maria.ask("SET GLOBAL log_output = 'TABLE'")?;
+    maria.query("SET GLOBAL log_output = 'TABLE'")?;
 
     // Lock waits use the databases' own session IDs.
-    maria.ask("CREATE TABLE app.t (a INT PRIMARY KEY, b INT) ENGINE = InnoDB; INSERT INTO app.t VALUES (1, 1)")?;
-    postgres.ask("CREATE TABLE t (a INT)")?;
+    maria.query("CREATE TABLE app.t (a INT PRIMARY KEY, b INT) ENGINE = InnoDB; INSERT INTO app.t VALUES (1, 1)")?;
+    postgres.query("CREATE TABLE t (a INT)")?;
     let _holds = (
         maria.begin("BEGIN; UPDATE app.t SET b = 2; SELECT SLEEP(100)")?,
         postgres.begin("BEGIN; LOCK TABLE t; SELECT pg_sleep(100)")?,
@@ -172,11 +172,11 @@ async fn different_databases_publish_into_common_tables() -> anyhow::Result<()> 
         // INNODB_TRX is never refreshed if it is polled more than ten times per second.
         until("one holds the row", async || {
             let sleeps = "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO = 'SELECT SLEEP(100)'";
-            maria.ask(sleeps).ok().filter(|id| !id.is_empty())
+            maria.query(sleeps).ok().filter(|id| !id.is_empty())
         })
         .await?,
         until("one holds the table", async || {
-            postgres.ask("SELECT pid FROM pg_locks WHERE mode = 'AccessExclusiveLock' AND granted AND relation = 't'::regclass").ok().filter(|id| !id.is_empty())
+            postgres.query("SELECT pid FROM pg_locks WHERE mode = 'AccessExclusiveLock' AND granted AND relation = 't'::regclass").ok().filter(|id| !id.is_empty())
         })
         .await?,
     );
@@ -189,24 +189,25 @@ async fn different_databases_publish_into_common_tables() -> anyhow::Result<()> 
     site.until_rows("the waits are there", waits, &[&expected[0], &expected[1]]).await?;
 
     // Counted by the databases themselves.
-    (0..7).try_for_each(|number| maria.ask(&format!("SELECT {number} AS seven")).map(drop))?;
-    (0..7).try_for_each(|number| postgres.ask(&format!("SELECT {number} + 1 AS seven")).map(drop))?;
+    (0..7).try_for_each(|number| maria.query(&format!("SELECT {number} AS seven")).map(drop))?;
+    (0..7).try_for_each(|number| postgres.query(&format!("SELECT {number} + 1 AS seven")).map(drop))?;
     let seven =
         "SELECT node_id, exec_count FROM cluster_statements_summary WHERE digest_text LIKE '%seven%' ORDER BY node_id";
     site.until_rows("statements are counted", seven, &["maria 7", "pg 7"]).await?;
 
     let settings = [
-        maria.ask("SELECT COUNT(*) FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_SCOPE <> 'SESSION ONLY'")?,
-        postgres.ask("SELECT count(*) FROM pg_settings")?,
+        maria
+            .query("SELECT COUNT(*) FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_SCOPE <> 'SESSION ONLY'")?,
+        postgres.query("SELECT count(*) FROM pg_settings")?,
     ];
     let counted =
         "SELECT COUNT(*) AS n FROM cluster_config WHERE node_id IN ('maria', 'pg') GROUP BY node_id ORDER BY node_id";
     site.until_rows("all settings are there", counted, &[&settings[0], &settings[1]]).await?;
-    let version = maria.ask("SELECT VERSION()")?;
+    let version = maria.query("SELECT VERSION()")?;
     let info = "SELECT version, process_memory > 10000000 AS big, process_threads > 1 AS threads, cpu IS NOT NULL AS host \
         FROM cluster_node_infos WHERE id = 'maria'";
     site.until_rows("its process is known", info, &[&format!("{version} 1 1 1")]).await?;
-    assert_eq!(agent.terminate(PATIENCE)?, Some(0));
+    assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }
 
@@ -241,10 +242,10 @@ async fn replication_topology_and_failures_are_published() -> anyhow::Result<()>
     site.until_rows("from whom", peers, &[&of(&site.maria), &of(&site.postgres), &of(&site.redis)]).await?;
 
     // MariaDB's replica stops on a conflicting statement. The other replicas lose their primary.
-    site.maria.ask("CREATE TABLE app.own (a INT PRIMARY KEY)")?;
-    let copied = async || maria.ask("INSERT INTO app.own VALUES (1)").ok();
+    site.maria.query("CREATE TABLE app.own (a INT PRIMARY KEY)")?;
+    let copied = async || maria.query("INSERT INTO app.own VALUES (1)").ok();
     until("the table is there", copied).await?;
-    site.maria.ask("INSERT INTO app.own VALUES (1)")?;
+    site.maria.query("INSERT INTO app.own VALUES (1)")?;
     site.postgres.kill()?;
     site.redis.kill()?;
     let broken = "SELECT node_id, is_running, error LIKE '%Duplicate entry ''?'' for key%' AS why FROM cluster_replication \
@@ -257,7 +258,7 @@ async fn replication_topology_and_failures_are_published() -> anyhow::Result<()>
 #[tokio::test(flavor = "multi_thread")]
 async fn set_config_is_verified_against_the_database() -> anyhow::Result<()> {
     let Some(mut site) = Site::start().await? else { return Ok(()) };
-    site.maria.ask("GRANT SUPER ON *.* TO unum@'%'")?;
+    site.maria.query("GRANT SUPER ON *.* TO unum@'%'")?;
     let agent = site.agent(&site.file(""))?;
     let known =
         "SELECT COUNT(*) > 100 AS n FROM cluster_config WHERE node_id IN ('maria', 'pg', 'redis') GROUP BY node_id";
@@ -268,7 +269,7 @@ async fn set_config_is_verified_against_the_database() -> anyhow::Result<()> {
         assert!(rows.len() == 1 && rows[0].contains(part), "{part:?} is not in {rows:?}");
     };
     done(&set("SET CONFIG mariadb max_connections = 123").await, "applied");
-    assert_eq!(site.maria.ask("SELECT @@GLOBAL.max_connections")?, "123");
+    assert_eq!(site.maria.query("SELECT @@GLOBAL.max_connections")?, "123");
     let note = "SELECT message LIKE '%max_connections will be lost when the database restarts%' AS n FROM cluster_sources WHERE node_id = 'maria'";
     site.until_rows("it is told that a restart forgets it", note, &["1"]).await?;
     done(&set("SET CONFIG mariadb innodb_page_size = 8192").await, "rejected");
@@ -277,7 +278,7 @@ async fn set_config_is_verified_against_the_database() -> anyhow::Result<()> {
         &set("SET CONFIG mariadb max_connections = 1").await,
         "adjusted the value to 10, so the previous value was restored",
     );
-    assert_eq!(site.maria.ask("SELECT @@GLOBAL.max_connections")?, "123");
+    assert_eq!(site.maria.query("SELECT @@GLOBAL.max_connections")?, "123");
 
     let dry_run = site.client.query("SET CONFIG postgres max_connections = 77 DRY RUN").await?.warnings.join("\n");
     for part in ["max_connections needs a restart", "ALTER SYSTEM ON PARAMETER max_connections"] {
@@ -285,33 +286,33 @@ async fn set_config_is_verified_against_the_database() -> anyhow::Result<()> {
     }
     // Without the privilege, the error names the grant. With it, the value is applied.
     done(&set("SET CONFIG postgres work_mem = '8MiB'").await, "GRANT ALTER SYSTEM ON PARAMETER work_mem TO unum");
-    site.postgres.ask("ALTER ROLE unum SUPERUSER")?;
+    site.postgres.query("ALTER ROLE unum SUPERUSER")?;
     done(&set("SET CONFIG postgres work_mem = '9MiB'").await, "applied");
-    assert_eq!(site.postgres.ask("SHOW work_mem")?, "9MB");
+    assert_eq!(site.postgres.query("SHOW work_mem")?, "9MB");
     done(&set("SET CONFIG postgres idle_in_transaction_session_timeout = '2m'").await, "applied");
-    assert_eq!(site.postgres.ask("SHOW idle_in_transaction_session_timeout")?, "2min");
+    assert_eq!(site.postgres.query("SHOW idle_in_transaction_session_timeout")?, "2min");
     done(&set("SET CONFIG postgres max_connections = 77").await, "needs restart");
     // A list is set as separate elements, not as one quoted name.
     done(&set("SET CONFIG postgres search_path = 'public, pg_catalog'").await, "applied");
-    assert_eq!(site.postgres.ask("SHOW search_path")?, "public, pg_catalog");
+    assert_eq!(site.postgres.query("SHOW search_path")?, "public, pg_catalog");
     done(&set("SET CONFIG postgres session_preload_libraries = 'auto_explain, pg_stat_statements'").await, "applied");
-    site.postgres.ask("SELECT 1")?;
+    site.postgres.query("SELECT 1")?;
     done(&set("SET CONFIG postgres TimeZone = 'Asia/Tokyo'").await, "applied");
 
     done(&set("SET CONFIG redis maxmemory = '64MiB'").await, "applied");
-    assert_eq!(site.redis.ask("CONFIG GET maxmemory")?, "maxmemory\n67108864");
-    let kept = std::fs::read_to_string(site.redis.place("redis.conf"))?;
+    assert_eq!(site.redis.query("CONFIG GET maxmemory")?, "maxmemory\n67108864");
+    let kept = std::fs::read_to_string(site.redis.path("redis.conf"))?;
     assert!(kept.contains("maxmemory 64mb"), "{kept}");
     done(&set("SET CONFIG redis maxmemory-policy = 'nonsense'").await, "rejected");
     site.postgres.kill()?;
     site.postgres.serve(&[]).await?;
-    assert_eq!(site.postgres.ask("SHOW max_connections")?, "77");
+    assert_eq!(site.postgres.query("SHOW max_connections")?, "77");
 
     // A change made while the agent is down is applied when it restarts.
-    assert_eq!(agent.terminate(PATIENCE)?, Some(0));
+    assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     site.rows("SET CONFIG mariadb max_connections = 124").await;
     let _agent = site.agent(&site.file(""))?;
-    let now = async || (site.maria.ask("SELECT @@GLOBAL.max_connections").ok()? == "124").then_some(());
+    let now = async || (site.maria.query("SELECT @@GLOBAL.max_connections").ok()? == "124").then_some(());
     until("it is set", now).await?;
     Ok(())
 }
@@ -347,7 +348,7 @@ async fn source_failures_are_isolated_and_the_agent_config_reloads() -> anyhow::
         .await?;
 
     // `--check` lists the available and missing tables.
-    site.maria.ask("REVOKE SELECT ON performance_schema.* FROM unum@'%'")?;
+    site.maria.query("REVOKE SELECT ON performance_schema.* FROM unum@'%'")?;
     std::fs::write(&path, &file)?;
     let checked = run(&binary("unum")?, &["agent", "--config", &path, "--check"], "")?;
     assert_eq!(checked.code, Some(0), "{checked:?}");
@@ -364,6 +365,6 @@ async fn source_failures_are_isolated_and_the_agent_config_reloads() -> anyhow::
     site.redis.kill()?;
     let checked = run(&binary("unum")?, &["agent", "--config", &path, "--check"], "")?;
     assert!(checked.code == Some(1) && checked.stdout.contains("FAILS: "), "{checked:?}");
-    assert_eq!(agent.terminate(PATIENCE)?, Some(0));
+    assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }

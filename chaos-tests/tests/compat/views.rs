@@ -7,7 +7,7 @@ use mysql_async::{Conn, Error, Row};
 use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::harness::cluster::{Cluster, binary, run};
 use unum_chaos_tests::harness::databases::{Database, Kind};
-use unum_chaos_tests::harness::host::{is_there, skip};
+use unum_chaos_tests::harness::host::{is_installed, skip};
 use unum_client::{DataType, Table};
 
 /// Both servers must answer each line alike. `cluster_t` has the columns `id`, `grp` and `note`.
@@ -97,7 +97,7 @@ async fn answer(connection: &mut Conn, sql: &str) -> Result<Vec<Vec<Option<Strin
 #[tokio::test(flavor = "multi_thread")]
 async fn behave_as_in_mysql() -> anyhow::Result<()> {
     let Some(server) = Database::start_current(Kind::Mysql, &[]).await? else { return Ok(()) };
-    server.ask(
+    server.query(
         "CREATE DATABASE unum; USE unum; CREATE TABLE t (id INT); CREATE TABLE cluster_t (id BIGINT, grp TEXT, note TEXT); \
          INSERT INTO cluster_t VALUES (1, 'a', 'x'), (2, 'b', 'x'), (3, 'a', 'x'), (4, 'c', 'x')",
     )?;
@@ -128,7 +128,7 @@ async fn behave_as_in_mysql() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn are_replicated_audited_dumped_and_backed_up() -> anyhow::Result<()> {
-    if !is_there("mariadb-dump") {
+    if !is_installed("mariadb-dump") {
         skip("mariadb-dump is not installed");
         return Ok(());
     }

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, until};
-use unum_chaos_tests::harness::host::{skip, tell};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
+use unum_chaos_tests::harness::host::{print_line, skip};
 use unum_chaos_tests::harness::hung_mount;
 use unum_chaos_tests::harness::hung_mount::HungMount;
 use unum_client::Client;
@@ -108,7 +108,7 @@ async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
     // Require only continued pushes, because the rate depends on the machine's load.
     until("it pushes", async || count(&client, sequence).await.filter(|now| *now > before + 5)).await?;
     let (now, bytes_now) = children(agent);
-    tell(&format!(
+    print_line(&format!(
         "{seconds} s: {} pushes, {processes} to {now} processes, {} to {} MiB",
         count(&client, sequence).await.unwrap_or(0) - before,
         bytes >> 20,
@@ -119,15 +119,15 @@ async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
     let lists = lists.expect("it runs");
     let (commands, _) = children(lists.id());
     assert!(commands <= 5, "{commands} processes of an agent whose command hangs");
-    assert_eq!(lists.terminate(PATIENCE)?, Some(0));
+    assert_eq!(lists.terminate(WAIT_TIMEOUT)?, Some(0));
     let began = Instant::now();
-    assert_eq!(running.take().expect("it runs").terminate(PATIENCE)?, Some(0));
+    assert_eq!(running.take().expect("it runs").terminate(WAIT_TIMEOUT)?, Some(0));
     assert!(began.elapsed() < END_LIMIT + BUSY, "it took {:?} to end", began.elapsed());
     // Leftover blocked children must not keep the next agent from acquiring the lease.
     running = Some(spawn()?);
     let epoch = count(&client, sequence).await;
     until("the next agent pushes", async || count(&client, sequence).await.filter(|now| Some(*now) != epoch)).await?;
-    assert_eq!(running.take().expect("it runs").terminate(PATIENCE)?, Some(0));
+    assert_eq!(running.take().expect("it runs").terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }
 
@@ -176,7 +176,7 @@ async fn sighup_reloads_the_agents_files() -> anyhow::Result<()> {
     std::fs::write(&file, "level = 2\n")?;
     agent.signal("HUP")?;
     until("the second value is there", async || count(&client, level).await.filter(|level| *level == 2)).await?;
-    assert_eq!(agent.terminate(PATIENCE)?, Some(0));
+    assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }
 
@@ -225,6 +225,6 @@ async fn command_output_is_published_as_tables() -> anyhow::Result<()> {
     until("what is mended is a table", async || count(&client, odd).await.filter(|b| *b == 2)).await?;
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE table_name = 'odd'";
     until("and is told no more", async || count(&client, told).await.filter(|rows| *rows == 0)).await?;
-    assert_eq!(agent.terminate(PATIENCE)?, Some(0));
+    assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }

@@ -224,7 +224,7 @@ async fn restore_accepts_a_fresh_volume() -> anyhow::Result<()> {
 async fn an_old_member_waits_for_a_slow_successor_before_it_serves_clients() -> anyhow::Result<()> {
     let (mut cluster, _authority) = Cluster::start_secured(3).await?;
     (1..=3).try_for_each(|id| cluster.kill(id))?;
-    let successor = cluster.begin_anew(&[1, 2, 3])?;
+    let successor = cluster.recover(&[1, 2, 3])?;
     cluster.wait_until_answers(successor).await?;
 
     cluster.signal(successor, "STOP")?;

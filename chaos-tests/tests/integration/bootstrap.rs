@@ -141,9 +141,9 @@ async fn client_rejects_a_different_cluster_at_the_same_address() -> anyhow::Res
     let endpoint = cluster.member(1).addr.clone();
     let args = ["agent", "--node-type", "tikv", "--id", "1", "--interval", "50ms", "--endpoints", &endpoint];
     let mut agent = Process::spawn(&binary("unum")?, &args.map(str::to_owned), &cluster.dir().join("agent.log"))?;
-    let is_there =
+    let is_published =
         async || client.query("SELECT 1 FROM nodes WHERE id = '1'").await.is_ok_and(|rows| rows.row_count() == 1);
-    until("the agent pushes", async || is_there().await.then_some(())).await?;
+    until("the agent pushes", async || is_published().await.then_some(())).await?;
 
     cluster.kill(1)?;
     std::fs::remove_dir_all(&cluster.member(1).data_dir)?;

@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
-use unum_chaos_tests::harness::cluster::{Authority, Cluster, PATIENCE, Process, Setup, binary, run, until};
+use unum_chaos_tests::harness::cluster::{Authority, Cluster, Process, Setup, WAIT_TIMEOUT, binary, run, until};
 use unum_client::{Certificates, Client, Error};
 use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire::replica_client::ReplicaClient;
@@ -20,7 +20,7 @@ use unum_proto::wire::{PromisedRequest, RaftMessage};
 const TRIES_FOR: Duration = Duration::from_secs(2);
 
 fn client(cluster: &Cluster, certificates: Option<Certificates>) -> anyhow::Result<Client> {
-    Ok(Client::builder(cluster.endpoints()).timeout(PATIENCE).certificates(certificates).build()?)
+    Ok(Client::builder(cluster.endpoints()).timeout(WAIT_TIMEOUT).certificates(certificates).build()?)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -36,7 +36,7 @@ async fn mtls_cluster_supports_failover_joins_and_renewal() -> anyhow::Result<()
     cluster.spawn(leader)?;
     cluster.wait_until_answers(leader).await?;
     let joined = cluster.next_id();
-    cluster.join_at_one_that_answers().await?;
+    cluster.choose_join_target().await?;
     cluster.join(joined)?;
     cluster.wait_until_answers(joined).await?;
     // The certificate determines the user name, not the client's claim.
@@ -133,7 +133,7 @@ async fn missing_foreign_and_mismatched_certificates_are_rejected() -> anyhow::R
 
 fn peer(cluster: &Cluster, certificates: Certificates) -> tonic::transport::Channel {
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.member(1).peer_addr)).expect("an address");
-    connect_lazy(&endpoint, PATIENCE, Some(Secured { certificates, to: None }))
+    connect_lazy(&endpoint, WAIT_TIMEOUT, Some(Secured { certificates, to: None }))
 }
 
 async fn cluster_id(cluster: &Cluster) -> u64 {
@@ -152,11 +152,11 @@ async fn agent_authenticates_with_a_node_certificate() -> anyhow::Result<()> {
     let args: Vec<String> = agent.iter().map(|arg| (*arg).to_owned()).chain(state).collect();
     let _agent = Process::spawn(&binary("unum")?, &args, &cluster.dir().join("agent.log"))?;
     let client = cluster.client(1)?;
-    let is_there = async || {
+    let is_published = async || {
         let found = client.query("SELECT 1 FROM cluster_node_infos WHERE id = 'tikv_1'").await.ok()?;
         (found.row_count() == 1).then_some(())
     };
-    until("the agent is published", is_there).await
+    until("the agent is published", is_published).await
 }
 
 /// Starts a TCP proxy that records all traffic.
@@ -238,7 +238,7 @@ async fn seen_of_passwords(certificates: bool) -> anyhow::Result<Vec<&'static st
     // The statement is rejected until the agent has published its key.
     until("a password is taken", async || set(PASSWORDS[0], "").await.ok()).await?;
     until("it is set", async || is_applied(PASSWORDS[0]).await).await?;
-    anyhow::ensure!(first.terminate(PATIENCE)? == Some(0), "the agent ends");
+    anyhow::ensure!(first.terminate(WAIT_TIMEOUT)? == Some(0), "the agent ends");
     set(PASSWORDS[1], "").await?;
     let _second = agent()?;
     until("the second one is set", async || is_applied(PASSWORDS[1]).await).await?;

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use unum_chaos_tests::counter::{counter, publisher, read_counter, told_of_no_majority};
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, run, until};
+use unum_chaos_tests::counter::{counter, no_quorum_error, publisher, read_counter};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, run, until};
 use unum_client::{Client, Error};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -105,7 +105,7 @@ async fn agent_keeps_pushing_through_leader_failure() -> anyhow::Result<()> {
     let leader = cluster.leader(1).await?;
     cluster.kill(leader)?;
     until("the agent pushes again", async || sequence(&all).await.filter(|seq| *seq > before + 10)).await?;
-    assert_eq!(agent.terminate(PATIENCE)?, Some(0));
+    assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }
 
@@ -119,12 +119,12 @@ async fn reads_without_quorum_time_out_instead_of_returning_stale_rows() -> anyh
     cluster.kill(2)?;
     let client = cluster.client(3)?.with_timeout(Duration::from_millis(1200));
     let asked = Instant::now();
-    let why = told_of_no_majority(&client, "SELECT value FROM cluster_counter").await?;
+    let why = no_quorum_error(&client, "SELECT value FROM cluster_counter").await?;
     assert!(why.contains("replica 3 could not confirm the read with a quorum"), "{why}");
     let waited = asked.elapsed();
-    assert!((Duration::from_millis(1100)..PATIENCE).contains(&waited), "{waited:?}");
+    assert!((Duration::from_millis(1100)..WAIT_TIMEOUT).contains(&waited), "{waited:?}");
     // A change also fails at the client's deadline, regardless of its WAIT time.
-    let why = told_of_no_majority(&client, "SET CONFIG unum sql.queries_max = 9 WAIT 1h").await?;
+    let why = no_quorum_error(&client, "SET CONFIG unum sql.queries_max = 9 WAIT 1h").await?;
     assert!(why.contains("could not confirm the read with a quorum"), "{why}");
     let args = ["sql", "--timeout", "1s", "--endpoints", &cluster.member(3).addr, "-e", "SELECT 1"];
     let command = run(&binary("unum")?, &args, "")?;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Setup, binary, run, write_key_file};
-use unum_chaos_tests::harness::host::tell;
+use unum_chaos_tests::harness::host::print_line;
 
 /// Cases that run side by side.
 const WORKERS: u64 = 4;
@@ -153,7 +153,7 @@ async fn stopped_replica(dir: &Path, encrypted: bool) -> anyhow::Result<Original
     let key_file = key_file.map(|(_, to)| to);
     let whole = check(dir, key_file.as_deref())?;
     assert_eq!(whole.code, Some(0), "{whole:?}");
-    tell(&whole.stdout);
+    print_line(&whole.stdout);
     Ok(Original { dir: dir.to_owned(), key_file, whole: whole.stdout })
 }
 

@@ -59,7 +59,7 @@ async fn reports_each_stage_from_bootstrap_to_total_outage() -> anyhow::Result<(
     let flags = [format!("--endpoints={}", cluster.member(1).addr)];
     assert_nothing_passed(&expect(&[], &flags, 1, &[("FAILED", "quorum", "not bootstrapped")]).await);
 
-    cluster.found().await?;
+    cluster.bootstrap().await?;
     let healthy = [
         ("ok", "quorum", "voters: 3, failures tolerated: 1"),
         ("ok", "versions", env!("CARGO_PKG_VERSION")),
@@ -189,7 +189,7 @@ async fn detects_peer_latency() -> anyhow::Result<()> {
     let slow = slow_proxy(peers[1].clone(), Duration::from_millis(210)).await?;
     cluster.route_peers_through(&[peers[0].clone(), slow]);
     (1..=2).try_for_each(|id| cluster.spawn(id))?;
-    cluster.found().await?;
+    cluster.bootstrap().await?;
     let expected = [("FAILED", "peer latency", "replica 1 reports peer_latency")];
     let done = expect(&[], &connection_flags(&cluster)?, 1, &expected).await;
     assert!(done.stdout.contains("WAN preset"), "{done:#?}");

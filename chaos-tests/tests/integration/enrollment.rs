@@ -117,16 +117,16 @@ async fn agent_enrollment_respects_the_token_use_limit() -> anyhow::Result<()> {
         args.iter().chain(&more).map(|arg| (*arg).to_owned()).collect()
     };
     let client = cluster.client_of_all()?;
-    let is_there = async |id: &str| {
+    let is_published = async |id: &str| {
         let found = client.query(&format!("SELECT 1 FROM cluster_node_infos WHERE id = '{id}'")).await.ok()?;
         (found.row_count() == 1).then_some(())
     };
     let first = Process::spawn(&binary("unum")?, &args("a"), &dir.join("a.log"))?;
-    until("the first agent is published", async || is_there("a").await).await?;
+    until("the first agent is published", async || is_published("a").await).await?;
     let leader = cluster.leader(1).await?;
     cluster.kill(leader)?;
     let _second = Process::spawn(&binary("unum")?, &args("b"), &dir.join("b.log"))?;
-    until("the second agent is published", async || is_there("b").await).await?;
+    until("the second agent is published", async || is_published("b").await).await?;
 
     // The token is exhausted, but already enrolled agents do not need it.
     let third = args("c");
@@ -142,7 +142,7 @@ async fn agent_enrollment_respects_the_token_use_limit() -> anyhow::Result<()> {
     let key = [vec![4], vec![9; 64]].concat();
     let secret = token.parse::<EnrolmentToken>()?.secret;
     let newcomer =
-        Client::builder(cluster.endpoints()).timeout(TRIES_FOR).certificates(Some(authority.believed()?)).build()?;
+        Client::builder(cluster.endpoints()).timeout(TRIES_FOR).certificates(Some(authority.trust_only()?)).build()?;
     for node in ["b", "d"] {
         let request = CertificateRequest::of_node(NodeKey::parse("tikv", node)?, &key);
         let refused = newcomer.enroll(secret, request).await.unwrap_err();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Setup, binary, run, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Setup, WAIT_TIMEOUT, binary, run, until};
 use unum_chaos_tests::harness::host::skip_unless;
 use unum_client::{Certificates, Client, Error};
 
@@ -102,7 +102,7 @@ async fn external_ca_certificates_map_to_identities() -> anyhow::Result<()> {
     cluster.start_all().await?;
     let root = cluster.client_of_all()?;
     let client = |certificates: Certificates| -> anyhow::Result<Client> {
-        Ok(Client::builder(cluster.endpoints()).timeout(PATIENCE).certificates(Some(certificates)).build()?)
+        Ok(Client::builder(cluster.endpoints()).timeout(WAIT_TIMEOUT).certificates(Some(certificates)).build()?)
     };
 
     let agent = company.issue("/O=Corp", "URI:spiffe://corp.example/test/a", &cluster.dir().join("agent"))?;
@@ -119,7 +119,7 @@ async fn external_ca_certificates_map_to_identities() -> anyhow::Result<()> {
     let ann = client(company.issue("/O=Corp", "email:ann@corp.example", &cluster.dir().join("ann"))?)?;
     assert_eq!(read_counter(&ann, "a").await?, 7);
     let believed = Certificates::believed(&cluster.dir().join("ann"))?;
-    let bob = Client::builder(cluster.endpoints()).timeout(PATIENCE).certificates(Some(believed));
+    let bob = Client::builder(cluster.endpoints()).timeout(WAIT_TIMEOUT).certificates(Some(believed));
     let bob = bob.password("bob", "correct horse").build()?;
     assert_eq!(read_counter(&bob, "a").await?, 7);
 

@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 
 use anyhow::Context;
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
 use unum_client::{Client, Error, FromValue, QueryResult};
 
 const TOML: &str = "# how a store works\n[log]\nlevel = \"warn\" # quiet\n\n[raftstore]\nstore-pool-size = 2\n\n[security]\nkey-password = \"hush\"\n";
@@ -116,7 +116,7 @@ fn change_of(result: &QueryResult) -> anyhow::Result<u64> {
 #[ignore = "slow tier"]
 async fn config_changes_converge_through_agent_downtime_and_failover() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
-    let client = cluster.client_of_all()?.with_timeout(PATIENCE).with_user("dba");
+    let client = cluster.client_of_all()?.with_timeout(WAIT_TIMEOUT).with_user("dba");
     let agents = Agents::new(&cluster)?;
     let _tikv_1 = agents.tikv("tikv_1")?;
     let tikv_2 = agents.tikv("tikv_2")?;
@@ -190,7 +190,7 @@ async fn config_changes_converge_through_agent_downtime_and_failover() -> anyhow
 #[tokio::test(flavor = "multi_thread")]
 async fn drift_is_shown_and_repaired_only_where_it_is_enforced() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
-    let client = cluster.client(1)?.with_timeout(PATIENCE);
+    let client = cluster.client(1)?.with_timeout(WAIT_TIMEOUT);
     let agents = Agents::new(&cluster)?;
     let _agents = [agents.tikv("tikv_1")?, agents.tikv("tikv_2")?];
     published(&client, 2).await?;
@@ -218,7 +218,7 @@ async fn drift_is_shown_and_repaired_only_where_it_is_enforced() -> anyhow::Resu
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_changes_are_rejected_with_a_remedy_and_no_effect() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
-    let client = cluster.client(1)?.with_timeout(PATIENCE);
+    let client = cluster.client(1)?.with_timeout(WAIT_TIMEOUT);
     let agents = Agents::new(&cluster)?;
     let _tikv_1 = agents.tikv("tikv_1")?;
     let tikv_2 = agents.tikv("tikv_2")?;
@@ -283,7 +283,7 @@ async fn invalid_changes_are_rejected_with_a_remedy_and_no_effect() -> anyhow::R
 #[ignore = "slow tier"]
 async fn secrets_reach_their_node_and_nobody_else() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[sql]\nslow_query_threshold_ms = 0\n[publish]\ninterval_ms = 200\n").await?;
-    let client = cluster.client(1)?.with_timeout(PATIENCE);
+    let client = cluster.client(1)?.with_timeout(WAIT_TIMEOUT);
     let agents = Agents::new(&cluster)?;
     let _tikv_1 = agents.tikv("tikv_1")?;
     published(&client, 1).await?;
@@ -326,7 +326,7 @@ async fn secrets_reach_their_node_and_nobody_else() -> anyhow::Result<()> {
 #[ignore = "slow tier"]
 async fn set_config_applies_to_replicas_and_persists() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(3, "[publish]\ninterval_ms = 300\n").await?;
-    let client = cluster.client_of_all()?.with_timeout(PATIENCE);
+    let client = cluster.client_of_all()?.with_timeout(WAIT_TIMEOUT);
     let known = "SELECT DISTINCT node_id FROM cluster_config WHERE node_type = 'unum'";
     until("all replicas have published their settings", async || {
         texts(&client, known).await.ok().filter(|ids| ids.len() == 3)
@@ -419,7 +419,7 @@ async fn a_configuration_that_cannot_be_published_never_ends_the_agent() -> anyh
     let log = agent.log();
     assert_eq!(log.matches("broken").count(), 1, "it is told once:\n{log}");
     assert!(agent.ended()?.is_none(), "it lives");
-    assert_eq!(agent.terminate(PATIENCE)?, Some(0));
+    assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }
 

@@ -143,7 +143,7 @@ async fn password_works_at_every_replica_and_is_never_stored_or_logged() -> anyh
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
     let root = user(&cluster, &authority, "root", 1)?;
     all(&root, &[&format!("CREATE USER carl IDENTIFIED BY '{PASSWORD}'"), "GRANT reader TO carl"]).await?;
-    let believed = authority.believed()?;
+    let believed = authority.trust_only()?;
     let client = |password: &str| -> anyhow::Result<Client> {
         let client = Client::builder(cluster.endpoints()).timeout(TRIES_FOR).certificates(Some(believed.clone()));
         Ok(client.password("carl", password).build()?)

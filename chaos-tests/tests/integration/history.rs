@@ -55,7 +55,7 @@ async fn samples_survive_failover_restarts_joins_and_corruption() -> anyhow::Res
     }
     assert!(cluster.metric(2, "unum_history_fetched_bytes_total") > Some(0.0));
     assert_eq!(samples_where(&model.client, "is_lost").await?, [0; 0]);
-    cluster.equal_states().await
+    cluster.verify_equal_states().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -229,7 +229,7 @@ async fn recovery_and_backups_with_history_keep_the_samples() -> anyhow::Result<
     for (backup, expected) in [(&without, "0 samples restored; 3 have no files"), (&with, "3 samples restored\n")] {
         cluster.kill(1)?;
         cluster.wipe(1)?;
-        let restored = cluster.of_directories(&[
+        let restored = cluster.run_offline(&[
             "restore",
             backup,
             "--id",
@@ -250,7 +250,7 @@ async fn recovery_and_backups_with_history_keep_the_samples() -> anyhow::Result<
     model.verify(&cluster, 1, 1..=3).await?;
 
     cluster.kill(1)?;
-    let recovered = cluster.begin_anew(&[1])?;
+    let recovered = cluster.recover(&[1])?;
     model.verify(&cluster, recovered, 1..=3).await
 }
 

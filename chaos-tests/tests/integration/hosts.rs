@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, ensure};
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
 use unum_chaos_tests::harness::host::{make_ext4, missing, sh, skip};
 use unum_chaos_tests::harness::namespace::Namespace;
 use unum_client::{Client, FromValue};
@@ -236,7 +236,7 @@ async fn node_info_reflects_cgroup_limits() -> anyhow::Result<()> {
     until("the host's own memory is there", async || row::<i64>(&client, capacity).await.filter(|more| *more == 1))
         .await?;
     for agent in [agent, whole] {
-        assert_eq!(agent.terminate(PATIENCE)?, Some(0));
+        assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     }
     Ok(())
 }

@@ -163,7 +163,7 @@ async fn membership_change_that_would_lose_quorum_is_rejected() -> anyhow::Resul
     // The rejected change left the cluster working.
     publisher(&cluster.client(alive)?, "a").push(counter(7)).await?;
 
-    cluster.join_at_one_that_answers().await?;
+    cluster.choose_join_target().await?;
     cluster.join(4)?;
     cluster.wait_until_answers(4).await?;
     cluster.kill(4)?;
@@ -300,7 +300,7 @@ async fn a_replica_takes_the_place_of_a_dead_one_in_one_command() -> anyhow::Res
     cluster.kill(dead)?;
     let alive = 1 + dead % 3;
     cluster.wait_until_answers(alive).await?;
-    cluster.join_at_one_that_answers().await?;
+    cluster.choose_join_target().await?;
     cluster.join(4)?;
     let new = format!("4={}", cluster.member(4).peer_addr);
     let replaced = unum(&cluster, &["member", "replace", &dead.to_string(), &new])?;
@@ -342,7 +342,7 @@ async fn cluster_recovers_after_peer_addresses_change() -> anyhow::Result<()> {
         cluster.members[position].peer_addr = cluster.members[position + 1].peer_addr.clone();
     }
     cluster.members[2].peer_addr = first;
-    cluster.name_places();
+    cluster.advertise_peer_addresses();
     cluster.start_all().await?;
     until("the group knows their new places", async || {
         places(&cluster).await.filter(|places| *places == cluster.peers()).map(drop)

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use unum_chaos_tests::counter::{counter, publisher, read_counter, told_of_no_majority};
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, run, until};
+use unum_chaos_tests::counter::{counter, no_quorum_error, publisher, read_counter};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, run, until};
 use unum_client::collect::HostTables;
 use unum_client::rows::{self, Format};
 use unum_client::{Change, Client, Consistency, DataType, Error, NodeDescription, NodeKey, Program, Table};
@@ -45,7 +45,7 @@ async fn down_node_keeps_its_rows_and_status_across_failover() -> anyhow::Result
 async fn unchanged_pushes_keep_rows_fresh_with_few_log_entries() -> anyhow::Result<()> {
     const PUSHES: u32 = 200;
     let mut cluster = Cluster::start(3).await?;
-    let client = cluster.client_of_all()?.with_timeout(PATIENCE);
+    let client = cluster.client_of_all()?.with_timeout(WAIT_TIMEOUT);
     let mut publisher = publisher(&client, "a");
     publisher.push(counter(7)).await?;
     let heard_of = async || -> Result<String, Error> {
@@ -169,7 +169,7 @@ async fn first_agent_keeps_the_lease_until_takeover_or_release() -> anyhow::Resu
     assert!(log.contains("node tikv/one is held by epoch") && log.contains("ip 10.0.0.3"), "{log}");
 
     // A stopping agent releases the lease, so the waiting one need not wait for the TTL.
-    assert_eq!(third.terminate(PATIENCE)?, Some(0));
+    assert_eq!(third.terminate(WAIT_TIMEOUT)?, Some(0));
     let third = agents.until_pushes("10.0.0.2", second).await?;
 
     // Removing the node also frees the lease, and its agent exits.
@@ -180,7 +180,7 @@ async fn first_agent_keeps_the_lease_until_takeover_or_release() -> anyhow::Resu
     assert!(log.contains("node tikv/one was removed"), "{log}");
     let again = agents.start("10.0.0.4", "again", &[])?;
     agents.until_pushes("10.0.0.4", third).await?;
-    assert_eq!(again.terminate(PATIENCE)?, Some(0));
+    assert_eq!(again.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }
 
@@ -202,7 +202,7 @@ async fn killed_agent_regains_its_lease_on_restart() -> anyhow::Result<()> {
     let (code, log) = until("the copy is refused", async || copy.ended().ok().flatten()).await?;
     assert_eq!(code, Some(1));
     assert!(log.contains("locked by another process"), "{log}");
-    assert_eq!(agent.terminate(PATIENCE)?, Some(0));
+    assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }
 
@@ -236,7 +236,7 @@ async fn session_reads_are_monotonic_and_stale_reads_need_no_quorum() -> anyhow:
     let bounded = |staleness| anyhow::Ok(cluster.client(follower)?.with_consistency(Consistency::Bounded(staleness)));
     assert_eq!(read_counter(&bounded(Duration::from_secs(3_600))?, "a").await?, 20);
     let too_fresh = bounded(Duration::from_millis(1))?.with_timeout(Duration::from_millis(800));
-    told_of_no_majority(&too_fresh, "SELECT value FROM cluster_counter").await?;
+    no_quorum_error(&too_fresh, "SELECT value FROM cluster_counter").await?;
 
     // A read is never older than the revision that its session has seen.
     let ahead = client;

@@ -59,7 +59,7 @@ async fn a_finding_survives_failover_and_restarts_and_its_sample_proves_it() -> 
         assert_eq!(rows(&client, &finding).await?, [format!("resolved|{started}|{fired}|{cleared}|1")]);
         assert_eq!(rows(&client, &format!("SELECT value FROM cluster_counter AS OF SAMPLE {fired}")).await?, ["12"]);
     }
-    cluster.equal_states().await
+    cluster.verify_equal_states().await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,7 +4,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
 use unum_client::Client;
 
 /// The time limit for exiting on SIGTERM. `BUSY` adds slack for a loaded machine.
@@ -38,7 +38,7 @@ async fn blocked_log_output_stalls_neither_replica_nor_agent() -> anyhow::Result
     let (client, sequence) = (cluster.client(1)?, "SELECT CAST(sequence AS SIGNED) AS n FROM nodes WHERE id = '1'");
     until("the agent pushes", async || number(&client, sequence).await.filter(|now| *now > 100)).await?;
     let began = Instant::now();
-    assert_eq!(agent.terminate(PATIENCE)?, Some(0));
+    assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     assert_eq!(cluster.stop(1)?, Some(0));
     assert!(began.elapsed() < 2 * END_LIMIT + BUSY, "it took {:?} to end both", began.elapsed());
     Ok(())
@@ -56,9 +56,9 @@ async fn sigterm_interrupts_a_blocked_startup() -> anyhow::Result<()> {
     let replica = Process::spawn(&binary("unumd")?, &args, &cluster.dir().join("joins.log"))?;
     // The connection shows that startup has reached the join.
     let asked = tokio::task::spawn_blocking(move || silent.accept());
-    let _connection = tokio::time::timeout(PATIENCE, asked).await???;
+    let _connection = tokio::time::timeout(WAIT_TIMEOUT, asked).await???;
     let began = Instant::now();
-    assert_eq!(replica.terminate(PATIENCE)?, Some(0));
+    assert_eq!(replica.terminate(WAIT_TIMEOUT)?, Some(0));
     assert!(began.elapsed() < END_LIMIT + BUSY, "it took {:?} to end", began.elapsed());
     // The data directory is still usable.
     cluster.spawn(1)?;
@@ -100,7 +100,7 @@ async fn replica_reports_its_state_through_sd_notify() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(1, "")?;
     let path = cluster.dir().join("notify");
     let socket = UnixDatagram::bind(&path)?;
-    socket.set_read_timeout(Some(PATIENCE))?;
+    socket.set_read_timeout(Some(WAIT_TIMEOUT))?;
     let heard = |wanted: &str| -> anyhow::Result<()> {
         let mut message = [0; 4096];
         loop {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, until};
+use unum_chaos_tests::harness::cluster::{Cluster, WAIT_TIMEOUT, until};
 use unum_client::config::{ConfigEntry, ConfigType, config_table};
 use unum_client::rows::{self, Format};
 use unum_client::{Client, Error, NodeDescription, NodeKey};
@@ -69,7 +69,7 @@ async fn proxy(to: String, replies: watch::Receiver<Replies>) -> anyhow::Result<
 #[tokio::test(flavor = "multi_thread")]
 async fn setting_a_password_warns_while_authentication_is_disabled() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
-    let client = cluster.client(1)?.with_timeout(PATIENCE);
+    let client = cluster.client(1)?.with_timeout(WAIT_TIMEOUT);
     for (sql, expected) in [
         ("CREATE USER ann IDENTIFIED BY 'first-password'", 1),
         ("ALTER USER ann IDENTIFIED BY 'second-password'", 1),
@@ -212,7 +212,7 @@ async fn a_change_that_is_killed_is_not_sent_again() -> anyhow::Result<()> {
     let result = direct.query(running).await?;
     let id: u64 = result.rows().next().expect("it waits for its node").get("id")?;
     direct.query(&format!("KILL {id}")).await?;
-    let error = tokio::time::timeout(PATIENCE, asked).await??.unwrap_err();
+    let error = tokio::time::timeout(WAIT_TIMEOUT, asked).await??.unwrap_err();
     assert!(matches!(&error, Error::OutcomeUnknown { last, .. } if last.contains("was killed")), "{error}");
     until("nothing runs any more", async || Some(direct.query(running).await.ok()?.row_count()).filter(|n| *n == 0))
         .await?;

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
 use unum_client::Client;
 
 /// A stub's HTTP status and body. `None` never responds.
@@ -239,7 +239,7 @@ async fn pd_member_rows_stay_local_and_cluster_rows_follow_the_leader() -> anyho
     agent.until(stores, &[&row("pd_2")]).await?;
     agent.until("SELECT role, name FROM cluster_pd_members ORDER BY name", &["follower pd_1", "leader pd_2"]).await?;
     for agent in running {
-        assert_eq!(agent.terminate(PATIENCE)?, Some(0));
+        assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     }
     Ok(())
 }
@@ -324,6 +324,6 @@ async fn tikv_changes_are_read_back_and_bad_endpoints_are_isolated() -> anyhow::
     assert!(refused.contains("rejected") && refused.contains("can not be changed online"), "{refused}");
     let refused = set("'tidb/tidb_1' port = 4001").await;
     assert!(refused.contains("rejected") && refused.contains("only at startup"), "{refused}");
-    assert_eq!(running.terminate(PATIENCE)?, Some(0));
+    assert_eq!(running.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }

@@ -11,9 +11,9 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use unum_chaos_tests::counter::{counter, publisher};
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, run, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, run, until};
 use unum_chaos_tests::harness::terminal::Terminal;
-use unum_chaos_tests::violation::Promise;
+use unum_chaos_tests::violation::Violation;
 use unum_client::{Client, DataType, Error, ErrorCode, QueryError, Table, TableSnapshot, Watch, WatchBatch};
 
 const FAST: Duration = Duration::from_millis(100);
@@ -32,7 +32,7 @@ impl Watcher {
     }
 
     fn apply(&mut self, batch: &WatchBatch) -> Result<()> {
-        Promise::Stale.ensure(batch.revision >= self.revision, || format!("after {}: {batch:?}", self.revision))?;
+        Violation::Stale.ensure(batch.revision >= self.revision, || format!("after {}: {batch:?}", self.revision))?;
         self.revision = batch.revision;
         for (count, row) in batch.changes() {
             *self.values.entry(row.get("value")?).or_default() += count;
@@ -44,11 +44,11 @@ impl Watcher {
     /// Applies batches up to a revision, and checks the values and their copies. Returns the last batch.
     async fn expect(&mut self, revision: u64, values: &[(i64, i64)]) -> Result<WatchBatch> {
         loop {
-            let batch = timeout(PATIENCE, self.watch.next()).await??;
+            let batch = timeout(WAIT_TIMEOUT, self.watch.next()).await??;
             self.apply(&batch)?;
             if batch.revision >= revision {
                 let is_equal = self.values == values.iter().copied().collect();
-                Promise::WrongRows.ensure(is_equal, || format!("{:?} instead of {values:?}", self.values))?;
+                Violation::WrongRows.ensure(is_equal, || format!("{:?} instead of {values:?}", self.values))?;
                 return Ok(batch);
             }
         }
@@ -64,7 +64,7 @@ impl Watcher {
                 }
             }
         };
-        timeout(PATIENCE, failure).await.context("the watch did not end")?
+        timeout(WAIT_TIMEOUT, failure).await.context("the watch did not end")?
     }
 }
 
@@ -106,7 +106,7 @@ impl Events {
     }
 
     async fn line(&mut self) -> Result<Option<String>> {
-        Ok(timeout(PATIENCE, self.0.next_line()).await??)
+        Ok(timeout(WAIT_TIMEOUT, self.0.next_line()).await??)
     }
 
     async fn next(&mut self) -> Result<Event> {
@@ -134,7 +134,7 @@ impl Events {
                 }
             }
         };
-        timeout(PATIENCE, event).await.context("only progress events arrived")?
+        timeout(WAIT_TIMEOUT, event).await.context("only progress events arrived")?
     }
 
     /// Returns the problem document of the final event.
@@ -314,7 +314,7 @@ async fn lost_access_ends_an_idle_watch() -> Result<()> {
         let builder = Client::builder(cluster.endpoints());
         let client = match has_password {
             true => {
-                builder.certificates(Some(authority.believed()?)).password(user, "correct horse battery").build()?
+                builder.certificates(Some(authority.trust_only()?)).password(user, "correct horse battery").build()?
             }
             false => builder.certificates(Some(authority.certificates(&format!("user/{user}"))?)).build()?,
         };
@@ -514,7 +514,7 @@ async fn the_command_prints_changes_in_every_format() -> Result<()> {
     BufReader::new(piped.stdout.take().context("a pipe")?).lines().next_line().await?;
 
     node.push(counter(-72)).await?;
-    assert_eq!(timeout(PATIENCE, piped.wait()).await??.code(), Some(0), "a closed pipe ends the watch");
+    assert_eq!(timeout(WAIT_TIMEOUT, piped.wait()).await??.code(), Some(0), "a closed pipe ends the watch");
     for ((format, before, expected), process) in cases.into_iter().zip(processes) {
         let is_printed = async || without_revisions(&process.log(), before).ends_with(&expected).then_some(());
         until(&format!("{format} ends with {expected}"), is_printed).await.with_context(|| process.log())?;

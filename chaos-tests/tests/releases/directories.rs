@@ -34,7 +34,7 @@ pub(crate) fn restore(fixture: &mut Fixture, backup: &str) -> anyhow::Result<()>
         "--initial-cluster",
         &members,
     ];
-    let restored = fixture.cluster.of_directories(&args)?;
+    let restored = fixture.cluster.run_offline(&args)?;
     assert_eq!(restored.code, Some(0), "{restored:?}");
     Ok(())
 }
@@ -43,7 +43,7 @@ async fn serve(fixture: &mut Fixture) -> anyhow::Result<()> {
     fixture.cluster.start_all().await?;
     fixture.verify_results()?;
     if let Some(authority) = &fixture.cluster.authority {
-        let analyst = Client::builder(fixture.cluster.endpoints()).certificates(Some(authority.believed()?));
+        let analyst = Client::builder(fixture.cluster.endpoints()).certificates(Some(authority.trust_only()?));
         let analyst = analyst.password("analyst", "fixture password").build()?;
         assert_eq!(analyst.query("SELECT n FROM cluster_orders").await?.row_count(), 3);
         assert!(analyst.query("SELECT label FROM cluster_orders").await.is_err());

@@ -50,7 +50,7 @@ async fn finalize(mut fixture: Fixture, released: FeatureLevel) -> anyhow::Resul
 async fn a_new_cluster_starts_at_the_newest_level_even_without_one_member() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(3, "")?;
     [1, 2].into_iter().try_for_each(|id| cluster.spawn(id))?;
-    cluster.found().await?;
+    cluster.bootstrap().await?;
     for id in [2, 1] {
         let client = cluster.client(id)?;
         let is_newest =

@@ -30,7 +30,7 @@ fn serve_with_old_flags(cluster: &Cluster) -> Finished {
         "--initial-cluster",
         &members,
     ];
-    let rejected = cluster.of_directories(&args).unwrap();
+    let rejected = cluster.run_offline(&args).unwrap();
     assert_eq!(rejected.code, Some(78), "{rejected:?}");
     assert!(rejected.stderr.contains(&format!("1={}", member.peer_addr)), "{rejected:?}");
     rejected
@@ -40,7 +40,7 @@ fn serve_with_old_flags(cluster: &Cluster) -> Finished {
 fn import(fixture: &Fixture) -> Finished {
     let rejected = serve_with_old_flags(&fixture.cluster);
     let (_, command) = rejected.stderr.rsplit_once("unumd ").unwrap();
-    fixture.cluster.of_directories(&command.split_whitespace().collect::<Vec<_>>()).unwrap()
+    fixture.cluster.run_offline(&command.split_whitespace().collect::<Vec<_>>()).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -49,7 +49,7 @@ impl Authority {
     }
 
     /// Only the trusted CA, for clients that authenticate with a password.
-    pub fn believed(&self) -> anyhow::Result<Certificates> {
+    pub fn trust_only(&self) -> anyhow::Result<Certificates> {
         let dir = self.0.join("believed");
         std::fs::create_dir_all(&dir)?;
         std::fs::copy(self.0.join("replicas-authority.pem"), dir.join("replicas-authority.pem"))?;

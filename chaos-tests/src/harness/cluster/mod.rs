@@ -28,13 +28,13 @@ pub use setup::{Member, Setup};
 use unum_client::{Change, Client};
 
 /// The default timeout for events that should be immediate. It is generous to allow for a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long a test's client waits for an answer that has to come.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Timeout for one poll of the cluster's state.
-const LOOK_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Timeout for probing a running replica.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -54,13 +54,13 @@ pub struct Cluster {
     setup: Setup,
     config: PathBuf,
     initial_cluster: String,
-    is_founded: bool,
+    is_bootstrapped: bool,
     /// Whether replicas advertise their peer addresses.
     advertises: bool,
     newest_id: u64,
-    joins_at: Option<u64>,
+    join_target: Option<u64>,
     /// The initial member of a cluster that was recovered after quorum loss.
-    began_anew: Option<u64>,
+    recovered_id: Option<u64>,
     /// The CA, if authentication is enabled.
     pub authority: Option<Authority>,
     dir: tempfile::TempDir,
@@ -93,7 +93,7 @@ impl Cluster {
         for id in &ids {
             self.spawn(*id)?;
         }
-        self.found().await?;
+        self.bootstrap().await?;
         for id in ids {
             self.wait_until_answers(id).await?;
         }
@@ -101,9 +101,9 @@ impl Cluster {
     }
 
     /// Bootstraps the cluster, once. A single replica bootstraps itself.
-    pub async fn found(&mut self) -> anyhow::Result<()> {
-        if !std::mem::replace(&mut self.is_founded, true) {
-            let founded = self.client_of_all()?.with_timeout(PATIENCE).init().await;
+    pub async fn bootstrap(&mut self) -> anyhow::Result<()> {
+        if !std::mem::replace(&mut self.is_bootstrapped, true) {
+            let founded = self.client_of_all()?.with_timeout(WAIT_TIMEOUT).init().await;
             founded.with_context(|| self.members.iter().map(|member| self.log(member.id)).collect::<String>())?;
         }
         Ok(())
@@ -128,11 +128,11 @@ impl Cluster {
         let authority = setup.certificates.then(|| Authority::make(&dir.path().join("authority"))).transpose()?;
         Ok(Self {
             authority,
-            is_founded: setup.size == 1,
+            is_bootstrapped: setup.size == 1,
             advertises: false,
             newest_id: setup.size,
-            joins_at: None,
-            began_anew: None,
+            join_target: None,
+            recovered_id: None,
             initial_cluster: initial.join(","),
             members,
             setup,
@@ -155,12 +155,12 @@ impl Cluster {
         for member in &mut self.members {
             member.peer_addr = free_address()?;
         }
-        self.name_places();
+        self.advertise_peer_addresses();
         Ok(())
     }
 
     /// From their next start, replicas get the current peer addresses and advertise their own.
-    pub fn name_places(&mut self) {
+    pub fn advertise_peer_addresses(&mut self) {
         self.route_peers_through(&self.peers());
         self.advertises = true;
     }
@@ -215,11 +215,11 @@ impl Cluster {
         let entry = match id <= self.setup.size {
             true if self.setup.size == 1 => vec!["--single".to_owned()],
             true => vec!["--initial-cluster".to_owned(), self.initial_cluster()],
-            false if self.began_anew == Some(id) => vec![],
+            false if self.recovered_id == Some(id) => vec![],
             false => {
                 // Join through any running replica, because the first may be permanently lost.
-                let others = || self.members.iter().filter(|other| other.id != id && other.runs());
-                let other = others().find(|other| Some(other.id) == self.joins_at).or_else(|| others().next());
+                let others = || self.members.iter().filter(|other| other.id != id && other.is_running());
+                let other = others().find(|other| Some(other.id) == self.join_target).or_else(|| others().next());
                 vec!["--join".to_owned(), other.unwrap_or(&self.members[0]).addr.clone()]
             }
         };
@@ -268,8 +268,8 @@ impl Cluster {
     }
 
     /// Selects a responsive replica as the target of later joins.
-    pub async fn join_at_one_that_answers(&mut self) -> anyhow::Result<()> {
-        let ids: Vec<u64> = self.members.iter().filter(|member| member.runs()).map(|member| member.id).collect();
+    pub async fn choose_join_target(&mut self) -> anyhow::Result<()> {
+        let ids: Vec<u64> = self.members.iter().filter(|member| member.is_running()).map(|member| member.id).collect();
         let one = async || {
             for id in &ids {
                 if self.answers(*id).await {
@@ -279,7 +279,7 @@ impl Cluster {
             None
         };
         let one = until("a replica answers", one).await?;
-        self.joins_at = Some(one);
+        self.join_target = Some(one);
         Ok(())
     }
 
@@ -298,7 +298,7 @@ impl Cluster {
     }
 
     /// Wipes a replica that does not run; one with a new id joins in its place. Returns the new id.
-    pub fn succeed(&mut self, id: u64) -> anyhow::Result<u64> {
+    pub fn replace(&mut self, id: u64) -> anyhow::Result<u64> {
         let new = self.next_id();
         self.newest_id = new;
         let position = self.position(id);
@@ -352,18 +352,18 @@ impl Cluster {
 
     /// Waits for a replica to exit, and returns its exit code and log.
     pub async fn wait_until_ended(&mut self, id: u64) -> anyhow::Result<(Option<i32>, String)> {
-        self.wait_until_ended_within(id, PATIENCE).await
+        self.wait_until_ended_within(id, WAIT_TIMEOUT).await
     }
 
-    /// Waits up to `patience` for a replica to exit, and returns its exit code and log.
+    /// Waits up to `timeout` for a replica to exit, and returns its exit code and log.
     pub async fn wait_until_ended_within(
         &mut self,
         id: u64,
-        patience: Duration,
+        timeout: Duration,
     ) -> anyhow::Result<(Option<i32>, String)> {
         let position = self.position(id);
         let process = self.members[position].process.as_mut().context("the replica runs")?;
-        let ended = until_in(patience, &format!("replica {id} ends"), async || process.ended().ok().flatten()).await;
+        let ended = until_in(timeout, &format!("replica {id} ends"), async || process.ended().ok().flatten()).await;
         ended.with_context(|| process.log())
     }
 
@@ -422,7 +422,7 @@ impl Cluster {
     /// The ID and role of every replica.
     pub async fn roles(&self) -> anyhow::Result<Vec<(u64, String)>> {
         let result =
-            self.client_of_all()?.with_timeout(LOOK_TIMEOUT).query("SELECT id, role FROM replicas ORDER BY id").await?;
+            self.client_of_all()?.with_timeout(POLL_TIMEOUT).query("SELECT id, role FROM replicas ORDER BY id").await?;
         result.rows().map(|row| Ok((row.get("id")?, row.get("role")?))).collect()
     }
 
@@ -434,7 +434,7 @@ impl Cluster {
     /// Stops a replica with SIGTERM and waits for its exit code.
     pub fn stop(&mut self, id: u64) -> anyhow::Result<Option<i32>> {
         let position = self.position(id);
-        self.members[position].process.take().context("the replica runs")?.terminate(PATIENCE)
+        self.members[position].process.take().context("the replica runs")?.terminate(WAIT_TIMEOUT)
     }
 
     /// A client of one replica only.
@@ -466,7 +466,7 @@ impl Cluster {
             if let Some((code, log)) = process.ended()? {
                 bail!("replica {id} has ended with {code:?}:\n{log}");
             }
-            if started.elapsed() > PATIENCE {
+            if started.elapsed() > WAIT_TIMEOUT {
                 bail!("replica {id} does not answer: {error}\n{}", process.log());
             }
             tokio::time::sleep(POLL_MIN).await;
@@ -494,7 +494,7 @@ impl Cluster {
     /// The current Raft term.
     pub async fn term(&self) -> anyhow::Result<u64> {
         let result =
-            self.client_of_all()?.with_timeout(LOOK_TIMEOUT).query("SELECT max(term) AS term FROM replicas").await?;
+            self.client_of_all()?.with_timeout(POLL_TIMEOUT).query("SELECT max(term) AS term FROM replicas").await?;
         Ok(result.rows().next().context("one row")?.get("term")?)
     }
 
@@ -510,7 +510,7 @@ impl Cluster {
 
     /// Waits until replica `of` knows a leader, and returns its ID.
     pub async fn leader(&self, of: u64) -> anyhow::Result<u64> {
-        let client = self.client(of)?.with_timeout(LOOK_TIMEOUT);
+        let client = self.client(of)?.with_timeout(POLL_TIMEOUT);
         let leader = async || -> anyhow::Result<Option<u64>> {
             let result = client.query("SELECT id FROM replicas WHERE role = 'leader'").await?;
             Ok(result.rows().next().map(|row| row.get("id")).transpose()?)
@@ -537,22 +537,18 @@ pub fn write_key_file(path: &Path, former: &str) -> std::io::Result<()> {
 
 /// Polls `look` until it returns `Some`, with the default timeout.
 pub async fn until<T>(what: &str, look: impl AsyncFnMut() -> Option<T>) -> anyhow::Result<T> {
-    until_in(PATIENCE, what, look).await
+    until_in(WAIT_TIMEOUT, what, look).await
 }
 
-/// Polls `look` until it returns `Some` or `patience` elapses.
-pub async fn until_in<T>(
-    patience: Duration,
-    what: &str,
-    mut look: impl AsyncFnMut() -> Option<T>,
-) -> anyhow::Result<T> {
+/// Polls `look` until it returns `Some` or `timeout` elapses.
+pub async fn until_in<T>(timeout: Duration, what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> anyhow::Result<T> {
     let started = Instant::now();
     loop {
         if let Some(found) = look().await {
             return Ok(found);
         }
-        if started.elapsed() > patience {
-            bail!("waited {} s in vain until {what}", patience.as_secs());
+        if started.elapsed() > timeout {
+            bail!("waited {} s in vain until {what}", timeout.as_secs());
         }
         // A check often runs a query or a program, so a long wait at the shortest pause would occupy half a core.
         tokio::time::sleep((started.elapsed() / 8).clamp(POLL_MIN, POLL_MAX)).await;

@@ -71,14 +71,14 @@ impl Process {
     }
 
     /// Sends SIGTERM and waits for the exit code.
-    pub fn terminate(mut self, patience: Duration) -> anyhow::Result<Option<i32>> {
+    pub fn terminate(mut self, timeout: Duration) -> anyhow::Result<Option<i32>> {
         self.signal("TERM")?;
         let started = Instant::now();
         loop {
             if let Some(status) = self.child.try_wait()? {
                 return Ok(status.code());
             }
-            if started.elapsed() > patience {
+            if started.elapsed() > timeout {
                 bail!("the process does not end on SIGTERM:\n{}", self.log());
             }
             std::thread::sleep(Duration::from_millis(10));

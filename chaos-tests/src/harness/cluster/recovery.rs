@@ -25,12 +25,12 @@ impl Cluster {
     /// Deletes the data of a stopped replica.
     pub fn wipe(&mut self, id: u64) -> anyhow::Result<()> {
         // A wiped initial member has to join like any other replica.
-        self.began_anew = self.began_anew.filter(|first| *first != id);
+        self.recovered_id = self.recovered_id.filter(|first| *first != id);
         self.member(id).wipe()
     }
 
     /// Runs an offline `unumd` command, passing the key file if there is one.
-    pub fn of_directories(&self, args: &[&str]) -> anyhow::Result<Finished> {
+    pub fn run_offline(&self, args: &[&str]) -> anyhow::Result<Finished> {
         let key_file = self.key_file().map(|path| path.to_string_lossy().into_owned());
         let opened = key_file.iter().flat_map(|path| ["--key-file", path]);
         run(&self.program()?, &args.iter().copied().chain(opened).collect::<Vec<_>>(), "")
@@ -38,7 +38,7 @@ impl Cluster {
 
     /// Runs `unumd recover` on the survivors' directories to create a one-member cluster at the first survivor's
     /// address. All replicas must be stopped. Returns the new ID.
-    pub fn begin_anew(&mut self, survivors: &[u64]) -> anyhow::Result<u64> {
+    pub fn recover(&mut self, survivors: &[u64]) -> anyhow::Result<u64> {
         let first = *survivors.first().context("a directory is left")?;
         let (new, place) = (self.new_id(), self.member(first).peer_addr.clone());
         let to = self.dir().join(format!("{new}.recovered")).to_string_lossy().into_owned();
@@ -48,7 +48,7 @@ impl Cluster {
             survivors.iter().map(|id| self.member(*id).data_dir.to_string_lossy().into_owned()).collect();
         dirs.iter().for_each(|dir| args.extend(["--data-dir", dir]));
         args.extend(["--new-cluster", "--to", &to, "--id", &id, "--initial-cluster", &members]);
-        let recovered = self.of_directories(&args)?;
+        let recovered = self.run_offline(&args)?;
         anyhow::ensure!(recovered.code == Some(0), "{recovered:?}");
         let position = self.position(first);
         let member = &mut self.members[position];
@@ -58,7 +58,7 @@ impl Cluster {
             std::fs::rename(&path, member.data_dir.join(path.file_name().context("entries have names")?))?;
         }
         member.id = new;
-        self.began_anew = Some(new);
+        self.recovered_id = Some(new);
         self.spawn(new)?;
         Ok(new)
     }

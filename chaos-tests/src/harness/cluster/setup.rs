@@ -111,7 +111,7 @@ impl Member {
     }
 
     /// Whether its process was started, and not ended by us.
-    pub fn runs(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.process.is_some()
     }
 

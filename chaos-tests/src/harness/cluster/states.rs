@@ -7,7 +7,7 @@ use super::{Cluster, until};
 impl Cluster {
     /// Checks that all replicas have equal state hashes at equal log indexes. Reports lag, so this polls until common
     /// indexes link every replica to the others.
-    pub async fn equal_states(&self) -> anyhow::Result<()> {
+    pub async fn verify_equal_states(&self) -> anyhow::Result<()> {
         let client = self.client_of_all()?;
         let states = async || -> anyhow::Result<Vec<(u64, u64, String)>> {
             let result = client.query("SELECT id, applied, state_hash FROM replicas").await?;

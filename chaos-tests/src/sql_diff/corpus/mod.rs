@@ -80,14 +80,14 @@ struct Seen {
 
 /// Runs up to `queries_max` queries of a file and updates `tally`. `number` must be unique to the file.
 pub async fn run(
-    court: &Runner,
+    runner: &Runner,
     file: &Path,
     number: usize,
     queries_max: usize,
     tally: &mut Tally,
 ) -> anyhow::Result<()> {
     let text = std::fs::read_to_string(file)?;
-    court.mariadb.forget_corpus().await?;
+    runner.mariadb.forget_corpus().await?;
     let mut seen: BTreeMap<String, Seen> = BTreeMap::new();
     let mut views: BTreeMap<String, String> = BTreeMap::new();
     let (mut is_written, mut pushes, mut told, mut queries) = (false, 0, 0, 0);
@@ -107,7 +107,7 @@ pub async fn run(
                     views.insert(name.to_lowercase(), body.trim().to_owned());
                 }
                 // Ignore rejected writes. Only the resulting tables matter.
-                let _ = court.mariadb.ask(&sql).await?;
+                let _ = runner.mariadb.query(&sql).await?;
             }
             Record::Query(query) if queries < queries_max => {
                 queries += 1;
@@ -121,11 +121,11 @@ pub async fn run(
         }
         if is_written {
             pushes += 1;
-            push(court, &format!("f{number}_{pushes}"), &mut seen).await?;
+            push(runner, &format!("f{number}_{pushes}"), &mut seen).await?;
             is_written = false;
         }
         let (seen, views) = (&seen, &views);
-        let judged = |query: Query| async move { judge(court, query, seen, views).await };
+        let judged = |query: Query| async move { judge(runner, query, seen, views).await };
         let outcomes: Vec<Outcome> =
             stream::iter(std::mem::take(&mut waiting)).map(judged).buffered(IN_FLIGHT).try_collect().await?;
         for outcome in outcomes {
@@ -146,7 +146,7 @@ pub async fn run(
             }
         }
     }
-    forget(court, &mut seen).await
+    forget(runner, &mut seen).await
 }
 
 enum Outcome {
@@ -157,15 +157,15 @@ enum Outcome {
 }
 
 async fn judge(
-    court: &Runner,
+    runner: &Runner,
     query: Query,
     seen: &BTreeMap<String, Seen>,
     views: &BTreeMap<String, String>,
 ) -> anyhow::Result<Outcome> {
     let sql = format!("{}{}", prefix(&query.sql, seen, views), query.sql);
-    let (unum, mariadb) = tokio::join!(court.unum.ask(&sql), court.mariadb.ask(&query.sql));
+    let (unum, mariadb) = tokio::join!(runner.unum.query(&sql), runner.mariadb.query(&query.sql));
     let Answer::Rows(mariadb) = mariadb? else { return Ok(Outcome::Undecided) };
-    if !is_expected(court, &query, mariadb).await? {
+    if !is_expected(runner, &query, mariadb).await? {
         return Ok(Outcome::Undecided);
     }
     Ok(match unum? {
@@ -174,7 +174,7 @@ async fn judge(
                 "{:?}",
                 rows.iter().take(4).map(|row| row.iter().map(Cell::shown).collect::<Vec<_>>()).collect::<Vec<_>>()
             );
-            match is_expected(court, &query, rows).await? {
+            match is_expected(runner, &query, rows).await? {
                 true => Outcome::Passed,
                 false => Outcome::Wrong(format!("line {}: {sql}\n      Unum: {shown}", query.line)),
             }
@@ -186,7 +186,7 @@ async fn judge(
 }
 
 /// Whether rows are what the file expects.
-async fn is_expected(court: &Runner, query: &Query, rows: Vec<Vec<Cell>>) -> anyhow::Result<bool> {
+async fn is_expected(runner: &Runner, query: &Query, rows: Vec<Vec<Cell>>) -> anyhow::Result<bool> {
     let mut rows: Vec<Vec<String>> = rows
         .into_iter()
         .map(|row| {
@@ -210,7 +210,7 @@ async fn is_expected(court: &Runner, query: &Query, rows: Vec<Vec<Cell>>) -> any
                 return Ok(false);
             }
             let all: String = values.iter().map(|value| format!("{value}\n")).collect();
-            Ok(court.mariadb.md5(all.as_bytes()).await? == *md5)
+            Ok(runner.mariadb.md5(all.as_bytes()).await? == *md5)
         }
     }
 }
@@ -248,11 +248,11 @@ fn prefix(sql: &str, seen: &BTreeMap<String, Seen>, views: &BTreeMap<String, Str
 }
 
 /// Copies the file's tables from MariaDB to Unum. Uses fresh names, because a pushed table's types never narrow.
-async fn push(court: &Runner, names: &str, seen: &mut BTreeMap<String, Seen>) -> anyhow::Result<()> {
-    forget(court, seen).await?;
+async fn push(runner: &Runner, names: &str, seen: &mut BTreeMap<String, Seen>) -> anyhow::Result<()> {
+    forget(runner, seen).await?;
     let mut pushed = Vec::new();
-    for table in court.mariadb.corpus_tables().await? {
-        let (columns, rows) = court.mariadb.whole_table(&table).await?;
+    for table in runner.mariadb.corpus_tables().await? {
+        let (columns, rows) = runner.mariadb.whole_table(&table).await?;
         let name = format!("{names}_{}", table.to_lowercase());
         let types: Vec<(&str, DataType, &str)> =
             columns.iter().map(|(name, of)| (name.as_str(), data_type(*of), "")).collect();
@@ -264,14 +264,14 @@ async fn push(court: &Runner, names: &str, seen: &mut BTreeMap<String, Seen>) ->
         let columns = columns.iter().map(|(name, _)| literal_name(name)).collect();
         seen.insert(table.to_lowercase(), Seen { pushed_as: name, columns });
     }
-    court.unum.push_corpus(pushed).await
+    runner.unum.push_corpus(pushed).await
 }
 
 /// Drops the pushed tables, because the whole corpus would not fit in the catalog.
-async fn forget(court: &Runner, seen: &mut BTreeMap<String, Seen>) -> anyhow::Result<()> {
+async fn forget(runner: &Runner, seen: &mut BTreeMap<String, Seen>) -> anyhow::Result<()> {
     for (_, Seen { pushed_as, .. }) in std::mem::take(seen) {
         let drop = format!("DROP TABLE cluster_{pushed_as}");
-        if let Answer::Refused(why) | Answer::Broken(why) = court.unum.ask(&drop).await? {
+        if let Answer::Refused(why) | Answer::Broken(why) = runner.unum.query(&drop).await? {
             anyhow::bail!("{drop}: {why}");
         }
     }

@@ -19,7 +19,7 @@ use unum_chaos_tests::harness::namespace::Namespace;
 use super::manifests::{Manifests, items, probe_url, text};
 
 const SUBNET: &str = "10.214.0";
-const PATIENCE: Duration = Duration::from_secs(180);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Most polls start a process, which competes with the pods for CPU.
 const POLL_PAUSE: Duration = Duration::from_millis(200);
@@ -190,7 +190,11 @@ impl Node {
     /// Deletes a pod and keeps its persistent volume.
     pub(super) fn delete(&mut self, pod: &str) -> anyhow::Result<()> {
         let Pod { process, log, network: _network, .. } = self.pods.remove(pod).context("no such pod")?;
-        ensure!(process.terminate(PATIENCE)? == Some(0), "{pod} did not stop cleanly:\n{}", fs::read_to_string(log)?);
+        ensure!(
+            process.terminate(WAIT_TIMEOUT)? == Some(0),
+            "{pod} did not stop cleanly:\n{}",
+            fs::read_to_string(log)?
+        );
         self.publish_names()
     }
 
@@ -226,7 +230,7 @@ impl Node {
             }
             found
         };
-        until_in(PATIENCE, what, poll).await.and_then(|found| found).with_context(|| {
+        until_in(WAIT_TIMEOUT, what, poll).await.and_then(|found| found).with_context(|| {
             self.pods.iter().map(|(name, pod)| format!("\n--- {name}\n{}", pod.process.log())).collect::<String>()
         })
     }

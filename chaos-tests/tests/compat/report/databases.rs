@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use unum_chaos_tests::harness::assert_fails;
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
 use unum_chaos_tests::harness::databases::{Database, Kind, unavailable};
 use unum_chaos_tests::harness::host::skip;
 use unum_client::Client;
@@ -32,7 +32,7 @@ struct Server {
 impl Server {
     async fn mariadb() -> Result<Self> {
         let database = Database::start(Kind::Mariadb, &["--innodb-lock-wait-timeout=600"]).await?;
-        database.ask(&format!(
+        database.query(&format!(
             "CREATE USER unum; GRANT PROCESS, SLAVE MONITOR, BINLOG MONITOR, SELECT ON *.* TO unum; \
              CREATE DATABASE app; USE app; CREATE TABLE orders (id INT PRIMARY KEY, customer INT, total INT); \
              INSERT INTO orders SELECT seq, seq, 0 FROM seq_1_to_{ROWS}; CREATE INDEX customers ON orders (customer)"
@@ -43,7 +43,7 @@ impl Server {
     async fn postgres() -> Result<Self> {
         let database =
             Database::start(Kind::Postgres, &["-c", "enable_bitmapscan=off", "-c", "autovacuum=off"]).await?;
-        database.ask(&format!(
+        database.query(&format!(
             "CREATE ROLE unum LOGIN; GRANT pg_monitor TO unum; GRANT EXECUTE ON FUNCTION pg_reload_conf TO unum; \
              GRANT ALTER SYSTEM ON PARAMETER enable_indexscan TO unum; CREATE EXTENSION pg_stat_statements; \
              CREATE TABLE orders AS SELECT n AS id, n AS customer, 0 AS total FROM generate_series(1, {ROWS}) n; \
@@ -56,8 +56,8 @@ impl Server {
         if self.is_postgres { sql.to_owned() } else { format!("USE app; {sql}") }
     }
 
-    fn ask(&self, sql: &str) -> Result<String> {
-        self.database.ask(&self.in_app(sql))
+    fn query(&self, sql: &str) -> Result<String> {
+        self.database.query(&self.in_app(sql))
     }
 
     /// Runs a lookup `count` times, and returns the number of rows that the client received.
@@ -67,7 +67,7 @@ impl Server {
         let value = if alias == HOSTILE { "-total" } else { "total" };
         let quote = if self.is_postgres { '"' } else { '`' };
         let lookup = |n| format!("SELECT {value} AS {quote}{alias}{quote} FROM orders WHERE {column} = {n};");
-        Ok(self.ask(&(1..=count).map(lookup).collect::<String>())?.lines().count())
+        Ok(self.query(&(1..=count).map(lookup).collect::<String>())?.lines().count())
     }
 
     /// The server's own total time of a lookup.
@@ -79,7 +79,7 @@ impl Server {
                  WHERE DIGEST_TEXT"
             }
         };
-        Ok(self.ask(&format!("{sql} LIKE 'SELECT %total% AS %{alias}% FROM %orders%'"))?.parse()?)
+        Ok(self.query(&format!("{sql} LIKE 'SELECT %total% AS %{alias}% FROM %orders%'"))?.parse()?)
     }
 
     /// Repeats a lookup for [`INCIDENT_S`]. Returns its executions, and their time according to the server.
@@ -92,7 +92,7 @@ impl Server {
             if seconds >= INCIDENT_S {
                 return Ok((executions, seconds));
             }
-            ensure!(started.elapsed() < PATIENCE, "{alias} did not become slow on {}", self.node);
+            ensure!(started.elapsed() < WAIT_TIMEOUT, "{alias} did not become slow on {}", self.node);
         }
     }
 
@@ -108,7 +108,7 @@ impl Server {
         // InnoDB refreshes its list of transactions only after 100 ms without a reader.
         let look = async || {
             tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-            self.ask(session).ok().filter(|id| !id.is_empty())
+            self.query(session).ok().filter(|id| !id.is_empty())
         };
         Ok((holder, until("the row is locked", look).await?))
     }
@@ -167,14 +167,14 @@ async fn incidents_reach_the_first_page() -> Result<()> {
     for server in &servers {
         server.look_up(BY_CUSTOMER, 200)?;
         server.look_up(BY_ID, 200)?;
-        server.ask(&increment(2))?;
+        server.query(&increment(2))?;
     }
     let start = settled_sample(&client).await?;
-    let slow_log = servers[0].database.place("slow.log");
+    let slow_log = servers[0].database.path("slow.log");
     servers[0]
-        .ask(&format!("SET GLOBAL slow_query_log_file = '{slow_log}', log_output = FILE, long_query_time = 0"))?;
+        .query(&format!("SET GLOBAL slow_query_log_file = '{slow_log}', log_output = FILE, long_query_time = 0"))?;
     let ledger = healthy_load(&servers)?;
-    servers[0].ask("SET GLOBAL log_output = 'TABLE', long_query_time = 0.5")?;
+    servers[0].query("SET GLOBAL log_output = 'TABLE', long_query_time = 0.5")?;
     let calm = settled_sample(&client).await?;
 
     let scans = drop_indexes(&servers)?;
@@ -226,7 +226,7 @@ fn healthy_load(servers: &[Server]) -> Result<Vec<Entry>> {
         }
     }
     for _ in 0..3 {
-        assert_fails(servers[0].ask("INSERT INTO orders VALUES (1, 1, 1)"), "Duplicate entry");
+        assert_fails(servers[0].query("INSERT INTO orders VALUES (1, 1, 1)"), "Duplicate entry");
     }
     Ok(ledger)
 }
@@ -271,7 +271,7 @@ fn check_healthy(reporter: &Reporter, ledger: Vec<Entry>) -> Result<serde_json::
 /// Returns the executions and seconds of the lookup that lost its index, per server.
 fn drop_indexes(servers: &[Server]) -> Result<Vec<(u32, f64)>> {
     let incident = |server: &Server| {
-        server.ask(if server.is_postgres { "DROP INDEX customers" } else { "DROP INDEX customers ON orders" })?;
+        server.query(if server.is_postgres { "DROP INDEX customers" } else { "DROP INDEX customers ON orders" })?;
         server.suffer(BY_CUSTOMER)
     };
     std::thread::scope(|scope| {
@@ -302,8 +302,10 @@ async fn block_updates(client: &Client, servers: &[Server]) -> Result<Vec<String
     for (server, (holder, _)) in servers.iter().zip(&mut holders) {
         holder.wait()?;
         let is_done = |total: &String| total == "2";
-        until("the waiters finish", async || server.ask("SELECT total FROM orders WHERE id = 1").ok().filter(is_done))
-            .await?;
+        until("the waiters finish", async || {
+            server.query("SELECT total FROM orders WHERE id = 1").ok().filter(is_done)
+        })
+        .await?;
     }
     Ok(holders.into_iter().map(|(_, session)| session).collect())
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use mysql_async::prelude::Queryable;
 use unum_chaos_tests::harness::cluster::{Cluster, run, until};
 use unum_chaos_tests::harness::databases::{Database, Kind};
-use unum_chaos_tests::harness::host::{is_there, skip};
+use unum_chaos_tests::harness::host::{is_installed, skip};
 use unum_chaos_tests::harness::release::Fixture;
 use unum_client::kill::{KillOutcome, SessionKill};
 use unum_client::{
@@ -53,7 +53,7 @@ impl Server {
                 &["ACL SETUSER unum on >hush +info +client|list", "ACL SETUSER app on >x +@all ~*", "CONFIG REWRITE"]
             }
         };
-        statements.iter().try_for_each(|statement| database.ask(statement).map(drop))?;
+        statements.iter().try_for_each(|statement| database.query(statement).map(drop))?;
         Ok(Some(Self { kind, database }))
     }
 
@@ -93,7 +93,7 @@ impl Server {
             Some(_) => None,
             None => line.split_once('\t').map(|(id, is_busy)| (id.parse().unwrap(), is_busy == "1")),
         };
-        self.database.ask(question).unwrap().lines().filter_map(session).collect()
+        self.database.query(question).unwrap().lines().filter_map(session).collect()
     }
 
     /// `None` if the session does not exist.
@@ -103,7 +103,7 @@ impl Server {
 
     /// Starts a session. With `by_socket`, a MySQL client has no port that would tell it from another one.
     fn connect(&self, by_socket: bool) -> anyhow::Result<Child> {
-        let (port, socket) = (self.database.port, self.database.place("socket"));
+        let (port, socket) = (self.database.port, self.database.path("socket"));
         let (command, statement) = match self.kind {
             Kind::Mariadb | Kind::Mysql => {
                 let address = if by_socket { format!("-S{socket}") } else { format!("-h127.0.0.1 -P{port}") };
@@ -130,7 +130,10 @@ impl Server {
 
     /// Opens a connection and returns its ID.
     fn next_id(&self) -> anyhow::Result<u64> {
-        Ok(self.database.ask(if self.kind == Kind::Redis { "CLIENT ID" } else { "SELECT CONNECTION_ID()" })?.parse()?)
+        Ok(self
+            .database
+            .query(if self.kind == Kind::Redis { "CLIENT ID" } else { "SELECT CONNECTION_ID()" })?
+            .parse()?)
     }
 
     /// Waits until the server is older than the margin of the agent's uptime check.
@@ -141,7 +144,7 @@ impl Server {
             Kind::Postgres => return Ok(()),
         };
         let uptime = |text: String| text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok());
-        until("the server is up for 3 s", async || uptime(self.database.ask(question).ok()?).filter(|s| *s >= 3))
+        until("the server is up for 3 s", async || uptime(self.database.query(question).ok()?).filter(|s| *s >= 3))
             .await?;
         Ok(())
     }
@@ -185,7 +188,7 @@ async fn kills_only_the_published_session(kind: Kind) -> anyhow::Result<()> {
     assert_fails(&client, &kill, server.grant()).await;
     assert_fails(&client, &kill_query, server.grant()).await;
     assert_eq!(server.is_busy(id), Some(true));
-    server.database.ask(server.grant())?;
+    server.database.query(server.grant())?;
 
     client.query(&kill_query).await?;
     until("the statement has ended", async || server.is_busy(id).filter(|is_busy| !is_busy)).await?;
@@ -196,8 +199,8 @@ async fn kills_only_the_published_session(kind: Kind) -> anyhow::Result<()> {
 
     let reused = if kind == Kind::Postgres {
         // A test cannot choose a process ID, so a view shows the agent a new process with the old ID.
-        let now = server.database.ask("SELECT now()")?;
-        server.database.ask(&format!(
+        let now = server.database.query("SELECT now()")?;
+        server.database.query(&format!(
             "ALTER VIEW pg_stat_activity RENAME TO real_activity; \
              CREATE VIEW pg_catalog.pg_stat_activity AS SELECT pid, usename, state, client_addr, backend_type, \
              timestamptz '{now}' AS backend_start FROM real_activity; GRANT SELECT ON pg_stat_activity TO unum"
@@ -211,7 +214,7 @@ async fn kills_only_the_published_session(kind: Kind) -> anyhow::Result<()> {
         drop(old);
         server.database.kill()?;
         server.database.serve(&[]).await?;
-        server.database.ask(server.grant())?;
+        server.database.query(server.grant())?;
         while server.next_id()? + 1 < id {}
         let new = Victim { id, client: server.connect(true)? };
         // Asking the server would take the ID.
@@ -223,7 +226,7 @@ async fn kills_only_the_published_session(kind: Kind) -> anyhow::Result<()> {
     assert_fails(&client, &kill, "may have been reused").await;
     assert_eq!(server.is_busy(reused.id), Some(true));
     if kind == Kind::Postgres {
-        server.database.ask("DROP VIEW pg_stat_activity; ALTER VIEW real_activity RENAME TO pg_stat_activity")?;
+        server.database.query("DROP VIEW pg_stat_activity; ALTER VIEW real_activity RENAME TO pg_stat_activity")?;
     }
     // Once it is published, the new session can be killed.
     server.settle().await?;
@@ -265,7 +268,7 @@ async fn redis() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn runs_at_most_once_and_never_late() -> anyhow::Result<()> {
     let Some(server) = Server::start(Kind::Mariadb).await? else { return Ok(()) };
-    server.database.ask(server.grant())?;
+    server.database.query(server.grant())?;
     server.settle().await?;
     let victim = server.victim(false).await?;
     let cluster = Cluster::start(3).await?;
@@ -273,7 +276,7 @@ async fn runs_at_most_once_and_never_late() -> anyhow::Result<()> {
     let mut monitor = Monitor { agent: None, client: client.clone(), cluster, failures: Vec::new() };
     let (nodes, id) = (server.node(OPT_IN), victim.id);
     restart(&mut monitor, &nodes, id).await?;
-    let kills = || server.database.ask("SHOW GLOBAL STATUS LIKE 'Com_kill'").unwrap().replace("Com_kill\t", "");
+    let kills = || server.database.query("SHOW GLOBAL STATUS LIKE 'Com_kill'").unwrap().replace("Com_kill\t", "");
     let kill = |key: &str| format!("KILL QUERY {id} ON NODE 'db/n' CHANGE KEY '{key}'");
 
     let (first, clients) = (kill("first"), [monitor.cluster.client(1)?, monitor.cluster.client(2)?]);
@@ -309,7 +312,7 @@ async fn application(client: &Client) -> anyhow::Result<Publisher> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_protocol_kills_and_reports() -> anyhow::Result<()> {
-    if !is_there("curl") {
+    if !is_installed("curl") {
         skip("curl is not installed");
         return Ok(());
     }
@@ -328,7 +331,7 @@ async fn every_protocol_kills_and_reports() -> anyhow::Result<()> {
     let url = format!("http://{}/v1/query", member.http_addr);
     let http = |sql: &str| run(Path::new("curl"), &["-sS", "-w", " %{http_code}", &url, "-d", sql], "").unwrap().stdout;
     assert!(http("KILL 3 ON NODE 'a'").ends_with(" 200"));
-    FlightClient::connect(&member.addr, Consistency::Linearizable).await?.ask("KILL 4 ON NODE 'app/a'", None).await?;
+    FlightClient::connect(&member.addr, Consistency::Linearizable).await?.query("KILL 4 ON NODE 'app/a'", None).await?;
     assert_eq!(*killed.lock().unwrap(), [(1, false), (2, true), (3, false), (4, false)]);
 
     assert!(http("KILL 10 ON NODE 'a'").ends_with(" 404"));

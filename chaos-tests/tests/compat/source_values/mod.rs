@@ -16,7 +16,7 @@ mod settings;
 
 use std::time::{Duration, Instant};
 
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, run};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, run};
 use unum_client::Client;
 
 /// The wait for an expectation once another has failed.
@@ -62,7 +62,7 @@ impl Monitor {
     /// Restarts the agent, which then reads every table at once.
     fn restart(&mut self, nodes: &str) -> anyhow::Result<()> {
         if let Some(agent) = self.agent.take() {
-            agent.terminate(PATIENCE)?;
+            agent.terminate(WAIT_TIMEOUT)?;
         }
         let (dir, endpoints) = (self.cluster.dir(), self.cluster.endpoints());
         let file = dir.join("agent.toml").display().to_string();
@@ -87,7 +87,7 @@ impl Monitor {
 
     /// Waits until a query has this result.
     async fn expect(&mut self, sql: &str, expected: &str) {
-        let deadline = Instant::now() + if self.failures.is_empty() { PATIENCE } else { PATIENCE_AFTER_FAILURE };
+        let deadline = Instant::now() + if self.failures.is_empty() { WAIT_TIMEOUT } else { PATIENCE_AFTER_FAILURE };
         loop {
             let found = self.text(sql).await;
             if found == expected {

@@ -12,7 +12,7 @@ pub(super) async fn start(kind: Kind, more: &[&str]) -> anyhow::Result<Option<(D
     } else {
         "SLAVE MONITOR, BINLOG MONITOR, SUPER"
     };
-    server.ask(&format!("CREATE USER unum IDENTIFIED BY 'hush'; GRANT PROCESS, {grants} ON *.* TO unum; \
+    server.query(&format!("CREATE USER unum IDENTIFIED BY 'hush'; GRANT PROCESS, {grants} ON *.* TO unum; \
          GRANT SELECT ON performance_schema.* TO unum; GRANT SELECT ON mysql.slow_log TO unum; CREATE DATABASE app; \
          GRANT SELECT ON app.* TO unum; CREATE TABLE app.t (id INT PRIMARY KEY, v TEXT); INSERT INTO app.t VALUES (1, 'a')"))?;
     let url = format!("mysql://unum:hush@127.0.0.1:{}", server.port);
@@ -37,7 +37,7 @@ async fn activity(kind: Kind) -> anyhow::Result<()> {
     ];
     let Some((server, url)) = start(kind, &more).await? else { return Ok(()) };
     let mut monitor = Monitor::start(&node("n", &url, "")).await?;
-    monitor.expect("SELECT version FROM nodes WHERE id = 'n'", &server.ask("SELECT VERSION()")?).await;
+    monitor.expect("SELECT version FROM nodes WHERE id = 'n'", &server.query("SELECT VERSION()")?).await;
     monitor.expect_secrets("'report_password', 'ssl_key', 'wsrep_sst_auth'").await;
 
     for (output, name) in [("TABLE", "a"), ("FILE", "b"), ("FILE", "c")] {
@@ -45,7 +45,7 @@ async fn activity(kind: Kind) -> anyhow::Result<()> {
             "SELECT DISTINCT SLEEP(4) AS slow_{name} FROM t WHERE id IN (1, -2) AND v <> 'x' AND v IS NOT NULL"
         );
         let printed = server
-            .ask(&format!("SET GLOBAL log_output = '{output}'; USE app; {sql}; SELECT UNIX_TIMESTAMP(NOW(3))"))?;
+            .query(&format!("SET GLOBAL log_output = '{output}'; USE app; {sql}; SELECT UNIX_TIMESTAMP(NOW(3))"))?;
         let end = printed.lines().last().unwrap();
         let joined = format!(
             "SELECT s.db, s.user, m.exec_count, ABS(UNIX_TIMESTAMP(s.time) - {end}) < 2.5 AS at_end \
@@ -61,12 +61,12 @@ async fn activity(kind: Kind) -> anyhow::Result<()> {
     monitor.expect("SELECT state, MAX(attempts) FROM config_change_nodes GROUP BY state", "applied 1").await;
 
     // The agent has read the size once, which fills MySQL's cache.
-    server.ask("INSERT INTO app.t SELECT 1 + ROW_NUMBER() OVER (), 'b' FROM information_schema.COLLATIONS")?;
+    server.query("INSERT INTO app.t SELECT 1 + ROW_NUMBER() OVER (), 'b' FROM information_schema.COLLATIONS")?;
     let rows = "/*!80000 SET information_schema_stats_expiry = 0 */; SELECT TABLE_ROWS FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'app'";
-    let rows = server.ask(rows)?;
+    let rows = server.query(rows)?;
     monitor.restart(&node("n", &url, "").replace("ttl", "host = true\nttl"))?;
     monitor.expect("SELECT row_count FROM cluster_table_sizes", &rows).await;
-    let now = server.ask("SELECT UNIX_TIMESTAMP(); SHOW GLOBAL STATUS LIKE 'Uptime'")?.replace("Uptime", "-");
+    let now = server.query("SELECT UNIX_TIMESTAMP(); SHOW GLOBAL STATUS LIKE 'Uptime'")?.replace("Uptime", "-");
     let started = format!(
         "SELECT ABS(UNIX_TIMESTAMP(start_time) - ({now})) < 5 AS same FROM information_schema.cluster_info WHERE type = 'db'"
     );
@@ -75,7 +75,7 @@ async fn activity(kind: Kind) -> anyhow::Result<()> {
 
     let _holder = server.begin("BEGIN; UPDATE app.t SET v = 'c' WHERE id = 1; SELECT SLEEP(600)")?;
     let holder = "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO = 'SELECT SLEEP(600)'";
-    let holder = until("the lock is held", async || server.ask(holder).ok().filter(|id| !id.is_empty())).await?;
+    let holder = until("the lock is held", async || server.query(holder).ok().filter(|id| !id.is_empty())).await?;
     let _update = server.begin("UPDATE app.t SET v = 'd' WHERE id = 1")?;
     let waits = format!(
         "SELECT object, seconds BETWEEN 0 AND 300 AS recent FROM cluster_lock_waits WHERE blocking_id = {holder}"
@@ -94,19 +94,19 @@ async fn tls_replication_and_no_performance_schema() -> anyhow::Result<()> {
     let Some((server, url)) = start(Kind::Mysql, &more).await? else { return Ok(()) };
     let replica = server.replica().await?;
     until("the replica has the table", async || {
-        replica.ask("SET sql_log_bin = 0; INSERT INTO app.t VALUES (77, 'r')").ok()
+        replica.query("SET sql_log_bin = 0; INSERT INTO app.t VALUES (77, 'r')").ok()
     })
     .await?;
-    server.ask("INSERT INTO app.t VALUES (77, 's')")?;
+    server.query("INSERT INTO app.t VALUES (77, 's')")?;
     let replica_url = format!("mysql://unum:hush@127.0.0.1:{}", replica.port);
     let mut monitor = Monitor::start(&(node("n", &url, "") + &node("r", &replica_url, ""))).await?;
     let upstream = "SELECT r.node_id, r.server_role, s.node_id AS source, s.server_id, r.is_synchronous \
         FROM cluster_replication_topology r JOIN cluster_replication_topology s ON s.server_id = r.peer_id \
         WHERE r.direction = 'upstream' AND s.direction = 'downstream'";
-    monitor.expect(upstream, &format!("r replica n {} false", server.ask("SELECT @@server_uuid")?)).await;
+    monitor.expect(upstream, &format!("r replica n {} false", server.query("SELECT @@server_uuid")?)).await;
     let own = "FROM cluster_replication WHERE node_id = 'r'";
     monitor.expect(&format!("SELECT error LIKE '%Duplicate entry ''?''%' AS has_cause {own}"), "1").await;
-    monitor.expect(&format!("SELECT position {own}"), &replica.ask("SELECT @@GLOBAL.gtid_executed")?).await;
+    monitor.expect(&format!("SELECT position {own}"), &replica.query("SELECT @@GLOBAL.gtid_executed")?).await;
     monitor
         .expect("SELECT DISTINCT `key` FROM config_drift WHERE `key` IN ('port', 'server_id', 'gtid_executed')", "port")
         .await;
@@ -120,8 +120,8 @@ async fn tls_replication_and_no_performance_schema() -> anyhow::Result<()> {
     };
     until("the unreadable table gives a warning", warns).await?;
 
-    server.ask("ALTER USER unum REQUIRE SSL")?;
-    let [ca, other_ca] = [&server, &replica].map(|of| format!("tls.ca = '{}'", of.place("data/ca.pem")));
+    server.query("ALTER USER unum REQUIRE SSL")?;
+    let [ca, other_ca] = [&server, &replica].map(|of| format!("tls.ca = '{}'", of.path("data/ca.pem")));
     for (query, tls, connects) in [
         ("ssl-mode=DISABLED", "", false),
         ("ssl-mode=PREFERRED", "", true),
@@ -141,7 +141,7 @@ async fn tls_replication_and_no_performance_schema() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_header_line_inside_a_literal_does_not_start_a_slow_query() -> anyhow::Result<()> {
     let Some((server, url)) = start(Kind::Mariadb, &["--log-output=FILE"]).await? else { return Ok(()) };
-    server.ask("SELECT SLEEP(0.6), 'a\n# Time: noon\nAnnabel'; SELECT SLEEP(0.6) AS later")?;
+    server.query("SELECT SLEEP(0.6), 'a\n# Time: noon\nAnnabel'; SELECT SLEEP(0.6) AS later")?;
     let mut monitor = Monitor::start(&node("n", &url, "tables = ['slow_query']")).await?;
     let queries = "SELECT query FROM cluster_slow_query WHERE node_id = 'n' AND query REGEXP 'SLEEP|Annabel' ORDER BY LENGTH(query)";
     monitor.expect(queries, "SELECT SLEEP(?), ?\nSELECT SLEEP(?) AS later;").await;
@@ -151,10 +151,10 @@ async fn a_header_line_inside_a_literal_does_not_start_a_slow_query() -> anyhow:
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_query_without_a_host_name_has_the_address() -> anyhow::Result<()> {
     let Some((mut server, url)) = start(Kind::Mysql, &[]).await? else { return Ok(()) };
-    server.ask("CREATE USER root@'127.0.0.1'")?;
+    server.query("CREATE USER root@'127.0.0.1'")?;
     server.kill()?;
     server.serve(&["--skip-name-resolve"]).await?;
-    let host = server.ask("SELECT SUBSTRING_INDEX(USER(), '@', -1) AS logged, SLEEP(1)")?.replace("\t0", "");
+    let host = server.query("SELECT SUBSTRING_INDEX(USER(), '@', -1) AS logged, SLEEP(1)")?.replace("\t0", "");
     let mut monitor = Monitor::start(&node("n", &url, "tables = ['slow_query']")).await?;
     monitor.expect("SELECT host FROM cluster_slow_query WHERE node_id = 'n' AND query LIKE '%AS logged%'", &host).await;
     monitor.finish()

@@ -35,7 +35,7 @@ fn fast_node(id: &str, url: &str) -> String {
 
 async fn evidence(kind: Kind) -> anyhow::Result<()> {
     let Some((mut server, url)) = start(kind, &OPTIONS).await? else { return Ok(()) };
-    server.ask(&format!(
+    server.query(&format!(
         "CREATE USER shop; GRANT ALL ON app.* TO shop; INSERT INTO app.t VALUES (2, 'b'); \
          CREATE TABLE app.people (name VARCHAR(20), UNIQUE KEY by_name (name)); INSERT INTO app.people VALUES ('{MARKER}')"
     ))?;
@@ -98,7 +98,7 @@ async fn prepared_statements(server: &Database, monitor: &mut Monitor) -> anyhow
     let activity = "SELECT a.user, a.client, a.digest_text, s.exec_count FROM cluster_session_activity a \
         JOIN cluster_statements_summary s ON s.digest = a.digest AND s.node_id = 'n' WHERE a.wait_class = 'sleep'";
     monitor.expect(activity, "shop localhost SELECT SLEEP(?) AS bound FROM t WHERE id = ? AND v <> ? 6").await;
-    let program = server.ask(
+    let program = server.query(
         "SELECT ATTR_VALUE FROM performance_schema.session_connect_attrs \
          WHERE ATTR_NAME = 'program_name' AND PROCESSLIST_ID = CONNECTION_ID()",
     )?;
@@ -106,7 +106,7 @@ async fn prepared_statements(server: &Database, monitor: &mut Monitor) -> anyhow
         let sql = format!("SELECT DISTINCT application FROM cluster_{rows} = 'SELECT SLEEP(?) AS endless, ?'");
         monitor.expect(&sql, &program).await;
     }
-    server.ask(&format!("KILL {id}"))?;
+    server.query(&format!("KILL {id}"))?;
     endless.abort();
     Ok(())
 }
@@ -137,11 +137,11 @@ async fn deadlock(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()
 async fn plans(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()> {
     let mut session = connect(server).await?;
     // MyISAM keeps a write even if its transaction is rolled back.
-    server.ask("CREATE TABLE app.calls (n INT) ENGINE = MyISAM; GRANT EXECUTE ON app.* TO unum")?;
+    server.query("CREATE TABLE app.calls (n INT) ENGINE = MyISAM; GRANT EXECUTE ON app.* TO unum")?;
     let function =
         "CREATE FUNCTION writes() RETURNS INT DETERMINISTIC BEGIN INSERT INTO calls VALUES (1); RETURN 1; END";
     session.query_drop(function).await?;
-    let calls = || server.ask("SELECT COUNT(*) FROM app.calls");
+    let calls = || server.query("SELECT COUNT(*) FROM app.calls");
     session.query_drop("EXPLAIN SELECT v FROM t WHERE id = writes()").await?;
     assert_ne!(calls()?, "0", "a plain EXPLAIN writes");
     session.query_drop("SELECT v FROM t WHERE id = writes()").await?;
@@ -152,7 +152,7 @@ async fn plans(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()> {
         "SELECT is_current, plan FROM cluster_statement_plans WHERE digest_text LIKE '%FROM people%' ORDER BY 1";
     let with_index = "1 SIMPLE table=people access=const key=by_name; Using index";
     monitor.expect(plans, &format!("true {with_index}")).await;
-    server.ask("ALTER TABLE app.people DROP INDEX by_name")?;
+    server.query("ALTER TABLE app.people DROP INDEX by_name")?;
     monitor.expect(plans, &format!("false {with_index}\ntrue 1 SIMPLE table=people access=ALL; Using where")).await;
     monitor
         .expect(
@@ -170,9 +170,9 @@ async fn plans(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()> {
 }
 
 async fn log_and_crash(server: &mut Database, monitor: &mut Monitor) -> anyhow::Result<()> {
-    let log = server.place("data/error.log");
+    let log = server.path("data/error.log");
     std::fs::rename(&log, format!("{log}.1"))?;
-    server.ask(&format!(
+    server.query(&format!(
         "FLUSH ERROR LOGS; SET GLOBAL event_scheduler = ON; \
          CREATE EVENT app.fails ON SCHEDULE AT NOW() DO SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '{MARKER}'"
     ))?;
@@ -189,16 +189,16 @@ async fn log_and_crash(server: &mut Database, monitor: &mut Monitor) -> anyhow::
 
 async fn promotion(primary: &Database, url: &str, monitor: &mut Monitor) -> anyhow::Result<()> {
     let replica = primary.replica().await?;
-    until("the replica has the grants", async || replica.ask("SELECT 1 FROM app.t").ok()).await?;
-    primary.ask("SET GLOBAL rpl_semi_sync_master_enabled = ON")?;
-    replica.ask("STOP SLAVE; SET GLOBAL rpl_semi_sync_slave_enabled = ON; START SLAVE")?;
+    until("the replica has the grants", async || replica.query("SELECT 1 FROM app.t").ok()).await?;
+    primary.query("SET GLOBAL rpl_semi_sync_master_enabled = ON")?;
+    replica.query("STOP SLAVE; SET GLOBAL rpl_semi_sync_slave_enabled = ON; START SLAVE")?;
     let replica_url = url.replace(&primary.port.to_string(), &replica.port.to_string());
     monitor.restart(&(fast_node("n", url) + &fast_node("r", &replica_url)))?;
     let links = "SELECT server_id, server_role, direction, peer_id, peer_port, is_synchronous \
         FROM cluster_replication_topology ORDER BY 1";
     let expected = format!("1 primary downstream NULL NULL true\n2 replica upstream 1 {} true", primary.port);
     monitor.expect(links, &expected).await;
-    replica.ask("STOP SLAVE; RESET SLAVE ALL")?;
+    replica.query("STOP SLAVE; RESET SLAVE ALL")?;
     monitor.expect("SELECT node_id FROM cluster_database_events WHERE kind = 'promotion'", "r").await;
     Ok(())
 }

@@ -95,25 +95,25 @@ async fn mysql_failing_queries_and_imitated_services() -> anyhow::Result<()> {
 
 /// A user without privileges is no outage, and gets everything with the grants that `--check` prints.
 fn named_grants_are_sufficient(server: &Database) -> anyhow::Result<()> {
-    server.ask("SET NAMES utf8mb4; CREATE USER bare; CREATE DATABASE `café-2`; CREATE TABLE `café-2`.t (a INT)")?;
+    server.query("SET NAMES utf8mb4; CREATE USER bare; CREATE DATABASE `café-2`; CREATE TABLE `café-2`.t (a INT)")?;
     let url = format!("mysql://bare@127.0.0.1:{}", server.port);
     // MariaDB lists the databases only with PROCESS, so their grants follow in a second round.
     for _ in 0..2 {
         let report = check(&url, "").unwrap();
         let report: String = report.lines().filter(|line| line.starts_with("  missing ")).collect();
         let grants = report.match_indices("GRANT ").filter_map(|(at, _)| report[at..].split_inclusive(';').next());
-        server.ask(&format!("SET NAMES utf8mb4; {}", grants.collect::<String>()))?;
+        server.query(&format!("SET NAMES utf8mb4; {}", grants.collect::<String>()))?;
     }
     let report = check(&url, "").unwrap();
     assert!(!report.contains("missing") && report.contains("table_sizes of db/n: 2 rows"), "{report}");
     let report = check(&url.replace("bare", "unum:hush"), "exclude_databases = ['caf*']").unwrap();
     assert!(!report.contains("missing"), "{report}");
-    server.ask("SET NAMES utf8mb4; DROP DATABASE `café-2`").map(drop)
+    server.query("SET NAMES utf8mb4; DROP DATABASE `café-2`").map(drop)
 }
 
 async fn imitated_services(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()> {
     const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN";
-    server.ask(
+    server.query(
         "REVOKE SYSTEM_VARIABLES_ADMIN ON *.* FROM unum; SET GLOBAL slow_query_log = OFF; USE app; \
          CREATE VIEW rds (Variable_name, Value) AS SELECT 'basedir', '/rdsdbbin/mysql-8.4.2.R1/' UNION SELECT 'performance_schema', 'OFF'; \
          CREATE VIEW aurora (Variable_name, Value) AS SELECT 'aurora_server_id', 'b' UNION SELECT 'performance_schema', 'ON'; \
@@ -132,14 +132,14 @@ async fn imitated_services(server: &Database, monitor: &mut Monitor) -> anyhow::
     assert_contains(&check(&cloud_sql, "").unwrap(), &["set slow_query_log = ON in the instance's database flags"]);
 
     // Not root: MySQL lets only a session with SYSTEM_USER kill another, even through a procedure.
-    server.ask("CREATE USER shop")?;
+    server.query("CREATE USER shop")?;
     let mut session = Conn::from_url(format!("mysql://shop@127.0.0.1:{}?prefer_socket=false", server.port)).await?;
     tokio::spawn(async move { session.query_drop("SELECT SLEEP(600)").await });
     monitor.restart(&(node("rds", &rds, "allow_kill = true") + &node("aurora", &aurora, "")))?;
     monitor.expect("SELECT peer, lag_s FROM cluster_replication WHERE node_id = 'aurora'", "a 0.25").await;
     let links = "SELECT server_id, server_role, peer_id FROM cluster_replication_topology WHERE node_id = 'aurora'";
     monitor.expect(links, "b replica a").await;
-    server.ask("UPDATE app.hosts SET SESSION_ID = IF(SERVER_ID = 'b', 'MASTER_SESSION_ID', UUID())")?;
+    server.query("UPDATE app.hosts SET SESSION_ID = IF(SERVER_ID = 'b', 'MASTER_SESSION_ID', UUID())")?;
     monitor.expect("SELECT node_id FROM cluster_database_events WHERE kind = 'promotion'", "aurora").await;
     monitor.expect("SELECT process_memory FROM cluster_node_infos WHERE id = 'rds'", "NULL").await;
 
@@ -149,14 +149,14 @@ async fn imitated_services(server: &Database, monitor: &mut Monitor) -> anyhow::
         .expect("SELECT state, error LIKE '%parameter group' AS remedy FROM config_change_nodes", "rejected 1")
         .await;
 
-    let victim = || server.ask("SELECT ID FROM information_schema.PROCESSLIST WHERE INFO = 'SELECT SLEEP(600)'");
+    let victim = || server.query("SELECT ID FROM information_schema.PROCESSLIST WHERE INFO = 'SELECT SLEEP(600)'");
     monitor
         .expect("SELECT id FROM cluster_processlist WHERE node_id = 'rds' AND info LIKE '%SLEEP(?)'", &victim()?)
         .await;
     let kill = format!("KILL {} ON NODE 'db/rds'", victim()?);
     let grant = "GRANT EXECUTE ON PROCEDURE mysql.rds_kill TO `unum`@`%`;";
     assert_contains(&monitor.text(&kill).await, &[grant]);
-    server.ask(grant)?;
+    server.query(grant)?;
     monitor.client.query(&kill).await?;
     until("the session has ended", async || victim().ok().filter(String::is_empty)).await?;
     assert!(until_kill.lock().unwrap().len() <= 5, "{until_kill:?}");
@@ -167,11 +167,11 @@ async fn imitated_services(server: &Database, monitor: &mut Monitor) -> anyhow::
 async fn mariadb_option_files_grants_and_sequences() -> anyhow::Result<()> {
     let Some((mut server, url)) = start(Kind::Mariadb, &[]).await? else { return Ok(()) };
     named_grants_are_sufficient(&server)?;
-    server.ask(
+    server.query(
         "USE app; CREATE SEQUENCE narrow START 101 NOCACHE; CREATE TABLE u (id TINYINT DEFAULT NEXTVAL(narrow)); \
          CREATE SEQUENCE down INCREMENT -2 MINVALUE -10 NOCACHE; CREATE SEQUENCE ring START 95 MAXVALUE 100 CYCLE",
     )?;
-    let [root, own, directory, later] = ["my.cnf", "own.cnf", "conf.d", "later.cnf"].map(|name| server.place(name));
+    let [root, own, directory, later] = ["my.cnf", "own.cnf", "conf.d", "later.cnf"].map(|name| server.path(name));
     let original = format!(
         "[mysqld]\nmax_connections = 100\nwait_timeout = 100\n[mariadb]\nloose-wait-timeout = 200\nskip-local-infile\n\
          key_buffer = 8M\n[mariadb-5.5]\nwait_timeout = 300\n!includedir {directory}\n"
@@ -206,7 +206,7 @@ async fn mariadb_option_files_grants_and_sequences() -> anyhow::Result<()> {
     server.kill()?;
     server.serve(&[]).await?;
     let values = "SELECT @@max_connections, @@GLOBAL.wait_timeout, @@local_infile, @@key_buffer_size, @@net_read_timeout, @@long_query_time";
-    assert_eq!(server.ask(values)?, "333\t444\t1\t16777216\t40\t0.500000");
+    assert_eq!(server.query(values)?, "333\t444\t1\t16777216\t40\t0.500000");
 
     monitor.client.query(&format!("ROLLBACK CHANGE {change}")).await?;
     monitor.expect("SELECT `key` FROM config_change_nodes WHERE state = 'pending'", "").await;

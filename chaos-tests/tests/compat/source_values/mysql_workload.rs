@@ -20,7 +20,7 @@ async fn workload(kind: Kind) -> anyhow::Result<()> {
     let Some((server, url)) = start(kind, &["--log-bin", "--innodb-lock-wait-timeout=600"]).await? else {
         return Ok(());
     };
-    let ask = |sql: &str| server.ask(sql).map(|rows| rows.replace('\t', " "));
+    let ask = |sql: &str| server.query(sql).map(|rows| rows.replace('\t', " "));
     ask("USE app; CREATE TABLE heap (a INT, b INT, KEY unused (b)); INSERT INTO heap VALUES (1, 1), (2, 2), (3, 3); \
          UPDATE heap SET a = 4 WHERE a = 1; DELETE FROM heap WHERE a = 2; SELECT v FROM t WHERE id = 1; \
          SELECT a % 2 AS sorted, COUNT(*) FROM heap GROUP BY 1 ORDER BY 2; \
@@ -59,7 +59,7 @@ async fn workload(kind: Kind) -> anyhow::Result<()> {
         "SELECT wait_class, wait_count FROM cluster_wait_events WHERE wait_event = 'wait/io/file/sql/binlog_index'";
     monitor.expect(event, &waits).await;
     let binlog: u64 = server
-        .ask("SHOW BINARY LOGS")?
+        .query("SHOW BINARY LOGS")?
         .lines()
         .map(|file| file.split('\t').nth(1).unwrap().parse::<u64>().unwrap())
         .sum();
@@ -93,7 +93,7 @@ async fn workload(kind: Kind) -> anyhow::Result<()> {
         format!("USE app; BEGIN; UPDATE t SET v = 'b' WHERE id = 1; {}", "SELECT SLEEP(0.1) AS busy;".repeat(3000));
     let _holder = server.begin(&holds)?;
     let holder = "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO = 'SELECT SLEEP(0.1) AS busy'";
-    let holder = until("the lock is held", async || server.ask(holder).ok().filter(|id| !id.is_empty())).await?;
+    let holder = until("the lock is held", async || server.query(holder).ok().filter(|id| !id.is_empty())).await?;
     let _waiter = server.begin("USE app; UPDATE t SET v = 'c' WHERE id = 1")?;
     let costliest = "SELECT digest_text LIKE '%busy%' AS busy, db_time_per_second BETWEEN 0.7 AND 1.3 AS one_session \
         FROM cluster_statements_summary WHERE node_id = 'n' ORDER BY db_time_per_second DESC LIMIT 1";

@@ -8,7 +8,7 @@ use super::{Monitor, check, node};
 
 pub(super) async fn start(more: &[&str]) -> anyhow::Result<Option<(Database, String)>> {
     let Some(server) = Database::start_current(Kind::Postgres, more).await? else { return Ok(None) };
-    server.ask(
+    server.query(
         "CREATE ROLE unum LOGIN; GRANT pg_monitor TO unum; CREATE SCHEMA ext; GRANT USAGE ON SCHEMA ext TO unum; \
          CREATE EXTENSION pg_stat_statements SCHEMA ext",
     )?;
@@ -19,24 +19,24 @@ pub(super) async fn start(more: &[&str]) -> anyhow::Result<Option<(Database, Str
 /// `-INT` is a clean shutdown, and `-QUIT` leads to crash recovery.
 pub(super) async fn stop(server: &Database, signal: &str) -> anyhow::Result<()> {
     sh("kill", &[signal, &server.process_id().unwrap().to_string()])?;
-    let lock_file = server.place("data/postmaster.pid");
+    let lock_file = server.path("data/postmaster.pid");
     until("the server has stopped", async || (!std::path::Path::new(&lock_file).exists()).then_some(())).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn activity() -> anyhow::Result<()> {
     let Some((server, url)) = start(&["-c", "max_prepared_transactions=5"]).await? else { return Ok(()) };
-    server.ask("CREATE DATABASE app ENCODING 'LATIN1' LC_COLLATE 'C' LC_CTYPE 'C' TEMPLATE template0")?;
-    server.ask_in("app", "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)")?;
+    server.query("CREATE DATABASE app ENCODING 'LATIN1' LC_COLLATE 'C' LC_CTYPE 'C' TEMPLATE template0")?;
+    server.query_in("app", "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)")?;
     let mut monitor = Monitor::start(&node("n", &url, "rows_max = 200")).await?;
-    let size = server.ask_in("app", "SELECT pg_total_relation_size('t')")?;
+    let size = server.query_in("app", "SELECT pg_total_relation_size('t')")?;
     monitor
         .expect("SELECT schema_name, table_name, total_bytes FROM cluster_table_sizes", &format!("app.public t {size}"))
         .await;
     monitor.expect_secrets("'primary_conninfo', 'ssl_passphrase_command'").await;
 
-    server.ask_in("app", "BEGIN; LOCK TABLE t; INSERT INTO t VALUES (2); PREPARE TRANSACTION 'x'")?;
-    let prepared = server.ask("SELECT transaction FROM pg_prepared_xacts")?;
+    server.query_in("app", "BEGIN; LOCK TABLE t; INSERT INTO t VALUES (2); PREPARE TRANSACTION 'x'")?;
+    let prepared = server.query("SELECT transaction FROM pg_prepared_xacts")?;
     monitor.expect("SELECT id FROM cluster_transactions WHERE state = 'prepared'", &prepared).await;
     let _waiter = server.begin_in("app", "SELECT 7 AS Müller FROM t")?;
     let waits = "SELECT blocking_id, object, waiting_query FROM cluster_lock_waits";
@@ -45,7 +45,8 @@ async fn activity() -> anyhow::Result<()> {
     // The statement runs until the agent has sampled it.
     let _holder = server.begin("SELECT pg_advisory_lock(1), pg_sleep(600)")?;
     let holder = "FROM pg_locks WHERE locktype = 'advisory' AND granted";
-    until("the lock is held", async || server.ask(&format!("SELECT 1 {holder}")).ok().filter(|row| row == "1")).await?;
+    until("the lock is held", async || server.query(&format!("SELECT 1 {holder}")).ok().filter(|row| row == "1"))
+        .await?;
     let _slow = server.begin("SELECT\npg_advisory_lock(1) AS sampled")?;
     let joined = "SELECT m.stmt_type, m.exec_count FROM cluster_slow_query s LEFT JOIN cluster_statements_summary m \
         ON m.digest = s.digest AND m.exec_count > 0 WHERE s.node_id = 'n' AND s.query LIKE '%sampled'";
@@ -56,8 +57,8 @@ async fn activity() -> anyhow::Result<()> {
         monitor.expect(&running, "1").await;
         monitor.client.query("CREATE SAMPLE").await?;
     }
-    let rollbacks = server.ask("SELECT xact_rollback FROM pg_stat_database WHERE datname = 'postgres'")?;
-    server.ask(&format!("SELECT pg_terminate_backend(pid) {holder}"))?;
+    let rollbacks = server.query("SELECT xact_rollback FROM pg_stat_database WHERE datname = 'postgres'")?;
+    server.query(&format!("SELECT pg_terminate_backend(pid) {holder}"))?;
     monitor.expect(joined, "SELECT 1").await;
     monitor.client.query("CREATE SAMPLE").await?;
     // History counts it once, and its row was never replaced.
@@ -77,8 +78,8 @@ async fn replication() -> anyhow::Result<()> {
     let standby_url = format!("postgres://unum@127.0.0.1:{}/postgres", standby.port);
     let tables = "tables = ['replication', 'status']";
     let mut monitor = Monitor::start(&(node("n", &url, tables) + &node("r", &standby_url, tables))).await?;
-    server.ask("SELECT pg_create_physical_replication_slot('unused', true); CREATE TABLE t (id INT)")?;
-    let position = server.ask("SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = 'unused'")?;
+    server.query("SELECT pg_create_physical_replication_slot('unused', true); CREATE TABLE t (id INT)")?;
+    let position = server.query("SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = 'unused'")?;
     let slot =
         "SELECT is_running, position, lag_bytes > 0 AS retains FROM cluster_replication WHERE channel = 'unused'";
     monitor.expect(slot, &format!("false {position} 1")).await;
@@ -86,9 +87,9 @@ async fn replication() -> anyhow::Result<()> {
         .expect("SELECT node_id FROM cluster_status WHERE name = 'wal_receiver.last_message_age_s' AND number > 6", "r")
         .await;
 
-    standby.ask("SELECT pg_wal_replay_pause()")?;
-    server.ask("INSERT INTO t VALUES (1)")?;
-    let last_replayed = standby.ask("SELECT extract(epoch FROM pg_last_xact_replay_timestamp())")?;
+    standby.query("SELECT pg_wal_replay_pause()")?;
+    server.query("INSERT INTO t VALUES (1)")?;
+    let last_replayed = standby.query("SELECT extract(epoch FROM pg_last_xact_replay_timestamp())")?;
     let lag = format!(
         "SELECT lag_s > 0 AND lag_s < UNIX_TIMESTAMP(collected_at) - {last_replayed} - 4 AS excludes_idle_time \
          FROM cluster_replication WHERE node_id = 'r'"
@@ -105,13 +106,13 @@ async fn tls_modes_match_psql() -> anyhow::Result<()> {
     let Some((server, url)) = start(&[]).await? else { return Ok(()) };
     let script = "cd \"$0\"; for name in server other; do \
         openssl req -x509 -nodes -subj /CN=localhost -keyout $name.key -out $name.crt; done; chown --reference=. server.key";
-    sh("sh", &["-ec", script, &server.place("data")])?;
-    let [own, other] = ["data/server.crt", "data/other.crt"].map(|file| server.place(file));
+    sh("sh", &["-ec", script, &server.path("data")])?;
+    let [own, other] = ["data/server.crt", "data/other.crt"].map(|file| server.path(file));
     let refused = check(&url, &format!("tls.ca = '{own}'")).unwrap_err();
     assert!(refused.contains("server does not support TLS"), "{refused}");
 
-    server.ask("ALTER SYSTEM SET ssl = on")?;
-    server.ask("SELECT pg_reload_conf()")?;
+    server.query("ALTER SYSTEM SET ssl = on")?;
+    server.query("SELECT pg_reload_conf()")?;
     let psql = |url: &str| sh("psql", &["-X", url, "-c", "SELECT 1"]);
     until("TLS is on", async || psql(&format!("{url}?sslmode=require")).ok()).await?;
     for mode in ["require", "verify-ca", "verify-full"] {
@@ -131,10 +132,10 @@ async fn tls_modes_match_psql() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn few_rows_and_an_old_extension() -> anyhow::Result<()> {
     let Some((server, url)) = start(&[]).await? else { return Ok(()) };
-    server.ask(
+    server.query(
         "DROP EXTENSION pg_stat_statements; CREATE EXTENSION pg_stat_statements VERSION '1.7'; CREATE TABLE t (id INT)",
     )?;
-    server.ask("SELECT 1 AS counted, 2")?;
+    server.query("SELECT 1 AS counted, 2")?;
     let mut monitor =
         Monitor::start(&(node("n", &url, "") + &node("few", &url, "tables = ['processlist']\nrows_max = 3"))).await?;
     let counted =
@@ -143,15 +144,15 @@ async fn few_rows_and_an_old_extension() -> anyhow::Result<()> {
 
     let _holder = server.begin("BEGIN; LOCK TABLE t; SELECT pg_sleep(600)")?;
     let held = "SELECT pid FROM pg_locks WHERE relation = 't'::regclass AND granted";
-    let holder = until("the lock is held", async || server.ask(held).ok().filter(|pid| !pid.is_empty())).await?;
+    let holder = until("the lock is held", async || server.query(held).ok().filter(|pid| !pid.is_empty())).await?;
     monitor
         .expect(&format!("SELECT state FROM cluster_processlist WHERE node_id = 'few' AND id = {holder}"), "active")
         .await;
     // Earlier versions do not record when a wait began.
-    if server.ask("SHOW server_version_num")?.parse::<u32>()? >= 140_000 {
+    if server.query("SHOW server_version_num")?.parse::<u32>()? >= 140_000 {
         let _waiter = server.begin("SELECT pg_sleep(5); SELECT * FROM t")?;
         let began = "SELECT extract(epoch FROM waitstart) FROM pg_locks WHERE waitstart IS NOT NULL";
-        let began = until("the wait begins", async || server.ask(began).ok().filter(|at| !at.is_empty())).await?;
+        let began = until("the wait begins", async || server.query(began).ok().filter(|at| !at.is_empty())).await?;
         let waits = format!(
             "SELECT object, seconds < UNIX_TIMESTAMP(collected_at) - {began} + 1 AS only_wait FROM cluster_lock_waits"
         );

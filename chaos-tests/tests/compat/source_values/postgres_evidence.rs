@@ -29,16 +29,16 @@ async fn expect_in_all(monitor: &mut Monitor, sql: &str, expected: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn all_log_formats_give_the_same_evidence_without_values() -> anyhow::Result<()> {
     let Some((server, url)) = start(&LOGGING).await? else { return Ok(()) };
-    let has_json = server.ask("SHOW server_version_num")?.parse::<u32>()? >= 150_000;
+    let has_json = server.query("SHOW server_version_num")?.parse::<u32>()? >= 150_000;
     let destinations = if has_json { "stderr,csvlog,jsonlog" } else { "stderr,csvlog" };
-    server.ask(&format!("ALTER SYSTEM SET log_destination = '{destinations}'"))?;
-    server.ask("ALTER SYSTEM SET auto_explain.log_min_duration = '1h'")?;
-    server.ask(&format!(
+    server.query(&format!("ALTER SYSTEM SET log_destination = '{destinations}'"))?;
+    server.query("ALTER SYSTEM SET auto_explain.log_min_duration = '1h'")?;
+    server.query(&format!(
         "SELECT pg_reload_conf(); CREATE TABLE t (id INT PRIMARY KEY, v TEXT UNIQUE); INSERT INTO t VALUES (1, '{MARKER}'), (2, '')"
     ))?;
     let file = |name| {
         let tables = "tables = ['database_log', 'database_errors', 'database_events', 'statement_plans']";
-        format!("plans = true\nerror_log = '{}'\n{tables}", server.place(name))
+        format!("plans = true\nerror_log = '{}'\n{tables}", server.path(name))
     };
     let nodes = node("discovered", &url, "plans = true")
         + &node("csv", &url, &file("data/log/server.csv"))
@@ -55,7 +55,7 @@ async fn all_log_formats_give_the_same_evidence_without_values() -> anyhow::Resu
     let text = "SET application_name = ?; SELECT pg_sleep(?), ? AS endless";
     let sampled = "SELECT `user`, client, digest_text FROM cluster_session_activity WHERE application = 'job' AND wait_class = 'sleep'";
     monitor.expect(sampled, &format!("postgres 127.0.0.1 {text}")).await;
-    let process = server.ask("SELECT pid FROM pg_stat_activity WHERE application_name = 'job'")?;
+    let process = server.query("SELECT pid FROM pg_stat_activity WHERE application_name = 'job'")?;
     sh("kill", &["-KILL", &process])?;
     let killed =
         "SELECT session_id, digest_text FROM cluster_database_log WHERE message LIKE '%terminated by signal 9%'";
@@ -75,7 +75,7 @@ async fn errors(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()> 
         (format!("SELECT 'O'{MARKER} {MARKER}'"), "syntax error"),
         (format!("DO $$ BEGIN RAISE 'no customer {MARKER} {NUMBER}'; END $$"), "no customer"),
     ] {
-        assert!(server.ask(&statement).unwrap_err().to_string().contains(error), "{statement}");
+        assert!(server.query(&statement).unwrap_err().to_string().contains(error), "{statement}");
     }
     // The codes are those of the PostgreSQL manual's appendix A.
     let counts = "SELECT code, error_count, schema_name, digest_text FROM cluster_database_errors WHERE code < 'P' AND `user` = 'postgres'";
@@ -92,7 +92,7 @@ async fn plans(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()> {
     for settings in ["SET auto_explain.log_format = json", "SET enable_indexscan = off; SET enable_bitmapscan = off"] {
         let logged = format!("{settings}; SET auto_explain.log_min_duration = 0");
         assert!(server.interactive_client().args(["-c", &logged, "-c", &select]).output()?.status.success());
-        let explained = server.ask(&format!("{settings}; EXPLAIN (COSTS OFF) {select}"))?;
+        let explained = server.query(&format!("{settings}; EXPLAIN (COSTS OFF) {select}"))?;
         expect_in_all(
             monitor,
             "SELECT plan FROM cluster_statement_plans WHERE is_current",
@@ -107,16 +107,17 @@ async fn plans(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()> {
 /// The victim requests its second row once the other session waits for its first.
 async fn deadlock(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()> {
     let victim = "DELETE FROM t WHERE id = ?; SELECT await_waiter(); DELETE FROM t WHERE v <> ?";
-    server.ask(
+    server.query(
         "CREATE FUNCTION await_waiter() RETURNS void LANGUAGE plpgsql AS \
          'BEGIN WHILE NOT EXISTS (SELECT FROM pg_locks WHERE NOT granted) LOOP PERFORM pg_sleep(0.05); END LOOP; END'",
     )?;
     let _victim = server.begin(&victim.replacen('?', "1", 1).replace('?', &format!("'{MARKER}'")))?;
     let sleeping = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
     let process =
-        until("the first row is locked", async || server.ask(sleeping).ok().filter(|pid| !pid.is_empty())).await?;
-    server
-        .ask(&format!("SET deadlock_timeout = '1h'; DELETE FROM t WHERE id = 2; DELETE FROM t WHERE v = '{MARKER}'"))?;
+        until("the first row is locked", async || server.query(sleeping).ok().filter(|pid| !pid.is_empty())).await?;
+    server.query(&format!(
+        "SET deadlock_timeout = '1h'; DELETE FROM t WHERE id = 2; DELETE FROM t WHERE v = '{MARKER}'"
+    ))?;
     let other = "SET deadlock_timeout = ?; DELETE FROM t WHERE id = ?; DELETE FROM t WHERE v = ?";
     let events = "SELECT session_id, object, digest_text, other_digest_text FROM cluster_database_events WHERE kind = 'deadlock'";
     expect_in_all(monitor, events, &format!("{process} t {victim} {other}")).await;
@@ -126,13 +127,13 @@ async fn deadlock(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()
 #[tokio::test(flavor = "multi_thread")]
 async fn failover_shows_in_topology_and_events() -> anyhow::Result<()> {
     let Some((mut server, url)) = start(&[]).await? else { return Ok(()) };
-    server.ask("CREATE UNLOGGED TABLE u (id SERIAL PRIMARY KEY); GRANT SELECT ON u_id_seq TO unum")?;
+    server.query("CREATE UNLOGGED TABLE u (id SERIAL PRIMARY KEY); GRANT SELECT ON u_id_seq TO unum")?;
     let standby = server.replica().await?;
-    server.ask("ALTER SYSTEM SET synchronous_standby_names = '*'")?;
-    server.ask("SELECT pg_reload_conf()")?;
+    server.query("ALTER SYSTEM SET synchronous_standby_names = '*'")?;
+    server.query("SELECT pg_reload_conf()")?;
     let standby_url = format!("postgres://unum@127.0.0.1:{}/postgres", standby.port);
     let mut monitor = Monitor::start(&(node("n", &url, "") + &node("r", &standby_url, ""))).await?;
-    let group = server.ask("SELECT system_identifier FROM pg_control_system()")?;
+    let group = server.query("SELECT system_identifier FROM pg_control_system()")?;
     let links = |id: &str| {
         format!(
             "SELECT server_role, timeline, direction, peer_port, is_synchronous, is_connected \
@@ -145,7 +146,7 @@ async fn failover_shows_in_topology_and_events() -> anyhow::Result<()> {
 
     stop(&server, "-QUIT").await?;
     monitor.expect(&links("r"), &format!("replica 1 upstream {} NULL false", server.port)).await;
-    standby.ask("SELECT pg_promote()")?;
+    standby.query("SELECT pg_promote()")?;
     server.serve(&[]).await?;
     monitor.expect(&links("r"), "primary 2 NULL NULL NULL NULL").await;
     let events = "SELECT node_id, kind FROM cluster_database_events WHERE kind IN ('crash', 'promotion') ORDER BY 1";

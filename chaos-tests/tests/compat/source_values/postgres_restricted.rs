@@ -23,15 +23,15 @@ fn intercept(view: &str, statement: &str) -> String {
 async fn imitation_of_aurora_and_cloud_sql_is_ok() -> anyhow::Result<()> {
     let Some((server, _)) = start(&["--allow_system_table_mods=on"]).await? else { return Ok(()) };
     for database in ["rdsadmin", "cloudsqladmin", "tenant_1", "closed"] {
-        server.ask(&format!("CREATE DATABASE {database}"))?;
+        server.query(&format!("CREATE DATABASE {database}"))?;
     }
-    server.ask(
+    server.query(
         "CREATE ROLE rds_superuser; REVOKE CONNECT ON DATABASE closed FROM PUBLIC; \
          REVOKE EXECUTE ON FUNCTION pg_control_checkpoint FROM PUBLIC",
     )?;
     let unsupported = "RAISE feature_not_supported USING MESSAGE = 'Function pg_stat_get_wal_receiver() is currently not supported in Aurora'";
-    server.ask(&intercept("pg_stat_wal_receiver", unsupported))?;
-    let hba = server.place("data/pg_hba.conf");
+    server.query(&intercept("pg_stat_wal_receiver", unsupported))?;
+    let hba = server.path("data/pg_hba.conf");
     std::fs::write(
         &hba,
         format!("host rdsadmin,cloudsqladmin,tenant_1 all all reject\n{}", std::fs::read_to_string(&hba)?),
@@ -41,7 +41,7 @@ async fn imitation_of_aurora_and_cloud_sql_is_ok() -> anyhow::Result<()> {
     let keys = "exclude_databases = ['tenant_*']\nlocal = false";
     let mut monitor = Monitor::start(&node("n", &url, keys)).await?;
 
-    let age = reader.ask("SELECT age(datfrozenxid) FROM pg_database WHERE datname = 'rdsadmin'")?;
+    let age = reader.query("SELECT age(datfrozenxid) FROM pg_database WHERE datname = 'rdsadmin'")?;
     monitor.expect("SELECT value FROM cluster_status WHERE name = 'rdsadmin.xid_age'", &age).await;
     monitor
         .expect("SELECT server_role, port FROM cluster_replication_topology", &format!("replica {}", reader.port))
@@ -49,7 +49,7 @@ async fn imitation_of_aurora_and_cloud_sql_is_ok() -> anyhow::Result<()> {
     let sources = "SELECT state, unavailable LIKE '%not supported in Aurora%' AS named FROM cluster_sources";
     monitor.expect(sources, "ok 1").await;
     monitor.expect("SELECT disk FROM cluster_node_info WHERE node_id = 'n'", "NULL").await;
-    let log = || std::fs::read_to_string(reader.place("log")).unwrap();
+    let log = || std::fs::read_to_string(reader.path("log")).unwrap();
     let errors = log().matches("ERROR:").count();
     monitor.client.query("SET CONFIG db work_mem = '8MiB'").await?;
     monitor.expect("SELECT error LIKE '%parameter group%' AS named FROM config_change_nodes", "1").await;
@@ -67,8 +67,8 @@ async fn imitation_of_aurora_and_cloud_sql_is_ok() -> anyhow::Result<()> {
 async fn slow_locked_and_forbidden_objects_cost_only_their_own_rows() -> anyhow::Result<()> {
     let more = ["--allow_system_table_mods=on", "--max_prepared_transactions=1"];
     let Some((server, url)) = start(&more).await? else { return Ok(()) };
-    server.ask(&intercept("pg_stat_archiver", "PERFORM pg_sleep(600)"))?;
-    server.ask(
+    server.query(&intercept("pg_stat_archiver", "PERFORM pg_sleep(600)"))?;
+    server.query(
         "REVOKE SELECT ON pg_stat_progress_vacuum FROM PUBLIC; CREATE TABLE locked (v TEXT); \
          CREATE TABLE parent (id INT PRIMARY KEY) PARTITION BY HASH (id); \
          CREATE TABLE leaf PARTITION OF parent FOR VALUES WITH (MODULUS 2, REMAINDER 0); \
@@ -80,10 +80,10 @@ async fn slow_locked_and_forbidden_objects_cost_only_their_own_rows() -> anyhow:
          SELECT setval('shared', 2100000000), setval('b_id_seq', 2147483640), setval('ring', 95); \
          GRANT SELECT ON ALL SEQUENCES IN SCHEMA public TO unum; CREATE SEQUENCE ext.hidden",
     )?;
-    server.ask("BEGIN; LOCK locked; PREPARE TRANSACTION 'x'")?;
+    server.query("BEGIN; LOCK locked; PREPARE TRANSACTION 'x'")?;
     let mut monitor = Monitor::start(&node("n", &url, "").replace("'30s'", "'10s'")).await?;
 
-    let size = server.ask("SELECT sum(pg_total_relation_size(relid)) FROM pg_partition_tree('parent')")?;
+    let size = server.query("SELECT sum(pg_total_relation_size(relid)) FROM pg_partition_tree('parent')")?;
     let sizes =
         "SELECT table_name, total_bytes FROM cluster_table_sizes WHERE table_name IN ('locked', 'parent') ORDER BY 1";
     monitor.expect(sizes, &format!("locked NULL\nparent {size}")).await;
@@ -99,7 +99,7 @@ async fn slow_locked_and_forbidden_objects_cost_only_their_own_rows() -> anyhow:
     ] {
         monitor.expect(&format!("SELECT state FROM cluster_sources WHERE message LIKE '%{part}%'"), "partial").await;
     }
-    server.ask("REVOKE pg_monitor FROM unum")?;
+    server.query("REVOKE pg_monitor FROM unum")?;
     monitor
         .expect(
             "SELECT state FROM cluster_sources WHERE message LIKE '%lock_waits: other%GRANT pg_monitor TO unum;%'",
@@ -115,16 +115,16 @@ async fn pgbouncer_in_transaction_mode() -> anyhow::Result<()> {
         return Ok(());
     }
     let Some((mut server, _)) = start(&[]).await? else { return Ok(()) };
-    server.ask("ALTER ROLE unum SUPERUSER")?;
-    server.ask_in("template1", "CREATE TABLE t (id INT)")?;
-    server.ask("CREATE DATABASE absent")?;
+    server.query("ALTER ROLE unum SUPERUSER")?;
+    server.query_in("template1", "CREATE TABLE t (id INT)")?;
+    server.query("CREATE DATABASE absent")?;
     let mut databases = format!("postgres = host=127.0.0.1 port={}\n", server.port);
     for number in 0..13 {
-        server.ask(&format!("CREATE DATABASE d{number:02}"))?;
+        server.query(&format!("CREATE DATABASE d{number:02}"))?;
         databases += &format!("d{number:02} = host=127.0.0.1 port={}\n", server.port);
     }
     let (port, [ini, users, log]) =
-        (ports::free()?, ["pgbouncer.ini", "users", "pgbouncer.log"].map(|name| server.place(name)));
+        (ports::free()?, ["pgbouncer.ini", "users", "pgbouncer.log"].map(|name| server.path(name)));
     std::fs::write(&users, "\"unum\" \"\"\n")?;
     let settings = format!(
         "[databases]\n{databases}[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\nauth_type = trust\n\
@@ -144,21 +144,21 @@ async fn pgbouncer_in_transaction_mode() -> anyhow::Result<()> {
             "partial",
         )
         .await;
-    assert_eq!(server.ask("SELECT count(DISTINCT datname) FROM pg_stat_activity WHERE usename = 'unum'")?, "12");
-    server.ask("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = 'd10'")?;
+    assert_eq!(server.query("SELECT count(DISTINCT datname) FROM pg_stat_activity WHERE usename = 'unum'")?, "12");
+    server.query("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = 'd10'")?;
     monitor.restart(&node("n", &url, "exclude_databases = ['d1*']"))?;
     monitor.expect("SELECT state FROM cluster_sources WHERE unavailable LIKE '%no such database: absent%'", "ok").await;
     monitor.expect("SELECT COUNT(*) FROM cluster_table_sizes", "10").await;
 
     // A later include overrides `postgresql.conf`, but not the agent's change.
-    let file = server.place("data/postgresql.conf");
-    std::fs::write(server.place("data/last.conf"), "work_mem = '2MB'\n")?;
+    let file = server.path("data/postgresql.conf");
+    std::fs::write(server.path("data/last.conf"), "work_mem = '2MB'\n")?;
     std::fs::write(&file, std::fs::read_to_string(&file)? + "work_mem = '1MB'\ninclude 'last.conf'\n")?;
     monitor.client.query("SET CONFIG db work_mem = '9MiB'").await?;
     monitor.expect("SELECT state FROM config_change_nodes", "applied").await;
     stop(&server, "-INT").await?;
     server.serve(&[]).await?;
-    assert_eq!(server.ask("SHOW work_mem")?, "9MB");
+    assert_eq!(server.query("SHOW work_mem")?, "9MB");
     monitor.expect("SELECT kind FROM cluster_database_events WHERE kind <> 'outage'", "restart").await;
     monitor.finish()
 }

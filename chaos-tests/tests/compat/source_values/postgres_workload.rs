@@ -19,9 +19,9 @@ async fn workload() -> anyhow::Result<()> {
         "archive_command=false",
     ];
     let Some((server, url)) = start(&more).await? else { return Ok(()) };
-    let version: u32 = server.ask("SHOW server_version_num")?.parse()?;
-    let ask = |sql: &str| server.ask_in("app", sql).map(|rows| rows.replace('\t', " "));
-    server.ask("CREATE DATABASE app")?;
+    let version: u32 = server.query("SHOW server_version_num")?.parse()?;
+    let ask = |sql: &str| server.query_in("app", sql).map(|rows| rows.replace('\t', " "));
+    server.query("CREATE DATABASE app")?;
     ask(
         "CREATE TABLE t (id SMALLINT PRIMARY KEY, v INT); CREATE SEQUENCE wide OWNED BY t.id; SELECT setval('wide', 32000); \
          CREATE SEQUENCE down INCREMENT -2 MINVALUE -21; SELECT nextval('down'); \
@@ -48,7 +48,7 @@ async fn workload() -> anyhow::Result<()> {
         .await;
     let sequences = "SELECT sequence_name, column_name, remaining FROM cluster_sequence_usage ORDER BY 1";
     monitor.expect(sequences, "down NULL 10\nwide id 767").await;
-    let size = server.ask("SELECT pg_database_size('app')")?;
+    let size = server.query("SELECT pg_database_size('app')")?;
     monitor
         .expect(
             &format!(
@@ -57,7 +57,7 @@ async fn workload() -> anyhow::Result<()> {
             "1",
         )
         .await;
-    let age = server.ask("SELECT age(datfrozenxid) FROM pg_database WHERE datname = 'app'")?;
+    let age = server.query("SELECT age(datfrozenxid) FROM pg_database WHERE datname = 'app'")?;
     monitor
         .expect(
             "SELECT value, kind FROM cluster_status WHERE schema_name = 'app' AND metric = 'xid_age'",
@@ -81,7 +81,7 @@ async fn workload() -> anyhow::Result<()> {
     let summary = "FROM cluster_statements_summary WHERE node_id = 'n'";
     let published =
         format!("SELECT sum_temp_bytes, sum_result_rows, is_monitoring {summary} AND digest_text LIKE '%AS spilled%'");
-    monitor.expect(&published, &server.ask(spilled)?.replace('\t', " ")).await;
+    monitor.expect(&published, &server.query(spilled)?.replace('\t', " ")).await;
     monitor.expect(&format!("SELECT DISTINCT is_monitoring {summary} AND sample_user = 'unum'"), "true").await;
     if version >= 140_000 {
         let nested = format!(
@@ -95,14 +95,14 @@ async fn workload() -> anyhow::Result<()> {
     // One session sleeps, one waits for its lock, and one vacuums slowly.
     let _holder = server.begin("SELECT pg_advisory_lock(1), pg_sleep(600)")?;
     let held = "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND granted";
-    until("the lock is held", async || server.ask(held).ok().filter(|row| row == "1")).await?;
-    server.ask("SELECT pg_advisory_xact_lock(2) AS waits")?;
+    until("the lock is held", async || server.query(held).ok().filter(|row| row == "1")).await?;
+    server.query("SELECT pg_advisory_xact_lock(2) AS waits")?;
     let _waiter = server.begin("SELECT pg_advisory_xact_lock(1) AS waits")?;
     let sampled = "SELECT s.wait_class, s.db_time_per_second, m.exec_count FROM cluster_session_samples s \
         LEFT JOIN cluster_statements_summary m ON m.digest = s.digest AND m.schema_name = s.schema_name AND m.exec_count > 0 \
         WHERE s.samples > 2 AND ABS(s.db_time_s - s.samples) < 2 ORDER BY 1";
     monitor.expect(sampled, "lock 1 1\nsleep 1 NULL").await;
-    server.ask("ALTER DATABASE app SET vacuum_cost_delay = 100; ALTER DATABASE app SET vacuum_cost_limit = 1")?;
+    server.query("ALTER DATABASE app SET vacuum_cost_delay = 100; ALTER DATABASE app SET vacuum_cost_limit = 1")?;
     let _vacuum = server.begin_in("app", "VACUUM heap")?;
     let progress =
         "SELECT operation, object, phase, done_ratio BETWEEN 0 AND 1 AS partial FROM cluster_maintenance_progress";

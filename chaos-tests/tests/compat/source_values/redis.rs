@@ -12,15 +12,16 @@ async fn values_and_a_dead_replica() -> anyhow::Result<()> {
     let Some(server) = Database::start_current(Kind::Redis, &["--repl-diskless-sync-delay", "0"]).await? else {
         return Ok(());
     };
-    server.ask("ACL SETUSER unum on >hush +info +client|list +slowlog|get +config|get +config|set +config|rewrite")?;
-    server.ask("MSET a 1 b 2")?;
+    server
+        .query("ACL SETUSER unum on >hush +info +client|list +slowlog|get +config|get +config|set +config|rewrite")?;
+    server.query("MSET a 1 b 2")?;
     let mut replica = server.replica().await?;
     let command = "[[node.source]]\nkind = 'command'\ntable = 'other'\ncommand = 'echo a=1 b=2'\ninterval = '1s'";
     let nodes = node("n", &format!("redis://unum:hush@127.0.0.1:{}", server.port), "")
         + &node("r", &format!("redis://127.0.0.1:{}", replica.port), command);
     let mut monitor = Monitor::start(&nodes).await?;
     monitor
-        .expect("SELECT number FROM cluster_status WHERE node_id = 'r' AND name = 'db0.keys'", &server.ask("DBSIZE")?)
+        .expect("SELECT number FROM cluster_status WHERE node_id = 'r' AND name = 'db0.keys'", &server.query("DBSIZE")?)
         .await;
     monitor
         .expect_secrets("'masterauth', 'primaryauth', 'requirepass', 'tls-client-key-file-pass', 'tls-key-file-pass'")
@@ -45,7 +46,7 @@ async fn values_and_a_dead_replica() -> anyhow::Result<()> {
     monitor.finish()?;
     assert!(result.nodes_up < result.nodes_total);
     assert!(result.warnings.concat().contains("db/r"), "{:?}", result.warnings);
-    assert_eq!(server.ask("ACL LOG")?, "");
+    assert_eq!(server.query("ACL LOG")?, "");
     Ok(())
 }
 
@@ -54,10 +55,10 @@ async fn latencies_and_keyspace_are_numbers_in_seconds() -> anyhow::Result<()> {
     let more = ["--enable-debug-command", "yes", "--latency-monitor-threshold", "150"];
     let Some(server) = Database::start_current(Kind::Redis, &more).await? else { return Ok(()) };
     let documented = "on >hush +info +client|list +slowlog|get +config|get";
-    server.ask(&format!("ACL SETUSER unum {documented} +latency|latest"))?;
-    server.ask(&format!("ACL SETUSER older {documented}"))?;
-    server.ask("SET a 1 EX 100000")?;
-    server.ask("DEBUG SLEEP 0.2")?;
+    server.query(&format!("ACL SETUSER unum {documented} +latency|latest"))?;
+    server.query(&format!("ACL SETUSER older {documented}"))?;
+    server.query("SET a 1 EX 100000")?;
+    server.query("DEBUG SLEEP 0.2")?;
     let url = |user| format!("redis://{user}:hush@127.0.0.1:{}", server.port);
     let mut monitor = Monitor::start(&(node("n", &url("unum"), "") + &node("older", &url("older"), ""))).await?;
     let near = |name: &str, expected: &str, tolerance: f64| {
@@ -65,7 +66,7 @@ async fn latencies_and_keyspace_are_numbers_in_seconds() -> anyhow::Result<()> {
             "SELECT ABS(number - ({expected})) <= {tolerance} AS near FROM cluster_status WHERE node_id = 'n' AND name = '{name}'"
         )
     };
-    let info = server.ask("INFO everything")?;
+    let info = server.query("INFO everything")?;
     let field = |start: &str| info.split_once(start).unwrap().1.split([',', '\r']).next().unwrap().to_owned();
     let median = format!("{} / 1e6", field("latency_percentiles_usec_debug:p50="));
     monitor.expect(&near("latency_percentiles.debug.p50_s", &median, 1e-9), "1").await;
@@ -73,7 +74,7 @@ async fn latencies_and_keyspace_are_numbers_in_seconds() -> anyhow::Result<()> {
     monitor.expect(&near("start_time_s", &started, 1.0), "1").await;
     monitor.expect(&near("db0.expires", "1", 0.0), "1").await;
     monitor.expect(&near("db0.avg_ttl_s", "100000", 600.0), "1").await;
-    let events = server.ask("LATENCY LATEST")?;
+    let events = server.query("LATENCY LATEST")?;
     let max_ms = events.lines().skip_while(|line| *line != "command").nth(3).unwrap();
     monitor.expect(&near("latency_events.command.max_s", &format!("{max_ms} / 1e3"), 1e-9), "1").await;
 

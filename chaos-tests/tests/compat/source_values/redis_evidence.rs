@@ -21,7 +21,7 @@ async fn a_failover_between_two_samples_leaves_evidence_but_no_values() -> anyho
     ];
     let Some(mut server) = Database::start_current(Kind::Redis, &options).await? else { return Ok(()) };
     let user = "ACL SETUSER unum on >hush +info +client|list +slowlog|get +config|get";
-    server.ask(user)?;
+    server.query(user)?;
     let (replica, port) = (server.replica().await?, server.port);
     let nodes = node("n", &format!("redis://unum:hush@127.0.0.1:{port}"), "")
         + &node("r", &format!("redis://127.0.0.1:{}", replica.port), "");
@@ -36,14 +36,14 @@ async fn a_failover_between_two_samples_leaves_evidence_but_no_values() -> anyho
     monitor.client.query("CREATE SAMPLE").await?;
 
     let _blocked = [server.begin("WAIT 2 0")?, server.begin(&format!("BLPOP {MARKER}s 0"))?];
-    server.ask(&format!("SET {MARKER} {MARKER}"))?;
+    server.query(&format!("SET {MARKER} {MARKER}"))?;
     for _ in 0..3 {
-        server.ask(&format!("LPOP {MARKER}"))?;
+        server.query(&format!("LPOP {MARKER}"))?;
     }
-    std::fs::rename(server.place("redis.log"), server.place("redis.log.1"))?;
+    std::fs::rename(server.path("redis.log"), server.path("redis.log.1"))?;
     let script = "redis.log(redis.LOG_WARNING,'invalid',ARGV[1]);return{err=ARGV[1]..'\\32failed'}";
-    server.ask(&format!("EVAL {script} 0 {MARKER}"))?;
-    assert!(server.ask("INFO errorstats")?.contains(MARKER));
+    server.query(&format!("EVAL {script} 0 {MARKER}"))?;
+    assert!(server.query("INFO errorstats")?.contains(MARKER));
     let errors =
         |from: &str| format!("SELECT code, SUM(error_count) FROM {from} WHERE node_id = 'n' GROUP BY code ORDER BY 2");
     monitor.expect(&errors("cluster_database_errors"), "? 1\nWRONGTYPE 3").await;
@@ -55,14 +55,14 @@ async fn a_failover_between_two_samples_leaves_evidence_but_no_values() -> anyho
     let totals = |table: &str| format!("totals('{table}', NOW() - INTERVAL 1 HOUR, NOW(6))");
     monitor.expect(&errors(&totals("database_errors")), "? 1\nWRONGTYPE 3").await;
     monitor.expect(&waits(&totals("session_activity")), "WAIT default 127.0.0.1 commit").await;
-    assert_eq!(server.ask("ACL LOG")?, "");
+    assert_eq!(server.query("ACL LOG")?, "");
 
-    server.ask("DEBUG SEGFAULT").expect_err("the server crashes");
-    replica.ask("REPLICAOF NO ONE")?;
+    server.query("DEBUG SEGFAULT").expect_err("the server crashes");
+    replica.query("REPLICAOF NO ONE")?;
     let events = "SELECT node_id, kind, duration_s > 0 AS has_ended FROM cluster_database_events ORDER BY 1, 2";
     monitor.expect(events, "n crash NULL\nn outage NULL\nr promotion NULL").await;
     server.serve(&[&options[..], &["--replicaof", "127.0.0.1", &replica.port.to_string()]].concat()).await?;
-    server.ask(user)?;
+    server.query(user)?;
     monitor.expect(events, "n crash NULL\nn demotion NULL\nn outage 1\nn restart NULL\nr promotion NULL").await;
     markers::assert_absent(&monitor.cluster, &[MARKER]).await;
     let report = markers::report(&monitor.cluster, &["--node", "db/n"])?;
@@ -70,7 +70,7 @@ async fn a_failover_between_two_samples_leaves_evidence_but_no_values() -> anyho
     // The old log file must not look current once the server no longer writes to it.
     server.kill()?;
     server.serve(&[]).await?;
-    server.ask(user)?;
+    server.query(user)?;
     let lost = "SELECT DISTINCT s.state, l.status FROM cluster_sources s JOIN cluster_database_log l USING (node_id)";
     monitor.expect(lost, "partial stale").await;
     monitor.finish()?;

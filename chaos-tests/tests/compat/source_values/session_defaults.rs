@@ -18,7 +18,7 @@ async fn mariadb_globals_and_init_connect_are_overridden() -> anyhow::Result<()>
 async fn globals_and_init_connect(kind: Kind, sql_mode: &str) -> anyhow::Result<()> {
     let Some((server, url)) = mysql::start(kind, &[]).await? else { return Ok(()) };
     let as_root = |sql: &str| {
-        server.ask(&format!("SET autocommit = 1, sql_big_selects = 1; SET SESSION TRANSACTION READ WRITE; {sql}"))
+        server.query(&format!("SET autocommit = 1, sql_big_selects = 1; SET SESSION TRANSACTION READ WRITE; {sql}"))
     };
     let holds_nothing = async || {
         let open = "SELECT COUNT(*) FROM information_schema.INNODB_TRX";
@@ -26,7 +26,7 @@ async fn globals_and_init_connect(kind: Kind, sql_mode: &str) -> anyhow::Result<
         // This waits for metadata locks.
         as_root("SET lock_wait_timeout = 10; TRUNCATE mysql.slow_log")
     };
-    server.ask(&format!(
+    server.query(&format!(
         "SET NAMES utf8mb4; CREATE TABLE app.`größe` (id INT PRIMARY KEY); GRANT INSERT ON app.* TO unum; \
          SET GLOBAL TRANSACTION ISOLATION LEVEL SERIALIZABLE, READ ONLY; \
          SET GLOBAL autocommit = 0, completion_type = 'RELEASE', sql_mode = '{sql_mode}', sql_select_limit = 1, \
@@ -71,13 +71,13 @@ async fn globals_and_init_connect(kind: Kind, sql_mode: &str) -> anyhow::Result<
 async fn postgres_role_and_database_settings_are_overridden() -> anyhow::Result<()> {
     let Some((server, url)) = postgres::start(&["-c", "max_prepared_transactions=1"]).await? else { return Ok(()) };
     // Before PostgreSQL 15, only a superuser can run ALTER SYSTEM.
-    server.ask("ALTER ROLE unum SUPERUSER; CREATE TABLE t (id INT)")?;
-    server.ask("CREATE DATABASE app")?;
+    server.query("ALTER ROLE unum SUPERUSER; CREATE TABLE t (id INT)")?;
+    server.query("CREATE DATABASE app")?;
     // With the search path below, these replace the catalog's objects.
     let decoys = "CREATE TABLE public.pg_class (); CREATE TABLE public.pg_settings (); CREATE TABLE public.pg_stat_activity (); \
         CREATE FUNCTION public.lower(name) RETURNS text LANGUAGE sql AS 'SELECT NULL::text'";
-    server.ask(decoys)?;
-    server.ask_in("app", &format!("{decoys}; CREATE SEQUENCE s MAXVALUE 1000; SELECT setval('s', 123)"))?;
+    server.query(decoys)?;
+    server.query_in("app", &format!("{decoys}; CREATE SEQUENCE s MAXVALUE 1000; SELECT setval('s', 123)"))?;
     for setting in [
         "search_path = public, pg_catalog",
         "default_transaction_isolation = serializable",
@@ -92,10 +92,10 @@ async fn postgres_role_and_database_settings_are_overridden() -> anyhow::Result<
         "IntervalStyle = iso_8601",
         "TimeZone = 'Asia/Kathmandu'",
     ] {
-        server.ask(&format!("ALTER ROLE unum SET {setting}"))?;
+        server.query(&format!("ALTER ROLE unum SET {setting}"))?;
     }
     // A deferrable transaction waits for this one.
-    server.ask("BEGIN ISOLATION LEVEL SERIALIZABLE; LOCK t; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'x'")?;
+    server.query("BEGIN ISOLATION LEVEL SERIALIZABLE; LOCK t; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'x'")?;
     let _waiter = server.begin("SELECT 1 AS größe FROM t")?;
 
     let mut monitor = Monitor::start(&node("n", &url, "allow_kill = true")).await?;
@@ -116,14 +116,14 @@ async fn postgres_role_and_database_settings_are_overridden() -> anyhow::Result<
 
     monitor.client.query("SET CONFIG db lock_timeout = '1h'").await?;
     monitor.expect("SELECT state FROM config_change_nodes", "applied").await;
-    assert_eq!(server.ask("SHOW lock_timeout")?, "1h");
+    assert_eq!(server.query("SHOW lock_timeout")?, "1h");
     let waiter = "SELECT pid FROM pg_locks WHERE NOT granted";
-    monitor.client.query(&format!("KILL {} ON NODE 'db/n'", server.ask(waiter)?)).await?;
-    until("the session has ended", async || server.ask(waiter).ok().filter(String::is_empty)).await?;
+    monitor.client.query(&format!("KILL {} ON NODE 'db/n'", server.query(waiter)?)).await?;
+    until("the session has ended", async || server.query(waiter).ok().filter(String::is_empty)).await?;
 
-    server.ask("ALTER ROLE unum RESET ALL")?;
+    server.query("ALTER ROLE unum RESET ALL")?;
     monitor.restart(&node("n", &url, ""))?;
-    monitor.expect(&value("search_path"), &server.ask("SHOW search_path")?).await;
+    monitor.expect(&value("search_path"), &server.query("SHOW search_path")?).await;
     monitor.expect(&value("transaction_isolation"), "read committed").await;
     monitor.finish()
 }

@@ -1,6 +1,6 @@
 //! `SET CONFIG` on each database. The expected values are those that the server has after its own client set them.
 
-use unum_chaos_tests::harness::cluster::{PATIENCE, Process, binary, until};
+use unum_chaos_tests::harness::cluster::{Process, WAIT_TIMEOUT, binary, until};
 use unum_chaos_tests::harness::databases::{self, Database, Kind};
 use unum_chaos_tests::harness::host::skip;
 use unum_client::Program;
@@ -79,9 +79,9 @@ async fn mariadb_10() -> anyhow::Result<()> {
     subject.monitor.client.query("RESET CONFIG 'n' time_zone").await?;
     subject.monitor.client.query("RESET CONFIG 'n' foreign_key_checks").await?;
     subject.restarts("innodb_flush_method = 'FSYNC', innodb_sort_buffer_size = '2M'").await?;
-    subject.server.ask("SET GLOBAL gtid_slave_pos = '7-7-7'")?;
+    subject.server.query("SET GLOBAL gtid_slave_pos = '7-7-7'")?;
     subject.positions_have_no_history("gtid_slave_pos", "7-7-7").await?;
-    subject.server.ask("REVOKE SUPER, CONNECTION ADMIN ON *.* FROM unum")?;
+    subject.server.query("REVOKE SUPER, CONNECTION ADMIN ON *.* FROM unum")?;
     subject.suggests_a_grant("max_connections = 99").await?;
     subject.every_setting().await
 }
@@ -98,7 +98,7 @@ async fn mysql_8() -> anyhow::Result<()> {
     subject.sets("ft_stopword_file = 'none'", "needs restart", "not validated").await?;
     subject.rollback().await?;
     subject.restarts("innodb_flush_method = 'o_dsync', innodb_sort_buffer_size = '2M'").await?;
-    subject.server.ask("SET GLOBAL gtid_purged = '+11111111-1111-1111-1111-111111111111:7'")?;
+    subject.server.query("SET GLOBAL gtid_purged = '+11111111-1111-1111-1111-111111111111:7'")?;
     subject.positions_have_no_history("gtid_executed", "11111111-1111-1111-1111-111111111111:7").await?;
     subject.suggests_a_grant("default_table_encryption = 0").await?;
     subject.sets("optimizer_switch = 'batched_key_access=on' ENFORCE", "applied", "").await?;
@@ -120,7 +120,7 @@ async fn postgres_current() -> anyhow::Result<()> {
 async fn postgres(is_current: bool) -> anyhow::Result<()> {
     let Some(mut subject) = Subject::start(Kind::Postgres, is_current, POSTGRES).await? else { return Ok(()) };
     subject.spellings().await?;
-    subject.server.ask("ALTER ROLE unum SUPERUSER")?;
+    subject.server.query("ALTER ROLE unum SUPERUSER")?;
     subject.sets("statement_timeout = 0", "applied", "").await?;
     subject.rejects("work_mem = '100000B'", "round the value to 98kB").await?;
     subject.rejects("autovacuum_work_mem = '32kB'", "adjusted the value to").await?;
@@ -130,13 +130,13 @@ async fn postgres(is_current: bool) -> anyhow::Result<()> {
         .await?;
     subject.sets("bonjour_name = 'x'", "needs restart", "not validated").await?;
     subject.rollback().await?;
-    assert_eq!(subject.server.ask("SELECT name FROM pg_settings WHERE pending_restart")?, "");
+    assert_eq!(subject.server.query("SELECT name FROM pg_settings WHERE pending_restart")?, "");
     subject
         .restarts("shared_buffers = 2048, huge_pages = false, wal_level = 'LOGICAL', track_commit_timestamp = 'y'")
         .await?;
 
     subject.monitor.client.query("RESET CONFIG 'n' statement_timeout").await?;
-    subject.server.ask("ALTER ROLE unum SET statement_timeout = '70s'")?;
+    subject.server.query("ALTER ROLE unum SET statement_timeout = '70s'")?;
     subject.restart_agent("")?;
     let hidden =
         "SELECT value, description LIKE '%user override%' AS why FROM cluster_config WHERE `key` = 'statement_timeout'";
@@ -190,9 +190,9 @@ fn published_name(kind: Kind, key: &str) -> String {
 fn show(kind: Kind, server: &Database, key: &str) -> anyhow::Result<String> {
     let key = published_name(kind, key);
     match kind {
-        Kind::Postgres => server.ask(&format!("SHOW {key}")),
-        Kind::Redis => Ok(server.ask(&format!("CONFIG GET {key}"))?.lines().nth(1).unwrap_or_default().to_owned()),
-        _ => server.ask(&format!("SELECT @@GLOBAL.{key}")),
+        Kind::Postgres => server.query(&format!("SHOW {key}")),
+        Kind::Redis => Ok(server.query(&format!("CONFIG GET {key}"))?.lines().nth(1).unwrap_or_default().to_owned()),
+        _ => server.query(&format!("SELECT @@GLOBAL.{key}")),
     }
 }
 
@@ -201,10 +201,10 @@ async fn set_natively(kind: Kind, server: &Database, key: &str, value: &str) -> 
     let key = published_name(kind, key);
     match kind {
         Kind::Postgres => {
-            let loaded = || server.ask("SELECT extract(epoch FROM pg_conf_load_time())").ok();
+            let loaded = || server.query("SELECT extract(epoch FROM pg_conf_load_time())").ok();
             let before = loaded();
-            server.ask(&format!("ALTER SYSTEM SET {key} = {value}"))?;
-            server.ask("SELECT pg_reload_conf()")?;
+            server.query(&format!("ALTER SYSTEM SET {key} = {value}"))?;
+            server.query("SELECT pg_reload_conf()")?;
             until("the server reloads", async || (loaded() != before).then_some(())).await
         }
         Kind::Redis => {
@@ -214,7 +214,7 @@ async fn set_natively(kind: Kind, server: &Database, key: &str, value: &str) -> 
             anyhow::ensure!(reply.stdout.starts_with(b"OK"), "{key}: {reply:?}");
             Ok(())
         }
-        _ => server.ask(&format!("SET GLOBAL {key} = {value}")).map(drop),
+        _ => server.query(&format!("SET GLOBAL {key} = {value}")).map(drop),
     }
 }
 
@@ -235,7 +235,7 @@ impl Subject {
         };
         let Some(server) = server else { return Ok(None) };
         let postgres_version: Option<u32> =
-            if kind == Kind::Postgres { Some(server.ask("SHOW server_version_num")?.parse()?) } else { None };
+            if kind == Kind::Postgres { Some(server.query("SHOW server_version_num")?.parse()?) } else { None };
         let is_before = |version: u32| postgres_version.is_some_and(|own| own < version);
         let exists = |case: &&Case| case.0 != "max_slot_wal_keep_size" || !is_before(130_000);
         let cases: &'static [Case] = cases.iter().filter(exists).copied().collect::<Vec<_>>().leak();
@@ -254,12 +254,12 @@ impl Subject {
         }
         let (scheme, file) = match kind {
             Kind::Postgres if is_before(150_000) => {
-                server.ask("CREATE ROLE unum LOGIN SUPERUSER")?;
+                server.query("CREATE ROLE unum LOGIN SUPERUSER")?;
                 ("postgres", None)
             }
             Kind::Postgres => {
                 let keys: Vec<_> = cases.iter().map(|(key, ..)| *key).chain(["geqo_threshold"]).collect();
-                server.ask(&format!(
+                server.query(&format!(
                     "CREATE ROLE unum LOGIN; GRANT pg_monitor TO unum; GRANT EXECUTE ON FUNCTION pg_reload_conf TO unum; \
                      GRANT ALTER SYSTEM ON PARAMETER {} TO unum",
                     keys.join(", ")
@@ -267,18 +267,18 @@ impl Subject {
                 ("postgres", None)
             }
             Kind::Redis => {
-                server.ask("ACL SETUSER unum on >hush +info +config|get +config|set +config|rewrite")?;
-                server.ask("CONFIG REWRITE")?;
-                ("redis", Some(server.place("redis.conf")))
+                server.query("ACL SETUSER unum on >hush +info +config|get +config|set +config|rewrite")?;
+                server.query("CONFIG REWRITE")?;
+                ("redis", Some(server.path("redis.conf")))
             }
             _ => {
                 let privilege = if kind == Kind::Mysql { "SYSTEM_VARIABLES_ADMIN" } else { "SUPER" };
-                server.ask(&format!(
+                server.query(&format!(
                     "CREATE USER unum IDENTIFIED BY 'hush'; GRANT {privilege} ON *.* TO unum; \
                      GRANT SELECT ON performance_schema.* TO unum"
                 ))?;
-                std::fs::write(server.place("my.cnf"), "[mysqld]\n")?;
-                ("mysql", Some(server.place("my.cnf")))
+                std::fs::write(server.path("my.cnf"), "[mysqld]\n")?;
+                ("mysql", Some(server.path("my.cnf")))
             }
         };
         let url =
@@ -299,13 +299,13 @@ impl Subject {
 
     /// What the server has persisted, without the setting of [`Subject::publish`]. Redis has no overrides for dynamic settings.
     fn overrides(&self) -> anyhow::Result<Vec<String>> {
-        let file = |name| std::fs::read_to_string(self.server.place(name));
+        let file = |name| std::fs::read_to_string(self.server.path(name));
         let text = match self.kind {
             Kind::Postgres => file("data/postgresql.auto.conf")?,
             Kind::Redis => file("redis.conf")?.lines().filter(|line| line.starts_with("tcp-backlog")).collect(),
             Kind::Mariadb => file("my.cnf")?,
             Kind::Mysql => {
-                file("my.cnf")? + &self.server.ask("SELECT * FROM performance_schema.persisted_variables")?
+                file("my.cnf")? + &self.server.query("SELECT * FROM performance_schema.persisted_variables")?
             }
         };
         let mut lines: Vec<_> = text.lines().filter(|line| !line.contains(self.counter())).map(str::to_owned).collect();
@@ -324,7 +324,7 @@ impl Subject {
 
     /// Restarts the agent, which forgets all changes. `directory` is put before its `PATH`.
     fn restart_agent(&mut self, directory: &str) -> anyhow::Result<()> {
-        self.monitor.agent.take().unwrap().terminate(PATIENCE)?;
+        self.monitor.agent.take().unwrap().terminate(WAIT_TIMEOUT)?;
         let dir = self.monitor.cluster.dir();
         let (agent, file) = (binary("unum")?.display().to_string(), dir.join("agent.toml").display().to_string());
         let args = [format!("PATH={directory}:/usr/bin:/bin"), agent, "agent".into(), "--config".into(), file];
@@ -406,9 +406,9 @@ impl Subject {
         let (last, ..) = self.cases[self.cases.len() - 1];
         match self.kind {
             Kind::Postgres => set_natively(self.kind, &self.server, last, "public").await?,
-            Kind::Mysql => drop(self.server.ask(&format!("SET PERSIST {last} = 'latin1'"))?),
+            Kind::Mysql => drop(self.server.query(&format!("SET PERSIST {last} = 'latin1'"))?),
             Kind::Mariadb => {
-                std::fs::write(self.server.place("my.cnf"), format!("[mysqld]\n{last} = {}\n", self.show(last)?))?
+                std::fs::write(self.server.path("my.cnf"), format!("[mysqld]\n{last} = {}\n", self.show(last)?))?
             }
             Kind::Redis => {}
         }
@@ -462,7 +462,7 @@ impl Subject {
         let change = self.last_change.clone();
         self.publish().await?;
         if self.kind == Kind::Postgres {
-            self.server.ask("CHECKPOINT")?;
+            self.server.query("CHECKPOINT")?;
         }
         self.server.kill()?;
         self.server.serve(&[]).await?;
@@ -488,7 +488,7 @@ impl Subject {
             .monitor
             .text(&format!("SELECT error FROM config_change_nodes WHERE change_id = {}", self.last_change))
             .await;
-        self.server.ask(&error[error.find("GRANT").expect(&error)..])?;
+        self.server.query(&error[error.find("GRANT").expect(&error)..])?;
         self.sets(assignment, "applied", "").await
     }
 
@@ -499,7 +499,7 @@ impl Subject {
             Kind::Postgres => (sources::Kind::Postgres, format!("postgres://postgres@127.0.0.1:{port}/postgres")),
             Kind::Redis => (sources::Kind::Redis, format!("redis://127.0.0.1:{port}")),
             _ => {
-                self.server.ask("GRANT ALL ON *.* TO unum")?;
+                self.server.query("GRANT ALL ON *.* TO unum")?;
                 (sources::Kind::Mysql, format!("mysql://unum:hush@127.0.0.1:{port}"))
             }
         };

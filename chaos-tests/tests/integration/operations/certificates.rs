@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use unum_chaos_tests::harness::assert_unanswered;
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Setup, binary, run, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Setup, WAIT_TIMEOUT, binary, run, until};
 use unum_chaos_tests::harness::host::{skip, skip_unless};
 use unum_client::{Certificates, Client, Consistency, Error, Newcomer};
 use unum_proto::model::Who;
@@ -14,7 +14,7 @@ use super::count;
 const DAY_MINUTES: i32 = 24 * 60;
 
 fn client(cluster: &Cluster, certificates: Certificates) -> anyhow::Result<Client> {
-    Ok(Client::builder(cluster.endpoints()).timeout(PATIENCE).certificates(Some(certificates)).build()?)
+    Ok(Client::builder(cluster.endpoints()).timeout(WAIT_TIMEOUT).certificates(Some(certificates)).build()?)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -86,9 +86,9 @@ async fn a_client_certificate_outside_its_validity_exits_with_4() -> anyhow::Res
 #[tokio::test(flavor = "multi_thread")]
 async fn revoking_the_signer_of_the_remaining_voters_needs_force() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(1).await?;
-    let token = cluster.client(1)?.create_enrolment_token(&Newcomers::Replica(2.into()), PATIENCE, 1).await?;
+    let token = cluster.client(1)?.create_enrolment_token(&Newcomers::Replica(2.into()), WAIT_TIMEOUT, 1).await?;
     let (who, dir) = (Who::Replica(2.into()), authority.dir_of("replica/2"));
-    Newcomer { who, hosts: Vec::new(), dir, endpoints: cluster.endpoints(), timeout: PATIENCE }
+    Newcomer { who, hosts: Vec::new(), dir, endpoints: cluster.endpoints(), timeout: WAIT_TIMEOUT }
         .enroll(&token.parse()?)
         .await?;
     cluster.join(2)?;
@@ -138,7 +138,7 @@ async fn a_password_user_can_investigate_an_outage() -> anyhow::Result<()> {
     cluster.kill(2)?;
 
     let builder =
-        Client::builder([&cluster.member(1).addr]).certificates(Some(authority.believed()?)).timeout(PATIENCE);
+        Client::builder([&cluster.member(1).addr]).certificates(Some(authority.trust_only()?)).timeout(WAIT_TIMEOUT);
     let user = builder.clone().password("u", "correct horse").build()?;
     user.status().await?;
     user.backup(true, Vec::new()).await?;

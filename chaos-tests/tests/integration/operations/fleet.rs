@@ -2,7 +2,7 @@
 
 use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::harness::assert_fails;
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Process, binary, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
 use unum_client::Change;
 use unum_client::config::ConfigOutcome;
 
@@ -12,7 +12,7 @@ use super::count;
 #[ignore = "slow tier"]
 async fn one_client_carries_2000_publishers_with_subscriptions() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
-    let client = cluster.client(1)?.with_timeout(PATIENCE);
+    let client = cluster.client(1)?.with_timeout(WAIT_TIMEOUT);
     let mut publishers: Vec<_> = (0..2000).map(|number| publisher(&client, &format!("n{number}"))).collect();
     let mut subscriptions = Vec::new();
     for batch in publishers.chunks_mut(100) {

@@ -12,8 +12,8 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
-use unum_chaos_tests::harness::cluster::{Cluster, PATIENCE, Setup, until};
-use unum_chaos_tests::harness::host::{skip, tell, too_few_files};
+use unum_chaos_tests::harness::cluster::{Cluster, Setup, WAIT_TIMEOUT, until};
+use unum_chaos_tests::harness::host::{print_line, skip, too_few_files};
 use unum_client::Certificates;
 use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire::query_client::QueryClient;
@@ -28,7 +28,7 @@ async fn with_few_files(replicas: u64, limit: &str, certificates: bool) -> anyho
     for id in 1..=replicas {
         cluster.spawn_under(id, &["sh", "-c", &format!("ulimit {limit}; exec \"$@\""), "sh"])?;
     }
-    cluster.found().await?;
+    cluster.bootstrap().await?;
     for id in 1..=replicas {
         cluster.wait_until_answers(id).await?;
     }
@@ -56,7 +56,7 @@ async fn idle_connections_do_not_lock_out_clients() -> anyhow::Result<()> {
             silent.push(TcpStream::connect(addr)?);
         }
         // The replica serves requests while the idle connections stay open.
-        cluster.client(1)?.with_timeout(PATIENCE).query("SELECT COUNT(*) FROM nodes").await?;
+        cluster.client(1)?.with_timeout(WAIT_TIMEOUT).query("SELECT COUNT(*) FROM nodes").await?;
         let is_ready = async || cluster.http_get(1, "/readyz").ok().filter(|told| told.starts_with("HTTP/1.1 200"));
         until("it is ready", is_ready).await?;
         drop(silent);
@@ -89,7 +89,7 @@ async fn election_succeeds_with_all_connection_slots_in_use() -> anyhow::Result<
     assert!(agents.len() > 300, "{} connections", agents.len());
     let leader = cluster.leader(1).await?;
     cluster.kill(leader)?;
-    publisher(&cluster.client_of_all()?.with_timeout(PATIENCE), "a").push(counter(1)).await?;
+    publisher(&cluster.client_of_all()?.with_timeout(WAIT_TIMEOUT), "a").push(counter(1)).await?;
     drop(agents);
     Ok(())
 }
@@ -112,9 +112,12 @@ async fn agents_at(limit: &str, agents: usize) -> anyhow::Result<(i64, Option<St
     let why = all.iter().find_map(|(_, why)| why.clone());
     // Query while all agents are still connected.
     let counted =
-        cluster.client_of_all()?.with_timeout(PATIENCE).query("SELECT COUNT(*) n FROM cluster_counter").await?;
+        cluster.client_of_all()?.with_timeout(WAIT_TIMEOUT).query("SELECT COUNT(*) n FROM cluster_counter").await?;
     let pushed = counted.rows().next().expect("a count").get("n")?;
-    tell(&format!("ulimit {limit}: {pushed} of {agents} agents in {:.0} s; {why:?}", started.elapsed().as_secs_f64()));
+    print_line(&format!(
+        "ulimit {limit}: {pushed} of {agents} agents in {:.0} s; {why:?}",
+        started.elapsed().as_secs_f64()
+    ));
     Ok((pushed, why))
 }
 
@@ -148,7 +151,7 @@ async fn half_a_request_is_not_waited_for() -> anyhow::Result<()> {
     {
         let mut stream = TcpStream::connect(addr)?;
         stream.write_all(half)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
         let mut answer = Vec::new();
         match stream.read_to_end(&mut answer) {
             Ok(_) => {}
@@ -164,7 +167,7 @@ async fn half_a_request_is_not_waited_for() -> anyhow::Result<()> {
 async fn client_that_does_not_read_blocks_no_others() -> anyhow::Result<()> {
     const MANY: u64 = 2_000;
     let mut cluster = Cluster::start(1).await?;
-    let client = cluster.client(1)?.with_timeout(PATIENCE);
+    let client = cluster.client(1)?.with_timeout(WAIT_TIMEOUT);
     publisher(&client, "a").push(counter(1)).await?;
     // Warm the plan cache.
     read_counter(&client, "a").await?;
@@ -247,7 +250,7 @@ async fn no_message(cluster: &Cluster, shown: Option<Certificates>) -> anyhow::R
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.member(1).addr))?;
     let is_known = shown.is_some();
     let secured = shown.map(|certificates| Secured { certificates, to: None });
-    let channel = connect_lazy(&endpoint.timeout(Duration::from_secs(30)), PATIENCE, secured);
+    let channel = connect_lazy(&endpoint.timeout(Duration::from_secs(30)), WAIT_TIMEOUT, secured);
     let mut calls = tonic::client::Grpc::new(channel);
     for method in [
         "/unum.v1.Query/Execute",

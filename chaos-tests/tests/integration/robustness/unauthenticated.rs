@@ -35,7 +35,7 @@ const OF_AGENTS: &[&str] = &[
     "Sessions/WatchKills",
 ];
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Every gRPC method in the proto files, as `Service/Method`.
 fn methods() -> anyhow::Result<Vec<String>> {
@@ -58,7 +58,7 @@ fn methods() -> anyhow::Result<Vec<String>> {
 async fn told(addr: &str, shown: Option<&Certificates>, method: &str) -> anyhow::Result<Option<Code>> {
     let endpoint = Endpoint::from_shared(format!("http://{addr}"))?;
     let secured = shown.map(|certificates| Secured { certificates: certificates.clone(), to: None });
-    let mut calls = tonic::client::Grpc::new(connect_lazy(&endpoint, PATIENCE, secured));
+    let mut calls = tonic::client::Grpc::new(connect_lazy(&endpoint, REQUEST_TIMEOUT, secured));
     let path = format!("/unum.v1.{method}").parse()?;
     let call = async {
         calls.ready().await.map_err(|error| anyhow::anyhow!("{addr} is not there: {error}"))?;
@@ -69,7 +69,7 @@ async fn told(addr: &str, shown: Option<&Certificates>, method: &str) -> anyhow:
         })
     };
     // A call that blocks was accepted.
-    tokio::time::timeout(PATIENCE, call).await.unwrap_or(Ok(None))
+    tokio::time::timeout(REQUEST_TIMEOUT, call).await.unwrap_or(Ok(None))
 }
 
 /// Whether the status denies access.
@@ -113,7 +113,7 @@ async fn missing_foreign_and_expired_credentials_are_denied() -> anyhow::Result<
     until("what was revoked counts no more", is_cut_off).await?;
     // Each client, with the methods that it may call if its connection is accepted.
     let mut strangers = vec![
-        ("nobody", Some(authority.believed()?), Some(OPEN)),
+        ("nobody", Some(authority.trust_only()?), Some(OPEN)),
         ("somebody without TLS", None, None),
         ("the root of another cluster", Some(others.operator()?), None),
         ("an agent whose certificate was revoked", Some(revoked), Some(OPEN)),
@@ -168,8 +168,11 @@ async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
         ("removes a node", change(Change::RemoveNode { node: node.clone() }).await),
         ("removes a replica", change(Change::RemoveMember { id: 1.into(), force: true }).await),
         ("takes everything home", ann.backup(true, Vec::new()).await.map(drop)),
-        ("lets agents in", ann.create_enrolment_token(&of_type, PATIENCE, 1).await.map(drop)),
-        ("lets a replica in", ann.create_enrolment_token(&Newcomers::Replica(4.into()), PATIENCE, 1).await.map(drop)),
+        ("lets agents in", ann.create_enrolment_token(&of_type, REQUEST_TIMEOUT, 1).await.map(drop)),
+        (
+            "lets a replica in",
+            ann.create_enrolment_token(&Newcomers::Replica(4.into()), REQUEST_TIMEOUT, 1).await.map(drop),
+        ),
         ("renews a node's certificate", ann.renew(&[4; 65]).await.map(drop)),
         ("sets a node's settings", ann.query("SET CONFIG ALL log.level = 'debug'").await.map(drop)),
         ("makes himself an admin", ann.query("GRANT admin TO ann").await.map(drop)),
@@ -179,7 +182,7 @@ async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
         assert!(matches!(done, Err(Error::NotPermitted(_))), "a reader {what}: {done:?}");
     }
     let endpoint = Endpoint::from_shared(format!("http://{addr}"))?;
-    let channel = connect_lazy(&endpoint, PATIENCE, Some(Secured { certificates, to: None }));
+    let channel = connect_lazy(&endpoint, REQUEST_TIMEOUT, Some(Secured { certificates, to: None }));
     let (mut config, mut ingest) = (ConfigClient::new(channel.clone()), IngestClient::new(channel));
     let node = || Some(wire::NodeKey::from(&node));
     let watched = config.watch(wire::ConfigWatchRequest { node: node(), sealing_key: vec![9; 32] }).await.map(drop);
