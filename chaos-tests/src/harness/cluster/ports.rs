@@ -79,6 +79,11 @@ pub fn free_in_a_row(count: u16) -> anyhow::Result<u16> {
     PORTS.lock().take(count)
 }
 
+/// An unused loopback address.
+pub fn free_address() -> anyhow::Result<String> {
+    Ok(format!("127.0.0.1:{}", free()?))
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;

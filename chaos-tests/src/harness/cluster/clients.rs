@@ -1,0 +1,117 @@
+//! Clients of a test cluster, and requests that inspect its health and leadership.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail};
+use unum_client::{Change, Client};
+
+use super::Cluster;
+use super::authority::Authority;
+use super::wait::{POLL_MIN, WAIT_TIMEOUT, until};
+
+/// How long a test's client waits for an answer that has to come.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Timeout for one poll of the cluster's state.
+const POLL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Timeout for probing a running replica.
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
+
+impl Cluster {
+    /// A client of one replica only.
+    pub fn client(&self, id: u64) -> anyhow::Result<Client> {
+        self.client_at([self.member(id).addr.clone()])
+    }
+
+    /// A client of all replicas.
+    pub fn client_of_all(&self) -> anyhow::Result<Client> {
+        self.client_at(self.endpoints())
+    }
+
+    fn client_at(&self, endpoints: impl IntoIterator<Item = String>) -> anyhow::Result<Client> {
+        let certificates = self.authority.as_ref().map(Authority::operator).transpose()?;
+        Ok(Client::builder(endpoints).timeout(CLIENT_TIMEOUT).certificates(certificates).build()?)
+    }
+
+    /// Whether a replica answers a linearizable query.
+    pub async fn answers(&self, id: u64) -> bool {
+        let Ok(client) = self.client(id) else { return false };
+        client.with_timeout(ANSWER_TIMEOUT).query("SELECT 1").await.is_ok()
+    }
+
+    /// Waits until a replica answers a linearizable query.
+    pub async fn wait_until_answers(&mut self, id: u64) -> anyhow::Result<()> {
+        let client = self.client(id)?.with_timeout(ANSWER_TIMEOUT);
+        let position = self.position(id);
+        let started = Instant::now();
+        loop {
+            let error = match client.query("SELECT 1").await {
+                Ok(_) => return Ok(()),
+                Err(error) => error,
+            };
+            let process = self.members[position].process.as_mut().context("the replica runs")?;
+            if let Some((code, log)) = process.ended()? {
+                bail!("replica {id} has ended with {code:?}:\n{log}");
+            }
+            if started.elapsed() > WAIT_TIMEOUT {
+                bail!("replica {id} does not answer: {error}\n{}", process.log());
+            }
+            tokio::time::sleep(POLL_MIN).await;
+        }
+    }
+
+    /// Returns the raw HTTP response, including the status line and headers.
+    pub fn http_get(&self, id: u64, path: &str) -> anyhow::Result<String> {
+        let addr = self.member(id).http_addr.parse().context("an address")?;
+        let mut stream = TcpStream::connect_timeout(&addr, ANSWER_TIMEOUT)?;
+        stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
+        write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")?;
+        let mut reply = String::new();
+        stream.read_to_string(&mut reply)?;
+        Ok(reply)
+    }
+
+    /// Reads a metric. Returns `None` if the replica is unreachable or has not recorded it yet.
+    pub fn metric(&self, id: u64, name: &str) -> Option<f64> {
+        let metrics = self.http_get(id, "/metrics").ok()?;
+        let line = metrics.lines().find(|line| line.split([' ', '{']).next() == Some(name))?;
+        line.rsplit(' ').next()?.parse().ok()
+    }
+
+    /// The ID and role of every replica.
+    pub async fn roles(&self) -> anyhow::Result<Vec<(u64, String)>> {
+        let result =
+            self.client_of_all()?.with_timeout(POLL_TIMEOUT).query("SELECT id, role FROM replicas ORDER BY id").await?;
+        result.rows().map(|row| Ok((row.get("id")?, row.get("role")?))).collect()
+    }
+
+    /// The current Raft term.
+    pub async fn term(&self) -> anyhow::Result<u64> {
+        let result =
+            self.client_of_all()?.with_timeout(POLL_TIMEOUT).query("SELECT max(term) AS term FROM replicas").await?;
+        Ok(result.rows().next().context("one row")?.get("term")?)
+    }
+
+    /// Waits until replica `of` knows a leader, and returns its ID.
+    pub async fn leader(&self, of: u64) -> anyhow::Result<u64> {
+        let client = self.client(of)?.with_timeout(POLL_TIMEOUT);
+        let leader = async || -> anyhow::Result<Option<u64>> {
+            let result = client.query("SELECT id FROM replicas WHERE role = 'leader'").await?;
+            Ok(result.rows().next().map(|row| row.get("id")).transpose()?)
+        };
+        until("a leader is known", async || leader().await.ok().flatten()).await
+    }
+
+    /// Transfers leadership to a replica, and waits until it leads.
+    pub async fn make_leader(&self, id: u64) -> anyhow::Result<()> {
+        let client = self.client_of_all()?;
+        until("leadership is transferred", async || {
+            client.change(Change::TransferLeader { to: Some(id.into()) }).await.ok()?;
+            (self.leader(id).await.ok()? == id).then_some(())
+        })
+        .await
+    }
+}
