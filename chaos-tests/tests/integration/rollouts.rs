@@ -15,6 +15,24 @@ async fn reaches(client: &Client, id: u64, expected: &str) -> anyhow::Result<()>
     Ok(())
 }
 
+/// Expects one rollout that the guard has paused, and that `dba` lacks `CONFIG`.
+async fn check_read_privileges(root: &Client, dba: &Client) -> anyhow::Result<()> {
+    let findings = "SELECT 1 FROM inspection.findings WHERE rule = 'rollout_stopped'";
+    until_rows(root, findings, 1).await?;
+    root.query("GRANT SELECT ON cluster_config TO dba").await?;
+    for table in ["rollouts", "rollout_nodes", "rollout_evidence"] {
+        assert_fails(dba.query(&format!("SELECT * FROM inspection.{table}")).await, "SELECT ON config_changes");
+    }
+    assert_eq!(dba.query(findings).await?.row_count(), 0);
+
+    root.query("REVOKE SELECT ON cluster_config FROM dba").await?;
+    root.query("GRANT SELECT ON config_changes TO dba").await?;
+    for sql in [findings, "SELECT * FROM inspection.rollouts"] {
+        assert_eq!(dba.query(sql).await?.row_count(), 1, "{sql}");
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn failed_and_untested_changes_exit_with_1_and_need_force() -> anyhow::Result<()> {
@@ -69,7 +87,7 @@ async fn rollout_pauses_without_privileges_or_evidence_and_trips_when_a_node_is_
     root.query("REVOKE CONFIG ON TYPE app FROM dba").await?;
     reaches(&root, id, "paused at stage 1: the author dba may no longer").await?;
     assert_fails(dba.query(&format!("RESUME CHANGE {id} FORCE")).await, "dba may not");
-    assert_eq!(dba.query("SELECT * FROM inspection.rollout_nodes").await?.row_count(), 0);
+    check_read_privileges(&root, &dba).await?;
     root.query(&format!("RESUME CHANGE {id}")).await?;
     reaches(&root, id, "baking").await?;
 

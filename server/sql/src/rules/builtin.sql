@@ -391,7 +391,7 @@ WHERE c.change_id = c.latest AND c.state IN ('failed', 'rejected') AND c.applied
 CREATE RULE rollout_stopped SEVERITY WARNING
 HINT 'The guard has paused or rolled back a rollout. Run unum rollout with its change ID, or see inspection.rollout_evidence.'
 AS SELECT NULL AS node_type, NULL AS node_id, CONCAT(IF(rollback_id IS NULL, 'change ', 'rollback of change '), change_id) AS item,
-  CONCAT_WS(': ', state, reason) AS value, 'completed' AS reference, FALSE AS stale
+  CONCAT_WS(': ', state, reason) AS value, 'completed' AS reference
 FROM inspection.rollouts
 WHERE (reason IS NOT NULL AND state IN ('paused', 'untested', 'rolling back'))
   OR (reason IS NOT NULL AND state = 'rolled back' AND updated_at > NOW() - INTERVAL 1 HOUR)

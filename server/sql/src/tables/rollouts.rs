@@ -2,7 +2,7 @@
 
 use unum_catalog::State;
 use unum_catalog::config::TargetState;
-use unum_proto::model::{CONFIG_TABLE, ChangeId};
+use unum_proto::model::ChangeId;
 use unum_proto::stored::{EvidenceVerdict, Rollout, RolloutEvidence, RolloutState};
 use unum_proto::typed_rows;
 
@@ -40,6 +40,11 @@ fn stage_state(state: &State, rollout: &Rollout, index: usize) -> &'static str {
 
 fn nullable(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
+}
+
+/// Whether `table` is one of the rollout tables. They share the privilege of `config_changes`.
+pub(super) fn contains(table: &SystemTable) -> bool {
+    [&ROLLOUTS, &NODES, &EVIDENCE].into_iter().any(|own| std::ptr::eq(own, table))
 }
 
 /// The rollouts whose change the reader sees in `config_changes`.
@@ -111,7 +116,7 @@ pub(super) static ROLLOUTS: SystemTable = SystemTable {
     name: "rollouts",
     comment: "Progress and verdict of each guarded rollout",
     columns: ROLLOUT_COLUMNS,
-    reads: Reads::Pushed(CONFIG_TABLE),
+    reads: Reads::Nothing,
     rows: |view| rollout_rows(view).collect(),
 };
 

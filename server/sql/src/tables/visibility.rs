@@ -8,6 +8,8 @@ use unum_catalog::{Table, columnar};
 use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, NodeKey, TableName};
 
 use super::reader::Reader;
+use super::rollouts;
+use super::unum::config::changes;
 use super::view::{Reads, Source, SystemTable, View};
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 
@@ -17,6 +19,7 @@ impl SystemTable {
     pub(crate) fn granted_as(&self) -> Option<&'static str> {
         match self.reads {
             _ if self.schema == DEFAULT_SCHEMA => Some(self.name.strip_prefix(CLUSTER_PREFIX).unwrap_or(self.name)),
+            _ if rollouts::contains(self) => Some(changes::TABLE.name),
             Reads::Nothing => None,
             Reads::Nodes => Some("nodes"),
             Reads::Pushed(table) => Some(table),
@@ -113,6 +116,10 @@ impl View {
             Seen::All | Seen::Configured => false,
         };
         match granted_as.filter(is_unseen) {
+            // The error suggests a grant, and one on the rollout table itself would have no effect.
+            Some(granted_as) if own.is_some_and(|table| rollouts::contains(table)) => {
+                Err(self.rights().unseen(granted_as, granted_as))
+            }
             Some(granted_as) => Err(self.rights().unseen(granted_as, name)),
             None => Ok(()),
         }
