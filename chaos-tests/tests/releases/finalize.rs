@@ -1,5 +1,6 @@
 //! Feature levels with current binaries. The `upgrade` trial mixes them with a release's.
 
+use unum_chaos_tests::findings::rows;
 use unum_chaos_tests::harness::cluster::{Cluster, until};
 use unum_chaos_tests::harness::release::Fixture;
 use unum_client::FeatureLevel;
@@ -44,6 +45,30 @@ async fn finalize(mut fixture: Fixture, released: FeatureLevel) -> anyhow::Resul
     fixture.cluster.start_all().await?;
     assert!(fixture.unum(&["upgrade", "status"])?.contains("cluster feature level: 3"));
     fixture.verify_results()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn finalizing_adds_new_builtin_rules_and_keeps_edits_and_drops() -> anyhow::Result<()> {
+    let mut fixture = Fixture::open("6fbfcfe", "history")?;
+    restore(&mut fixture, "backup")?;
+    fixture.cluster.start_all().await?;
+    let client = fixture.cluster.client(1)?;
+    let edit = "CREATE OR REPLACE RULE node_down SEVERITY INFO \
+                AS SELECT node_type, id AS node_id, 'status' AS item, status AS value, 'up' AS reference FROM nodes";
+    for sql in [edit, "DROP RULE lock_wait", "ALTER RULE long_query DISABLE"] {
+        client.query(sql).await?;
+    }
+    let all = "SELECT name, enabled, create_statement FROM inspection.rules ORDER BY name";
+    let before = rows(&client, all).await?;
+
+    client.finalize_upgrade().await?;
+    let changed = async || rows(&client, all).await.ok().filter(|after| *after != before);
+    let after = until("rules are added", changed).await?;
+    let (kept, added): (Vec<_>, Vec<_>) = after.into_iter().partition(|rule| before.contains(rule));
+    assert_eq!(kept, before);
+    let names: Vec<_> = added.iter().filter_map(|rule| rule.split('|').next()).collect();
+    assert_eq!(names, ["incident", "rollout_stopped"]);
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

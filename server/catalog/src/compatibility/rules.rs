@@ -4,15 +4,16 @@ use unum_proto::stored::change::Kind;
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{
-    AlarmAlert, CreateRule, Delivered, Delivery, DropRule, EnableRule, RuleChange, RuleDefinition, RuleDefinitions,
-    RuleResult, RuleResults, RuleRow, RuleStatus, Severity, UnsampledResults,
+    AlarmAlert, BuiltinAdditions, CreateRule, Delivered, Delivery, DropRule, EnableRule, RuleChange, RuleDefinition,
+    RuleDefinitions, RuleResult, RuleResults, RuleRow, RuleStatus, Severity, UnsampledResults,
 };
 
 use super::history::sample;
 use super::recorder::{Recorder, Workload};
 use crate::Command;
 
-pub(super) const WORKLOADS: &[Workload] = &[definitions, findings, result_limits, without_samples, deliveries];
+pub(super) const WORKLOADS: &[Workload] =
+    &[definitions, builtin_additions, findings, result_limits, without_samples, deliveries];
 pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_rules, too_many_findings, too_many_findings_of_one_rule];
 
 pub(super) fn statement(change: Change) -> Kind {
@@ -92,6 +93,16 @@ fn definitions(log: &mut Recorder) {
     log.statement(Kind::Rules(RuleChange { kind: None }));
 }
 
+fn add_builtins(log: &mut Recorder, from_level: u32) {
+    step(log, Step::AddBuiltins(BuiltinAdditions { from_level, to_level: 3, rules: vec![rule("old"), rule("new")] }));
+}
+
+/// An outdated step, an effective one and its retry.
+fn builtin_additions(log: &mut Recorder) {
+    step(log, Step::Install(RuleDefinitions { rules: vec![rule("old")] }));
+    [1, 2, 2].into_iter().for_each(|from_level| add_builtins(log, from_level));
+}
+
 /// Findings in every state: pending, firing, unknown, acknowledged and resolved.
 fn findings(log: &mut Recorder) {
     use RuleStatus::{Error, NoData, Ok, Truncated};
@@ -169,6 +180,7 @@ fn too_many_findings_of_one_rule(log: &mut Recorder) {
 
 fn too_many_rules(log: &mut Recorder) {
     (0..=200).for_each(|number| log.statement(creation(rule(&format!("r{number}")), false)));
+    add_builtins(log, 1);
 }
 
 /// The limits on open and on resolved findings.

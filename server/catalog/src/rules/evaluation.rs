@@ -8,9 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_step::Kind as Step;
-use unum_proto::stored::{Finding, Rule, RuleDefinition, RuleResult, RuleRow, RuleStatus, Sample, UnsampledResults};
+use unum_proto::stored::{
+    BuiltinAdditions, Finding, Rule, RuleDefinition, RuleResult, RuleRow, RuleStatus, Sample, UnsampledResults,
+};
 
-use super::{OPEN_MAX, OPEN_PER_RULE_MAX, RESOLVED_MAX, ROWS_MAX, TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity};
+use super::{
+    OPEN_MAX, OPEN_PER_RULE_MAX, RESOLVED_MAX, ROWS_MAX, RULES_MAX, TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity,
+};
 use crate::apply::Transition;
 use crate::change::Changed;
 
@@ -61,6 +65,14 @@ impl Transition<'_> {
                 builtin.rules.retain(|definition| self.state.rules.rule(&definition.name).is_none());
                 self.create_rules(builtin.rules, true)?;
                 self.count(|counters| counters.has_installed_builtins = true);
+            }
+            Step::AddBuiltins(BuiltinAdditions { from_level, to_level, mut rules }) => {
+                if from_level == self.state.rules.builtin_level().get() {
+                    rules.retain(|definition| self.state.rules.rule(&definition.name).is_none());
+                    rules.truncate(RULES_MAX.saturating_sub(self.state.rules.rules.len()));
+                    self.create_rules(rules, true)?;
+                    self.count(|counters| (counters.has_installed_builtins, counters.builtin_level) = (true, to_level));
+                }
             }
             Step::Results(results) => {
                 if let Some(sample) = self.state.history.sample(results.sample_id).copied() {

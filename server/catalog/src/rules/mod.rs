@@ -59,7 +59,7 @@ pub const ANY_TABLE: &str = "*";
 pub(crate) fn level_of(step: &Step) -> FeatureLevel {
     match step {
         Step::Install(_) | Step::Results(_) | Step::NotifiedThrough(_) => FeatureLevel::V2,
-        Step::UnsampledResults(_) | Step::Delivered(_) => FeatureLevel::V3,
+        Step::UnsampledResults(_) | Step::Delivered(_) | Step::AddBuiltins(_) => FeatureLevel::V3,
     }
 }
 
@@ -173,6 +173,14 @@ impl Rules {
     /// The positions of the ID and resolution sequences, and of the notifications.
     pub fn counters(&self) -> RuleCounters {
         self.counters.unwrap_or_default()
+    }
+
+    /// The highest feature level whose built-in rules the cluster has received. Level 1 has none.
+    pub fn builtin_level(&self) -> FeatureLevel {
+        match self.counters() {
+            RuleCounters { builtin_level: 0, has_installed_builtins: true, .. } => FeatureLevel::V2,
+            RuleCounters { builtin_level, .. } => FeatureLevel::new(builtin_level),
+        }
     }
 
     fn with_ids(&self, ids: impl Iterator<Item = u64>) -> impl Iterator<Item = (u64, &Finding)> {

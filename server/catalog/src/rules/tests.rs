@@ -2,8 +2,8 @@ use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{
-    CreateRule, Delivered, DropRule, EnableRule, RuleChange, RuleDefinition, RuleDefinitions, RuleResult, RuleResults,
-    RuleStatus, UnsampledResults, change, history_step,
+    BuiltinAdditions, CreateRule, Delivered, DropRule, EnableRule, RuleChange, RuleDefinition, RuleDefinitions,
+    RuleResult, RuleResults, RuleStatus, UnsampledResults, change, history_step,
 };
 
 use super::*;
@@ -208,6 +208,38 @@ fn builtin_rules_are_installed_once_and_restored_on_request() {
     assert_eq!(catalog.step(Step::Install(builtin())), Changed::Nothing);
     catalog.change(Change::Restore(builtin())).unwrap();
     assert_eq!(listed(&catalog), [("b".into(), true), ("r".into(), true)]);
+}
+
+fn additions(names: [&str; 2]) -> Step {
+    Step::AddBuiltins(BuiltinAdditions {
+        from_level: 2,
+        to_level: 3,
+        rules: names.map(|name| definition(name, 0)).into(),
+    })
+}
+
+#[test]
+fn new_builtin_rules_are_added_once_from_level_3_on() {
+    let mut catalog = Catalog::with_rule(7);
+    catalog.step(Step::Install(RuleDefinitions::default()));
+    let why = catalog.apply(&Command::StepRules { at_us: 0, step: additions(["r", "new"]) }).unwrap_err();
+    assert!(why.contains("feature level 3"), "{why}");
+
+    let mut catalog = catalog.at_level_3();
+    catalog.step(additions(["r", "new"]));
+    assert_eq!(catalog.state.rules().rule("r").unwrap().definition, Some(definition("r", 7)));
+    catalog.change(Change::Drop(DropRule { name: "new".into(), if_exists: false })).unwrap();
+    assert_eq!(catalog.step(additions(["r", "new"])), Changed::Nothing);
+}
+
+#[test]
+fn new_builtin_rules_beyond_the_limit_are_left_out() {
+    let mut catalog = Catalog::with_rule(0).at_level_3();
+    let rules = (2..RULES_MAX).map(|number| definition(&format!("r{number}"), 0)).collect();
+    catalog.step(Step::Install(RuleDefinitions { rules }));
+    catalog.step(additions(["first", "second"]));
+    assert_eq!(["first", "second"].map(|name| catalog.state.rules().rule(name).is_some()), [true, false]);
+    assert_eq!(catalog.state.rules().builtin_level(), FeatureLevel::V3);
 }
 
 #[test]

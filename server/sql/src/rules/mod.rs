@@ -29,7 +29,7 @@ pub fn follows_incidents(rule: &RuleDefinition) -> bool {
     rule.select.to_lowercase().split(CURRENT_INCIDENTS).skip(1).any(|rest| rest.trim_start().starts_with('('))
 }
 
-/// The feature level from which every replica can evaluate a built-in rule.
+/// The feature level that introduced a built-in rule. A cluster gets the rule when it reaches that level.
 pub fn level_of(rule: &RuleDefinition) -> FeatureLevel {
     if follows_incidents(rule) || rule.name == "rollout_stopped" { FeatureLevel::V3 } else { FeatureLevel::V2 }
 }

@@ -20,10 +20,10 @@ use unum_catalog::rules::Rules;
 use unum_common::{clock, ticker};
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_step::Kind as Step;
-use unum_proto::stored::{Rule, RuleDefinitions, RuleResults, UnsampledResults};
+use unum_proto::stored::{Rule, RuleResults, UnsampledResults};
 use unum_raft::Group;
 
-use super::{POLL_INTERVAL, follows_incidents, propose};
+use super::{POLL_INTERVAL, builtin, follows_incidents, propose};
 use crate::service::history::HistoryService;
 use crate::service::query::QueryService;
 
@@ -71,10 +71,10 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
             state = history.next_sample() => start(Round { state, unsampled_at_us: None }),
             () = ticker::next(POLL_INTERVAL) => {}
         }
-        // A new cluster passes through each level, and would miss the rules of the later ones.
+        // A new cluster passes through each level. Waiting for the last makes its rules appear together.
         let level = group.state_reader().newest().level();
         if std::mem::replace(&mut previous_level, level) == level || level == FeatureLevel::NEWEST {
-            install_builtin_rules(group).await;
+            builtin::install(group).await;
         }
         let state = group.state_reader().newest();
         let evaluated = state.rules().all().map(|(_, rule)| rule.evaluated_revision);
@@ -142,23 +142,6 @@ fn due<'a>(rules: &'a Rules, Round { state, unsampled_at_us }: &Round) -> Vec<(&
     let mut due: Vec<_> = rules.all().filter(|(_, rule)| !rule.is_disabled && is_due(rule)).collect();
     due.sort_by_key(|(_, rule)| (rule.evaluated_revision, rule.sample_id));
     due
-}
-
-/// A command carries the rules, so that leaders of different versions evaluate the same ones.
-async fn install_builtin_rules(group: &Group) {
-    let (level, is_installed) = {
-        let state = group.state_reader().newest();
-        (state.level(), state.rules().counters().has_installed_builtins)
-    };
-    if level >= FeatureLevel::V2 && !is_installed && group.leads_with_majority() {
-        match unum_sql::rules::builtin_definitions() {
-            Ok(mut rules) => {
-                rules.retain(|rule| unum_sql::rules::level_of(rule) <= level);
-                propose(group, Step::Install(RuleDefinitions { rules })).await;
-            }
-            Err(error) => tracing::error!(%error, "the built-in rules do not parse"),
-        }
-    }
 }
 
 async fn evaluate(group: &Group, queries: &QueryService, rules: Vec<(&str, &Rule)>, round: &Round) {

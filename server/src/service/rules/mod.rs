@@ -1,8 +1,10 @@
 //! The leader's tasks for rules.
 //!
-//! - `evaluator`: installs the built-in rules, runs the rules on each sample and commits their results.
+//! - `builtin`: installs the built-in rules.
+//! - `evaluator`: runs the rules on each sample and commits their results.
 //! - `monitor`: raises alarms for rules that fail or do not run.
 
+mod builtin;
 mod evaluator;
 mod monitor;
 

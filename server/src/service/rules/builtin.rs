@@ -1,0 +1,43 @@
+//! Installs each built-in rule once, when the cluster reaches the feature level that introduced it.
+//!
+//! The command carries the rules, so that leaders of different versions evaluate the same ones.
+
+use unum_catalog::rules::RULES_MAX;
+use unum_proto::model::FeatureLevel;
+use unum_proto::stored::rule_step::Kind as Step;
+use unum_proto::stored::{BuiltinAdditions, RuleDefinitions};
+use unum_raft::Group;
+use unum_sql::rules::{builtin_definitions, level_of};
+
+use super::propose;
+
+pub(super) async fn install(group: &Group) {
+    let (installed, level) = {
+        let state = group.state_reader().newest();
+        (state.rules().builtin_level(), state.level())
+    };
+    if installed >= level || !group.leads_with_majority() {
+        return;
+    }
+    let mut rules = match builtin_definitions() {
+        Ok(rules) => rules,
+        Err(error) => {
+            tracing::error!(%error, "the built-in rules do not parse");
+            return;
+        }
+    };
+    rules.retain(|rule| installed < level_of(rule) && level_of(rule) <= level);
+    let mut names: Vec<_> = rules.iter().map(|rule| rule.name.clone()).collect();
+    let step = if level < FeatureLevel::V3 {
+        Step::Install(RuleDefinitions { rules })
+    } else {
+        Step::AddBuiltins(BuiltinAdditions { from_level: installed.get(), to_level: level.get(), rules })
+    };
+    if propose(group, step).await {
+        let state = group.state_reader().newest();
+        names.retain(|name| state.rules().rule(name).is_none());
+        if !names.is_empty() && state.rules().all().count() >= RULES_MAX {
+            tracing::warn!(?names, "too many rules to add these built-in ones; drop some, then RESTORE DEFAULT RULES");
+        }
+    }
+}
