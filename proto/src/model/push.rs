@@ -34,6 +34,13 @@ pub struct NodeDescription {
 }
 
 impl NodeDescription {
+    /// An SQL condition on `nodes` that holds if a node is expected to push again. A single push with a default TTL
+    /// (the maximum for `unum push` and HTTP) implies no further one.
+    #[doc(hidden)]
+    pub fn expects_pushes_sql() -> String {
+        format!("ttl_ms < {TTL_MS_MAX} AND (ttl_ms <> {TTL_MS_DEFAULT} OR sequence > 1)")
+    }
+
     /// Creates a description with the default TTL of 15 seconds and no address, version or labels.
     pub fn new(key: NodeKey) -> Self {
         Self { key, ip: String::new(), version: String::new(), labels: BTreeMap::new(), ttl_ms: TTL_MS_DEFAULT }

@@ -11,13 +11,13 @@ AS SELECT node_type, node_id, source AS item, COALESCE(message, state) AS value,
 FROM cluster_sources
 WHERE status = 'up' AND state = 'failing' AND kind NOT IN ('command', 'file', 'prometheus');
 
--- A single push with a default TTL (one day for unum push and HTTP, 15 s for gRPC and the SDK) promises no further one.
+-- The placeholder stands for `NodeDescription::expects_pushes_sql`.
 CREATE RULE node_down SEVERITY CRITICAL
 HINT 'The node has stopped pushing. Check its host, its agent and the network. If it was retired, remove it with DROP NODE.'
 AS SELECT node_type, id AS node_id, 'status' AS item,
   CONCAT('no push for ', TIMESTAMPDIFF(SECOND, received_at, NOW()), ' s') AS value, 'up' AS reference
 FROM nodes
-WHERE status = 'down' AND ttl_ms < 86400000 AND (ttl_ms <> 15000 OR sequence > 1);
+WHERE status = 'down' AND {expects_pushes};
 
 CREATE RULE source_failing SEVERITY WARNING FOR '1m'
 HINT 'A command, file or Prometheus source fails, so its table is out of date. Run unum agent --check on the host of the agent.'

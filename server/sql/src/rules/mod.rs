@@ -9,7 +9,7 @@ mod evaluation;
 mod inputs;
 mod last_results;
 
-use unum_proto::model::FeatureLevel;
+use unum_proto::model::{FeatureLevel, NodeDescription};
 use unum_proto::stored::RuleDefinition;
 
 pub use self::evaluation::{MEMORY_BYTES_MAX, failed, owner};
@@ -39,7 +39,8 @@ pub fn level_of(rule: &RuleDefinition) -> FeatureLevel {
 /// # Errors
 /// Never, unless `builtin.sql` does not parse.
 pub fn builtin_definitions() -> Result<Vec<RuleDefinition>, Error> {
-    let lines: Vec<&str> = BUILTIN.lines().filter(|line| !line.trim_start().starts_with("--")).collect();
+    let text = BUILTIN.replace("{expects_pushes}", &NodeDescription::expects_pushes_sql());
+    let lines: Vec<&str> = text.lines().filter(|line| !line.trim_start().starts_with("--")).collect();
     let parse = |lines: &[&str]| {
         let mut statement = Cursor::new(Tokens::parse(&lines.join("\n"))?.all().to_vec());
         if !(statement.take("CREATE") && statement.take("RULE")) {

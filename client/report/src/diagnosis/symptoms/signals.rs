@@ -1,5 +1,7 @@
 //! The figures per node and sample in which symptoms show, with their thresholds.
 
+use unum_sdk::NodeDescription;
+
 use super::Class;
 use super::episodes::{self, Episode, Point, Threshold};
 use crate::counters::Counters;
@@ -61,9 +63,7 @@ macro_rules! signals {
 }
 
 signals! {
-    // A node that pushed once with a default TTL was never meant to stay up.
-    ABSENT = "absent", Down, Nodes, ANY,
-        "IF(status IN ('stale', 'down') AND ttl_ms < 86400000 AND (ttl_ms <> 15000 OR sequence > 1), 1, 0)";
+    ABSENT = "absent", Down, Nodes, ANY, "IF(status IN ('stale', 'down') AND expects_pushes, 1, 0)";
     UNREADABLE = "unreadable", Down, Sources, ANY, "IF(state = 'failing', 1, 0)";
     LIFECYCLE = "lifecycle", Crash, Events, ANY, "1";
     REFUSED = "refused", Connections, Status, RARE_FAILURES, "'Connection_errors_max_connections', 'rejected_connections'";
@@ -148,7 +148,10 @@ impl Feed {
         let sums = |table| range.call(if counters == Counters::Stored { "node_totals" } else { "deltas" }, table);
         let from = match self {
             Self::Nodes => {
-                format!("(SELECT *, id AS node_id FROM history.nodes) n WHERE {samples}")
+                let expects_pushes = NodeDescription::expects_pushes_sql();
+                format!(
+                    "(SELECT *, id AS node_id, ({expects_pushes}) AS expects_pushes FROM history.nodes) n WHERE {samples}"
+                )
             }
             Self::Sources => format!("history.sources WHERE {samples} AND kind IN ({DATABASE_KINDS})"),
             Self::Events => format!(
