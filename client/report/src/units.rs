@@ -25,10 +25,16 @@ pub(crate) fn seconds(value: f64) -> String {
         ..1e-3 => (1e-6, "µs"),
         ..1.0 => (1e-3, "ms"),
         ..120.0 => (1.0, "s"),
-        ..7200.0 => (60.0, "min"),
-        _ => (3600.0, "h"),
+        ..3599.5 => return two_units(value, "min", "s"),
+        _ => return two_units(value / 60.0, "h", "min"),
     };
     format!("{} {unit}", number(value / size))
+}
+
+/// Formats `count` of the `small` unit, which is a sixtieth of the `large` one.
+fn two_units(count: f64, large: &str, small: &str) -> String {
+    let (whole, rest) = (number((count.round() / 60.0).trunc()), count.round().abs() % 60.0);
+    if rest > 0.0 { format!("{whole} {large} {rest} {small}") } else { format!("{whole} {large}") }
 }
 
 pub(crate) fn bytes(value: f64) -> String {
@@ -55,5 +61,11 @@ mod tests {
         assert_eq!(numbers, ["0", "<0.001", "0.012", "1.50", "12.3", "1,000", "-1,234,567"]);
         let times = [0.0, 0.0001234, 0.04567, 90.0, 600.0, 86_400.0].map(seconds);
         assert_eq!(times, ["0 s", "123 µs", "45.7 ms", "90 s", "10 min", "24 h"]);
+    }
+
+    #[test]
+    fn long_durations_have_two_whole_units() {
+        let times = [152.4, -152.4, 179.6, 3599.6, 9000.0].map(seconds);
+        assert_eq!(times, ["2 min 32 s", "-2 min 32 s", "3 min", "1 h", "2 h 30 min"]);
     }
 }
