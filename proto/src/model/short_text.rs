@@ -95,10 +95,13 @@ mod tests {
     use std::hash::{BuildHasher, RandomState};
 
     use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
 
     use super::*;
 
     proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
         #[test]
         fn behaves_like_str(prefix in "[a-z]{0,24}", a in "[\0aü]{0,4}", b in "[\0aü]{0,4}") {
             let (a, b) = (format!("{prefix}{a}"), format!("{prefix}{b}"));
