@@ -204,7 +204,9 @@ impl<'a> ConfigureParser<'a> {
             } else if self.cursor.take("CANARY") {
                 options.canary = Some(self.size("CANARY")?);
             } else if self.cursor.take("ROLLOUT") {
-                options.rollout = Some(self.rollout()?);
+                if options.rollout.replace(self.rollout()?).is_some() {
+                    return Err(Error::Invalid("ROLLOUT is specified twice; list all stages in one clause".into()));
+                }
             } else if self.cursor.take("FORCE") {
                 options.force = true;
             } else if self.cursor.take("IF") {

@@ -15,6 +15,8 @@
 
 mod change;
 mod grammar;
+#[cfg(test)]
+mod rollout_tests;
 
 use sqlparser::ast::{Expr, SetExpr, Statement as Ast};
 use sqlparser::parser::Parser;
@@ -144,7 +146,7 @@ mod tests {
     use crate::statement::heads;
     use crate::statement::heads::{Grammar, Head};
 
-    fn parsed(sql: &str) -> Result<Option<Configure>, Error> {
+    pub(super) fn parsed(sql: &str) -> Result<Option<Configure>, Error> {
         let session = SqlSession::new(String::new(), BTreeMap::new(), Vec::new()).expect("an empty session");
         let limits = Limits { memory_bytes: 0, rows: 0, bytes: 0 };
         let context = Context::new(&session, &limits, "unum/unum_1", "u", 1.into());
