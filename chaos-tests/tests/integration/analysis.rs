@@ -16,7 +16,8 @@ const WAITERS: u64 = 200;
 
 type Row = Vec<(&'static str, Value)>;
 
-fn table(name: &str, rows: Vec<Row>) -> anyhow::Result<TableSnapshot> {
+/// A built-in table. Columns that a row omits are NULL.
+pub(super) fn table(name: &str, rows: Vec<Row>) -> anyhow::Result<TableSnapshot> {
     let columns = current::table(name).unwrap().columns;
     let add = |table: Table, row: Row| {
         let value = |name: &str| row.iter().find(|(own, _)| *own == name).map_or(Value::Null, |cell| cell.1.clone());
@@ -91,6 +92,26 @@ impl Database {
         evaluate(&self.client).await?;
         rows(&self.client, STATES).await
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn diagnosis_without_incidents_lists_the_data_that_was_not_collected() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = without_builtin_rules(&cluster).await?;
+    let missing = "statements_summary: pg_stat_statements is not installed";
+    for (id, unavailable) in [("a", missing), ("b", missing), ("c", "")] {
+        let mut node = NodeDescription::new(NodeKey::parse("postgres", id)?);
+        node.ttl_ms = 600_000;
+        let source = [("source", "postgres"), ("kind", "postgres"), ("state", "ok"), ("unavailable", unavailable)];
+        let source = source.into_iter().map(|(column, text)| (column, text.into())).collect();
+        client.publisher(node).push(vec![table("sources", vec![source])?]).await?;
+    }
+    for _ in 0..6 {
+        client.query("CREATE SAMPLE").await?;
+    }
+    let sql = "SELECT status, summary FROM diagnose(4, 6) WHERE kind = 'Not collected'";
+    assert_eq!(rows(&client, sql).await?, [format!("no data|postgres/a and 1 more: {missing}")]);
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
