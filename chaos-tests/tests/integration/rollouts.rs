@@ -1,9 +1,20 @@
-//! Failed changes and the control of rollouts. The trials `rollouts` and `rollout-chaos` test the guard.
+//! Failed changes and the control of rollouts. The trials `rollouts` and `rollout-chaos` add workloads and faults.
 
+use std::time::Duration;
+
+use tokio::sync::watch;
+use unum_chaos_tests::findings::rows;
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, binary, run};
-use unum_chaos_tests::harness::rollouts::{JournaledFleet, first, until_rows, until_state};
-use unum_client::Client;
+use unum_chaos_tests::harness::rollouts::{
+    JournaledFleet, first, sample_quickly, until_rows, until_sampled, until_state,
+};
+use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType, config_table};
+use unum_client::{Client, NodeDescription, NodeKey};
+
+use crate::analysis::table;
+
+const PUSH_INTERVAL: Duration = Duration::from_millis(250);
 
 async fn start(client: &Client, value: &str, options: &str) -> anyhow::Result<u64> {
     first(client, &format!("SET CONFIG app mode = '{value}' ROLLOUT 1, 100% {options}"), "change_id").await
@@ -104,4 +115,52 @@ async fn rollout_pauses_without_privileges_or_evidence_and_trips_when_a_node_is_
         1,
     )
     .await
+}
+
+/// Publishes a database that has a long lock wait while its `mode` is `locking`. Returns only on an error.
+async fn publish(client: &Client, id: &str, role: &str, applied: &watch::Sender<Vec<String>>) -> anyhow::Result<()> {
+    let mut publisher = client.publisher(NodeDescription::new(NodeKey::parse("app", id)?));
+    let journal = applied.clone();
+    let _subscription = publisher.on_config(move |request| {
+        journal.send_modify(|values| values.push(request.value));
+        async { ConfigOutcome::Applied }
+    });
+    loop {
+        let mode = applied.borrow().last().cloned().unwrap_or_else(|| "initial".to_owned());
+        let wait = vec![("waiting_id", 2_u64.into()), ("blocking_id", 1_u64.into()), ("seconds", 30.0.into())];
+        let tables = vec![
+            config_table([ConfigEntry::new("mode", &mode, ConfigType::Text)])?,
+            table("replication", vec![vec![("role", role.into())]])?,
+            table("processlist", vec![vec![("id", 1_u64.into())]])?,
+            table("lock_waits", if mode == "locking" { vec![wait] } else { Vec::new() })?,
+        ];
+        publisher.push(tables).await?;
+        tokio::time::sleep(PUSH_INTERVAL).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn builtin_finding_on_the_standby_trips_the_guard_before_the_primary_changes() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let (primary, standby) = (watch::Sender::new(Vec::new()), watch::Sender::new(Vec::new()));
+    let rollout = async {
+        sample_quickly(&client, &["lock_wait"]).await?;
+        until_rows(&client, "SELECT 1 FROM cluster_replication", 2).await?;
+        until_sampled(&client, 3).await?;
+        // The statement asks for one stage, and the primary's name sorts first.
+        let id = first(&client, "SET CONFIG app mode = 'locking' ROLLOUT 100% BAKE 1h", "change_id").await?;
+        let stages = "SELECT stage, node_id FROM inspection.rollout_nodes ORDER BY stage";
+        assert_eq!(rows(&client, stages).await?, ["1|standby", "2|primary"]);
+        reaches(&client, id, "rolled back at stage 1: app/standby: rule lock_wait raised finding").await
+    };
+    tokio::select! {
+        result = rollout => result?,
+        result = publish(&client, "primary", "source", &primary) => result?,
+        result = publish(&client, "standby", "replica", &standby) => result?,
+    }
+    assert_eq!(*standby.borrow(), ["locking", "initial"]);
+    assert_eq!(*primary.borrow(), [""; 0]);
+    Ok(())
 }
