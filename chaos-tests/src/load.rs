@@ -19,11 +19,11 @@ pub struct Tally {
     pub pushes: u64,
     /// Answered reads.
     pub reads: u64,
-    /// Requests that failed in spite of the SDK's own retries, and stale answers.
+    /// Stale reads, and requests that failed despite the SDK's retries.
     pub failures: Vec<String>,
-    /// The longest that one push took.
+    /// The maximum push latency.
     pub longest_push: Duration,
-    /// The longest that one read took.
+    /// The maximum read latency.
     pub longest_read: Duration,
     /// The last acknowledged push of each writer.
     pub last: Vec<Last>,
@@ -34,9 +34,9 @@ pub struct Tally {
 pub struct Last {
     /// The writer's node.
     pub node: String,
-    /// What it pushed.
+    /// The pushed counter value.
     pub value: i64,
-    /// The revision that it was acknowledged with.
+    /// The revision in the acknowledgement.
     pub revision: u64,
 }
 
@@ -89,7 +89,7 @@ impl Load {
         Ok(Self { acked, stop, tasks })
     }
 
-    /// All pushes that were acknowledged so far.
+    /// The sum of the writers' last acknowledged values, as a measure of progress.
     pub fn acked(&self) -> i64 {
         self.acked.iter().map(|acked| acked.load(Ordering::SeqCst)).sum()
     }

@@ -28,26 +28,22 @@ pub struct Operation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// A push of the node's next value; a node has one writer, whose values count from 1.
+    /// A push of a node's next value. Each node has one writer, whose values start at 1.
     Write {
-        /// The node.
         node: u32,
-        /// Its value.
         value: u64,
-        /// The number of the node's epoch that pushed it, from 1.
+        /// The publisher's epoch, starting at 1.
         epoch: u32,
     },
     /// A duplicate of an acknowledged write, possibly late or out of order. The outcome has the revision in the
     /// response.
     Copy {
-        /// The node.
         node: u32,
-        /// Its value.
         value: u64,
     },
     /// A SELECT over some nodes.
     Read {
-        /// The replica that was asked.
+        /// The replica that received the query.
         replica: u64,
         /// The observed state of each queried node. Empty if there was no response.
         seen: Vec<Seen>,
@@ -58,20 +54,18 @@ pub enum Action {
         /// The changes since the previous batch. Empty if the watch failed.
         changes: Vec<RowChange>,
     },
-    /// A node's rows are taken out of the catalog.
+    /// The removal of a node and its rows from the catalog.
     Remove {
-        /// The node.
         node: u32,
     },
     /// A configuration change conditional on no other change since a revision. The outcome has the change's own
     /// revision.
     Change {
-        /// The revision.
         since: u64,
     },
-    /// A SELECT of the newest change of configuration.
+    /// A SELECT of the latest configuration change.
     Look {
-        /// Its revision; 0 if there was none, or no answer.
+        /// That change's revision, or 0 if there was no change or no response.
         newest: u64,
     },
     /// A period with an active fault. The outcome has its end time.
@@ -90,22 +84,21 @@ pub enum Action {
 pub struct RowChange {
     /// The node that the row names.
     pub node: u32,
-    /// Its value.
     pub value: u64,
     /// Negative for a removal.
     pub count: i64,
 }
 
-/// One node in one answer.
+/// One node's state as observed by a read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
-    /// The node by the row's own key.
+    /// The node to which Unum attributes the row.
     pub node: u32,
-    /// Its value; 0 if it has no row.
+    /// The node's value, or 0 if it has no row.
     pub value: u64,
     /// The value in the other table of the same push.
     pub other: u64,
-    /// The node that the pushed row itself names.
+    /// The node that wrote the row, according to its `owner` column.
     pub owner: u32,
     /// The row's `revision` column.
     pub revision: u64,
@@ -122,7 +115,7 @@ impl Seen {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// It was acknowledged or answered, with this revision.
+    /// The operation succeeded.
     Done {
         /// The completion time.
         end_us: u64,
@@ -167,7 +160,7 @@ impl Default for Recorder {
 }
 
 impl Recorder {
-    /// Now, on the history's clock.
+    /// Microseconds since the start of the run.
     pub fn now_us(&self) -> u64 {
         self.started.elapsed().as_micros() as u64
     }
@@ -191,7 +184,7 @@ impl Recorder {
 }
 
 impl Operation {
-    /// When it ended and at which revision, if it was acknowledged or answered.
+    /// The completion time and revision, if the operation succeeded.
     pub fn done(&self) -> Option<(u64, u64)> {
         match self.outcome {
             Outcome::Done { end_us, revision } => Some((end_us, revision)),
@@ -199,7 +192,7 @@ impl Operation {
         }
     }
 
-    /// What an answered read saw.
+    /// The states observed by a successful read. Empty for any other operation.
     pub fn seen(&self) -> &[Seen] {
         match (&self.action, &self.outcome) {
             (Action::Read { seen, .. }, Outcome::Done { .. }) => seen,
@@ -219,7 +212,7 @@ pub fn save(path: &Path, history: &[Operation]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Reads what [`save`] wrote.
+/// Reads a history written by [`save`].
 pub fn load(path: &Path) -> anyhow::Result<Vec<Operation>> {
     let file = std::fs::File::open(path).with_context(|| path.display().to_string())?;
     let parse = |(number, line): (usize, std::io::Result<String>)| {

@@ -16,9 +16,9 @@ pub enum Violation {
     Torn,
     /// A read missed a write that was acknowledged before it began.
     Stale,
-    /// Two replicas, or two answers of one revision, that differ.
+    /// Two replicas, or two reads at one revision, disagree.
     Divergence,
-    /// Rows that no table has.
+    /// A query returned incorrect rows.
     WrongRows,
     /// An unauthorized party gained access.
     UnauthorizedAccess,

@@ -104,7 +104,7 @@ impl Member {
         self.heard.facts().leader
     }
 
-    /// The last entry that the leader sent it.
+    /// The ID of the last entry received from the leader.
     pub fn last(&self) -> Option<LogId> {
         self.heard.facts().last
     }
@@ -187,7 +187,7 @@ impl Replica for Heard {
         let head = pieces.next().await.transpose()?.and_then(|piece| piece.message);
         while pieces.next().await.transpose()?.is_some() {}
         let vote = head.and_then(|message| {
-            // What comes after the vote is not needed.
+            // Only the vote is needed.
             let body = message.body.get(1..)?;
             postcard::take_from_bytes::<Vote>(body).ok().map(|(vote, _)| vote)
         });

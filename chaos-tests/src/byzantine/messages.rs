@@ -48,11 +48,11 @@ pub enum Payload {
     Blank,
     /// An encoded command, possibly invalid. Postcard encodes a `Vec<u8>` and a byte string identically.
     Command(Vec<u8>),
-    /// Voters, before and after a change, and the address of each member.
+    /// The voter sets (two during joint consensus), and each member's address.
     Members(Vec<Vec<u64>>, Vec<(u64, String)>),
 }
 
-/// Log entries, or a heartbeat where there are none.
+/// An AppendEntries request. It is a heartbeat if it has no entries.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Append {
     /// The leader's vote.
@@ -66,18 +66,17 @@ pub struct Append {
 }
 
 impl Append {
-    /// A heartbeat.
     pub fn heartbeat(vote: Vote) -> Self {
         Self { vote, after: None, entries: Vec::new(), committed: None }
     }
 }
 
-/// A candidate asks for a vote.
+/// A RequestVote message.
 #[derive(Debug, Clone, Serialize)]
 pub struct Candidacy {
     /// The candidate's vote.
     pub vote: Vote,
-    /// The last entry of its log.
+    /// The ID of the candidate's last log entry.
     pub last: Option<LogId>,
     /// Whether the candidate claims a leadership transfer.
     pub transfer: bool,

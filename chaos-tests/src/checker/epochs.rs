@@ -7,7 +7,7 @@ use crate::op_log::{Action, Operation};
 
 /// Checks that no push from a superseded epoch succeeded.
 pub fn check(history: &[Operation]) -> Verdict {
-    // By node and epoch: when its first push was acknowledged.
+    // The time of the first acknowledged push, by node and epoch.
     let mut first: BTreeMap<u32, BTreeMap<u32, u64>> = BTreeMap::new();
     for operation in history {
         if let (Action::Write { node, epoch, .. }, Some((end_us, _))) = (&operation.action, operation.done()) {

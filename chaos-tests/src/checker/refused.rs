@@ -32,7 +32,7 @@ struct Past<'a> {
     values: BTreeMap<u32, BTreeMap<u64, u64>>,
     /// Push outcomes by node and invocation time.
     pushes: BTreeMap<u32, BTreeMap<u64, &'a Outcome>>,
-    /// Changes that were done or may have been.
+    /// Configuration changes that succeeded or have an unknown outcome.
     changes: Vec<&'a Operation>,
     /// When the first push was acknowledged.
     tables_since: Option<u64>,

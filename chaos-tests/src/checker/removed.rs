@@ -13,7 +13,7 @@ use crate::workload::is_removable;
 #[derive(Debug, Clone, Copy)]
 struct Incarnation {
     pushed_us: u64,
-    /// None: its removal was not acknowledged.
+    /// `None` if the removal was not acknowledged.
     removed_us: Option<u64>,
     /// The interval in which the node must exist: from the acknowledged push to the removal request.
     certain: Option<(u64, u64)>,

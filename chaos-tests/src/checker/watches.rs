@@ -33,13 +33,13 @@ impl Pushes {
     }
 }
 
-/// What one watcher holds.
+/// A watcher's result, accumulated from its batches.
 #[derive(Debug, Default)]
 struct Held {
     revision: u64,
-    /// The copies of each node and value.
+    /// The multiplicity of each `(node, value)` row.
     rows: BTreeMap<(u32, u64), i64>,
-    /// Later batches would repeat the first finding.
+    /// Stops checking this watcher, because later batches would repeat the violation.
     is_wrong: bool,
 }
 

@@ -16,7 +16,7 @@ use crate::harness::host::ToolFailed;
 /// How long a replica may take to exit after sync failures are injected. It syncs constantly under load.
 const ENDS_WITHIN: Duration = Duration::from_secs(20);
 
-/// Syncs that still succeed before the one that fails.
+/// The number of syncs that succeed before failures start.
 const GOOD_SYNCS: std::ops::Range<u32> = 5..60;
 
 /// Counts the writes that a replica's storage has made.

@@ -36,7 +36,7 @@ pub(super) async fn change(cluster: &Cluster, change: Change) -> anyhow::Result<
     })
 }
 
-/// Whether a change of members was made already.
+/// Whether the membership already reflects `change`. `None` if it cannot be read.
 async fn has_taken_effect(client: &Client, change: &Change) -> Option<bool> {
     let role = async |id: &ReplicaId| -> Result<Option<String>, Error> {
         let result = client.query(&format!("SELECT role FROM replicas WHERE id = {id}")).await?;
@@ -53,7 +53,7 @@ async fn has_taken_effect(client: &Client, change: &Change) -> Option<bool> {
     })
 }
 
-/// A replica joins under a new id, is promoted, and leaves.
+/// Adds a replica with a new ID, promotes it and removes it.
 pub async fn join_and_leave(cluster: &mut Cluster) -> anyhow::Result<()> {
     cluster.choose_join_target().await?;
     let id = cluster.next_id();
@@ -67,7 +67,7 @@ pub async fn join_and_leave(cluster: &mut Cluster) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A replica is removed and its directory wiped; one with a new id joins at the same address.
+/// Removes and wipes a replica, then adds a voter with a new ID at the same address.
 pub async fn replace(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
     if cluster.member(id).is_running() {
         match cluster.ended(id)? {

@@ -72,7 +72,7 @@ pub enum Fault {
     Narrow(Target, u32),
     /// A power cut, which loses all unsynced writes.
     PowerCut(Target),
-    /// The machine goes back to a snapshot that was taken when the fault began.
+    /// Restarts a replica from a disk snapshot taken when the fault began.
     RollBack(Target),
     /// Syncs start failing, and the process must exit.
     SyncFails(Target),
@@ -90,7 +90,7 @@ pub enum Fault {
     Clock(Target, i32),
     /// A replica joins, is promoted, and leaves.
     JoinAndLeave,
-    /// A replica is removed and wiped, and another one joins in its place under a new id.
+    /// Removes and wipes a replica, then adds one with a new ID at the same address.
     Replace(Target),
     /// A new replica atomically replaces a voter, which may be down.
     GiveVote(Target),
@@ -300,7 +300,7 @@ pub struct Active {
 pub enum Undo {
     /// No cleanup is needed.
     Nothing,
-    /// Processes that have to be started.
+    /// Restart these replicas.
     Start(Vec<u64>),
     /// Restart these replicas from earlier disk images.
     RollBack(Vec<(u64, PathBuf)>),

@@ -19,22 +19,22 @@ use crate::harness::host::ToolFailed;
 /// The duration of each up or down phase of a flapping link.
 const FLAP_MS: std::ops::Range<u64> = 50..500;
 
-/// Which links are cut.
+/// The shape of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Link {
-    /// The leader from all other replicas.
+    /// Isolates the leader from all other replicas.
     LeaderAlone,
-    /// A follower from all other replicas.
+    /// Isolates one follower from all other replicas.
     FollowerAlone,
-    /// The leader and one more from all others.
+    /// Isolates the leader and one follower from the rest.
     LeaderWithOne,
-    /// Traffic from the other replicas to the leader.
+    /// Drops traffic from the other replicas to the leader.
     ToLeader,
-    /// Traffic from the leader to the other replicas.
+    /// Drops traffic from the leader to the other replicas.
     FromLeader,
-    /// All but the links of a ring in which each replica sees a majority.
+    /// Connects each replica only to its neighbors, so that the replicas see different majorities.
     Ring,
-    /// The clients from all replicas but one.
+    /// Lets clients reach only one follower.
     ClientsAtOne,
 }
 
@@ -131,12 +131,11 @@ fn host(cluster: &Cluster, id: u64) -> anyhow::Result<&Host> {
     cluster.member(id).host.as_ref().context("the replicas have no hosts of their own")
 }
 
-/// Cuts links.
 pub fn cut(cluster: &Cluster, link: Link, around: u64) -> anyhow::Result<Vec<Filter>> {
     install(&rules(cluster, link, around)?)
 }
 
-/// Cuts links and joins them again and again.
+/// Repeatedly installs and heals a partition.
 pub fn flap(cluster: &Cluster, link: Link, around: u64, seed: u64) -> anyhow::Result<Setting> {
     let rules = rules(cluster, link, around)?;
     let mut first = Some(install(&rules)?);
@@ -155,7 +154,7 @@ pub fn flap(cluster: &Cluster, link: Link, around: u64, seed: u64) -> anyhow::Re
     Ok(Setting::Flapping { stop, thread: Some(thread) })
 }
 
-/// Loses packets of the replicas, in both directions.
+/// Drops `percent` of the replicas' packets in each direction.
 pub fn lose(cluster: &Cluster, hit: &[u64], percent: u8) -> anyhow::Result<Vec<Filter>> {
     let rule = |way: &str| [format!("{way} eth0 numgen random mod 100 < {percent} drop")];
     let mut filters = Vec::new();
@@ -167,7 +166,7 @@ pub fn lose(cluster: &Cluster, hit: &[u64], percent: u8) -> anyhow::Result<Vec<F
     Ok(filters)
 }
 
-/// Holds what the replicas send for a random time each, so that packets overtake each other.
+/// Delays each outbound packet by a random time, which also reorders packets.
 pub async fn delay(cluster: &Cluster, hit: &[u64], max_ms: u16, seed: u64) -> anyhow::Result<Vec<Setting>> {
     let mut settings = Vec::new();
     for id in hit {
@@ -177,7 +176,7 @@ pub async fn delay(cluster: &Cluster, hit: &[u64], max_ms: u16, seed: u64) -> an
         let (max_ms, seed) = (max_ms.to_string(), seed.to_string());
         command.extend(["delay-packets", "--max-ms", &max_ms, "--seed", &seed].map(str::to_owned));
         let program = Process::spawn(command[0].as_ref(), &command[1..], &cluster.dir().join("delay.log"))?;
-        // Until the queue is bound the rule lets everything pass.
+        // Wait for the queue, because `--queue-bypass` passes all packets until it is bound.
         let is_bound = || host.sh(&["grep", "-q", ".", "/proc/self/net/netfilter/nfnetlink_queue"]).is_ok();
         until("a program holds the packets", async || is_bound().then_some(())).await?;
         let rule = ["OUTPUT", "-o", "eth0", "-j", "NFQUEUE", "--queue-num", "0", "--queue-bypass"];

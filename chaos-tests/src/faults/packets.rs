@@ -16,8 +16,8 @@ const QUEUE: u16 = 0;
 /// Poll interval while idle.
 const NAP: Duration = Duration::from_micros(500);
 
-/// Packets that are held at most; more pass at once. The kernel's own queue, before this one, is of 1,024
-/// and drops the rest.
+/// The maximum number of delayed packets; beyond it, they are released early. The kernel's queue, which precedes this
+/// one, holds 1,024 packets and drops the rest.
 const HELD_MAX: usize = 10_000;
 
 struct Held {
@@ -46,10 +46,10 @@ impl Ord for Held {
     }
 }
 
-/// Holds each packet up to `max`, until the process is ended.
+/// Delays each packet by up to `max`. Runs until the process is killed.
 ///
 /// # Errors
-/// When the kernel gives no queue.
+/// Fails if the netfilter queue is unavailable.
 pub fn delay(max: Duration, seed: u64) -> anyhow::Result<()> {
     let mut random = SmallRng::seed_from_u64(seed);
     let mut queue = Queue::open().context("netlink")?;

@@ -37,7 +37,7 @@ pub struct Paused(u32);
 
 impl Drop for Paused {
     fn drop(&mut self) {
-        // A process that is gone needs no SIGCONT.
+        // The process may already have exited.
         let _ = signal(self.0, "CONT");
     }
 }

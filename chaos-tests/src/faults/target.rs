@@ -17,13 +17,13 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 pub enum Target {
     /// The current leader.
     Leader,
-    /// A voter that does not lead.
+    /// A random voter other than the leader.
     Follower,
-    /// A replica without a vote.
+    /// A random non-voting replica.
     Learner,
     /// Enough voters to lose quorum.
     Majority,
-    /// All at once.
+    /// Every running replica.
     All,
 }
 

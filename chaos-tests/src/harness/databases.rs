@@ -12,7 +12,6 @@ use crate::harness::host;
 /// The UID for databases when the test runs as root, which most of them refuse.
 const UNPRIVILEGED: &str = "65534";
 
-/// Which database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// MariaDB, with its performance schema and a table of slow queries.
@@ -21,23 +20,23 @@ pub enum Kind {
     Mysql,
     /// PostgreSQL, with `pg_stat_statements`.
     Postgres,
-    /// Redis, with a file of its own.
+    /// Redis, with a writable configuration file.
     Redis,
 }
 
-/// A running database. Dropping it ends it and removes its directory.
+/// A running database. Dropping it kills the server and removes its directory.
 #[derive(Debug)]
 pub struct Database {
     kind: Kind,
     /// The directory of its programs with a trailing slash, or empty for the search path.
     bin: String,
-    /// Where it listens on 127.0.0.1.
+    /// The server's port on 127.0.0.1.
     pub port: u16,
     process: Option<Process>,
     dir: tempfile::TempDir,
 }
 
-/// Where Debian has PostgreSQL's own programs.
+/// The directory of Debian's PostgreSQL binaries.
 const POSTGRES: &str = "/usr/lib/postgresql/15/bin";
 
 /// Names the missing prerequisite, if any.
@@ -301,7 +300,7 @@ impl Database {
     }
 }
 
-/// A statement that runs.
+/// A statement running in the background. Dropping it kills its client.
 #[derive(Debug)]
 pub struct Running(std::process::Child);
 

@@ -60,7 +60,7 @@ pub fn is_installed(program: &str) -> bool {
     found.is_ok_and(|output| output.status.success())
 }
 
-/// Whether this process is root's.
+/// Whether this process runs as root.
 pub fn is_root() -> bool {
     let id = Command::new("id").arg("-u").output();
     id.is_ok_and(|output| output.stdout.trim_ascii() == b"0")
@@ -109,14 +109,13 @@ impl Mount {
         Ok(Self(dir.to_owned()))
     }
 
-    /// The ext4 in an image file, on a loop device.
+    /// Mounts an ext4 image through a loop device.
     pub fn image(image: &Path, dir: &Path) -> anyhow::Result<Self> {
         std::fs::create_dir_all(dir)?;
         sh("mount", &["-o", "loop", &image.to_string_lossy(), &dir.to_string_lossy()])?;
         Ok(Self(dir.to_owned()))
     }
 
-    /// Unmounts it.
     pub fn unmount(self) -> anyhow::Result<()> {
         let result = sh("umount", &[&self.0.to_string_lossy()]);
         if result.is_ok() {

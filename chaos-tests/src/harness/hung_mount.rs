@@ -20,7 +20,7 @@ const HEAD_BYTES: usize = 40;
 /// Larger than the kernel's minimum request buffer.
 const REQUEST_BYTES_MAX: usize = 1024 * 1024;
 
-/// Options of the mount: the connection is the standard input of `mount`.
+/// The mount options. `fd=0` passes the FUSE device as the standard input of `mount`.
 const OPTIONS: &str = "fd=0,rootmode=40000,user_id=0,group_id=0,allow_other";
 
 /// Names the missing prerequisite, if any.

@@ -23,7 +23,6 @@ pub fn root() -> Result<PathBuf> {
     Ok(package.parent().context("the package is not in a workspace")?.to_owned())
 }
 
-/// Reads a text file.
 pub fn read(path: &Path) -> Result<String> {
     fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
 }

@@ -7,7 +7,7 @@ use anyhow::Context;
 
 use crate::harness::host::{missing, sh};
 
-/// Namespaces, held by a process in them.
+/// A set of namespaces, kept alive by a sleeping process.
 #[derive(Debug)]
 pub struct Namespace {
     holder: Child,
@@ -20,7 +20,7 @@ impl Namespace {
         missing(true, &["unshare", "nsenter", "mount"])
     }
 
-    /// New namespaces of these kinds: `mount`, `net`.
+    /// Creates namespaces of the given kinds, such as `mount` and `net`.
     pub fn new(kinds: &'static [&'static str]) -> anyhow::Result<Self> {
         let mut holder = Command::new("unshare");
         holder.args(kinds.iter().map(|kind| format!("--{kind}")));

@@ -25,7 +25,7 @@ impl Fixture {
         Self::open_with(release, kind, Setup::plain(1, ""))
     }
 
-    /// The same with another server program or environment.
+    /// Like [`Self::open`], with another server binary or environment.
     pub fn open_with(release: &str, kind: &str, setup: Setup) -> anyhow::Result<Self> {
         let env = setup.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let (certificates, encrypted) = (kind == "users", kind.ends_with("encrypted"));

@@ -71,11 +71,9 @@ pub async fn until_state(client: &Client, id: u64, states: &[&str]) -> anyhow::R
 pub struct Applied {
     /// Seconds since the Unix epoch.
     pub at_s: f64,
-    /// The node's ID.
     pub node: String,
     /// The change's ID.
     pub change: u64,
-    /// The value.
     pub value: String,
 }
 

@@ -24,7 +24,7 @@ pub fn unavailable() -> Option<String> {
     Some(format!("{missing} is not installed"))
 }
 
-/// Whether this process is inside.
+/// Whether this process runs inside the sandbox.
 pub fn is_inside() -> bool {
     std::env::var_os(INSIDE).is_some()
 }
@@ -32,8 +32,8 @@ pub fn is_inside() -> bool {
 /// Runs this program again with the same arguments inside a new sandbox; returns its exit code.
 pub fn run_inside() -> anyhow::Result<ExitCode> {
     let program = std::env::current_exe()?;
-    // `unshare` waits with SIGTERM blocked, and the first process of a namespace ignores it. So both are killed when this
-    // process has ended, by whatever signal; the kernel ends all others with the first.
+    // `unshare` blocks SIGTERM, and PID 1 of a namespace ignores it. Both therefore get SIGKILL when this process exits
+    // for any reason. The kernel then kills the rest of the namespace.
     let status = Command::new("setpriv")
         .args(["--pdeathsig", "KILL", "unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"])
         .arg(program)

@@ -25,7 +25,7 @@ impl Terminal {
         is_missing
     }
 
-    /// Runs a command of the shell, and waits until its last line ends with that prompt.
+    /// Starts a shell command, and waits until `prompt` appears.
     pub async fn start(command: &str, prompt: &str) -> anyhow::Result<Self> {
         static STARTED: AtomicU32 = AtomicU32::new(0);
         let number = STARTED.fetch_add(1, Ordering::Relaxed);
@@ -41,7 +41,7 @@ impl Terminal {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// Types a text and a key.
+    /// Types `text` and presses `key`.
     pub fn send(&self, text: &str, key: &str) -> anyhow::Result<()> {
         // tmux treats a trailing semicolon as its own command separator.
         self.tmux(&["send-keys", "-t", "p", "-l", &text.replace(';', "\\;")])?;

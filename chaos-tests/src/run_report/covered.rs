@@ -46,7 +46,7 @@ pub struct Covered {
 }
 
 impl Covered {
-    /// Counts what is in a history.
+    /// Computes the counts from a history.
     pub fn of(history: &[Operation]) -> Self {
         let mut covered = Self::default();
         let faults: Vec<(u64, u64)> = history

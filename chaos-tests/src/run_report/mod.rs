@@ -14,9 +14,9 @@ pub struct Report {
     pub scenario: String,
     /// The random seed for faults and traffic.
     pub seed: u64,
-    /// How long it took.
+    /// The duration of the run.
     pub seconds: u64,
-    /// What its history covers.
+    /// Counts of the events that the run exercised.
     #[serde(flatten)]
     pub covered: Covered,
     /// How often each fault happened.
@@ -25,7 +25,7 @@ pub struct Report {
     pub kinds: BTreeMap<String, u64>,
     /// Counts of skipped faults, by fault and reason.
     pub skipped: BTreeMap<String, u64>,
-    /// From the end of each episode to an acknowledged write, ms.
+    /// The time from the end of each fault episode to the next acknowledged write.
     pub healed_ms: Vec<u64>,
     /// Whether the run passed.
     pub valid: bool,

@@ -7,7 +7,7 @@ use crate::faults::Target::{All, Follower, Leader, Learner, Majority};
 use crate::faults::{BEGIN_ANEW, Fault, Link};
 use crate::workload::Workload;
 
-/// Bounds so small that raft snapshots, purges and followers that need one are part of every run.
+/// Keeps the Raft log so short that every run includes snapshots, log purges and snapshot transfers.
 const SMALL_LOG: &str = "[raft]\nraft_snapshot_entries = 200\nraft_log_entries_kept = 50\n";
 
 /// Settings for small disks: a reduced reserve, and constant compaction.
@@ -52,7 +52,7 @@ const fn step(fault: Fault, ms: u64) -> Step {
     Step { fault, hold: Duration::from_millis(ms), no_majority: false }
 }
 
-/// A fault that leaves no majority.
+/// A fault that causes quorum loss.
 const fn stop(fault: Fault, ms: u64) -> Step {
     Step { no_majority: true, ..step(fault, ms) }
 }
@@ -73,7 +73,6 @@ const INSTALL: Must = Must::InstallSnapshots;
 const REPLACE: Must = Must::Happen("replace");
 const JOIN: Must = Must::Happen("join, promote, leave");
 
-/// Every scenario.
 pub const ALL: &[Scenario] = &[
     scenario(
         "calm",
@@ -395,7 +394,6 @@ pub const ALL: &[Scenario] = &[
 ];
 
 impl Scenario {
-    /// The scenario of that name.
     pub fn named(name: &str) -> Option<&'static Self> {
         ALL.iter().find(|scenario| scenario.name == name)
     }

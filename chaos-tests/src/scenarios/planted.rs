@@ -25,9 +25,9 @@ const CHARS_BEFORE: usize = 60;
 /// A deliberate server bug that a scenario must detect.
 #[derive(Debug)]
 pub struct Planted {
-    /// Its name in the server.
+    /// The bug's name in `unum_common::fault_injection`.
     pub bug: &'static str,
-    /// Which scenario has to find it.
+    /// The name of the scenario that must detect the bug.
     pub scenario: &'static str,
     /// The verdict must contain one of these strings. Other failures do not count.
     pub by: &'static [&'static str],
@@ -45,7 +45,6 @@ const STALE: &[&str] = &["have no order", "was known before"];
 /// Messages that indicate lost acknowledged data, from a starting replica or a checker.
 const LOST: &[&str] = &["the log ends before", "is missing", "was used", "have no order", "was known before"];
 
-/// Every planted bug.
 pub const PLANTED: &[Planted] = &[
     planted("skip-barrier", "calm", STALE, 60),
     planted("reuse-round", "calm", STALE, 60),
@@ -67,7 +66,7 @@ pub const PLANTED: &[Planted] = &[
     planted("swap-unsynced", "power-cut", LOST, 300),
 ];
 
-/// How a bug was found.
+/// The detection of a planted bug.
 #[derive(Debug)]
 pub struct Caught {
     /// The time to detection, including cluster startup and checking.
@@ -77,12 +76,11 @@ pub struct Caught {
 }
 
 impl Planted {
-    /// The bug of that name, in each scenario that has to find it.
+    /// The entries for `bug`, one for each scenario that must detect it.
     pub fn named(bug: &str) -> Vec<&'static Self> {
         PLANTED.iter().filter(|planted| planted.bug == bug).collect()
     }
 
-    /// Its scenario.
     pub fn scenario(&self) -> &'static Scenario {
         Scenario::named(self.scenario).expect("a scenario of that name")
     }

@@ -31,7 +31,7 @@ const GAP_MAX: Duration = Duration::from_millis(700);
 /// How long traffic continues after the final recovery, so that the final state is checked too.
 const LAST_LOOK: Duration = Duration::from_millis(500);
 
-/// How a scenario is run.
+/// Options for one run of a scenario.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// The length of the run.
@@ -153,7 +153,7 @@ pub(crate) async fn user(cluster: &Cluster) -> anyhow::Result<Option<User>> {
     Ok(Some(User { name, password, believed: authority.trust_only()?, shown: authority.operator()? }))
 }
 
-/// Room for a store under this traffic, its compaction, and the reserve.
+/// The disk size, which fits the store, its compaction and the reserve under this workload.
 const DISK_MIB: u64 = 160;
 
 struct Run<'a> {
@@ -170,7 +170,7 @@ struct Found {
     faults: BTreeMap<String, u64>,
     kinds: BTreeMap<String, u64>,
     skipped: BTreeMap<String, u64>,
-    /// From the end of each episode to the next acknowledged write.
+    /// The time from the end of each fault episode to the next acknowledged write.
     healed_ms: Vec<u64>,
     wrong: Vec<String>,
     /// Reasons why the run is inconclusive.
@@ -207,7 +207,7 @@ impl Run<'_> {
         0
     }
 
-    /// Whether a fault that the scenario requires has not had its turn.
+    /// Whether a fault that the scenario requires has not been injected yet.
     fn lacks_required_fault(&self) -> bool {
         self.scenario
             .must
@@ -215,7 +215,8 @@ impl Run<'_> {
             .any(|must| matches!(must, Must::Happen(kind) if !self.found.kinds.contains_key(*kind)))
     }
 
-    /// Episodes until the time is over, and for up to three times as long if a required fault is missing. Each step has its turn before one has another.
+    /// Runs fault episodes for `time`, or up to three times as long while a required fault is missing. Every step is
+    /// used once before any is repeated.
     async fn episodes(&mut self, time: Duration) -> anyhow::Result<()> {
         let started = Instant::now();
         let mut turns: Vec<Step> = Vec::new();
@@ -340,7 +341,7 @@ pub(crate) async fn until_written(traffic: &Traffic, after_us: u64) -> anyhow::R
     Ok((end_us - after_us) / 1000)
 }
 
-/// How many raft snapshots the replicas have installed since they were started.
+/// The total number of Raft snapshots that the running replicas have installed since they started.
 fn snapshots_installed(cluster: &Cluster) -> u64 {
     let of_one = |id: u64| cluster.metric(id, "unum_raft_snapshots_installed_total");
     // The metric is absent on replicas that never received a snapshot.

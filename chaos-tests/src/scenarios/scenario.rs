@@ -10,7 +10,7 @@ use crate::harness::sandbox;
 use crate::run_report::Covered;
 use crate::workload::Workload;
 
-/// A named run.
+/// A cluster setup, the faults to inject, and the coverage required to pass.
 #[derive(Debug)]
 pub struct Scenario {
     /// The scenario's name.
@@ -30,7 +30,6 @@ pub struct Scenario {
 /// A fault and its duration.
 #[derive(Debug, Clone, Copy)]
 pub struct Step {
-    /// The fault.
     pub fault: Fault,
     /// How long the fault stays active.
     pub hold: Duration,
@@ -41,19 +40,18 @@ pub struct Step {
 /// The cluster, tools and workload of a scenario.
 #[derive(Debug, Clone, Copy)]
 pub struct Rig {
-    /// Voters.
     pub voters: u64,
-    /// Replicas without a vote.
+    /// The number of non-voting replicas.
     pub learners: u64,
     /// Whether each replica has its own network namespace. Requires the sandbox.
     pub hosts: bool,
-    /// Whether each has a disk of its own.
+    /// Whether each replica has its own disk image.
     pub disks: bool,
-    /// Whether their clocks can be moved.
+    /// Whether the replicas' wall clocks can be shifted with libfaketime.
     pub clocks: bool,
     /// Programs that the faults need.
     pub tools: &'static [&'static str],
-    /// TOML of their `--config`.
+    /// The contents of the replicas' `--config` file.
     pub config: &'static str,
     /// The clients that generate load.
     pub workload: Workload,
@@ -66,13 +64,13 @@ pub enum Must {
     ReadDuringFaults,
     /// A leadership change.
     MoveTheLead,
-    /// A replica caught up by a raft snapshot.
+    /// A replica that caught up from a Raft snapshot.
     InstallSnapshots,
-    /// Agents that began a new epoch, and pushes of older epochs that were refused.
+    /// A push that was rejected because its agent had started a newer epoch.
     RefuseOldEpochs,
-    /// A change of configuration that lost to another one, and one that won.
+    /// Both a successful and a rejected conditional configuration change.
     RaceChanges,
-    /// A node that was removed and looked for afterwards.
+    /// An acknowledged node removal.
     RemoveNodes,
     /// Duplicate pushes, sent concurrently or late.
     CopyPushes,

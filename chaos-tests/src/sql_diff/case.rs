@@ -19,7 +19,7 @@ pub enum Frame {
     Rows,
     /// As an aggregate over the whole table.
     All,
-    /// The value of one row, by its key.
+    /// For the single row with a given key.
     Row,
     /// Without a table, for constant expressions.
     Nothing,
@@ -30,7 +30,6 @@ pub enum Frame {
 pub enum Case {
     /// An expression over `cluster_v`.
     Expression {
-        /// The expression.
         tree: Tree,
         /// The enclosing query.
         frame: Frame,
@@ -39,7 +38,6 @@ pub enum Case {
     },
     /// A complete statement.
     Query {
-        /// The statement.
         tree: Tree,
         /// Whether the statement fully determines the row order.
         ordered: bool,
@@ -78,7 +76,6 @@ impl Case {
         }
     }
 
-    /// Its tree.
     pub fn tree(&self) -> &Tree {
         match self {
             Self::Expression { tree, .. } | Self::Query { tree, .. } => tree,

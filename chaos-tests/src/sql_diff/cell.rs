@@ -3,7 +3,6 @@
 /// A database's response to a statement.
 #[derive(Debug, Clone)]
 pub enum Answer {
-    /// Rows.
     Rows(Vec<Vec<Cell>>),
     /// The database rejected the statement.
     Refused(String),
@@ -33,31 +32,29 @@ impl Answer {
 /// How a value is compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Type {
-    /// Within a relative error.
+    /// Compared within a relative tolerance.
     Double,
     /// A double displayed with this many decimals.
     Fixed(u8),
-    /// By its digits.
+    /// Compared digit by digit.
     Decimal,
-    /// By its digits.
+    /// Compared digit by digit.
     Integer,
-    /// Dates, times of day and both; zeros at the end of a fraction mean nothing.
+    /// A date, time or timestamp. Trailing zeros in fractional seconds are ignored.
     Time,
-    /// By its bytes.
+    /// Compared byte by byte.
     Text,
 }
 
-/// A value: its type, and its bytes unless it is NULL.
+/// A typed value in a query result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cell {
-    /// Its type.
     pub of: Type,
     /// The value in the text protocol. `None` for NULL.
     pub bytes: Option<Vec<u8>>,
 }
 
 impl Cell {
-    /// NULL.
     pub const NULL: Self = Self { of: Type::Text, bytes: None };
 
     /// A value that is not NULL.

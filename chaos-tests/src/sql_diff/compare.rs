@@ -11,15 +11,15 @@ const RELATIVE_ERROR: f64 = 1e-12;
 /// The result of comparing two databases' responses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// Both give the same rows.
+    /// Both databases return the same rows.
     Same,
-    /// Both refuse it.
+    /// Both databases reject the statement.
     BothRefuse,
     /// Unum differs from MariaDB but agrees with MySQL.
     Upheld,
-    /// Only Unum refuses it, and says why.
+    /// Only Unum rejects the statement, with this error.
     UnumRefuses(String),
-    /// Only MariaDB refuses it, and says why.
+    /// Only MariaDB rejects the statement, with this error.
     UnumOnly(String),
     /// Equal values in a different type or format.
     Shape(Gap),
@@ -27,9 +27,9 @@ pub enum Verdict {
     Wrong(Gap),
     /// Unum failed abnormally.
     Broken(String),
-    /// Unum took too long, and MariaDB did not.
+    /// Only Unum timed out.
     Late,
-    /// MariaDB took too long.
+    /// MariaDB timed out or failed abnormally, so the case is inconclusive.
     Undecided,
 }
 
@@ -49,7 +49,7 @@ pub struct Gap {
     pub unum: String,
     /// The first value of MariaDB's row, which is usually the key.
     pub key: Option<String>,
-    /// The two cells that differ most, MariaDB's first; none where one of them has no such row.
+    /// The most different pair of cells, MariaDB's first. `None` if either result lacks the row.
     pub cells: Option<(Cell, Cell)>,
 }
 
@@ -154,7 +154,7 @@ fn is_in_doubles_reach(mariadb: &Cell, unum: &Cell) -> bool {
     has_double || significant(mariadb) == significant(unum)
 }
 
-/// The digits of a decimal without zeros at its end.
+/// Strips trailing zeros from a decimal's fraction.
 fn significant(cell: &Cell) -> String {
     let text = cell.text().into_owned();
     match text.contains('.') && !text.contains(['e', 'E']) {
@@ -173,7 +173,7 @@ fn is_time(bytes: &[u8]) -> bool {
     bytes.len() >= 8 && bytes.iter().all(|byte| byte.is_ascii_digit() || b"-: .".contains(byte))
 }
 
-/// A time without the zeros at the end of its fraction.
+/// Strips trailing zeros from fractional seconds.
 fn trimmed(bytes: &[u8]) -> &str {
     let text = std::str::from_utf8(bytes).unwrap_or_default();
     match text.contains('.') {
@@ -182,7 +182,7 @@ fn trimmed(bytes: &[u8]) -> &str {
     }
 }
 
-/// A time without its time of day, if that is midnight.
+/// Strips the time of day if it is midnight.
 fn midnight(text: &str) -> &str {
     text.strip_suffix(" 00:00:00").unwrap_or(text)
 }

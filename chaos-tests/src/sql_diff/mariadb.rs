@@ -36,7 +36,7 @@ const TRIES_MAX: usize = 5;
 /// character data, or a failure to delete an internal file.
 const UNDECIDED: [u16; 6] = [1011, 1969, 1267, 1270, 1271, 1300];
 
-/// The server. Dropping it ends it and removes its directory.
+/// A running MariaDB server. Dropping it kills the server and removes its directory.
 #[derive(Debug)]
 pub struct MariaDb {
     pool: Pool,
@@ -142,7 +142,7 @@ impl MariaDb {
     }
 }
 
-/// Starts the server over the data in a directory, and waits until it answers.
+/// Starts the server on the data in `dir`, and waits until it accepts connections.
 async fn serve(dir: &Path, options: &Opts) -> anyhow::Result<Process> {
     let place = |name: &str| dir.join(name).to_string_lossy().into_owned();
     let serve = [
@@ -188,7 +188,7 @@ impl MariaDb {
         Ok(())
     }
 
-    /// The tables that a file has made.
+    /// The names of the tables that the current corpus file created.
     pub async fn corpus_tables(&self) -> anyhow::Result<Vec<String>> {
         let made = "SELECT table_name FROM information_schema.tables WHERE table_schema = 'judge' \
                     AND table_type = 'BASE TABLE' AND table_name NOT LIKE 'cluster%'";
@@ -235,7 +235,7 @@ pub async fn fill(connection: &mut Conn, tables: &[Table], nodes: usize) -> mysq
     Ok(())
 }
 
-/// The rows that a statement gives.
+/// Runs a statement and returns its rows.
 pub async fn read(connection: &mut Conn, sql: &str) -> mysql_async::Result<Vec<Vec<Cell>>> {
     let mut result = connection.query_iter(sql).await?;
     let types: Vec<Type> =

@@ -21,7 +21,7 @@ pub struct Matrix {
     pub counts: BTreeMap<char, usize>,
 }
 
-/// What the signs mean.
+/// Explains the symbols in the matrix.
 const LEGEND: &str = "= same  2 both refuse  x refused by Unum only  + answered by Unum only  ~ another shape  W wrong  \
                       ! broken  t late  ? undecided  L listed";
 
@@ -98,7 +98,7 @@ impl Matrix {
         format!("{total} cells: {}, 0 empty   ({LEGEND})", each.join(", "))
     }
 
-    /// How many cells are wrong or broken.
+    /// The number of cells with a wrong result or an internal error.
     pub fn broken(&self) -> usize {
         ['W', '!'].iter().filter_map(|sign| self.counts.get(sign)).sum()
     }

@@ -27,7 +27,7 @@ const UNDECIDED: [u16; 4] = [3024, 1267, 1270, 1271];
 /// Maximum attempts for a statement that is interrupted by a server restart.
 const TRIES_MAX: usize = 3;
 
-/// The server.
+/// A connection pool for the MySQL server.
 #[derive(Debug)]
 pub struct MySql {
     pool: Pool,

@@ -9,23 +9,23 @@ use super::compare::Verdict;
 use super::differences;
 use super::tree::Dialect;
 
-/// How many statements of one group are shown.
+/// The maximum number of statements shown per group.
 const SHOWN_MAX: usize = 4;
 
 /// Case counts by verdict.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Both gave the same rows.
+    /// Both databases return the same rows.
     pub same: usize,
-    /// Both refused.
+    /// Both databases reject the statement.
     pub both_refuse: usize,
     /// Unum differs from MariaDB but agrees with MySQL.
     pub upheld: usize,
-    /// Only Unum refused.
+    /// Only Unum rejects the statement.
     pub unum_refuses: usize,
-    /// Only MariaDB refused.
+    /// Only MariaDB rejects the statement.
     pub unum_only: usize,
-    /// A listed difference.
+    /// The mismatch is a known difference.
     pub listed: usize,
     /// Equal values in a different type or format.
     pub shape: usize,
@@ -33,9 +33,9 @@ pub struct Counts {
     pub wrong: usize,
     /// Unum failed abnormally.
     pub broken: usize,
-    /// Unum took too long, and MariaDB did not.
+    /// Only Unum timed out.
     pub late: usize,
-    /// MariaDB took too long.
+    /// MariaDB timed out or failed abnormally, so the case is inconclusive.
     pub undecided: usize,
 }
 
@@ -65,7 +65,7 @@ pub struct Report {
     pub taken: BTreeMap<String, (usize, Option<Failure>)>,
 }
 
-/// An error's text without the values in it.
+/// Normalizes an error message for grouping by masking numbers and quoted values.
 pub fn group_of(error: &str) -> String {
     let mut out = String::new();
     let mut quote = None;
@@ -98,7 +98,6 @@ pub fn group_of(error: &str) -> String {
 }
 
 impl Counts {
-    /// How many cases there were.
     pub fn total(&self) -> usize {
         self.same
             + self.both_refuse
@@ -142,7 +141,7 @@ impl Failure {
         self.case.tree().constructs()
     }
 
-    /// Whether a listed difference excuses it.
+    /// Whether a known difference accounts for the failure.
     pub fn is_listed(&self) -> bool {
         self.kept_from.is_none() && differences::listed(&self.case, &self.verdict).is_some()
     }
@@ -177,7 +176,6 @@ fn cut(text: &str) -> String {
 }
 
 impl Report {
-    /// The whole report.
     pub fn text(&self) -> String {
         let mut out = format!("{}\n", self.counts);
         let of = |wanted: fn(&Verdict) -> bool| self.failures.iter().filter(move |failure| wanted(&failure.verdict));

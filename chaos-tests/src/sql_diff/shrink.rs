@@ -53,7 +53,7 @@ async fn whatever_the_order(runner: &Runner, case: Case, verdict: Verdict) -> an
     Ok((case, verdict))
 }
 
-/// Whether a tree is a part of another, or the same constructs over other values.
+/// Whether `candidate` is a subtree of `of`, or has the same constructs with other values.
 fn is_part(candidate: &Case, of: &Case) -> bool {
     let text = |case: &Case| case.tree().render(Dialect::Unum);
     candidate.tree().constructs() == of.tree().constructs() || text(of).contains(&text(candidate))

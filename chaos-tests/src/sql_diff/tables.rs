@@ -6,23 +6,17 @@
 
 use unum_client::{DataType, Value};
 
-/// One table.
 #[derive(Debug, Clone)]
 pub struct Table {
     /// The pushed name. Table `v` is queried as `cluster_v`.
     pub name: &'static str,
-    /// Its columns and their types; `letters` are the slots that a column fits into.
     pub columns: &'static [Column],
-    /// Its rows.
     pub rows: Vec<Vec<Value>>,
 }
 
-/// One column.
 #[derive(Debug, Clone, Copy)]
 pub struct Column {
-    /// Its name.
     pub name: &'static str,
-    /// Its type.
     pub data_type: DataType,
     /// The generator slots that the column can fill.
     pub letters: &'static str,
@@ -69,7 +63,6 @@ pub const SMALL: &[Column] = &[
     column("ts", DataType::Timestamp, "TxDS"),
 ];
 
-/// All tables.
 pub fn all() -> Vec<Table> {
     vec![
         Table { name: "v", columns: MAIN, rows: main_rows() },

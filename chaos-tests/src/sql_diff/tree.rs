@@ -35,9 +35,9 @@ pub enum Tree {
     Words(Cow<'static, str>),
     /// SQL text for Unum and for MariaDB.
     Dialects(Cow<'static, str>, Cow<'static, str>),
-    /// A literal, and the slot that it was made for.
+    /// A literal and its slot type.
     Literal(Cow<'static, str>, char),
-    /// A column as the statement names it, and its bare name.
+    /// A column reference as written, and its unqualified name.
     Column(String, &'static str),
     /// A named construct, such as a function, operator or clause, and its children.
     Node(&'static str, Sort, Vec<Tree>),
@@ -88,7 +88,7 @@ impl Tree {
             Self::Words(words) => usize::from(!words.is_empty()),
             Self::Dialects(..) => 1,
             Self::Literal(text, _) => 1 + text.len().min(40),
-            // A statement over literals is easier to look at than one over a table.
+            // Prefer literals, because a failure that needs no table is easier to diagnose.
             Self::Column(..) => 60,
             Self::Node(_, _, parts) => 3 + parts.iter().map(Self::weight).sum::<usize>(),
         }

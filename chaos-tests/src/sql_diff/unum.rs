@@ -12,10 +12,9 @@ use super::cell::{Answer, Cell, Type};
 use super::tables::Table;
 use crate::harness::cluster::{Cluster, Setup};
 
-/// How long a statement may take.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The server. Dropping it ends it.
+/// A single-replica cluster, killed on drop.
 #[derive(Debug)]
 pub struct Unum {
     client: Client,
@@ -23,7 +22,7 @@ pub struct Unum {
 }
 
 impl Unum {
-    /// Starts one replica of that program.
+    /// Starts one replica with the binary `unumd`.
     pub async fn start(unumd: &str) -> anyhow::Result<Self> {
         let setup = Setup { unumd: unumd.to_owned(), ..Setup::plain(1, "") };
         let mut cluster = Cluster::prepare_with(setup)?;
@@ -35,7 +34,7 @@ impl Unum {
         Ok(Self { client, _cluster: cluster })
     }
 
-    /// Pushes the tables, their rows spread over that many nodes.
+    /// Pushes the tables, distributing their rows over `nodes` nodes.
     pub async fn push(&self, tables: &[Table], nodes: usize) -> anyhow::Result<()> {
         for node in 0..nodes {
             let key = NodeKey::parse("db", &format!("n{}", node + 1))?;
@@ -45,7 +44,7 @@ impl Unum {
         Ok(())
     }
 
-    /// Pushes tables of the corpus, as those of one node.
+    /// Pushes corpus tables from a single node.
     pub async fn push_corpus(&self, tables: Vec<TableSnapshot>) -> anyhow::Result<()> {
         self.client.publisher(NodeDescription::new(NodeKey::parse("corpus", "c1")?)).push(tables).await?;
         Ok(())

@@ -1,4 +1,4 @@
-//! Alerting trial: the operator hears of each failure of Unum itself, and of its repair.
+//! Alerting trial: the operator is notified of each failure of Unum itself, and of its resolution.
 //!
 //! Unum has its default settings. The operator is a receiver that gets both Unum's webhook and the notifications of a
 //! real Alertmanager.

@@ -111,7 +111,7 @@ async fn an_overloaded_replica_raises_an_alarm_and_serves_reads(_: u64) -> anyho
 
 async fn a_disk_that_gets_full_refuses_pushes_and_answers_reads_until_there_is_room(_: u64) -> anyhow::Result<()> {
     cannot_run(missing(true, &["mount"]))?;
-    // 40 MiB of 64 stay free: enough for sled, and the ballast below takes the rest.
+    // Reserve 20 MiB of a 64 MiB disk. The ballast file below takes free space under the reserve.
     let config = "[storage]\ndisk_reserve_bytes = 20971520\n";
     let mut cluster = Cluster::prepare(1, config)?;
     let disk = Mount::tmpfs(&cluster.member(1).data_dir, 64)?;

@@ -71,7 +71,7 @@ fn status_kib(cluster: &Cluster, id: u64, line: &str) -> anyhow::Result<u64> {
     Ok(value.trim().trim_end_matches(" kB").parse()?)
 }
 
-/// See proc(5): 5 sets the peak to what is resident now.
+/// Resets the peak resident memory to the current value. See `clear_refs` in proc(5).
 fn forget_peak(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
     Ok(std::fs::write(format!("/proc/{}/clear_refs", cluster.process(id)?.id()), "5")?)
 }
@@ -151,7 +151,7 @@ async fn what_was_removed_gives_back_disk_and_memory(_: u64) -> anyhow::Result<(
     given_back
 }
 
-/// Pushes from all nodes at once, each its share.
+/// Makes `pushes` pushes in total, from all nodes concurrently.
 async fn push_all(client: &Client, pushes: i64) -> anyhow::Result<()> {
     let node = |node: usize| {
         let mut publisher = publisher(client, &format!("n{node}"));

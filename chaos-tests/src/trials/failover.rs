@@ -100,7 +100,7 @@ async fn failover_measured(_: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Stops the leader with SIGTERM under load, `times` times; returns the longest push and read of each.
+/// Repeatedly stops the leader with SIGTERM under load. Returns the maximum push and read latency around each stop.
 async fn planned_stops(times: usize) -> anyhow::Result<Vec<(Duration, Duration)>> {
     let mut cluster = Cluster::start(3).await?;
     let mut longest = Vec::new();

@@ -1,6 +1,6 @@
 //! Benchmarks of the history: disk space, a point query against DuckDB, and the report's time by fleet size.
 //!
-//! The cost for pushes is in the case `throughput` of the trial `fleet`, whose recordings `report_by_size` replays.
+//! `report_by_size` replays the recordings of the trial `fleet`.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

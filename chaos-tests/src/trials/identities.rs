@@ -120,7 +120,7 @@ impl Changes<'_> {
         Ok(())
     }
 
-    /// An agent has its certificate renewed.
+    /// Renews an agent's certificate.
     async fn renew(&self) -> anyhow::Result<()> {
         let made = self.client_of("node/test/a")?.renew(&PUBLIC_KEY).await?;
         anyhow::ensure!(made.certificates.contains("BEGIN CERTIFICATE"), "{made:?}");

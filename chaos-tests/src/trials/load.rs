@@ -55,7 +55,7 @@ async fn hostile_queries_do_not_cost_the_group_its_leader(_: u64) -> anyhow::Res
     }
     assert_eq!(number(&client, term).await, before, "the term has changed");
     assert_eq!(cluster.leader(leader).await?, leader);
-    // And the threads of queries are free again.
+    // The query threads are free again.
     let found = read_counter(&client, "w").await?;
     Violation::Lost.ensure(found == pushes, || format!("{found} after {pushes} was acknowledged"))?;
     print_line(&format!("{pushes} pushes beside six hostile queries on three replicas in {} s", time.as_secs()));

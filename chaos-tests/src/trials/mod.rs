@@ -32,7 +32,6 @@ mod wan;
 
 pub use trial::{Case, Tally, Trial};
 
-/// Every trial.
 pub const ALL: &[Trial] = &[
     chaos::TRIAL,
     planted::TRIAL,
@@ -59,7 +58,6 @@ pub const ALL: &[Trial] = &[
 ];
 
 impl Trial {
-    /// The trial of that name.
     pub fn named(name: &str) -> Option<&'static Self> {
         ALL.iter().find(|trial| trial.name == name)
     }

@@ -27,7 +27,7 @@ pub(super) const TRIAL: Trial = Trial {
 const SLICE: usize = 1000;
 const MANY: usize = 100_000;
 
-/// How many of a thousand statements Unum may refuse that MariaDB takes; `sql_diff::differences` has what does not count.
+/// The maximum number of statements per thousand that only Unum rejects, excluding `sql_diff::differences`.
 const REFUSED_MAX: usize = 10;
 
 async fn agree(kind: Kind, cases: usize, nodes: usize, seed: u64) -> anyhow::Result<()> {

@@ -15,7 +15,7 @@ pub(super) const TRIAL: Trial = Trial {
     ],
 };
 
-/// How many processes of that program name this directory in their arguments.
+/// Counts the processes of `program` that have `dir` in their arguments.
 fn processes(program: &str, dir: &Path) -> usize {
     let dir = dir.to_string_lossy();
     let command = |process: std::fs::DirEntry| std::fs::read_to_string(process.path().join("cmdline")).ok();

@@ -39,7 +39,7 @@ async fn overhead_measured(_: u64) -> anyhow::Result<()> {
     futures::future::try_join_all(measured).await.map(drop)
 }
 
-/// The statement of the load with this number.
+/// The workload's statement with index `number`.
 fn statement(kind: Kind, number: usize) -> String {
     let table = number % TABLES;
     match (kind, number / TABLES % 2) {

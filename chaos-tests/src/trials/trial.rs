@@ -15,7 +15,7 @@ pub struct Trial {
     pub name: &'static str,
     /// A one-line description.
     pub about: &'static str,
-    /// Its cases, in order.
+    /// The cases, in execution order.
     pub cases: &'static [Case],
 }
 
@@ -28,7 +28,7 @@ pub struct Case {
     pub name: &'static str,
     /// Whether CI runs it.
     pub in_slice: bool,
-    /// How long it may take.
+    /// The case fails if it runs longer than this.
     pub limit: Duration,
     /// Runs the case with a seed.
     pub run: fn(u64) -> Ran,
@@ -40,7 +40,7 @@ impl fmt::Debug for Case {
     }
 }
 
-/// A case: `slice` or `long`, how many seconds it may take, and the function that tries it.
+/// Defines a case from its tier (`slice` or `long`), its time limit in seconds and its function.
 macro_rules! case {
     (slice $seconds:literal $name:ident) => {
         $crate::trials::trial::case!(true, $seconds, $name)

@@ -20,7 +20,7 @@ pub(super) const PAUSE_MAX: Duration = Duration::from_millis(20);
 /// The node type of all workload publishers.
 pub(super) const NODE_TYPE: &str = "chaos";
 
-/// Nodes from this number on are removed now and then.
+/// The removal workload uses node numbers from this one upward.
 pub const FIRST_REMOVABLE: u32 = 1000;
 
 /// Whether a node may be removed.
@@ -40,7 +40,7 @@ pub(super) struct Context {
 }
 
 impl Context {
-    /// Waits a random while; false when the traffic is to stop.
+    /// Sleeps for a random time. Returns `false` once the workload is stopping.
     pub(super) async fn goes_on(&mut self) -> bool {
         tokio::time::sleep(PAUSE_MAX.mul_f64(self.random.random())).await;
         !self.stop.load(Ordering::SeqCst)
@@ -77,7 +77,7 @@ pub struct User {
     pub shown: Certificates,
 }
 
-/// A client of some replicas.
+/// Builds a client for `endpoints`, which authenticates as `user` if given.
 pub(super) fn client_of(endpoints: Vec<String>, user: Option<&User>) -> Result<Client, Error> {
     let builder = Client::builder(endpoints).timeout(TIMEOUT);
     match user {
@@ -114,12 +114,12 @@ pub(super) fn key(node: u32) -> NodeKey {
     NodeKey::parse(NODE_TYPE, &id(node)).expect("a legal key")
 }
 
-/// A new epoch of a node's agent.
+/// Creates a publisher for the node, which starts a new epoch.
 pub(super) fn agent(client: &Client, node: u32) -> Publisher {
     client.publisher(NodeDescription::new(key(node)))
 }
 
-/// The node's value in two tables that name the node, and the ledger of that value.
+/// The tables of one push: two registers with the node and value, and the value's ledger rows.
 pub(super) fn tables(node: u32, value: u64) -> Vec<TableSnapshot> {
     let columns = [("value", DataType::UInt64, "counts pushes"), ("owner", DataType::UInt64, "the node that pushes")];
     let table = |name| {

@@ -29,7 +29,7 @@ const LATE_MAX: Duration = Duration::from_millis(300);
 /// Maximum number of delayed duplicates in flight.
 const LATE_COPIES_MAX: usize = 16;
 
-/// Pushes the node's next value until it is told to stop.
+/// Pushes increasing values for `node` until the workload stops.
 pub(super) async fn run(addrs: Vec<String>, shown: Option<Certificates>, node: u32, mut context: Context) {
     let mut late = JoinSet::new();
     let (mut value, mut base_revision, level) = (0, None, Arc::<AtomicU32>::default());
@@ -108,7 +108,7 @@ impl DuplicatePush {
         done
     }
 
-    /// Sends it once more.
+    /// Resends the push and records it as a duplicate.
     async fn again(self, addr: &str, recorder: &Recorder) {
         let begin_us = recorder.now_us();
         let outcome = self.send(addr, recorder).await;

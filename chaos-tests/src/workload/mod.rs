@@ -39,7 +39,6 @@ pub struct Workload {
     pub writers: u32,
     /// Nodes whose pushes arrive more than once; their numbers follow those of the writers.
     pub duplicating: u32,
-    /// Readers.
     pub readers: u32,
     /// Clients that watch all registers. Each starts at another replica.
     pub watchers: u32,
@@ -47,11 +46,11 @@ pub struct Workload {
     pub removed: u32,
     /// Clients that change the configuration.
     pub changers: u32,
-    /// Whether agents die, and come back under a new epoch.
+    /// Whether writers simulate crashes and restart with a new epoch.
     pub agents_die: bool,
 }
 
-/// Traffic that runs until it is stopped, or dropped.
+/// A running workload. Dropping it aborts the clients.
 #[derive(Debug)]
 pub struct Traffic {
     recorder: Arc<Recorder>,

@@ -13,7 +13,7 @@ use crate::op_log::{Action, Operation, Outcome, Seen};
 /// One in this many reads uses a new session, because session consistency would mask a replica that regressed.
 const STRANGER_ONE_IN: u32 = 4;
 
-/// A reader's client of one replica: a session that spans several would hide one that is behind.
+/// A client pinned to one replica, because a session that spans replicas would mask a stale one.
 #[derive(Debug)]
 pub(super) struct At {
     replica: u64,
@@ -39,7 +39,7 @@ impl At {
     }
 }
 
-/// Reads until it is told to stop.
+/// Reads until the workload stops.
 pub(super) async fn run(mut replicas: Vec<At>, all: u32, removable: Arc<[AtomicU32]>, mut context: Context) {
     while context.goes_on().await {
         let chosen = context.random.random_range(0..replicas.len());

@@ -29,7 +29,7 @@ const CANCEL_MAX: Duration = Duration::from_millis(10);
 /// One acknowledged push in this many is followed by `ALTER TABLE`.
 const ALTERED_ONE_IN: u32 = 200;
 
-/// Pushes the node's next value until it is told to stop.
+/// Pushes increasing values for `node` until the workload stops.
 pub(super) async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context: Context) {
     let mut client = endpoints.client();
     let mut publisher = agent(&client, node);
@@ -118,7 +118,7 @@ impl Push {
         recorder.add(Operation { client, begin_us, action: Action::Write { node, value, epoch }, outcome });
     }
 
-    /// Sends it; whether it was acknowledged.
+    /// Sends and records the push. Returns whether it was acknowledged.
     async fn send(self, publisher: &mut Publisher, recorder: &Recorder) -> bool {
         let begin_us = recorder.now_us();
         let outcome = match publisher.push(tables(self.node, self.value)).await {
@@ -130,7 +130,7 @@ impl Push {
         acknowledged
     }
 
-    /// Sends it, and stops waiting for the answer soon.
+    /// Sends and records the push, but cancels it if there is no response within `soon`.
     async fn cancel(self, publisher: &mut Publisher, soon: Duration, recorder: &Recorder) {
         let begin_us = recorder.now_us();
         let outcome = match tokio::time::timeout(soon, publisher.push(tables(self.node, self.value))).await {

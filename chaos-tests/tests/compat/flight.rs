@@ -11,7 +11,7 @@ const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/flight_c
 
 const JAVA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/flight_clients/java/Clients.java");
 
-/// Runs the program in Java, unless its driver is not there.
+/// Runs the Java client, or reports a skip if its driver is missing.
 fn java(cluster: &Cluster, more: &[&str]) -> anyhow::Result<()> {
     let driver = third_party::clients_dir().join("flight-java");
     if skip_unless(&["java", "-version"]) || skip_unless(&["test", "-d", &driver.to_string_lossy()]) {

@@ -51,7 +51,7 @@ async fn curl_authenticates_over_tls_by_password_and_certificate() -> anyhow::Re
     root.query("ALTER USER ann IDENTIFIED BY 'another one'").await?;
     let changed = ask(&[&["-u", "ann:correct: horse"], &who[..]].concat())?;
     assert!(changed.ends_with(" 401"), "{changed}");
-    // Probes have no certificates.
+    // Health probes need no certificate.
     let ready = run(Path::new("curl"), &["-sS", &format!("http://{}/readyz", cluster.member(1).http_addr)], "")?;
     assert_eq!(ready.stdout, "ready\n");
     Ok(())

@@ -50,7 +50,7 @@ fn programs() -> Vec<Program> {
     all.into_iter().filter(|program| !program.probes.iter().any(|probe| skip_unless(probe))).collect()
 }
 
-/// Runs all of them with these arguments.
+/// Runs every installed client program with `args`.
 fn all_ask(args: &[&str]) -> anyhow::Result<()> {
     let mut failed = Vec::new();
     for program in programs() {

@@ -20,7 +20,7 @@ const STATEMENTS: &str = include_str!("mysql_clients/statements.tsv");
 
 /// Expected rejections, by error number and message prefix.
 const REFUSED: [(u16, &str); 35] = [
-    // MySQL's own tables, and those that MariaDB has besides.
+    // System tables and variables specific to MySQL or MariaDB.
     (1049, "unknown schema mysql"),
     (1146, "unknown table mysql."),
     (1146, "unknown table performance_schema."),
@@ -55,11 +55,11 @@ const REFUSED: [(u16, &str); 35] = [
     (1064, "HELP is not supported"),
     (1290, "CALL `p`(@_p_0) is not supported"),
     (1064, "syntax error: Expected: = and a value, found: SQL_SELECT_LIMIT"),
-    // Plans are DataFusion's.
+    // EXPLAIN supports only DataFusion's plan format.
     (1064, "syntax error: Expected: end of statement, found: * at Line: 1, Column: 25"),
     (1064, "syntax error: Expected: fileformat, found: TRADITIONAL"),
     (1105, "EXPLAIN FORMAT=JSON is not supported"),
-    // With ONLY_FULL_GROUP_BY MySQL refuses it, too.
+    // MySQL also rejects this under ONLY_FULL_GROUP_BY.
     (1055, "column information_schema.files.extra is neither in GROUP BY"),
 ];
 
@@ -106,7 +106,7 @@ async fn bound_parameters_round_trip() -> anyhow::Result<()> {
     let prepared: Row = client.exec_first(sql, ()).await?.expect("a row");
     assert_eq!(prepared.as_ref(4), Some(&Value::Date(2024, 2, 29, 23, 59, 59, 500_000)), "{:?}", prepared.as_ref(4));
     assert_eq!(prepared.as_ref(5), Some(&Value::Date(999, 1, 2, 0, 0, 0, 0)));
-    // A result has times of day as text.
+    // TIME values are returned as strings.
     assert_eq!(prepared.as_ref(6), Some(&Value::from("-810:59:59")));
     assert_eq!(prepared.as_ref(8), Some(&Value::Bytes(vec![0, 255])));
     client.disconnect().await?;
@@ -215,7 +215,7 @@ async fn sessions_follow_mysql_semantics() -> anyhow::Result<()> {
     })
     .await?;
 
-    // Ctrl-C: another connection ends the statement, at whichever replica.
+    // On Ctrl-C, a client sends KILL QUERY over a second connection, which may reach any replica.
     assert_eq!(client.query_first::<u32, _>("SELECT CONNECTION_ID()").await?, Some(id));
     let mut other = Conn::new(at(&cluster.member(2).mysql_addr)?).await?;
     other.query_drop(format!("KILL QUERY {id}")).await?;
@@ -270,7 +270,7 @@ async fn password_login_uses_tls() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Connections that a pool of a large application has.
+/// The size of a large application's connection pool.
 const MANY: usize = 500;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -289,7 +289,7 @@ async fn hundreds_of_connections_are_served_and_fail_over() -> anyhow::Result<()
 
     cluster.kill(leader)?;
     assert!(asked(&mut all).await.unwrap_err().is_fatal(), "the connections must be closed");
-    // What a pool does: it connects again, to whichever replica its list has next.
+    // Like a connection pool, reconnect to the next replica.
     let opts = patient(&cluster.member(leader % 3 + 1).mysql_addr)?;
     until("another one answers", async || {
         Conn::new(opts.clone()).await.ok()?.query_first::<u32, _>("SELECT 1").await.ok()?

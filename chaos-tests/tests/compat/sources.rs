@@ -94,7 +94,7 @@ interval = "300ms"
         Process::spawn(&binary("unum")?, &["agent".into(), "--config".into(), path], Path::new(&self.path("agent.log")))
     }
 
-    /// The rows of a query as its values, separated by blanks.
+    /// Each row of a query, with its values separated by spaces. Empty if the query fails.
     async fn rows(&self, sql: &str) -> Vec<String> {
         let Ok(result) = self.client.query(sql).await else { return Vec::new() };
         let names: Vec<_> = result.schema.fields().iter().map(|field| field.name().clone()).collect();
@@ -188,7 +188,7 @@ async fn different_databases_publish_into_common_tables() -> anyhow::Result<()> 
     ];
     site.until_rows("the waits are there", waits, &[&expected[0], &expected[1]]).await?;
 
-    // Counted by the databases themselves.
+    // Execution counts come from the databases' own statistics.
     (0..7).try_for_each(|number| maria.query(&format!("SELECT {number} AS seven")).map(drop))?;
     (0..7).try_for_each(|number| postgres.query(&format!("SELECT {number} + 1 AS seven")).map(drop))?;
     let seven =
@@ -216,7 +216,7 @@ async fn replication_topology_and_failures_are_published() -> anyhow::Result<()>
     let Some(mut site) = Site::start().await? else { return Ok(()) };
     let (maria, postgres, redis) =
         futures::try_join!(site.maria.replica(), site.postgres.replica(), site.redis.replica())?;
-    // The same nodes again, at the replicas' ports.
+    // Monitor the database replicas with a copy of the primaries' configuration.
     let replicas = site.file("");
     let replicas = [(&site.maria, &maria), (&site.postgres, &postgres), (&site.redis, &redis)]
         .iter()

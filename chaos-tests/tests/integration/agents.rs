@@ -68,7 +68,7 @@ async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
     args.push(binary("unum")?.display().to_string());
     args.extend(words.map(str::to_owned));
     args.push(cluster.endpoints().join(","));
-    // Its configuration lies on the mount, too.
+    // The agent's configuration file is also on the hung mount.
     args.extend(["--config-file".to_owned(), mount.path().join("a.toml").display().to_string()]);
     let spawn = || Process::spawn(Path::new(&args[0]), &args[1..], &dir.path().join("agent.log"));
     let agent = running.insert(spawn()?).id();

@@ -82,7 +82,7 @@ async fn a_directory_of_another_replica_is_refused() -> anyhow::Result<()> {
     assert_eq!(cluster.stop(1)?, Some(0));
     let told = ["it belongs to replica 1, but --id is 2", "choose another --data-dir"];
     refused(&unumd(&with(&args, "--id", "2"))?, CONFIGURATION, &told);
-    // Nothing was lost by the attempt.
+    // The rejected start left the directory usable.
     cluster.spawn(1)?;
     cluster.wait_until_answers(1).await
 }
@@ -121,7 +121,7 @@ async fn sql_command_returns_expected_rows_and_exit_codes() -> anyhow::Result<()
     );
     refused(&unum(&["agent", "--node-type", "TiKV", "--id", "1"], "")?, 1, &["\"TiKV\" is not a node type"]);
 
-    // The replica has survived all of it.
+    // The replica still serves queries.
     assert_eq!(sql("SELECT 1 AS a")?.code, Some(0));
     Ok(())
 }

@@ -186,7 +186,7 @@ async fn recorded(to: String) -> anyhow::Result<(String, Arc<Mutex<Vec<u8>>>)> {
     Ok((address, seen))
 }
 
-/// Whether some file of a directory, or of one in it, has these bytes.
+/// Whether any file under `dir` contains `bytes`.
 fn has(dir: &Path, bytes: &[u8]) -> anyhow::Result<bool> {
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();

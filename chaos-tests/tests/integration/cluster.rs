@@ -78,7 +78,7 @@ async fn pushes_and_queries_go_on_when_the_leader_is_killed() -> anyhow::Result<
     .await?;
     println!("ten pushes later: {} ms", killed.elapsed().as_millis());
 
-    // The killed replica comes back, catches up, and answers as fresh as the others.
+    // After a restart, the old leader catches up and serves current data.
     cluster.spawn(leader)?;
     cluster.wait_until_answers(leader).await?;
     stop.send(true)?;

@@ -13,7 +13,7 @@ use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Setup, binary, run, write_key_file};
 use unum_chaos_tests::harness::host::print_line;
 
-/// Cases that run side by side.
+/// The number of cases that run concurrently.
 const WORKERS: u64 = 4;
 
 #[derive(Debug, Clone, Copy)]
@@ -23,7 +23,7 @@ enum Damage {
     Truncate,
 }
 
-/// xorshift: the seed is the case, so that one case can be run again.
+/// An xorshift generator, seeded with the case number so that each case is reproducible.
 struct Random(u64);
 
 impl Random {
@@ -179,7 +179,8 @@ async fn damage_is_detected_or_harmless_in_many_places() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Checks that no case is silent, and returns how many were detected. The case number selects the place and the damage.
+/// Checks that no case loses data silently, and returns how many were detected. The case number selects the location
+/// and kind of damage.
 async fn detected_cases(cases: Range<u64>) -> anyhow::Result<u64> {
     let dir = tempfile::Builder::new().prefix("unum-damage-").tempdir()?;
     let (plain, encrypted) = (dir.path().join("plain"), dir.path().join("encrypted"));

@@ -42,7 +42,7 @@ impl Agents {
         self.start("tikv", id, &["--config-file".into(), file.display().to_string()])
     }
 
-    /// A node whose configuration is what a command prints, and is set by another one.
+    /// Starts a node that reads its configuration with one command and applies changes with `hook`.
     fn pd(&self, id: &str, hook: &str) -> anyhow::Result<Process> {
         let limit = self.file(id);
         std::fs::write(&limit, "4\n")?;
@@ -85,7 +85,7 @@ async fn published(client: &Client, nodes: usize) -> anyhow::Result<()> {
     .map(drop)
 }
 
-/// `node state` of each of a change's nodes.
+/// Returns `NODE STATE` for each node and key of a change.
 async fn states(client: &Client, change: u64) -> Result<Vec<String>, Error> {
     let sql = "SELECT concat(node_id, ' ', state) AS s FROM config_change_nodes WHERE change_id =";
     texts(client, &format!("{sql} {change} ORDER BY node_id, `key`")).await
@@ -201,7 +201,7 @@ async fn drift_is_shown_and_repaired_only_where_it_is_enforced() -> anyhow::Resu
     let drift = "SELECT concat(node_id, ' ', `key`, ' ', reason, ' ', coalesce(expected, '-'), ' ', actual) AS d FROM config_drift ORDER BY 1";
     assert_eq!(texts(&client, drift).await?, [""; 0]);
 
-    // Somebody edits a file by hand: one key of it is enforced.
+    // Edit two settings in the file by hand. Only one of them is enforced.
     let set = size(TOML, 3).replace("\"warn\"", "\"info\"");
     assert_eq!(agents.text("tikv_1")?, set);
     std::fs::write(agents.file("tikv_1"), size(TOML, 9))?;
@@ -469,7 +469,7 @@ async fn no_secret_is_seen_anywhere() -> anyhow::Result<()> {
         texts(&client, "SELECT value FROM cluster_config WHERE node_id = 'tikv_1' AND `key` = 'db.level'").await?;
     assert_eq!(shown, ["warn"], "what is no secret is shown");
 
-    // Every table that there is, the logs, the metrics.
+    // Search every table, the logs and the metrics.
     let mut sinks = Vec::new();
     let tables = client
         .query("SELECT CONCAT(table_schema, '.', table_name) AS name FROM information_schema.tables ORDER BY 1")

@@ -9,7 +9,7 @@ use unum_client::{Change, Client, DataType, Error, NodeKey, Table};
 
 const TRIES_FOR: Duration = Duration::from_secs(10);
 
-/// A user at one replica.
+/// A client that authenticates as `name` at one replica.
 fn user(cluster: &Cluster, authority: &Authority, name: &str, replica: u64) -> anyhow::Result<Client> {
     let certificates = authority.certificates(&format!("user/{name}"))?;
     let endpoint = cluster.member(replica).addr.clone();
@@ -46,7 +46,7 @@ async fn grants_and_revocations_apply_at_every_replica() -> anyhow::Result<()> {
     }
     all(&root, &["CREATE USER ann", "GRANT reader TO ann"]).await?;
     for replica in 1..=3 {
-        // What was granted at one replica is granted at all of them.
+        // A grant made at one replica applies at all of them.
         let ann = user(&cluster, &authority, "ann", replica)?;
         all(&ann, &[read, "SHOW GRANTS", "SHOW PROCESSLIST", "SELECT * FROM nodes"]).await?;
         for sql in [

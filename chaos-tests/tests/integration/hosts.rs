@@ -11,7 +11,7 @@ use unum_chaos_tests::harness::host::{make_ext4, missing, sh, skip};
 use unum_chaos_tests::harness::namespace::Namespace;
 use unum_client::{Client, FromValue};
 
-/// A cluster of one replica, and a directory.
+/// A single-replica cluster and a temporary directory.
 struct Stage {
     cluster: Cluster,
     dir: tempfile::TempDir,
@@ -39,7 +39,7 @@ impl Stage {
     }
 }
 
-/// The one row of a statement, when there is one.
+/// The column `v` of the first row, or `None` if the query fails or is empty.
 async fn row<T: FromValue>(client: &Client, sql: &str) -> Option<T> {
     client.query(sql).await.ok()?.rows().next()?.get("v").ok()
 }
@@ -57,7 +57,7 @@ fn unavailable(why: Option<String>) -> bool {
     why.inspect(|why| skip(why)).is_some()
 }
 
-/// What `df` says of a path: total, used and available.
+/// The total, used and available bytes that `df` reports for `path`.
 fn df(namespace: &Namespace, path: &Path) -> anyhow::Result<[u64; 3]> {
     let output = namespace.command("df").args(["--block-size=1", "--output=size,used,avail"]).arg(path).output()?;
     ensure!(output.status.success(), "df: {}", String::from_utf8_lossy(&output.stderr));
@@ -305,7 +305,7 @@ async fn agent_as_pid_1_reaps_orphans() -> anyhow::Result<()> {
     let stage = Stage::new().await?;
     let client = stage.client()?;
     let words = ["unshare", "--pid", "--fork", "--mount-proc", "--kill-child"].map(str::to_owned);
-    // Each listing leaves a process behind that ends on its own.
+    // Each run of the command leaves a short-lived orphan.
     let list = "(sleep 0.05 &) ; echo level=1";
     let agent = stage.agent("first", &words, &["--config-from", list])?;
     let processes: u64 = fact(&client, "first", "processes").await?;

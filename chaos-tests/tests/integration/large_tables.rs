@@ -9,7 +9,7 @@ use unum_chaos_tests::counter::publisher;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, binary, run, until};
 use unum_client::{Client, DataType, Error, Kept, NodeDescription, NodeKey, Table};
 
-/// Rows whose text is `generation`, in a few megabytes.
+/// Generates CSV rows that are tagged with `generation` and padded by 50 bytes.
 fn csv(rows: usize, generation: &str) -> String {
     let mut text = "number,generation,filling\n".to_owned();
     for number in 0..rows {

@@ -13,7 +13,7 @@ fn unum(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Finished> {
     run(&binary("unum")?, &[args, &["--endpoints", &endpoints]].concat(), "")
 }
 
-/// The role of a replica as the first one sees it.
+/// The role of replica `id`, or `None` if it is not a member or the query fails.
 async fn role(cluster: &Cluster, id: u64) -> Option<String> {
     let result =
         cluster.client_of_all().ok()?.query(&format!("SELECT role FROM replicas WHERE id = {id}")).await.ok()?;
@@ -59,12 +59,12 @@ async fn a_replica_joins_answers_votes_and_takes_the_place_of_another() -> anyho
     }
     publisher(&cluster.client(others[0])?, "a").push(counter(9)).await?;
 
-    // With three voters left one may fail.
+    // The three remaining voters tolerate one failure.
     cluster.kill(cluster.leader(others[0]).await?)?;
     let client = cluster.client_of_all()?;
     assert_eq!(read_counter(&client, "a").await?, 9);
 
-    // The id that was removed is not given out again.
+    // A removed replica's ID cannot be reused.
     let again = client.change(Change::add_member(leader.into(), "127.0.0.1:1")?).await.unwrap_err();
     assert!(again.to_string().contains(&format!("replica id {leader} was used before")), "{again}");
     Ok(())
@@ -308,7 +308,7 @@ async fn a_replica_takes_the_place_of_a_dead_one_in_one_command() -> anyhow::Res
     assert!(replaced.stdout.contains(&format!("replica 4 replaced replica {dead} as a voter")), "{replaced:?}");
     assert_eq!(role(&cluster, dead).await, None);
     assert_eq!(role(&cluster, 4).await.as_deref(), Some("follower"));
-    // With three voters one may fail.
+    // The three remaining voters tolerate one failure.
     cluster.kill(alive)?;
     assert_eq!(read_counter(&cluster.client(4)?, "a").await?, 7);
     Ok(())

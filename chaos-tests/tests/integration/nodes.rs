@@ -31,7 +31,7 @@ async fn down_node_keeps_its_rows_and_status_across_failover() -> anyhow::Result
     assert_eq!((row.get::<i64>("value")?, row.get::<String>("status")?), (7, "down".into()));
     assert_eq!((result.nodes_up, result.nodes_total), (0, 1));
 
-    // It is a replicated fact: the next leader knows it too.
+    // The status is replicated, so it survives a failover.
     cluster.kill(cluster.leader(1).await?)?;
     assert_eq!(status(&client, "silent").await.as_deref(), Some("down"));
     silent.push(counter(8)).await?;
@@ -88,7 +88,7 @@ async fn a_removed_node_comes_back_with_a_new_epoch_only() -> anyhow::Result<()>
     assert!(matches!(refused, Error::Refused(_)), "{refused}");
     assert!(refused.to_string().contains("node test/a was removed"), "{refused}");
 
-    // Through a restart of every replica, too.
+    // The removal survives a restart of all replicas.
     for id in 1..=3 {
         assert_eq!(cluster.stop(id)?, Some(0));
     }
@@ -266,7 +266,7 @@ async fn custom_push_cannot_break_a_builtin_table_schema() -> anyhow::Result<()>
         let args = ["push", "--node-type", "db", "--id", id, "--table", table, "--file", "-", "--format", "csv"];
         run(&binary("unum")?, &[&args[..], &["--endpoints", &endpoint]].concat(), rows)
     };
-    // Before any agent: fewer columns, and a narrower type.
+    // Before any agent has pushed, push a subset of the columns with a narrower type.
     let pushed = push("first", "load", "name,value\nload1,1.5\n")?;
     assert_eq!(pushed.code, Some(0), "{pushed:?}");
     let refused = push("second", "load", "name,speed\nload1,1.5\n")?;

@@ -4,7 +4,7 @@ use unum_chaos_tests::harness::cluster::{Cluster, binary, until};
 use unum_chaos_tests::harness::terminal::Terminal;
 use unum_client::{DataType, NodeDescription, NodeKey, Table};
 
-/// The text with the numbers after these words replaced: they differ from run to run.
+/// Masks durations and revisions, which differ between runs.
 fn steady(text: &str) -> String {
     let mut steady = text.to_owned();
     for (before, name) in [(" in ", "T"), ("revision ", "R"), ("revision     ", "R")] {
@@ -70,7 +70,7 @@ async fn the_prompt_does_what_is_typed() -> anyhow::Result<()> {
     ] {
         terminal.type_in(text, key, shown).await?;
     }
-    // Ctrl-C ends a query that runs, and the prompt stays.
+    // Ctrl-C cancels the running query and returns to the prompt.
     terminal.send(hostile, "Enter")?;
     let running = "SELECT id FROM information_schema.processlist WHERE info LIKE 'WITH RECURSIVE%'";
     let count = async || client.query(running).await.ok().map(|result| result.row_count());

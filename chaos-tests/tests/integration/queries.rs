@@ -15,7 +15,7 @@ async fn number(client: &Client, sql: &str) -> Option<i64> {
     result.rows().next()?.get("n").ok()
 }
 
-/// The id of the hostile query that runs, as the replica that runs it says.
+/// The ID of the hostile query in the replica's local process list.
 async fn hostile_id(client: &Client) -> Option<i64> {
     number(client, "SELECT id AS n FROM information_schema.processlist WHERE info LIKE 'WITH RECURSIVE%' LIMIT 1").await
 }

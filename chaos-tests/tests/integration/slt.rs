@@ -8,7 +8,7 @@ use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Runner};
 use unum_chaos_tests::harness::cluster::{Cluster, until};
 use unum_client::{Client, Error};
 
-/// A session that goes from replica to replica.
+/// A session that sends each statement to the next replica.
 struct Session(Client);
 
 #[async_trait]
@@ -31,7 +31,7 @@ impl AsyncDB for Session {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn the_sql_tests_pass_on_three_replicas() -> anyhow::Result<()> {
-    // On a busy host a query of these tests would be a row of slow_query.
+    // Raise the threshold, so that a busy host adds no rows to `slow_query`.
     let cluster = Cluster::start_with(3, "[sql]\nslow_query_threshold_ms = 3600000\n").await?;
     let client = cluster.client_of_all()?;
     until("every replica has published itself", async || {

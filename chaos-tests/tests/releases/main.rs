@@ -1,6 +1,6 @@
 //! The compatibility guarantees: data and programs of every release keep working.
 
-// Helpers of tests may unwrap as tests do.
+// Test helpers may unwrap, like the tests themselves.
 #![allow(clippy::unwrap_used)]
 
 mod directories;

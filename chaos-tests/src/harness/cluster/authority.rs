@@ -21,7 +21,7 @@ impl Authority {
         Ok(this)
     }
 
-    /// The directory with the certificates of `replica/ID`, `node/TYPE/ID` or `user/NAME`, which are made, or renewed.
+    /// Issues or renews the certificate of `replica/ID`, `node/TYPE/ID` or `user/NAME`, and returns its directory.
     pub fn issue(&self, who: &str) -> anyhow::Result<PathBuf> {
         let out = self.dir_of(who);
         let host: &[_] = if who.starts_with("replica/") { &["--host", "127.0.0.1"] } else { &[] };

@@ -11,7 +11,7 @@ use super::Cluster;
 use super::authority::Authority;
 use super::wait::{POLL_MIN, WAIT_TIMEOUT, until};
 
-/// How long a test's client waits for an answer that has to come.
+/// Timeout for requests that are expected to succeed.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Timeout for one poll of the cluster's state.
@@ -21,12 +21,12 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 
 impl Cluster {
-    /// A client of one replica only.
+    /// A client that connects only to replica `id`.
     pub fn client(&self, id: u64) -> anyhow::Result<Client> {
         self.client_at([self.member(id).addr.clone()])
     }
 
-    /// A client of all replicas.
+    /// A client that fails over between all replicas.
     pub fn client_of_all(&self) -> anyhow::Result<Client> {
         self.client_at(self.endpoints())
     }

@@ -26,7 +26,7 @@ impl Disk {
         Ok(Self { image, dir: dir.to_owned(), mount })
     }
 
-    /// Where it is mounted.
+    /// The mount point.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
@@ -66,7 +66,7 @@ pub struct Frozen {
 
 impl Drop for Frozen {
     fn drop(&mut self) {
-        // The watchdog may have been quicker.
+        // The watchdog may already have thawed the file system.
         let _ = sh("fsfreeze", &["-u", &self.dir]);
     }
 }

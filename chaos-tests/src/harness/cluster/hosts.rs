@@ -67,7 +67,7 @@ impl Host {
         vec!["nsenter".into(), format!("--net=/run/netns/{}", self.name())]
     }
 
-    /// Runs a program of this machine on the host.
+    /// Runs a program in the host's network namespace.
     pub fn sh(&self, args: &[&str]) -> anyhow::Result<()> {
         let enter = self.enter();
         let all: Vec<&str> = enter[1..].iter().map(String::as_str).chain(args.iter().copied()).collect();

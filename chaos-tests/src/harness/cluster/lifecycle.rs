@@ -112,7 +112,7 @@ impl Cluster {
         args.map(str::to_owned).into_iter().chain(entry).chain(secured).chain(advertise.into_iter().flatten()).collect()
     }
 
-    /// Starts the process of a replica that does not run.
+    /// Starts a stopped replica without waiting for it to be ready.
     pub fn spawn(&mut self, id: u64) -> anyhow::Result<()> {
         self.spawn_under(id, &[])
     }
@@ -133,12 +133,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// The process of a replica that runs.
+    /// The process of a running replica.
     pub fn process(&self, id: u64) -> anyhow::Result<&Process> {
         self.members[self.position(id)].process.as_ref().context("the replica runs")
     }
 
-    /// Sends a signal to a replica by its name: HUP, USR1.
+    /// Sends the named signal, such as `HUP`, to a replica.
     pub fn signal(&self, id: u64, name: &str) -> anyhow::Result<()> {
         self.member(id).process.as_ref().context("the replica runs")?.signal(name)
     }
@@ -155,7 +155,7 @@ impl Cluster {
         self.members[position].process.take().context("the replica runs")?.terminate(WAIT_TIMEOUT)
     }
 
-    /// The exit code and the log of a replica whose process has ended by itself.
+    /// The replica's exit code and log, or `None` if it is still running.
     pub fn ended(&mut self, id: u64) -> anyhow::Result<Option<(Option<i32>, String)>> {
         let position = self.position(id);
         self.members[position].process.as_mut().context("the replica was started")?.ended()
@@ -178,7 +178,7 @@ impl Cluster {
         ended.with_context(|| process.log())
     }
 
-    /// What a replica has logged so far.
+    /// The replica's log. Empty after `stop` or `kill`.
     pub fn log(&self, id: u64) -> String {
         self.member(id).process.as_ref().map_or_else(String::new, Process::log)
     }

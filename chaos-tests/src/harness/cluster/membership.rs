@@ -33,7 +33,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Adds a replica that joins the group, and starts it.
+    /// Starts a new replica that joins the cluster as a learner.
     pub fn join(&mut self, id: u64) -> anyhow::Result<()> {
         let member = Member::new(id, self.dir.path(), &self.setup)?;
         self.newest_id = self.newest_id.max(id);
@@ -41,13 +41,13 @@ impl Cluster {
         self.spawn(id)
     }
 
-    /// Forgets a replica whose process has ended and that is no member any more.
+    /// Stops tracking a replica that was removed from the cluster and has exited.
     pub fn forget(&mut self, id: u64) {
         let position = self.position(id);
         self.members.remove(position);
     }
 
-    /// Wipes a replica that does not run; one with a new id joins in its place. Returns the new id.
+    /// Wipes a stopped replica and starts one with a new ID at the same addresses. Returns the new ID.
     pub fn replace(&mut self, id: u64) -> anyhow::Result<u64> {
         let new = self.next_id();
         self.newest_id = new;

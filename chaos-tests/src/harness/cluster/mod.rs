@@ -32,7 +32,7 @@ pub use wait::{WAIT_TIMEOUT, until, until_in};
 /// The key file for encryption at rest.
 const KEY_FILE: &str = "unum.key";
 
-/// A cluster. Dropping it ends all processes and removes the directory.
+/// A test cluster. Dropping it kills all processes and removes the directory.
 #[derive(Debug)]
 pub struct Cluster {
     /// The replicas, in the order of their addresses.
@@ -99,7 +99,6 @@ impl Cluster {
         &self.members[self.position(id)]
     }
 
-    /// The temporary directory.
     pub fn dir(&self) -> &Path {
         self.dir.path()
     }
@@ -119,12 +118,10 @@ impl Cluster {
         self.initial_cluster.clone()
     }
 
-    /// The disk of a replica.
     pub fn disk(&self, id: u64) -> anyhow::Result<&Disk> {
         self.member(id).disk.as_ref().context("the replicas have no disks of their own")
     }
 
-    /// The disk of a replica.
     pub fn disk_mut(&mut self, id: u64) -> anyhow::Result<&mut Disk> {
         let position = self.position(id);
         self.members[position].disk.as_mut().context("the replicas have no disks of their own")

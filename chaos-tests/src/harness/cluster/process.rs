@@ -39,22 +39,21 @@ impl Process {
         Ok(Self { child, log: log.to_owned() })
     }
 
-    /// The exit code and the log if the process has ended; no code if a signal ended it.
+    /// The exit code and log, or `None` if the process is still running. There is no exit code after a fatal signal.
     pub fn ended(&mut self) -> anyhow::Result<Option<(Option<i32>, String)>> {
         Ok(self.child.try_wait()?.map(|status| (status.code(), self.log())))
     }
 
-    /// The process id.
     pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// What the process wrote so far.
+    /// The combined stdout and stderr so far.
     pub fn log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_else(|e| format!("no log: {e}"))
     }
 
-    /// Sends a signal by its name: STOP, CONT, TERM.
+    /// Sends the named signal, such as `STOP`, `CONT` or `TERM`.
     pub fn signal(&self, name: &str) -> anyhow::Result<()> {
         signal(self.child.id(), name)
     }
@@ -126,11 +125,8 @@ fn wait_until_stopped(process: u32) -> anyhow::Result<()> {
 /// The exit code and output of a finished program.
 #[derive(Debug, Clone)]
 pub struct Finished {
-    /// Its exit code.
     pub code: Option<i32>,
-    /// Its standard output.
     pub stdout: String,
-    /// Its standard error.
     pub stderr: String,
 }
 

@@ -9,7 +9,7 @@ use super::hosts::Host;
 use super::ports;
 use super::process::Process;
 
-/// Ports of a replica that has a host of its own.
+/// The ports of a replica that has its own network namespace.
 const PORT: u16 = 7400;
 const HTTP_PORT: u16 = 7401;
 const PEER_PORT: u16 = 7402;
@@ -18,12 +18,12 @@ const MYSQL_PORT: u16 = 7406;
 /// Shifts a program's wall clock, leaving the monotonic clock alone.
 const LIBFAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 
-/// How a cluster is set up.
+/// Options for a test cluster.
 #[derive(Debug, Clone)]
 pub struct Setup {
-    /// Voters, with ids from 1.
+    /// The number of voters. Their IDs start at 1.
     pub size: u64,
-    /// TOML of their `--config`.
+    /// The contents of the replicas' `--config` file.
     pub config: String,
     /// Whether each replica has its own network namespace. Requires the sandbox.
     pub hosts: bool,
@@ -33,7 +33,7 @@ pub struct Setup {
     pub certificates: bool,
     /// Whether encryption at rest is enabled.
     pub encrypted: bool,
-    /// Whether their wall clocks can be moved.
+    /// Whether the replicas' wall clocks can be shifted with libfaketime.
     pub clocks: bool,
     /// The program: `unumd`, or a build of it with planted bugs.
     pub unumd: String,
@@ -57,7 +57,7 @@ impl Setup {
         }
     }
 
-    /// Why clocks cannot be moved here, if they cannot.
+    /// Names the missing prerequisite for shifting clocks, if any.
     pub fn clocks_unavailable() -> Option<String> {
         (!Path::new(LIBFAKETIME).is_file()).then(|| "libfaketime is not installed".to_owned())
     }
@@ -66,7 +66,6 @@ impl Setup {
 /// A replica's addresses and files, and its process while it runs.
 #[derive(Debug)]
 pub struct Member {
-    /// Its id.
     pub id: u64,
     /// The ID of the first replica at this address, by which workload clients identify it.
     pub place: u64,
@@ -74,16 +73,14 @@ pub struct Member {
     pub addr: String,
     /// The address for peer traffic.
     pub peer_addr: String,
-    /// Its HTTP address.
     pub http_addr: String,
     /// The address for MySQL clients.
     pub mysql_addr: String,
-    /// Its directory.
     pub data_dir: PathBuf,
-    /// Its host, if it has one of its own.
+    /// The replica's network namespace, or `None` on loopback.
     pub host: Option<Host>,
     pub(super) disk: Option<Disk>,
-    /// The file that its wall clock's offset is in.
+    /// The file from which libfaketime reads the wall clock offset.
     pub(super) clock: Option<PathBuf>,
     pub(super) process: Option<Process>,
 }
@@ -110,7 +107,7 @@ impl Member {
         Ok(member)
     }
 
-    /// Whether its process was started, and not ended by us.
+    /// Whether the harness started the process and has not stopped it. It may have exited by itself.
     pub fn is_running(&self) -> bool {
         self.process.is_some()
     }

@@ -27,17 +27,17 @@ const TOLD_MAX: usize = 5;
 /// The accumulated results of corpus files.
 #[derive(Debug, Default)]
 pub struct Tally {
-    /// Unum answers as the file expects.
+    /// Queries for which Unum returned the expected result.
     pub passed: usize,
-    /// Unum answers something else.
+    /// Queries for which Unum returned a different result or failed abnormally.
     pub wrong: usize,
-    /// Unum refuses.
+    /// Queries that Unum rejected or that timed out.
     pub refused: usize,
-    /// MariaDB does not answer as the file expects either.
+    /// Queries for which MariaDB did not return the expected result.
     pub undecided: usize,
     /// A sample of each file's failures.
     pub told: Vec<String>,
-    /// Refusals, by the error's text.
+    /// Rejection counts by normalized error message.
     pub refusals: BTreeMap<String, usize>,
 }
 
@@ -185,7 +185,7 @@ async fn judge(
     })
 }
 
-/// Whether rows are what the file expects.
+/// Whether `rows` match the query's expected result.
 async fn is_expected(runner: &Runner, query: &Query, rows: Vec<Vec<Cell>>) -> anyhow::Result<bool> {
     let mut rows: Vec<Vec<String>> = rows
         .into_iter()

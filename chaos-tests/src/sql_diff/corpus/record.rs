@@ -17,7 +17,7 @@ pub(super) struct Query {
     /// The line number in the file.
     pub line: usize,
     pub sql: String,
-    /// A letter a column: `I`, `R` or `T`.
+    /// One letter per column: `I` (integer), `R` (real) or `T` (text).
     pub types: String,
     /// `nosort`, `rowsort` or `valuesort`.
     pub sort: String,
@@ -27,7 +27,6 @@ pub(super) struct Query {
 /// A query's expected result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Expected {
-    /// These values.
     Values(Vec<String>),
     /// The number of values and their hash.
     Hash {
@@ -37,7 +36,7 @@ pub(super) enum Expected {
     },
 }
 
-/// The records of a file that are for MySQL, up to where it halts.
+/// Parses the records that apply to MySQL, up to the first `halt`.
 pub(super) fn parse(text: &str) -> Vec<Record> {
     let lines: Vec<&str> = text.lines().map(str::trim_end).collect();
     let mut records = Vec::new();
@@ -91,7 +90,7 @@ fn record(line: usize, lines: &[&str], records: &mut Vec<Record>) -> Option<bool
     }
 }
 
-/// `30 values hashing to 3c13dee48d9356ae19af2515e05e6b54`
+/// Parses a line such as `30 values hashing to 3c13dee48d9356ae19af2515e05e6b54`.
 fn hash(values: &[String]) -> Option<Expected> {
     let [line] = values else { return None };
     match line.split_whitespace().collect::<Vec<_>>()[..] {

@@ -117,7 +117,7 @@ pub(super) const BITS: &[&str] = &[
 pub(super) const COUNTED: &[&str] =
     &joined::<14>(INTERVALS, &["LEFT", "RIGHT", "LOCATE", "SUBSTRING", "SUBSTRING_INDEX", "TRUNCATE", "ROUND"]);
 
-/// Windows.
+/// Window functions.
 pub(super) const WINDOWS: &[&str] = &[
     "COUNT OVER",
     "SUM OVER",
@@ -148,7 +148,7 @@ pub(super) const SUBQUERIES: &[&str] = &[
     "scalar subquery LIMIT 1",
 ];
 
-/// Any JSON.
+/// All JSON functions and operators.
 pub(super) const JSON: &[&str] = &["JSON_*", "->", "->>", "MEMBER OF"];
 
 /// Whether `construct` matches `name`, in which a trailing `*` is a wildcard.

@@ -16,12 +16,12 @@ use super::compare::Verdict;
 /// The maximum number of known differences.
 pub const MAX: usize = 40;
 
-/// In which way a construct differs.
+/// How Unum's behavior differs from MariaDB's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {
-    /// Unum refuses it.
+    /// Unum rejects the statement.
     Refused,
-    /// The values differ, or their shape.
+    /// The results differ in value, type or format.
     Differs,
 }
 
@@ -32,7 +32,7 @@ pub struct Difference {
     pub constructs: &'static [&'static [&'static str]],
     /// Whether Unum rejects the statement or returns a different result.
     pub way: Way,
-    /// Which failures it excuses.
+    /// The condition that a mismatch must also meet.
     pub when: When,
     /// Why Unum's behavior is acceptable.
     pub reason: &'static str,
@@ -83,7 +83,7 @@ pub const DIFFERENCES: &[Difference] = &[
     differs(&[&["SUM", "AVG", "STD*", "VAR*", "SUM OVER", "aggregate OVER", "GROUP_CONCAT", "LAST_VALUE", "FIRST_VALUE", "NTH_VALUE", "LEAD", "LAG"]], When::ExtremesAreIn, "the rows of nodes have no order, and a sum of doubles of very different size depends on it; MariaDB cuts the exponent of one in a list and in a window; one out of range is an error, 0 in MariaDB"),
     differs(&[&["PI", "ROUND", "TRUNCATE", "FLOOR", "CEIL", "ORD"]], When::ExtremesInside, "in another function it is the value that it is alone; MariaDB has fixed digits of it, or 31 bits"),
     differs(&[&["CAST", "CONVERT"]], When::MariaDbHasZero, "a double below 0 AS UNSIGNED is its two's complement; 0 in MariaDB"),
-    // Texts.
+    // Strings.
     differs(&[&["CHARSET", "COERCIBILITY", "COLLATE", "SOUNDEX", "SOUNDS LIKE"]], When::Always, "MariaDB names, counts and compares character sets in its own way, and hears letters past ASCII, which MySQL leaves out"),
     differs(&[&["MONTHNAME", "DAYNAME", "GET_FORMAT", "REPLACE"]], When::Inside, "names of days and months compare by their bytes, and what is replaced by NULL is NULL; in MariaDB whatever their case, a format is lost, and so is that NULL"),
     refused(&[&["LPAD", "RPAD", "REPEAT", "SPACE", "WEIGHT_STRING", "JSON_TABLE"]], "as docs/SQL.md says: what one function makes of a row has a limit, text is compared by its bytes"),
@@ -95,7 +95,7 @@ pub const DIFFERENCES: &[Difference] = &[
     differs(&[&["DISTINCT"], &["LIMIT"]], When::Always, "MariaDB leaves out the only row there is of a constant, whatever the OFFSET"),
 ];
 
-/// The difference that excuses the failure of this case, if there is one.
+/// The known difference that accounts for this failure, if any.
 pub fn listed(case: &Case, verdict: &Verdict) -> Option<&'static Difference> {
     let way = match verdict {
         Verdict::UnumRefuses(_) => Way::Refused,

@@ -275,7 +275,7 @@ const MAKES_BYTES: &[&str] =
 /// The length of `YYYY-MM-DD`.
 const DATE_LETTERS: usize = 10;
 
-/// A number that may be read as a date.
+/// Numbers of at least this magnitude may be parsed as dates.
 const LONG: f64 = 1e6;
 
 /// Constructs that return a date, in addition to those that return a time of day.
@@ -346,7 +346,7 @@ fn is_within_a_second(one: &str, other: &str) -> bool {
         }
     };
     if let (Ok(one), Ok(other)) = (one.parse::<i64>(), other.parse::<i64>()) {
-        // Microseconds alone.
+        // The values are microsecond counts.
         return (one - other).abs() <= 1;
     }
     let (Some((one_day, one)), Some((other_day, other))) = (parts(one), parts(other)) else { return false };

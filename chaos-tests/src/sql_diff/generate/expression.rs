@@ -32,7 +32,7 @@ pub struct Named {
 pub struct Scope(pub Vec<Named>);
 
 impl Scope {
-    /// The columns of a table under an alias, or under none.
+    /// A table's columns, qualified by `alias` if given.
     pub fn of(columns: &'static [Column], alias: Option<&str>) -> Self {
         let named = |column: &Column| Named {
             text: alias.map_or_else(|| column.name.to_owned(), |alias| format!("{alias}.{}", column.name)),
@@ -47,7 +47,7 @@ impl Scope {
         Self(self.0.iter().chain(&other.0).cloned().collect())
     }
 
-    /// A column that fits into a slot, if there is one.
+    /// Picks a random column that fits the slot type `letter`, if any.
     pub fn column(&self, letter: char, random: &mut StdRng) -> Option<Tree> {
         let fitting = self.0.iter().filter(|named| named.column.letters.contains(letter));
         fitting.choose(random).map(|named| Tree::Column(named.text.clone(), named.column.name))
@@ -79,27 +79,27 @@ pub fn value(letter: char, scope: &Scope, depth: usize, random: &mut StdRng) -> 
     leaf(letter, scope, random)
 }
 
-/// A column or a literal for a slot.
+/// Generates a column reference or a literal of the slot type `letter`.
 pub fn leaf(letter: char, scope: &Scope, random: &mut StdRng) -> Tree {
     let letter = any(letter, random);
     let column = if random.random_bool(COLUMN) { scope.column(letter, random) } else { None };
     column.unwrap_or_else(|| Tree::Literal(slots::of(letter).literal(random), letter))
 }
 
-/// A function with arguments for its slots.
+/// Generates a call of `function` with random arguments.
 pub fn call(function: &'static Function, scope: &Scope, depth: usize, random: &mut StdRng) -> Tree {
     let form = function.forms.choose(random).expect("a function has forms");
     let values = letters(form).into_iter().map(|letter| value(letter, scope, depth, random)).collect();
     filled(function.name, form, values)
 }
 
-/// The letters of a form's arguments, in order.
+/// The slot types of a template's placeholders, in order.
 pub fn letters(form: &str) -> Vec<char> {
     let ours = form.split(" => ").next().unwrap_or_default();
     ours.split('{').skip(1).filter_map(|rest| rest.chars().next()).collect()
 }
 
-/// A form with these values in its slots.
+/// Substitutes `values` for a template's placeholders.
 pub fn filled(construct: &'static str, form: &'static str, values: Vec<Tree>) -> Tree {
     let (ours, theirs) = form.split_once(" => ").unwrap_or((form, form));
     let (our_words, their_words) = (words(ours), words(theirs));
@@ -134,7 +134,7 @@ pub fn filled(construct: &'static str, form: &'static str, values: Vec<Tree>) ->
     Tree::Node(construct, Sort::Value, parts)
 }
 
-/// The words of a form between its slots.
+/// The SQL fragments between a template's placeholders.
 fn words(form: &'static str) -> Vec<&'static str> {
     let mut words = Vec::new();
     let mut rest = form;

@@ -6,11 +6,11 @@
 /// The context in which a function is valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Class {
-    /// Anywhere.
+    /// Valid in any expression.
     Scalar,
-    /// Over a group; most can have a window, too.
+    /// Valid in a grouped query. Most aggregates also accept `OVER`.
     Aggregate,
-    /// Over a window.
+    /// Requires an `OVER` clause.
     Window,
     /// Only in statements from the `select` generator.
     Statement,
@@ -21,11 +21,11 @@ pub enum Class {
 /// A MySQL function or operator.
 #[derive(Debug)]
 pub struct Function {
-    /// Its name in the manual.
+    /// The name in the MySQL manual.
     pub name: &'static str,
     /// The context in which a function is valid.
     pub class: Class,
-    /// The letter of the slot that its result fits into.
+    /// The slot type of the result.
     pub gives: char,
     /// SQL templates with `{slot}` placeholders. MariaDB's variant, if any, follows `=>`.
     pub forms: &'static [&'static str],
@@ -331,7 +331,7 @@ pub const FUNCTIONS: &[Function] = &[
     agg("VAR_SAMP", 'd', &["VAR_SAMP({i})"]),
     agg("ANY_VALUE", 'x', &["ANY_VALUE(1) => MAX(1)"]),
     statement("GROUPING"),
-    // Windows.
+    // Window functions.
     win("CUME_DIST", 'd', &["CUME_DIST() OVER (ORDER BY {i}) => 0e0 + CUME_DIST() OVER (ORDER BY {i})", "CUME_DIST() OVER (PARTITION BY b ORDER BY {i}) => 0e0 + CUME_DIST() OVER (PARTITION BY b ORDER BY {i})"]),
     win("DENSE_RANK", 'i', &["DENSE_RANK() OVER (ORDER BY {i})", "DENSE_RANK() OVER (PARTITION BY {b} ORDER BY {t})"]),
     win("FIRST_VALUE", 'x', &["FIRST_VALUE({x}) OVER (ORDER BY k)", "FIRST_VALUE({t}) OVER (PARTITION BY b ORDER BY k DESC)"]),
@@ -361,7 +361,6 @@ pub const FUNCTIONS: &[Function] = &[
     out("CURRENT_ROLE, ROLES_GRAPHML, ICU_VERSION, PS_CURRENT_THREAD_ID, PS_THREAD_ID, CAN_ACCESS_*, INTERNAL_*", "of the server, not of values"),
 ];
 
-/// The functions of a class.
 pub fn of(class: Class) -> impl Iterator<Item = &'static Function> {
     FUNCTIONS.iter().filter(move |function| function.class == class)
 }

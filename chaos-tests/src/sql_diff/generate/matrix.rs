@@ -12,19 +12,18 @@ use crate::sql_diff::tables;
 /// One combination of function, argument position and argument type.
 #[derive(Debug)]
 pub struct Cell {
-    /// The function.
     pub function: &'static Function,
     /// The index of the function's form.
     pub form: usize,
-    /// Which of the form's arguments; none for a form without arguments.
+    /// The index of the varied argument, or `None` if the form has no arguments.
     pub argument: Option<usize>,
-    /// The letter of the type.
+    /// The slot type of the varied argument.
     pub letter: char,
     /// The generated case.
     pub case: Case,
 }
 
-/// All cells, by function.
+/// Generates all cells, ordered by function.
 pub fn cells(seed: u64) -> Vec<Cell> {
     let mut random = StdRng::seed_from_u64(seed);
     let scope = Scope::of(tables::MAIN, None);

@@ -24,12 +24,12 @@ use super::tables;
 const KEPT_EXPRESSIONS: f64 = 0.3;
 const KEPT_SELECTS: f64 = 0.7;
 
-/// What is generated.
+/// The kind of case to generate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Values.
+    /// A single expression.
     Expression,
-    /// Whole statements.
+    /// A complete SELECT.
     Select,
 }
 

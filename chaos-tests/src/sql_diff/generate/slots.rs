@@ -9,17 +9,15 @@ use rand::seq::IndexedRandom;
 /// A kind of argument.
 #[derive(Debug)]
 pub struct Slot {
-    /// Its letter; a column of [`tables`](crate::sql_diff::tables) names those that it fits into.
+    /// Identifies the slot in templates and in the columns of [`tables`](crate::sql_diff::tables).
     pub letter: char,
-    /// What it is called in a report.
+    /// The name used in reports.
     pub name: &'static str,
-    /// The kinds of results of functions that fit; none if only a literal does.
+    /// The result types of the function calls that may fill this slot. Empty if no call may.
     pub takes: &'static str,
-    /// Literals.
     pub literals: &'static [&'static str],
 }
 
-/// Every slot.
 pub const SLOTS: &[Slot] = &[
     slot(
         'n',
@@ -188,7 +186,6 @@ const fn slot(letter: char, name: &'static str, takes: &'static str, literals: &
     Slot { letter, name, takes, literals }
 }
 
-/// The slot of a letter.
 pub fn of(letter: char) -> &'static Slot {
     SLOTS.iter().find(|slot| slot.letter == letter).unwrap_or(&SLOTS[0])
 }

@@ -10,7 +10,7 @@ use unum_client::{Client, DataType, NodeDescription, NodeKey, Publisher, Table, 
 
 use super::{Reporter, check_cited_sql, has, list, only, sample, table, without_sql};
 
-/// More than a table of the report has rows.
+/// Exceeds the row limit of a report table.
 const SHARDS: u64 = 25;
 
 const HOSTILE_DIGEST: &str = "x\\') OR ('\n";

@@ -1,4 +1,4 @@
-//! `KILL … ON NODE`. The servers themselves tell which sessions exist.
+//! Tests of `KILL … ON NODE`. Each database server confirms which sessions exist.
 
 use std::io::Write;
 use std::path::Path;
@@ -217,7 +217,7 @@ async fn kills_only_the_published_session(kind: Kind) -> anyhow::Result<()> {
         server.database.query(server.grant())?;
         while server.next_id()? + 1 < id {}
         let new = Victim { id, client: server.connect(true)? };
-        // Asking the server would take the ID.
+        // Polling the server would use up the session ID.
         until("the client has connected", async || has_connected(new.client.id()).then_some(())).await?;
         until("the ID is reused", async || server.is_busy(id).filter(|is_busy| *is_busy)).await?;
         new

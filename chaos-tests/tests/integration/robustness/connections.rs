@@ -94,7 +94,7 @@ async fn election_succeeds_with_all_connection_slots_in_use() -> anyhow::Result<
     Ok(())
 }
 
-/// How long an agent tries.
+/// The timeout for each agent's push.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Connects `agents` agents separately to three replicas with an open file limit. Returns how many pushed, and an error

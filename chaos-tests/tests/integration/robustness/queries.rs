@@ -48,7 +48,7 @@ async fn expensive_functions_respect_the_query_deadline() -> anyhow::Result<()> 
     Ok(())
 }
 
-/// A statement that waits for a revision, as a client of another cluster that had the same addresses would send it.
+/// Queries at an unreachable revision, like a client of a former cluster at the same addresses. Returns the error.
 async fn of_another_cluster(client: &mut QueryClient<tonic::transport::Channel>) -> tonic::Status {
     let request =
         QueryRequest { sql: "SELECT 1".into(), timeout_ms: 40_000, min_revision: 1 << 40, ..QueryRequest::default() };
@@ -86,7 +86,7 @@ async fn queries_waiting_for_a_future_revision_hold_no_slots() -> anyhow::Result
     Ok(())
 }
 
-/// Which of these replicas runs the statement.
+/// Waits until one of the replicas `ids` runs the statement `what`, and returns its ID.
 async fn runs_at(cluster: &Cluster, ids: &[u64], what: &str) -> anyhow::Result<u64> {
     let stale = |id| anyhow::Ok(cluster.client(id)?.with_consistency(Consistency::Stale));
     let clients: Vec<(u64, Client)> = ids.iter().map(|id| anyhow::Ok((*id, stale(*id)?))).collect::<Result<_, _>>()?;

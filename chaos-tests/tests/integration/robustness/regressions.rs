@@ -7,7 +7,7 @@ use unum_client::{DataType, NodeDescription, NodeKey, Table};
 
 const TIME: Duration = Duration::from_secs(2);
 
-/// A replica with a table of so many numbers and texts.
+/// Starts a replica with a table of `rows` integers and strings.
 async fn with_numbers(rows: i64) -> anyhow::Result<Cluster> {
     let cluster = Cluster::start(1).await?;
     let mut publisher = cluster.client(1)?.publisher(NodeDescription::new(NodeKey::parse("test", "a")?));

@@ -211,7 +211,7 @@ async fn forged_appends_cannot_overwrite_committed_entries() -> anyhow::Result<(
     let entries = vec![((term, last + 1), Payload::Blank)];
     liar.append(encoded(&Append { vote, after: Some((0, last)), entries, committed: Some((term, last)) })).await?;
     for (after, entry) in [
-        // A gap, an earlier term, an index that has no next.
+        // A gap in the log, a decreasing term and an index overflow.
         (Some((term, last)), (term, last + 2)),
         (Some((term, last)), (term - 1, last + 1)),
         (Some((term, u64::MAX)), (term, 0)),

@@ -9,7 +9,7 @@ use crate::sql_diff::generate::functions::FUNCTIONS;
 use crate::sql_diff::tables;
 use crate::sql_diff::tree::Tree;
 
-/// Functions that conditions are made of.
+/// The operators used in simple predicates.
 const PLAIN_CONDITIONS: &[&str] = &[
     "=",
     "<>",
@@ -117,7 +117,7 @@ impl Maker<'_> {
         value("", vec![words("("), list(separator, compared.collect()), words(")")])
     }
 
-    /// A small table under an alias of its own, for a subquery.
+    /// Picks a table for a subquery, and gives it a fresh alias.
     pub(super) fn inner_table(&mut self) -> (Tree, Scope, String) {
         let alias = self.alias();
         let (name, columns) = self.pick(&[

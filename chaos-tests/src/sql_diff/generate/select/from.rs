@@ -9,11 +9,11 @@ use crate::sql_diff::tables;
 use crate::sql_diff::tables::Column;
 use crate::sql_diff::tree::Tree;
 
-/// How many sources a FROM has at most.
+/// The maximum number of tables in a FROM clause.
 const SOURCES_MAX: usize = 3;
 
 impl Maker<'_> {
-    /// The columns of a derived table, by the letters that they were made for.
+    /// The scope of a derived table whose columns have the given slot types.
     pub(super) fn output_scope(alias: &str, columns: &[char]) -> Scope {
         let named = |(position, letter): (usize, &char)| {
             let letters = match letter {

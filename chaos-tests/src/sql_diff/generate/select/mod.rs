@@ -15,7 +15,7 @@ use super::expression::{Scope, leaf};
 use crate::sql_diff::case::{Case, ORDER_BY};
 use crate::sql_diff::tree::{Dialect, Sort, Tree};
 
-/// What a result column can be: keys, small integers, tame doubles, texts and times.
+/// The slot types of result columns: keys, small integers, moderate doubles, strings, timestamps and booleans.
 const ITEM_LETTERS: &[char] = &['k', 'k', 'i', 'i', 'g', 't', 't', 'S', 'B'];
 
 /// Positional names for result columns.
@@ -274,7 +274,7 @@ impl Maker<'_> {
         let is_rollup = !has_repeated_key && self.chance(0.25);
         let by: Vec<Tree> = match self.random.random_range(0..4) {
             0 => (0..keys).map(|position| words((position + 1).to_string())).collect(),
-            // MariaDB does not put NULL into a column of a ROLLUP that is grouped by its name.
+            // MariaDB omits the NULL of a ROLLUP row if the column is grouped by its alias.
             1 if !is_rollup => (0..keys).map(|position| words(OUTPUT_NAMES[position])).collect(),
             _ => items.clone(),
         };

@@ -6,7 +6,7 @@ use super::{Maker, optional, value, words};
 use crate::sql_diff::generate::expression::{Scope, filled, leaf, letters};
 use crate::sql_diff::tree::Tree;
 
-/// Functions that items are made of besides columns.
+/// The functions used in select list items.
 const PLAIN_VALUES: &[&str] = &["COALESCE", "IF", "CASE", "IFNULL", "NULLIF"];
 
 impl Maker<'_> {
@@ -85,7 +85,7 @@ impl Maker<'_> {
             2 => whole("COUNT OVER", vec![words("COUNT(*)")]),
             3 => whole("SUM OVER", vec![words("SUM("), of, words(")")]),
             4 => whole("MAX OVER", vec![words("MAX("), of, words(")")]),
-            // In a derived table MariaDB keeps ten digits of it.
+            // Force a double, because MariaDB keeps only ten digits of CUME_DIST in a derived table.
             5 => whole("CUME_DIST", vec![Tree::Dialects("CUME_DIST()".into(), "0e0 + CUME_DIST()".into())]),
             _ => whole("MIN OVER", vec![words("MIN("), of, words(")")]),
         }
