@@ -96,7 +96,7 @@ fn document() -> String {
             "MySQL-compatible metadata tables and TiDB-compatible `cluster_*` tables. The latter are filled from pushed \
              columns of the same names.",
         ),
-        ("inspection", "[Rules](RULES.md) and their findings. This schema is hidden from schema listings."),
+        ("inspection", "[Rules](RULES.md) and their findings."),
         (
             MYSQL,
             "This schema is hidden from schema listings so that restoring a full dump cannot overwrite another server's users.",
