@@ -8,23 +8,23 @@ use tracing_subscriber::EnvFilter;
 use unum_common::ticker;
 use unum_host::log_writer::LogLines;
 
-/// Upper bounds of the buckets of a time, from a quarter of a millisecond up to an election and more.
+/// Upper bounds of the latency histogram buckets, from 250 µs to longer than an election.
 const SECONDS_BUCKETS: [f64; 13] =
     [0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
 
-/// Between two times of putting measurements into buckets.
+/// The interval at which recorded samples are drained into histogram buckets.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What the process says of itself. Clones share it.
+/// Shared handles to the process's metrics and log.
 #[derive(Debug, Clone)]
 pub struct Telemetry {
-    /// Its metrics.
+    /// Renders the metrics in the Prometheus text format.
     pub metrics: PrometheusHandle,
-    /// Its log.
+    /// The log writer.
     pub log: LogLines,
 }
 
-/// How logs look.
+/// The output format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
@@ -35,7 +35,7 @@ pub enum LogFormat {
     Json,
 }
 
-/// Sends the process's logs there. `filter` is as in `RUST_LOG`: `info`, `unum_server=debug,openraft=warn`.
+/// Sends the process's logs to `log`. `filter` uses the syntax of `RUST_LOG`: `unum_server=debug,openraft=warn`.
 pub fn init_logs(filter: &str, format: LogFormat, log: LogLines) -> Result<(), String> {
     let filter = EnvFilter::try_new(unum_host::log_filter::expand(filter)).map_err(|e| {
         format!("the log filter {filter:?} is not valid: {e}; use a level such as info, and 2>FILE for a log file")
@@ -49,7 +49,7 @@ pub fn init_logs(filter: &str, format: LogFormat, log: LogLines) -> Result<(), S
     .map_err(|e| format!("logging is already initialized: {e}"))
 }
 
-/// Every metric, with what it is.
+/// The name and help text of every metric.
 const METRICS: &[(&str, &str)] = &[
     ("process_max_fds", "Limit on open file descriptors, including connections"),
     ("process_open_fds", "Number of open file descriptors"),
@@ -123,11 +123,11 @@ const METRICS: &[(&str, &str)] = &[
     ("unum_watches", "Open watches on this replica"),
 ];
 
-/// Installs the process's metrics recorder, once; returns what renders it as Prometheus text.
+/// Installs the global metrics recorder, and returns the handle that renders Prometheus text. Call it only once.
 pub fn init_metrics() -> Result<PrometheusHandle, String> {
     let metrics = recorder()?;
     for (name, what) in METRICS {
-        // Only the name counts for what is shown.
+        // The exporter looks up help texts by name, so this also works for counters and histograms.
         metrics::describe_gauge!(*name, *what);
     }
     Ok(metrics)
@@ -141,8 +141,7 @@ fn recorder() -> Result<PrometheusHandle, String> {
         .map_err(|e| format!("metrics are already initialized: {e}"))
 }
 
-/// Puts what was measured into its buckets, for ever. Nothing else does while nobody asks for the metrics, and every
-/// single measurement is kept until then.
+/// Periodically drains samples into histogram buckets. Otherwise they would accumulate until the next scrape.
 pub async fn keep_up(metrics: PrometheusHandle) {
     loop {
         ticker::next(UPKEEP_INTERVAL).await;

@@ -18,6 +18,30 @@
 //! - [`transport`] carries messages between replicas.
 //!
 //! This crate is independent of SQL and leaves the meaning of commands to `unum_catalog`.
+//!
+//! # Writes
+//!
+//! Raft elects at most one leader per term, and only a replica that has every committed entry can win.
+//!
+//! 1. The leader appends a command to its log and sends the entry to the followers.
+//! 2. Each replica syncs the entry to disk before acknowledging it.
+//! 3. The entry is committed once a majority of voters (a quorum) has it. Any two quorums overlap, so it survives every
+//!    later election.
+//! 4. Each replica applies committed entries in order. Applying is deterministic, so replicas at the same log index
+//!    (the *revision*) have the same state. The proposer gets its reply after the leader has applied the entry.
+//!
+//! A proposal that times out may still commit, so only idempotent commands may be retried.
+//!
+//! # Reads
+//!
+//! Local state can be stale, even on a leader, which may have been deposed without knowing it. A linearizable read
+//! therefore uses ReadIndex: the leader notes its commit index and confirms with a quorum that it still leads. The
+//! serving replica waits until it has applied that index, and then reads its own state. Nothing is written to the log.
+//!
+//! # Restarts
+//!
+//! The state lives in memory. A replica rebuilds it from its latest Raft snapshot and the log after it. A follower that
+//! needs entries that the leader has purged receives the leader's snapshot instead.
 
 mod applied_state;
 mod cancel_safe;

@@ -10,15 +10,16 @@ use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
 
 use crate::service::alerts;
 
-/// One setting, as the configuration of a replica shows it.
+/// The definition of a replica setting.
 pub(super) struct Setting {
-    /// `section.name`
+    /// The key, as `section.name`.
     pub(super) key: &'static str,
-    /// Whether it changes while the replica runs.
+    /// Whether a change takes effect without a restart.
     pub(super) dynamic: bool,
-    /// What SQL may set: a group that has less, or more, could not be set right by SQL any more. A file may say anything.
+    /// The range that SET CONFIG accepts. Other values could make the cluster impossible to repair through SQL, so only
+    /// the configuration file may set them.
     pub(super) by_sql: RangeInclusive<u64>,
-    /// What it is.
+    /// The description shown to users.
     pub(super) description: &'static str,
 }
 
@@ -27,14 +28,14 @@ const MIB: u64 = 1024 * KIB;
 const GIB: u64 = 1024 * MIB;
 const MINUTE_MS: u64 = 60_000;
 
-/// What has to go together over a group.
+/// This setting and the next must be compatible across all replicas.
 pub(super) const HEARTBEAT: &str = "raft.heartbeat_interval_ms";
 pub(super) const ELECTION_TIMEOUT_MIN: &str = "raft.election_timeout_min_ms";
 
-/// TOML has no larger numbers.
+/// The largest TOML integer.
 pub(super) const NUMBER_MAX: u64 = i64::MAX as u64;
 
-/// A line a setting: its section's field, its default, what SQL may set, its entry in [`SETTINGS`].
+/// Generates each setting's field, default and entry in [`SETTINGS`] from a one-line declaration.
 macro_rules! settings {
     ($($section:ident: $type:ident {
         $($name:ident: $value:ty = $default:expr, $by_sql:expr, $change:ident, $description:literal;)*
@@ -44,7 +45,7 @@ macro_rules! settings {
         #[serde(deny_unknown_fields, default)]
         pub struct File {
             $(pub(super) $section: $type,)*
-            /// Flags of `unumd serve`, for where they are not named. Whoever reads the arguments reads it.
+            /// Defaults for the flags of `unumd serve`. The argument parser reads this section.
             #[serde(skip_serializing)]
             pub replica: toml::Table,
             #[serde(skip_serializing)]
@@ -69,7 +70,7 @@ macro_rules! settings {
             }
         )*
 
-        /// All of them; docs/SETTINGS.md says more.
+        /// All settings. See docs/SETTINGS.md for details.
         pub(super) static SETTINGS: &[Setting] = &[$($(Setting {
             key: concat!(stringify!($section), ".", stringify!($name)),
             dynamic: settings!(@$change),
@@ -83,15 +84,15 @@ macro_rules! settings {
 
 settings! {
     raft: RaftSection {
-        // Small against the lease, so that one lost heartbeat is no election.
+        // Much shorter than the leader lease, so that one lost heartbeat does not trigger an election.
         heartbeat_interval_ms: u64 = 100, 10..=5_000, at_start, "Interval between leader heartbeats";
         election_timeout_min_ms: u64 = 150, 20..=MINUTE_MS, at_start, "Minimum election timeout";
-        // Also the lease: a failover takes this long, and a random part of it on top.
+        // Also the leader lease. A failover takes this long, plus a random fraction of it.
         election_timeout_max_ms: u64 = 300, 30..=MINUTE_MS, at_start, "Maximum election timeout; also the duration of the leader lease";
         raft_snapshot_entries: u64 = 20_000, 100..=10_000_000, at_once, "Number of new log entries that triggers a Raft snapshot";
         raft_snapshot_log_bytes: u64 = 32 * 1024 * 1024, MIB..=16 * GIB, at_once, "Size of new log entries that triggers a Raft snapshot";
         raft_log_entries_kept: u64 = 10_000, 0..=10_000_000, at_once, "Maximum number of log entries retained after a Raft snapshot";
-        // A follower that lacks more is faster with a raft snapshot, and the disk is bounded.
+        // Bounds disk usage. A follower that is further behind catches up faster from a Raft snapshot.
         raft_log_bytes_kept: u64 = 64 * 1024 * 1024, 0..=16 * GIB, at_once, "Maximum size of the log entries retained after a Raft snapshot";
     }
     storage: StorageSection {
@@ -121,7 +122,7 @@ settings! {
         result_rows_max: usize = 1_000_000, 100..=NUMBER_MAX, at_once, "Maximum number of rows in a result";
         result_bytes_max: usize = 256 * 1024 * 1024, MIB..=NUMBER_MAX, at_once, "Maximum size of a result";
         queries_max: usize = 512, 8..=100_000, at_once, "Maximum number of concurrent queries per replica";
-        // TiDB's own.
+        // The same default as in TiDB.
         slow_query_threshold_ms: u64 = 300, 0..=NUMBER_MAX, at_once, "Minimum duration for a query to be recorded in slow_query";
         redact_statements: u8 = 0, 0..=1, at_once, "If 1, the replica publishes its own statements without literals";
     }
@@ -164,7 +165,7 @@ impl File {
         alerts::Settings::new(&self.alerts, &self.alertmanager, &self.webhook)
     }
 
-    /// Reads the file.
+    /// Reads and parses the file, without validating its values.
     pub fn read(path: &Path) -> Result<Self, Invalid> {
         let text = std::fs::read_to_string(path).map_err(|e| {
             Invalid::new(format!("the config file {} cannot be read: {e}", path.display()), "check --config")
@@ -177,7 +178,7 @@ impl File {
         })
     }
 
-    /// Whether its values go together.
+    /// Checks that the values are in range and consistent with each other.
     pub fn check(&self) -> Result<(), Invalid> {
         let RaftSection { heartbeat_interval_ms, election_timeout_min_ms, election_timeout_max_ms, .. } = self.raft;
         let ordered = 0 < heartbeat_interval_ms
@@ -192,7 +193,8 @@ impl File {
                 "set 0 < heartbeat_interval_ms < election_timeout_min_ms < election_timeout_max_ms",
             ));
         }
-        // Of all other settings a file may say anything; with these a group has no leader, or none for minutes.
+        // For these settings, the SQL range also applies to the file: other values could leave the cluster without a
+        // leader.
         for (name, value) in [
             (HEARTBEAT, heartbeat_interval_ms),
             (ELECTION_TIMEOUT_MIN, election_timeout_min_ms),

@@ -19,66 +19,66 @@ use super::file::File;
 use crate::service::ingest::quota;
 use crate::service::query_log;
 
-/// What a replica is started with, checked.
+/// The validated startup options of a replica.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Its id.
+    /// The replica's id, unique in its cluster.
     pub id: ReplicaId,
-    /// Where its records are.
+    /// The directory for the replica's persistent state.
     pub data_dir: PathBuf,
-    /// What opens them, if they are encrypted.
+    /// The key file for encryption at rest.
     pub key_file: Option<PathBuf>,
-    /// Where it serves clients.
+    /// The listen address for gRPC clients.
     pub listen: SocketAddr,
-    /// Where it serves the other replicas.
+    /// The listen address for other replicas.
     pub peer_listen: SocketAddr,
-    /// Where it serves MySQL's clients, if it does.
+    /// The listen address for MySQL clients, if enabled.
     pub mysql_listen: Option<SocketAddr>,
-    /// Where it serves `/healthz`, `/readyz` and `/metrics`.
+    /// The HTTP listen address, which also serves `/healthz`, `/readyz` and `/metrics`.
     pub http_listen: SocketAddr,
-    /// Its part in the group.
+    /// The Raft options.
     pub consensus: unum_raft::Options,
-    /// How it comes into its group.
+    /// How the replica bootstraps or joins its cluster.
     pub entry: Entry,
-    /// What changes while it runs.
+    /// The settings that can change without a restart.
     pub tunables: Tunables,
-    /// All settings, as a file has them.
+    /// All settings, in the layout of the configuration file.
     pub file: File,
-    /// What SQL set is left for the next start.
+    /// Whether SET CONFIG overrides are ignored for this run (`--safe`).
     pub is_safe: bool,
     /// Where the audit log is copied to: a file, or `syslog`.
     pub audit_copy: Option<String>,
-    /// What it shows, and whom it believes. Without any, whoever reaches it may do anything.
+    /// The replica's certificate and trusted CAs. `None` disables authentication.
     pub certificates: Option<Certificates>,
     /// Whether other hosts are served without authentication (`--insecure`).
     pub is_insecure: bool,
-    /// Besides this host, who may read `/metrics` where there are certificates.
+    /// The networks other than localhost that may read `/metrics` when authentication is enabled.
     pub metrics_from: Vec<IpNet>,
 }
 
-/// How a replica comes into a group, if its directory is new.
+/// How a replica with a new data directory becomes a cluster member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entry {
-    /// It is one of the first voters, and waits until one of them founds the group.
+    /// It is an initial voter, and waits until one of the initial voters bootstraps the cluster.
     Founder {
-        /// All of them, with their addresses.
+        /// The initial voters and their addresses.
         founders: BTreeMap<ReplicaId, String>,
     },
-    /// It founds a group by itself, at once. Where there are others, all are started with the same.
+    /// It bootstraps the cluster immediately. All initial voters must start with the same values.
     Founds {
-        /// The id of the group.
+        /// The new cluster's id.
         cluster_id: ClusterId,
-        /// The first voters.
+        /// The initial voters and their addresses.
         founders: BTreeMap<ReplicaId, String>,
     },
-    /// It asks a running group to take it in.
+    /// It joins a running cluster.
     Joiner {
-        /// A replica of that group.
+        /// The address of a member of the cluster to join.
         endpoint: Address,
-        /// Its own address as the others reach it.
+        /// The address at which peers reach this replica.
         advertise: Address,
     },
-    /// Not at all.
+    /// It neither bootstraps nor joins, so it must already be a member.
     Returns,
 }
 
@@ -93,22 +93,22 @@ impl Options {
             .then(|| format!("{host}:{peer_port}"))
     }
 
-    /// The replica as a node of the catalog.
+    /// The node key under which the replica publishes its own tables.
     pub fn own_node(&self) -> NodeKey {
         NodeKey::of_replica(self.id)
     }
 }
 
-/// Where somebody is served, if he is.
+/// The address of an optional listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Served {
-    /// There.
+    /// Listen on this address.
     At(SocketAddr),
-    /// Nowhere.
+    /// The listener is disabled.
     Nowhere,
 }
 
-/// `HOST:PORT` or `none`.
+/// Parses `HOST:PORT` or `none`.
 impl std::str::FromStr for Served {
     type Err = Invalid;
 
@@ -122,7 +122,7 @@ impl std::str::FromStr for Served {
     }
 }
 
-/// The flags of `unumd serve`, as far as they are options of a replica.
+/// The flags of `unumd serve` that configure the replica.
 #[derive(Debug, Clone)]
 pub struct Flags {
     /// `--id`
@@ -162,7 +162,7 @@ pub struct Flags {
 }
 
 impl Flags {
-    /// Those of a replica that is told no more than it has to be.
+    /// Sets the required flags, and leaves all others at their defaults.
     pub fn new(id: ReplicaId, data_dir: PathBuf, listen: SocketAddr, http_listen: SocketAddr) -> Self {
         Self {
             id,
@@ -186,27 +186,27 @@ impl Flags {
     }
 }
 
-/// How a replica gets its certificates that has none.
+/// The parameters with which a new replica obtains its certificates.
 #[derive(Debug)]
 pub struct Enrolment {
-    /// Which.
+    /// The replica to enroll.
     pub replica: ReplicaId,
-    /// By which it gets them.
+    /// The token that authorizes the request.
     pub token: EnrolmentToken,
-    /// A replica of the group that it joins.
+    /// The address of a member of the cluster to join.
     pub endpoint: Address,
-    /// Where they are kept.
+    /// The directory in which to store the certificates.
     pub dir: PathBuf,
-    /// Its own host, as others call it.
+    /// The host names by which peers reach the replica.
     pub hosts: Vec<String>,
 }
 
-/// What `--token` is for, if there is one. That comes before all other options: certificates are one of them.
+/// The enrollment that `--token` requests, if any. Enroll before building the options, which load the certificates.
 pub fn enrolment(flags: &Flags) -> Result<Option<Enrolment>, Invalid> {
     let Some(token) = &flags.token else { return Ok(None) };
     let (endpoint, advertise) = match entry(flags)? {
         Entry::Joiner { endpoint, advertise } => (endpoint, advertise),
-        // It has joined by it once.
+        // The replica already used the token when it joined.
         Entry::Returns => return Ok(None),
         Entry::Founder { .. } | Entry::Founds { .. } => {
             let remedy = "pass --join with the address of a running replica, or omit the token";
@@ -221,7 +221,7 @@ pub fn enrolment(flags: &Flags) -> Result<Option<Enrolment>, Invalid> {
     Ok(Some(Enrolment { replica: flags.id, token: token.clone(), endpoint, dir, hosts }))
 }
 
-/// Puts flags and file together and checks the whole.
+/// Combines the flags and the configuration file into validated options.
 pub fn build(flags: Flags, file: File) -> Result<Options, Invalid> {
     let (entry, advertise, peer_listen) = (entry(&flags)?, advertise(&flags)?, peer_listen(&flags)?);
     let mysql_listen = mysql_listen(&flags)?;
@@ -266,26 +266,26 @@ pub(super) fn timing(file: &File) -> unum_raft::Timing {
     }
 }
 
-/// What changes while the replica runs.
+/// The settings that can change without a restart.
 #[derive(Debug, Clone)]
 pub struct Tunables {
     /// Pushes are refused when the disk has fewer bytes free.
     pub disk_reserve_bytes: Tunable<u64>,
-    /// Of the disk the store may take so much for nothing, beside twice what it needs.
+    /// The store is compacted when it exceeds twice its live data by this amount.
     pub disk_spare_bytes: Tunable<u64>,
-    /// How much the catalog may hold.
+    /// The catalog's quotas.
     pub limits: Tunable<quota::Limits>,
-    /// How long tables without rows and columns without values stay; 0: for ever.
+    /// The retention of empty tables and all-NULL columns. Zero keeps them indefinitely.
     pub unused_kept: Tunable<Duration>,
-    /// Nodes that are down for so long leave the catalog; 0: never.
+    /// The downtime after which a node is removed. Zero disables removal.
     pub reap_after: Tunable<Duration>,
-    /// The limits of its queries.
+    /// The per-query resource limits.
     pub sql: Tunable<unum_sql::Limits>,
-    /// What it remembers of its queries, and how many run at a time.
+    /// The slow query threshold and the limits across all queries.
     pub query_log: Tunable<query_log::Options>,
-    /// Between two pushes of its own tables.
+    /// The interval at which the replica pushes its own tables.
     pub publish_interval: Tunable<Duration>,
-    /// When a raft snapshot is built, and how much log stays behind it.
+    /// When to build a Raft snapshot, and how much log to retain.
     pub compaction: Tunable<CompactionBounds>,
 }
 
@@ -344,7 +344,8 @@ fn sql_limits(file: &File) -> unum_sql::Limits {
     }
 }
 
-/// What queries have of the memory, and what the catalog has, which takes twice its bytes: three replicas may share a machine.
+/// By default, queries and the catalog each get 1/8 of memory. The catalog occupies twice its data size, and three
+/// replicas may share a machine.
 const SHARE_OF_MEMORY: u64 = 8;
 
 fn query_log_options(file: &File) -> query_log::Options {
@@ -396,7 +397,7 @@ pub(crate) fn join_endpoints(text: &str) -> Result<Vec<Address>, Invalid> {
     text.split(',').map(|address| Address::parse(address.trim()).map_err(|wrong| of_flag("--join", wrong))).collect()
 }
 
-/// What the replica shows. One that others reach has to show something, or to be told that it does not.
+/// Loads the replica's certificates. A replica that other hosts can reach requires them, unless `--insecure` is set.
 fn certificates(
     flags: &Flags,
     peer_listen: SocketAddr,
@@ -428,12 +429,12 @@ fn certificates(
     ))
 }
 
-/// From the port of clients to that of the other replicas …
+/// The offset of the default peer port from the client port.
 pub(crate) const PEER_PORT: u16 = 2;
-/// … and to that of MySQL's clients.
+/// The offset of the default MySQL port from the client port.
 const MYSQL_PORT: u16 = 6;
 
-/// A port so far after that of clients.
+/// Adds an offset to the client port. Port 0 stays 0.
 fn beside(listen: SocketAddr, by: u16, flag: &str) -> Result<SocketAddr, Invalid> {
     let port = if listen.port() == 0 { Some(0) } else { listen.port().checked_add(by) };
     port.map(|port| SocketAddr::new(listen.ip(), port)).ok_or_else(|| {
@@ -456,13 +457,13 @@ fn mysql_listen(flags: &Flags) -> Result<Option<SocketAddr>, Invalid> {
     }
 }
 
-/// Where the others reach it, if it says so.
+/// Parses `--advertise`, if it is set.
 fn advertise(flags: &Flags) -> Result<Option<Address>, Invalid> {
     let advertise = flags.advertise.as_deref().map(Address::of_peer).transpose();
     advertise.map_err(|wrong| of_flag("--advertise", wrong))
 }
 
-/// Where the others reach it.
+/// The address at which peers reach this replica.
 fn own_address(flags: &Flags) -> Result<Address, Invalid> {
     match advertise(flags)? {
         Some(advertise) => Ok(advertise),
@@ -482,7 +483,7 @@ fn of_flag(flag: &str, wrong: Invalid) -> Invalid {
     Invalid::new(format!("{flag}: {}", wrong.what), wrong.remedy)
 }
 
-/// `1=HOST:PORT,2=HOST:PORT,…`
+/// Parses `1=HOST:PORT,2=HOST:PORT,…`.
 pub(crate) fn parse_members(text: &str) -> Result<BTreeMap<ReplicaId, String>, Invalid> {
     let invalid = |why: String, remedy: String| Invalid::new(format!("--initial-cluster {text:?}: {why}"), remedy);
     let unclear =

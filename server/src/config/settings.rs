@@ -17,7 +17,7 @@ fn find(key: &str) -> Result<&'static Setting, Invalid> {
     found.ok_or_else(|| Invalid::new(format!("unknown replica setting {key}"), "see docs/SETTINGS.md"))
 }
 
-/// A file with other values, if SQL may set each and all of them go together.
+/// Applies overrides to a copy of `file`. Fails if one is outside its SQL range or the result is inconsistent.
 fn with_all<'a>(file: &File, wanted: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<File, Invalid> {
     let file = wanted.into_iter().try_fold(file.clone(), |file, (key, value)| with_one(&file, key, value))?;
     file.check()?;
@@ -55,24 +55,24 @@ fn replaced(file: &File, key: &str, value: &str) -> Result<File, Invalid> {
     table.try_into().map_err(|e: toml::de::Error| invalid(e.message().to_owned()))
 }
 
-/// Whether a replica that has these settings, or will at its next start, would take these values.
+/// Checks that a replica with the `published` settings, current or pending a restart, would accept `wanted`.
 ///
 /// # Errors
-/// If the replica is not ready.
+/// If a setting is unknown, out of range or in conflict with another.
 pub fn would_take(published: &BTreeMap<&str, &str>, wanted: &[(&str, &str)]) -> Result<(), Invalid> {
-    // What this version does not know is left to that replica.
+    // Skip settings that this version does not know. The target replica validates them.
     let known = |file: File, (key, value): (&&str, &&str)| replaced(&file, key, value).unwrap_or(file);
     let file = published.iter().fold(File::default(), known);
     with_all(&file, wanted.iter().copied()).map(drop)
 }
 
-/// Whether replicas that have these settings can follow each other, if `changed` are: whoever leads, no other one stands for election
-/// between two of its heartbeats.
+/// Checks that every election timeout exceeds every heartbeat interval, so that no replica campaigns between two
+/// heartbeats, whichever one leads.
 ///
 /// # Errors
-/// Which two cannot.
+/// If two replicas conflict. The message identifies them.
 pub fn go_together(replicas: &BTreeMap<&NodeKey, BTreeMap<&str, &str>>, changed: &[&str]) -> Result<(), Invalid> {
-    // Where they did not before, another setting may change all the same.
+    // An existing conflict must not block changes to unrelated settings.
     if !changed.iter().any(|key| [HEARTBEAT, ELECTION_TIMEOUT_MIN].contains(key)) {
         return Ok(());
     }
@@ -94,12 +94,12 @@ pub fn go_together(replicas: &BTreeMap<&NodeKey, BTreeMap<&str, &str>>, changed:
     }
 }
 
-/// The options with another value of one setting. What can change while the replica runs has changed then.
+/// Returns the options with one setting changed. A dynamic setting takes effect immediately.
 pub fn apply_setting(options: &Options, key: &str, value: &str) -> Result<Options, Invalid> {
     Ok(applied(options, with(&options.file, key, value)?))
 }
 
-/// The options with that file, whose tunables hold at once.
+/// Returns the options with the settings of `file`, and applies the dynamic ones immediately.
 fn applied(options: &Options, file: File) -> Options {
     options.tunables.set(&file);
     let consensus = unum_raft::Options { timing: timing(&file), ..options.consensus.clone() };
@@ -115,12 +115,12 @@ fn values(file: &File) -> Vec<(String, String)> {
     table.into_iter().flat_map(of_section).collect()
 }
 
-/// The same of all that SQL has set, at a start.
+/// Applies all SET CONFIG overrides at startup.
 pub fn apply_settings(options: &Options, wanted: &[(String, String)]) -> Options {
     applied(options, with_wanted(&options.file, wanted))
 }
 
-/// A file with all that SQL has set. What does not go together is left out, one by one: a replica that does not start helps nobody.
+/// Applies SET CONFIG overrides to a copy of `file`. Invalid ones are skipped, so that the replica can still start.
 fn with_wanted(file: &File, wanted: &[(String, String)]) -> File {
     let all = wanted.iter().map(|(key, value)| (key.as_str(), value.as_str()));
     if let Ok(file) = with_all(file, all) {
@@ -139,7 +139,7 @@ fn with_wanted(file: &File, wanted: &[(String, String)]) -> File {
 #[derive(Debug, Clone)]
 pub struct Settings(Arc<Mutex<Running>>);
 
-/// What it has now, and what it has from its next start on.
+/// The current options, and the settings that will apply after a restart.
 #[derive(Debug)]
 struct Running {
     options: Options,
@@ -147,20 +147,20 @@ struct Running {
 }
 
 impl Settings {
-    /// Those that it started with.
+    /// Starts from the options with which the replica was launched.
     pub fn new(options: Options) -> Self {
         let next = options.file.clone();
         Self(Arc::new(Mutex::new(Running { options, next })))
     }
 
-    /// Sets one.
+    /// Changes one setting, either immediately or for the next restart.
     pub fn set(&self, key: &str, value: &str) -> ConfigOutcome {
         let mut running = self.0.lock();
         let Running { options, next } = &mut *running;
         let rejected = |invalid: Invalid| ConfigOutcome::Rejected(invalid.to_string());
         match find(key) {
             Err(invalid) => rejected(invalid),
-            // One of several that were checked together: the others may follow.
+            // Skip the consistency check: related settings were validated together, but arrive one by one.
             Ok(Setting { dynamic, .. }) if !dynamic || options.is_safe => match with_one(next, key, value) {
                 Ok(changed) => {
                     *next = changed;
@@ -181,7 +181,8 @@ impl Settings {
         }
     }
 
-    /// Takes over a file that was read again; what SQL wants goes before it, as at a start. Says which settings hold from the next start on.
+    /// Applies a reloaded configuration file. SET CONFIG overrides take precedence, as at startup. Returns the changed
+    /// settings that require a restart.
     ///
     /// # Errors
     /// If the settings conflict. Nothing is changed in that case.
@@ -211,7 +212,7 @@ impl Settings {
         self.0.lock().options.file.sql.redact_statements != 0
     }
 
-    /// As the replica publishes them.
+    /// The current settings, as entries of the replica's `config` table.
     pub fn entries(&self) -> Vec<ConfigEntry> {
         let running = self.0.lock();
         let defaults = values(&File::default());

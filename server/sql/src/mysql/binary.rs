@@ -7,7 +7,7 @@ use super::intervals;
 use super::operator::{Binary, Operator};
 use crate::Error;
 
-/// Values, or rows of them, compared.
+/// Compares two scalars or two row values.
 pub(crate) fn compared(left: Vec<Expr>, op: &BinaryOperator, right: Vec<Expr>) -> Result<Expr, Error> {
     match (left.as_slice(), right.as_slice()) {
         ([left], [right]) => binary(nested(left.clone()), op.clone(), right.clone()),
@@ -15,18 +15,18 @@ pub(crate) fn compared(left: Vec<Expr>, op: &BinaryOperator, right: Vec<Expr>) -
     }
 }
 
-/// In parentheses: what is no part of the chain around it.
+/// Parenthesizes an expression, which keeps it out of the enclosing operator chain.
 pub(crate) fn nested(expr: Expr) -> Expr {
     Expr::Nested(Box::new(expr))
 }
 
-/// `left op right`.
+/// Rewrites `left op right` as a function call.
 pub(crate) fn binary(left: Expr, op: BinaryOperator, right: Expr) -> Result<Expr, Error> {
     use BinaryOperator as Op;
     if let (Expr::Tuple(left), Expr::Tuple(right)) = (&left, &right) {
         return rows(left.clone(), &op, right.clone());
     }
-    // `time + INTERVAL 1 DAY`, either way around.
+    // `time + INTERVAL 1 DAY`, with the operands in either order.
     if matches!(op, Op::Plus | Op::Minus)
         && let Some(interval) = intervals::parts(&right)
     {
@@ -71,7 +71,7 @@ pub(crate) fn binary(left: Expr, op: BinaryOperator, right: Expr) -> Result<Expr
     Ok(operate(left, op, right))
 }
 
-/// Rows compare by their first values that differ.
+/// Compares two row values lexicographically.
 fn rows(left: Vec<Expr>, op: &BinaryOperator, right: Vec<Expr>) -> Result<Expr, Error> {
     if left.len() != right.len() {
         let (a, b) = (left.len(), right.len());
@@ -110,7 +110,7 @@ fn rows(left: Vec<Expr>, op: &BinaryOperator, right: Vec<Expr>) -> Result<Expr, 
     })
 }
 
-/// `value IN (list)`.
+/// Rewrites `value IN (list)`. For a row value, the result is a disjunction of equalities.
 pub(crate) fn in_list(value: Expr, list: Vec<Expr>) -> Result<Expr, Error> {
     if let Expr::Tuple(row) = &value {
         let equal = |item: Expr| match item {

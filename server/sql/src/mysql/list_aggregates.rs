@@ -22,19 +22,19 @@ use super::functions::json::value::{Json, Key};
 use super::types::Type;
 use super::value::Value;
 
-/// Which of them.
+/// The kind of list aggregate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Collected {
-    /// Of options, a separator, a text, and what it is sorted by.
+    /// Arguments: options, separator, value, then the sort keys.
     GroupConcat,
-    /// Of a value.
+    /// Argument: the array element.
     JsonArray,
-    /// Of a key and a value.
+    /// Arguments: key and value.
     JsonObject,
 }
 
 impl Collected {
-    /// The type of the result, of arguments of these types.
+    /// The result type for the given argument types.
     fn returns(self, types: &[Type]) -> Type {
         match (self, types.get(2)) {
             (Self::GroupConcat, Some(Type::Bytes)) => Type::Bytes,
@@ -44,24 +44,24 @@ impl Collected {
     }
 }
 
-/// `GROUP_CONCAT`: its options are one letter for DISTINCT, and one for the direction of each key.
+/// The internal name of `GROUP_CONCAT`. Its options are one character for DISTINCT, then one per sort key.
 pub(super) const GROUP_CONCAT: &str = "#group_concat";
-/// DISTINCT among the options of [`GROUP_CONCAT`].
+/// The [`GROUP_CONCAT`] option that removes duplicates.
 pub(super) const DISTINCT: char = 'd';
-/// What stands for it where values may repeat.
+/// The option that keeps duplicates.
 pub(super) const ALL: char = '-';
-/// A key from the largest value to the smallest.
+/// The option for a descending sort key.
 pub(super) const DESCENDING: char = 'z';
-/// A key the other way around.
+/// The option for an ascending sort key.
 pub(super) const ASCENDING: char = 'a';
 
-/// All of them.
+/// All list aggregates, for registration with DataFusion.
 pub(super) fn functions() -> impl Iterator<Item = Arc<AggregateUDF>> {
     let all = [Collected::GroupConcat, Collected::JsonArray, Collected::JsonObject];
     all.into_iter().map(|kind| Arc::new(AggregateUDF::from(Aggregate::new(kind))))
 }
 
-/// One of them as DataFusion's function.
+/// A list aggregate as a DataFusion UDF.
 #[derive(Debug)]
 struct Aggregate {
     kind: Collected,

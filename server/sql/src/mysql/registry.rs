@@ -9,7 +9,7 @@ use super::logical_functions::{Callee, Planned};
 use super::operator::Operator;
 use super::{bounded_aggregates, intervals, list_aggregates, lower, sleep};
 
-/// All of ours, to be registered over DataFusion's own.
+/// Unum's scalar functions, which replace DataFusion's functions of the same name.
 pub(crate) fn functions() -> impl Iterator<Item = Arc<ScalarUDF>> {
     let operators = Operator::ALL.into_iter().map(Callee::Operator);
     let functions =
@@ -18,24 +18,24 @@ pub(crate) fn functions() -> impl Iterator<Item = Arc<ScalarUDF>> {
     planned.chain([sleep::function()])
 }
 
-/// Aggregates of ours.
+/// Unum's own aggregate functions.
 pub(crate) fn aggregates() -> impl Iterator<Item = Arc<AggregateUDF>> {
     list_aggregates::functions().map(|function| bounded_aggregates::always(&function))
 }
 
-/// DataFusion's aggregates as a statement may call them.
+/// Removes the disallowed aggregates from DataFusion's list, and applies resource limits to the rest.
 pub(crate) fn aggregates_there(functions: &mut Vec<Arc<AggregateUDF>>) {
     functions.retain(|function| !is_refused(function.name()));
     functions.iter_mut().for_each(|function| *function = bounded_aggregates::watched(Arc::clone(function)));
 }
 
-/// DataFusion's functions that a statement may not call.
+/// Whether statements are forbidden to call this DataFusion function.
 pub(crate) fn is_refused(name: &str) -> bool {
     name.starts_with("array_") || name.starts_with("string_to_array") || REFUSED.contains(&name)
 }
 
-/// Lists, which MySQL has not: one can be made as long as anybody likes, and nothing counts it. And what takes the square
-/// of the length of its arguments.
+/// Functions with quadratic cost, and list functions. MySQL has no lists, and their size is neither bounded nor counted
+/// against the memory limit.
 const REFUSED: [&str; 13] = [
     "range",
     "gen_series",

@@ -27,12 +27,12 @@ pub(crate) fn to_datafusion(tree: &mut impl VisitMut, context: &Context<'_>) -> 
     }
 }
 
-/// A number of rows that no result has: an offset may be added to it.
+/// A LIMIT that no result reaches, and to which an offset can be added without overflow.
 const ROWS_ALL: i64 = i64::MAX / 2;
 
 struct Rewriter<'a> {
     context: &'a Context<'a>,
-    /// Queries around.
+    /// The query nesting depth.
     depth: usize,
 }
 
@@ -40,7 +40,7 @@ impl VisitorMut for Rewriter<'_> {
     type Break = Error;
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
-        // Nothing is locked by reading one revision.
+        // Ignore locking clauses, because a query reads an immutable revision.
         query.locks.clear();
         let limits = match &mut query.limit_clause {
             Some(LimitClause::LimitOffset { limit, .. }) => limit.as_mut(),
@@ -50,7 +50,7 @@ impl VisitorMut for Rewriter<'_> {
         if let Some(Expr::Value(ValueWithSpan { value: Value::Number(digits, _), .. })) = limits
             && digits.parse::<u64>().is_ok_and(|most| i64::try_from(most).is_err())
         {
-            // "All": no result has so many rows.
+            // A huge LIMIT is MySQL's idiom for all rows.
             *digits = ROWS_ALL.to_string();
         }
         self.depth += 1;
@@ -92,7 +92,7 @@ impl VisitorMut for Rewriter<'_> {
             return ControlFlow::Break(Error::ReadsOnly(why.to_owned()));
         }
         for item in &mut select.projection {
-            // A table has one name here, with its schema or without.
+            // `schema.t.*` is equivalent to `t.*`.
             if let SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) = item {
                 name.0.drain(..name.0.len().saturating_sub(1));
             }
@@ -137,7 +137,7 @@ impl VisitorMut for Rewriter<'_> {
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
-        // Its parts are rewritten already.
+        // The subexpressions have already been rewritten.
         match rewritten(std::mem::replace(expr, null()), self.context) {
             Ok(made) => {
                 *expr = made;
@@ -148,7 +148,7 @@ impl VisitorMut for Rewriter<'_> {
     }
 }
 
-/// All set operations of a body that are of several equal rows.
+/// Recursively rewrites the set operations that must count duplicate rows.
 fn set_operations(body: &mut SetExpr) -> Result<(), Error> {
     if let SetExpr::SetOperation { left, right, .. } = body {
         set_operations(left)?;
@@ -164,7 +164,7 @@ fn negated(expr: Expr, negated: bool) -> Expr {
 fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
     Ok(match expr {
         Expr::Identifier(name) if name.value.starts_with('@') => variable(&name.value, context)?,
-        // In quotes it is one for sqlparser.
+        // sqlparser treats a quoted variable name as a placeholder.
         Expr::Value(ValueWithSpan { value: Value::Placeholder(name), .. }) if name.starts_with('@') => {
             variable(&name, context)?
         }
@@ -225,7 +225,7 @@ fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
             Some(value) => operator(Operator::Cast, vec![text(&value), text(&typed_name(&typed.data_type, &value))]),
             None => return Err(Error::Invalid(format!("{} requires a string literal", typed.data_type))),
         },
-        // All text is UTF-8, and compared by its bytes.
+        // Character sets and collations are ignored: all text is UTF-8 and compared bytewise.
         Expr::Convert { expr, .. } => operator(Operator::Text, vec![*expr]),
         Expr::Collate { expr, .. } => *expr,
         Expr::Substring { expr, substring_from: Some(from), substring_for, .. } => {
@@ -258,7 +258,7 @@ fn call_bare(name: &str, context: &Context<'_>) -> Result<Expr, Error> {
     }
 }
 
-/// `TIMESTAMP '…'` has the digits of a second that its text has.
+/// The type of a literal such as `TIMESTAMP '…'`, with the fractional precision of its text.
 fn typed_name(data_type: &sqlparser::ast::DataType, value: &str) -> String {
     let name = data_type.to_string().to_uppercase();
     let digits = value.rsplit_once('.').map_or(0, |(_, fraction)| fraction.len().min(6));
@@ -290,9 +290,9 @@ fn variable(typed: &str, context: &Context<'_>) -> Result<Expr, Error> {
     })
 }
 
-/// The conjuncts of a condition that was rewritten, for who looks at it before it is planned.
+/// Flattens the ANDs and ORs of a rewritten condition into their operands, for inspection before planning.
 pub(crate) fn conjuncts(condition: &mut Expr) -> Vec<&mut Expr> {
-    // Two looks: a tree that is none of these is given back whole.
+    // Look up the operands twice, so that the borrow has ended if `condition` itself is returned below.
     for op in [Operator::Truth, Operator::And, Operator::Or] {
         if operands(condition, op).is_some() {
             return operands(condition, op).unwrap_or_default().into_iter().flat_map(conjuncts).collect();

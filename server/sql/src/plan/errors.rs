@@ -16,7 +16,7 @@ use crate::mysql::calls;
 use crate::syntax::dialect::INTERVAL;
 use crate::{Error, Mistake, Named, hints, suggest};
 
-/// The error of a statement that was refused while it was planned.
+/// Converts a DataFusion planning error into a user-facing error.
 pub(crate) fn explain(error: DataFusionError, statement: &Ast, session: &SessionState) -> Error {
     if let DataFusionError::SchemaError(schema, _) = error.find_root() {
         match schema.as_ref() {
@@ -47,7 +47,7 @@ pub(crate) fn explain(error: DataFusionError, statement: &Ast, session: &Session
     error.into()
 }
 
-/// ` at line 1, column 8`: where a column or a function is first named; nothing if the statement does not name it so.
+/// The first occurrence of a column or function name, as ` at line 1, column 8`. Empty if there is none.
 fn place_of(statement: &Ast, name: &str) -> String {
     struct Names<'a>(&'a str);
 
@@ -133,9 +133,9 @@ fn no_function(name: &str, session: &SessionState, place: &str) -> Error {
     suggest::unknown(Named::Function, &format!("{name}{place}"), near, "docs/SQL.md")
 }
 
-/// `sum(Utf8)` and the like.
+/// The error for a call with unsupported argument types. `signature` is DataFusion's, such as `sum(Utf8)`.
 fn wrong_arguments(signature: &str, message: &str, statement: &Ast) -> Error {
-    // Our own functions say it well.
+    // Unum's own functions already give a clear message.
     if let Some(own) = between(message, "user-defined coercion failed with: Error during planning: ", ". No function") {
         return Error::Invalid(own.to_owned());
     }
@@ -165,7 +165,7 @@ fn sql_type(arrow: &str) -> &str {
     }
 }
 
-/// The first call of a function, as it is in the statement.
+/// The SQL text of the first call of a function.
 fn first_call(statement: &Ast, name: &str) -> Option<String> {
     struct Calls<'a>(&'a str);
 

@@ -17,42 +17,42 @@ use crate::tables::scan::TableScan;
 use crate::tables::view::{Coverage, View};
 use crate::tables::{parameter, past};
 
-/// A plan that serves all statements of one fingerprint, or all of those that share some values.
+/// A plan shared by all statements with the same fingerprint and the same non-parameterized literals.
 #[derive(Debug)]
 pub(crate) struct Plan {
-    /// It has no view yet.
+    /// The operators, not yet bound to a view.
     pub physical: Arc<dyn ExecutionPlan>,
-    /// The columns of its result, as they are shown.
+    /// The result columns, as clients see them.
     pub schema: SchemaRef,
-    /// Where each of them is from.
+    /// The source table and column of each result column.
     pub origins: Origins,
-    /// Schema and name of what it reads.
+    /// The schema and name of each table that the plan reads.
     pub tables: Vec<(String, String)>,
     /// The tables that it reads with `AS OF`, each with the view of its sample.
     pub past_tables: Vec<(Arc<View>, String, String)>,
-    /// What the reader of its result is told.
+    /// Determines which node counts and warnings accompany the result.
     pub kind: ResultKind,
     /// Whether it gives other queries their turn within moments ([`crate::optimizer::cooperative_joins`]).
     pub is_cooperative: bool,
     /// Whether its result depends only on the statement and the rows that its scans return.
     pub is_deterministic: bool,
-    /// Rows that its operators have at a time.
+    /// The batch size of the operators.
     pub batch_rows: usize,
     /// The hash of the schema of each table in `tables`, where a push can change it.
     pub schemas: Vec<Option<u64>>,
-    /// What it waits for.
+    /// The parameters to bind before execution.
     pub parameters: Vec<Parameter>,
-    /// The same without operators, if it is so simple.
+    /// A fast path that bypasses the operators, if the query is a simple lookup.
     pub lookup: Option<Lookup>,
 }
 
-/// Rows that operators have at a time.
+/// The batch size of plans without large constants.
 const BATCH_ROWS_MAX: usize = 8192;
 
-/// Bytes of a constant in as many rows as there are at a time: operators copy it for each.
+/// Maximum size of a constant across one batch. Operators copy a constant for each row.
 const CONSTANT_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// How many rows a plan's operators may have at a time: few where it has a large constant.
+/// Chooses a plan's batch size, which is smaller if the plan has a large constant.
 pub(crate) fn batch_rows(plan: &LogicalPlan) -> Result<usize> {
     let mut largest = 1;
     plan.apply_with_subqueries(|node| {
@@ -69,14 +69,14 @@ pub(crate) fn batch_rows(plan: &LogicalPlan) -> Result<usize> {
 }
 
 impl Plan {
-    /// Whether its tables look as they did when it was made.
+    /// Whether the schemas of the plan's tables are unchanged in `view`.
     pub(crate) fn serves(&self, view: &View) -> bool {
         let same =
             |((schema, table), hash): (&(String, String), &Option<u64>)| view.schema_hash(schema, table) == Some(*hash);
         self.tables.iter().zip(&self.schemas).all(same)
     }
 
-    /// What the reader of its result over this view is told besides the rows.
+    /// The node counts and warnings that accompany a result read from `view`.
     pub(crate) fn coverage(&self, view: &View) -> Coverage {
         match self.kind {
             ResultKind::NodeRows => {
@@ -98,12 +98,12 @@ impl Plan {
         }
     }
 
-    /// The values that it waits for, as a statement has them; none if one does not fit its column's type.
+    /// Extracts the parameter values from a statement. Returns `None` if one does not fit its column's type.
     pub(crate) fn values(&self, fingerprint: &Fingerprint) -> Option<Vec<ScalarValue>> {
         parameter::values_of(&self.parameters, fingerprint)
     }
 
-    /// A plan that can be run once: over this view, with these values. What an earlier run left in it is not in it.
+    /// Binds a copy of the plan to `view` and `values` for one execution, without state from earlier executions.
     pub(crate) fn bound(&self, view: &Arc<View>, values: &[ScalarValue]) -> Result<Arc<dyn ExecutionPlan>> {
         let fill = |predicate: &_| parameter::fill(predicate, values);
         let bound = Arc::clone(&self.physical).transform_up(|node| match node.downcast_ref::<TableScan>() {
@@ -114,7 +114,7 @@ impl Plan {
     }
 }
 
-/// A plan that runs only this once, over this view.
+/// Binds a single-use plan to `view`.
 pub(crate) fn bound_once(plan: Arc<dyn ExecutionPlan>, view: &Arc<View>) -> Result<Arc<dyn ExecutionPlan>> {
     let bound = plan.transform_up(|node| match node.downcast_ref::<TableScan>() {
         Some(scan) => Ok(Transformed::yes(scan.bound(view, |predicate| Ok(Arc::clone(predicate)))?)),
@@ -137,8 +137,8 @@ pub(crate) fn calls(plan: &LogicalPlan, volatility: Volatility) -> Result<bool> 
     Ok(is_found)
 }
 
-/// Operators that can be made anew from a plan that is in use elsewhere ([`ExecutionPlan::reset_state`]). Others share
-/// what they found with their copies, as scalar subqueries do, or are not meant for it, as recursive queries.
+/// Operators that [`ExecutionPlan::reset_state`] can copy while the plan is in use. Others share results with their
+/// copies (scalar subqueries) or do not support reuse (recursive queries).
 const REUSABLE: [&str; 21] = [
     "TableScan",
     "AggregateExec",
@@ -163,7 +163,7 @@ const REUSABLE: [&str; 21] = [
     "WindowAggExec",
 ];
 
-/// Whether a plan can be run again, by several queries at a time.
+/// Whether a plan can be executed repeatedly and concurrently.
 pub(crate) fn is_reusable(plan: &Arc<dyn ExecutionPlan>) -> bool {
     REUSABLE.contains(&plan.name()) && plan.children().into_iter().all(is_reusable)
 }

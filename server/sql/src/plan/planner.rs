@@ -51,37 +51,37 @@ use crate::tables::scan::ViewTable;
 use crate::tables::view::{SHOWN_AS, View};
 use crate::{Error, hints, history, variables};
 
-/// Makes plans, and what they run in.
+/// Builds plans and their execution contexts.
 #[derive(Debug)]
 pub(crate) struct Planner {
     template: Opaque<SessionState>,
-    /// Without a place to spill to.
+    /// Spilling to disk is disabled.
     runtime: Arc<RuntimeEnv>,
 }
 
 impl Planner {
-    /// A planner with MySQL's functions, whose every query runs on one thread.
+    /// Creates a planner with MySQL's functions. Each query runs on one thread.
     pub(crate) fn new() -> Self {
         let mut config = SessionConfig::new()
             .with_default_catalog_and_schema(CATALOG, DEFAULT_SCHEMA)
             .with_create_default_catalog_and_schema(false)
-            // DataFusion's own would shadow ours.
+            // DataFusion's `information_schema` would shadow Unum's.
             .with_information_schema(false)
-            // Queries are small and many: they run beside each other, not each on all cores.
+            // Queries are small and numerous, so parallelize across queries, not within one.
             .with_target_partitions(1)
             .with_collect_statistics(false);
-        // A filter that one run of a plan finds would be in the next one's way. Each kind has its own switch.
+        // A dynamic filter would leak into the next execution of a cached plan. Each kind has its own switch.
         let optimizer = &mut config.options_mut().optimizer;
         optimizer.enable_dynamic_filter_pushdown = false;
         optimizer.enable_join_dynamic_filter_pushdown = false;
         optimizer.enable_topk_dynamic_filter_pushdown = false;
         optimizer.enable_aggregate_dynamic_filter_pushdown = false;
-        // It takes a column that may be NULL in one of its own plans and not in the other for a mistake.
+        // This check fails when DataFusion's own logical and physical plans disagree on nullability.
         config.options_mut().execution.skip_physical_aggregate_schema_check = true;
         let parser = &mut config.options_mut().sql_parser;
-        // All text here is of one type: no conversions between two.
+        // Using a single string type avoids conversions.
         parser.map_string_types_to_utf8view = false;
-        // A literal with a point is exact.
+        // A literal with a decimal point is an exact DECIMAL, as in MySQL.
         parser.parse_float_as_decimal = true;
         // NULL is less than any value, as in MySQL.
         "nulls_min".clone_into(&mut parser.default_null_ordering);
@@ -93,8 +93,8 @@ impl Planner {
             .with_physical_optimizer_rules(physical_rules());
         let registered = builder.scalar_functions().get_or_insert_default();
         let own: Vec<_> = registry::functions().collect();
-        // All of DataFusion's that have one of our names, if only as an alias: a session is built from the functions of
-        // another one in no order, and the last of a name wins.
+        // Remove DataFusion's functions whose name or alias collides with ours. A derived session registers functions
+        // in arbitrary order, and the last one with a name wins.
         let is_ours = |name: &str| own.iter().any(|function| function.name() == name);
         registered.retain(|function| {
             let replaced = is_ours(function.name()) || function.aliases().iter().any(|alias| is_ours(alias));
@@ -112,7 +112,7 @@ impl Planner {
         Self { template: builder.build().into(), runtime }
     }
 
-    /// A plan of a SELECT, and what it may be kept under.
+    /// Plans a SELECT. Also returns the cache key, if the plan can be cached.
     pub(crate) async fn plan<'a>(
         view: &Arc<View>,
         session: &SessionState,
@@ -142,7 +142,7 @@ impl Planner {
         let zone = variables::time_zone(&view.session);
         let mut lowering = lowering(session, zone);
         let logical = logical.and_then(|logical| lowered(&mut lowering, logical)).map_err(explained)?;
-        // Parsing has refused what writes; this holds for every node of the plan, also in subqueries.
+        // The parser has rejected writes. Verify this for every plan node, including subqueries.
         SQLOptions::new()
             .with_allow_ddl(false)
             .with_allow_dml(false)
@@ -186,7 +186,7 @@ impl Planner {
         Ok((plan(physical, Vec::new()), kept_under))
     }
 
-    /// What operators of a plan that is there already find around them. Functions are in the plan.
+    /// The context for executing an existing plan. It needs no function registry, because the plan holds its functions.
     pub(crate) fn tasks(&self, memory: &Arc<QueryMemory>, plan: &Plan) -> Arc<TaskContext> {
         let memory_pool: Arc<dyn MemoryPool> = Arc::clone(memory) as _;
         let runtime = RuntimeEnv { memory_pool, ..RuntimeEnv::clone(&self.runtime) };
@@ -196,7 +196,7 @@ impl Planner {
         Arc::new(TaskContext::new(None, String::new(), config, none.0, none.1, none.2, none.3, runtime))
     }
 
-    /// A session of its own for each statement: its view, its memory, its one instant for `now()`.
+    /// Creates a DataFusion session for one statement, with its view, its memory pool and a fixed `now()`.
     pub(crate) fn session(&self, view: Arc<View>, memory: &Arc<QueryMemory>) -> Result<SessionState, Error> {
         let memory_pool: Arc<dyn MemoryPool> = Arc::clone(memory) as _;
         let runtime = Arc::new(RuntimeEnv { memory_pool, ..RuntimeEnv::clone(&self.runtime) });
@@ -234,7 +234,7 @@ pub(super) fn analyzed(select: &Select, view: &Arc<View>, session: &SessionState
     Ok(statement)
 }
 
-/// Operators for an optimized plan, and how many rows they may have at a time.
+/// Builds the physical plan for an optimized logical plan, and returns it with its batch size.
 async fn physical(
     session: &SessionState,
     logical: &LogicalPlan,
@@ -254,7 +254,7 @@ fn logical_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     rules
 }
 
-/// DataFusion's rules, and ours around them: its last check comes last.
+/// DataFusion's physical optimizer rules plus Unum's. DataFusion's final sanity check stays last.
 fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
     let workaround = |name, rule: Arc<dyn PhysicalOptimizerRule + Send + Sync>| is_enabled(name).then_some(rule);
     let mut rules = Vec::new();
@@ -275,7 +275,7 @@ fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
     rules
 }
 
-/// The columns of a table, in lower case, and which of them the catalog adds; none if there is no such table.
+/// A table's lowercase column names, each with whether it is a provenance column. `None` if the table does not exist.
 fn columns_of(view: &Arc<View>, schema: &str, name: &ObjectName) -> Option<Vec<(String, bool)>> {
     let names: Vec<String> =
         name.0.iter().filter_map(|part| part.as_ident()).map(|part| part.value.to_lowercase()).collect();
@@ -291,7 +291,8 @@ fn columns_of(view: &Arc<View>, schema: &str, name: &ObjectName) -> Option<Vec<(
     Some(columns.fields().iter().map(|field| (field.name().clone(), is_provenance(field.name()))).collect())
 }
 
-/// A plan that DataFusion can optimize: MySQL's operators are lowered, subqueries that are asked for each row have theirs.
+/// Prepares a plan for DataFusion's optimizer: lowers MySQL's operators, extracts the subqueries that run once per row,
+/// and applies workarounds.
 fn lowered(lowering: &mut Lowering, logical: LogicalPlan) -> datafusion::error::Result<LogicalPlan> {
     let workaround = |name, rewrite: fn(LogicalPlan) -> _| if is_enabled(name) { rewrite } else { Ok };
     group_keys::unmark(logical)
@@ -304,13 +305,13 @@ fn lowered(lowering: &mut Lowering, logical: LogicalPlan) -> datafusion::error::
         .and_then(workaround("window_monotonicity", window_monotonicity::rewrite))
 }
 
-/// Lowers plans of the session's statement.
+/// Creates the lowering state with the statement's start time.
 fn lowering(session: &SessionState, zone: &str) -> Lowering {
     Lowering::new(session.execution_props().query_execution_start_time.unwrap_or_default(), zone)
 }
 
-/// A plan with the values left open that columns are compared with; none if it cannot be run again, or if there are none
-/// that can be left open.
+/// Builds a plan in which literals that are compared with columns become parameters. Returns `None` if there are no
+/// such literals or the plan is not reusable.
 async fn open_plan(
     session: &SessionState,
     zone: &str,
@@ -319,7 +320,7 @@ async fn open_plan(
 ) -> Result<Option<((Arc<dyn ExecutionPlan>, usize), Vec<Parameter>)>, Error> {
     let mut opened = statement.clone();
     parameterize::open(&mut opened, fingerprint);
-    // What cannot be planned this way is planned with its values, and if that fails, too, with a reason.
+    // Errors are ignored here: the caller then plans the statement with its literals, and reports any error.
     let planned = session.statement_to_plan(DfStatement::Statement(Box::new(opened))).await;
     let Ok(logical) = planned.and_then(|logical| {
         let literals = parameterize::literals(fingerprint);
@@ -338,7 +339,7 @@ async fn open_plan(
     Ok(served.then_some((physical, parameters)))
 }
 
-/// The columns as the author of the statement typed them, or as their table shows them.
+/// Names the result columns as the statement spells them, or else as their table does.
 pub(super) fn named(schema: &Schema, column_names: &ColumnNames, local_times: &[bool]) -> SchemaRef {
     let count = schema.fields().len();
     let field = |(position, field): (usize, &Arc<Field>)| {
@@ -353,7 +354,7 @@ pub(super) fn named(schema: &Schema, column_names: &ColumnNames, local_times: &[
     Arc::new(Schema::new(schema.fields().iter().enumerate().map(field).collect::<Vec<_>>()))
 }
 
-/// Schema and table of a reference, or an error for a catalog that does not exist.
+/// Resolves a reference to its schema and table names. Fails if it specifies an unknown catalog.
 pub(super) fn resolve<'a>(reference: &'a TableReference, schema: &'a str) -> Result<(&'a str, &'a str), Error> {
     match reference.catalog() {
         Some(catalog) if catalog != CATALOG => {

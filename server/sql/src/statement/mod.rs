@@ -46,46 +46,46 @@ use crate::syntax::cursor::Cursor;
 use crate::syntax::{Fingerprint, Tokens, as_of, complexity};
 use crate::variables::Context;
 
-/// What a statement asks for.
+/// A parsed statement.
 #[derive(Debug)]
 pub enum Statement {
-    /// Rows.
+    /// A query that returns rows.
     Select(Box<Select>),
-    /// Something else than rows.
+    /// A statement that needs no query plan.
     Command(Command),
 }
 
-/// What a statement does that is not answered by a plan.
+/// A statement that the server executes without a query plan.
 #[derive(Debug)]
 pub enum Command {
-    /// The session changes to this.
+    /// Replaces the session state.
     SetSession(Box<NewSession>),
-    /// Nothing, as there is nothing to be done.
+    /// A statement that is accepted but has no effect on data.
     Nothing {
-        /// What is to be said of it.
+        /// An explanation for the client.
         why: Option<&'static str>,
-        /// What clients take the session for from now on.
+        /// The updated session, if the state that clients see has changed.
         session: Option<Box<SqlSession>>,
     },
-    /// A running query is to end, wherever it runs.
+    /// Cancels a running query on any replica.
     Kill {
         /// Its id in `processlist`.
         id: QueryId,
-        /// If it is the id of a connection, that is to end, too.
+        /// Whether to also close the connection with this id.
         connection: bool,
     },
-    /// The configuration of nodes is to change.
+    /// Changes the configuration of nodes.
     Configure(Box<Configure>),
-    /// Something else that is replicated is to change.
+    /// Changes replicated state other than node configuration.
     Change {
-        /// How.
+        /// The change to propose.
         change: CatalogChange,
-        /// What was typed to tell a repetition from another change.
+        /// The statement's `CHANGE KEY`, which deduplicates retries.
         change_key: Option<String>,
         /// Whether to revoke certificates even if the cluster loses quorum.
         force: bool,
     },
-    /// The group is to change.
+    /// Administers the cluster, for example by changing its membership.
     Administer(Change),
     /// Kills a session of a monitored database.
     KillSession(KillSession),
@@ -106,7 +106,7 @@ pub enum Command {
     BeginSnapshot(Box<SqlSession>),
 }
 
-/// Parses one statement of a session. Its plan is kept under its fingerprint, if it asks for nothing but what is written in it.
+/// Parses one statement. A query that does not depend on session state gets `fingerprint` as its plan cache key.
 pub fn parse(tokens: &Tokens, fingerprint: Option<Fingerprint>, context: &Context<'_>) -> Result<Statement, Error> {
     if as_of::is_in(tokens.all()) {
         return parse_as_of(tokens, context);
@@ -189,7 +189,7 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
             return change(tokens.in_lower_case(), words, |statement| parse(statement, context));
         }
         Some((Head { grammar: Grammar::Account(parse), .. }, words)) => {
-            // Names of users are as they are typed.
+            // User names are case-sensitive.
             let parse = |statement: &mut Cursor<'_>| parse(statement, context).map(CatalogChange::Account);
             return change(tokens.all().to_vec(), words, parse);
         }
@@ -274,7 +274,7 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
     classify(statement, column_names, context)
 }
 
-/// What changes something that is replicated, from behind its head of so many words.
+/// Parses a catalog change and its optional `CHANGE KEY`, after skipping `words` leading keywords.
 fn change(
     tokens: Vec<TokenWithSpan>,
     words: usize,
@@ -289,7 +289,7 @@ fn change(
     Ok(Statement::Command(Command::Change { change, change_key, force }))
 }
 
-/// What sqlparser has read.
+/// Classifies a sqlparser AST as a query or a command, or rejects it as unsupported.
 fn classify(mut statement: Ast, column_names: ColumnNames, context: &Context<'_>) -> Result<Statement, Error> {
     if let Ast::Query(query) = &mut statement
         && let (Some(limit), None, None) = (context.select_limit(), &query.limit_clause, &query.fetch)
@@ -366,7 +366,7 @@ fn refused(statement: &Ast) -> Error {
     }
 }
 
-/// Whether a text that is no statement here would change something elsewhere, or was meant to: by how it begins.
+/// Guesses from its first keywords whether unparsable SQL was meant as a write.
 pub fn would_change(sql: &str) -> bool {
     const CHANGES: [&str; 20] = [
         "ACKNOWLEDGE",

@@ -11,35 +11,35 @@ use crate::opaque::Opaque;
 use crate::syntax::{Digest, Fingerprint};
 use crate::variables::Context;
 
-/// A statement that is answered with rows, in DataFusion's dialect.
+/// A statement that returns rows, in DataFusion's dialect.
 #[derive(Debug)]
 pub struct Select {
     pub(crate) statement: Opaque<Ast>,
     pub(crate) column_names: ColumnNames,
     pub(crate) kind: ResultKind,
-    /// Whether it shows the replica that answers, which is little and is what one looks at when nothing else works.
+    /// Whether it shows the serving replica's status. Such a query is cheap, and is needed when nothing else works.
     pub(crate) is_status: bool,
-    /// What its plan is kept under, if the text alone says what it is.
+    /// The plan cache key, if the statement's text alone determines the plan.
     pub(crate) kept_under: Option<KeptUnder>,
     /// The statement to run instead if a view has this name: `SHOW CREATE` has other columns for a view.
     pub(crate) if_view: Option<(String, Box<Select>)>,
 }
 
-/// What a plan is kept under, and what the statements that find it there have in common for people.
+/// A plan cache key, with the digest of the statements that share it.
 #[derive(Debug)]
 pub struct KeptUnder {
     pub(crate) fingerprint: Fingerprint,
     pub(crate) digest: Arc<Digest>,
 }
 
-/// What the reader of a result is told of it besides its rows.
+/// Determines which node counts and warnings accompany a result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ResultKind {
-    /// The rows are those of nodes: which of them are up.
+    /// Rows pushed by nodes. The result reports how many of those nodes are up.
     NodeRows,
-    /// The rows are about tables, columns or the group: nothing, whoever is up.
+    /// Metadata about tables, columns or the cluster, for which node status is irrelevant.
     Metadata,
-    /// The rows are the warnings of the statement before, which stay as they are.
+    /// The previous statement's warnings, which the session keeps.
     Warnings,
 }
 

@@ -48,20 +48,20 @@ const WIDE_BATCH_ROWS: usize = 1024;
 /// Batches that are built on demand.
 type Batches = Box<dyn Iterator<Item = Result<RecordBatch>> + Send>;
 
-/// A table as plans know it.
+/// A table as a DataFusion `TableProvider`.
 #[derive(Debug)]
 pub struct ViewTable {
     name: Arc<Name>,
     columns: SchemaRef,
-    /// Where they are among all that the table has, if these are more.
+    /// The positions of `columns` in the full table, if some columns are hidden.
     positions: Option<Vec<usize>>,
-    /// About how many there are: for the order of joins, and never for an answer.
+    /// The estimated row count, used only for join ordering.
     rows: Option<usize>,
     /// The view to scan instead of the one that the plan is bound to.
     pinned: Option<Arc<View>>,
 }
 
-/// Schema and table.
+/// A schema-qualified table name.
 #[derive(Debug)]
 pub(super) struct Name {
     pub(super) schema: &'static str,
@@ -69,7 +69,7 @@ pub(super) struct Name {
 }
 
 impl ViewTable {
-    /// A table of a view, if there is one of this name.
+    /// Looks up a table in `view`.
     pub fn of(view: &View, schema: &'static str, table: &str) -> Option<Self> {
         let source = view.source(schema, table)?;
         let positions = view.planned_positions(schema, table, &source);
@@ -87,7 +87,7 @@ impl ViewTable {
     }
 }
 
-/// The columns as plans know them: with what decides how they are shown, and without their comments.
+/// The schema used for planning, which keeps display metadata and drops column comments.
 fn planned(columns: &SchemaRef) -> SchemaRef {
     let field = |field: &Arc<Field>| {
         let mut metadata: HashMap<String, String> = HashMap::new();
@@ -139,8 +139,8 @@ impl TableProvider for ViewTable {
         let predicate = predicate.transpose()?;
         let schema = Arc::new(self.columns.project(&read[..projected])?);
         let mut equivalences = EquivalenceProperties::new(Arc::clone(&schema));
-        // A column that equals a value is in any order. Of one that is left open nothing is said: DataFusion takes two
-        // constants of unknown value for the same, and would leave the UNION of two nodes' rows unsorted.
+        // A column that equals a literal is constant, so it needs no sorting. Parameters are excluded: DataFusion
+        // treats two constants of unknown value as equal, and would leave the UNION of two nodes' rows unsorted.
         let equal = equalities(predicate.as_ref()).filter(|(column, _)| column.index() < projected);
         let constant = |(column, value): (&Column, &Arc<dyn PhysicalExpr>)| {
             let value = value.downcast_ref::<Literal>()?.value().clone();
@@ -171,7 +171,7 @@ impl TableProvider for ViewTable {
     }
 }
 
-/// Whether a condition can be judged by a row alone.
+/// Whether a filter can be evaluated on a single row, and so can be pushed into the scan.
 fn is_plain(filter: &Expr) -> bool {
     let is_plain = |expr: &Expr| {
         !matches!(
@@ -188,12 +188,12 @@ fn is_plain(filter: &Expr) -> bool {
     !filter.exists(|expr| Ok(!is_plain(expr))).unwrap_or(true)
 }
 
-/// What columns have to equal: a literal, or a value that is not known yet.
+/// The conjuncts of the form `column = value`, where the value is a literal or a parameter.
 fn equalities(predicate: Option<&Arc<dyn PhysicalExpr>>) -> impl Iterator<Item = (&Column, &Arc<dyn PhysicalExpr>)> {
     predicate.into_iter().flat_map(split_conjunction).filter_map(equality)
 }
 
-/// The column and the value, if that is all that the condition is.
+/// Splits `column = value` into its operands. Returns `None` for any other expression.
 pub(super) fn equality(expr: &Arc<dyn PhysicalExpr>) -> Option<(&Column, &Arc<dyn PhysicalExpr>)> {
     let is_value = |expr: &Arc<dyn PhysicalExpr>| expr.downcast_ref::<Literal>().is_some() || parameter::is_open(expr);
     let equality = expr.downcast_ref::<BinaryExpr>().filter(|expr| *expr.op() == Operator::Eq)?;
@@ -203,14 +203,14 @@ pub(super) fn equality(expr: &Arc<dyn PhysicalExpr>) -> Option<(&Column, &Arc<dy
     }
 }
 
-/// The scan of a table, in a plan.
+/// The physical operator that scans a table.
 #[derive(Debug, Clone)]
 pub struct TableScan {
     pub(super) name: Arc<Name>,
-    /// Positions of the columns that are read: first those of the result, then what only the condition needs.
+    /// Positions of the columns to read: first the projected ones, then those that only the predicate needs.
     pub(super) read: Arc<[usize]>,
     read_schema: SchemaRef,
-    /// How many of these are in the result.
+    /// The number of leading entries of `read` that are output columns.
     pub(super) projected: usize,
     schema: SchemaRef,
     pub(super) predicate: Option<Arc<dyn PhysicalExpr>>,
@@ -231,7 +231,7 @@ impl TableScan {
         Ok(Arc::new(Self { predicate, view: Some(Arc::clone(self.view.as_ref().unwrap_or(view))), ..self.clone() }))
     }
 
-    /// The rows that may fulfil the condition.
+    /// Reads candidate rows, to which the caller still has to apply the predicate.
     fn read(&self, view: &View, source: &Source<'_>) -> Result<Batches> {
         let all = match source {
             Source::Local(table) => columnar::local_batch(table, &view.own),
@@ -287,7 +287,7 @@ impl TableScan {
         Ok(RecordBatch::try_new_with_options(schema, columns, &options)?)
     }
 
-    /// Texts that columns of the table have to equal in every row of the result.
+    /// The predicate's `column = 'string'` conjuncts, by column position, for pruning.
     fn texts_looked_for(&self) -> Vec<(usize, String)> {
         let text = |(column, value): (&Column, &Arc<dyn PhysicalExpr>)| match value.downcast_ref::<Literal>()?.value() {
             ScalarValue::Utf8(Some(text)) => Some((self.read[column.index()], text.clone())),
@@ -296,7 +296,7 @@ impl TableScan {
         equalities(self.predicate.as_ref()).filter_map(text).collect()
     }
 
-    /// Those rows of a batch that fulfil the condition, with the columns of the result; none if there are none.
+    /// Filters and projects a batch. Returns `None` if no row matches.
     fn judge(&self, batch: &RecordBatch) -> Result<Option<RecordBatch>> {
         let fulfilled = match &self.predicate {
             None => None,
@@ -311,7 +311,7 @@ impl TableScan {
             known => known.clone(),
         };
         let mut runs = SlicesIterator::new(&fulfilled);
-        // Most often it is one row, or all: these need no copy.
+        // Usually one row or all rows match. A contiguous range needs no copy.
         Ok(match (runs.next(), runs.next()) {
             (None, _) => None,
             (Some((from, to)), None) => Some(part(result, from, to - from)),
@@ -331,7 +331,7 @@ fn wide_slice_rows(batch: &RecordBatch) -> Result<Option<usize>> {
     Ok((bytes > BATCHES_IN_FLIGHT * BATCH_BYTES && rows < WIDE_BATCH_ROWS).then_some(rows))
 }
 
-/// So many rows of a batch from a row on.
+/// Slices a batch, unless the slice would cover all of it.
 fn part(batch: RecordBatch, from: usize, rows: usize) -> RecordBatch {
     if rows == batch.num_rows() { batch } else { batch.slice(from, rows) }
 }

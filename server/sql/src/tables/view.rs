@@ -22,44 +22,44 @@ use crate::history::HistoryTable;
 use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, NODE_INFO, NODE_INFOS, cluster_table};
 use crate::variables::Context;
 
-/// Name, type and meaning of each column.
+/// The name, type and description of each column.
 pub type Columns = &'static [(&'static str, DataType, &'static str)];
 
 /// The rows of a system table, built on demand.
 pub(crate) type RowIter<'a> = Box<dyn Iterator<Item = Row> + Send + 'a>;
 
-/// One table that the server makes itself.
+/// A table whose rows the server generates.
 #[derive(Debug)]
 pub struct SystemTable {
-    /// Its schema.
+    /// The SQL schema that contains the table.
     pub schema: &'static str,
-    /// Its name.
+    /// The unqualified table name.
     pub name: &'static str,
-    /// What it is.
+    /// The description shown in table listings.
     pub comment: &'static str,
-    /// Name, type and meaning of each column.
+    /// The name, type and description of each column.
     pub columns: Columns,
-    /// Whose rows it shows.
+    /// The nodes that the rows come from.
     pub reads: Reads,
     /// Builds all rows. Scans call this only for tables that are registered as small.
     pub rows: fn(&View) -> Vec<Row>,
 }
 
-/// Which nodes a system table's rows are of.
+/// The nodes that a system table's rows come from, for reporting how many are up.
 #[derive(Debug, Clone, Copy)]
 pub enum Reads {
-    /// No node's.
+    /// The rows do not depend on nodes.
     Nothing,
-    /// Every node's.
+    /// All nodes.
     Nodes,
-    /// Those of the nodes that pushed this table.
+    /// The nodes that pushed the named table.
     Pushed(&'static str),
 }
 
-/// The key under which a field's metadata has its name as the table shows it, where that is not its name.
+/// The field metadata key for a column's display name, if it differs from the lowercase name.
 pub const SHOWN_AS: &str = "shown_as";
 
-/// A type as SQL names it.
+/// The SQL name of an Arrow type.
 pub fn type_name(arrow: &ArrowType) -> String {
     let model = match arrow {
         ArrowType::Boolean => DataType::Bool,
@@ -78,18 +78,18 @@ pub fn type_name(arrow: &ArrowType) -> String {
     model.to_string()
 }
 
-/// The type of a column as a statement would make it.
+/// A column's type as written in CREATE TABLE.
 pub fn column_type(arrow: &ArrowType) -> String {
     let name = type_name(arrow).to_lowercase();
     match arrow {
-        // What MySQL makes of BOOLEAN.
+        // In MySQL, BOOLEAN is an alias for TINYINT(1).
         ArrowType::Boolean => "tinyint(1)".to_owned(),
         ArrowType::Timestamp(..) => format!("{name}(6)"),
         _ => name,
     }
 }
 
-/// How a table shows the name of a column.
+/// A column's display name.
 pub(crate) fn shown(field: &Field) -> &str {
     field.metadata().get(SHOWN_AS).unwrap_or(field.name())
 }
@@ -109,64 +109,64 @@ impl SystemTable {
     }
 }
 
-/// What a statement reads: one revision of the catalog as one replica answers it.
+/// The data that a statement reads: one catalog revision, plus the serving replica's local state.
 #[derive(Debug)]
 pub struct View {
-    /// The tables that the server makes itself.
+    /// The tables whose rows the server generates.
     pub system_tables: &'static [&'static SystemTable],
-    /// The catalog.
+    /// The catalog at the revision being read.
     pub state: Arc<State>,
-    /// The answering replica as a node: whose rows `T` are.
+    /// The serving replica's node key. A table without the `cluster_` prefix has only this node's rows.
     pub own: NodeKey,
-    /// What the answering replica knows besides.
+    /// The serving replica's unreplicated state.
     pub live: Arc<dyn Live>,
-    /// The session that asks.
+    /// The session that runs the statement.
     pub session: SqlSession,
-    /// Who asks, as the client says.
+    /// The user name that the client supplied.
     pub user: String,
-    /// The statement in `processlist`.
+    /// The statement's id in `processlist`.
     pub query_id: QueryId,
-    /// The limits of the replica.
+    /// The replica's query limits.
     pub limits: Limits,
-    /// What of all this is there for whoever asks.
+    /// Determines which tables and columns the user can see.
     pub reader: Reader,
 }
 
-/// A member of the group.
+/// The replication status of a cluster member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaRow {
-    /// The replica.
+    /// The member's replica id.
     pub id: ReplicaId,
     /// Its gRPC address.
     pub addr: String,
     /// leader, follower or learner.
     pub role: &'static str,
-    /// The term of the answering replica.
+    /// The serving replica's Raft term.
     pub term: u64,
     /// The last entry of its log.
     pub last_log: Option<u64>,
     /// The last entry it applied.
     pub applied: Option<u64>,
-    /// Entries that the leader has and it does not.
+    /// The number of log entries by which it lags the leader.
     pub lag: Option<u64>,
     /// The hash of its state at `applied`.
     pub state_hash: Option<u64>,
 }
 
-/// Something that is wrong with a member of the group.
+/// An active alarm of a cluster member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlarmRow {
-    /// The replica.
+    /// The replica that raised the alarm.
     pub replica: ReplicaId,
-    /// What is wrong.
+    /// The kind of alarm.
     pub name: &'static str,
-    /// How much of it.
+    /// The measurement that raised the alarm.
     pub value: u64,
-    /// The same for people.
+    /// A human-readable description.
     pub message: String,
 }
 
-/// What a replica knows of itself and its group at this moment: not part of any revision.
+/// A replica's current view of itself and the cluster, which is not part of any revision.
 pub trait Live: std::fmt::Debug + Send + Sync {
     /// The members of the Raft group.
     fn replicas(&self) -> Vec<ReplicaRow>;
@@ -178,11 +178,11 @@ pub trait Live: std::fmt::Debug + Send + Sync {
     fn is_built_in(&self, _table: &str) -> bool {
         false
     }
-    /// What is wrong with them.
+    /// The active alarms of all members.
     fn alarms(&self) -> Vec<AlarmRow>;
-    /// What it runs: rows of `processlist`.
+    /// The replica's running queries, as rows of `processlist`.
     fn queries(&self) -> Vec<Row>;
-    /// What SHOW STATUS shows.
+    /// The names and values for SHOW STATUS.
     fn status(&self) -> Vec<(&'static str, String)>;
     /// The replica's history files.
     fn history(&self) -> Option<unum_history::Store> {
@@ -199,18 +199,18 @@ pub trait Live: std::fmt::Debug + Send + Sync {
     }
 }
 
-/// Of which nodes a result's rows are.
+/// The status of the nodes that a result's rows come from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Coverage {
-    /// Nodes with rows in the tables that were read, and up.
+    /// How many of `nodes_total` are up.
     pub nodes_up: u32,
     /// Nodes with rows in the tables that were read.
     pub nodes_total: u32,
-    /// What the reader should know about the rows.
+    /// Warnings about the result, such as stale nodes.
     pub warnings: Vec<String>,
 }
 
-/// What a name stands for.
+/// The object that a table name resolves to.
 pub(crate) enum Source<'a> {
     System(&'static SystemTable),
     Local(&'a Table),
@@ -220,7 +220,7 @@ pub(crate) enum Source<'a> {
 }
 
 impl Source<'_> {
-    /// All columns.
+    /// All columns, including those that the user cannot see.
     pub(super) fn columns(&self) -> SchemaRef {
         match self {
             Source::System(table) => table.schema(),
@@ -232,7 +232,7 @@ impl Source<'_> {
     }
 }
 
-/// The columns at these positions; all if there are none.
+/// Projects a schema to `positions`. `None` keeps all columns.
 pub(super) fn seen_of(columns: SchemaRef, positions: Option<&[usize]>) -> SchemaRef {
     match positions {
         Some(positions) => {
@@ -248,12 +248,12 @@ pub(crate) struct Listed<'a> {
     pub name: String,
     pub comment: String,
     source: Source<'a>,
-    /// Where the columns are that the reader sees, if these are not all.
+    /// The positions of the columns that the user can see, or `None` for all.
     positions: Option<Vec<usize>>,
 }
 
 impl Listed<'_> {
-    /// Its columns.
+    /// The columns that the user can see.
     pub(crate) fn arrow_schema(&self) -> SchemaRef {
         seen_of(self.source.columns(), self.positions.as_deref())
     }
@@ -266,7 +266,7 @@ impl Listed<'_> {
         }
     }
 
-    /// Its rows, where they are known without reading it.
+    /// The row count, if it is known without a scan.
     pub(crate) fn rows(&self, own: &NodeKey) -> Option<u64> {
         match self.source {
             Source::System(_) | Source::View(_) | Source::History(_) => None,
@@ -287,16 +287,16 @@ impl Listed<'_> {
         built_in.unwrap_or_else(|| field.metadata().get(columnar::COMMENT).map_or("", String::as_str))
     }
 
-    /// Bytes of its values, where they are known without reading it.
+    /// The size of the table's values, if it is known without a scan.
     pub(crate) fn bytes(&self) -> Option<u64> {
         match self.source {
-            // Those of columns that the reader does not see would tell of them.
+            // The size would leak information about hidden columns.
             Source::Cluster(table) if self.positions.is_none() => Some(table.bytes()),
             Source::System(_) | Source::Local(_) | Source::Cluster(_) | Source::View(_) | Source::History(_) => None,
         }
     }
 
-    /// When the leader took in the newest of its rows: those that were pushed again as they were are older.
+    /// When the leader received the newest rows. Pushes of unchanged rows do not count.
     pub(crate) fn received_at_us(&self, own: &NodeKey) -> Option<i64> {
         match self.source {
             Source::System(_) | Source::View(_) | Source::History(_) => None,
@@ -322,12 +322,12 @@ impl View {
         }
     }
 
-    /// What the statement's variables and constants come from.
+    /// The context for evaluating the statement's variables and session functions.
     pub(crate) fn context<'a>(&'a self, own: &'a str) -> Context<'a> {
         Context::new(&self.session, &self.limits, own, &self.user, self.query_id)
     }
 
-    /// Every table of every schema.
+    /// Lists the tables that the user can see, in all schemas.
     pub(crate) fn list(&self) -> Vec<Listed<'_>> {
         let system = self.system_tables.iter().filter(|table| table.is_seen_by(&self.reader));
         let system = system.map(|table| Listed {
@@ -401,15 +401,15 @@ impl View {
         }
     }
 
-    /// The hash of the schema of a table that a push can change, and none of one that never changes; none if there is no
-    /// such table.
+    /// The hash of a table's schema, for validating cached plans. It is `Some(None)` if the schema never changes, and
+    /// `None` if the table does not exist.
     pub(crate) fn schema_hash(&self, schema: &str, name: &str) -> Option<Option<u64>> {
         let source = self.source(schema, name)?;
         Some(match &source {
             // Plans that read history are not cached.
             Source::System(_) | Source::History(_) => None,
             Source::View(definition) => Some(definition.part().hash),
-            // Whoever sees less of it has another table.
+            // Users who see different columns must not share a plan.
             Source::Local(table) | Source::Cluster(table) => {
                 let (of_all, seen) = (table.schema.part().hash, self.positions(&source));
                 let of_seen = |seen: Vec<usize>| {
@@ -421,7 +421,7 @@ impl View {
         })
     }
 
-    /// Whether there is such a table.
+    /// Whether the table exists and the user can see it.
     pub fn has_table(&self, schema: &str, name: &str) -> bool {
         self.source(schema, name).is_some()
     }
@@ -453,7 +453,7 @@ impl View {
         nodes
     }
 
-    /// What a reader of rows of these tables is told of their nodes.
+    /// The node counts and warnings for a result that reads these tables.
     pub(crate) fn coverage(&self, tables: &[(&str, &str)]) -> Coverage {
         let (nodes_up, nodes_total) = self.nodes_read(tables);
         let mut warnings = self.local_table_warnings(tables);

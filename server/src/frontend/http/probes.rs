@@ -17,32 +17,32 @@ use unum_raft::{AlarmKind, Group};
 use super::auth::{Caller, untrusted_host};
 use crate::service::query::QueryService;
 
-/// How long `/readyz` waits for the barrier: less than a probe's usual second.
+/// How long `/readyz` waits for the read barrier. It is below the usual probe timeout of one second.
 const READY_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// What the probes look at.
+/// The components that `/readyz` and `/metrics` report on.
 #[derive(Debug, Clone)]
 pub struct Probes {
-    /// For who leads.
+    /// Provides the leader and the Raft status.
     pub group: Group,
-    /// For the barrier.
+    /// Provides the read barrier.
     pub query: Arc<QueryService>,
-    /// For the room on the disk.
+    /// Provides the disk usage.
     pub disk: DiskSpace,
-    /// The process's metrics …
+    /// Renders the process's metrics.
     pub metrics: PrometheusHandle,
-    /// … and its log.
+    /// Provides the number of dropped log lines.
     pub log: LogLines,
-    /// For their expiry.
+    /// Checked for expiry.
     pub certificates: Option<Certificates>,
 }
 
-/// `/readyz` and `/metrics`.
+/// The routes for `/readyz` and `/metrics`.
 pub(super) fn routes(probes: Probes) -> Router {
     Router::new().route("/readyz", get(ready)).route("/metrics", get(render)).with_state(probes)
 }
 
-/// Ready only when a leader is known and the barrier answers: then every query can be answered.
+/// Reports ready only if a read barrier succeeds, which requires a leader, and the certificate is valid.
 async fn ready(
     State(probes): State<Probes>,
     Extension(caller): Extension<Caller>,
@@ -73,7 +73,7 @@ async fn ready(
             None => "[+]admission: accepting queries".to_owned(),
             Some(why) => format!("[-]admission: {why}"),
         },
-        // Reads go on.
+        // A full disk does not affect readiness, because reads still work.
         match probes.disk.exhausted() {
             None => format!("[+]disk: {} bytes free", probes.disk.free_bytes()),
             Some(why) => format!("[!]disk: rejecting pushes: {why}"),
@@ -81,7 +81,7 @@ async fn ready(
         format!("[+]version: {}", env!("CARGO_PKG_VERSION")),
     ];
     parts.extend(valid.err().map(|error| format!("[-]certificate: {error}")));
-    // Of the disk's room it is said above.
+    // Disk space is already reported above.
     let alarms = probes.group.own_alarms().into_iter().filter(|alarm| alarm.kind != AlarmKind::DiskFull);
     parts.extend(alarms.map(|alarm| format!("[!]{}: {alarm}", alarm.kind.as_str())));
     (status, format!("{}\n{last}", parts.join("\n")))

@@ -5,28 +5,28 @@ use chrono::{Datelike, Months, NaiveDateTime};
 use crate::mysql::functions::calendar::{YEAR_MAX, in_calendar, later, micros_since_year_0};
 use crate::mysql::value::{Decimal, Value};
 
-/// Microseconds of a second.
+/// Microseconds per second.
 pub(crate) const SECOND: i64 = 1_000_000;
 const MINUTE: i64 = 60 * SECOND;
 const HOUR: i64 = 60 * MINUTE;
-/// Microseconds of a day.
+/// Microseconds per day.
 pub(crate) const DAY: i64 = 24 * HOUR;
 
-/// A unit of time in INTERVAL, TIMESTAMPDIFF and EXTRACT. One of several parts is known by those that it is of.
+/// A time unit of INTERVAL, TIMESTAMPDIFF or EXTRACT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Unit {
-    /// So many microseconds.
+    /// A unit of fixed length, in microseconds.
     Micros(i64),
-    /// So many months, whose lengths differ.
+    /// A calendar unit, in months.
     Months(i64),
     /// `YEAR_MONTH`.
     YearMonth,
-    /// `DAY_SECOND` and such: its parts, each so many microseconds.
+    /// A composite unit such as `DAY_SECOND`, with the length of each part in microseconds.
     Parts(&'static [i64]),
 }
 
 impl Unit {
-    /// The unit of that name, in any case.
+    /// Parses a unit name, ignoring case.
     pub(crate) fn parse(name: &str) -> Option<Self> {
         const ALL: &[i64] = &[DAY, HOUR, MINUTE, SECOND, 1];
         let parts = |from: usize, to: usize| ALL.get(from..=to).map(Self::Parts);
@@ -55,7 +55,7 @@ impl Unit {
         })
     }
 
-    /// Whether a date stays one when such units are added to it.
+    /// Whether adding this unit to a DATE yields a DATE.
     pub(crate) fn is_of_days(self) -> bool {
         match self {
             Self::Months(_) | Self::YearMonth => true,
@@ -64,12 +64,12 @@ impl Unit {
         }
     }
 
-    /// Whether its length is that of the months it meets.
+    /// Whether the unit's length depends on the calendar month.
     pub(crate) fn is_of_months(self) -> bool {
         matches!(self, Self::Months(_) | Self::YearMonth)
     }
 
-    /// Whether it has fractions of a second whatever the count.
+    /// Whether the unit has a microsecond part.
     pub(crate) fn has_micros(self) -> bool {
         match self {
             Self::Micros(micros) => micros == 1,
@@ -79,7 +79,7 @@ impl Unit {
     }
 }
 
-/// A span of time: one of the two is 0.
+/// A duration in either months or microseconds. The other field is 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Interval {
     months: i64,
@@ -87,11 +87,11 @@ pub(crate) struct Interval {
 }
 
 impl Interval {
-    /// So many of a unit; none of NULL, and of a text that is none.
+    /// An interval of `count` units, or `None` if `count` is NULL or invalid.
     pub(crate) fn of(count: &Value<'_>, unit: Unit) -> Option<Self> {
         match unit {
             Unit::Micros(SECOND) => {
-                // Here further digits are cut off.
+                // Digits beyond microseconds are truncated, not rounded.
                 let micros = micros_of(count.to_decimal()?.truncated(6))?;
                 Some(Self { months: 0, micros })
             }
@@ -110,7 +110,6 @@ impl Interval {
         }
     }
 
-    /// The same, backwards.
     pub(crate) fn negated(self) -> Self {
         Self { months: self.months.saturating_neg(), micros: -self.micros }
     }
@@ -119,12 +118,12 @@ impl Interval {
         self.months
     }
 
-    /// Its microseconds; none if they are too many.
+    /// The length in microseconds, or `None` on overflow.
     pub(crate) fn micros(self) -> Option<i64> {
         i64::try_from(self.micros).ok()
     }
 
-    /// The time so much later; none outside the years 0 to 9999.
+    /// Adds the interval to `time`. Returns `None` outside the years 0 to 9999.
     pub(crate) fn after(self, time: NaiveDateTime) -> Option<NaiveDateTime> {
         let distance = Months::new(u32::try_from(self.months.unsigned_abs()).ok()?);
         let time = if self.months < 0 { time.checked_sub_months(distance) } else { time.checked_add_months(distance) }?;
@@ -134,13 +133,13 @@ impl Interval {
     }
 }
 
-/// Seconds as microseconds, the seventh digit rounded.
+/// Converts seconds to microseconds, with rounding.
 pub(crate) fn micros_of(seconds: Decimal) -> Option<i128> {
     seconds.rescaled(6)?.unscaled().to_i128()
 }
 
-/// The numbers in a text, whatever separates them. If there are fewer than wanted, those in front are 0; none if there are
-/// more. The last one is a fraction of a second if it is microseconds: `1.5` has 500000.
+/// Parses a composite interval into its sign and `wanted` numbers, with any separators. Missing leading parts are 0,
+/// and too many parts yield `None`. A microsecond part is read as a fraction, so `1.5` ends in 500000.
 fn composite(text: &str, wanted: usize, has_micros: bool) -> Option<(i64, Vec<i64>)> {
     let text = text.trim_start();
     let sign = if text.starts_with('-') { -1 } else { 1 };
@@ -156,7 +155,7 @@ fn composite(text: &str, wanted: usize, has_micros: bool) -> Option<(i64, Vec<i6
     Some((sign, numbers))
 }
 
-/// Whole units from `a` to `b`.
+/// The number of complete units from `a` to `b`.
 pub(crate) fn difference(unit: Unit, a: NaiveDateTime, b: NaiveDateTime) -> Option<i64> {
     let micros = || i64::try_from(micros_since_year_0(b) - micros_since_year_0(a)).ok();
     match unit {
@@ -165,11 +164,11 @@ pub(crate) fn difference(unit: Unit, a: NaiveDateTime, b: NaiveDateTime) -> Opti
             let (early, late, sign) = if a <= b { (a, b, 1) } else { (b, a, -1) };
             let month = |time: NaiveDateTime| i64::from(time.year()) * 12 + i64::from(time.month0());
             let rest = |time: NaiveDateTime| (time.day(), time.time());
-            // The last month counts once it is full.
+            // An incomplete last month does not count.
             let full = month(late) - month(early) - i64::from(rest(late) < rest(early));
             Some(sign * (full / length))
         }
-        // TIMESTAMPDIFF has units of one part only.
+        // TIMESTAMPDIFF does not accept composite units.
         Unit::YearMonth | Unit::Parts(_) => None,
     }
 }

@@ -25,18 +25,18 @@ use crate::mysql::operator::{Binary, Operator, Target, rounded_up};
 use crate::mysql::types::Type;
 use crate::mysql::value::{Clock, Value};
 
-/// Functions that read a number as a time of day, with all the digits of its second.
+/// Functions that interpret a number as a time of day, including its fractional seconds.
 const CLOCKS: [&str; 6] = ["extract", "hour", "microsecond", "minute", "second", "time_to_sec"];
 
-/// Whether a function gets all digits of a quotient at a position: it reads a number or a time there, and no text.
+/// Whether argument `at` is used as a number or time rather than as text, and so keeps a quotient's full precision.
 fn is_calculated(name: &str, at: usize) -> bool {
-    // A time shows as many digits as the number did.
+    // These functions display as many fractional digits as their argument does.
     let is_shown = matches!(name, "sec_to_time" | "from_unixtime_in");
     CLOCKS.contains(&name) || (is_number_of(name, at) && !is_shown)
 }
 
 impl Lowering {
-    /// A call with arguments that are lowered, and which of them are hexadecimal literals.
+    /// Lowers a call whose arguments are already lowered. `hexadecimals` flags those that are hexadecimal literals.
     pub(super) fn call(
         &mut self,
         callee: Callee,
@@ -106,7 +106,7 @@ impl Lowering {
             Operator::NullIf => {
                 let other = args.remove(1);
                 let value = args.remove(0);
-                // It is compared as a number, and stays what it is.
+                // A hexadecimal literal is compared as a number, but returned unchanged.
                 let beside_number = hexadecimals[0] && is_number(type_of(&other, schema)?);
                 let compared = if beside_number { hexadecimal::number_of(value.clone())? } else { value.clone() };
                 let equal = compare(compared, Binary::Equal, other, schema)?;
@@ -116,7 +116,7 @@ impl Lowering {
             }
             Operator::Greatest | Operator::Least => {
                 let function = if operator == Operator::Greatest { &GREATEST } else { &LEAST };
-                // They are compared as values of the type that they return.
+                // The arguments are converted to the result type before they are compared.
                 let typed = args.into_iter().map(|arg| side(arg, returns, schema)).collect::<Result<_>>()?;
                 Evaluated::call(function, returns, typed)
             }
@@ -137,8 +137,7 @@ impl Lowering {
         }
     }
 
-    /// The arguments with the literals put back that cannot stay open: those that are not compared with a column of a type
-    /// that they are of.
+    /// Replaces placeholders with their literals, unless they are compared with a column of a compatible type.
     pub(super) fn closed(&self, callee: Callee, mut args: Vec<Expr>, schema: &DFSchemaRef) -> Result<Vec<Expr>> {
         let is_open = |expr: &Expr| matches!(expr, Expr::Placeholder(_));
         if !args.iter().any(is_open) {
@@ -180,7 +179,7 @@ impl Lowering {
         )
     }
 
-    /// The instant at which the statement began, in one of its forms.
+    /// The statement's start time as a literal, in the form and precision that `args` specify.
     fn now(&mut self, args: &[Argument]) -> Result<Expr> {
         const DIGITS_MAX: i64 = 6;
         self.asked_for_now = true;
@@ -213,16 +212,16 @@ impl Lowering {
     }
 }
 
-/// Comparisons in one chain that are planned as such.
+/// Maximum number of comparisons in an operator chain that is planned with native comparisons.
 const COMPARISONS_MAX: usize = 4;
 
-/// Operators from left to right: arithmetic as far as it goes is one function.
+/// Lowers a left-associative operator chain. Consecutive arithmetic operators become one function call.
 fn chain(mut args: Vec<Expr>, schema: &DFSchemaRef) -> Result<Expr> {
     let ops = literal_value(&args.remove(0))?.and_then(|ops| ops.to_text().map(|ops| ops.into_owned()));
     let ops: Vec<Binary> = ops.unwrap_or_default().chars().map(Binary::of_sign).collect();
     let mut args = args.into_iter();
     let Some(mut left) = args.next() else { return plan_err!("an operator has no left operand") };
-    // Many comparisons of comparisons are values, not conditions: one function, so that the plan stays low.
+    // A long chain of comparisons also becomes one function call, which keeps the plan shallow.
     let as_values = ops.iter().filter(|op| op.is_comparison()).count() > COMPARISONS_MAX;
     let (mut steps, mut rest) = (Vec::new(), Vec::new());
     let mut left_type = type_of(&left, schema)?;

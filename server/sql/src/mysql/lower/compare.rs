@@ -22,15 +22,15 @@ use crate::mysql::types::Type;
 use crate::mysql::value::{Number, Value, leading_number};
 use crate::optimizer::workarounds::is_enabled;
 
-/// `left op right`. What has no column stands on the right: DataFusion takes `2 = v` and `v = 2` for two conditions that
-/// cannot both hold (docs/design/sql.md).
+/// Lowers `left op right`. A constant operand is moved to the right, because DataFusion treats `2 = v` and `v = 2` as
+/// contradictory (docs/design/sql.md).
 pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) -> Result<Expr> {
     let is_turned = is_enabled("constant_order") && left.column_refs().is_empty() && !right.column_refs().is_empty();
     let (left, op, right) = if is_turned { (right, op.turned(), left) } else { (left, op, right) };
     let (left, right) = (plain(left, schema)?, plain(right, schema)?);
     let (left, right) = known(left, right, schema)?;
     let (type_left, type_right) = (type_of(&left, schema)?, type_of(&right, schema)?);
-    // A value that is left open has the type of what it is compared with.
+    // A placeholder takes the type of the other operand.
     if let Some((left, right)) = opened(&left, type_left, &right, type_right) {
         return Ok(binary_expr(left, native(op), right));
     }
@@ -60,8 +60,8 @@ pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) ->
     }
 }
 
-/// `left <=> right`. Between columns it is two equalities of values that are never NULL: DataFusion mixes up joins by `=` and
-/// by `IS NOT DISTINCT FROM` when it puts several into one (docs/design/sql.md).
+/// Lowers `left <=> right`. Between columns it becomes two equalities of non-null values, because DataFusion confuses
+/// `=` with `IS NOT DISTINCT FROM` when it merges joins (docs/design/sql.md).
 fn same(left: Expr, right: Expr, common: Type) -> Result<Expr> {
     if !is_enabled("null_safe_join") || left.column_refs().is_empty() || right.column_refs().is_empty() {
         return Ok(binary_expr(left, Native::IsNotDistinctFrom, right));
@@ -76,7 +76,7 @@ fn same(left: Expr, right: Expr, common: Type) -> Result<Expr> {
     Ok(binary_expr(binary_expr(left.is_null(), Native::Eq, right.is_null()), Native::And, values))
 }
 
-/// A side of a comparison. Text that is no time is before all times.
+/// Converts an operand to the comparison's common type. A string that is not a valid time sorts before all times.
 pub(super) fn side(expr: Expr, common: Type, schema: &DFSchema) -> Result<Expr> {
     let own = type_of(&expr, schema)?;
     match own {
@@ -86,7 +86,7 @@ pub(super) fn side(expr: Expr, common: Type, schema: &DFSchema) -> Result<Expr> 
     }
 }
 
-/// Several values compared with each other, as BETWEEN does: all are doubles if one is, or if text stands beside a number.
+/// Coerces the operands of BETWEEN: all become doubles if one is a double, or if strings and numbers are mixed.
 pub(super) fn alike(exprs: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
     let types = exprs.iter().map(|expr| type_of(expr, schema)).collect::<Result<Vec<_>>>()?;
     let is_of = |wanted: fn(Type) -> bool| types.iter().any(|one| wanted(*one));
@@ -94,7 +94,7 @@ pub(super) fn alike(exprs: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
     if !are_doubles || is_of(Type::is_temporal) {
         return Ok(exprs);
     }
-    // NULL and what is left open have no type, and keep none.
+    // NULL and placeholders stay untyped.
     let double = |(expr, own): (Expr, &Type)| match own.is_textual() || is_number(*own) {
         true => convert(expr, Type::Double, schema),
         false => Ok(expr),
@@ -102,7 +102,7 @@ pub(super) fn alike(exprs: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
     exprs.into_iter().zip(&types).map(double).collect()
 }
 
-/// Both sides of an equality, each by itself: for joins.
+/// Converts both sides of an equality separately, for use as join keys.
 pub(super) fn comparable(left: Expr, right: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
     let (left, right) = (plain(left, schema)?, plain(right, schema)?);
     let (type_left, type_right) = (type_of(&left, schema)?, type_of(&right, schema)?);
@@ -129,8 +129,8 @@ fn native(op: Binary) -> Native {
     }
 }
 
-/// A literal that is compared with a value of another kind becomes one of that kind at once: text the number that it begins
-/// with, a number the time that its digits are.
+/// Converts a literal to the other operand's type at planning time: a string to its numeric prefix, and a number to the
+/// timestamp that its digits spell.
 fn known(left: Expr, right: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
     let (type_left, type_right) = (type_of(&left, schema)?, type_of(&right, schema)?);
     let fitted = |expr: Expr, own: Type, other: Type| -> Result<Expr> {
@@ -156,8 +156,8 @@ fn known(left: Expr, right: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
                 Some((time, digits)) => Value::DateTime(time, crate::mysql::operator::rounded_up(digits)),
                 None => value.clone(),
             },
-            // A literal that the other type holds is one of it: a comparison of a column with its own type is what pruning
-            // and indexes know.
+            // Use the column's type if the literal fits, because pruning and indexes recognize only same-type
+            // comparisons.
             Value::Int(number) if other == Type::UInt => u64::try_from(*number).map_or(value.clone(), Value::UInt),
             Value::Decimal(decimal) if matches!(other, Type::Int | Type::UInt | Type::Bool) => {
                 match decimal.truncated(0) == *decimal {
@@ -182,7 +182,7 @@ fn known(left: Expr, right: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
     Ok((fitted(left, type_left, type_right)?, fitted(right, type_right, type_left)?))
 }
 
-/// What FIELD compares: all texts, all numbers, or else all as doubles; a literal NULL is none of the numbers.
+/// Coerces the arguments of FIELD: a mix of strings and numbers is compared as doubles. NULL counts as a string.
 pub(super) fn of_one_kind(args: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
     let types = args.iter().map(|arg| type_of(arg, schema)).collect::<Result<Vec<_>>>()?;
     let is_text = |one: &Type| one.is_textual() || *one == Type::Null;
@@ -194,12 +194,12 @@ pub(super) fn of_one_kind(args: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr
     if !types.iter().all(is_whole) || types.iter().all(|one| *one == Type::UInt) {
         return Ok(args);
     }
-    // MySQL reads all as BIGINT, where what is past its end is below 0.
+    // MySQL compares them as signed BIGINT, so large unsigned values wrap to negative ones.
     let signed = |(arg, one)| if one == Type::UInt { Evaluated::call(&SIGNED, Type::Int, vec![arg]) } else { Ok(arg) };
     args.into_iter().zip(types).map(signed).collect()
 }
 
-/// Whether a type is of numbers.
+/// Whether a type is numeric, including BOOLEAN.
 pub(super) fn is_number(data_type: Type) -> bool {
     matches!(data_type, Type::Bool | Type::Int | Type::UInt | Type::Decimal(..) | Type::Double)
 }
@@ -215,7 +215,7 @@ fn whole(decimal: crate::mysql::value::Decimal) -> Value<'static> {
     }
 }
 
-/// A value that is left open beside a column whose values it can be.
+/// If one operand is an untyped placeholder, gives it the type of the other and returns both.
 fn opened(left: &Expr, type_left: Type, right: &Expr, type_right: Type) -> Option<(Expr, Expr)> {
     let fits = |data_type: Type| matches!(data_type, Type::Int | Type::UInt | Type::Double | Type::Text);
     let open = |expr: &Expr, data_type: Type| match expr {
@@ -232,7 +232,7 @@ fn opened(left: &Expr, type_left: Type, right: &Expr, type_right: Type) -> Optio
     }
 }
 
-/// `value IN (items)`: lists of one form, and single comparisons for the rest.
+/// Lowers `value IN (items)` to one list of literals per comparison type, and equalities for the other items.
 pub(super) fn in_list(value: Expr, items: Vec<Expr>, schema: &DFSchema) -> Result<Expr> {
     let mut lists: Vec<(Expr, Vec<Expr>)> = Vec::new();
     let mut conditions = Vec::new();
@@ -255,7 +255,7 @@ pub(super) fn in_list(value: Expr, items: Vec<Expr>, schema: &DFSchema) -> Resul
     Ok(balanced(lists.chain(conditions).collect(), Native::Or))
 }
 
-/// All of them between one operator: a tree as low as it can be.
+/// Combines expressions with `op` into a balanced tree, to minimize its depth.
 pub(super) fn balanced(exprs: Vec<Expr>, op: Native) -> Expr {
     let mut queue: VecDeque<Expr> = exprs.into();
     while queue.len() > 1 {
@@ -271,7 +271,7 @@ pub(super) fn balanced(exprs: Vec<Expr>, op: Native) -> Expr {
     queue.pop_front().unwrap_or(Expr::Literal(ScalarValue::Boolean(Some(op == Native::And)), None))
 }
 
-/// `value [NOT] IN (SELECT …)`.
+/// Lowers `value [NOT] IN (SELECT …)`.
 pub(super) fn in_subquery(value: Expr, subquery: Subquery, negated: bool, schema: &DFSchemaRef) -> Result<Expr> {
     let inner = Arc::clone(subquery.subquery.schema());
     let (qualifier, field) = inner.qualified_field(0);

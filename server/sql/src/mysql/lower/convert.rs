@@ -12,7 +12,7 @@ use crate::mysql::conversion::{CONVERT, TRUTH};
 use crate::mysql::types::Type;
 use crate::mysql::value::Value;
 
-/// The value of a literal; none of anything else.
+/// The value of a literal, or `None` for any other expression.
 pub(super) fn literal_value(expr: &Expr) -> Result<Option<Value<'static>>> {
     match expr {
         Expr::Literal(scalar, _) => value_of(scalar).map(Some),
@@ -21,7 +21,7 @@ pub(super) fn literal_value(expr: &Expr) -> Result<Option<Value<'static>>> {
     }
 }
 
-/// An expression as one of a type.
+/// Converts an expression to type `to` by MySQL's rules.
 pub(super) fn convert(expr: Expr, to: Type, schema: &DFSchema) -> Result<Expr> {
     let from = type_of(&expr, schema)?;
     if from == to {
@@ -45,13 +45,13 @@ pub(super) fn convert(expr: Expr, to: Type, schema: &DFSchema) -> Result<Expr> {
     }
 }
 
-/// An expression as what is shown of it: without hidden digits.
+/// Rounds a quotient to its displayed scale, dropping the hidden digits that are kept for further arithmetic.
 pub(super) fn plain(expr: Expr, schema: &DFSchema) -> Result<Expr> {
     let shown = type_of(&expr, schema)?.plain();
     convert(expr, shown, schema)
 }
 
-/// Whether Arrow's cast gives what MySQL does, and loses nothing.
+/// Whether Arrow's cast is lossless and matches MySQL's conversion.
 fn is_plain(from: Type, to: Type) -> bool {
     use Type::{Bool, Bytes, Date, DateTime, Decimal, Double, Int, Text, Time, UInt};
     match (from, to) {
@@ -65,7 +65,7 @@ fn is_plain(from: Type, to: Type) -> bool {
     }
 }
 
-/// A condition: anything but 0.
+/// Converts an expression to a boolean. Any nonzero value is true.
 pub(super) fn truth(expr: Expr, schema: &DFSchema) -> Result<Expr> {
     if let Some(value) = literal_value(&expr)? {
         return columns::literal(&value.to_bool().map_or(Value::Null, Value::bool), Type::Bool)

@@ -35,28 +35,28 @@ use super::functions::zone::Zone;
 use super::logical_functions::Planned;
 use super::types::Type;
 
-/// The zone of the catalog's times.
+/// The time zone of timestamps in the catalog.
 const UTC: &str = "UTC";
 
-/// What a plan is lowered with.
+/// The state for lowering one statement's plan.
 #[derive(Debug)]
 pub(crate) struct Lowering {
-    /// The instant at which the statement began.
+    /// The statement's start time.
     now: DateTime<Utc>,
-    /// The zone of the session.
+    /// The session's time zone.
     zone: String,
     /// Its canonical name, unless it is a fixed offset. See [`instants`].
     named_zone: Option<Arc<str>>,
-    /// Whether it was asked for: the same statement has another plan then the next time.
+    /// Whether the statement reads the clock, in which case its plan cannot be cached.
     pub asked_for_now: bool,
-    /// The values of literals that were left open, by the ids of their placeholders.
+    /// The literals that were replaced with placeholders, by placeholder id.
     literals: HashMap<String, ScalarValue>,
-    /// The schemas around a subquery, the outermost first.
+    /// The schemas of the enclosing queries, outermost first.
     outer: Vec<DFSchemaRef>,
 }
 
 impl Lowering {
-    /// Of a statement that began at this instant, in a session of this zone.
+    /// `now` is the statement's start time, and `zone` the session's time zone.
     pub(crate) fn new(now: DateTime<Utc>, zone: &str) -> Self {
         let named_zone = match Zone::parse(zone) {
             Some(Zone::Named(named)) => Some(named.name().into()),
@@ -72,12 +72,12 @@ impl Lowering {
         }
     }
 
-    /// The same of a statement in which literals were left open. Those that no value of a column's type is are put back.
+    /// Supplies the literals of a parameterized statement. Those that do not fit their column's type are inlined again.
     pub(crate) fn with_literals(self, literals: HashMap<String, ScalarValue>) -> Self {
         Self { literals, ..self }
     }
 
-    /// The plan with DataFusion's operators.
+    /// Lowers a plan and its inputs to DataFusion's operators.
     pub(crate) fn plan(&mut self, plan: LogicalPlan) -> Result<LogicalPlan> {
         let plan = plan.map_children(|child| self.plan(child).map(Transformed::yes))?.data;
         let plan = match plan {
@@ -117,7 +117,7 @@ impl Lowering {
         let plan = match plan.data {
             LogicalPlan::Join(mut join) => {
                 let pairs = std::mem::take(&mut join.on).into_iter();
-                // EXCEPT and INTERSECT are of columns that hold what each of their sides has there.
+                // EXCEPT and INTERSECT convert both inputs to common column types.
                 if join.null_equality == NullEquality::NullEqualsNull {
                     join.on = pairs.collect();
                     let types = common_types(&[&join.left, &join.right]);
@@ -137,7 +137,7 @@ impl Lowering {
         plan.recompute_schema()
     }
 
-    /// The rows of a table with their times in the session's zone.
+    /// Converts the timestamp columns of a scan to the session's time zone.
     fn in_zone(&self, scan: LogicalPlan) -> Result<LogicalPlan> {
         let schema = Arc::clone(scan.schema());
         let is_time = |field: &Field| matches!(Type::from(field.data_type()), Type::DateTime(_));
@@ -156,7 +156,7 @@ impl Lowering {
         Ok(LogicalPlan::Projection(Projection::try_new(exprs, Arc::new(scan))?))
     }
 
-    /// What is grouped by keeps its name, for what is above asks for it.
+    /// Lowers grouping keys and preserves their names, because parent nodes refer to them.
     fn grouping_set(&mut self, set: GroupingSet, schema: &DFSchemaRef) -> Result<GroupingSet> {
         let mut each = |exprs: Vec<Expr>| {
             let lower = |expr: Expr| {
@@ -174,7 +174,7 @@ impl Lowering {
         })
     }
 
-    /// Expressions whose values are kept by more than a row: without hidden digits.
+    /// Lowers expressions whose values are compared or collected across rows, and drops their hidden digits.
     fn keys(&mut self, exprs: Vec<Expr>, schema: &DFSchemaRef) -> Result<Vec<Expr>> {
         exprs.into_iter().map(|expr| plain(self.expr(expr, schema)?, schema)).collect()
     }
@@ -183,7 +183,7 @@ impl Lowering {
         exprs.into_iter().map(|expr| self.expr(expr, schema)).collect()
     }
 
-    /// An expression over columns of this schema.
+    /// Lowers an expression over the columns of `schema`.
     fn expr(&mut self, expr: Expr, schema: &DFSchemaRef) -> Result<Expr> {
         match expr {
             Expr::ScalarFunction(ScalarFunction { func, args }) => {
@@ -235,7 +235,7 @@ impl Lowering {
         }
     }
 
-    /// A subquery in an expression over columns of this schema.
+    /// Lowers a subquery whose enclosing query has `schema`.
     fn subquery(&mut self, subquery: Subquery, schema: &DFSchemaRef) -> Result<Subquery> {
         self.outer.push(Arc::clone(schema));
         let plan = self.plan(Arc::unwrap_or_clone(subquery.subquery));
@@ -253,7 +253,7 @@ fn is_aggregate(expr: &Expr) -> bool {
     }
 }
 
-/// The direct children of an expression, each replaced.
+/// Maps the direct children of an expression, without recursion.
 trait MapChildrenOnce: Sized {
     fn map_children_once(self, replace: impl FnMut(Self) -> Result<Self>) -> Result<Self>;
 }
@@ -264,7 +264,7 @@ impl MapChildrenOnce for Expr {
     }
 }
 
-/// A plan whose columns have these types.
+/// Converts a plan's columns to `types`, adding a projection if needed.
 fn typed(plan: Arc<LogicalPlan>, types: &[DataType]) -> Result<Arc<LogicalPlan>> {
     let schema = Arc::clone(plan.schema());
     let same = schema.fields().iter().zip(types).all(|(field, wanted)| field.data_type() == wanted);
@@ -295,11 +295,11 @@ fn common_types(plans: &[&Arc<LogicalPlan>]) -> Vec<DataType> {
     types
 }
 
-/// A column of a union holds what each of its parts has there.
+/// Converts all inputs of a union to common column types.
 fn merged_union(union: Union) -> Result<LogicalPlan> {
     let types = common_types(&union.inputs.iter().collect::<Vec<_>>());
     let inputs = union.inputs.into_iter().map(|input| typed(input, &types)).collect::<Result<Vec<_>>>()?;
-    // Computed anew: DataFusion would keep the types that there were.
+    // Rebuild the node, because DataFusion would otherwise keep the old column types.
     Union::try_new(inputs).map(LogicalPlan::Union)
 }
 
@@ -312,8 +312,8 @@ fn typed_recursion(recursive: RecursiveQuery) -> Result<LogicalPlan> {
     Ok(LogicalPlan::RecursiveQuery(RecursiveQuery { static_term, recursive_term, ..recursive }))
 }
 
-/// The result as its reader gets it: a condition is a number, JSON and times of day are text, no digit is hidden. A column of a table that is
-/// BOOLEAN stays so.
+/// Converts the result to the types that clients see: conditions become integers, JSON and TIME become text, and hidden
+/// digits are dropped. BOOLEAN table columns keep their type.
 pub(crate) fn shown(plan: LogicalPlan) -> Result<LogicalPlan> {
     let schema = Arc::clone(plan.schema());
     let wanted = |field: &Field| match Type::from(field.data_type()) {
