@@ -50,11 +50,11 @@ pub async fn read_counter(client: &Client, id: &str) -> Result<i64, Error> {
 /// # Errors
 /// Fails if the statement succeeds or returns a different error.
 pub async fn no_quorum_error(client: &Client, sql: &str) -> anyhow::Result<String> {
-    let told = until("a replica tells that there is no majority", async || match client.query(sql).await {
+    let result = until("a replica tells that there is no majority", async || match client.query(sql).await {
         Err(Error::OutcomeUnknown { .. }) => None,
         other => Some(other),
     });
-    match told.await? {
+    match result.await? {
         Err(error @ Error::Deadline { .. }) => Ok(error.to_string()),
         other => bail!("{sql}: {other:?}"),
     }

@@ -24,7 +24,7 @@ const REPORT: &str = "report.json";
 const SUMMARY: &str = "report.md";
 
 /// Length limit for the evidence shown for a detected bug.
-const BY_CHARS: usize = 160;
+const EVIDENCE_CHARS_MAX: usize = 160;
 
 /// Inject faults into clusters of real processes and check the client histories.
 #[derive(Debug, Parser)]
@@ -107,7 +107,7 @@ fn main() -> anyhow::Result<ExitCode> {
             if let Some(code) = enter_sandbox(&scenarios)? {
                 return Ok(code);
             }
-            tokio::runtime::Runtime::new()?.block_on(hunt(&bugs, seed))?
+            tokio::runtime::Runtime::new()?.block_on(detect_bugs(&bugs, seed))?
         }
         Command::List => {
             for scenario in ALL {
@@ -116,7 +116,7 @@ fn main() -> anyhow::Result<ExitCode> {
                     false => scenario.unavailable(),
                 };
                 let cannot = why.map(|why| format!(" (not here: {why})")).unwrap_or_default();
-                say(&format!("{:18} {}{cannot}", scenario.name, scenario.about))?;
+                print_stdout(&format!("{:18} {}{cannot}", scenario.name, scenario.about))?;
             }
             true
         }
@@ -160,7 +160,7 @@ fn bugs(names: &[String]) -> anyhow::Result<Vec<&'static Planted>> {
 }
 
 /// Tries to detect each planted bug, after a control run of its scenario without the bug.
-async fn hunt(bugs: &[&'static Planted], seed: u64) -> anyhow::Result<bool> {
+async fn detect_bugs(bugs: &[&'static Planted], seed: u64) -> anyhow::Result<bool> {
     let mut controlled = Vec::new();
     let mut lines =
         vec!["| planted | scenario | within s | found after s | by |".to_owned(), "|---|---|---|---|---|".to_owned()];
@@ -177,10 +177,10 @@ async fn hunt(bugs: &[&'static Planted], seed: u64) -> anyhow::Result<bool> {
         }
         print_line(&format!("{} in {}", planted.bug, planted.scenario));
         looked_for += 1;
-        let (after, by) = match planted.hunt(seed).await? {
+        let (after, by) = match planted.detect(seed).await? {
             Some(caught) => {
                 found += 1;
-                let by: String = caught.by.chars().take(BY_CHARS).collect();
+                let by: String = caught.by.chars().take(EVIDENCE_CHARS_MAX).collect();
                 (format!("{:.0}", caught.after.as_secs_f64()), by.replace('|', "/").replace('\n', " "))
             }
             None => ("**not found**".to_owned(), String::new()),
@@ -190,7 +190,7 @@ async fn hunt(bugs: &[&'static Planted], seed: u64) -> anyhow::Result<bool> {
         lines.push(format!("| {} | {} | {within} | {after} | {by} |", planted.bug, planted.scenario));
     }
     lines.push(format!("\n{found} of {looked_for} found"));
-    say(&lines.join("\n"))?;
+    print_stdout(&lines.join("\n"))?;
     Ok(found == looked_for && looked_for > 0)
 }
 
@@ -218,23 +218,23 @@ impl Runs {
     async fn run(&self, scenarios: &[&'static Scenario], minutes: f64, seed: u64) -> anyhow::Result<bool> {
         let started = Instant::now();
         let time = Duration::from_secs_f64(60.0 * minutes);
-        let mut can = Vec::new();
+        let mut runnable = Vec::new();
         // Skipped scenarios and the reasons, for the report.
         let mut not_run = Vec::new();
         for scenario in scenarios {
             let unsecured = || self.secured.then(|| scenario.unavailable_secured()).flatten();
             match scenario.unavailable().or_else(unsecured) {
-                None => can.push(*scenario),
+                None => runnable.push(*scenario),
                 Some(why) => not_run.push(format!("not run: {}: {why}", scenario.name)),
             }
         }
         not_run.iter().for_each(|line| print_line(line));
-        anyhow::ensure!(!can.is_empty(), "no scenario can run here");
-        let each = Duration::from_secs(self.seconds).min(time / can.len() as u32).max(Duration::from_secs(3));
+        anyhow::ensure!(!runnable.is_empty(), "no scenario can run here");
+        let each = Duration::from_secs(self.seconds).min(time / runnable.len() as u32).max(Duration::from_secs(3));
         let mut good = true;
         let mut reports = Vec::new();
-        for (number, scenario) in can.iter().cycle().enumerate() {
-            if number >= can.len() && started.elapsed() >= time {
+        for (number, scenario) in runnable.iter().cycle().enumerate() {
+            if number >= runnable.len() && started.elapsed() >= time {
                 break;
             }
             let seed = seed + number as u64;
@@ -258,7 +258,7 @@ impl Runs {
             std::fs::create_dir_all(&self.out)?;
             std::fs::write(self.out.join(SUMMARY), summary(&reports, &not_run))?;
         }
-        say(summary(&reports, &not_run).trim_end())?;
+        print_stdout(summary(&reports, &not_run).trim_end())?;
         Ok(good)
     }
 
@@ -284,7 +284,7 @@ fn summary(reports: &[Report], not_run: &[String]) -> String {
     not_run.iter().fold(run_report::markdown(reports), |text, line| text + "\n" + line + "\n")
 }
 
-fn say(line: &str) -> std::io::Result<()> {
+fn print_stdout(line: &str) -> std::io::Result<()> {
     writeln!(std::io::stdout(), "{line}")
 }
 
@@ -300,11 +300,11 @@ fn check_again(dir: &Path) -> anyhow::Result<bool> {
         reports.push(report);
         if dir.join(HISTORY).is_file() {
             let verdict = checker::check(&op_log::load(&dir.join(HISTORY))?);
-            say(&format!("{}: {verdict}", dir.file_name().unwrap_or_default().to_string_lossy()))?;
+            print_stdout(&format!("{}: {verdict}", dir.file_name().unwrap_or_default().to_string_lossy()))?;
             good &= verdict == Verdict::Valid;
         }
     }
     anyhow::ensure!(!reports.is_empty(), "{} has no reports; `run --out` writes some", dir.display());
-    say(run_report::markdown(&reports).trim_end())?;
+    print_stdout(run_report::markdown(&reports).trim_end())?;
     Ok(good)
 }

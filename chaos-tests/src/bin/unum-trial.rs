@@ -12,7 +12,7 @@ use clap::{Parser, Subcommand};
 use unum_chaos_tests::harness::host::print_line;
 use unum_chaos_tests::sql_diff;
 use unum_chaos_tests::sql_diff::generate::Kind;
-use unum_chaos_tests::sql_diff::runner::{Runner, Word};
+use unum_chaos_tests::sql_diff::runner::{Reference, Runner};
 use unum_chaos_tests::sql_diff::{corpus, mariadb};
 use unum_chaos_tests::trials::{ALL, Case, Trial};
 
@@ -104,15 +104,15 @@ impl Judge {
         }
         let mut runner = Runner::open(&self.unumd, self.nodes as usize).await?;
         if let Some(socket) = &self.mysql {
-            let word = if self.mysql_alone { Word::MySql } else { Word::MariaDb };
-            runner.call(socket, word, self.nodes as usize).await?;
+            let reference = if self.mysql_alone { Reference::MySql } else { Reference::MariaDb };
+            runner.add_mysql(socket, reference, self.nodes as usize).await?;
         }
         if let Some(path) = &self.corpus {
             return self.run_corpus(&runner, path).await;
         }
         if let Some(path) = &self.ask {
             for sql in std::fs::read_to_string(path)?.lines().filter(|line| !line.trim().is_empty()) {
-                say(&runner.both(sql).await?)?;
+                print_stdout(&runner.format_responses(sql).await?)?;
             }
             return Ok(ExitCode::SUCCESS);
         }
@@ -122,15 +122,15 @@ impl Judge {
             JudgedKind::Matrix => {
                 let matrix = sql_diff::matrix::run(&runner, self.seed).await?;
                 self.write(&matrix.text)?;
-                say(&matrix.summary())?;
+                print_stdout(&matrix.summary())?;
                 return Ok(if matrix.broken() == 0 { ExitCode::SUCCESS } else { ExitCode::from(EXIT_VIOLATION) });
             }
         };
         let report = sql_diff::run(&runner, &sql_diff::Options { cases: self.cases, seed: self.seed, kind }).await?;
         self.write(&report.text())?;
-        say(&report.counts.to_string())?;
-        let is_kept = report.counts.wrong + report.counts.broken == 0;
-        Ok(if is_kept { ExitCode::SUCCESS } else { ExitCode::from(EXIT_VIOLATION) })
+        print_stdout(&report.counts.to_string())?;
+        let passed = report.counts.wrong + report.counts.broken == 0;
+        Ok(if passed { ExitCode::SUCCESS } else { ExitCode::from(EXIT_VIOLATION) })
     }
 
     async fn run_corpus(&self, runner: &Runner, path: &std::path::Path) -> anyhow::Result<ExitCode> {
@@ -140,16 +140,16 @@ impl Judge {
             print_line(&format!("{}: {tally}", file.display()));
         }
         let refusals = tally.refusals.iter().map(|(why, count)| format!("{count} × refused: {why}"));
-        let lines: Vec<String> = tally.told.iter().cloned().chain(refusals).collect();
+        let lines: Vec<String> = tally.reported.iter().cloned().chain(refusals).collect();
         self.write(&format!("{tally}\n{}\n", lines.join("\n")))?;
-        say(&tally.to_string())?;
+        print_stdout(&tally.to_string())?;
         Ok(if tally.wrong == 0 { ExitCode::SUCCESS } else { ExitCode::from(EXIT_VIOLATION) })
     }
 
     fn write(&self, text: &str) -> std::io::Result<()> {
         match &self.report {
             Some(path) => std::fs::write(path, text),
-            None => say(text),
+            None => print_stdout(text),
         }
     }
 }
@@ -158,10 +158,10 @@ fn main() -> anyhow::Result<ExitCode> {
     match Args::parse().command {
         Command::List => {
             for trial in ALL {
-                say(&format!("{:10} {}", trial.name, trial.about))?;
+                print_stdout(&format!("{:10} {}", trial.name, trial.about))?;
                 for case in trial.cases {
                     let slice = if case.in_slice { "slice" } else { "" };
-                    say(&format!("  {:5} {:>5} s  {}", slice, case.limit.as_secs(), case.name))?;
+                    print_stdout(&format!("  {:5} {:>5} s  {}", slice, case.limit.as_secs(), case.name))?;
                 }
             }
             Ok(ExitCode::SUCCESS)
@@ -183,7 +183,10 @@ fn main() -> anyhow::Result<ExitCode> {
                 None => of.in_slice || !slice,
             };
             let tally = trial.run(wanted, seed, print_line);
-            say(&format!("{name}: {} passed, {} failed, {} skipped", tally.passed, tally.failed, tally.skipped))?;
+            print_stdout(&format!(
+                "{name}: {} passed, {} failed, {} skipped",
+                tally.passed, tally.failed, tally.skipped
+            ))?;
             Ok(match tally {
                 _ if tally.broken => ExitCode::from(EXIT_VIOLATION),
                 _ if tally.failed > 0 || (tally.passed == 0 && tally.skipped > 0) => ExitCode::FAILURE,
@@ -193,6 +196,6 @@ fn main() -> anyhow::Result<ExitCode> {
     }
 }
 
-fn say(line: &str) -> std::io::Result<()> {
+fn print_stdout(line: &str) -> std::io::Result<()> {
     writeln!(std::io::stdout(), "{line}")
 }

@@ -8,7 +8,7 @@ use rand::{Rng, SeedableRng};
 use tokio::task::JoinSet;
 
 use super::member::Member;
-use super::messages::{Append, Candidacy, Liar, Payload, Vote, encoded, snapshot_head};
+use super::messages::{Append, Forger, Payload, Vote, VoteRequest, encoded, snapshot_head};
 use crate::harness::cluster::Cluster;
 
 /// Maximum delay between forged messages to one replica.
@@ -16,12 +16,12 @@ const PAUSE_MAX: Duration = Duration::from_millis(20);
 
 /// Background tasks that send forged messages until stopped.
 #[derive(Debug)]
-pub struct Lies {
+pub struct Forgery {
     member: Arc<Member>,
     tasks: JoinSet<()>,
 }
 
-impl Lies {
+impl Forgery {
     /// Adds a voter that sends forged messages to all replicas, both as itself and impersonating others.
     pub async fn begin(cluster: &mut Cluster, seed: u64) -> anyhow::Result<Self> {
         let member = Arc::new(Member::join(cluster, true).await?);
@@ -31,9 +31,9 @@ impl Lies {
         for &to in &ids {
             for &from in ids.iter().filter(|from| **from != to).take(1).chain([&member.id]) {
                 // Skip a replica that has just died.
-                let Ok(liar) = member.speak(cluster, from, to).await else { continue };
+                let Ok(forger) = member.connect_as(cluster, from, to).await else { continue };
                 let random = SmallRng::seed_from_u64(seed ^ (to << 8) ^ from);
-                tasks.spawn(lie(Arc::clone(&member), liar, random));
+                tasks.spawn(send_forged_messages(Arc::clone(&member), forger, random));
             }
         }
         Ok(Self { member, tasks })
@@ -49,7 +49,7 @@ impl Lies {
     }
 }
 
-async fn lie(member: Arc<Member>, mut liar: Liar, mut random: SmallRng) {
+async fn send_forged_messages(member: Arc<Member>, mut forger: Forger, mut random: SmallRng) {
     loop {
         let (leader, (_, last)) = (member.leader(), member.last().unwrap_or_default());
         let known = leader.map_or(1, |leader| leader.term);
@@ -58,40 +58,40 @@ async fn lie(member: Arc<Member>, mut liar: Liar, mut random: SmallRng) {
             1 => known,
             _ => known + random.random_range(1..100),
         };
-        let vote = Vote { term, replica: liar.from, leads: true };
+        let vote = Vote { term, replica: forger.from, leads: true };
         let index = if random.random() { last + random.random_range(0..9) } else { random.random() };
-        if liar.from == member.id {
+        if forger.from == member.id {
             member.claim(vote);
         }
         // The response is irrelevant.
         let _ = match random.random_range(0..9) {
-            0 => liar.append(encoded(&Append::heartbeat(vote))).await,
+            0 => forger.append(encoded(&Append::heartbeat(vote))).await,
             1 => {
                 // Use an impossible term, because forged entries from a plausible leader are undetectable.
                 let vote = Vote { term: term | 1 << 50, ..vote };
                 let entries = vec![((term, index.wrapping_add(1)), Payload::Command(vec![1, 0, random.random()]))];
                 let append = Append { vote, after: Some((term, index)), entries, committed: Some((term, index)) };
-                liar.append(encoded(&append)).await
+                forger.append(encoded(&append)).await
             }
             2 | 3 => {
-                let candidacy = Candidacy {
+                let candidacy = VoteRequest {
                     vote: Vote { leads: false, ..vote },
                     last: Some((random.random_range(0..=term), random.random())),
                     transfer: random.random(),
                 };
-                liar.vote(encoded(&candidacy)).await
+                forger.vote(encoded(&candidacy)).await
             }
-            4 => liar.transfer(encoded(&(vote, liar.from, Some((term, index))))).await,
-            5 => liar.snapshot(Some(snapshot_head(vote, (term, index), &[liar.from])), vec![vec![3, 0, 0]]).await,
+            4 => forger.transfer(encoded(&(vote, forger.from, Some((term, index))))).await,
+            5 => forger.snapshot(Some(snapshot_head(vote, (term, index), &[forger.from])), vec![vec![3, 0, 0]]).await,
             6 => {
-                let before = liar.to_store;
-                liar.to_store = random.random();
-                let told = liar.append(encoded(&Append::heartbeat(vote))).await;
-                liar.to_store = before;
+                let before = forger.to_store;
+                forger.to_store = random.random();
+                let told = forger.append(encoded(&Append::heartbeat(vote))).await;
+                forger.to_store = before;
                 told
             }
-            7 => liar.report(last, random.random(), vec![(random.random_range(1..99), 1)]).await.map(drop),
-            _ => liar.propose((0..random.random_range(0..40)).map(|_| random.random()).collect()).await,
+            7 => forger.report(last, random.random(), vec![(random.random_range(1..99), 1)]).await.map(drop),
+            _ => forger.propose((0..random.random_range(0..40)).map(|_| random.random()).collect()).await,
         };
         tokio::time::sleep(PAUSE_MAX.mul_f64(random.random())).await;
     }

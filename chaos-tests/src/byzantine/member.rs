@@ -16,7 +16,7 @@ use unum_client::Change;
 use unum_proto::wire::replica_server::{Replica, ReplicaServer};
 use unum_proto::wire::{self, RaftMessage};
 
-use super::messages::{Append, Liar, LogId, Vote, decoded, encoded};
+use super::messages::{Append, Forger, LogId, Vote, decoded, encoded};
 use crate::harness::cluster::{Cluster, until};
 
 /// The ID of the member's nonexistent data directory.
@@ -31,12 +31,12 @@ pub struct Member {
     /// The member's replica ID.
     pub id: u64,
     cluster_id: u64,
-    heard: Heard,
+    peer: PeerService,
     server: JoinHandle<()>,
 }
 
 #[derive(Debug, Default)]
-struct Facts {
+struct Observed {
     leader: Option<Vote>,
     last: Option<LogId>,
     claimed: Option<Vote>,
@@ -45,15 +45,15 @@ struct Facts {
 
 /// State learned from incoming messages, shared by clones.
 #[derive(Debug, Clone, Default)]
-struct Heard {
+struct PeerService {
     id: u64,
     cluster_id: u64,
-    facts: Arc<Mutex<Facts>>,
+    observed: Arc<Mutex<Observed>>,
 }
 
-impl Heard {
-    fn facts(&self) -> MutexGuard<'_, Facts> {
-        self.facts.lock()
+impl PeerService {
+    fn observed(&self) -> MutexGuard<'_, Observed> {
+        self.observed.lock()
     }
 }
 
@@ -64,54 +64,56 @@ impl Member {
         let cluster_id = cluster.client_of_all()?.status().await?.cluster_id.context("the group is founded")?.get();
         let socket = TcpListener::bind("127.0.0.1:0").await?;
         let addr = socket.local_addr()?.to_string();
-        let heard = Heard { id, cluster_id, facts: Arc::default() };
-        let service = ReplicaServer::new(heard.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let peer = PeerService { id, cluster_id, observed: Arc::default() };
+        let service = ReplicaServer::new(peer.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let server = Server::builder().add_service(service).serve_with_incoming(TcpListenerStream::new(socket));
         let server = tokio::spawn(async move { drop(server.await) });
-        let member = Self { id, cluster_id, heard, server };
+        let member = Self { id, cluster_id, peer, server };
         let add = Change::add_member(id.into(), &addr)?;
-        ask(cluster, "the liar is taken in", add).await?;
-        until("the leader speaks to the liar", async || member.heard.facts().leader).await?;
+        change_membership(cluster, "the liar is taken in", add).await?;
+        until("the leader speaks to the liar", async || member.peer.observed().leader).await?;
         if votes {
-            ask(cluster, "the liar may vote", Change::PromoteMember { id: id.into(), force: false }).await?;
+            change_membership(cluster, "the liar may vote", Change::PromoteMember { id: id.into(), force: false })
+                .await?;
         }
         Ok(member)
     }
 
     /// Removes this member from the cluster.
     pub async fn leave(self, cluster: &Cluster) -> anyhow::Result<()> {
-        ask(cluster, "the liar is out", Change::RemoveMember { id: self.id.into(), force: false }).await
+        change_membership(cluster, "the liar is out", Change::RemoveMember { id: self.id.into(), force: false }).await
     }
 
     /// Connects to replica `to` as `from`, using the data directory IDs learned from the leader.
-    pub async fn speak(&self, cluster: &Cluster, from: u64, to: u64) -> anyhow::Result<Liar> {
+    pub async fn connect_as(&self, cluster: &Cluster, from: u64, to: u64) -> anyhow::Result<Forger> {
         let leader = self.leader().context("a leader has spoken")?;
         let at =
             |id: u64| cluster.members.iter().find(|member| member.id == id).map(|member| member.peer_addr.as_str());
-        let mut asking = Liar::at(at(leader.replica).context("its address")?, self.cluster_id, leader.replica).await?;
+        let mut asking =
+            Forger::at(at(leader.replica).context("its address")?, self.cluster_id, leader.replica).await?;
         (asking.from, asking.from_store) = (self.id, STORE);
         let mut stores: BTreeMap<u64, u64> = asking.report(0, 0, Vec::new()).await?.into_iter().collect();
-        stores.extend(self.heard.facts().stores.iter().map(|(id, store)| (*id, *store)));
+        stores.extend(self.peer.observed().stores.iter().map(|(id, store)| (*id, *store)));
         stores.insert(self.id, STORE);
-        let mut liar = Liar::at(at(to).context("an address")?, self.cluster_id, to).await?;
-        (liar.from, liar.from_store) = (from, stores.get(&from).copied().unwrap_or(STORE));
-        liar.to_store = stores.get(&to).copied().unwrap_or(0);
-        Ok(liar)
+        let mut forger = Forger::at(at(to).context("an address")?, self.cluster_id, to).await?;
+        (forger.from, forger.from_store) = (from, stores.get(&from).copied().unwrap_or(STORE));
+        forger.to_store = stores.get(&to).copied().unwrap_or(0);
+        Ok(forger)
     }
 
     /// The vote of the most recently observed leader.
     pub fn leader(&self) -> Option<Vote> {
-        self.heard.facts().leader
+        self.peer.observed().leader
     }
 
     /// The ID of the last entry received from the leader.
     pub fn last(&self) -> Option<LogId> {
-        self.heard.facts().last
+        self.peer.observed().last
     }
 
     /// Makes the member claim leadership in later responses.
     pub fn claim(&self, vote: Vote) {
-        self.heard.facts().claimed = Some(vote);
+        self.peer.observed().claimed = Some(vote);
     }
 }
 
@@ -121,7 +123,7 @@ impl Drop for Member {
     }
 }
 
-async fn ask(cluster: &Cluster, what: &str, change: Change) -> anyhow::Result<()> {
+async fn change_membership(cluster: &Cluster, what: &str, change: Change) -> anyhow::Result<()> {
     let client = cluster.client_of_all()?;
     let mut last = None;
     let done = until(what, async || match client.change(change.clone()).await {
@@ -138,7 +140,7 @@ async fn ask(cluster: &Cluster, what: &str, change: Change) -> anyhow::Result<()
 
 type Reply<T> = Result<Response<T>, Status>;
 
-impl Heard {
+impl PeerService {
     fn answer(&self, body: &impl serde::Serialize) -> Reply<RaftMessage> {
         let Self { id, cluster_id, .. } = *self;
         let message =
@@ -155,17 +157,17 @@ impl Heard {
 }
 
 #[tonic::async_trait]
-impl Replica for Heard {
+impl Replica for PeerService {
     /// Acknowledges all entries without storing them.
     async fn append_entries(&self, request: Request<RaftMessage>) -> Reply<RaftMessage> {
         const SUCCESS: u32 = 0;
         let message = request.into_inner();
         let append: Append = decoded(&message.body).ok_or_else(|| Status::invalid_argument("no entries"))?;
-        let mut facts = self.facts();
-        facts.leader = Some(append.vote);
-        facts.last = append.entries.last().map(|(id, _)| *id).or(append.after).max(facts.last);
-        facts.stores.insert(message.from, message.from_store);
-        drop(facts);
+        let mut observed = self.observed();
+        observed.leader = Some(append.vote);
+        observed.last = append.entries.last().map(|(id, _)| *id).or(append.after).max(observed.last);
+        observed.stores.insert(message.from, message.from_store);
+        drop(observed);
         self.answer(&SUCCESS)
     }
 
@@ -219,7 +221,7 @@ impl Replica for Heard {
     }
 
     async fn promised(&self, _: Request<wire::PromisedRequest>) -> Reply<wire::PromisedReply> {
-        let claimed = self.facts().claimed;
+        let claimed = self.observed().claimed;
         let (term, replica) = claimed.map_or((0, 0), |vote| (vote.term, vote.replica));
         Ok(Response::new(wire::PromisedReply { term, replica }))
     }

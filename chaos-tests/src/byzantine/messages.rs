@@ -73,7 +73,7 @@ impl Append {
 
 /// A RequestVote message.
 #[derive(Debug, Clone, Serialize)]
-pub struct Candidacy {
+pub struct VoteRequest {
     /// The candidate's vote.
     pub vote: Vote,
     /// The ID of the candidate's last log entry.
@@ -101,7 +101,7 @@ pub(super) fn decoded<T: for<'de> Deserialize<'de>>(body: &[u8]) -> Option<T> {
 
 /// A connection that sends forged messages to one replica.
 #[derive(Debug, Clone)]
-pub struct Liar {
+pub struct Forger {
     client: ReplicaClient<Channel>,
     cluster_id: u64,
     to: u64,
@@ -113,7 +113,7 @@ pub struct Liar {
     pub to_store: u64,
 }
 
-impl Liar {
+impl Forger {
     /// Connects to a replica. The caller then sets the sender and data directory IDs.
     pub async fn at(addr: &str, cluster_id: u64, to: u64) -> anyhow::Result<Self> {
         // Connecting to a paused replica blocks once its accept backlog is full.
@@ -129,25 +129,25 @@ impl Liar {
     /// Sends log entries, a heartbeat, or any bytes in their place.
     pub async fn append(&mut self, body: Vec<u8>) -> Result<(), Status> {
         let message = self.message(body);
-        answered(self.client.append_entries(message)).await
+        await_reply(self.client.append_entries(message)).await
     }
 
     /// Sends a vote request.
     pub async fn vote(&mut self, body: Vec<u8>) -> Result<(), Status> {
         let message = self.message(body);
-        answered(self.client.vote(message)).await
+        await_reply(self.client.vote(message)).await
     }
 
     /// Sends a pre-vote request.
     pub async fn pre_vote(&mut self, body: Vec<u8>) -> Result<(), Status> {
         let message = self.message(body);
-        answered(self.client.pre_vote(message)).await
+        await_reply(self.client.pre_vote(message)).await
     }
 
     /// Sends a leadership transfer request.
     pub async fn transfer(&mut self, body: Vec<u8>) -> Result<(), Status> {
         let message = self.message(body);
-        answered(self.client.transfer_leader(message)).await
+        await_reply(self.client.transfer_leader(message)).await
     }
 
     /// Sends a Raft snapshot as an optional header followed by chunks.
@@ -158,7 +158,7 @@ impl Liar {
             head.map(|body| SnapshotPiece { message: Some(self.message(body)), part, ..SnapshotPiece::default() });
         let piece = |data: Vec<u8>| SnapshotPiece { crc32: crc32fast::hash(&data), data, ..SnapshotPiece::default() };
         let pieces: Vec<_> = head.into_iter().chain(pieces.into_iter().map(piece)).collect();
-        answered(self.client.install_snapshot(tokio_stream::iter(pieces))).await
+        await_reply(self.client.install_snapshot(tokio_stream::iter(pieces))).await
     }
 
     /// Reports a state hash and data directory IDs. Returns the IDs that the receiver knows.
@@ -189,19 +189,19 @@ impl Liar {
             to: 0,
         };
         // A paused replica never responds.
-        let told = tokio::time::timeout(REQUEST_TIMEOUT, self.client.report(request)).await;
-        let told = told.map_err(|_| Status::deadline_exceeded("no answer"))??.into_inner().stores;
-        Ok(told.into_iter().map(|known| (known.replica, known.store)).collect())
+        let reply = tokio::time::timeout(REQUEST_TIMEOUT, self.client.report(request)).await;
+        let reply = reply.map_err(|_| Status::deadline_exceeded("no answer"))??.into_inner().stores;
+        Ok(reply.into_iter().map(|known| (known.replica, known.store)).collect())
     }
 
     /// Proposes raw bytes as a command.
     pub async fn propose(&mut self, command: Vec<u8>) -> Result<(), Status> {
         let request = wire::ProposeRequest { cluster_id: self.cluster_id, command };
-        answered(self.client.propose(request)).await
+        await_reply(self.client.propose(request)).await
     }
 }
 
-async fn answered<T>(sent: impl Future<Output = Result<T, Status>>) -> Result<(), Status> {
+async fn await_reply<T>(sent: impl Future<Output = Result<T, Status>>) -> Result<(), Status> {
     let answer = tokio::time::timeout(REQUEST_TIMEOUT, sent).await;
     let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))?.map(drop);
     if let Err(status) = &answer {

@@ -7,6 +7,6 @@ mod forgery;
 mod member;
 mod messages;
 
-pub use forgery::Lies;
+pub use forgery::Forgery;
 pub use member::Member;
-pub use messages::{Append, Candidacy, Liar, LogId, Payload, Vote, encoded, snapshot_head};
+pub use messages::{Append, Forger, LogId, Payload, Vote, VoteRequest, encoded, snapshot_head};

@@ -2,7 +2,7 @@
 //!
 //! Each push writes the same value to two tables and includes the node's name in the row.
 
-use super::verdict::{Verdict, judged};
+use super::verdict::{Verdict, verdict_from};
 use crate::op_log::Operation;
 
 /// Checks that no read saw a partial push or another node's row.
@@ -18,7 +18,7 @@ pub fn check(history: &[Operation]) -> Verdict {
             }
         }
     }
-    judged(wrong)
+    verdict_from(wrong)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Compare-and-set checker: a change conditional on a revision succeeds only if no other change intervened. Later reads
 //! must see a successful change or a newer one.
 
-use super::verdict::{Verdict, judged};
+use super::verdict::{Verdict, verdict_from};
 use crate::op_log::{Action, Operation, Outcome};
 
 /// Checks that configuration changes neither conflict nor get lost.
@@ -33,7 +33,7 @@ pub fn check(history: &[Operation]) -> Verdict {
             wrong.push(format!("change {newest} was never made: {operation:?}"));
         }
     }
-    judged(wrong)
+    verdict_from(wrong)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::verdict::{Verdict, judged};
+use super::verdict::{Verdict, verdict_from};
 use crate::op_log::{Action, Operation};
 
 /// Checks that no push from a superseded epoch succeeded.
@@ -23,7 +23,7 @@ pub fn check(history: &[Operation]) -> Verdict {
             wrong.push(format!("epoch {newer} had pushed before {operation:?}"));
         }
     }
-    judged(wrong)
+    verdict_from(wrong)
 }
 
 #[cfg(test)]

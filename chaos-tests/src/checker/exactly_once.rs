@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::verdict::{Verdict, judged};
+use super::verdict::{Verdict, verdict_from};
 use crate::op_log::{Action, Operation};
 
 /// Checks that each push was applied at only one revision.
@@ -34,7 +34,7 @@ pub fn check(history: &[Operation]) -> Verdict {
             }
         }
     }
-    judged(wrong)
+    verdict_from(wrong)
 }
 
 #[cfg(test)]

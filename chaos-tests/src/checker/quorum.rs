@@ -1,7 +1,7 @@
 //! Quorum checker: no write is acknowledged and no linearizable read is served while the cluster has no quorum, or by a
 //! replica that is partitioned from the quorum.
 
-use super::verdict::{Verdict, judged};
+use super::verdict::{Verdict, verdict_from};
 use crate::op_log::{Action, Operation};
 
 /// Checks that no operation succeeded without a quorum.
@@ -30,7 +30,7 @@ pub fn check(history: &[Operation]) -> Verdict {
             }
         }
     }
-    judged(wrong)
+    verdict_from(wrong)
 }
 
 #[cfg(test)]

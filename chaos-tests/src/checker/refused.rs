@@ -10,22 +10,22 @@
 
 use std::collections::BTreeMap;
 
-use super::verdict::{Verdict, judged};
+use super::verdict::{Verdict, verdict_from};
 use crate::op_log::{Action, Operation, Outcome};
 
 /// Checks that every rejection has a legitimate cause.
 pub fn check(history: &[Operation]) -> Verdict {
-    let past = Past::of(history);
+    let past = OperationIndex::of(history);
     let wrong = history.iter().filter(|operation| match operation.outcome {
         Outcome::Refused { end_us, ref why } => !past.excuses(operation, end_us, why),
         _ => false,
     });
-    judged(wrong.map(|operation| format!("refused: {operation:?}")).collect())
+    verdict_from(wrong.map(|operation| format!("refused: {operation:?}")).collect())
 }
 
 /// An index of operations. Each may have taken effect at any time after its invocation.
 #[derive(Debug, Default)]
-struct Past<'a> {
+struct OperationIndex<'a> {
     /// The invocation time of the first push, by node and epoch.
     epochs: BTreeMap<u32, BTreeMap<u32, u64>>,
     /// The invocation time of each push, by node and value.
@@ -38,7 +38,7 @@ struct Past<'a> {
     tables_since: Option<u64>,
 }
 
-impl<'a> Past<'a> {
+impl<'a> OperationIndex<'a> {
     fn of(history: &'a [Operation]) -> Self {
         let mut past = Self::default();
         for operation in history {

@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 
 use super::graph::Graph;
-use super::verdict::{SHOWN_MAX, Verdict, judged};
+use super::verdict::{SHOWN_MAX, Verdict, verdict_from};
 use crate::op_log::{Action, Operation, Outcome};
 use crate::workload::is_removable;
 
@@ -25,7 +25,7 @@ pub fn check(history: &[Operation]) -> Verdict {
     };
     let wrong = seen_and_not_written(history, &writes);
     if !wrong.is_empty() {
-        return judged(wrong);
+        return verdict_from(wrong);
     }
     match graph(history, &writes).cycle() {
         None => Verdict::Valid,

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::verdict::{Verdict, judged};
+use super::verdict::{Verdict, verdict_from};
 use crate::op_log::{Action, Operation, Outcome};
 use crate::workload::is_removable;
 
@@ -44,7 +44,7 @@ pub fn check(history: &[Operation]) -> Verdict {
             }
         }
     }
-    judged(wrong)
+    verdict_from(wrong)
 }
 
 /// The incarnations by node and pushed value.

@@ -3,18 +3,18 @@
 
 use std::collections::BTreeMap;
 
-use super::verdict::{Verdict, judged};
+use super::verdict::{Verdict, verdict_from};
 use crate::op_log::{Action, Operation, Seen};
 
 /// Checks that revisions are monotonic and that each identifies one state.
 pub fn check(history: &[Operation]) -> Verdict {
-    let mut wrong = goes_back(history);
-    wrong.extend(differs(history));
-    judged(wrong)
+    let mut wrong = regressions(history);
+    wrong.extend(conflicting_reads(history));
+    verdict_from(wrong)
 }
 
 /// Finds reads below, and writes at or below, a revision that was returned before they began.
-fn goes_back(history: &[Operation]) -> Vec<String> {
+fn regressions(history: &[Operation]) -> Vec<String> {
     let mut ends: Vec<(u64, u64)> =
         history.iter().filter(|operation| !is_fault(operation)).filter_map(Operation::done).collect();
     ends.sort_unstable();
@@ -43,7 +43,7 @@ fn goes_back(history: &[Operation]) -> Vec<String> {
 }
 
 /// Reads at the same revision that saw different values of a node.
-fn differs(history: &[Operation]) -> Vec<String> {
+fn conflicting_reads(history: &[Operation]) -> Vec<String> {
     let mut known: BTreeMap<(u64, u32), u64> = BTreeMap::new();
     let mut wrong = Vec::new();
     for operation in history {

@@ -46,7 +46,7 @@ impl fmt::Display for Verdict {
 pub(super) const SHOWN_MAX: usize = 12;
 
 /// Converts a list of violations to a verdict.
-pub(super) fn judged(mut wrong: Vec<String>) -> Verdict {
+pub(super) fn verdict_from(mut wrong: Vec<String>) -> Verdict {
     wrong.truncate(SHOWN_MAX);
     if wrong.is_empty() { Verdict::Valid } else { Verdict::Invalid(wrong) }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::verdict::{Verdict, judged};
+use super::verdict::{Verdict, verdict_from};
 use crate::op_log::{Action, Operation, Outcome, RowChange};
 use crate::workload::is_removable;
 
@@ -35,7 +35,7 @@ impl Pushes {
 
 /// A watcher's result, accumulated from its batches.
 #[derive(Debug, Default)]
-struct Held {
+struct WatcherState {
     revision: u64,
     /// The multiplicity of each `(node, value)` row.
     rows: BTreeMap<(u32, u64), i64>,
@@ -43,7 +43,7 @@ struct Held {
     is_wrong: bool,
 }
 
-impl Held {
+impl WatcherState {
     fn apply(&mut self, changes: &[RowChange], revision: u64, pushes: &BTreeMap<u32, Pushes>) -> Result<(), String> {
         if revision < self.revision {
             return Err(format!("went back from revision {}", self.revision));
@@ -69,7 +69,7 @@ impl Held {
 /// Checks the changes that watches delivered against the pushes.
 pub fn check(history: &[Operation]) -> Verdict {
     let pushes = pushes(history);
-    let mut watches: BTreeMap<(u32, u64), Held> = BTreeMap::new();
+    let mut watches: BTreeMap<(u32, u64), WatcherState> = BTreeMap::new();
     let mut wrong = Vec::new();
     for operation in history {
         let (Action::Watch { changes }, Some((_, revision))) = (&operation.action, operation.done()) else { continue };
@@ -81,7 +81,7 @@ pub fn check(history: &[Operation]) -> Verdict {
             wrong.push(format!("a watch {why}: {operation:?}"));
         }
     }
-    judged(wrong)
+    verdict_from(wrong)
 }
 
 fn pushes(history: &[Operation]) -> BTreeMap<u32, Pushes> {

@@ -1,7 +1,7 @@
 //! Well-formedness checker: responses have no duplicate rows, rows of unrequested nodes, conflicting rows from one
 //! push, or missing fields.
 
-use super::verdict::{Verdict, judged};
+use super::verdict::{Verdict, verdict_from};
 use crate::op_log::{Operation, Outcome};
 
 /// Checks that no response was malformed.
@@ -10,7 +10,7 @@ pub fn check(history: &[Operation]) -> Verdict {
         Outcome::Nonsense { what } => Some(format!("answered with {what}: {operation:?}")),
         _ => None,
     });
-    judged(wrong.collect())
+    verdict_from(wrong.collect())
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::harness::cluster::{Cluster, Frozen, Process, WAIT_TIMEOUT, until, unt
 use crate::harness::host::ToolFailed;
 
 /// How long a replica may take to exit after sync failures are injected. It syncs constantly under load.
-const ENDS_WITHIN: Duration = Duration::from_secs(20);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The number of syncs that succeed before failures start.
 const GOOD_SYNCS: std::ops::Range<u32> = 5..60;
@@ -26,11 +26,11 @@ const ROUNDS: &str = "unum_storage_write_seconds_count";
 const FLIPPED: usize = 8;
 
 /// Simulates a simultaneous power cut: kills the replicas and keeps only the data that reached their devices.
-pub fn cut_power(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
+pub fn cut_power(cluster: &mut Cluster, targets: &[u64]) -> anyhow::Result<()> {
     // Hold the guard until all are killed, so that an error leaves no replica paused.
-    let stopped = pause(cluster, hit)?;
-    let images: Vec<_> = hit.iter().map(|id| cluster.disk(*id)?.copy()).collect::<anyhow::Result<_>>()?;
-    for (id, image) in hit.iter().zip(images) {
+    let stopped = pause(cluster, targets)?;
+    let images: Vec<_> = targets.iter().map(|id| cluster.disk(*id)?.copy()).collect::<anyhow::Result<_>>()?;
+    for (id, image) in targets.iter().zip(images) {
         cluster.kill(*id)?;
         cluster.disk_mut(*id)?.replace_by(image)?;
     }
@@ -39,9 +39,9 @@ pub fn cut_power(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
 }
 
 /// Copies the disk images of these replicas while all of them are paused.
-pub fn snapshot(cluster: &Cluster, hit: &[u64]) -> anyhow::Result<Vec<(u64, PathBuf)>> {
-    let _stopped = pause(cluster, hit)?;
-    hit.iter().map(|id| Ok((*id, cluster.disk(*id)?.copy()?))).collect()
+pub fn snapshot(cluster: &Cluster, targets: &[u64]) -> anyhow::Result<Vec<(u64, PathBuf)>> {
+    let _stopped = pause(cluster, targets)?;
+    targets.iter().map(|id| Ok((*id, cluster.disk(*id)?.copy()?))).collect()
 }
 
 /// Restarts replicas from earlier disk images.
@@ -56,20 +56,20 @@ pub fn roll_back(cluster: &mut Cluster, snapshots: Vec<(u64, PathBuf)>) -> anyho
 
 /// Fails every sync after a random count, and expects each replica to exit. A single failure might hit only a
 /// compaction.
-pub async fn fail_sync(cluster: &mut Cluster, hit: &[u64], random: &mut SmallRng) -> anyhow::Result<()> {
-    for id in hit {
+pub async fn fail_sync(cluster: &mut Cluster, targets: &[u64], random: &mut SmallRng) -> anyhow::Result<()> {
+    for id in targets {
         let inject = format!("inject=fdatasync:error=EIO:when={}+", random.random_range(GOOD_SYNCS));
         let _tracer = Tracer::attach(cluster, *id, &inject).await?;
-        let (code, log) = cluster.wait_until_ended_within(*id, ENDS_WITHIN).await?;
+        let (code, log) = cluster.wait_until_ended_within(*id, EXIT_TIMEOUT).await?;
         anyhow::ensure!(code == Some(1), "replica {id} ended with {code:?} after a failed sync:\n{log}");
     }
     Ok(())
 }
 
 /// Delays every sync of these replicas by `time`.
-pub async fn hold_syncs(cluster: &Cluster, hit: &[u64], time: Duration) -> anyhow::Result<Vec<Tracer>> {
+pub async fn hold_syncs(cluster: &Cluster, targets: &[u64], time: Duration) -> anyhow::Result<Vec<Tracer>> {
     let (mut tracers, inject) = (Vec::new(), format!("inject=fdatasync:delay_enter={}", time.as_micros()));
-    for id in hit {
+    for id in targets {
         tracers.push(Tracer::attach(cluster, *id, &inject).await?);
     }
     Ok(tracers)
@@ -142,7 +142,7 @@ impl Drop for Ballast {
 }
 
 /// Fills the disks until `left` bytes are free: too few to accept pushes, but enough for other writes.
-pub fn fill_to(cluster: &Cluster, hit: &[u64], left: u64) -> anyhow::Result<Vec<Ballast>> {
+pub fn fill_to(cluster: &Cluster, targets: &[u64], left: u64) -> anyhow::Result<Vec<Ballast>> {
     let fill = |id: &u64| {
         let dir = cluster.disk(*id)?.dir();
         let stat = rustix::fs::statvfs(dir)?;
@@ -157,13 +157,13 @@ pub fn fill_to(cluster: &Cluster, hit: &[u64], left: u64) -> anyhow::Result<Vec<
         )?;
         Ok(file)
     };
-    hit.iter().map(fill).collect()
+    targets.iter().map(fill).collect()
 }
 
 /// Fills the disks of these replicas to the last block.
-pub fn fill(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<Vec<Ballast>> {
+pub fn fill(cluster: &mut Cluster, targets: &[u64]) -> anyhow::Result<Vec<Ballast>> {
     let mut all = Vec::new();
-    for id in hit {
+    for id in targets {
         let path = cluster.disk(*id)?.dir().join("ballast");
         let mut file = std::fs::File::create(&path)?;
         all.push(Ballast(path));
@@ -175,7 +175,7 @@ pub fn fill(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<Vec<Ballast>> 
 
 /// After a full disk, waits until the replica either writes again or exits, and restarts it if it exits. A replica
 /// makes no further write after a failed one.
-pub async fn start_if_it_ends(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
+pub async fn restart_if_exited(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
     let mut before = None;
     let what = format!("replica {id}, which has room again, writes or ends");
     let ended = until(&what, async || match cluster.ended(id) {
@@ -193,8 +193,8 @@ pub async fn start_if_it_ends(cluster: &mut Cluster, id: u64) -> anyhow::Result<
 }
 
 /// Freezes the file systems of these replicas.
-pub fn freeze(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<Vec<Frozen>> {
-    let frozen: Vec<Frozen> = hit.iter().map(|id| cluster.disk(*id)?.freeze()).collect::<anyhow::Result<_>>()?;
+pub fn freeze(cluster: &mut Cluster, targets: &[u64]) -> anyhow::Result<Vec<Frozen>> {
+    let frozen: Vec<Frozen> = targets.iter().map(|id| cluster.disk(*id)?.freeze()).collect::<anyhow::Result<_>>()?;
     Ok(frozen)
 }
 
@@ -220,7 +220,7 @@ pub async fn flip_bits(cluster: &mut Cluster, id: u64, random: &mut SmallRng) ->
     drop(file);
     cluster.spawn(id)?;
     // Wait until the replica responds or exits.
-    let came_up = until_in(ENDS_WITHIN, "it answers or ends", async || match cluster.ended(id) {
+    let came_up = until_in(EXIT_TIMEOUT, "it answers or ends", async || match cluster.ended(id) {
         Ok(Some((code, log))) => Some(Err((code, log))),
         _ => cluster.answers(id).await.then_some(Ok(())),
     })

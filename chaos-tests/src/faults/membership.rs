@@ -10,7 +10,7 @@ use crate::harness::cluster::{Cluster, WAIT_TIMEOUT, until};
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a removed replica may take to exit.
-const ENDS_WITHIN: Duration = Duration::from_secs(10);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Retries a membership change until it takes effect. Checks before each attempt, because an earlier outcome may be
 /// unknown.
@@ -86,7 +86,7 @@ pub async fn replace(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
 }
 
 /// Atomically replaces a voter with a temporary replica, then replaces that with a new replica at the original address.
-pub async fn give_vote(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
+pub async fn replace_voter(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
     cluster.choose_join_target().await?;
     let guest = cluster.next_id();
     cluster.join(guest)?;
@@ -103,7 +103,7 @@ pub async fn give_vote(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
 async fn replaced_by(cluster: &mut Cluster, old: u64, new: u64) -> anyhow::Result<()> {
     change(cluster, Change::ReplaceMember { old: old.into(), new: new.into(), force: false }).await?;
     // The replaced replica exits by itself, unless another fault keeps it from learning of its removal.
-    match cluster.wait_until_ended_within(old, ENDS_WITHIN).await {
+    match cluster.wait_until_ended_within(old, EXIT_TIMEOUT).await {
         Ok((code, log)) => {
             anyhow::ensure!(code == Some(78), "replica {old} was replaced and ended with {code:?}:\n{log}")
         }
@@ -113,7 +113,7 @@ async fn replaced_by(cluster: &mut Cluster, old: u64, new: u64) -> anyhow::Resul
 }
 
 /// Transfers leadership to the most up-to-date voter. A rejection or unknown outcome is returned as the inner error.
-pub async fn transfer_lead(cluster: &Cluster) -> anyhow::Result<Result<(), String>> {
+pub async fn transfer_leadership(cluster: &Cluster) -> anyhow::Result<Result<(), String>> {
     let client = cluster.client_of_all()?.with_timeout(WAIT_TIMEOUT);
     match client.change(Change::TransferLeader { to: None }).await {
         Ok(_) => Ok(Ok(())),
@@ -124,8 +124,8 @@ pub async fn transfer_lead(cluster: &Cluster) -> anyhow::Result<Result<(), Strin
 }
 
 /// Moves the wall clocks of these replicas.
-pub fn move_clocks(cluster: &Cluster, hit: &[u64], minutes: i32) -> anyhow::Result<()> {
-    for id in hit {
+pub fn move_clocks(cluster: &Cluster, targets: &[u64], minutes: i32) -> anyhow::Result<()> {
+    for id in targets {
         cluster.set_clock(*id, minutes)?;
     }
     Ok(())

@@ -26,7 +26,7 @@ use rand::Rng;
 use rand::rngs::SmallRng;
 pub use target::Target;
 
-use crate::byzantine::Lies;
+use crate::byzantine::Forgery;
 use crate::harness::cluster::{Cluster, Filter, Frozen};
 
 /// The delay added to each slow sync.
@@ -36,7 +36,7 @@ const SLOW_SYNC: Duration = Duration::from_millis(200);
 const SCARCE_BYTES: u64 = 8 * 1024 * 1024;
 
 /// The fault that recovers into a new cluster, to which clients must be switched explicitly.
-pub const BEGIN_ANEW: &str = "new group from what is left";
+pub const RECOVERY: &str = "new group from what is left";
 
 /// The subsystem that a fault affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,7 +69,7 @@ pub enum Fault {
     /// Delays and reorders a replica's packets by up to this many milliseconds.
     Delay(Target, u16),
     /// Limits a replica's outbound bandwidth, in kbit/s.
-    Narrow(Target, u32),
+    Throttle(Target, u32),
     /// A power cut, which loses all unsynced writes.
     PowerCut(Target),
     /// Restarts a replica from a disk snapshot taken when the fault began.
@@ -93,11 +93,11 @@ pub enum Fault {
     /// Removes and wipes a replica, then adds one with a new ID at the same address.
     Replace(Target),
     /// A new replica atomically replaces a voter, which may be down.
-    GiveVote(Target),
+    ReplaceVoter(Target),
     /// A replica restarts with its old ID and an empty data directory, and is then replaced.
     ReturnEmpty(Target),
     /// All replicas are killed, one loses its data, and a new cluster is recovered from the others.
-    BeginAnew,
+    Recover,
     /// A recovered cluster replaces the old one, whose majority then returns.
     OldMajorityReturns,
     /// Copies of running replicas are started at other addresses.
@@ -106,9 +106,9 @@ pub enum Fault {
     /// kbit/s.
     CatchUp(Target, u32),
     /// Transfers leadership to another voter.
-    TransferLead,
+    TransferLeadership,
     /// A Byzantine voter joins, sends forged messages and leaves.
-    Lie,
+    Byzantine,
 }
 
 impl Fault {
@@ -122,7 +122,7 @@ impl Fault {
             Self::Flap(_) => "flapping partition",
             Self::Loss(..) => "packet loss",
             Self::Delay(..) => "delay and reordering",
-            Self::Narrow(..) => "narrow link",
+            Self::Throttle(..) => "narrow link",
             Self::PowerCut(_) => "power cut",
             Self::RollBack(_) => "rollback",
             Self::SyncFails(_) => "failing sync",
@@ -134,31 +134,34 @@ impl Fault {
             Self::Clock(..) => "clock jump",
             Self::JoinAndLeave => "join, promote, leave",
             Self::Replace(_) => "replace",
-            Self::GiveVote(_) => "replace in one step",
+            Self::ReplaceVoter(_) => "replace in one step",
             Self::ReturnEmpty(_) => "return without its directory",
-            Self::BeginAnew | Self::OldMajorityReturns => BEGIN_ANEW,
+            Self::Recover | Self::OldMajorityReturns => RECOVERY,
             Self::Clone(_) => "clone",
             Self::CatchUp(..) => "raft snapshot over a narrow link",
-            Self::TransferLead => "transfer of the lead",
-            Self::Lie => "a member that lies",
+            Self::TransferLeadership => "transfer of the lead",
+            Self::Byzantine => "a member that lies",
         }
     }
 
     /// Faults of the same group never overlap. Concurrent faults start in group order.
     pub fn group(self) -> Group {
         match self {
-            Self::Cut(_) | Self::Flap(_) | Self::Loss(..) | Self::Delay(..) | Self::Narrow(..) | Self::CatchUp(..) => {
-                Group::Network
-            }
+            Self::Cut(_)
+            | Self::Flap(_)
+            | Self::Loss(..)
+            | Self::Delay(..)
+            | Self::Throttle(..)
+            | Self::CatchUp(..) => Group::Network,
             Self::Clock(..) => Group::Clock,
             Self::JoinAndLeave
             | Self::Replace(_)
-            | Self::GiveVote(_)
+            | Self::ReplaceVoter(_)
             | Self::ReturnEmpty(_)
-            | Self::BeginAnew
+            | Self::Recover
             | Self::OldMajorityReturns
-            | Self::TransferLead
-            | Self::Lie => Group::Members,
+            | Self::TransferLeadership
+            | Self::Byzantine => Group::Members,
             _ => Group::Replica,
         }
     }
@@ -174,78 +177,80 @@ impl Fault {
         random: &mut SmallRng,
     ) -> anyhow::Result<Installed> {
         // A replacement at an isolated replica's address would be isolated too, and could not join.
-        let spared = if matches!(self, Self::Replace(_) | Self::GiveVote(_)) { cut_off } else { &[] };
-        let Some(hit) = self.target().choose(cluster, spared, random).await else {
+        let spared = if matches!(self, Self::Replace(_) | Self::ReplaceVoter(_)) { cut_off } else { &[] };
+        let Some(targets) = self.target().choose(cluster, spared, random).await else {
             return Ok(Installed::Skipped(format!("there was no {}", self.target())));
         };
         let mut cut_off = Vec::new();
         let undo = match self {
             Self::Kill(_) => {
-                process::kill(cluster, &hit)?;
-                Undo::Start(hit)
+                process::kill(cluster, &targets)?;
+                Undo::Start(targets)
             }
-            Self::Pause(_) => Undo::Continue(process::pause(cluster, &hit)?),
+            Self::Pause(_) => Undo::Continue(process::pause(cluster, &targets)?),
             Self::Restart(_) => {
-                process::restart(cluster, &hit)?;
+                process::restart(cluster, &targets)?;
                 Undo::Nothing
             }
             Self::Cut(link) => {
-                cut_off = link.cut_off(cluster, hit[0]);
-                Undo::Filters(network::cut(cluster, link, hit[0])?)
+                cut_off = link.cut_off(cluster, targets[0]);
+                Undo::Filters(network::cut(cluster, link, targets[0])?)
             }
-            Self::Flap(link) => Undo::Network(vec![network::flap(cluster, link, hit[0], random.random())?]),
-            Self::Loss(_, percent) => Undo::Filters(network::lose(cluster, &hit, percent)?),
-            Self::Delay(_, ms) => Undo::Network(network::delay(cluster, &hit, ms, random.random()).await?),
-            Self::Narrow(_, kbit) => Undo::Network(network::narrow(cluster, &hit, kbit)?),
+            Self::Flap(link) => Undo::Network(vec![network::flap(cluster, link, targets[0], random.random())?]),
+            Self::Loss(_, percent) => Undo::Filters(network::drop_packets(cluster, &targets, percent)?),
+            Self::Delay(_, ms) => Undo::Network(network::delay(cluster, &targets, ms, random.random()).await?),
+            Self::Throttle(_, kbit) => Undo::Network(network::throttle(cluster, &targets, kbit)?),
             Self::PowerCut(_) => {
-                disk::cut_power(cluster, &hit)?;
-                Undo::Start(hit)
+                disk::cut_power(cluster, &targets)?;
+                Undo::Start(targets)
             }
-            Self::RollBack(_) => Undo::RollBack(disk::snapshot(cluster, &hit)?),
+            Self::RollBack(_) => Undo::RollBack(disk::snapshot(cluster, &targets)?),
             Self::SyncFails(_) => {
-                disk::fail_sync(cluster, &hit, random).await?;
-                Undo::Start(hit)
+                disk::fail_sync(cluster, &targets, random).await?;
+                Undo::Start(targets)
             }
-            Self::SlowSync(_) => Undo::Tracers(disk::hold_syncs(cluster, &hit, SLOW_SYNC).await?),
-            Self::FullDisk(_) => Undo::Ballast(disk::fill(cluster, &hit)?, hit),
-            Self::ScarceDisk(_) => Undo::Ballast(disk::fill_to(cluster, &hit, SCARCE_BYTES)?, hit),
-            Self::FrozenDisk(_) => Undo::Thaw(disk::freeze(cluster, &hit)?),
+            Self::SlowSync(_) => Undo::Tracers(disk::hold_syncs(cluster, &targets, SLOW_SYNC).await?),
+            Self::FullDisk(_) => Undo::Ballast(disk::fill(cluster, &targets)?, targets),
+            Self::ScarceDisk(_) => Undo::Ballast(disk::fill_to(cluster, &targets, SCARCE_BYTES)?, targets),
+            Self::FrozenDisk(_) => Undo::Thaw(disk::freeze(cluster, &targets)?),
             Self::FlippedBits(_) => {
-                disk::flip_bits(cluster, hit[0], random).await?;
+                disk::flip_bits(cluster, targets[0], random).await?;
                 Undo::Nothing
             }
             Self::Clock(_, minutes) => {
-                membership::move_clocks(cluster, &hit, minutes)?;
-                Undo::Clocks(hit)
+                membership::move_clocks(cluster, &targets, minutes)?;
+                Undo::Clocks(targets)
             }
             Self::JoinAndLeave => {
                 membership::join_and_leave(cluster).await?;
                 Undo::Nothing
             }
             Self::Replace(_) => {
-                membership::replace(cluster, hit[0]).await?;
+                membership::replace(cluster, targets[0]).await?;
                 Undo::Nothing
             }
-            Self::GiveVote(_) => {
-                membership::give_vote(cluster, hit[0]).await?;
+            Self::ReplaceVoter(_) => {
+                membership::replace_voter(cluster, targets[0]).await?;
                 Undo::Nothing
             }
             Self::ReturnEmpty(_) => {
-                recovery::return_empty(cluster, hit[0]).await?;
+                recovery::return_empty(cluster, targets[0]).await?;
                 Undo::Nothing
             }
-            Self::BeginAnew => {
-                recovery::recover(cluster, &hit, hit[random.random_range(0..hit.len())]).await?;
+            Self::Recover => {
+                recovery::recover(cluster, &targets, targets[random.random_range(0..targets.len())]).await?;
                 Undo::Nothing
             }
-            Self::OldMajorityReturns => recovery::return_old_majority(cluster, &hit).await.map(|()| Undo::Nothing)?,
-            Self::Clone(_) => recovery::start_clones(cluster, &hit).await.map(|()| Undo::Nothing)?,
-            Self::CatchUp(_, kbit) => Undo::Network(recovery::catch_up(cluster, hit[0], kbit).await?),
-            Self::TransferLead => match membership::transfer_lead(cluster).await? {
+            Self::OldMajorityReturns => {
+                recovery::return_old_majority(cluster, &targets).await.map(|()| Undo::Nothing)?
+            }
+            Self::Clone(_) => recovery::start_clones(cluster, &targets).await.map(|()| Undo::Nothing)?,
+            Self::CatchUp(_, kbit) => Undo::Network(recovery::catch_up(cluster, targets[0], kbit).await?),
+            Self::TransferLeadership => match membership::transfer_leadership(cluster).await? {
                 Ok(()) => Undo::Nothing,
                 Err(why) => return Ok(Installed::Skipped(why)),
             },
-            Self::Lie => Undo::Lies(Lies::begin(cluster, random.random()).await?),
+            Self::Byzantine => Undo::Forgery(Forgery::begin(cluster, random.random()).await?),
         };
         Ok(Installed::Yes(Active { undo, cut_off }))
     }
@@ -257,7 +262,7 @@ impl Fault {
             | Self::Restart(target)
             | Self::Loss(target, _)
             | Self::Delay(target, _)
-            | Self::Narrow(target, _)
+            | Self::Throttle(target, _)
             | Self::PowerCut(target)
             | Self::RollBack(target)
             | Self::SyncFails(target)
@@ -268,13 +273,13 @@ impl Fault {
             | Self::FlippedBits(target)
             | Self::Clock(target, _)
             | Self::Clone(target)
-            | Self::GiveVote(target)
+            | Self::ReplaceVoter(target)
             | Self::ReturnEmpty(target)
             | Self::CatchUp(target, _)
             | Self::Replace(target) => target,
-            Self::BeginAnew | Self::OldMajorityReturns => Target::All,
+            Self::Recover | Self::OldMajorityReturns => Target::All,
             Self::Cut(link) | Self::Flap(link) => link.around(),
-            Self::JoinAndLeave | Self::TransferLead | Self::Lie => Target::Leader,
+            Self::JoinAndLeave | Self::TransferLeadership | Self::Byzantine => Target::Leader,
         }
     }
 }
@@ -311,7 +316,7 @@ pub enum Undo {
     /// Remove these packet filters.
     Filters(Vec<Filter>),
     /// Revert these network settings.
-    Network(Vec<network::Setting>),
+    Network(Vec<network::Impairment>),
     /// Delete the ballast files, and restart the replicas that exited on a full disk.
     Ballast(Vec<disk::Ballast>, Vec<u64>),
     /// Thaw these file systems.
@@ -319,7 +324,7 @@ pub enum Undo {
     /// Reset the clocks of these replicas.
     Clocks(Vec<u64>),
     /// Stop sending forged messages.
-    Lies(Lies),
+    Forgery(Forgery),
 }
 
 impl Active {
@@ -344,15 +349,15 @@ impl Active {
             Undo::Tracers(tracers) => tracers.into_iter().try_for_each(|tracer| tracer.end(cluster))?,
             Undo::Continue(paused) => drop(paused),
             Undo::Filters(filters) => drop(filters),
-            Undo::Network(settings) => settings.into_iter().try_for_each(network::Setting::end)?,
+            Undo::Network(settings) => settings.into_iter().try_for_each(network::Impairment::end)?,
             Undo::Ballast(ballast, ids) => {
                 drop(ballast);
                 for id in cluster.still_members(&ids) {
-                    disk::start_if_it_ends(cluster, id).await?;
+                    disk::restart_if_exited(cluster, id).await?;
                 }
             }
             Undo::Thaw(frozen) => drop(frozen),
-            Undo::Lies(lies) => lies.end(cluster).await?,
+            Undo::Forgery(lies) => lies.end(cluster).await?,
             Undo::Clocks(ids) => {
                 for id in cluster.still_members(&ids) {
                     cluster.set_clock(id, 0)?;
@@ -370,9 +375,9 @@ impl fmt::Display for Fault {
             Self::Cut(link) | Self::Flap(link) => write!(f, "{kind}: {link}"),
             Self::Loss(_, percent) => write!(f, "{kind}: {target}, {percent} %"),
             Self::Delay(_, ms) => write!(f, "{kind}: {target}, up to {ms} ms"),
-            Self::Narrow(_, kbit) | Self::CatchUp(_, kbit) => write!(f, "{kind}: {target}, {kbit} kbit/s"),
+            Self::Throttle(_, kbit) | Self::CatchUp(_, kbit) => write!(f, "{kind}: {target}, {kbit} kbit/s"),
             Self::Clock(_, minutes) => write!(f, "{kind}: {target}, {minutes:+} min"),
-            Self::JoinAndLeave | Self::BeginAnew | Self::TransferLead | Self::Lie => f.write_str(kind),
+            Self::JoinAndLeave | Self::Recover | Self::TransferLeadership | Self::Byzantine => f.write_str(kind),
             _ => write!(f, "{kind}: {target}"),
         }
     }

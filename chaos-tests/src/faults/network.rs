@@ -136,7 +136,7 @@ pub fn cut(cluster: &Cluster, link: Link, around: u64) -> anyhow::Result<Vec<Fil
 }
 
 /// Repeatedly installs and heals a partition.
-pub fn flap(cluster: &Cluster, link: Link, around: u64, seed: u64) -> anyhow::Result<Setting> {
+pub fn flap(cluster: &Cluster, link: Link, around: u64, seed: u64) -> anyhow::Result<Impairment> {
     let rules = rules(cluster, link, around)?;
     let mut first = Some(install(&rules)?);
     let stop = Arc::new(AtomicBool::new(false));
@@ -151,14 +151,14 @@ pub fn flap(cluster: &Cluster, link: Link, around: u64, seed: u64) -> anyhow::Re
         }
         Ok(())
     });
-    Ok(Setting::Flapping { stop, thread: Some(thread) })
+    Ok(Impairment::Flapping { stop, thread: Some(thread) })
 }
 
 /// Drops `percent` of the replicas' packets in each direction.
-pub fn lose(cluster: &Cluster, hit: &[u64], percent: u8) -> anyhow::Result<Vec<Filter>> {
+pub fn drop_packets(cluster: &Cluster, targets: &[u64], percent: u8) -> anyhow::Result<Vec<Filter>> {
     let rule = |way: &str| [format!("{way} eth0 numgen random mod 100 < {percent} drop")];
     let mut filters = Vec::new();
-    for id in hit {
+    for id in targets {
         let host = host(cluster, *id)?;
         filters.push(host.filter(&rule("iifname"))?);
         filters.push(host.filter_sent(&rule("oifname"))?);
@@ -167,9 +167,9 @@ pub fn lose(cluster: &Cluster, hit: &[u64], percent: u8) -> anyhow::Result<Vec<F
 }
 
 /// Delays each outbound packet by a random time, which also reorders packets.
-pub async fn delay(cluster: &Cluster, hit: &[u64], max_ms: u16, seed: u64) -> anyhow::Result<Vec<Setting>> {
+pub async fn delay(cluster: &Cluster, targets: &[u64], max_ms: u16, seed: u64) -> anyhow::Result<Vec<Impairment>> {
     let mut settings = Vec::new();
-    for id in hit {
+    for id in targets {
         let host = host(cluster, *id)?.clone();
         let mut command = host.enter();
         command.push(binary("unum-chaos")?.to_string_lossy().into_owned());
@@ -181,28 +181,28 @@ pub async fn delay(cluster: &Cluster, hit: &[u64], max_ms: u16, seed: u64) -> an
         until("a program holds the packets", async || is_bound().then_some(())).await?;
         let rule = ["OUTPUT", "-o", "eth0", "-j", "NFQUEUE", "--queue-num", "0", "--queue-bypass"];
         host.sh(&[&["iptables", "-A"], &rule[..]].concat())?;
-        settings.push(Setting::Queued { host, rule: rule.map(str::to_owned).to_vec(), program });
+        settings.push(Impairment::Queued { host, rule: rule.map(str::to_owned).to_vec(), program });
     }
     Ok(settings)
 }
 
 /// Limits the replicas' outbound bandwidth.
-pub fn narrow(cluster: &Cluster, hit: &[u64], kbit: u32) -> anyhow::Result<Vec<Setting>> {
+pub fn throttle(cluster: &Cluster, targets: &[u64], kbit: u32) -> anyhow::Result<Vec<Impairment>> {
     let mut settings = Vec::new();
-    for id in hit {
+    for id in targets {
         let host = host(cluster, *id)?.clone();
         let rate = format!("{kbit}kbit");
         host.sh(&[
             "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", &rate, "burst", "16kb", "latency", "400ms",
         ])?;
-        settings.push(Setting::Narrow(host));
+        settings.push(Impairment::Throttle(host));
     }
     Ok(settings)
 }
 
 /// A network impairment that is reverted on drop. Removing the host also removes it.
 #[derive(Debug)]
-pub enum Setting {
+pub enum Impairment {
     /// A flapping partition.
     Flapping {
         /// Tells the thread to stop.
@@ -220,10 +220,10 @@ pub enum Setting {
         program: Process,
     },
     /// A bandwidth limit.
-    Narrow(Host),
+    Throttle(Host),
 }
 
-impl Setting {
+impl Impairment {
     /// Reverts the impairment.
     ///
     /// # Errors
@@ -241,12 +241,12 @@ impl Setting {
                 Some((code, log)) => bail!(ToolFailed(format!("what holds packets has ended with {code:?}: {log}"))),
                 None => Ok(()),
             },
-            Self::Narrow(_) => Ok(()),
+            Self::Throttle(_) => Ok(()),
         }
     }
 }
 
-impl Drop for Setting {
+impl Drop for Impairment {
     fn drop(&mut self) {
         match self {
             Self::Flapping { stop, thread } => {
@@ -258,7 +258,7 @@ impl Drop for Setting {
                 let rule: Vec<&str> = rule.iter().map(String::as_str).collect();
                 let _ = host.sh(&[&["iptables", "-D"], &rule[..]].concat());
             }
-            Self::Narrow(host) => {
+            Self::Throttle(host) => {
                 let _ = host.sh(&["tc", "qdisc", "del", "dev", "eth0", "root"]);
             }
         }

@@ -14,32 +14,32 @@ use rand::{Rng, SeedableRng};
 const QUEUE: u16 = 0;
 
 /// Poll interval while idle.
-const NAP: Duration = Duration::from_micros(500);
+const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
 /// The maximum number of delayed packets; beyond it, they are released early. The kernel's queue, which precedes this
 /// one, holds 1,024 packets and drops the rest.
-const HELD_MAX: usize = 10_000;
+const DELAYED_MAX: usize = 10_000;
 
-struct Held {
+struct DelayedPacket {
     due: Instant,
     packet: Message,
 }
 
-impl PartialEq for Held {
+impl PartialEq for DelayedPacket {
     fn eq(&self, other: &Self) -> bool {
         self.due == other.due
     }
 }
 
-impl Eq for Held {}
+impl Eq for DelayedPacket {}
 
-impl PartialOrd for Held {
+impl PartialOrd for DelayedPacket {
     fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Held {
+impl Ord for DelayedPacket {
     /// Reversed, so that the max-heap yields the earliest deadline.
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         other.due.cmp(&self.due)
@@ -60,20 +60,20 @@ pub fn delay(max: Duration, seed: u64) -> anyhow::Result<()> {
         let came = match queue.recv() {
             Ok(packet) => {
                 let due = Instant::now() + max.mul_f64(random.random());
-                held.push(Held { due, packet });
+                held.push(DelayedPacket { due, packet });
                 true
             }
             Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => false,
             Err(error) => return Err(error).context("a packet"),
         };
-        while held.peek().is_some_and(|first: &Held| first.due <= Instant::now() || held.len() > HELD_MAX) {
-            if let Some(Held { mut packet, .. }) = held.pop() {
+        while held.peek().is_some_and(|first: &DelayedPacket| first.due <= Instant::now() || held.len() > DELAYED_MAX) {
+            if let Some(DelayedPacket { mut packet, .. }) = held.pop() {
                 packet.set_verdict(Verdict::Accept);
                 queue.verdict(packet).context("a verdict")?;
             }
         }
         if !came {
-            std::thread::sleep(NAP);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }

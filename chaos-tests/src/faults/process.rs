@@ -3,27 +3,27 @@
 use crate::harness::cluster::{Cluster, signal};
 
 /// Kills the replicas with SIGKILL and waits for them to exit.
-pub fn kill(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
-    for id in hit {
+pub fn kill(cluster: &mut Cluster, targets: &[u64]) -> anyhow::Result<()> {
+    for id in targets {
         cluster.kill(*id)?;
     }
     Ok(())
 }
 
 /// Sends SIGSTOP to each replica, and returns once all have stopped.
-pub fn pause(cluster: &Cluster, hit: &[u64]) -> anyhow::Result<Vec<Paused>> {
+pub fn pause(cluster: &Cluster, targets: &[u64]) -> anyhow::Result<Vec<Paused>> {
     let stop = |id: &u64| {
         // Created first, so that the process also continues if the wait fails.
         let paused = Paused(cluster.process(*id)?.id());
         signal(paused.0, "STOP")?;
         Ok(paused)
     };
-    hit.iter().map(stop).collect()
+    targets.iter().map(stop).collect()
 }
 
 /// A rolling restart with SIGTERM.
-pub fn restart(cluster: &mut Cluster, hit: &[u64]) -> anyhow::Result<()> {
-    for id in hit {
+pub fn restart(cluster: &mut Cluster, targets: &[u64]) -> anyhow::Result<()> {
+    for id in targets {
         let code = cluster.stop(*id)?;
         anyhow::ensure!(code == Some(0), "replica {id} ended with {code:?} on SIGTERM");
         cluster.spawn(*id)?;

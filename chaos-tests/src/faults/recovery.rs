@@ -7,7 +7,7 @@ use unum_client::{Change, Client};
 use unum_proto::model::ClusterId;
 
 use super::membership::{self, change};
-use super::network::{self, Setting};
+use super::network::{self, Impairment};
 use crate::counter::{counter_with, publisher};
 use crate::harness::cluster::{Cluster, Process, free_address, until};
 
@@ -19,20 +19,20 @@ const PAYLOAD_BYTES: usize = 60_000;
 const INIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The cluster IDs that the replicas report. Stopped and uninitialized replicas report none.
-async fn groups(client: &Client) -> Vec<ClusterId> {
+async fn cluster_ids(client: &Client) -> Vec<ClusterId> {
     let statuses = client.statuses().await.into_iter().filter_map(|(_, status)| status.ok());
     statuses.filter_map(|status| status.cluster_id).collect()
 }
 
 /// Checks that a wiped replica cannot bootstrap a second cluster. It may adopt `running`, the ID of the existing
 /// cluster, until its peers detect the wipe.
-async fn founds_nothing(cluster: &Cluster, id: u64, running: Option<ClusterId>) -> anyhow::Result<()> {
+async fn verify_bootstrap_is_rejected(cluster: &Cluster, id: u64, running: Option<ClusterId>) -> anyhow::Result<()> {
     let client = cluster.client(id)?.with_timeout(INIT_TIMEOUT);
     if let Ok(said) = client.init().await {
         anyhow::bail!("replica {id}, which lost its directory, founded a second group: {said}");
     }
     // The bootstrap may have succeeded even though no response arrived.
-    if let Some(second) = groups(&client).await.into_iter().find(|group| Some(*group) != running) {
+    if let Some(second) = cluster_ids(&client).await.into_iter().find(|group| Some(*group) != running) {
         anyhow::bail!("replica {id}, which lost its directory, is in the group {second}, and not in {running:?}");
     }
     Ok(())
@@ -41,12 +41,12 @@ async fn founds_nothing(cluster: &Cluster, id: u64, running: Option<ClusterId>) 
 /// Restarts a replica with an empty data directory and tries to bootstrap it. Its peers must reject it, after which it
 /// is replaced.
 pub async fn return_empty(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
-    let running = groups(&cluster.client_of_all()?).await.first().copied();
+    let running = cluster_ids(&cluster.client_of_all()?).await.first().copied();
     anyhow::ensure!(running.is_some(), "no replica says which group it is in");
     cluster.kill(id)?;
     cluster.wipe(id)?;
     cluster.spawn(id)?;
-    founds_nothing(cluster, id, running).await?;
+    verify_bootstrap_is_rejected(cluster, id, running).await?;
     let (code, log) = cluster.wait_until_ended(id).await?;
     anyhow::ensure!(code == Some(78), "replica {id} came back without its directory and ended with {code:?}:\n{log}");
     membership::replace(cluster, id).await
@@ -61,7 +61,7 @@ pub async fn recover(cluster: &mut Cluster, all: &[u64], lost: u64) -> anyhow::R
     cluster.wipe(lost)?;
     cluster.spawn(lost)?;
     // The wiped replica must not bootstrap by itself.
-    founds_nothing(cluster, lost, None).await?;
+    verify_bootstrap_is_rejected(cluster, lost, None).await?;
     cluster.kill(lost)?;
     let survivors: Vec<u64> = all.iter().copied().filter(|id| *id != lost).collect();
     let first = cluster.recover(&survivors)?;
@@ -128,7 +128,7 @@ async fn replace_all(cluster: &mut Cluster, ids: &[u64]) -> anyhow::Result<()> {
 }
 
 /// Keeps a replica down until it needs a Raft snapshot, then restarts it with the leader's bandwidth limited.
-pub async fn catch_up(cluster: &mut Cluster, id: u64, kbit: u32) -> anyhow::Result<Vec<Setting>> {
+pub async fn catch_up(cluster: &mut Cluster, id: u64, kbit: u32) -> anyhow::Result<Vec<Impairment>> {
     let client = cluster.client_of_all()?;
     for node in 0..NODES {
         let mut publisher = publisher(&client, &format!("large_{node}"));
@@ -141,7 +141,7 @@ pub async fn catch_up(cluster: &mut Cluster, id: u64, kbit: u32) -> anyhow::Resu
     let first = format!("SELECT min(first_log) AS entry FROM cluster_raft_status WHERE replica <> {id}");
     until("the others' logs begin later", async || asked(&first).await.filter(|first| *first > before)).await?;
     let other = cluster.members.iter().map(|member| member.id).find(|other| *other != id).context("another replica")?;
-    let narrow = network::narrow(cluster, &[cluster.leader(other).await?], kbit)?;
+    let narrow = network::throttle(cluster, &[cluster.leader(other).await?], kbit)?;
     cluster.spawn(id)?;
     cluster.wait_until_answers(id).await?;
     Ok(narrow)

@@ -241,9 +241,9 @@ impl Database {
     /// Runs a statement with the database's own CLI and returns tab-separated rows.
     pub fn query(&self, statement: &str) -> anyhow::Result<String> {
         let output = self.client(statement).output()?;
-        let (said, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-        ensure!(output.status.success() && !said.starts_with("ERR"), "{statement}: {said}{error}");
-        Ok(said.trim_end().to_owned())
+        let (stdout, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        ensure!(output.status.success() && !stdout.starts_with("ERR"), "{statement}: {stdout}{error}");
+        Ok(stdout.trim_end().to_owned())
     }
 
     /// Starts a statement in the background. Dropping the result kills its client.

@@ -48,7 +48,7 @@ impl HungMount {
         ensure!(status.success(), "mount ended with {status}");
         answer_init(&device)?;
         // The thread exits on unmount.
-        std::thread::spawn(move || take_all(device));
+        std::thread::spawn(move || ignore_requests(device));
         Ok(mount)
     }
 
@@ -93,7 +93,7 @@ fn answer_init(mut device: &File) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn take_all(mut device: File) {
+fn ignore_requests(mut device: File) {
     let mut request = vec![0; REQUEST_BYTES_MAX];
     while device.read(&mut request).is_ok_and(|length| length > 0) {}
 }

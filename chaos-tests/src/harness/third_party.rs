@@ -36,9 +36,9 @@ pub fn python(script: &str, args: &[&str]) -> anyhow::Result<()> {
     if skip_unless(&["python3", "--version"]) {
         return Ok(());
     }
-    let asked = run(Path::new("python3"), &[&[script], args].concat(), "")?;
-    show_output(&asked.stdout);
-    ensure!(asked.code == Some(0), "{}{}", asked.stdout, asked.stderr);
+    let output = run(Path::new("python3"), &[&[script], args].concat(), "")?;
+    show_output(&output.stdout);
+    ensure!(output.code == Some(0), "{}{}", output.stdout, output.stderr);
     Ok(())
 }
 
@@ -89,11 +89,11 @@ pub async fn verify_failover(
     let mut has_begun = || program.log().contains("asks\n") || !matches!(program.ended(), Ok(None));
     until_in(SLOW_START, "the program asks", async || has_begun().then_some(())).await?;
     cluster.kill(leader)?;
-    let (code, told) = until_in(SLOW_START, "the program is done", async || program.ended().ok().flatten()).await?;
-    ensure!(code == Some(0) && told.contains("went on"), "{command:?}: {told}");
+    let (code, result) = until_in(SLOW_START, "the program is done", async || program.ended().ok().flatten()).await?;
+    ensure!(code == Some(0) && result.contains("went on"), "{command:?}: {result}");
     cluster.spawn(leader)?;
     cluster.wait_until_answers(leader).await?;
-    Ok(told)
+    Ok(result)
 }
 
 /// The directory where `.ci/clients` installs the dependencies of third-party clients.

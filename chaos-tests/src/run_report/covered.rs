@@ -9,7 +9,7 @@ use crate::workload::is_removable;
 
 /// Counts of the events that a run exercised.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Covered {
+pub struct Coverage {
     /// Acknowledged writes.
     pub writes: u64,
     /// Writes, removals and changes of unknown outcome.
@@ -45,7 +45,7 @@ pub struct Covered {
     pub snapshots_installed: u64,
 }
 
-impl Covered {
+impl Coverage {
     /// Computes the counts from a history.
     pub fn of(history: &[Operation]) -> Self {
         let mut covered = Self::default();

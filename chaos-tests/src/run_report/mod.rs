@@ -4,7 +4,7 @@ mod covered;
 
 use std::collections::BTreeMap;
 
-pub use covered::Covered;
+pub use covered::Coverage;
 use serde::{Deserialize, Serialize};
 
 /// One run of one scenario.
@@ -18,7 +18,7 @@ pub struct Report {
     pub seconds: u64,
     /// Counts of the events that the run exercised.
     #[serde(flatten)]
-    pub covered: Covered,
+    pub covered: Coverage,
     /// How often each fault happened.
     pub faults: BTreeMap<String, u64>,
     /// Fault counts by kind.

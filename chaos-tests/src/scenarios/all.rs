@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::scenario::{Must, Rig, Scenario, Step};
+use super::scenario::{Requirement, Rig, Scenario, Step};
 use crate::faults::Target::{All, Follower, Leader, Learner, Majority};
-use crate::faults::{BEGIN_ANEW, Fault, Link};
+use crate::faults::{Fault, Link, RECOVERY};
 use crate::workload::Workload;
 
 /// Keeps the Raft log so short that every run includes snapshots, log purges and snapshot transfers.
@@ -53,7 +53,7 @@ const fn step(fault: Fault, ms: u64) -> Step {
 }
 
 /// A fault that causes quorum loss.
-const fn stop(fault: Fault, ms: u64) -> Step {
+const fn quorum_loss(fault: Fault, ms: u64) -> Step {
     Step { no_majority: true, ..step(fault, ms) }
 }
 
@@ -62,16 +62,16 @@ const fn scenario(
     about: &'static str,
     rig: Rig,
     steps: &'static [Step],
-    must: &'static [Must],
+    must: &'static [Requirement],
 ) -> Scenario {
     Scenario { name, about, rig, steps, at_once: 1, must }
 }
 
-const READ: Must = Must::ReadDuringFaults;
-const MOVE: Must = Must::MoveTheLead;
-const INSTALL: Must = Must::InstallSnapshots;
-const REPLACE: Must = Must::Happen("replace");
-const JOIN: Must = Must::Happen("join, promote, leave");
+const READ: Requirement = Requirement::ReadDuringFaults;
+const MOVE: Requirement = Requirement::ChangeLeader;
+const INSTALL: Requirement = Requirement::InstallSnapshots;
+const REPLACE: Requirement = Requirement::InjectFault("replace");
+const JOIN: Requirement = Requirement::InjectFault("join, promote, leave");
 
 pub const ALL: &[Scenario] = &[
     scenario(
@@ -79,7 +79,7 @@ pub const ALL: &[Scenario] = &[
         "no fault but agents that die, pushes that arrive twice or late, nodes that are removed, changes that race",
         PLAIN,
         &[],
-        &[Must::RefuseOldEpochs, Must::RaceChanges, Must::RemoveNodes, Must::CopyPushes],
+        &[Requirement::RefuseOldEpochs, Requirement::RaceChanges, Requirement::RemoveNodes, Requirement::CopyPushes],
     ),
     scenario(
         "kill-leader",
@@ -99,7 +99,7 @@ pub const ALL: &[Scenario] = &[
         "kill-many",
         "all replicas die at one moment, or so many that no majority is left",
         PLAIN,
-        &[stop(Fault::Kill(All), 100), stop(Fault::Kill(Majority), 2500)],
+        &[quorum_loss(Fault::Kill(All), 100), quorum_loss(Fault::Kill(Majority), 2500)],
         &[MOVE],
     ),
     scenario(
@@ -113,7 +113,11 @@ pub const ALL: &[Scenario] = &[
         "pause-follower",
         "a follower, or a majority, stands still and wakes up",
         PLAIN,
-        &[step(Fault::Pause(Follower), 2000), step(Fault::Pause(Follower), 500), stop(Fault::Pause(Majority), 1500)],
+        &[
+            step(Fault::Pause(Follower), 2000),
+            step(Fault::Pause(Follower), 500),
+            quorum_loss(Fault::Pause(Majority), 1500),
+        ],
         &[READ],
     ),
     scenario(
@@ -124,7 +128,7 @@ pub const ALL: &[Scenario] = &[
             step(Fault::Restart(Leader), 0),
             step(Fault::Restart(Follower), 0),
             step(Fault::Restart(All), 0),
-            step(Fault::TransferLead, 0),
+            step(Fault::TransferLeadership, 0),
         ],
         &[READ, MOVE],
     ),
@@ -181,7 +185,7 @@ pub const ALL: &[Scenario] = &[
             step(Fault::Loss(All, 3), 3000),
             step(Fault::Delay(Leader, 50), 3000),
             step(Fault::Delay(Follower, 200), 3000),
-            step(Fault::Narrow(Leader, 1000), 3000),
+            step(Fault::Throttle(Leader, 1000), 3000),
         ],
         &[READ],
     ),
@@ -189,7 +193,11 @@ pub const ALL: &[Scenario] = &[
         "power-cut",
         "the power goes for one or all, and what no sync brought to the disk is gone",
         DISKS,
-        &[stop(Fault::PowerCut(All), 100), step(Fault::PowerCut(Leader), 1000), step(Fault::PowerCut(Follower), 1000)],
+        &[
+            quorum_loss(Fault::PowerCut(All), 100),
+            step(Fault::PowerCut(Leader), 1000),
+            step(Fault::PowerCut(Follower), 1000),
+        ],
         &[READ, MOVE],
     ),
     scenario(
@@ -202,14 +210,14 @@ pub const ALL: &[Scenario] = &[
             step(Fault::RollBack(Follower), 1500),
             step(Fault::Kill(Leader), 500),
         ],
-        &[READ, MOVE, Must::Happen("rollback")],
+        &[READ, MOVE, Requirement::InjectFault("rollback")],
     ),
     scenario(
         "full-leader",
         "the leader's disk reaches its reserve: another one leads, and pushes go on",
         DISKS,
         &[step(Fault::ScarceDisk(Leader), 12_000)],
-        &[READ, MOVE, Must::Happen("scarce disk")],
+        &[READ, MOVE, Requirement::InjectFault("scarce disk")],
     ),
     scenario(
         "narrow-snapshot",
@@ -223,28 +231,28 @@ pub const ALL: &[Scenario] = &[
         "replicas come back as themselves without their directories: they found nothing, and are replaced",
         PLAIN,
         &[step(Fault::ReturnEmpty(Follower), 0), step(Fault::ReturnEmpty(Leader), 0)],
-        &[MOVE, Must::Happen("return without its directory")],
+        &[MOVE, Requirement::InjectFault("return without its directory")],
     ),
     scenario(
         "recover",
         "all die, one loses its directory, and a new group begins with what is left",
         PLAIN,
-        &[step(Fault::BeginAnew, 0)],
-        &[Must::Happen(BEGIN_ANEW)],
+        &[step(Fault::Recover, 0)],
+        &[Requirement::InjectFault(RECOVERY)],
     ),
     scenario(
         "old-majority",
         "after `unumd recover`, a majority of the old cluster returns while clients still use it",
         PLAIN,
         &[step(Fault::OldMajorityReturns, 0)],
-        &[Must::Happen(BEGIN_ANEW)],
+        &[Requirement::InjectFault(RECOVERY)],
     ),
     scenario(
         "clones",
         "copies of one or all running replicas are started at new addresses",
         PLAIN,
         &[step(Fault::Clone(Follower), 0), step(Fault::Clone(All), 0)],
-        &[READ, Must::Happen("clone")],
+        &[READ, Requirement::InjectFault("clone")],
     ),
     Scenario {
         at_once: 2,
@@ -253,12 +261,12 @@ pub const ALL: &[Scenario] = &[
             "of five, replicas give their vote to new ones in one step, while another dies or stands still",
             FIVE,
             &[
-                step(Fault::GiveVote(Follower), 0),
-                step(Fault::GiveVote(Leader), 0),
+                step(Fault::ReplaceVoter(Follower), 0),
+                step(Fault::ReplaceVoter(Leader), 0),
                 step(Fault::Kill(Follower), 1000),
                 step(Fault::Pause(Follower), 1000),
             ],
-            &[READ, Must::Happen("replace in one step")],
+            &[READ, Requirement::InjectFault("replace in one step")],
         )
     },
     scenario(
@@ -272,7 +280,7 @@ pub const ALL: &[Scenario] = &[
             step(Fault::FrozenDisk(Follower), 2500),
             step(Fault::FlippedBits(Follower), 0),
         ],
-        &[READ, Must::Happen("full disk"), Must::Happen("frozen disk")],
+        &[READ, Requirement::InjectFault("full disk"), Requirement::InjectFault("frozen disk")],
     ),
     scenario(
         "bad-sync",
@@ -284,7 +292,7 @@ pub const ALL: &[Scenario] = &[
             step(Fault::SlowSync(Leader), 3000),
             step(Fault::SlowSync(Follower), 3000),
         ],
-        &[READ, Must::Happen("failing sync"), Must::Happen("slow sync")],
+        &[READ, Requirement::InjectFault("failing sync"), Requirement::InjectFault("slow sync")],
     ),
     scenario(
         "clocks",
@@ -297,7 +305,7 @@ pub const ALL: &[Scenario] = &[
             step(Fault::Clock(Follower, -60), 2000),
             step(Fault::Kill(Leader), 500),
         ],
-        &[READ, Must::Happen("clock jump")],
+        &[READ, Requirement::InjectFault("clock jump")],
     ),
     Scenario {
         at_once: 2,
@@ -306,12 +314,12 @@ pub const ALL: &[Scenario] = &[
             "a fifth voter lies to all others, as itself and in their names, alone or while one of them dies or stands still",
             FOUR,
             &[
-                step(Fault::Lie, 4000),
+                step(Fault::Byzantine, 4000),
                 step(Fault::Kill(Leader), 1000),
                 step(Fault::Kill(Follower), 1000),
                 step(Fault::Pause(Leader), 1000),
             ],
-            &[READ, Must::Happen("a member that lies")],
+            &[READ, Requirement::InjectFault("a member that lies")],
         )
     },
     Scenario {
@@ -325,7 +333,7 @@ pub const ALL: &[Scenario] = &[
                 step(Fault::JoinAndLeave, 0),
                 step(Fault::Replace(Follower), 0),
                 step(Fault::Replace(Leader), 0),
-                step(Fault::TransferLead, 0),
+                step(Fault::TransferLeadership, 0),
                 step(Fault::Kill(Leader), 1000),
                 step(Fault::Pause(Leader), 1500),
                 step(Fault::Pause(Follower), 1500),
@@ -334,7 +342,7 @@ pub const ALL: &[Scenario] = &[
                 step(Fault::Flap(Link::FollowerAlone), 1500),
                 step(Fault::Loss(All, 3), 1500),
                 step(Fault::Delay(Follower, 200), 1500),
-                step(Fault::Narrow(Leader, 1000), 1500),
+                step(Fault::Throttle(Leader, 1000), 1500),
             ],
             &[READ, JOIN, REPLACE],
         )
@@ -386,7 +394,7 @@ pub const ALL: &[Scenario] = &[
                 step(Fault::SlowSync(Follower), 3000),
                 step(Fault::Clock(Leader, 60), 2000),
                 step(Fault::Clock(Follower, -60), 2000),
-                step(Fault::TransferLead, 0),
+                step(Fault::TransferLeadership, 0),
             ],
             &[READ, MOVE],
         )

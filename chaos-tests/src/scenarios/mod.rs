@@ -9,4 +9,4 @@ mod scenario;
 
 pub use all::ALL;
 pub use run::Options;
-pub use scenario::{Must, Rig, Scenario, Step};
+pub use scenario::{Requirement, Rig, Scenario, Step};

@@ -17,7 +17,7 @@ pub const UNUMD: &str = if cfg!(debug_assertions) { "unumd" } else { "unumd-plan
 pub const VARIABLE: &str = "UNUM_PLANTED_BUG";
 
 /// The length of one attempt. A bug may need several to trigger.
-const TRY: Duration = Duration::from_secs(8);
+const ATTEMPT_DURATION: Duration = Duration::from_secs(8);
 
 /// Characters of context shown before the matching text.
 const CHARS_BEFORE: usize = 60;
@@ -68,7 +68,7 @@ pub const PLANTED: &[Planted] = &[
 
 /// The detection of a planted bug.
 #[derive(Debug)]
-pub struct Caught {
+pub struct Detection {
     /// The time to detection, including cluster startup and checking.
     pub after: Duration,
     /// The matching part of the verdict.
@@ -98,13 +98,13 @@ impl Planted {
     ///
     /// # Errors
     /// Fails if the scenario cannot run, which does not count as detection.
-    pub async fn hunt(&self, seed: u64) -> anyhow::Result<Option<Caught>> {
+    pub async fn detect(&self, seed: u64) -> anyhow::Result<Option<Detection>> {
         let started = Instant::now();
         for seed in seed.. {
             let options = Options {
                 unumd: UNUMD.to_owned(),
                 env: vec![(VARIABLE.to_owned(), self.bug.to_owned())],
-                ..Options::new(TRY, seed)
+                ..Options::new(ATTEMPT_DURATION, seed)
             };
             let (report, _) = self.scenario().run(&options).await?;
             let after = started.elapsed();
@@ -118,7 +118,7 @@ impl Planted {
                 let from = before.rfind("; ").map_or(0, |end| end + 2);
                 let near = before.char_indices().nth_back(CHARS_BEFORE).map_or(0, |(at, _)| at);
                 let from = from.max(near);
-                return Ok(Some(Caught { after, by: report.verdict[from..].to_owned() }));
+                return Ok(Some(Detection { after, by: report.verdict[from..].to_owned() }));
             }
         }
         Ok(None)
@@ -130,7 +130,7 @@ impl Planted {
 /// # Errors
 /// Fails if that run is not valid.
 pub async fn control(scenario: &Scenario, seed: u64) -> anyhow::Result<()> {
-    let options = Options { unumd: UNUMD.to_owned(), ..Options::new(TRY, seed) };
+    let options = Options { unumd: UNUMD.to_owned(), ..Options::new(ATTEMPT_DURATION, seed) };
     let (report, _) = scenario.run(&options).await?;
     let broken = if report.verdict.starts_with(INVALID) { BROKEN } else { "not valid" };
     anyhow::ensure!(report.valid, "{broken}: {} without a bug: {}", scenario.name, report.verdict);

@@ -9,14 +9,14 @@ use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 
-use super::scenario::{Must, Scenario, Step};
+use super::scenario::{Requirement, Scenario, Step};
 use crate::checker;
 use crate::checker::Verdict;
-use crate::faults::{Active, BEGIN_ANEW, Fault, Group, Installed};
+use crate::faults::{Active, Fault, Group, Installed, RECOVERY};
 use crate::harness::cluster::{Cluster, Setup, WAIT_TIMEOUT, until};
 use crate::harness::host::ToolFailed;
 use crate::op_log::{Action, Operation, Outcome};
-use crate::run_report::{Covered, Report};
+use crate::run_report::{Coverage, Report};
 use crate::workload::{Traffic, User};
 
 /// Writes must resume within this time after the last fault ends (invariant I10).
@@ -29,7 +29,7 @@ const QUIET_MAX: Duration = Duration::from_millis(1500);
 const GAP_MAX: Duration = Duration::from_millis(700);
 
 /// How long traffic continues after the final recovery, so that the final state is checked too.
-const LAST_LOOK: Duration = Duration::from_millis(500);
+const FINAL_TRAFFIC: Duration = Duration::from_millis(500);
 
 /// Options for one run of a scenario.
 #[derive(Debug, Clone)]
@@ -65,16 +65,16 @@ impl Scenario {
         // A server with a planted bug may answer before it knows any replica.
         let term_before = until("a term is known", async || run.cluster.term().await.ok()).await?;
         let started = Instant::now();
-        if let Err(error) = run.whole(options.time).await {
-            run.found.broke_off(&error);
+        if let Err(error) = run.inject_and_recover(options.time).await {
+            run.found.record_abort(&error);
         }
         // Skip the final checks if the run has already failed.
         let whole = run.found.wrong.is_empty() && !run.found.tool_failed;
-        let lead_changes = if whole { run.last_look(term_before).await } else { 0 };
+        let lead_changes = if whole { run.count_new_terms(term_before).await } else { 0 };
         let seconds = started.elapsed().as_secs();
         let Run { cluster, traffic, mut found, .. } = run;
         let history = traffic.stop().await?;
-        let mut covered = Covered::of(&history);
+        let mut covered = Coverage::of(&history);
         covered.snapshots_installed = snapshots_installed(&cluster);
         covered.lead_changes = lead_changes;
         if whole {
@@ -123,11 +123,11 @@ impl Scenario {
         let user = user(&cluster).await?;
         let traffic = Traffic::start(&replicas, user.as_ref(), rig.workload, options.seed)?;
         let random = SmallRng::seed_from_u64(options.seed);
-        Ok(Run { scenario: self, cluster, traffic, random, found: Found::default() })
+        Ok(Run { scenario: self, cluster, traffic, random, found: Observations::default() })
     }
 
     /// Combines the history's verdict, the run's other findings and the coverage requirements.
-    fn judge(&self, history: &[Operation], covered: &Covered, found: &mut Found) -> Verdict {
+    fn judge(&self, history: &[Operation], covered: &Coverage, found: &mut Observations) -> Verdict {
         let mut verdict = checker::check(history);
         if !found.wrong.is_empty() {
             verdict = verdict.and(Verdict::Invalid(std::mem::take(&mut found.wrong)));
@@ -150,7 +150,7 @@ pub(crate) async fn user(cluster: &Cluster) -> anyhow::Result<Option<User>> {
     let client = cluster.client_of_all()?;
     client.query(&format!("CREATE USER {name} IDENTIFIED BY '{password}'")).await?;
     client.query(&format!("GRANT admin TO {name}")).await?;
-    Ok(Some(User { name, password, believed: authority.trust_only()?, shown: authority.operator()? }))
+    Ok(Some(User { name, password, trusted_ca: authority.trust_only()?, client_certificates: authority.operator()? }))
 }
 
 /// The disk size, which fits the store, its compaction and the reserve under this workload.
@@ -161,12 +161,12 @@ struct Run<'a> {
     cluster: Cluster,
     traffic: Traffic,
     random: SmallRng,
-    found: Found,
+    found: Observations,
 }
 
 /// Observations that are not part of the history.
 #[derive(Debug, Default)]
-struct Found {
+struct Observations {
     faults: BTreeMap<String, u64>,
     kinds: BTreeMap<String, u64>,
     skipped: BTreeMap<String, u64>,
@@ -179,9 +179,9 @@ struct Found {
     tool_failed: bool,
 }
 
-impl Found {
+impl Observations {
     /// Records an aborted run. A tool failure makes it inconclusive rather than invalid.
-    fn broke_off(&mut self, error: &anyhow::Error) {
+    fn record_abort(&mut self, error: &anyhow::Error) {
         self.tool_failed = error.chain().any(|cause| cause.is::<ToolFailed>());
         let findings = if self.tool_failed { &mut self.indeterminate } else { &mut self.wrong };
         findings.push(format!("{error:#}"));
@@ -190,17 +190,17 @@ impl Found {
 
 impl Run<'_> {
     /// Runs fault episodes for `time`, then waits for full recovery.
-    async fn whole(&mut self, time: Duration) -> anyhow::Result<()> {
+    async fn inject_and_recover(&mut self, time: Duration) -> anyhow::Result<()> {
         self.episodes(time).await?;
-        self.come_back().await
+        self.wait_for_recovery().await
     }
 
     /// Returns the number of new terms, and records a violation if the term decreased.
-    async fn last_look(&mut self, term_before: u64) -> u64 {
+    async fn count_new_terms(&mut self, term_before: u64) -> u64 {
         match self.cluster.term().await {
             Ok(term) if term >= term_before => return term - term_before,
             // A recovered cluster starts its own term count.
-            Ok(_) if self.found.kinds.contains_key(BEGIN_ANEW) => {}
+            Ok(_) if self.found.kinds.contains_key(RECOVERY) => {}
             Ok(term) => self.found.wrong.push(format!("the term went back from {term_before} to {term}")),
             Err(error) => self.found.wrong.push(format!("nobody says the term: {error:#}")),
         }
@@ -212,7 +212,7 @@ impl Run<'_> {
         self.scenario
             .must
             .iter()
-            .any(|must| matches!(must, Must::Happen(kind) if !self.found.kinds.contains_key(*kind)))
+            .any(|must| matches!(must, Requirement::InjectFault(kind) if !self.found.kinds.contains_key(*kind)))
     }
 
     /// Runs fault episodes for `time`, or up to three times as long while a required fault is missing. Every step is
@@ -256,7 +256,7 @@ impl Run<'_> {
             let begun = step.fault.begin(&mut self.cluster, &cut_off, &mut self.random).await;
             match begun.with_context(|| step.fault.to_string())? {
                 Installed::Skipped(why) => {
-                    if active.is_empty() && step.fault != Fault::TransferLead {
+                    if active.is_empty() && step.fault != Fault::TransferLeadership {
                         self.found.wrong.push(format!("{}: {why}, and nothing was wrong", step.fault));
                     }
                     *self.found.skipped.entry(format!("{}: {why}", step.fault)).or_default() += 1;
@@ -269,7 +269,7 @@ impl Run<'_> {
                     let silent = step.no_majority || !fault.cut_off().is_empty();
                     let since_us = if silent { self.traffic.recorder().now_us() } else { asked_us };
                     active.push((*step, since_us, fault));
-                    if step.fault.kind() == BEGIN_ANEW {
+                    if step.fault.kind() == RECOVERY {
                         self.traffic.follow();
                     }
                 }
@@ -299,20 +299,20 @@ impl Run<'_> {
     /// Waits until writes succeed and all replicas answer. Recovery time is measured from `end_us`.
     async fn heal(&mut self, after: &str, end_us: u64) -> anyhow::Result<()> {
         let written = until_written(&self.traffic, end_us).await;
-        let healed_ms = written.map_err(|error| self.with_those_that_ended(error).context(after.to_owned()))?;
+        let healed_ms = written.map_err(|error| self.with_exit_logs(error).context(after.to_owned()))?;
         if u128::from(healed_ms) > HEALED_WITHIN.as_millis() {
             self.found.wrong.push(format!("{after}: the first write after {healed_ms} ms"));
         }
         self.found.healed_ms.push(healed_ms);
         for id in self.cluster.members.iter().map(|member| member.id).collect::<Vec<_>>() {
             let answers = self.cluster.wait_until_answers(id).await;
-            answers.map_err(|error| self.with_those_that_ended(error).context(after.to_owned()))?;
+            answers.map_err(|error| self.with_exit_logs(error).context(after.to_owned()))?;
         }
         Ok(())
     }
 
     /// Adds the exit codes and logs of exited replicas to `error`.
-    fn with_those_that_ended(&mut self, error: anyhow::Error) -> anyhow::Error {
+    fn with_exit_logs(&mut self, error: anyhow::Error) -> anyhow::Error {
         let ids: Vec<u64> = self.cluster.members.iter().map(|member| member.id).collect();
         ids.into_iter().fold(error, |error, id| match self.cluster.ended(id) {
             Ok(Some((code, log))) => error.context(format!("replica {id} has ended with {code:?}:\n{log}")),
@@ -321,11 +321,11 @@ impl Run<'_> {
     }
 
     /// Waits until every replica answers, then lets the workload run briefly.
-    async fn come_back(&mut self) -> anyhow::Result<()> {
+    async fn wait_for_recovery(&mut self) -> anyhow::Result<()> {
         for id in self.cluster.members.iter().map(|member| member.id).collect::<Vec<_>>() {
             self.cluster.wait_until_answers(id).await?;
         }
-        tokio::time::sleep(LAST_LOOK).await;
+        tokio::time::sleep(FINAL_TRAFFIC).await;
         Ok(())
     }
 }

@@ -7,7 +7,7 @@ use crate::faults::Fault;
 use crate::harness::cluster::Setup;
 use crate::harness::host::{is_installed, is_root};
 use crate::harness::sandbox;
-use crate::run_report::Covered;
+use crate::run_report::Coverage;
 use crate::workload::Workload;
 
 /// A cluster setup, the faults to inject, and the coverage required to pass.
@@ -24,7 +24,7 @@ pub struct Scenario {
     /// The maximum number of concurrent faults.
     pub at_once: usize,
     /// The required coverage.
-    pub must: &'static [Must],
+    pub must: &'static [Requirement],
 }
 
 /// A fault and its duration.
@@ -59,11 +59,11 @@ pub struct Rig {
 
 /// An event that a run must exercise to be conclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Must {
+pub enum Requirement {
     /// A read answered during a fault.
     ReadDuringFaults,
     /// A leadership change.
-    MoveTheLead,
+    ChangeLeader,
     /// A replica that caught up from a Raft snapshot.
     InstallSnapshots,
     /// A push that was rejected because its agent had started a newer epoch.
@@ -75,16 +75,16 @@ pub enum Must {
     /// Duplicate pushes, sent concurrently or late.
     CopyPushes,
     /// A fault of this kind.
-    Happen(&'static str),
+    InjectFault(&'static str),
 }
 
-impl Must {
+impl Requirement {
     /// Describes this requirement if it was not met. `kinds` counts the injected faults.
-    pub(super) fn missing(self, covered: &Covered, kinds: &BTreeMap<String, u64>) -> Option<String> {
+    pub(super) fn missing(self, covered: &Coverage, kinds: &BTreeMap<String, u64>) -> Option<String> {
         let (there, without) = match self {
-            Self::Happen(kind) => return (!kinds.contains_key(kind)).then(|| format!("there was no {kind}")),
+            Self::InjectFault(kind) => return (!kinds.contains_key(kind)).then(|| format!("there was no {kind}")),
             Self::ReadDuringFaults => (covered.reads_during_faults > 0, "no read was answered during a fault"),
-            Self::MoveTheLead => (covered.lead_changes > 0, "the lead never moved"),
+            Self::ChangeLeader => (covered.lead_changes > 0, "the lead never moved"),
             Self::InstallSnapshots => (covered.snapshots_installed > 0, "no raft snapshot was installed"),
             Self::RefuseOldEpochs => (covered.old_epochs_refused > 0, "no push of an older epoch was refused"),
             Self::RaceChanges if covered.changed == 0 => (false, "no change of configuration happened"),
@@ -100,7 +100,7 @@ impl Must {
 impl Scenario {
     /// Why the scenario cannot run with authentication, if it cannot.
     pub fn unavailable_secured(&self) -> Option<String> {
-        let lies = self.steps.iter().any(|step| matches!(step.fault, Fault::Lie));
+        let lies = self.steps.iter().any(|step| matches!(step.fault, Fault::Byzantine));
         lies.then(|| "the liar shows no certificate".to_owned())
     }
 

@@ -9,7 +9,7 @@ pub enum Answer {
     /// An internal error or another abnormal failure.
     Broken(String),
     /// The statement timed out.
-    Late,
+    TimedOut,
 }
 
 impl Answer {
@@ -24,7 +24,7 @@ impl Answer {
             }
             Self::Refused(why) => format!("refused: {why}"),
             Self::Broken(why) => format!("BROKEN: {why}"),
-            Self::Late => "too late".to_owned(),
+            Self::TimedOut => "too late".to_owned(),
         }
     }
 }

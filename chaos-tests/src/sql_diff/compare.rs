@@ -16,19 +16,19 @@ pub enum Verdict {
     /// Both databases reject the statement.
     BothRefuse,
     /// Unum differs from MariaDB but agrees with MySQL.
-    Upheld,
+    MatchesMySql,
     /// Only Unum rejects the statement, with this error.
     UnumRefuses(String),
     /// Only MariaDB rejects the statement, with this error.
     UnumOnly(String),
     /// Equal values in a different type or format.
-    Shape(Gap),
+    Shape(Mismatch),
     /// The results differ.
-    Wrong(Gap),
+    Wrong(Mismatch),
     /// Unum failed abnormally.
     Broken(String),
     /// Only Unum timed out.
-    Late,
+    TimedOut,
     /// MariaDB timed out or failed abnormally, so the case is inconclusive.
     Undecided,
 }
@@ -36,13 +36,13 @@ pub enum Verdict {
 impl Verdict {
     /// Whether the verdict needs no investigation.
     pub fn is_fine(&self) -> bool {
-        matches!(self, Self::Same | Self::BothRefuse | Self::Upheld | Self::Undecided)
+        matches!(self, Self::Same | Self::BothRefuse | Self::MatchesMySql | Self::Undecided)
     }
 }
 
 /// The point at which two results differ.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Gap {
+pub struct Mismatch {
     /// MariaDB's side of the mismatch.
     pub mariadb: String,
     /// Unum's side of the mismatch.
@@ -64,8 +64,8 @@ enum Match {
 pub fn judge(mariadb: Answer, unum: Answer, ordered: bool) -> Verdict {
     match (mariadb, unum) {
         (_, Answer::Broken(why)) => Verdict::Broken(why),
-        (Answer::Late | Answer::Broken(_), _) => Verdict::Undecided,
-        (_, Answer::Late) => Verdict::Late,
+        (Answer::TimedOut | Answer::Broken(_), _) => Verdict::Undecided,
+        (_, Answer::TimedOut) => Verdict::TimedOut,
         (Answer::Refused(_), Answer::Refused(_)) => Verdict::BothRefuse,
         (Answer::Refused(why), Answer::Rows(_)) => Verdict::UnumOnly(why),
         (Answer::Rows(_), Answer::Refused(why)) => Verdict::UnumRefuses(why),
@@ -104,11 +104,11 @@ fn compare(mariadb: &[Vec<Cell>], unum: &[Vec<Cell>]) -> Verdict {
         let pairs = ours.iter().zip(theirs);
         pairs.min_by_key(|(a, b)| std::cmp::Reverse(equal(a, b))).map(|(a, b)| (a.clone(), b.clone()))
     });
-    let gap = Gap { mariadb: shown(mariadb), unum: shown(unum), key, cells };
+    let mismatch = Mismatch { mariadb: shown(mariadb), unum: shown(unum), key, cells };
     match found {
         Match::Same => Verdict::Same,
-        Match::Shape => Verdict::Shape(gap),
-        Match::Wrong => Verdict::Wrong(gap),
+        Match::Shape => Verdict::Shape(mismatch),
+        Match::Wrong => Verdict::Wrong(mismatch),
     }
 }
 
@@ -142,14 +142,14 @@ fn numbers(mariadb: &Cell, unum: &Cell, x: f64, y: f64) -> Match {
         (Type::Fixed(_), Type::Double) if (x - y).abs() <= half_of_last_digit(mariadb) => Match::Same,
         (Type::Double, Type::Double) => Match::Wrong,
         // The same number with a different scale.
-        _ if close && is_in_doubles_reach(mariadb, unum) => Match::Shape,
+        _ if close && allows_approximation(mariadb, unum) => Match::Shape,
         (Type::Decimal, Type::Double) if (x - y).abs() <= half_of_last_digit(mariadb) => Match::Shape,
         _ => Match::Wrong,
     }
 }
 
 /// Whether an approximate match is acceptable. Exact numbers must agree in every digit.
-fn is_in_doubles_reach(mariadb: &Cell, unum: &Cell) -> bool {
+fn allows_approximation(mariadb: &Cell, unum: &Cell) -> bool {
     let has_double = matches!(mariadb.of, Type::Double | Type::Fixed(_)) || unum.of == Type::Double;
     has_double || significant(mariadb) == significant(unum)
 }

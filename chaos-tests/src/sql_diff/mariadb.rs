@@ -20,7 +20,7 @@ const UNPRIVILEGED: &str = "65534";
 
 /// Avoids MariaDB's bugs with merged derived tables: constants survive in unmatched outer join rows, and `GROUP BY`
 /// does not recognize the columns.
-const MERGES_NOTHING: &str = "SET optimizer_switch = 'derived_merge=off'";
+const DISABLE_DERIVED_MERGE: &str = "SET optimizer_switch = 'derived_merge=off'";
 
 /// The server-side statement timeout.
 const STATEMENT_TIMEOUT_S: u32 = 10;
@@ -126,7 +126,7 @@ impl MariaDb {
             match tokio::time::timeout(REQUEST_TIMEOUT, asked).await {
                 Ok(Ok(rows)) => return Ok(Answer::Rows(rows)),
                 Ok(Err(mysql_async::Error::Server(error))) if UNDECIDED.contains(&error.code) => {
-                    return Ok(Answer::Late);
+                    return Ok(Answer::TimedOut);
                 }
                 Ok(Err(mysql_async::Error::Server(error))) => return Ok(Answer::Refused(error.message)),
                 Ok(Err(error)) if tries == TRIES_MAX => {
@@ -135,7 +135,7 @@ impl MariaDb {
                 Ok(Err(_)) => self.restart(starts).await?,
                 Err(_) => {
                     self.restart(starts).await?;
-                    return Ok(Answer::Late);
+                    return Ok(Answer::TimedOut);
                 }
             }
         }
@@ -176,7 +176,7 @@ async fn serve(dir: &Path, options: &Opts) -> anyhow::Result<Process> {
 /// Corpus support. Corpus tables share the database with those of [`tables`], under different names.
 impl MariaDb {
     /// Drops the tables and views that a corpus file created.
-    pub async fn forget_corpus(&self) -> anyhow::Result<()> {
+    pub async fn drop_corpus(&self) -> anyhow::Result<()> {
         let mut connection = self.pool.get_conn().await?;
         let made = "SELECT table_type, table_name FROM information_schema.tables \
                     WHERE table_schema = 'judge' AND table_name NOT LIKE 'cluster%'";
@@ -295,7 +295,7 @@ fn options(socket: PathBuf, connections: usize) -> Opts {
         .prefer_socket(true)
         .user(Some("root"))
         .stmt_cache_size(0)
-        .setup(vec!["SET NAMES utf8mb4 COLLATE utf8mb4_nopad_bin", MERGES_NOTHING])
+        .setup(vec!["SET NAMES utf8mb4 COLLATE utf8mb4_nopad_bin", DISABLE_DERIVED_MERGE])
         .pool_opts(pool)
         .into()
 }

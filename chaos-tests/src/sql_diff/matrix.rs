@@ -30,14 +30,14 @@ fn sign(cell: &Cell, verdict: &Verdict) -> char {
         return 'L';
     }
     match verdict {
-        Verdict::Same | Verdict::Upheld => '=',
+        Verdict::Same | Verdict::MatchesMySql => '=',
         Verdict::BothRefuse => '2',
         Verdict::UnumRefuses(_) => 'x',
         Verdict::UnumOnly(_) => '+',
         Verdict::Shape(_) => '~',
         Verdict::Wrong(_) => 'W',
         Verdict::Broken(_) => '!',
-        Verdict::Late => 't',
+        Verdict::TimedOut => 't',
         Verdict::Undecided => '?',
     }
 }

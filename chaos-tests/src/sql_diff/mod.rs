@@ -83,9 +83,9 @@ pub async fn judge_all(runner: &Runner, groups: Vec<Vec<Case>>) -> anyhow::Resul
         match &judged.verdict {
             Verdict::Same => report.counts.same += 1,
             Verdict::BothRefuse => report.counts.both_refuse += 1,
-            Verdict::Upheld => report.counts.upheld += 1,
+            Verdict::MatchesMySql => report.counts.matches_mysql += 1,
             Verdict::Undecided => report.counts.undecided += 1,
-            Verdict::UnumRefuses(_) | Verdict::UnumOnly(_) if judged.kept_from.is_none() => grouped.push(judged),
+            Verdict::UnumRefuses(_) | Verdict::UnumOnly(_) if judged.cached_by.is_none() => grouped.push(judged),
             _ => failing.push(judged),
         }
     }
@@ -102,7 +102,7 @@ pub async fn judge_all(runner: &Runner, groups: Vec<Vec<Case>>) -> anyhow::Resul
             }
             Verdict::Shape(_) => report.counts.shape += 1,
             Verdict::Broken(_) => report.counts.broken += 1,
-            Verdict::Late => report.counts.late += 1,
+            Verdict::TimedOut => report.counts.late += 1,
             _ => report.counts.wrong += 1,
         }
         report.failures.push(failure);
@@ -121,24 +121,24 @@ async fn in_turn(runner: &Runner, cases: Vec<Case>) -> anyhow::Result<Vec<Judged
     let mut before: Option<String> = None;
     for case in cases {
         let verdict = runner.judge(&case).await?;
-        let mut kept_from = None;
+        let mut cached_by = None;
         if let (false, Some(before)) = (verdict.is_fine(), &before) {
             let fresh = runner.judge_with_a_fresh_plan(&case).await?;
-            kept_from = fresh.is_fine().then(|| before.clone());
+            cached_by = fresh.is_fine().then(|| before.clone());
         }
         before = Some(case.statement(Dialect::Unum));
-        judged.push(Judged { case, verdict, kept_from });
+        judged.push(Judged { case, verdict, cached_by });
     }
     Ok(judged)
 }
 
 /// Shrinks a failure if `wanted`, except for plan cache failures and timeouts.
 async fn smaller(runner: &Runner, failure: Failure, wanted: bool) -> anyhow::Result<Failure> {
-    if !wanted || failure.kept_from.is_some() || failure.verdict == Verdict::Late {
+    if !wanted || failure.cached_by.is_some() || failure.verdict == Verdict::TimedOut {
         return Ok(failure);
     }
     let (case, verdict) = shrink::shrink(runner, failure.case, failure.verdict).await?;
-    Ok(Failure { case, verdict, kept_from: None })
+    Ok(Failure { case, verdict, cached_by: None })
 }
 
 /// Groups the statements that only one database rejects by error, and shrinks the shortest of each group.

@@ -73,6 +73,6 @@ impl MySql {
                 Err(_) => until("MySQL answers again", async || self.pool.get_conn().await.ok().map(drop)).await?,
             }
         }
-        Ok(Answer::Late)
+        Ok(Answer::TimedOut)
     }
 }

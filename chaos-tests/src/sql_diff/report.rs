@@ -20,7 +20,7 @@ pub struct Counts {
     /// Both databases reject the statement.
     pub both_refuse: usize,
     /// Unum differs from MariaDB but agrees with MySQL.
-    pub upheld: usize,
+    pub matches_mysql: usize,
     /// Only Unum rejects the statement.
     pub unum_refuses: usize,
     /// Only MariaDB rejects the statement.
@@ -47,7 +47,7 @@ pub struct Failure {
     /// The verdict for that case.
     pub verdict: Verdict,
     /// If the case fails only with a cached plan, the statement that cached it. Such cases are not shrunk.
-    pub kept_from: Option<String>,
+    pub cached_by: Option<String>,
 }
 
 /// The results of a run.
@@ -101,7 +101,7 @@ impl Counts {
     pub fn total(&self) -> usize {
         self.same
             + self.both_refuse
-            + self.upheld
+            + self.matches_mysql
             + self.unum_refuses
             + self.unum_only
             + self.listed
@@ -122,7 +122,7 @@ impl std::fmt::Display for Counts {
             self.total(),
             self.same,
             self.both_refuse,
-            self.upheld,
+            self.matches_mysql,
             self.listed,
             self.unum_refuses,
             self.unum_only,
@@ -143,7 +143,7 @@ impl Failure {
 
     /// Whether a known difference accounts for the failure.
     pub fn is_listed(&self) -> bool {
-        self.kept_from.is_none() && differences::listed(&self.case, &self.verdict).is_some()
+        self.cached_by.is_none() && differences::listed(&self.case, &self.verdict).is_some()
     }
 
     fn show(&self, out: &mut String) {
@@ -153,12 +153,13 @@ impl Failure {
         if mariadb != unum {
             let _ = writeln!(out, "      for MariaDB: {mariadb}");
         }
-        if let Some(before) = &self.kept_from {
+        if let Some(before) = &self.cached_by {
             let _ = writeln!(out, "      by the plan of: {before}");
         }
         match &self.verdict {
-            Verdict::Wrong(gap) | Verdict::Shape(gap) => {
-                let _ = writeln!(out, "      MariaDB: {}\n      Unum:    {}", cut(&gap.mariadb), cut(&gap.unum));
+            Verdict::Wrong(mismatch) | Verdict::Shape(mismatch) => {
+                let _ =
+                    writeln!(out, "      MariaDB: {}\n      Unum:    {}", cut(&mismatch.mariadb), cut(&mismatch.unum));
             }
             Verdict::UnumRefuses(why) | Verdict::Broken(why) => {
                 let _ = writeln!(out, "      Unum:    {}", cut(why));
@@ -185,7 +186,7 @@ impl Report {
             "WRONG",
             of(|verdict| matches!(verdict, Verdict::Wrong(_) | Verdict::UnumRefuses(_) | Verdict::UnumOnly(_))),
         );
-        section(&mut out, "LATE", of(|verdict| matches!(verdict, Verdict::Late)));
+        section(&mut out, "LATE", of(|verdict| matches!(verdict, Verdict::TimedOut)));
         section(&mut out, "ANOTHER SHAPE", of(|verdict| matches!(verdict, Verdict::Shape(_))));
         groups(&mut out, "REFUSED BY UNUM ONLY", &self.refused);
         groups(&mut out, "ANSWERED BY UNUM ONLY", &self.taken);
@@ -199,7 +200,7 @@ fn section<'a>(out: &mut String, title: &str, failures: impl Iterator<Item = &'a
     let mut by_construct: BTreeMap<String, Vec<&Failure>> = BTreeMap::new();
     for failure in failures {
         let constructs = failure.constructs();
-        let kept = if failure.kept_from.is_some() { "KEPT PLAN of " } else { "" };
+        let kept = if failure.cached_by.is_some() { "KEPT PLAN of " } else { "" };
         let label = if constructs.is_empty() { "a literal or a column".to_owned() } else { constructs.join(" + ") };
         by_construct.entry(format!("{kept}{label}")).or_default().push(failure);
     }

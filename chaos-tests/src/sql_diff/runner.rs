@@ -17,7 +17,7 @@ pub const IN_FLIGHT: usize = 8;
 
 /// Which database is the reference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Word {
+pub enum Reference {
     /// MariaDB, but a result that agrees with MySQL is also accepted.
     MariaDb,
     /// Only MySQL.
@@ -29,7 +29,7 @@ pub enum Word {
 pub struct Runner {
     pub(super) mariadb: MariaDb,
     pub(super) unum: Unum,
-    witness: Option<(MySql, Word)>,
+    witness: Option<(MySql, Reference)>,
     /// A counter that makes statements unique, to bypass the plan cache.
     fresh: AtomicUsize,
 }
@@ -50,9 +50,9 @@ impl Runner {
     }
 
     /// Adds the MySQL server at `socket` as a reference, and loads the same tables.
-    pub async fn call(&mut self, socket: &Path, word: Word, nodes: usize) -> anyhow::Result<()> {
+    pub async fn add_mysql(&mut self, socket: &Path, reference: Reference, nodes: usize) -> anyhow::Result<()> {
         let mysql = MySql::connect(socket, IN_FLIGHT, &tables::all(), nodes).await?;
-        self.witness = Some((mysql, word));
+        self.witness = Some((mysql, reference));
         Ok(())
     }
 
@@ -75,21 +75,21 @@ impl Runner {
                 let (mariadb, unum) = tokio::join!(self.mariadb.query(&ours), self.unum.query(sql));
                 Ok(compare::judge(mariadb?, unum?, ordered))
             }
-            Some((mysql, Word::MySql)) => {
+            Some((mysql, Reference::MySql)) => {
                 let ours = case.statement(Dialect::Unum);
                 let (mysql, unum) = tokio::join!(mysql.query(&ours), self.unum.query(sql));
                 Ok(compare::judge(mysql?, unum?, ordered))
             }
-            Some((mysql, Word::MariaDb)) => {
+            Some((mysql, Reference::MariaDb)) => {
                 let ours = case.statement(Dialect::MariaDb);
                 let (mariadb, unum) = tokio::join!(self.mariadb.query(&ours), self.unum.query(sql));
                 let (mariadb, unum) = (mariadb?, unum?);
                 let verdict = compare::judge(mariadb, unum.clone(), ordered);
-                let is_heard = !verdict.is_fine() && !matches!(unum, Answer::Late | Answer::Broken(_));
+                let is_heard = !verdict.is_fine() && !matches!(unum, Answer::TimedOut | Answer::Broken(_));
                 if is_heard {
                     let witnessed = compare::judge(mysql.query(&case.statement(Dialect::Unum)).await?, unum, ordered);
                     if matches!(witnessed, Verdict::Same | Verdict::BothRefuse) {
-                        return Ok(Verdict::Upheld);
+                        return Ok(Verdict::MatchesMySql);
                     }
                 }
                 Ok(verdict)
@@ -98,7 +98,7 @@ impl Runner {
     }
 
     /// Formats every database's response to `sql`.
-    pub async fn both(&self, sql: &str) -> anyhow::Result<String> {
+    pub async fn format_responses(&self, sql: &str) -> anyhow::Result<String> {
         let (mariadb, unum) = tokio::join!(self.mariadb.query(sql), self.unum.query(sql));
         let (mariadb, unum) = (mariadb?.shown(), unum?.shown());
         let mut said = match mariadb == unum {

@@ -5,14 +5,14 @@ use super::compare::Verdict;
 use super::differences;
 use super::report::group_of;
 use super::runner::Runner;
-use super::tree::{Dialect, Sort, Tree};
+use super::tree::{Dialect, NodeKind, Tree};
 
 /// Maximum number of candidates tried per failure.
 const TRIES_MAX: usize = 150;
 
 /// Shrinks a failing case. Returns the smallest one found and its verdict.
 pub async fn shrink(runner: &Runner, case: Case, verdict: Verdict) -> anyhow::Result<(Case, Verdict)> {
-    let (mut smallest, mut found) = whatever_the_order(runner, case, verdict).await?;
+    let (mut smallest, mut found) = try_unordered(runner, case, verdict).await?;
     let mut tries = 0;
     let is_listed = |case: &Case, verdict: &Verdict| differences::listed(case, verdict).is_some();
     'smaller: loop {
@@ -42,7 +42,7 @@ pub async fn shrink(runner: &Runner, case: Case, verdict: Verdict) -> anyhow::Re
 
 /// Ignores row order if the case still fails without it. Ordered cases shrink less, because substituting a subquery
 /// could leave the order underdetermined.
-async fn whatever_the_order(runner: &Runner, case: Case, verdict: Verdict) -> anyhow::Result<(Case, Verdict)> {
+async fn try_unordered(runner: &Runner, case: Case, verdict: Verdict) -> anyhow::Result<(Case, Verdict)> {
     if let Case::Query { tree, ordered: true } = &case {
         let unordered = Case::Query { tree: tree.clone(), ordered: false };
         let found = runner.judge(&unordered).await?;
@@ -73,7 +73,7 @@ fn is_same_failure(one: &Verdict, other: &Verdict) -> bool {
 /// All one-step reductions, smallest first.
 fn candidates(case: &Case, verdict: &Verdict) -> Vec<Case> {
     let differing = match verdict {
-        Verdict::Wrong(gap) | Verdict::Shape(gap) => gap.key.as_ref().and_then(|key| key.parse().ok()),
+        Verdict::Wrong(mismatch) | Verdict::Shape(mismatch) => mismatch.key.as_ref().and_then(|key| key.parse().ok()),
         _ => None,
     };
     let mut candidates = case.framed_smaller(differing);
@@ -92,18 +92,18 @@ fn cuts(tree: &Tree, keeps_queries: bool) -> Vec<Tree> {
     }
     let Tree::Node(construct, sort, parts) = tree else { return cut };
     match sort {
-        Sort::Value => cut.extend(nearest(parts, &Tree::is_value)),
-        Sort::Optional => cut.push(Tree::words("")),
-        Sort::Query if keeps_queries => {}
-        Sort::Query => cut.extend(nearest(parts, &|tree| matches!(tree, Tree::Node(_, Sort::Query, _)))),
-        Sort::List(_, min) if parts.len() > *min => {
+        NodeKind::Value => cut.extend(nearest(parts, &Tree::is_value)),
+        NodeKind::Optional => cut.push(Tree::words("")),
+        NodeKind::Query if keeps_queries => {}
+        NodeKind::Query => cut.extend(nearest(parts, &|tree| matches!(tree, Tree::Node(_, NodeKind::Query, _)))),
+        NodeKind::List(_, min) if parts.len() > *min => {
             cut.extend((0..parts.len()).map(|position| {
                 let mut parts = parts.clone();
                 parts.remove(position);
                 Tree::Node(construct, *sort, parts)
             }));
         }
-        Sort::List(..) | Sort::Plain => {}
+        NodeKind::List(..) | NodeKind::Plain => {}
     }
     for (position, part) in parts.iter().enumerate() {
         cut.extend(cuts(part, keeps_queries).into_iter().map(|smaller| {

@@ -15,7 +15,7 @@ pub enum Dialect {
 
 /// How the shrinker may reduce a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Sort {
+pub enum NodeKind {
     /// An expression, replaceable by another.
     Value,
     /// A removable part.
@@ -40,7 +40,7 @@ pub enum Tree {
     /// A column reference as written, and its unqualified name.
     Column(String, &'static str),
     /// A named construct, such as a function, operator or clause, and its children.
-    Node(&'static str, Sort, Vec<Tree>),
+    Node(&'static str, NodeKind, Vec<Tree>),
 }
 
 impl Tree {
@@ -68,7 +68,7 @@ impl Tree {
             Self::Column(text, _) => out.push_str(text),
             Self::Node(_, sort, parts) => {
                 for (position, part) in parts.iter().enumerate() {
-                    if let (Sort::List(separator, _), true) = (sort, position > 0) {
+                    if let (NodeKind::List(separator, _), true) = (sort, position > 0) {
                         out.push_str(separator);
                     }
                     part.write(dialect, out);
@@ -79,7 +79,7 @@ impl Tree {
 
     /// Whether the tree is an expression.
     pub fn is_value(&self) -> bool {
-        matches!(self, Self::Literal(..) | Self::Column(..) | Self::Node(_, Sort::Value, _))
+        matches!(self, Self::Literal(..) | Self::Column(..) | Self::Node(_, NodeKind::Value, _))
     }
 
     /// The size measure that shrinking minimizes.
@@ -109,22 +109,22 @@ impl Tree {
         found
     }
 
-    /// Counts the occurrences of constructs that match `is_so`.
-    pub fn count(&self, is_so: &impl Fn(&str) -> bool) -> usize {
+    /// Counts the occurrences of constructs that match `predicate`.
+    pub fn count(&self, predicate: &impl Fn(&str) -> bool) -> usize {
         match self {
             Self::Node(construct, _, parts) => {
-                let inside: usize = parts.iter().map(|part| part.count(is_so)).sum();
-                inside + usize::from(!construct.is_empty() && is_so(construct))
+                let inside: usize = parts.iter().map(|part| part.count(predicate)).sum();
+                inside + usize::from(!construct.is_empty() && predicate(construct))
             }
             _ => 0,
         }
     }
 
-    /// Whether any literal matches `is_so`.
-    pub fn any_literal(&self, is_so: &impl Fn(&str) -> bool) -> bool {
+    /// Whether any literal matches `predicate`.
+    pub fn any_literal(&self, predicate: &impl Fn(&str) -> bool) -> bool {
         match self {
-            Self::Literal(text, _) => is_so(text),
-            Self::Node(_, _, parts) => parts.iter().any(|part| part.any_literal(is_so)),
+            Self::Literal(text, _) => predicate(text),
+            Self::Node(_, _, parts) => parts.iter().any(|part| part.any_literal(predicate)),
             _ => false,
         }
     }

@@ -63,14 +63,14 @@ impl Unum {
             Err(Error::Refused(why)) if is_broken(&why) => Ok(Answer::Broken(why)),
             Err(Error::Refused(why)) => Ok(Answer::Refused(why)),
             Err(error @ Error::Unreachable { .. }) => Err(error).with_context(|| format!("after: {sql}")),
-            Err(Error::Deadline { .. }) => Ok(Answer::Late),
+            Err(Error::Deadline { .. }) => Ok(Answer::TimedOut),
             Err(error) => Ok(Answer::Broken(error.to_string())),
         }
     }
 }
 
 /// Terms that reveal an internal failure or implementation detail, and must not appear in SQL errors.
-const INNER_WORDS: &[&str] = &[
+const INTERNAL_TERMS: &[&str] = &[
     "internal error",
     "panic",
     "bug",
@@ -131,7 +131,7 @@ fn is_broken(why: &str) -> bool {
     }
     // With unbalanced quotes, check the whole message.
     let said = if quote.is_some() { why.to_lowercase() } else { said };
-    INNER_WORDS.iter().any(|word| said.contains(word))
+    INTERNAL_TERMS.iter().any(|word| said.contains(word))
 }
 
 /// One node's share of a table's rows, assigned round-robin.

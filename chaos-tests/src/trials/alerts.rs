@@ -68,7 +68,7 @@ impl Operator {
     }
 
     /// Waits until each route has delivered alerts of each name, and all of them last had this status.
-    async fn hears(&self, routes: &[&str], status: &str, names: &[&str]) -> anyhow::Result<()> {
+    async fn wait_for_alerts(&self, routes: &[&str], status: &str, names: &[&str]) -> anyhow::Result<()> {
         let started = Instant::now();
         for name in names {
             for route in routes {
@@ -114,12 +114,12 @@ async fn no_quorum(_: u64) -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(3, &operator.config).await?;
     cluster.kill(1)?;
     cluster.kill(2)?;
-    operator.hears(BOTH, "firing", &["unum_no_leader"]).await?;
+    operator.wait_for_alerts(BOTH, "firing", &["unum_no_leader"]).await?;
     // The survivor stores its progress after the delivery, and must remember it across a restart.
     tokio::time::sleep(Duration::from_secs(2)).await;
     cluster.kill(3)?;
     cluster.start_all().await?;
-    operator.hears(BOTH, "resolved", &["unum_no_leader"]).await
+    operator.wait_for_alerts(BOTH, "resolved", &["unum_no_leader"]).await
 }
 
 async fn all_replicas_killed(_: u64) -> anyhow::Result<()> {
@@ -128,15 +128,15 @@ async fn all_replicas_killed(_: u64) -> anyhow::Result<()> {
     let client = cluster.client_of_all()?;
     let _node = add_problem(&client, "high").await?;
     evaluate(&client).await?;
-    operator.hears(BOTH, "firing", &["high"]).await?;
+    operator.wait_for_alerts(BOTH, "firing", &["high"]).await?;
     until("the heartbeat repeats", async || (operator.receiver.messages("heartbeat").len() > 1).then_some(())).await?;
     (1..=3).try_for_each(|replica| cluster.kill(replica))?;
-    operator.hears(&[ALERTMANAGER], "resolved", &["unum_heartbeat"]).await?;
+    operator.wait_for_alerts(&[ALERTMANAGER], "resolved", &["unum_heartbeat"]).await?;
     // The outage must not look like a recovery.
-    operator.hears(BOTH, "firing", &["high"]).await?;
+    operator.wait_for_alerts(BOTH, "firing", &["high"]).await?;
     let restarted = Instant::now();
     cluster.start_all().await?;
-    operator.hears(&[ALERTMANAGER], "firing", &["unum_heartbeat"]).await?;
+    operator.wait_for_alerts(&[ALERTMANAGER], "firing", &["unum_heartbeat"]).await?;
     let is_alive = async || operator.receiver.last_message_at("heartbeat").filter(|at| *at > restarted).map(drop);
     until("the heartbeat webhook is called again", is_alive).await
 }
@@ -151,10 +151,10 @@ async fn full_disk(_: u64) -> anyhow::Result<()> {
     let _node = add_problem(&client, "high").await?;
     let ballast = cluster.member(1).data_dir.join("ballast");
     std::fs::write(&ballast, vec![1; 300 << 20])?;
-    operator.hears(BOTH, "firing", &["unum_disk_full", "high"]).await?;
+    operator.wait_for_alerts(BOTH, "firing", &["unum_disk_full", "high"]).await?;
     assert_eq!(rows(&client, "SELECT last_sample_id FROM inspection.findings WHERE rule = 'high'").await?, ["NULL"]);
     std::fs::remove_file(&ballast)?;
-    operator.hears(BOTH, "resolved", &["unum_disk_full"]).await?;
+    operator.wait_for_alerts(BOTH, "resolved", &["unum_disk_full"]).await?;
     assert_eq!(cluster.stop(1)?, Some(0));
     disk.unmount()
 }
@@ -170,17 +170,17 @@ async fn failing_rule(_: u64) -> anyhow::Result<()> {
         .query(&format!("CREATE RULE broken SEVERITY CRITICAL {}", HIGH_COUNTER.replace("cluster_counter", "v")))
         .await?;
     client.query(&view.replace(", value", "")).await?;
-    operator.hears(BOTH, "firing", &["unum_rule_failing"]).await?;
+    operator.wait_for_alerts(BOTH, "firing", &["unum_rule_failing"]).await?;
     doctor_fails_with(&cluster, "rule_failing")?;
     // The next leader must resolve an alert that it did not send.
     let leader = cluster.leader(1).await?;
     cluster.kill(leader)?;
     client.query(view).await?;
-    operator.hears(BOTH, "resolved", &["unum_rule_failing"]).await?;
+    operator.wait_for_alerts(BOTH, "resolved", &["unum_rule_failing"]).await?;
     let alerts = operator.receiver.alerts("webhook", "unum_rule_failing");
     let of_rule = alerts.iter().filter(|alert| alert["labels"]["item"] == "broken");
     assert_eq!(Vec::from_iter(of_rule.map(|alert| &alert["status"])), ["firing", "resolved"]);
-    operator.hears(BOTH, "firing", &["unum_silent"]).await
+    operator.wait_for_alerts(BOTH, "firing", &["unum_silent"]).await
 }
 
 async fn noisy_rule(_: u64) -> anyhow::Result<()> {
@@ -195,16 +195,16 @@ async fn noisy_rule(_: u64) -> anyhow::Result<()> {
     node.push(noise(0)?).await?;
     let select = "SELECT node_type, node_id, n AS item, 1 AS value, 0 AS reference FROM cluster_noise";
     client.query(&format!("CREATE RULE noisy SEVERITY INFO AS {select}")).await?;
-    operator.hears(BOTH, "firing", &["unum_rule_truncated"]).await?;
+    operator.wait_for_alerts(BOTH, "firing", &["unum_rule_truncated"]).await?;
     doctor_fails_with(&cluster, "rule_truncated")?;
     for round in 1..=11 {
         node.push(noise(round)?).await?;
         evaluate(&client).await?;
     }
     let _node = add_problem(&client, "high").await?;
-    operator.hears(BOTH, "firing", &["high"]).await?;
+    operator.wait_for_alerts(BOTH, "firing", &["high"]).await?;
     client.query("ALTER RULE noisy DISABLE").await?;
-    operator.hears(BOTH, "resolved", &["unum_rule_truncated"]).await
+    operator.wait_for_alerts(BOTH, "resolved", &["unum_rule_truncated"]).await
 }
 
 /// Impairs the leader and repairs it. Both its alarm and a finding must arrive, and resolve.
@@ -221,13 +221,13 @@ async fn with_impaired_leader(
     let leader = cluster.leader(1).await?;
     set_impaired(&cluster, leader, true)?;
     client.query("CREATE SAMPLE").await?;
-    operator.hears(BOTH, "firing", &[alert, "high"]).await?;
+    operator.wait_for_alerts(BOTH, "firing", &[alert, "high"]).await?;
     let alarms = operator.receiver.alerts("webhook", alert);
     ensure!(alarms.iter().all(|alarm| alarm["labels"]["replica"].as_str() == Some(&leader.to_string())), "{alarms:?}");
     client.query("DROP RULE high").await?;
-    operator.hears(&[ALERTMANAGER], "resolved", &["high"]).await?;
+    operator.wait_for_alerts(&[ALERTMANAGER], "resolved", &["high"]).await?;
     set_impaired(&cluster, leader, false)?;
-    operator.hears(BOTH, "resolved", &[alert, "high"]).await
+    operator.wait_for_alerts(BOTH, "resolved", &[alert, "high"]).await
 }
 
 async fn leader_without_settings(_: u64) -> anyhow::Result<()> {
@@ -268,19 +268,19 @@ async fn restore(_: u64) -> anyhow::Result<()> {
     let client = cluster.client(1)?;
     let _kept = add_problem(&client, "kept").await?;
     evaluate(&client).await?;
-    operator.hears(BOTH, "firing", &["kept"]).await?;
+    operator.wait_for_alerts(BOTH, "firing", &["kept"]).await?;
     cluster.stop(1)?;
     let copy = cluster.copy_directory(1)?;
     cluster.start_all().await?;
     let _lost = add_problem(&client, "lost").await?;
     evaluate(&client).await?;
-    operator.hears(BOTH, "firing", &["lost"]).await?;
+    operator.wait_for_alerts(BOTH, "firing", &["lost"]).await?;
     cluster.kill(1)?;
     cluster.roll_back(1, &copy)?;
     let replica = cluster.recover(&[1])?;
     cluster.wait_until_answers(replica).await?;
-    operator.hears(&[ALERTMANAGER], "resolved", &["lost"]).await?;
-    operator.hears(BOTH, "firing", &["kept"]).await?;
+    operator.wait_for_alerts(&[ALERTMANAGER], "resolved", &["lost"]).await?;
+    operator.wait_for_alerts(BOTH, "firing", &["kept"]).await?;
     cluster.client(replica)?.query("DROP RULE kept").await?;
-    operator.hears(BOTH, "resolved", &["kept"]).await
+    operator.wait_for_alerts(BOTH, "resolved", &["kept"]).await
 }

@@ -63,8 +63,8 @@ async fn a_leader_whose_disk_is_slow_for_long_lets_another_one_lead(_: u64) -> a
     assert_eq!(read_counter(&client, "a").await?, pushed);
     let load = Load::start(&client, 2, 1).await?;
     let alarm = format!("SELECT value FROM alarms WHERE alarm = 'slow_disk' AND replica = {slow}");
-    let is_told = async || client.query(&alarm).await.ok().filter(|alarms| alarms.row_count() == 1).map(drop);
-    until("the others hear that its disk is slow", is_told).await?;
+    let is_raised = async || client.query(&alarm).await.ok().filter(|alarms| alarms.row_count() == 1).map(drop);
+    until("the others hear that its disk is slow", is_raised).await?;
     tracers.into_iter().try_for_each(|tracer| tracer.end(&cluster))?;
     let is_over = async || client.query(&alarm).await.ok().filter(|alarms| alarms.row_count() == 0).map(drop);
     until("its disk is well again", is_over).await?;

@@ -48,7 +48,7 @@ fn size(dir: &Path) -> anyhow::Result<u64> {
 /// Allowances after emptying the catalog: disk above twice the live data, and memory above that of an empty replica.
 const DISK_SPARE_BYTES: f64 = 16.0 * 1024.0 * 1024.0;
 const MEMORY_SPARE_KIB: u64 = 64 * 1024;
-const GIVEN_BACK_WITHIN: Duration = Duration::from_secs(600);
+const RECLAIM_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// These nodes push 300 MB in total.
 const LARGE_NODES: usize = 5_000;
@@ -60,7 +60,7 @@ fn memory_kib(cluster: &Cluster, id: u64) -> anyhow::Result<u64> {
     status_kib(cluster, id, "VmRSS:")
 }
 
-/// Peak resident memory since startup or the last [`forget_peak`].
+/// Peak resident memory since startup or the last [`reset_peak`].
 fn peak_kib(cluster: &Cluster, id: u64) -> anyhow::Result<u64> {
     status_kib(cluster, id, "VmHWM:")
 }
@@ -72,7 +72,7 @@ fn status_kib(cluster: &Cluster, id: u64, line: &str) -> anyhow::Result<u64> {
 }
 
 /// Resets the peak resident memory to the current value. See `clear_refs` in proc(5).
-fn forget_peak(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
+fn reset_peak(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
     Ok(std::fs::write(format!("/proc/{}/clear_refs", cluster.process(id)?.id()), "5")?)
 }
 
@@ -106,12 +106,12 @@ async fn what_was_removed_gives_back_disk_and_memory(_: u64) -> anyhow::Result<(
     ));
 
     let serving = memory_kib(&cluster, leader)?;
-    forget_peak(&cluster, leader)?;
+    reset_peak(&cluster, leader)?;
     let joins = cluster.next_id();
     cluster.join(joins)?;
     // The new replica must also apply the entries after the snapshot.
     let answers = async || cluster.answers(joins).await.then_some(());
-    until_in(GIVEN_BACK_WITHIN, "the new replica has all", answers).await?;
+    until_in(RECLAIM_TIMEOUT, "the new replica has all", answers).await?;
     print_line(&format!(
         "replica {joins} got a raft snapshot: the leader had {} KiB at the most instead of {serving}, and it had {} at the most, then {}",
         peak_kib(&cluster, leader)?,
@@ -125,12 +125,12 @@ async fn what_was_removed_gives_back_disk_and_memory(_: u64) -> anyhow::Result<(
         let up = client.query("SELECT 1 FROM nodes WHERE node_type = 'test' AND status <> 'down'").await.ok()?;
         (up.row_count() == 0).then_some(())
     };
-    until_in(GIVEN_BACK_WITHIN, "all nodes are down", are_down).await?;
+    until_in(RECLAIM_TIMEOUT, "all nodes are down", are_down).await?;
     let reaped =
         client.change(Change::ReapNodes { node_type: Some("test".parse()?), down_for: Duration::ZERO }).await?;
     print_line(&reaped);
     let started = Instant::now();
-    let is_given_back = async || {
+    let is_reclaimed = async || {
         let metric = |id, name| cluster.metric(id, name);
         let is_small = |id: u64| {
             let live = metric(id, "unum_catalog_bytes")? + metric(id, "unum_log_bytes")?;
@@ -141,14 +141,14 @@ async fn what_was_removed_gives_back_disk_and_memory(_: u64) -> anyhow::Result<(
         };
         ids.into_iter().map(is_small).collect::<Option<Vec<()>>>().map(drop)
     };
-    let given_back = until_in(GIVEN_BACK_WITHIN, "disk and memory are given back", is_given_back).await;
+    let reclaimed = until_in(RECLAIM_TIMEOUT, "disk and memory are given back", is_reclaimed).await;
     let seconds = started.elapsed().as_secs();
     print_line(&format!(
         "{seconds} s after it was emptied: {:?} KiB of memory, {:?} bytes of disk",
         memory(&cluster)?,
         disk(&cluster)?
     ));
-    given_back
+    reclaimed
 }
 
 /// Makes `pushes` pushes in total, from all nodes concurrently.

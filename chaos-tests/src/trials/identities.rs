@@ -41,14 +41,14 @@ const PUBLIC_KEY: [u8; 65] = {
 };
 
 async fn certificates_change_hands_while_leaders_die_and_no_push_fails(_: u64) -> anyhow::Result<()> {
-    change_hands(2).await
+    rotate_certificates(2).await
 }
 
 async fn certificates_change_hands_forty_times(_: u64) -> anyhow::Result<()> {
-    change_hands(40).await
+    rotate_certificates(40).await
 }
 
-async fn change_hands(rounds: u64) -> anyhow::Result<()> {
+async fn rotate_certificates(rounds: u64) -> anyhow::Result<()> {
     let setup = Setup { certificates: true, encrypted: true, ..Setup::plain(3, "") };
     let mut cluster = Cluster::prepare_with(setup)?;
     cluster.start_all().await?;

@@ -29,7 +29,7 @@ fn planted(bug: &str) -> anyhow::Result<&'static Planted> {
 
 async fn is_found(bug: &str, seed: u64) -> anyhow::Result<()> {
     let planted = planted(bug)?;
-    let caught = planted.hunt(seed).await?;
+    let caught = planted.detect(seed).await?;
     anyhow::ensure!(caught.is_some(), "{bug} was not found within {} s", planted.within.as_secs());
     Ok(())
 }

@@ -20,7 +20,7 @@ pub struct Trial {
 }
 
 /// The future of a running case.
-pub(super) type Ran = Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
+pub(super) type CaseFuture = Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
 
 /// One test case of a trial.
 pub struct Case {
@@ -31,7 +31,7 @@ pub struct Case {
     /// The case fails if it runs longer than this.
     pub limit: Duration,
     /// Runs the case with a seed.
-    pub run: fn(u64) -> Ran,
+    pub run: fn(u64) -> CaseFuture,
 }
 
 impl fmt::Debug for Case {
@@ -90,8 +90,8 @@ pub struct Tally {
 }
 
 impl Trial {
-    /// Runs the selected cases in order, reporting each result through `say`.
-    pub fn run(&self, wanted: impl Fn(&Case) -> bool, seed: u64, say: impl Fn(&str)) -> Tally {
+    /// Runs the selected cases in order, reporting each result through `report`.
+    pub fn run(&self, wanted: impl Fn(&Case) -> bool, seed: u64, report: impl Fn(&str)) -> Tally {
         let mut tally = Tally::default();
         for case in self.cases.iter().filter(|case| wanted(case)) {
             let started = Instant::now();
@@ -101,16 +101,16 @@ impl Trial {
             match ended {
                 Ok(()) => {
                     tally.passed += 1;
-                    say(&format!("ok: {name} ({took:.1} s, seed {seed})"));
+                    report(&format!("ok: {name} ({took:.1} s, seed {seed})"));
                 }
                 Err(why) if why.is::<NotRun>() && may_skip(&why.to_string()) => {
                     tally.skipped += 1;
-                    say(&format!("not run: {name}: {why}"));
+                    report(&format!("not run: {name}: {why}"));
                 }
                 Err(why) => {
                     tally.failed += 1;
                     tally.broken |= format!("{why:#}").contains(BROKEN);
-                    say(&format!("FAILED: {name} ({took:.1} s, seed {seed}): {why:#}"));
+                    report(&format!("FAILED: {name} ({took:.1} s, seed {seed}): {why:#}"));
                 }
             }
         }

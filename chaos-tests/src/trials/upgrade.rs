@@ -14,7 +14,7 @@ use crate::harness::cluster::{Cluster, Process, Setup, binary, until};
 use crate::harness::fails_with;
 use crate::harness::host::print_line;
 use crate::harness::release::{Fixture, connection_flags, succeed};
-use crate::run_report::Covered;
+use crate::run_report::Coverage;
 use crate::scenarios::planted;
 use crate::scenarios::run::{until_written, user};
 use crate::violation::BROKEN;
@@ -148,7 +148,7 @@ impl Upgrade {
 
         let history = self.traffic.stop().await?;
         self.cluster.verify_equal_states().await.context(BROKEN)?;
-        let (verdict, covered) = (check(&history), Covered::of(&history));
+        let (verdict, covered) = (check(&history), Coverage::of(&history));
         print_line(&format!(
             "{} writes, {} reads, longest pause of writes {} ms: {verdict}",
             covered.writes, covered.reads, covered.longest_without_write_ms

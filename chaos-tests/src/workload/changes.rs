@@ -26,14 +26,14 @@ pub(super) async fn run_node(endpoints: Endpoints, known: Arc<AtomicBool>, mut c
     loop {
         let mut publisher = endpoints.client().publisher(NodeDescription::new(key.clone()));
         while publisher.push_whole(vec![table()]).await.is_err() {
-            if !context.goes_on().await {
+            if !context.next_iteration().await {
                 return;
             }
         }
         known.store(true, Ordering::SeqCst);
         let _subscription = publisher.on_config(|_| async { ConfigOutcome::Applied });
         while !context.is_new_cluster() {
-            if !context.goes_on().await {
+            if !context.next_iteration().await {
                 return;
             }
         }
@@ -43,7 +43,7 @@ pub(super) async fn run_node(endpoints: Endpoints, known: Arc<AtomicBool>, mut c
 /// Changes the node's setting repeatedly until stopped.
 pub(super) async fn run(endpoints: Endpoints, known: Arc<AtomicBool>, mut context: Context) {
     let mut client = endpoints.client();
-    while context.goes_on().await {
+    while context.next_iteration().await {
         if context.is_new_cluster() {
             client = endpoints.client();
         }
@@ -51,9 +51,9 @@ pub(super) async fn run(endpoints: Endpoints, known: Arc<AtomicBool>, mut contex
             continue;
         }
         tokio::time::sleep(PAUSE_MAX.mul_f64(context.random.random())).await;
-        let Some(since) = look(&client, &context).await else { continue };
+        let Some(since) = read_latest_change(&client, &context).await else { continue };
         // Sometimes pause long enough for a competing change to complete.
-        context.rest_now_and_then(PAUSE_MAX).await;
+        context.maybe_sleep(PAUSE_MAX).await;
         let value: u32 = context.random.random();
         let sql = format!("SET CONFIG '{NODE_TYPE}/{NODE}' {SETTING} = '{value}' IF REVISION = {since}");
         let begin_us = context.recorder.now_us();
@@ -70,7 +70,7 @@ pub(super) async fn run(endpoints: Endpoints, known: Arc<AtomicBool>, mut contex
 }
 
 /// Records a read of the latest change, and returns the read's revision.
-async fn look(client: &Client, context: &Context) -> Option<u64> {
+async fn read_latest_change(client: &Client, context: &Context) -> Option<u64> {
     let begin_us = context.recorder.now_us();
     // A trial may change the settings of other node types meanwhile.
     let sql = format!("SELECT max(id) AS newest FROM config_changes WHERE statement LIKE '%{NODE_TYPE}/%'");

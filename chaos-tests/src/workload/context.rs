@@ -34,14 +34,14 @@ pub(super) struct Context {
     pub(super) random: SmallRng,
     pub(super) stop: Arc<AtomicBool>,
     pub(super) recorder: Arc<Recorder>,
-    /// The number of recoveries into a new cluster. `heard` is the last value that this client saw.
+    /// The number of recoveries into a new cluster. `clusters_seen` is the last value that this client saw.
     pub(super) clusters: Arc<AtomicU32>,
-    pub(super) heard: u32,
+    pub(super) clusters_seen: u32,
 }
 
 impl Context {
     /// Sleeps for a random time. Returns `false` once the workload is stopping.
-    pub(super) async fn goes_on(&mut self) -> bool {
+    pub(super) async fn next_iteration(&mut self) -> bool {
         tokio::time::sleep(PAUSE_MAX.mul_f64(self.random.random())).await;
         !self.stop.load(Ordering::SeqCst)
     }
@@ -49,7 +49,7 @@ impl Context {
     /// Whether a new cluster has replaced the old one since the last call. The caller must then create new clients.
     pub(super) fn is_new_cluster(&mut self) -> bool {
         let clusters = self.clusters.load(Ordering::SeqCst);
-        std::mem::replace(&mut self.heard, clusters) != clusters
+        std::mem::replace(&mut self.clusters_seen, clusters) != clusters
     }
 
     pub(super) fn one_in(&mut self, many: u32) -> bool {
@@ -57,7 +57,7 @@ impl Context {
     }
 
     /// Sleeps for a random time with probability 1/4.
-    pub(super) async fn rest_now_and_then(&mut self, at_most: Duration) {
+    pub(super) async fn maybe_sleep(&mut self, at_most: Duration) {
         if self.one_in(4) {
             tokio::time::sleep(at_most.mul_f64(self.random.random())).await;
         }
@@ -72,17 +72,17 @@ pub struct User {
     /// The user's password.
     pub password: String,
     /// The trusted CA.
-    pub believed: Certificates,
+    pub trusted_ca: Certificates,
     /// The client certificate for workloads that use raw gRPC.
-    pub shown: Certificates,
+    pub client_certificates: Certificates,
 }
 
 /// Builds a client for `endpoints`, which authenticates as `user` if given.
 pub(super) fn client_of(endpoints: Vec<String>, user: Option<&User>) -> Result<Client, Error> {
     let builder = Client::builder(endpoints).timeout(TIMEOUT);
     match user {
-        Some(User { name, password, believed, .. }) => {
-            builder.certificates(Some(believed.clone())).password(name, password).build()
+        Some(User { name, password, trusted_ca, .. }) => {
+            builder.certificates(Some(trusted_ca.clone())).password(name, password).build()
         }
         None => builder.build(),
     }

@@ -30,20 +30,25 @@ const LATE_MAX: Duration = Duration::from_millis(300);
 const LATE_COPIES_MAX: usize = 16;
 
 /// Pushes increasing values for `node` until the workload stops.
-pub(super) async fn run(addrs: Vec<String>, shown: Option<Certificates>, node: u32, mut context: Context) {
+pub(super) async fn run(
+    addrs: Vec<String>,
+    client_certificates: Option<Certificates>,
+    node: u32,
+    mut context: Context,
+) {
     let mut late = JoinSet::new();
     let (mut value, mut base_revision, level) = (0, None, Arc::<AtomicU32>::default());
-    while context.goes_on().await {
+    while context.next_iteration().await {
         value += 1;
         // Build the push once, so that duplicates are identical, including timestamps.
         let has_deltas =
             FeatureLevel::new(level.load(Ordering::SeqCst)) >= FeatureLevel::V2 && !context.is_new_cluster();
         let push = push(node, value, base_revision.filter(|_| has_deltas));
-        let (client, shown, level) = (context.client, shown.clone(), Arc::clone(&level));
-        let duplicate = DuplicatePush { client, shown, node, value, push, level };
+        let (client, client_certificates, level) = (context.client, client_certificates.clone(), Arc::clone(&level));
+        let duplicate = DuplicatePush { client, client_certificates, node, value, push, level };
         let mut order = addrs.clone();
         order.shuffle(&mut context.random);
-        base_revision = duplicate.at_once(&order, &context.recorder).await;
+        base_revision = duplicate.send_concurrently(&order, &context.recorder).await;
         if base_revision.is_none() {
             continue;
         }
@@ -52,7 +57,7 @@ pub(super) async fn run(addrs: Vec<String>, shown: Option<Certificates>, node: u
             let (recorder, after) = (context.recorder.clone(), LATE_MAX.mul_f64(context.random.random()));
             late.spawn(async move {
                 tokio::time::sleep(after).await;
-                duplicate.again(&order[0], &recorder).await;
+                duplicate.resend(&order[0], &recorder).await;
             });
         }
     }
@@ -76,7 +81,7 @@ fn push(node: u32, value: u64, base_revision: Option<u64>) -> DeltaPush {
 #[derive(Debug)]
 struct DuplicatePush {
     client: u32,
-    shown: Option<Certificates>,
+    client_certificates: Option<Certificates>,
     node: u32,
     value: u64,
     push: DeltaPush,
@@ -87,7 +92,7 @@ struct DuplicatePush {
 impl DuplicatePush {
     /// Sends the push to two replicas concurrently, and returns its revision if either acknowledges it. Records the
     /// stronger outcome as the write and the other as a duplicate.
-    async fn at_once(&self, addrs: &[String], recorder: &Recorder) -> Option<u64> {
+    async fn send_concurrently(&self, addrs: &[String], recorder: &Recorder) -> Option<u64> {
         let begin_us = recorder.now_us();
         let other = addrs.get(1).unwrap_or(&addrs[0]);
         let (one, other) = tokio::join!(self.send(&addrs[0], recorder), self.send(other, recorder));
@@ -109,7 +114,7 @@ impl DuplicatePush {
     }
 
     /// Resends the push and records it as a duplicate.
-    async fn again(self, addr: &str, recorder: &Recorder) {
+    async fn resend(self, addr: &str, recorder: &Recorder) {
         let begin_us = recorder.now_us();
         let outcome = self.send(addr, recorder).await;
         let Self { client, node, value, .. } = self;
@@ -134,7 +139,7 @@ impl DuplicatePush {
         let failed = |why: String| Outcome::Failed { why };
         let unknown = |why: String| Outcome::Unknown { why };
         let endpoint = Endpoint::from_shared(format!("http://{addr}")).map_err(|error| failed(error.to_string()))?;
-        let secured = self.shown.clone().map(|certificates| Secured { certificates, to: None });
+        let secured = self.client_certificates.clone().map(|certificates| Secured { certificates, to: None });
         let mut client = IngestClient::new(connect_lazy(&endpoint, TIMEOUT, secured));
         let one = tokio_stream::once(SchemasSent::default().delta_push(&self.push));
         let replies = client.publish(one).await.map_err(|status| unknown(status.to_string()))?;

@@ -84,7 +84,7 @@ impl Traffic {
                 stop: Arc::clone(&stop),
                 recorder: Arc::clone(&recorder),
                 clusters: Arc::clone(&clusters),
-                heard: 0,
+                clusters_seen: 0,
             }
         };
         for node in 0..workload.writers {
@@ -93,7 +93,12 @@ impl Traffic {
         }
         for node in workload.writers..workload.writers + workload.duplicating {
             let addrs = replicas.iter().map(|(_, addr)| addr.clone()).collect();
-            tasks.spawn(duplicate_pushes::run(addrs, user.map(|user| user.shown.clone()), node, context()));
+            tasks.spawn(duplicate_pushes::run(
+                addrs,
+                user.map(|user| user.client_certificates.clone()),
+                node,
+                context(),
+            ));
         }
         let removable: Arc<[AtomicU32]> =
             (0..workload.removed).map(|number| AtomicU32::new(FIRST_REMOVABLE + number)).collect();
@@ -109,7 +114,7 @@ impl Traffic {
             tasks.spawn(changes::run(Endpoints::new(replicas, user, number as usize), Arc::clone(&known), context()));
         }
         for _ in 0..workload.readers {
-            let clients = replicas.iter().map(|(id, addr)| readers::At::new(*id, addr, user));
+            let clients = replicas.iter().map(|(id, addr)| readers::ReplicaSession::new(*id, addr, user));
             let clients = clients.collect::<Result<Vec<_>, Error>>()?;
             tasks.spawn(readers::run(
                 clients,

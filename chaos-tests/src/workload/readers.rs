@@ -11,18 +11,18 @@ use super::ledger;
 use crate::op_log::{Action, Operation, Outcome, Seen};
 
 /// One in this many reads uses a new session, because session consistency would mask a replica that regressed.
-const STRANGER_ONE_IN: u32 = 4;
+const NEW_SESSION_ONE_IN: u32 = 4;
 
 /// A client pinned to one replica, because a session that spans replicas would mask a stale one.
 #[derive(Debug)]
-pub(super) struct At {
+pub(super) struct ReplicaSession {
     replica: u64,
     addr: String,
     user: Option<User>,
     client: Client,
 }
 
-impl At {
+impl ReplicaSession {
     /// Creates a client for one replica.
     ///
     /// # Errors
@@ -33,23 +33,28 @@ impl At {
     }
 
     /// Starts a new session.
-    fn forget(&mut self) {
+    fn reset(&mut self) {
         let client = client_of(vec![self.addr.clone()], self.user.as_ref());
         self.client = client.expect("an address that was one before");
     }
 }
 
 /// Reads until the workload stops.
-pub(super) async fn run(mut replicas: Vec<At>, all: u32, removable: Arc<[AtomicU32]>, mut context: Context) {
-    while context.goes_on().await {
+pub(super) async fn run(
+    mut replicas: Vec<ReplicaSession>,
+    all: u32,
+    removable: Arc<[AtomicU32]>,
+    mut context: Context,
+) {
+    while context.next_iteration().await {
         let chosen = context.random.random_range(0..replicas.len());
         if context.is_new_cluster() {
-            replicas.iter_mut().for_each(At::forget);
+            replicas.iter_mut().for_each(ReplicaSession::reset);
         }
-        if context.one_in(STRANGER_ONE_IN) {
-            replicas[chosen].forget();
+        if context.one_in(NEW_SESSION_ONE_IN) {
+            replicas[chosen].reset();
         }
-        let At { replica, client: known, .. } = &mut replicas[chosen];
+        let ReplicaSession { replica, client: known, .. } = &mut replicas[chosen];
         // Read one, some or all nodes with equal probability.
         let mut nodes: Vec<u32> = match context.random.random_range(0..3) {
             0 => vec![context.random.random_range(0..all)],
@@ -58,7 +63,7 @@ pub(super) async fn run(mut replicas: Vec<At>, all: u32, removable: Arc<[AtomicU
         };
         nodes.extend(removable.iter().map(|node| node.load(Ordering::SeqCst)));
         let begin_us = context.recorder.now_us();
-        let (seen, outcome) = match ask(known, &nodes).await {
+        let (seen, outcome) = match read_nodes(known, &nodes).await {
             Ok((seen, revision)) => (seen, Outcome::Done { end_us: context.recorder.now_us(), revision }),
             // A read has no effect, so an unknown outcome counts as a failure.
             Err(error) => match failed(&context.recorder, &error) {
@@ -72,7 +77,7 @@ pub(super) async fn run(mut replicas: Vec<At>, all: u32, removable: Arc<[AtomicU
 }
 
 /// Reads the nodes' values and the revision.
-async fn ask(client: &Client, nodes: &[u32]) -> Result<(Vec<Seen>, u64), Error> {
+async fn read_nodes(client: &Client, nodes: &[u32]) -> Result<(Vec<Seen>, u64), Error> {
     let ids: Vec<String> = nodes.iter().map(|node| format!("'{}'", id(*node))).collect();
     let wanted = if ids.is_empty() { "1 = 0".to_owned() } else { format!("node_id IN ({})", ids.join(", ")) };
     // A join would hide a partial push. Also select other node types, since any such row is misattributed.
@@ -105,7 +110,7 @@ async fn ask(client: &Client, nodes: &[u32]) -> Result<(Vec<Seen>, u64), Error> 
             return Err(Error::Protocol(format!("node {name} has two rows in one table")));
         }
     }
-    let seen = nodes.iter().zip(halves).map(|(node, [one, other])| whole(*node, one, other));
+    let seen = nodes.iter().zip(halves).map(|(node, [one, other])| merge_registers(*node, one, other));
     let seen = seen.collect::<Result<Vec<_>, Error>>()?;
     seen.iter().zip(ledgers).try_for_each(|(seen, rows)| check_ledger(seen, rows))?;
     Ok((seen, result.revision))
@@ -122,7 +127,7 @@ fn check_ledger(seen: &Seen, mut rows: Vec<(u64, u64)>) -> Result<(), Error> {
 }
 
 /// Combines the rows that one push wrote to two tables.
-fn whole(node: u32, one: Option<Seen>, other: Option<Seen>) -> Result<Seen, Error> {
+fn merge_registers(node: u32, one: Option<Seen>, other: Option<Seen>) -> Result<Seen, Error> {
     match (one, other) {
         (Some(one), Some(other)) if one.value == other.value && one != other => {
             Err(Error::Protocol(format!("one push has two rows that differ: {one:?} and {other:?}")))

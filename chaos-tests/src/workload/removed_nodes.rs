@@ -15,7 +15,7 @@ const REST_MAX: Duration = Duration::from_millis(2500);
 /// Alternately pushes and removes the node `nodes[number]`. Switches to a new node after an unknown outcome.
 pub(super) async fn run(endpoints: Endpoints, nodes: Arc<[AtomicU32]>, number: usize, mut context: Context) {
     let (mut client, mut epochs) = (endpoints.client(), 0);
-    while context.goes_on().await {
+    while context.next_iteration().await {
         if context.is_new_cluster() {
             client = endpoints.client();
         }
@@ -24,18 +24,18 @@ pub(super) async fn run(endpoints: Endpoints, nodes: Arc<[AtomicU32]>, number: u
         let begin_us = context.recorder.now_us();
         let pushed = agent(&client, node).push(tables(node, epochs)).await;
         let action = Action::Write { node, value: epochs, epoch: epochs as u32 };
-        let mut known = context.take_down(begin_us, action, pushed.map(|ack| ack.revision));
+        let mut known = context.record_operation(begin_us, action, pushed.map(|ack| ack.revision));
         // Allow time for a read, or for a replica to be partitioned and miss the removal.
-        context.rest_now_and_then(REST_MAX).await;
-        let goes_on = context.goes_on().await;
-        if known && goes_on {
+        context.maybe_sleep(REST_MAX).await;
+        let next_iteration = context.next_iteration().await;
+        if known && next_iteration {
             let begin_us = context.recorder.now_us();
             let removed = client.change(Change::RemoveNode { node: key(node) }).await;
-            known = context.take_down(begin_us, Action::Remove { node }, removed.map(|_| 0));
+            known = context.record_operation(begin_us, Action::Remove { node }, removed.map(|_| 0));
         }
         if known {
             // Allow time for a replica to miss the node's whole lifetime, and for a reader to find leftover rows.
-            context.rest_now_and_then(REST_MAX).await;
+            context.maybe_sleep(REST_MAX).await;
         }
         if !known {
             nodes[number].fetch_add(nodes.len() as u32, Ordering::SeqCst);
@@ -45,7 +45,7 @@ pub(super) async fn run(endpoints: Endpoints, nodes: Arc<[AtomicU32]>, number: u
 
 impl Context {
     /// Records an operation. Returns `false` if its outcome is unknown.
-    fn take_down(&self, begin_us: u64, action: Action, done: Result<u64, Error>) -> bool {
+    fn record_operation(&self, begin_us: u64, action: Action, done: Result<u64, Error>) -> bool {
         let outcome = match done {
             Ok(revision) => Outcome::Done { end_us: self.recorder.now_us(), revision },
             Err(error) => failed(&self.recorder, &error),

@@ -21,7 +21,7 @@ pub(super) async fn run(endpoints: Endpoints, mut context: Context) {
     let select = |table| format!("SELECT owner, value FROM cluster_register_{table} WHERE owner < {FIRST_REMOVABLE}");
     let sql = format!("{} UNION ALL {}", select("a"), select("b"));
     let mut client = endpoints.client();
-    while context.goes_on().await {
+    while context.next_iteration().await {
         if context.is_new_cluster() {
             client = endpoints.client();
         }
@@ -34,12 +34,12 @@ pub(super) async fn run(endpoints: Endpoints, mut context: Context) {
                 continue;
             }
         };
-        while context.goes_on().await {
+        while context.next_iteration().await {
             if context.is_new_cluster() {
                 client = endpoints.client();
                 break;
             }
-            context.rest_now_and_then(LAG_MAX).await;
+            context.maybe_sleep(LAG_MAX).await;
             if let Ok(batch) = tokio::time::timeout(WAIT_MAX, watch.next()).await {
                 record(&context, begin_us, batch.map_err(Error::from));
             }

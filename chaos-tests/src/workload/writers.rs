@@ -20,7 +20,7 @@ const PUSHES_OF_THE_FIRST_EPOCH: u32 = 6;
 
 /// Pushes by a superseded agent. All but the last race with its successor; the last follows the successor's first
 /// acknowledgement.
-const PUSHES_OF_A_GHOST: u64 = 3;
+const SUPERSEDED_PUSHES: u64 = 3;
 
 /// One push in this many is cancelled, after `CANCEL_MAX` at most. The next delta then has a base that may be outdated.
 const CANCELLED_ONE_IN: u32 = 30;
@@ -34,10 +34,10 @@ pub(super) async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context
     let mut client = endpoints.client();
     let mut publisher = agent(&client, node);
     let (mut value, mut epoch, mut begins_epoch) = (0, 1, true);
-    let mut ghosts = JoinSet::new();
+    let mut superseded_agents = JoinSet::new();
     // Notifies the superseded agent of this epoch's first acknowledgement.
-    let mut haunted: Option<oneshot::Sender<()>> = None;
-    while context.goes_on().await {
+    let mut notify_superseded: Option<oneshot::Sender<()>> = None;
+    while context.next_iteration().await {
         value += 1;
         let push = Push { client: context.client, node, value, epoch };
         let pushes = if epoch == 1 { PUSHES_OF_THE_FIRST_EPOCH } else { PUSHES_OF_AN_EPOCH };
@@ -46,7 +46,7 @@ pub(super) async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context
             // The new publisher gets the lease immediately, because it is in the same process.
             publisher = agent(&client, node);
             epoch += 1;
-            (haunted, begins_epoch) = (None, true);
+            (notify_superseded, begins_epoch) = (None, true);
             continue;
         }
         if dies && !begins_epoch && context.one_in(CANCELLED_ONE_IN) {
@@ -59,9 +59,9 @@ pub(super) async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context
         if begins_epoch || !dies || !context.one_in(pushes) {
             let acknowledged = push.send(&mut publisher, &context.recorder).await;
             begins_epoch &= !acknowledged;
-            if acknowledged && let Some(ghost) = haunted.take() {
+            if acknowledged && let Some(superseded) = notify_superseded.take() {
                 // Sending fails only if the task panicked, which joining it reports.
-                let _ = ghost.send(());
+                let _ = superseded.send(());
             }
             if acknowledged && dies && context.one_in(ALTERED_ONE_IN) {
                 alter_table(&client, &context).await;
@@ -76,15 +76,15 @@ pub(super) async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context
         } else {
             // The superseded agent keeps pushing, with values reserved for it.
             let (first, replaced) = oneshot::channel();
-            haunted = Some(first);
-            let ghost = Arc::clone(&context.recorder);
-            ghosts.spawn(async move { push.haunt(old, replaced, &ghost).await });
-            value += PUSHES_OF_A_GHOST;
+            notify_superseded = Some(first);
+            let superseded = Arc::clone(&context.recorder);
+            superseded_agents.spawn(async move { push.send_as_superseded(old, replaced, &superseded).await });
+            value += SUPERSEDED_PUSHES;
         }
     }
     // Unblock the superseded agents and wait for them to record their operations.
-    drop(haunted);
-    ghosts.join_all().await;
+    drop(notify_superseded);
+    superseded_agents.join_all().await;
 }
 
 /// Changes the ledger's schema. Only a failure is recorded, and the checker accepts no rejection.
@@ -141,8 +141,13 @@ impl Push {
         self.record(recorder, begin_us, outcome);
     }
 
-    async fn haunt(mut self, mut publisher: Publisher, replaced: oneshot::Receiver<()>, recorder: &Recorder) {
-        for _ in 1..PUSHES_OF_A_GHOST {
+    async fn send_as_superseded(
+        mut self,
+        mut publisher: Publisher,
+        replaced: oneshot::Receiver<()>,
+        recorder: &Recorder,
+    ) {
+        for _ in 1..SUPERSEDED_PUSHES {
             self.send(&mut publisher, recorder).await;
             self.value += 1;
         }

@@ -25,17 +25,17 @@ use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType};
 const CHANGES_DEFAULT: usize = 39;
 
 /// A stock configuration file and its format.
-struct Shipped {
+struct StockFile {
     kind: &'static str,
     path: PathBuf,
     /// The program that the reference parser needs besides Python.
     needs: &'static str,
 }
 
-fn shipped() -> Vec<Shipped> {
+fn shipped() -> Vec<StockFile> {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let data = here.join("tests/compat/config_files");
-    let file = |kind, path: PathBuf, needs| Shipped { kind, path, needs };
+    let file = |kind, path: PathBuf, needs| StockFile { kind, path, needs };
     vec![
         file("mysql", "/etc/mysql/mariadb.conf.d/50-server.cnf".into(), "my_print_defaults"),
         file("mysql", "/etc/mysql/mariadb.cnf".into(), "my_print_defaults"),
@@ -54,15 +54,15 @@ fn shipped() -> Vec<Shipped> {
 }
 
 /// A Python process that parses files with the real programs.
-struct Judge {
+struct ReferenceParser {
     process: Child,
     to: ChildStdin,
     from: BufReader<ChildStdout>,
 }
 
-type Said = BTreeMap<String, (String, String)>;
+type Settings = BTreeMap<String, (String, String)>;
 
-impl Judge {
+impl ReferenceParser {
     fn start(postgres: Option<&Postgres>) -> anyhow::Result<Self> {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/config_files/judge.py");
         let mut command = Command::new("python3");
@@ -76,7 +76,7 @@ impl Judge {
     }
 
     /// The file's settings as the real program reads them, or its rejection message.
-    fn parse(&mut self, kind: &str, path: &Path) -> anyhow::Result<Result<Said, String>> {
+    fn parse(&mut self, kind: &str, path: &Path) -> anyhow::Result<Result<Settings, String>> {
         writeln!(self.to, "{kind} {}", path.display())?;
         let mut line = String::new();
         self.from.read_line(&mut line)?;
@@ -90,7 +90,7 @@ impl Judge {
     }
 }
 
-impl Drop for Judge {
+impl Drop for ReferenceParser {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
@@ -307,7 +307,7 @@ fn value(rng: &mut StdRng, kind: &str, entry: &ConfigEntry) -> String {
 }
 
 /// The key as the reference parser reports it.
-fn judged_key(kind: &str, key: &str) -> String {
+fn reference_key(kind: &str, key: &str) -> String {
     match kind {
         "ssh" => key.to_lowercase(),
         _ => key.to_owned(),
@@ -354,10 +354,10 @@ async fn random_edits_apply_exactly_or_leave_the_file_unchanged() -> anyhow::Res
         number("UNUM_FILE_CHANGES").and_then(|number| usize::try_from(number).ok()).unwrap_or(CHANGES_DEFAULT);
     let seed = number("UNUM_FILE_SEED").unwrap_or(1);
     let postgres = Postgres::start().await?;
-    let mut judge = Judge::start(postgres.as_ref())?;
+    let mut judge = ReferenceParser::start(postgres.as_ref())?;
     let has_crossplane =
         Command::new("python3").args(["-c", "import crossplane"]).stderr(Stdio::null()).status()?.success();
-    let there = |shipped: &Shipped| {
+    let there = |shipped: &StockFile| {
         let found = shipped.path.exists()
             && (is_installed(shipped.needs) || Path::new("/usr/sbin").join(shipped.needs).exists());
         let found = found
@@ -368,7 +368,7 @@ async fn random_edits_apply_exactly_or_leave_the_file_unchanged() -> anyhow::Res
         }
         found
     };
-    let files: Vec<Shipped> = shipped().into_iter().filter(there).collect();
+    let files: Vec<StockFile> = shipped().into_iter().filter(there).collect();
     // sshd refuses to run without this directory.
     let _ = std::fs::create_dir("/run/sshd");
     let dir = tempfile::tempdir()?;
@@ -418,14 +418,14 @@ async fn random_edits_apply_exactly_or_leave_the_file_unchanged() -> anyhow::Res
             Err(other) => bail!("{case}: {other:?}"),
             Ok(_) => {
                 count.changed += 1;
-                let key = judged_key(shipped.kind, &entry.key);
+                let key = reference_key(shipped.kind, &entry.key);
                 match judge.parse(shipped.kind, &path)? {
                     // These programs also reject invalid values, which does not mean that the syntax is broken.
                     Err(_) if ["ssh", "redis"].contains(&shipped.kind) => {}
                     Err(why) if shipped.kind == "postgresql" && why.contains("invalid name syntax") => {}
                     Err(why) => faults.push(format!("{case}: the file is broken: {why}")),
                     Ok(said) => {
-                        let others = |said: &Said| {
+                        let others = |said: &Settings| {
                             let mut others = said.clone();
                             others.remove(&key);
                             others

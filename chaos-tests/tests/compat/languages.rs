@@ -51,7 +51,7 @@ fn programs() -> Vec<Program> {
 }
 
 /// Runs every installed client program with `args`.
-fn all_ask(args: &[&str]) -> anyhow::Result<()> {
+fn run_all(args: &[&str]) -> anyhow::Result<()> {
     let mut failed = Vec::new();
     for program in programs() {
         let Program { language, command, .. } = program;
@@ -71,7 +71,7 @@ fn all_ask(args: &[&str]) -> anyhow::Result<()> {
 async fn mysql_drivers_run_queries() -> anyhow::Result<()> {
     let cluster = third_party::cluster_with_a_node().await?;
     let (host, port) = cluster.member(1).mysql_addr.split_once(':').context("a port")?;
-    all_ask(&[host, port])
+    run_all(&[host, port])
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -84,7 +84,7 @@ async fn mysql_drivers_authenticate_over_tls() -> anyhow::Result<()> {
     root.query("GRANT reader TO ann").await?;
     let authority = cluster.authority.clone().context("it has one")?.issue("user/root")?.join("replicas-authority.pem");
     let (host, port) = cluster.member(1).mysql_addr.split_once(':').context("a port")?;
-    all_ask(&[host, port, "correct: horses", &authority.to_string_lossy()])
+    run_all(&[host, port, "correct: horses", &authority.to_string_lossy()])
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,7 +14,7 @@ const HANG_SECONDS: &str = "UNUM_HANG_SECONDS";
 const HANG_DEFAULT: u64 = 5;
 
 /// The time limit for exiting on SIGTERM. `BUSY` adds slack for a loaded machine.
-const END_LIMIT: Duration = Duration::from_secs(1);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 const BUSY: Duration = Duration::from_secs(4);
 
 /// Creates a hung mount, or reports a skip.
@@ -122,7 +122,7 @@ async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
     assert_eq!(lists.terminate(WAIT_TIMEOUT)?, Some(0));
     let began = Instant::now();
     assert_eq!(running.take().expect("it runs").terminate(WAIT_TIMEOUT)?, Some(0));
-    assert!(began.elapsed() < END_LIMIT + BUSY, "it took {:?} to end", began.elapsed());
+    assert!(began.elapsed() < EXIT_TIMEOUT + BUSY, "it took {:?} to end", began.elapsed());
     // Leftover blocked children must not keep the next agent from acquiring the lease.
     running = Some(spawn()?);
     let epoch = count(&client, sequence).await;
@@ -147,7 +147,7 @@ async fn a_replica_starts_and_serves_while_a_mount_hangs() -> anyhow::Result<()>
     until("the mount is told", async || count(&client, told).await.filter(|rows| *rows == 1)).await?;
     let began = Instant::now();
     assert_eq!(cluster.stop(1)?, Some(0));
-    assert!(began.elapsed() < END_LIMIT + BUSY, "it took {:?} to end", began.elapsed());
+    assert!(began.elapsed() < EXIT_TIMEOUT + BUSY, "it took {:?} to end", began.elapsed());
     // Restart with the same port and directory while the old children are still blocked.
     cluster.spawn_under(1, &enter)?;
     cluster.wait_until_answers(1).await?;

@@ -17,7 +17,7 @@ use unum_proto::wire::replica_client::ReplicaClient;
 use unum_proto::wire::{PromisedRequest, RaftMessage};
 
 /// The timeout for requests that are expected to fail.
-const TRIES_FOR: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn client(cluster: &Cluster, certificates: Option<Certificates>) -> anyhow::Result<Client> {
     Ok(Client::builder(cluster.endpoints()).timeout(WAIT_TIMEOUT).certificates(certificates).build()?)
@@ -77,7 +77,7 @@ async fn missing_foreign_and_mismatched_certificates_are_rejected() -> anyhow::R
     let error = client(&cluster, None)?.query("SELECT 1").await.unwrap_err();
     assert!(matches!(&error, Error::NotPermitted(why) if why.contains("--certs DIR")), "{error}");
     let error =
-        client(&cluster, Some(others.operator()?))?.with_timeout(TRIES_FOR).query("SELECT 1").await.unwrap_err();
+        client(&cluster, Some(others.operator()?))?.with_timeout(REQUEST_TIMEOUT).query("SELECT 1").await.unwrap_err();
     let got_nowhere =
         matches!(error, Error::Unreachable { .. } | Error::Deadline { .. } | Error::OutcomeUnknown { .. });
     assert!(got_nowhere, "{error}");
@@ -187,11 +187,11 @@ async fn recorded(to: String) -> anyhow::Result<(String, Arc<Mutex<Vec<u8>>>)> {
 }
 
 /// Whether any file under `dir` contains `bytes`.
-fn has(dir: &Path, bytes: &[u8]) -> anyhow::Result<bool> {
+fn any_file_contains(dir: &Path, bytes: &[u8]) -> anyhow::Result<bool> {
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         let found = match path.is_dir() {
-            true => has(&path, bytes)?,
+            true => any_file_contains(&path, bytes)?,
             // Ignore files that are deleted during the scan.
             false => std::fs::read(&path).is_ok_and(|all| memchr::memmem::find(&all, bytes).is_some()),
         };
@@ -203,7 +203,7 @@ fn has(dir: &Path, bytes: &[u8]) -> anyhow::Result<bool> {
 }
 
 /// Sets passwords while a node is online and offline. Returns the places where they leaked.
-async fn seen_of_passwords(certificates: bool) -> anyhow::Result<Vec<&'static str>> {
+async fn password_leaks(certificates: bool) -> anyhow::Result<Vec<&'static str>> {
     const NODE: &str = "basic-tikv-0.basic-tikv-peer.tidb-cluster.svc.cluster.local";
     const PASSWORDS: [&str; 2] = ["canary-while-there", "canary-while-away"];
     let mut cluster = Cluster::prepare_with(Setup { certificates, ..Setup::plain(3, "") })?;
@@ -249,7 +249,7 @@ async fn seen_of_passwords(certificates: bool) -> anyhow::Result<Vec<&'static st
     for password in PASSWORDS.map(str::as_bytes) {
         let wire = wire.lock().expect("nobody panics with it");
         // Search the data directories, the logs and the backup.
-        seen.extend(has(cluster.dir(), password)?.then_some("a file"));
+        seen.extend(any_file_contains(cluster.dir(), password)?.then_some("a file"));
         seen.extend(memchr::memmem::find(&wire, password).map(|_| "the wire"));
         seen.extend(memchr::memmem::find(&std::fs::read(&log)?, password).map(|_| "the agent's log"));
     }
@@ -259,7 +259,7 @@ async fn seen_of_passwords(certificates: bool) -> anyhow::Result<Vec<&'static st
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn secret_setting_is_readable_only_by_its_node() -> anyhow::Result<()> {
-    let (closed, open) = tokio::try_join!(seen_of_passwords(true), seen_of_passwords(false))?;
+    let (closed, open) = tokio::try_join!(password_leaks(true), password_leaks(false))?;
     assert!(closed.is_empty(), "{closed:?}");
     // Control: without certificates, the same search finds the passwords.
     assert_eq!(open, ["a file", "the wire", "a file", "the wire"]);

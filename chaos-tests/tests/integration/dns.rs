@@ -10,7 +10,7 @@ use unum_chaos_tests::harness::namespace::Namespace;
 use unum_client::Client;
 
 /// Long timeouts prevent spurious elections on a busy machine.
-const PATIENT: &str = "[raft]\nelection_timeout_min_ms = 2000\nelection_timeout_max_ms = 3000\n";
+const LONG_ELECTION_TIMEOUTS: &str = "[raft]\nelection_timeout_min_ms = 2000\nelection_timeout_max_ms = 3000\n";
 
 /// An idle period longer than any election timeout.
 const IDLE: Duration = Duration::from_secs(7);
@@ -33,7 +33,7 @@ async fn lost_dns_records_cause_no_disconnect_or_election() -> anyhow::Result<()
     namespace.sh(&["mount", "--bind", &hosts.to_string_lossy(), "/etc/hosts"])?;
 
     let config = dir.path().join("unum.toml");
-    std::fs::write(&config, PATIENT)?;
+    std::fs::write(&config, LONG_ELECTION_TIMEOUTS)?;
     let three = || (0..3).map(|_| free_address()).collect::<anyhow::Result<Vec<String>>>();
     let (places, peers) = (three()?, three()?);
     let port = |place: &String| place.rsplit(':').next().unwrap_or_default().to_owned();

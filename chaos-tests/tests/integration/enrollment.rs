@@ -9,7 +9,7 @@ use unum_client::{CertificateRequest, Certificates, Client, EnrolmentToken, Erro
 use unum_proto::model::Who;
 use unum_proto::pki::tls::Callers;
 
-const TRIES_FOR: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn is_denied<T: std::fmt::Debug>(what: &str, answer: Result<T, Error>) {
     assert!(matches!(answer, Err(Error::NotPermitted(_))), "{what}: {answer:?}");
@@ -54,7 +54,8 @@ async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
     std::fs::create_dir(&dir)?;
     let args = newcomer(&dir, "4", &address, &at, &token)?;
     let first = Process::spawn(&binary("unumd")?, &args, &dir.join("log"))?;
-    let there = Client::builder([&address]).timeout(TRIES_FOR).certificates(Some(authority.operator()?)).build()?;
+    let there =
+        Client::builder([&address]).timeout(REQUEST_TIMEOUT).certificates(Some(authority.operator()?)).build()?;
     let reads = async || read_counter(&there, "a").await.ok().filter(|value| *value == 7).map(drop);
     until("the new replica answers", reads).await?;
 
@@ -93,7 +94,7 @@ async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
 
     // Revoking a replica also invalidates the certificates that it issued.
     let leaders = cluster.member(leader).addr.clone();
-    let as_new = Client::builder([leaders]).timeout(TRIES_FOR).certificates(Some(certificates)).build()?;
+    let as_new = Client::builder([leaders]).timeout(REQUEST_TIMEOUT).certificates(Some(certificates)).build()?;
     as_new.status().await?;
     all.query(&format!("REVOKE CERTIFICATES OF 'replica/{signer}'")).await?;
     let is_out = async || matches!(as_new.status().await, Err(Error::NotPermitted(_))).then_some(());
@@ -141,8 +142,10 @@ async fn agent_enrollment_respects_the_token_use_limit() -> anyhow::Result<()> {
     // Enrolling another node needs another use, even with a known key.
     let key = [vec![4], vec![9; 64]].concat();
     let secret = token.parse::<EnrolmentToken>()?.secret;
-    let newcomer =
-        Client::builder(cluster.endpoints()).timeout(TRIES_FOR).certificates(Some(authority.trust_only()?)).build()?;
+    let newcomer = Client::builder(cluster.endpoints())
+        .timeout(REQUEST_TIMEOUT)
+        .certificates(Some(authority.trust_only()?))
+        .build()?;
     for node in ["b", "d"] {
         let request = CertificateRequest::of_node(NodeKey::parse("tikv", node)?, &key);
         let refused = newcomer.enroll(secret, request).await.unwrap_err();
@@ -151,7 +154,8 @@ async fn agent_enrollment_respects_the_token_use_limit() -> anyhow::Result<()> {
 
     // The certificate is valid only for its own node, and can renew itself.
     let certificates = Certificates::read(&dir.join("certs-a"))?;
-    let agent = Client::builder(cluster.endpoints()).timeout(TRIES_FOR).certificates(Some(certificates)).build()?;
+    let agent =
+        Client::builder(cluster.endpoints()).timeout(REQUEST_TIMEOUT).certificates(Some(certificates)).build()?;
     is_denied("another node", publisher(&agent, "a").push(counter(1)).await.map(drop));
     is_denied("a query", agent.query("SELECT 1").await);
     let point = [vec![4], vec![7; 64]].concat();

@@ -17,9 +17,9 @@ const IDENTITIES: &str = r#"
 "#;
 
 /// An external CA, stored in a directory.
-struct Company(PathBuf);
+struct ExternalCa(PathBuf);
 
-impl Company {
+impl ExternalCa {
     fn make(dir: PathBuf) -> anyhow::Result<Self> {
         std::fs::create_dir(&dir)?;
         let this = Self(dir);
@@ -93,7 +93,7 @@ async fn external_ca_certificates_map_to_identities() -> anyhow::Result<()> {
     }
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(3, "") })?;
     let authority = cluster.authority.clone().expect("it has one");
-    let company = Company::make(cluster.dir().join("company"))?;
+    let company = ExternalCa::make(cluster.dir().join("company"))?;
     for id in 1..=3 {
         let dir = authority.dir_of(&format!("replica/{id}"));
         company.issue("/O=Corp", &format!("DNS:unum-{id}.corp.example"), &dir)?;
@@ -118,8 +118,8 @@ async fn external_ca_certificates_map_to_identities() -> anyhow::Result<()> {
     root.query("GRANT reader TO ann, bob").await?;
     let ann = client(company.issue("/O=Corp", "email:ann@corp.example", &cluster.dir().join("ann"))?)?;
     assert_eq!(read_counter(&ann, "a").await?, 7);
-    let believed = Certificates::believed(&cluster.dir().join("ann"))?;
-    let bob = Client::builder(cluster.endpoints()).timeout(WAIT_TIMEOUT).certificates(Some(believed));
+    let trusted_ca = Certificates::trusted_ca(&cluster.dir().join("ann"))?;
+    let bob = Client::builder(cluster.endpoints()).timeout(WAIT_TIMEOUT).certificates(Some(trusted_ca));
     let bob = bob.password("bob", "correct horse").build()?;
     assert_eq!(read_counter(&bob, "a").await?, 7);
 

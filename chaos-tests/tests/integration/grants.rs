@@ -7,13 +7,13 @@ use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Authority, Cluster, until};
 use unum_client::{Change, Client, DataType, Error, NodeKey, Table};
 
-const TRIES_FOR: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A client that authenticates as `name` at one replica.
 fn user(cluster: &Cluster, authority: &Authority, name: &str, replica: u64) -> anyhow::Result<Client> {
     let certificates = authority.certificates(&format!("user/{name}"))?;
     let endpoint = cluster.member(replica).addr.clone();
-    Ok(Client::builder([endpoint]).timeout(TRIES_FOR).certificates(Some(certificates)).build()?)
+    Ok(Client::builder([endpoint]).timeout(REQUEST_TIMEOUT).certificates(Some(certificates)).build()?)
 }
 
 async fn all(client: &Client, statements: &[&str]) -> anyhow::Result<()> {
@@ -143,9 +143,10 @@ async fn password_works_at_every_replica_and_is_never_stored_or_logged() -> anyh
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
     let root = user(&cluster, &authority, "root", 1)?;
     all(&root, &[&format!("CREATE USER carl IDENTIFIED BY '{PASSWORD}'"), "GRANT reader TO carl"]).await?;
-    let believed = authority.trust_only()?;
+    let trusted_ca = authority.trust_only()?;
     let client = |password: &str| -> anyhow::Result<Client> {
-        let client = Client::builder(cluster.endpoints()).timeout(TRIES_FOR).certificates(Some(believed.clone()));
+        let client =
+            Client::builder(cluster.endpoints()).timeout(REQUEST_TIMEOUT).certificates(Some(trusted_ca.clone()));
         Ok(client.password("carl", password).build()?)
     };
     let carl = client(PASSWORD)?;
@@ -158,7 +159,7 @@ async fn password_works_at_every_replica_and_is_never_stored_or_logged() -> anyh
     is_denied("settings", carl.query("SELECT * FROM cluster_config").await);
     is_denied("another password", client("x")?.query("SELECT 1").await);
     let nobody =
-        Client::builder(cluster.endpoints()).timeout(TRIES_FOR).certificates(Some(believed.clone())).build()?;
+        Client::builder(cluster.endpoints()).timeout(REQUEST_TIMEOUT).certificates(Some(trusted_ca.clone())).build()?;
     is_denied("no password", nobody.query("SELECT 1").await);
     is_denied("no password", nobody.status().await);
 
@@ -204,7 +205,7 @@ async fn revoked_client_loses_access_until_it_has_new_certificates() -> anyhow::
     let agent = |replica: u64| -> anyhow::Result<Client> {
         let certificates = authority.certificates("node/test/a")?;
         let endpoint = cluster.member(replica).addr.clone();
-        Ok(Client::builder([endpoint]).timeout(TRIES_FOR).certificates(Some(certificates)).build()?)
+        Ok(Client::builder([endpoint]).timeout(REQUEST_TIMEOUT).certificates(Some(certificates)).build()?)
     };
     // Set up two publishers and a user before the revocation.
     let mut publishers = [publisher(&agent(2)?, "a"), publisher(&agent(3)?, "a")];

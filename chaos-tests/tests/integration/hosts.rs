@@ -12,12 +12,12 @@ use unum_chaos_tests::harness::namespace::Namespace;
 use unum_client::{Client, FromValue};
 
 /// A single-replica cluster and a temporary directory.
-struct Stage {
+struct Fixture {
     cluster: Cluster,
     dir: tempfile::TempDir,
 }
 
-impl Stage {
+impl Fixture {
     async fn new() -> anyhow::Result<Self> {
         Ok(Self { cluster: Cluster::start(1).await?, dir: tempfile::tempdir()? })
     }
@@ -45,7 +45,7 @@ async fn row<T: FromValue>(client: &Client, sql: &str) -> Option<T> {
 }
 
 /// A value of an agent's `node_info`, once it has pushed several times.
-async fn fact<T: FromValue>(client: &Client, id: &str, column: &str) -> anyhow::Result<T> {
+async fn node_info_value<T: FromValue>(client: &Client, id: &str, column: &str) -> anyhow::Result<T> {
     let sequence = format!("SELECT CAST(sequence AS SIGNED) AS v FROM nodes WHERE id = '{id}'");
     let first: i64 = until("the agent pushes", async || row(client, &sequence).await).await?;
     until("it pushes again", async || row::<i64>(client, &sequence).await.filter(|now| *now > first + 2)).await?;
@@ -77,14 +77,14 @@ async fn disk_usage_matches_df() -> anyhow::Result<()> {
     if unavailable(lacking) {
         return Ok(());
     }
-    let stage = Stage::new().await?;
+    let fixture = Fixture::new().await?;
     let namespace = Namespace::new(&["mount"])?;
-    let at = |name: &str| stage.dir.path().join(name);
+    let at = |name: &str| fixture.dir.path().join(name);
     let text = |path: &Path| path.to_string_lossy().into_owned();
     // A half-full file system with reserved blocks and an unusual path, plus a bind mount and an overlay.
     let image = at("image");
     make_ext4(&image, 64)?;
-    let odd = stage.dir.path().join(OsStr::from_bytes(b"a b\\c\n\xff'd"));
+    let odd = fixture.dir.path().join(OsStr::from_bytes(b"a b\\c\n\xff'd"));
     for dir in [&odd, &at("bound"), &at("memory"), &at("layer"), &at("hidden")] {
         std::fs::create_dir(dir)?;
     }
@@ -104,10 +104,10 @@ async fn disk_usage_matches_df() -> anyhow::Result<()> {
     namespace.sh(&["mount", "-t", "overlay", "-o", &overlay, "overlay", &text(&at("layer"))])?;
     let before: [u64; 3] = df(&namespace, Path::new("/"))?;
 
-    let _agent = stage.agent("a", &namespace.enter(), &[])?;
-    let client = stage.client()?;
-    let percent: f64 = fact(&client, "a", "disk").await?;
-    let total: u64 = fact(&client, "a", "disk_total").await?;
+    let _agent = fixture.agent("a", &namespace.enter(), &[])?;
+    let client = fixture.client()?;
+    let percent: f64 = node_info_value(&client, "a", "disk").await?;
+    let total: u64 = node_info_value(&client, "a", "disk_total").await?;
     // Only the root disk counts, not loop devices, tmpfs, overlays or bind mounts.
     let after = df(&namespace, Path::new("/"))?;
     let said = |[_, used, available]: [u64; 3]| 100.0 * used as f64 / (used + available) as f64;
@@ -121,7 +121,7 @@ async fn disk_usage_matches_df() -> anyhow::Result<()> {
     let shown = until("the file system is there", async || row::<String>(&client, of_loop).await).await?;
     assert_eq!(shown, expected);
     // Of the test's mounts, only the loop device is listed, under its shortest path.
-    let dir = text(stage.dir.path());
+    let dir = text(fixture.dir.path());
     let paths = format!(
         "SELECT GROUP_CONCAT(value) AS v FROM cluster_hardware WHERE node_id = 'a' AND name = 'path' AND value LIKE '{dir}%'"
     );
@@ -137,8 +137,8 @@ async fn unreadable_host_measurements_are_null() -> anyhow::Result<()> {
     if unavailable(Namespace::unavailable()) {
         return Ok(());
     }
-    let stage = Stage::new().await?;
-    let client = stage.client()?;
+    let fixture = Fixture::new().await?;
+    let client = fixture.client()?;
     let cases: [(&str, &[&str]); 8] = [
         ("/proc/stat", &["cpu", "cpu_iowait"]),
         ("/proc/meminfo", &["memory", "memory_total", "memory_used", "swap_total", "swap_used"]),
@@ -151,7 +151,7 @@ async fn unreadable_host_measurements_are_null() -> anyhow::Result<()> {
     ];
     for (number, (file, columns)) in cases.iter().enumerate() {
         let namespace = Namespace::new(&["mount"])?;
-        let empty = stage.dir.path().join("empty");
+        let empty = fixture.dir.path().join("empty");
         std::fs::write(&empty, "")?;
         // Per-process files cannot be masked individually, so mask all of /proc.
         if *file == "/proc/self/mountinfo" || *file == "/proc/net/dev" {
@@ -160,11 +160,11 @@ async fn unreadable_host_measurements_are_null() -> anyhow::Result<()> {
             namespace.sh(&["mount", "--bind", &empty.to_string_lossy(), file])?;
         }
         let id = format!("n{number}");
-        let _agent = stage.agent(&id, &namespace.enter(), &[])?;
-        let arch: String = fact(&client, &id, "arch").await.with_context(|| format!("without {file}"))?;
+        let _agent = fixture.agent(&id, &namespace.enter(), &[])?;
+        let arch: String = node_info_value(&client, &id, "arch").await.with_context(|| format!("without {file}"))?;
         assert!(!arch.is_empty());
         for column in *columns {
-            let value: Option<f64> = fact(&client, &id, &format!("CAST({column} AS DOUBLE)")).await?;
+            let value: Option<f64> = node_info_value(&client, &id, &format!("CAST({column} AS DOUBLE)")).await?;
             assert_eq!(value, None, "{column} without {file}");
         }
     }
@@ -172,9 +172,9 @@ async fn unreadable_host_measurements_are_null() -> anyhow::Result<()> {
 }
 
 /// A v1 or v2 cgroup that is removed on drop.
-struct Group(PathBuf);
+struct Cgroup(PathBuf);
 
-impl Group {
+impl Cgroup {
     fn make(dir: &str, limits: &[(&str, &str)]) -> anyhow::Result<Self> {
         let path = Path::new(dir).join(format!("unum-test-{}", std::process::id()));
         std::fs::create_dir(&path).with_context(|| path.display().to_string())?;
@@ -186,7 +186,7 @@ impl Group {
     }
 }
 
-impl Drop for Group {
+impl Drop for Cgroup {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir(&self.0);
     }
@@ -197,17 +197,17 @@ impl Drop for Group {
 async fn node_info_reflects_cgroup_limits() -> anyhow::Result<()> {
     const LIMIT: u64 = 512 << 20;
     let limit = LIMIT.to_string();
-    let v1 = || -> anyhow::Result<Vec<Group>> {
+    let v1 = || -> anyhow::Result<Vec<Cgroup>> {
         Ok(vec![
-            Group::make("/sys/fs/cgroup/memory", &[("memory.limit_in_bytes", &limit)])?,
-            Group::make("/sys/fs/cgroup/cpu", &[("cpu.cfs_period_us", "100000"), ("cpu.cfs_quota_us", "50000")])?,
-            Group::make("/sys/fs/cgroup/cpuacct", &[])?,
-            Group::make("/sys/fs/cgroup/pids", &[("pids.max", "200")])?,
+            Cgroup::make("/sys/fs/cgroup/memory", &[("memory.limit_in_bytes", &limit)])?,
+            Cgroup::make("/sys/fs/cgroup/cpu", &[("cpu.cfs_period_us", "100000"), ("cpu.cfs_quota_us", "50000")])?,
+            Cgroup::make("/sys/fs/cgroup/cpuacct", &[])?,
+            Cgroup::make("/sys/fs/cgroup/pids", &[("pids.max", "200")])?,
         ])
     };
-    let v2 = || -> anyhow::Result<Vec<Group>> {
+    let v2 = || -> anyhow::Result<Vec<Cgroup>> {
         let limits = [("memory.max", limit.as_str()), ("cpu.max", "50000 100000"), ("pids.max", "200")];
-        Ok(vec![Group::make("/sys/fs/cgroup", &limits)?])
+        Ok(vec![Cgroup::make("/sys/fs/cgroup", &limits)?])
     };
     let groups = match v1().or_else(|_| v2()) {
         Ok(groups) => groups,
@@ -216,14 +216,14 @@ async fn node_info_reflects_cgroup_limits() -> anyhow::Result<()> {
             return Ok(());
         }
     };
-    let stage = Stage::new().await?;
-    let client = stage.client()?;
+    let fixture = Fixture::new().await?;
+    let client = fixture.client()?;
     // The shell joins the cgroups and execs the agent.
     let into: Vec<String> =
         groups.iter().map(|group| format!("echo $$ > {}/cgroup.procs; ", group.0.display())).collect();
     let words = ["sh".to_owned(), "-c".to_owned(), format!("{}exec \"$@\"", into.concat()), "sh".to_owned()];
-    let agent = stage.agent("bound", &words, &[])?;
-    let whole = stage.agent("whole", &words, &["--whole-host"])?;
+    let agent = fixture.agent("bound", &words, &[])?;
+    let whole = fixture.agent("whole", &words, &["--whole-host"])?;
     assert_eq!(fact::<u64>(&client, "bound", "memory_total").await?, LIMIT);
     assert_eq!(fact::<f64>(&client, "bound", "cpu_limit").await?, 0.5);
     assert_eq!(fact::<u64>(&client, "bound", "memory_limit").await?, LIMIT);
@@ -248,8 +248,8 @@ async fn the_address_follows_the_default_route() -> anyhow::Result<()> {
     if unavailable(Namespace::unavailable().or_else(|| missing(true, &["ip", "socat"]))) {
         return Ok(());
     }
-    let stage = Stage::new().await?;
-    let client = stage.client()?;
+    let fixture = Fixture::new().await?;
+    let client = fixture.client()?;
     let namespace = Namespace::new(&["net"])?;
     let ip = |words: &str| namespace.sh(&std::iter::once("ip").chain(words.split(' ')).collect::<Vec<_>>());
     for words in [
@@ -271,18 +271,18 @@ async fn the_address_follows_the_default_route() -> anyhow::Result<()> {
         ip(words)?;
     }
     // Reach the replica outside the namespace through a Unix socket.
-    let door = stage.dir.path().join("door");
-    let endpoint = stage.cluster.endpoints().remove(0);
+    let door = fixture.dir.path().join("door");
+    let endpoint = fixture.cluster.endpoints().remove(0);
     let outside = [format!("UNIX-LISTEN:{},fork", door.display()), format!("TCP:{endpoint}")];
-    let _outside = Process::spawn(Path::new("socat"), &outside, &stage.dir.path().join("outside.log"))?;
+    let _outside = Process::spawn(Path::new("socat"), &outside, &fixture.dir.path().join("outside.log"))?;
     let mut inside = namespace.enter();
     inside.extend([
         "socat".to_owned(),
         format!("TCP-LISTEN:{},fork,bind=127.0.0.1", endpoint.rsplit(':').next().context("a port")?),
     ]);
     inside.push(format!("UNIX-CONNECT:{}", door.display()));
-    let _inside = Process::spawn(Path::new(&inside[0]), &inside[1..], &stage.dir.path().join("inside.log"))?;
-    let _agent = stage.agent("r", &namespace.enter(), &[])?;
+    let _inside = Process::spawn(Path::new(&inside[0]), &inside[1..], &fixture.dir.path().join("inside.log"))?;
+    let _agent = fixture.agent("r", &namespace.enter(), &[])?;
     let address = "SELECT ip AS v FROM cluster_node_infos WHERE id = 'r'";
     let is = async |wanted: &str| row::<String>(&client, address).await.filter(|ip| ip == wanted);
     until("the address is that of the default route", async || is("10.12.0.6").await).await?;
@@ -302,13 +302,13 @@ async fn agent_as_pid_1_reaps_orphans() -> anyhow::Result<()> {
     if unavailable(missing(true, &["unshare", "ps"])) {
         return Ok(());
     }
-    let stage = Stage::new().await?;
-    let client = stage.client()?;
+    let fixture = Fixture::new().await?;
+    let client = fixture.client()?;
     let words = ["unshare", "--pid", "--fork", "--mount-proc", "--kill-child"].map(str::to_owned);
     // Each run of the command leaves a short-lived orphan.
     let list = "(sleep 0.05 &) ; echo level=1";
-    let agent = stage.agent("first", &words, &["--config-from", list])?;
-    let processes: u64 = fact(&client, "first", "processes").await?;
+    let agent = fixture.agent("first", &words, &["--config-from", list])?;
+    let processes: u64 = node_info_value(&client, "first", "processes").await?;
     let sequence = "SELECT CAST(sequence AS SIGNED) AS v FROM nodes WHERE id = 'first'";
     let first: i64 = row(&client, sequence).await.context("a sequence")?;
     until("it has listed often", async || row::<i64>(&client, sequence).await.filter(|now| *now > first + 30)).await?;

@@ -5,23 +5,23 @@ use unum_chaos_tests::harness::terminal::Terminal;
 use unum_client::{DataType, NodeDescription, NodeKey, Table};
 
 /// Masks durations and revisions, which differ between runs.
-fn steady(text: &str) -> String {
-    let mut steady = text.to_owned();
+fn masked(text: &str) -> String {
+    let mut masked = text.to_owned();
     for (before, name) in [(" in ", "T"), ("revision ", "R"), ("revision     ", "R")] {
-        let mut rest = std::mem::take(&mut steady);
+        let mut rest = std::mem::take(&mut masked);
         while let Some(at) = rest.find(before) {
             let number_at = at + before.len();
             let digits =
                 rest[number_at..].find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len() - number_at);
-            steady.push_str(&rest[..number_at]);
+            masked.push_str(&rest[..number_at]);
             if digits > 0 {
-                steady.push_str(name);
+                masked.push_str(name);
             }
             rest = rest[number_at + digits..].to_owned();
         }
-        steady.push_str(&rest);
+        masked.push_str(&rest);
     }
-    steady
+    masked
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -79,7 +79,7 @@ async fn the_prompt_does_what_is_typed() -> anyhow::Result<()> {
     until("it has ended", async || count().await.filter(|count| *count == 0)).await?;
 
     let screen = terminal.screen()?.replace(&*out.to_string_lossy(), "OUT").replace(&*home.to_string_lossy(), "HOME");
-    insta::assert_snapshot!(steady(&screen));
+    insta::assert_snapshot!(masked(&screen));
     assert_eq!(std::fs::read_to_string(&out)?, "queue\nmail\n");
     terminal.type_in("help set config", "Enter", "Example: SET CONFIG postgres").await?;
     terminal.type_in("SET CONFIG ti", "Tab", "SET CONFIG tikv").await?;

@@ -7,7 +7,7 @@ use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Cluster, until};
 use unum_client::Consistency;
 
-const PATIENT: &str = "[raft]\nelection_timeout_min_ms = 2000\nelection_timeout_max_ms = 3000\n";
+const LONG_ELECTION_TIMEOUTS: &str = "[raft]\nelection_timeout_min_ms = 2000\nelection_timeout_max_ms = 3000\n";
 
 /// How long to check that no read contradicts an earlier one.
 const WATCHED: Duration = Duration::from_secs(8);
@@ -69,9 +69,9 @@ async fn a_replica_from_the_past_gets_back_what_it_had() -> anyhow::Result<()> {
 
 /// Prepares three stopped replicas: a leader with all writes, a follower with a saved older directory, and a follower
 /// that missed the writes.
-async fn all_but_one_lack_it() -> anyhow::Result<(Cluster, [u64; 3], PathBuf)> {
+async fn prepare_lagging_followers() -> anyhow::Result<(Cluster, [u64; 3], PathBuf)> {
     // Long timeouts prevent spurious elections on a busy machine.
-    let mut cluster = Cluster::start_with(3, PATIENT).await?;
+    let mut cluster = Cluster::start_with(3, LONG_ELECTION_TIMEOUTS).await?;
     let (leader, past, away) = followers(&cluster).await?;
     let mut pushing = publisher(&cluster.client(leader)?, "a");
     pushing.push(counter(1)).await?;
@@ -92,7 +92,7 @@ async fn all_but_one_lack_it() -> anyhow::Result<(Cluster, [u64; 3], PathBuf)> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn copied_directory_cannot_elect_a_leader_that_lacks_committed_entries() -> anyhow::Result<()> {
-    let (mut cluster, [leader, past, away], saved) = all_but_one_lack_it().await?;
+    let (mut cluster, [leader, past, away], saved) = prepare_lagging_followers().await?;
     copy_back(&cluster, past, &saved)?;
     cluster.spawn(past)?;
     cluster.spawn(away)?;
@@ -117,7 +117,7 @@ async fn copied_directory_cannot_elect_a_leader_that_lacks_committed_entries() -
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn replica_left_behind_by_a_rollback_serves_no_diverged_reads() -> anyhow::Result<()> {
-    let (mut cluster, [leader, past, away], saved) = all_but_one_lack_it().await?;
+    let (mut cluster, [leader, past, away], saved) = prepare_lagging_followers().await?;
     cluster.roll_back(past, &saved)?;
     cluster.spawn(past)?;
     cluster.spawn(away)?;

@@ -8,11 +8,11 @@ use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary,
 use unum_client::Client;
 
 /// The time limit for exiting on SIGTERM. `BUSY` adds slack for a loaded machine.
-const END_LIMIT: Duration = Duration::from_secs(1);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 const BUSY: Duration = Duration::from_secs(4);
 
 /// A shell wrapper that sends all output to an open pipe that is never read.
-const READ_BY_NOBODY: &str = r#"mkfifo "$0" && exec 3<>"$0" && exec "$@" >"$0" 2>&1"#;
+const BLOCK_OUTPUT: &str = r#"mkfifo "$0" && exec 3<>"$0" && exec "$@" >"$0" 2>&1"#;
 
 async fn number(client: &Client, sql: &str) -> Option<i64> {
     client.query(sql).await.ok()?.rows().next()?.get::<i64>("n").ok()
@@ -24,12 +24,12 @@ async fn blocked_log_output_stalls_neither_replica_nor_agent() -> anyhow::Result
     let mut cluster = Cluster::prepare(1, "")?;
     let pipe = |name: &str| cluster.dir().join(name).display().to_string();
     let (of_replica, of_agent) = (pipe("replica.pipe"), pipe("agent.pipe"));
-    cluster.spawn_under(1, &["env", "UNUM_LOG=trace", "sh", "-c", READ_BY_NOBODY, &of_replica])?;
+    cluster.spawn_under(1, &["env", "UNUM_LOG=trace", "sh", "-c", BLOCK_OUTPUT, &of_replica])?;
     cluster.wait_until_answers(1).await?;
     until("lines are lost", async || cluster.metric(1, "unum_log_lines_lost_total").filter(|lost| *lost > 0.0)).await?;
     cluster.wait_until_answers(1).await?;
 
-    let words = ["RUST_LOG=trace", "sh", "-c", READ_BY_NOBODY, &of_agent, &binary("unum")?.display().to_string()]
+    let words = ["RUST_LOG=trace", "sh", "-c", BLOCK_OUTPUT, &of_agent, &binary("unum")?.display().to_string()]
         .map(str::to_owned);
     let agent = ["agent", "--node-type", "tikv", "--id", "1", "--interval", "20ms", "--endpoints"].map(str::to_owned);
     let args = [&words[..], &agent[..], &[cluster.endpoints().join(",")]].concat();
@@ -40,7 +40,7 @@ async fn blocked_log_output_stalls_neither_replica_nor_agent() -> anyhow::Result
     let began = Instant::now();
     assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     assert_eq!(cluster.stop(1)?, Some(0));
-    assert!(began.elapsed() < 2 * END_LIMIT + BUSY, "it took {:?} to end both", began.elapsed());
+    assert!(began.elapsed() < 2 * EXIT_TIMEOUT + BUSY, "it took {:?} to end both", began.elapsed());
     Ok(())
 }
 
@@ -59,7 +59,7 @@ async fn sigterm_interrupts_a_blocked_startup() -> anyhow::Result<()> {
     let _connection = tokio::time::timeout(WAIT_TIMEOUT, asked).await???;
     let began = Instant::now();
     assert_eq!(replica.terminate(WAIT_TIMEOUT)?, Some(0));
-    assert!(began.elapsed() < END_LIMIT + BUSY, "it took {:?} to end", began.elapsed());
+    assert!(began.elapsed() < EXIT_TIMEOUT + BUSY, "it took {:?} to end", began.elapsed());
     // The data directory is still usable.
     cluster.spawn(1)?;
     cluster.wait_until_answers(1).await

@@ -11,16 +11,16 @@ pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) const POLL_MIN: Duration = Duration::from_millis(20);
 const POLL_MAX: Duration = Duration::from_millis(200);
 
-/// Polls `look` until it returns `Some`, with the default timeout.
-pub async fn until<T>(what: &str, look: impl AsyncFnMut() -> Option<T>) -> anyhow::Result<T> {
-    until_in(WAIT_TIMEOUT, what, look).await
+/// Polls `poll` until it returns `Some`, with the default timeout.
+pub async fn until<T>(what: &str, poll: impl AsyncFnMut() -> Option<T>) -> anyhow::Result<T> {
+    until_in(WAIT_TIMEOUT, what, poll).await
 }
 
-/// Polls `look` until it returns `Some` or `timeout` elapses.
-pub async fn until_in<T>(timeout: Duration, what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> anyhow::Result<T> {
+/// Polls `poll` until it returns `Some` or `timeout` elapses.
+pub async fn until_in<T>(timeout: Duration, what: &str, mut poll: impl AsyncFnMut() -> Option<T>) -> anyhow::Result<T> {
     let started = Instant::now();
     loop {
-        if let Some(found) = look().await {
+        if let Some(found) = poll().await {
             return Ok(found);
         }
         if started.elapsed() > timeout {

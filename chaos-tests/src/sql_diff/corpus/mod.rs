@@ -22,7 +22,7 @@ use super::runner::{IN_FLIGHT, Runner};
 use super::tables::literal_name;
 
 /// Maximum number of failures reported per file.
-const TOLD_MAX: usize = 5;
+const REPORTED_MAX: usize = 5;
 
 /// The accumulated results of corpus files.
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ pub struct Tally {
     /// Queries for which MariaDB did not return the expected result.
     pub undecided: usize,
     /// A sample of each file's failures.
-    pub told: Vec<String>,
+    pub reported: Vec<String>,
     /// Rejection counts by normalized error message.
     pub refusals: BTreeMap<String, usize>,
 }
@@ -73,7 +73,7 @@ pub fn files(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
 
 /// The name and columns under which a corpus table was pushed to Unum.
 #[derive(Debug, Clone)]
-struct Seen {
+struct PushedTable {
     pushed_as: String,
     columns: Vec<String>,
 }
@@ -87,10 +87,10 @@ pub async fn run(
     tally: &mut Tally,
 ) -> anyhow::Result<()> {
     let text = std::fs::read_to_string(file)?;
-    runner.mariadb.forget_corpus().await?;
-    let mut seen: BTreeMap<String, Seen> = BTreeMap::new();
+    runner.mariadb.drop_corpus().await?;
+    let mut seen: BTreeMap<String, PushedTable> = BTreeMap::new();
     let mut views: BTreeMap<String, String> = BTreeMap::new();
-    let (mut is_written, mut pushes, mut told, mut queries) = (false, 0, 0, 0);
+    let (mut is_written, mut pushes, mut reported, mut queries) = (false, 0, 0, 0);
     let mut waiting: Vec<Query> = Vec::new();
     let mut records = record::parse(&text).into_iter().peekable();
     while let Some(record) = records.next() {
@@ -138,9 +138,9 @@ pub async fn run(
                 }
                 Outcome::Wrong(what) => {
                     tally.wrong += 1;
-                    told += 1;
-                    if told <= TOLD_MAX {
-                        tally.told.push(format!("{}: {what}", file.display()));
+                    reported += 1;
+                    if reported <= REPORTED_MAX {
+                        tally.reported.push(format!("{}: {what}", file.display()));
                     }
                 }
             }
@@ -159,7 +159,7 @@ enum Outcome {
 async fn judge(
     runner: &Runner,
     query: Query,
-    seen: &BTreeMap<String, Seen>,
+    seen: &BTreeMap<String, PushedTable>,
     views: &BTreeMap<String, String>,
 ) -> anyhow::Result<Outcome> {
     let sql = format!("{}{}", prefix(&query.sql, seen, views), query.sql);
@@ -181,7 +181,7 @@ async fn judge(
         }
         Answer::Refused(why) => Outcome::Refused(why),
         Answer::Broken(why) => Outcome::Wrong(format!("line {}: {sql}\n      Unum: {why}", query.line)),
-        Answer::Late => Outcome::Refused("too late".to_owned()),
+        Answer::TimedOut => Outcome::Refused("too late".to_owned()),
     })
 }
 
@@ -231,7 +231,7 @@ fn shown(cell: &Cell, of: char) -> String {
 }
 
 /// The CTEs that define the corpus tables and views that `sql` references.
-fn prefix(sql: &str, seen: &BTreeMap<String, Seen>, views: &BTreeMap<String, String>) -> String {
+fn prefix(sql: &str, seen: &BTreeMap<String, PushedTable>, views: &BTreeMap<String, String>) -> String {
     let lower = sql.to_lowercase();
     let names = |text: &str, name: &str| {
         text.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word.eq_ignore_ascii_case(name))
@@ -248,7 +248,7 @@ fn prefix(sql: &str, seen: &BTreeMap<String, Seen>, views: &BTreeMap<String, Str
 }
 
 /// Copies the file's tables from MariaDB to Unum. Uses fresh names, because a pushed table's types never narrow.
-async fn push(runner: &Runner, names: &str, seen: &mut BTreeMap<String, Seen>) -> anyhow::Result<()> {
+async fn push(runner: &Runner, names: &str, seen: &mut BTreeMap<String, PushedTable>) -> anyhow::Result<()> {
     forget(runner, seen).await?;
     let mut pushed = Vec::new();
     for table in runner.mariadb.corpus_tables().await? {
@@ -262,14 +262,14 @@ async fn push(runner: &Runner, names: &str, seen: &mut BTreeMap<String, Seen>) -
         }
         pushed.push(out.snapshot());
         let columns = columns.iter().map(|(name, _)| literal_name(name)).collect();
-        seen.insert(table.to_lowercase(), Seen { pushed_as: name, columns });
+        seen.insert(table.to_lowercase(), PushedTable { pushed_as: name, columns });
     }
     runner.unum.push_corpus(pushed).await
 }
 
 /// Drops the pushed tables, because the whole corpus would not fit in the catalog.
-async fn forget(runner: &Runner, seen: &mut BTreeMap<String, Seen>) -> anyhow::Result<()> {
-    for (_, Seen { pushed_as, .. }) in std::mem::take(seen) {
+async fn forget(runner: &Runner, seen: &mut BTreeMap<String, PushedTable>) -> anyhow::Result<()> {
+    for (_, PushedTable { pushed_as, .. }) in std::mem::take(seen) {
         let drop = format!("DROP TABLE cluster_{pushed_as}");
         if let Answer::Refused(why) | Answer::Broken(why) = runner.unum.query(&drop).await? {
             anyhow::bail!("{drop}: {why}");

@@ -17,13 +17,13 @@ const INTERVALS: &[&str] =
     &["INTERVAL +", "INTERVAL composite", "ADDDATE", "DATE_ADD", "SUBDATE", "DATE_SUB", "TIMESTAMPADD"];
 
 /// Date and time arithmetic.
-pub(super) const MOVES: &[&str] = &joined::<9>(INTERVALS, &["ADDTIME", "SUBTIME"]);
+pub(super) const DATE_ARITHMETIC: &[&str] = &joined::<9>(INTERVALS, &["ADDTIME", "SUBTIME"]);
 
 /// Constructs that produce fractional seconds.
-pub(super) const SECONDS: &[&str] = &joined::<12>(MOVES, &["FROM_UNIXTIME", "MAKETIME", "SEC_TO_TIME"]);
+pub(super) const SECONDS: &[&str] = &joined::<12>(DATE_ARITHMETIC, &["FROM_UNIXTIME", "MAKETIME", "SEC_TO_TIME"]);
 
 /// Constructs that parse a string as a time of day.
-pub(super) const TEXT_CLOCKS: &[&str] = &[
+pub(super) const TIME_PARSERS: &[&str] = &[
     "HOUR",
     "MINUTE",
     "SECOND",
@@ -152,7 +152,7 @@ pub(super) const SUBQUERIES: &[&str] = &[
 pub(super) const JSON: &[&str] = &["JSON_*", "->", "->>", "MEMBER OF"];
 
 /// Whether `construct` matches `name`, in which a trailing `*` is a wildcard.
-pub(super) fn is_of(construct: &str, name: &str) -> bool {
+pub(super) fn matches_pattern(construct: &str, name: &str) -> bool {
     match name.strip_suffix('*') {
         Some(beginning) if !beginning.is_empty() && name != "JSON path **" => construct.starts_with(beginning),
         _ => construct == name,

@@ -2,10 +2,10 @@
 
 use unum_client::Value;
 
-use super::constructs::{TIMES, is_of};
+use super::constructs::{TIMES, matches_pattern};
 use crate::sql_diff::case::Case;
 use crate::sql_diff::cell::Cell;
-use crate::sql_diff::compare::Gap;
+use crate::sql_diff::compare::Mismatch;
 use crate::sql_diff::tables;
 use crate::sql_diff::tree::Dialect;
 
@@ -15,33 +15,33 @@ pub enum When {
     /// Any mismatch.
     Always,
     /// The statement contains a NULL.
-    NullIsIn,
+    HasNull,
     /// The statement contains a string.
-    TextIsIn,
+    HasString,
     /// The statement contains a string, or a number that is not a valid BIGINT.
-    NoBigintIsIn,
+    HasNonBigint,
     /// The statement contains invalid JSON.
-    NoJsonIsIn,
+    HasInvalidJson,
     /// The statement contains a binary value.
-    BytesAreIn,
+    HasBinary,
     /// The statement mixes a temporal literal with a value that is not a temporal string.
-    TimeBesideOther,
+    MixedTemporalOperands,
     /// The statement contains a temporal literal, or Unum's result has the maximum number of digits.
     TimeOrManyDigits,
     /// The statement contains an invalid date string.
-    NoDateIsIn,
+    HasInvalidDate,
     /// The statement or a result contains negative zero.
-    MinusZeroIsIn,
+    HasNegativeZero,
     /// The construct is nested in another.
     Inside,
     /// The construct takes strings and is nested, or MariaDB returns only the date part of Unum's result.
     WithinOrDate,
     /// The statement contains a string or a number with many digits.
-    NoClockIsIn,
+    HasAmbiguousTime,
     /// The statement contains a count outside the BIGINT range, or an empty string.
-    HugeIsIn,
+    HasHugeCount,
     /// The statement uses a column with extreme doubles.
-    ExtremesAreIn,
+    HasExtremeDoubles,
     /// The construct is nested and uses a column with extreme doubles.
     ExtremesInside,
     /// MariaDB returns NULL, or the time is after 2038.
@@ -55,7 +55,7 @@ pub enum When {
     /// Only Unum returns NULL, or the construct is inside a NULL test.
     UnumHasNull,
     /// Unum returns NULL, or the statement contains a number close to 0.
-    UnumHasNullOrTinyIsIn,
+    UnumHasNullOrTinyOperand,
     /// Unum returns NULL for a statement with a time of day.
     TimeOfDay,
     /// Unum returns NULL, and MariaDB a zero date or a 0 or 1 derived from one.
@@ -73,29 +73,29 @@ pub enum When {
     /// The JSON arrays differ only in element order.
     SameElements,
     /// MariaDB's result is Unum's UTF-8 string decoded as Latin-1.
-    BytesAsLetters,
+    DecodedAsLatin1,
 }
 
 impl When {
     /// Whether this condition holds for the mismatch.
-    pub fn is_true_of(self, groups: &[&[&str]], case: &Case, gap: &Gap) -> bool {
+    pub fn holds_for(self, groups: &[&[&str]], case: &Case, mismatch: &Mismatch) -> bool {
         // If a row is missing on one side, only the statement can be examined.
         let none = (Cell::NULL, Cell::NULL);
-        let (mariadb, unum) = gap.cells.as_ref().unwrap_or(&none);
+        let (mariadb, unum) = mismatch.cells.as_ref().unwrap_or(&none);
         let of_statement = matches!(
             self,
             Self::Always
-                | Self::NoDateIsIn
-                | Self::TimeBesideOther
+                | Self::HasInvalidDate
+                | Self::MixedTemporalOperands
                 | Self::MariaDbHasNoRows
-                | Self::NoJsonIsIn
+                | Self::HasInvalidJson
                 | Self::Inside
                 | Self::WithinOrDate
                 | Self::SameShown
                 | Self::UnumHasNull
                 | Self::ZeroDate
         );
-        if gap.cells.is_none() && !of_statement {
+        if mismatch.cells.is_none() && !of_statement {
             return false;
         }
         let names = |columns: &[&str]| columns.iter().any(|column| case.tree().names(column));
@@ -104,42 +104,42 @@ impl When {
             Self::Always => true,
             Self::Inside => is_inside(groups, case),
             Self::WithinOrDate => {
-                let is_within = is_inside(groups, case) && Self::TextIsIn.is_true_of(groups, case, gap);
-                is_within || (mariadb.text().len() == DATE_LETTERS && unum.text().starts_with(&*mariadb.text()))
+                let is_within = is_inside(groups, case) && Self::HasString.holds_for(groups, case, mismatch);
+                is_within || (mariadb.text().len() == DATE_CHARS && unum.text().starts_with(&*mariadb.text()))
             }
-            Self::NoClockIsIn => {
+            Self::HasAmbiguousTime => {
                 let is_long = |text: &str| text.parse().is_ok_and(|number: f64| number.abs() >= LONG);
-                Self::TextIsIn.is_true_of(groups, case, gap)
+                Self::HasString.holds_for(groups, case, mismatch)
                     || case.tree().any_literal(&|text| is_long(text) || is_huge(text) || is_time(text))
             }
-            Self::HugeIsIn => {
+            Self::HasHugeCount => {
                 let is_made = case.tree().constructs().len() > 1 && *unum == Cell::NULL;
                 let is_far = |text: &str| is_huge(text.trim_matches('\'')) || text == "''";
                 // Column `t` has an empty string, which MariaDB finds past the end of a multibyte string.
                 let is_empty = is_in("LOCATE") && names(&["t"]) && unum.number() == Some(0.0);
                 case.tree().any_literal(&is_far) || names(&["i", "u", "d", "n"]) || is_made || is_empty
             }
-            Self::ExtremesAreIn => names(&["d", "n"]),
+            Self::HasExtremeDoubles => names(&["d", "n"]),
             Self::ExtremesInside => is_inside(groups, case) && (is_in("PI") || names(&["d", "n", "t"])),
             Self::PastTimestamps => {
                 let is_late = case.tree().any_literal(&|text| text.contains("'2038"));
                 *mariadb == Cell::NULL || is_late || names(&["ts", "dt", "i", "u", "d"])
             }
-            Self::MariaDbHasNoRows => gap.mariadb == "0 rows",
-            Self::NullIsIn => case.tree().any_literal(&|text| text == "NULL") || *unum == Cell::NULL,
-            Self::TextIsIn => case.tree().any_literal(&is_text) || case.tree().has_columns(),
-            Self::NoBigintIsIn => {
+            Self::MariaDbHasNoRows => mismatch.mariadb == "0 rows",
+            Self::HasNull => case.tree().any_literal(&|text| text == "NULL") || *unum == Cell::NULL,
+            Self::HasString => case.tree().any_literal(&is_text) || case.tree().has_columns(),
+            Self::HasNonBigint => {
                 case.tree().any_literal(&|text| is_text(text) || is_time(text) || is_huge(text))
                     || case.tree().constructs().len() > 1
                     || case.tree().has_columns()
             }
-            Self::BytesAreIn => {
+            Self::HasBinary => {
                 let makes = |construct: &&str| MAKES_BYTES.contains(construct);
                 case.tree().any_literal(&|text| text.starts_with("x'"))
                     || case.tree().has_columns()
                     || case.tree().constructs().iter().any(makes)
             }
-            Self::TimeBesideOther => {
+            Self::MixedTemporalOperands => {
                 let is_shaped = |text: &str| text.starts_with('\'') && text.contains(['-', ':']);
                 let has_other = case.tree().any_literal(&|text| !is_time(text) && !is_shaped(text));
                 let has_time = case.tree().any_literal(&is_time);
@@ -147,7 +147,7 @@ impl When {
                     case.tree().any_literal(&|text| text.starts_with("TIME'")) || TIMES.iter().any(|time| is_in(time));
                 // With three or more operands, all are converted to one type.
                 let of_many = ["BETWEEN", "NOT BETWEEN", "LEAST", "GREATEST"].iter().any(|many| is_in(many));
-                let beside = has_other || names(NO_TIMES);
+                let beside = has_other || names(NON_TEMPORAL_COLUMNS);
                 let is_past = names(&["ts"]) && (case.tree().any_literal(&is_huge) || names(&["i", "u", "d"]));
                 is_past
                     || (has_time && (has_other || case.tree().constructs().len() > 1))
@@ -159,11 +159,11 @@ impl When {
                 let gives_time = TIMES.iter().chain(GIVE_TIME).any(|time| is_in(time));
                 digits == DIGITS_MAX || case.tree().any_literal(&is_time) || names(&["ts"]) || gives_time
             }
-            Self::NoDateIsIn => {
+            Self::HasInvalidDate => {
                 let is_beside = names(&["ts"]) && (names(&["t", "n"]) || case.tree().any_literal(&is_text));
-                case.tree().any_literal(&is_no_date) || names(&[NO_DATES]) || is_beside
+                case.tree().any_literal(&is_invalid_date) || names(&[DATE_STRING_COLUMN]) || is_beside
             }
-            Self::MinusZeroIsIn => {
+            Self::HasNegativeZero => {
                 let has_minus_zero = mariadb.text().starts_with("-0") && mariadb.number() == Some(0.0);
                 has_minus_zero
                     || case.tree().any_literal(&|text| text == "-0e0")
@@ -172,13 +172,13 @@ impl When {
                     || names(&["d"])
                     || unum.text().starts_with("-0")
             }
-            Self::NoJsonIsIn => {
+            Self::HasInvalidJson => {
                 let is_inner = case.tree().constructs().len() > 1;
                 // A nested function rarely returns valid JSON.
                 let is_made = is_inner && *unum == Cell::NULL;
                 is_made
                     || (*unum == Cell::NULL || is_inner)
-                        && (case.tree().any_literal(&is_no_json) || case.tree().has_columns())
+                        && (case.tree().any_literal(&is_invalid_json) || case.tree().has_columns())
             }
             // Within a document, NULL appears as `null`.
             Self::MariaDbHasNull => {
@@ -188,7 +188,7 @@ impl When {
             Self::UnumHasNull => {
                 *unum == Cell::NULL || (is_inside(groups, case) && NULL_READERS.iter().any(|reader| is_in(reader)))
             }
-            Self::UnumHasNullOrTinyIsIn => {
+            Self::UnumHasNullOrTinyOperand => {
                 let is_tiny = |text: &str| text.parse().is_ok_and(|number: f64| number != 0.0 && number.abs() < TINY);
                 *unum == Cell::NULL || is_inside(groups, case) || case.tree().any_literal(&is_tiny)
             }
@@ -207,17 +207,20 @@ impl When {
                         || is_small(text)
                         || is_huge(text)
                 };
-                let has_zero = case.tree().any_literal(&is_zero) || names(&[NO_DATES]) || names(NO_TIMES);
-                let has_zeros = mariadb.bytes.as_deref().is_some_and(is_of_zeros) || case.tree().any_literal(&is_small);
+                let has_zero =
+                    case.tree().any_literal(&is_zero) || names(&[DATE_STRING_COLUMN]) || names(NON_TEMPORAL_COLUMNS);
+                let has_zeros =
+                    mariadb.bytes.as_deref().is_some_and(is_zero_date) || case.tree().any_literal(&is_small);
                 // The statement reads the zero date stored in the mismatched row.
-                let row = gap.key.as_deref().and_then(|key| key.parse().ok()).and_then(tables::main_row);
-                let is_of_row = row.is_some_and(|row| row.contains(&Value::from("0000-00-00"))) && names(&[NO_DATES]);
+                let row = mismatch.key.as_deref().and_then(|key| key.parse().ok()).and_then(tables::main_row);
+                let is_of_row =
+                    row.is_some_and(|row| row.contains(&Value::from("0000-00-00"))) && names(&[DATE_STRING_COLUMN]);
                 // An enclosing function can turn a zero date into any value. Zero dates also come from small
                 // `FROM_DAYS` arguments and from numbers that are not dates.
                 let is_early = is_in("FROM_DAYS") || names(&["b", "s", "d", "f"]) || case.tree().any_literal(&is_huge);
                 // A time of day, or the digits from `BIN` or `OCT`, parsed as a date.
                 let is_clock = case.tree().any_literal(&|text| text.contains("00:00")) || is_in("BIN") || is_in("OCT");
-                let is_null = gap.cells.is_some() && *unum == Cell::NULL;
+                let is_null = mismatch.cells.is_some() && *unum == Cell::NULL;
                 // MySQL computes dates in year 0, while MariaDB only parses them.
                 let is_year_0 = is_in("FROM_DAYS") && has_zeros && unum.text().contains("0000-");
                 (is_null && (has_zeros || is_of_row || is_early || is_clock))
@@ -236,7 +239,7 @@ impl When {
                 const NEARLY: f64 = 1e-9;
                 let is_near = |(one, other): (f64, f64)| (one - other).abs() <= NEARLY * one.abs();
                 // Sorting by differently formatted times can select different rows.
-                let has_time = [&gap.mariadb, &gap.unum].iter().any(|row| row.contains(':'));
+                let has_time = [&mismatch.mariadb, &mismatch.unum].iter().any(|row| row.contains(':'));
                 let are_times = has_time && case.tree().any_literal(&is_time);
                 is_same_time(&mariadb.text(), &unum.text())
                     || mariadb.number().zip(unum.number()).is_some_and(is_near)
@@ -248,7 +251,7 @@ impl When {
                 is_within_a_second(&mariadb.text(), &unum.text()) || is_next
             }
             Self::SameElements => elements(&mariadb.text()).is_some_and(|one| Some(one) == elements(&unum.text())),
-            Self::BytesAsLetters => {
+            Self::DecodedAsLatin1 => {
                 // MariaDB's latin1 maps 0x80 to 0x9f to other characters.
                 let (text, letters) = (unum.text(), mariadb.text());
                 let is_byte = |(byte, letter): (u8, char)| char::from(byte) == letter || (0x80..0xa0).contains(&byte);
@@ -263,7 +266,8 @@ impl When {
 
 /// Whether a construct from `groups` is nested in any other construct.
 fn is_inside(groups: &[&[&str]], case: &Case) -> bool {
-    let is_of_groups = |construct: &str| groups.iter().any(|group| group.iter().any(|name| is_of(construct, name)));
+    let is_of_groups =
+        |construct: &str| groups.iter().any(|group| group.iter().any(|name| matches_pattern(construct, name)));
     let is_outside = case.tree().constructs().first().is_some_and(|outside| !is_of_groups(outside));
     is_outside || case.tree().count(&is_of_groups) > 1
 }
@@ -273,7 +277,7 @@ const MAKES_BYTES: &[&str] =
     &["UNHEX", "INET6_ATON", "FROM_BASE64", "UUID_TO_BIN", "CHAR", "BINARY", "CAST", "CONVERT"];
 
 /// The length of `YYYY-MM-DD`.
-const DATE_LETTERS: usize = 10;
+const DATE_CHARS: usize = 10;
 
 /// Numbers of at least this magnitude may be parsed as dates.
 const LONG: f64 = 1e6;
@@ -288,10 +292,10 @@ const TINY: f64 = 1e-300;
 const NULL_READERS: &[&str] = &["IS NULL", "IS NOT NULL", "ISNULL"];
 
 /// The non-temporal columns.
-const NO_TIMES: &[&str] = &["b", "s", "i", "u", "f", "d", "t", "n", "j", "bl"];
+const NON_TEMPORAL_COLUMNS: &[&str] = &["b", "s", "i", "u", "f", "d", "t", "n", "j", "bl"];
 
 /// The column of date strings, some of them invalid.
-const NO_DATES: &str = "dt";
+const DATE_STRING_COLUMN: &str = "dt";
 
 /// The maximum decimal scale.
 const DIGITS_MAX: usize = 30;
@@ -308,7 +312,7 @@ fn is_text(literal: &str) -> bool {
     literal.starts_with(['\'', 'x'])
 }
 
-fn is_no_json(literal: &str) -> bool {
+fn is_invalid_json(literal: &str) -> bool {
     let text = match literal.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')) {
         Some(text) if text.starts_with('$') || matches!(text, "one" | "all") => return false,
         Some(text) => text.replace("''", "'"),
@@ -318,7 +322,7 @@ fn is_no_json(literal: &str) -> bool {
 }
 
 /// Whether a literal is a date-like string with an impossible day or hour.
-fn is_no_date(literal: &str) -> bool {
+fn is_invalid_date(literal: &str) -> bool {
     let Some(text) = literal.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')) else { return false };
     let (date, clock) = text.split_once([' ', 'T']).unwrap_or((text, "0"));
     let parts: Option<Vec<u32>> = date.split('-').map(|part| part.parse().ok()).collect();
@@ -362,7 +366,7 @@ fn elements(document: &str) -> Option<Vec<String>> {
     Some(elements)
 }
 
-fn is_of_zeros(bytes: &[u8]) -> bool {
+fn is_zero_date(bytes: &[u8]) -> bool {
     matches!(bytes, b"0" | b"1") || bytes.windows(3).any(|part| part == b"-00") || bytes.starts_with(b"00")
 }
 
@@ -412,9 +416,17 @@ mod tests {
         assert!(is_same_time("2024-01-01 00:00:00.000000", "2024-01-01 00:00:00"));
         assert!(!is_same_time("2024-01-01 00:00:00.5", "2024-01-01 00:00:00"));
         assert!(
-            is_no_json("'{'") && is_no_json("''") && is_no_json("x'61'") && !is_no_json("'[1]'") && !is_no_json("NULL")
+            is_invalid_json("'{'")
+                && is_invalid_json("''")
+                && is_invalid_json("x'61'")
+                && !is_invalid_json("'[1]'")
+                && !is_invalid_json("NULL")
         );
-        assert!(is_no_date("'2024-02-30'") && is_no_date("'2024-02-29 25:00:00'") && !is_no_date("'2024-02-29'"));
+        assert!(
+            is_invalid_date("'2024-02-30'")
+                && is_invalid_date("'2024-02-29 25:00:00'")
+                && !is_invalid_date("'2024-02-29'")
+        );
         assert!(is_within_a_second("2023-12-31 23:59:59.999999", "2024-01-01 00:00:00"));
         assert!(!is_within_a_second("2023-12-31 23:59:59", "2023-12-31 23:59:57"));
         assert_eq!(elements("[2, 1]"), elements("[1,2]"));

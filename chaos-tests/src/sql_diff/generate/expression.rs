@@ -7,7 +7,7 @@ use rand::seq::{IndexedRandom, IteratorRandom};
 use super::functions::{Class, FUNCTIONS, Function};
 use super::slots;
 use crate::sql_diff::tables::Column;
-use crate::sql_diff::tree::{Sort, Tree};
+use crate::sql_diff::tree::{NodeKind, Tree};
 
 /// The probability that an argument has an arbitrary type.
 const WILD: f64 = 0.12;
@@ -131,7 +131,7 @@ pub fn filled(construct: &'static str, form: &'static str, values: Vec<Tree>) ->
             text(their_words, reversed, Dialect::MariaDb).into(),
         ));
     }
-    Tree::Node(construct, Sort::Value, parts)
+    Tree::Node(construct, NodeKind::Value, parts)
 }
 
 /// The SQL fragments between a template's placeholders.

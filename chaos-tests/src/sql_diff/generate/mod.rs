@@ -21,8 +21,8 @@ use super::tables;
 
 /// The probability of repeating a statement with other literals, to test the plan cache. Higher for whole SELECTs,
 /// which take longest to plan.
-const KEPT_EXPRESSIONS: f64 = 0.3;
-const KEPT_SELECTS: f64 = 0.7;
+const REPEAT_EXPRESSION: f64 = 0.3;
+const REPEAT_SELECT: f64 = 0.7;
 
 /// The kind of case to generate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,8 +42,8 @@ pub fn cases(kind: Kind, seed: u64, number: u64) -> Vec<Case> {
     };
     let mut cases = vec![case];
     let kept = match kind {
-        Kind::Expression => KEPT_EXPRESSIONS,
-        Kind::Select => KEPT_SELECTS,
+        Kind::Expression => REPEAT_EXPRESSION,
+        Kind::Select => REPEAT_SELECT,
     };
     if random.random_bool(kept) {
         let again = cases[0].with_literals(&mut |_, letter| slots::of(letter).literal(&mut random));

@@ -20,7 +20,7 @@ use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary,
 use unum_client::Client;
 
 /// The wait for an expectation once another has failed.
-const PATIENCE_AFTER_FAILURE: Duration = Duration::from_secs(5);
+const TIMEOUT_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
 /// A cluster and an agent. Failed expectations are collected, because each server takes long to start.
 struct Monitor {
@@ -87,7 +87,7 @@ impl Monitor {
 
     /// Waits until a query has this result.
     async fn expect(&mut self, sql: &str, expected: &str) {
-        let deadline = Instant::now() + if self.failures.is_empty() { WAIT_TIMEOUT } else { PATIENCE_AFTER_FAILURE };
+        let deadline = Instant::now() + if self.failures.is_empty() { WAIT_TIMEOUT } else { TIMEOUT_AFTER_FAILURE };
         loop {
             let found = self.text(sql).await;
             if found == expected {

@@ -23,7 +23,7 @@ use unum_proto::wire::{LookUpRequest, QueryRequest};
 const FILES: u64 = 4_000;
 
 /// Starts a cluster with `limit` as the `ulimit` argument for open files.
-async fn with_few_files(replicas: u64, limit: &str, certificates: bool) -> anyhow::Result<Cluster> {
+async fn start_with_file_limit(replicas: u64, limit: &str, certificates: bool) -> anyhow::Result<Cluster> {
     let mut cluster = Cluster::prepare_with(Setup { certificates, ..Setup::plain(replicas, "") })?;
     for id in 1..=replicas {
         cluster.spawn_under(id, &["sh", "-c", &format!("ulimit {limit}; exec \"$@\""), "sh"])?;
@@ -44,7 +44,7 @@ async fn idle_connections_do_not_lock_out_clients() -> anyhow::Result<()> {
         return Ok(());
     }
     for certificates in [false, true] {
-        let cluster = with_few_files(1, "-n 512", certificates).await?;
+        let cluster = start_with_file_limit(1, "-n 512", certificates).await?;
         let member = cluster.member(1);
         let mut silent = Vec::new();
         for number in 0..SILENT {
@@ -73,7 +73,7 @@ async fn election_succeeds_with_all_connection_slots_in_use() -> anyhow::Result<
         skip(&why);
         return Ok(());
     }
-    let mut cluster = with_few_files(3, "-n 300", false).await?;
+    let mut cluster = start_with_file_limit(3, "-n 300", false).await?;
     let mut agents = Vec::new();
     for member in &cluster.members {
         for addr in [&member.addr, &member.peer_addr] {
@@ -99,8 +99,8 @@ const AGENT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Connects `agents` agents separately to three replicas with an open file limit. Returns how many pushed, and an error
 /// if any failed.
-async fn agents_at(limit: &str, agents: usize) -> anyhow::Result<(i64, Option<String>)> {
-    let cluster = with_few_files(3, limit, false).await?;
+async fn connect_agents(limit: &str, agents: usize) -> anyhow::Result<(i64, Option<String>)> {
+    let cluster = start_with_file_limit(3, limit, false).await?;
     let started = Instant::now();
     let agent = async |number: usize| {
         let client = cluster.client_of_all().expect("legal endpoints").with_timeout(AGENT_TIMEOUT);
@@ -131,7 +131,7 @@ async fn more_agents_than_files_find_room() -> anyhow::Result<()> {
     }
     // A soft limit, which the replica raises, and a hard limit, under which it must evict the longest-idle connections.
     for limit in ["-Sn 1024", "-n 1024"] {
-        assert_eq!(agents_at(limit, AGENTS).await?, (AGENTS as i64, None));
+        assert_eq!(connect_agents(limit, AGENTS).await?, (AGENTS as i64, None));
     }
     Ok(())
 }
@@ -233,20 +233,20 @@ impl Decoder for Raw {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn malformed_protobuf_is_an_invalid_argument() -> anyhow::Result<()> {
-    no_message(&Cluster::start(1).await?, None).await?;
+    send_malformed_messages(&Cluster::start(1).await?, None).await?;
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;
     let authority = cluster.authority.clone().expect("it has one");
     cluster.client(1)?.query("CREATE USER ann").await?;
     cluster.client(1)?.query("GRANT reader TO ann").await?;
     for who in ["user/root", "user/ann", "node/test/a"] {
-        no_message(&cluster, Some(authority.certificates(who)?)).await?;
+        send_malformed_messages(&cluster, Some(authority.certificates(who)?)).await?;
     }
     cluster.wait_until_answers(1).await
 }
 
 /// Sends malformed messages to every method, authenticating with `shown` if given.
-async fn no_message(cluster: &Cluster, shown: Option<Certificates>) -> anyhow::Result<()> {
+async fn send_malformed_messages(cluster: &Cluster, shown: Option<Certificates>) -> anyhow::Result<()> {
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.member(1).addr))?;
     let is_known = shown.is_some();
     let secured = shown.map(|certificates| Secured { certificates, to: None });

@@ -49,7 +49,7 @@ async fn expensive_functions_respect_the_query_deadline() -> anyhow::Result<()> 
 }
 
 /// Queries at an unreachable revision, like a client of a former cluster at the same addresses. Returns the error.
-async fn of_another_cluster(client: &mut QueryClient<tonic::transport::Channel>) -> tonic::Status {
+async fn query_future_revision(client: &mut QueryClient<tonic::transport::Channel>) -> tonic::Status {
     let request =
         QueryRequest { sql: "SELECT 1".into(), timeout_ms: 40_000, min_revision: 1 << 40, ..QueryRequest::default() };
     let answered = async { client.execute(request).await?.into_inner().message().await };
@@ -72,7 +72,7 @@ async fn queries_waiting_for_a_future_revision_hold_no_slots() -> anyhow::Result
     let query = QueryClient::connect(format!("http://{}", cluster.member(1).addr)).await?;
     let waiting = tokio::spawn(join_all((0..WAITING).map(|_| {
         let mut query = query.clone();
-        async move { of_another_cluster(&mut query).await }
+        async move { query_future_revision(&mut query).await }
     })));
     while !waiting.is_finished() {
         client.query("SHOW PROCESSLIST").await?;
@@ -87,7 +87,7 @@ async fn queries_waiting_for_a_future_revision_hold_no_slots() -> anyhow::Result
 }
 
 /// Waits until one of the replicas `ids` runs the statement `what`, and returns its ID.
-async fn runs_at(cluster: &Cluster, ids: &[u64], what: &str) -> anyhow::Result<u64> {
+async fn replica_running(cluster: &Cluster, ids: &[u64], what: &str) -> anyhow::Result<u64> {
     let stale = |id| anyhow::Ok(cluster.client(id)?.with_consistency(Consistency::Stale));
     let clients: Vec<(u64, Client)> = ids.iter().map(|id| anyhow::Ok((*id, stale(*id)?))).collect::<Result<_, _>>()?;
     until("a replica runs the statement", async || {
@@ -111,7 +111,7 @@ async fn crashing_query_is_not_retried_on_every_replica() -> anyhow::Result<()> 
     let asked = tokio::spawn(async move { client.query(FATAL).await });
     let mut alive = vec![1, 2, 3];
     for _ in 0..2 {
-        let id = runs_at(&cluster, &alive, FATAL).await?;
+        let id = replica_running(&cluster, &alive, FATAL).await?;
         cluster.kill(id)?;
         alive.retain(|other| *other != id);
     }

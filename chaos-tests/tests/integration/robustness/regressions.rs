@@ -18,7 +18,7 @@ async fn with_numbers(rows: i64) -> anyhow::Result<Cluster> {
 }
 
 /// Waits until the query threads are free again.
-async fn wait_until_threads_are_back(cluster: &Cluster) -> anyhow::Result<()> {
+async fn wait_for_free_threads(cluster: &Cluster) -> anyhow::Result<()> {
     let client = cluster.client(1)?;
     let running = "SELECT COUNT(*) AS n FROM processlist";
     until("all threads are back", async || {
@@ -57,7 +57,7 @@ async fn single_statement_stays_within_its_memory_limit() -> anyhow::Result<()> 
             assert!(!error.to_string().contains("internal error"), "{sql}: {error}");
         }
     }
-    wait_until_threads_are_back(&cluster).await
+    wait_for_free_threads(&cluster).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -74,5 +74,5 @@ async fn joins_without_matches_yield_to_others_and_time_out() -> anyhow::Result<
         client.query("SELECT * FROM nodes").await?;
     }
     client.query("SELECT COUNT(*) FROM nodes").await?;
-    wait_until_threads_are_back(&cluster).await
+    wait_for_free_threads(&cluster).await
 }

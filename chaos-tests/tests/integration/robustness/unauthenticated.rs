@@ -21,7 +21,7 @@ use super::connections::Raw;
 /// The methods that need no authentication, because they establish it.
 const OPEN: &[&str] = &["Access/Enroll", "Access/LogIn"];
 /// The methods that an agent may call for its own node.
-const OF_AGENTS: &[&str] = &[
+const AGENT_METHODS: &[&str] = &[
     "Access/Enroll",
     "Access/LogIn",
     "Access/Renew",
@@ -55,7 +55,7 @@ fn methods() -> anyhow::Result<Vec<String>> {
 }
 
 /// Sends an empty message and returns the error code, or `None` if the call is accepted.
-async fn told(addr: &str, shown: Option<&Certificates>, method: &str) -> anyhow::Result<Option<Code>> {
+async fn call_status(addr: &str, shown: Option<&Certificates>, method: &str) -> anyhow::Result<Option<Code>> {
     let endpoint = Endpoint::from_shared(format!("http://{addr}"))?;
     let secured = shown.map(|certificates| Secured { certificates: certificates.clone(), to: None });
     let mut calls = tonic::client::Grpc::new(connect_lazy(&endpoint, REQUEST_TIMEOUT, secured));
@@ -78,7 +78,7 @@ fn is_refused(code: Option<Code>) -> bool {
 }
 
 /// Whether access was denied or the connection was closed.
-fn is_kept_out(code: Option<Code>) -> bool {
+fn is_denied_or_disconnected(code: Option<Code>) -> bool {
     is_refused(code) || matches!(code, Some(Code::Unavailable | Code::Cancelled | Code::Unknown | Code::Internal))
 }
 
@@ -117,7 +117,7 @@ async fn missing_foreign_and_expired_credentials_are_denied() -> anyhow::Result<
         ("somebody without TLS", None, None),
         ("the root of another cluster", Some(others.operator()?), None),
         ("an agent whose certificate was revoked", Some(revoked), Some(OPEN)),
-        ("an agent", Some(authority.certificates("node/test/a")?), Some(OF_AGENTS)),
+        ("an agent", Some(authority.certificates("node/test/a")?), Some(AGENT_METHODS)),
     ];
     match expired(&authority)? {
         Some(certificates) => strangers.push(("a root whose certificate is over", Some(certificates), None)),
@@ -125,19 +125,19 @@ async fn missing_foreign_and_expired_credentials_are_denied() -> anyhow::Result<
     }
     let methods = methods()?;
     let has = |method: &str| methods.iter().any(|known| known == method);
-    assert!(OF_AGENTS.iter().all(|method| has(method)) && has("Replica/Vote"), "{methods:?}");
+    assert!(AGENT_METHODS.iter().all(|method| has(method)) && has("Replica/Vote"), "{methods:?}");
     let (clients, peers) = (cluster.member(1).addr.clone(), cluster.member(1).peer_addr.clone());
     // Control: authorized clients succeed with the same calls.
-    assert_eq!(told(&clients, Some(&authority.operator()?), "Admin/Status").await?, None);
-    let by_replica = told(&peers, Some(&authority.certificates("replica/2")?), "Replica/Owns").await?;
-    assert!(!is_kept_out(by_replica), "{by_replica:?}");
+    assert_eq!(call_status(&clients, Some(&authority.operator()?), "Admin/Status").await?, None);
+    let by_replica = call_status(&peers, Some(&authority.certificates("replica/2")?), "Replica/Owns").await?;
+    assert!(!is_denied_or_disconnected(by_replica), "{by_replica:?}");
     for (who, shown, open) in &strangers {
         for method in &methods {
-            let at_peers = told(&peers, shown.as_ref(), method).await?;
-            assert!(is_kept_out(at_peers), "{who} calls {method} where replicas speak: {at_peers:?}");
+            let at_peers = call_status(&peers, shown.as_ref(), method).await?;
+            assert!(is_denied_or_disconnected(at_peers), "{who} calls {method} where replicas speak: {at_peers:?}");
             if !open.is_some_and(|open| open.contains(&method.as_str())) {
-                let code = told(&clients, shown.as_ref(), method).await?;
-                let is_closed = if open.is_some() { is_refused(code) } else { is_kept_out(code) };
+                let code = call_status(&clients, shown.as_ref(), method).await?;
+                let is_closed = if open.is_some() { is_refused(code) } else { is_denied_or_disconnected(code) };
                 assert!(is_closed, "{who} calls {method}: {code:?}");
             }
         }

@@ -2,7 +2,7 @@
 
 use rand::Rng;
 
-use super::{Maker, list, node, optional, value, words};
+use super::{Generator, list, node, optional, value, words};
 use crate::sql_diff::generate::expression;
 use crate::sql_diff::generate::expression::{Scope, filled, leaf, letters};
 use crate::sql_diff::generate::functions::FUNCTIONS;
@@ -27,7 +27,7 @@ const PLAIN_CONDITIONS: &[&str] = &[
     "LIKE",
 ];
 
-impl Maker<'_> {
+impl Generator<'_> {
     pub(super) fn where_clause(&mut self, scope: &Scope, depth: usize) -> Tree {
         let condition = self.condition(scope, depth);
         optional("WHERE", vec![words(" WHERE "), condition])
@@ -97,12 +97,12 @@ impl Maker<'_> {
     /// A list of up to seven values, some of them NULL, written with IN or as a chain of comparisons.
     fn in_list(&mut self, column: &Tree, letter: char) -> Tree {
         let is_text = letter == 't' && ["t", "n", "dt", "j"].iter().any(|name| column.names(name));
-        let item = |maker: &mut Self| match (maker.random.random_range(0..14), is_text) {
+        let item = |generator: &mut Self| match (generator.random.random_range(0..14), is_text) {
             (0, _) => words("NULL"),
             (1, false) => words("NULLIF(1, 1)"),
             (1, true) => words("NULLIF('a', 'a')"),
-            (_, false) => words(maker.random.random_range(-1..9).to_string()),
-            (_, true) => words(maker.pick(&["''", "'a'", "'A'", "'b'", "'abc'", "'x'", "'1'"])),
+            (_, false) => words(generator.random.random_range(-1..9).to_string()),
+            (_, true) => words(generator.pick(&["''", "'a'", "'A'", "'b'", "'abc'", "'x'", "'1'"])),
         };
         let items: Vec<Tree> = (0..self.random.random_range(2..8)).map(|_| item(self)).collect();
         let (sign, separator) = match self.random.random_range(0..10) {

@@ -3,7 +3,7 @@
 use rand::Rng;
 use unum_client::DataType;
 
-use super::{ITEM_LETTERS, Maker, OUTPUT_NAMES, list, node, optional, words};
+use super::{Generator, ITEM_LETTERS, OUTPUT_NAMES, list, node, optional, words};
 use crate::sql_diff::generate::expression::{Named, Scope};
 use crate::sql_diff::tables;
 use crate::sql_diff::tables::Column;
@@ -12,7 +12,7 @@ use crate::sql_diff::tree::Tree;
 /// The maximum number of tables in a FROM clause.
 const SOURCES_MAX: usize = 3;
 
-impl Maker<'_> {
+impl Generator<'_> {
     /// The scope of a derived table whose columns have the given slot types.
     pub(super) fn output_scope(alias: &str, columns: &[char]) -> Scope {
         let named = |(position, letter): (usize, &char)| {

@@ -13,7 +13,7 @@ use rand::seq::IndexedRandom;
 
 use super::expression::{Scope, leaf};
 use crate::sql_diff::case::{Case, ORDER_BY};
-use crate::sql_diff::tree::{Dialect, Sort, Tree};
+use crate::sql_diff::tree::{Dialect, NodeKind, Tree};
 
 /// The slot types of result columns: keys, small integers, moderate doubles, strings, timestamps and booleans.
 const ITEM_LETTERS: &[char] = &['k', 'k', 'i', 'i', 'g', 't', 't', 'S', 'B'];
@@ -61,37 +61,37 @@ const FIXED: &[(&str, &str, &str)] = &[
 
 /// Generates a random statement.
 pub fn case(random: &mut StdRng) -> Case {
-    let mut maker = Maker { random, aliases: 0 };
-    let (tree, ordered) = maker.statement();
+    let mut generator = Generator { random, aliases: 0 };
+    let (tree, ordered) = generator.statement();
     Case::Query { tree, ordered }
 }
 
-struct Maker<'a> {
+struct Generator<'a> {
     random: &'a mut StdRng,
     aliases: usize,
 }
 
 fn node(construct: &'static str, parts: Vec<Tree>) -> Tree {
-    Tree::Node(construct, Sort::Plain, parts)
+    Tree::Node(construct, NodeKind::Plain, parts)
 }
 
 fn optional(construct: &'static str, parts: Vec<Tree>) -> Tree {
-    Tree::Node(construct, Sort::Optional, parts)
+    Tree::Node(construct, NodeKind::Optional, parts)
 }
 
 fn value(construct: &'static str, parts: Vec<Tree>) -> Tree {
-    Tree::Node(construct, Sort::Value, parts)
+    Tree::Node(construct, NodeKind::Value, parts)
 }
 
 fn list(separator: &'static str, items: Vec<Tree>) -> Tree {
-    Tree::Node("", Sort::List(separator, 1), items)
+    Tree::Node("", NodeKind::List(separator, 1), items)
 }
 
 fn words(text: impl Into<std::borrow::Cow<'static, str>>) -> Tree {
     Tree::words(text)
 }
 
-impl Maker<'_> {
+impl Generator<'_> {
     fn chance(&mut self, probability: f64) -> bool {
         self.random.random_bool(probability)
     }
@@ -145,7 +145,7 @@ impl Maker<'_> {
             keys.insert(0, key);
         }
         // A `LIMIT` needs the order to be deterministic.
-        let mut order = vec![words(" ORDER BY "), Tree::Node("", Sort::List(", ", count), keys)];
+        let mut order = vec![words(" ORDER BY "), Tree::Node("", NodeKind::List(", ", count), keys)];
         if self.chance(0.5) {
             let (limit, offset) = (self.random.random_range(0..12), self.random.random_range(0..6));
             let text = match self.random.random_range(0..3) {
@@ -189,7 +189,7 @@ impl Maker<'_> {
                 ("EXCEPT ALL", " EXCEPT ALL "),
             ]);
             let other = self.body(columns, 1, &Scope::default()).tree;
-            tree = Tree::Node(construct, Sort::Query, vec![tree, words(text), other]);
+            tree = Tree::Node(construct, NodeKind::Query, vec![tree, words(text), other]);
         }
         self.finished(Body::of(tree, Vec::new()), columns.len(), ORDER_BY)
     }
@@ -281,7 +281,7 @@ impl Maker<'_> {
         items.extend(self.aggregates(&columns[keys..], scope));
         let rollup = if is_rollup { optional("WITH ROLLUP", vec![words(" WITH ROLLUP")]) } else { words("") };
         let having = if self.chance(0.35) { self.having(scope, depth) } else { words("") };
-        let group = node("GROUP BY", vec![words(" GROUP BY "), Tree::Node("", Sort::List(", ", keys), by)]);
+        let group = node("GROUP BY", vec![words(" GROUP BY "), Tree::Node("", NodeKind::List(", ", keys), by)]);
         let sorted_by = items.clone();
         let tree = query(vec![words("SELECT "), named(items), from, condition, group, rollup, having]);
         Body { is_rollup, ..Body::of(tree, sorted_by) }
@@ -320,11 +320,11 @@ impl Body {
 }
 
 fn query(parts: Vec<Tree>) -> Tree {
-    Tree::Node("", Sort::Query, parts)
+    Tree::Node("", NodeKind::Query, parts)
 }
 
 /// Aliases the items by position.
 fn named(items: Vec<Tree>) -> Tree {
     let named = |(position, item)| node("", vec![item, words(format!(" AS {}", OUTPUT_NAMES[position]))]);
-    Tree::Node("", Sort::List(", ", 1), items.into_iter().enumerate().map(named).collect())
+    Tree::Node("", NodeKind::List(", ", 1), items.into_iter().enumerate().map(named).collect())
 }

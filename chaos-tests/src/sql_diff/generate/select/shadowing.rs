@@ -3,9 +3,9 @@
 use rand::Rng;
 use rand::seq::SliceRandom;
 
-use super::{Maker, list, node, optional, query, value, words};
+use super::{Generator, list, node, optional, query, value, words};
 use crate::sql_diff::case::ORDER_BY;
-use crate::sql_diff::tree::{Sort, Tree};
+use crate::sql_diff::tree::{NodeKind, Tree};
 
 /// FROM clauses that each have exactly one integer column named `k`, `v` and `s`.
 const SOURCES: &[&str] = &[
@@ -22,7 +22,7 @@ const NAMES: [&str; 4] = ["k", "v", "s", "z"];
 const SCRAMBLES: &[(&str, &str)] =
     &[("(- ", ")"), ("(", " % 3)"), ("ABS(", " - 4)"), ("IFNULL(", ", 5)"), ("(", " + 0)")];
 
-impl Maker<'_> {
+impl Generator<'_> {
     pub(super) fn shadowing(&mut self) -> (Tree, bool) {
         let mut aliases = NAMES;
         aliases.shuffle(self.random);
@@ -34,7 +34,7 @@ impl Maker<'_> {
             if self.chance(0.45) { self.grouped_parts(aliases) } else { self.ungrouped_parts(aliases) };
         let aliased = |(item, alias): (Tree, &&str)| node("", vec![item, words(format!(" AS {alias}"))]);
         let items =
-            Tree::Node("", Sort::List(", ", aliases.len()), items.into_iter().zip(aliases).map(aliased).collect());
+            Tree::Node("", NodeKind::List(", ", aliases.len()), items.into_iter().zip(aliases).map(aliased).collect());
         let mut order = vec![words(" ORDER BY ")];
         for key in keys {
             let direction = self.pick(&[", ", " DESC, "]);
@@ -121,9 +121,13 @@ impl Maker<'_> {
     }
 
     fn name_condition(&mut self, names: &[&'static str]) -> Tree {
-        let one = |maker: &mut Self| {
-            let operand = if maker.chance(0.5) { words(maker.pick(names)) } else { maker.scrambled_name(names) };
-            node("", vec![operand, words(maker.pick(&[" > 1", " < 2", " <> 1", " IS NOT NULL", " IN (-3, -1, 2, 3)"]))])
+        let one = |generator: &mut Self| {
+            let operand =
+                if generator.chance(0.5) { words(generator.pick(names)) } else { generator.scrambled_name(names) };
+            node(
+                "",
+                vec![operand, words(generator.pick(&[" > 1", " < 2", " <> 1", " IS NOT NULL", " IN (-3, -1, 2, 3)"]))],
+            )
         };
         let conditions = (0..self.random.random_range(1..=2)).map(|_| one(self)).collect();
         list(self.pick(&[" AND ", " OR "]), conditions)

@@ -2,14 +2,14 @@
 
 use rand::Rng;
 
-use super::{Maker, optional, value, words};
+use super::{Generator, optional, value, words};
 use crate::sql_diff::generate::expression::{Scope, filled, leaf, letters};
 use crate::sql_diff::tree::Tree;
 
 /// The functions used in select list items.
 const PLAIN_VALUES: &[&str] = &["COALESCE", "IF", "CASE", "IFNULL", "NULLIF"];
 
-impl Maker<'_> {
+impl Generator<'_> {
     pub(super) fn aggregates(&mut self, columns: &[char], scope: &Scope) -> Vec<Tree> {
         columns.iter().map(|letter| self.aggregate(*letter, scope)).collect()
     }
