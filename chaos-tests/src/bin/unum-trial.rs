@@ -14,7 +14,7 @@ use unum_chaos_tests::sql_diff;
 use unum_chaos_tests::sql_diff::generate::Kind;
 use unum_chaos_tests::sql_diff::runner::{Reference, Runner};
 use unum_chaos_tests::sql_diff::{corpus, mariadb};
-use unum_chaos_tests::trials::{ALL, Case, Trial};
+use unum_chaos_tests::trials::{ALL, Case, Trial, current_case_name};
 
 const USAGE: u8 = 2;
 
@@ -170,6 +170,7 @@ fn main() -> anyhow::Result<ExitCode> {
         Command::Run { trial: name, case, slice, seed } => {
             let trial = Trial::named(&name)
                 .with_context(|| format!("there is no trial {name:?}; `unum-trial list` names them"))?;
+            let case = case.map(|name| current_case_name(&name).to_owned());
             let is_known = |wanted: &String| trial.cases.iter().any(|case| case.name == wanted);
             if let Some(unknown) = case.as_ref().filter(|wanted| !is_known(wanted)) {
                 anyhow::bail!("{name} has no case {unknown:?}; `unum-trial list` names them");

@@ -46,13 +46,13 @@ mod tests {
     }
 
     #[test]
-    fn two_changes_that_build_on_the_same_revision_are_found() {
+    fn conflicting_conditional_changes_are_detected() {
         assert_eq!(check(&[change(1, 2), change(2, 3), change(3, 9)]), Verdict::Valid);
         assert!(matches!(check(&[change(1, 2), change(1, 3)]), Verdict::Invalid(_)));
     }
 
     #[test]
-    fn a_change_that_is_lost_or_was_never_made_is_found() {
+    fn lost_and_phantom_changes_are_detected() {
         let look = |begin_us, newest| {
             let outcome = Outcome::Done { end_us: begin_us + 1, revision: 9 };
             Operation { client: 1, begin_us, action: Action::Look { newest }, outcome }

@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_million_vertices_take_seconds_at_most() {
+    fn long_chain_has_no_cycle() {
         let edges: Vec<_> = (1..1_000_000).map(|vertex| (vertex - 1, vertex)).collect();
         assert_eq!(graph(1_000_000, &edges).cycle(), None);
     }

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revision_never_goes_back_in_real_time() {
+    fn revision_regression_is_detected() {
         assert_eq!(check(&[read(0, 10, 5, 1), read(11, 20, 5, 1)]), Verdict::Valid);
         assert_eq!(check(&[read(0, 10, 5, 1), read(5, 20, 4, 0)]), Verdict::Valid, "at the same time");
         assert!(matches!(check(&[read(0, 10, 5, 1), read(11, 20, 4, 0)]), Verdict::Invalid(_)));

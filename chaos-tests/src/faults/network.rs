@@ -270,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn in_a_ring_each_replica_sees_a_majority_and_not_all() {
+    fn ring_partition_leaves_each_replica_a_partial_majority() {
         let ids = [1, 2, 3, 4, 5];
         let blocked = Link::Ring.blocked(&ids, 2);
         for id in ids {

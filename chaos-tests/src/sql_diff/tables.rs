@@ -325,7 +325,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_written_as_mysql_writes_them() {
+    fn timestamps_use_the_mysql_format() {
         for (us, expected) in [
             (1_709_210_096_000_000, "2024-02-29 12:34:56.000000"),
             (-1, "1969-12-31 23:59:59.999999"),

@@ -17,15 +17,15 @@ pub(super) const TRIAL: Trial = Trial {
     name: "disk",
     about: "the disk fails or is full (strace, root)",
     cases: &[
-        case!(slice 120 a_sync_that_fails_ends_the_process_and_loses_nothing),
-        case!(slice 120 a_leader_whose_disk_is_slow_for_long_lets_another_one_lead),
+        case!(slice 120 replica_exits_on_sync_failure_without_data_loss),
+        case!(slice 120 leader_with_a_slow_disk_is_replaced),
         case!(slice 120 an_overloaded_replica_raises_an_alarm_and_serves_reads),
-        case!(slice 120 a_disk_that_gets_full_refuses_pushes_and_answers_reads_until_there_is_room),
-        case!(slice 120 a_disk_without_a_reserve_ends_the_process_and_it_starts_again_with_all_that_was_acknowledged),
+        case!(slice 120 full_disk_rejects_pushes_but_serves_reads),
+        case!(slice 120 replica_recovers_from_a_full_disk_without_a_reserve),
     ],
 };
 
-async fn a_sync_that_fails_ends_the_process_and_loses_nothing(_: u64) -> anyhow::Result<()> {
+async fn replica_exits_on_sync_failure_without_data_loss(_: u64) -> anyhow::Result<()> {
     cannot_run(missing(false, &["strace"]))?;
     let mut cluster = Cluster::start(3).await?;
     let victim = cluster.leader(1).await?;
@@ -45,7 +45,7 @@ async fn a_sync_that_fails_ends_the_process_and_loses_nothing(_: u64) -> anyhow:
     load.stop().await?.check(&cluster.client(victim)?).await
 }
 
-async fn a_leader_whose_disk_is_slow_for_long_lets_another_one_lead(_: u64) -> anyhow::Result<()> {
+async fn leader_with_a_slow_disk_is_replaced(_: u64) -> anyhow::Result<()> {
     cannot_run(missing(false, &["strace"]))?;
     let mut cluster = Cluster::start(3).await?;
     let slow = cluster.leader(1).await?;
@@ -109,7 +109,7 @@ async fn an_overloaded_replica_raises_an_alarm_and_serves_reads(_: u64) -> anyho
     until("overloaded is cleared", async || alarms(0).await).await
 }
 
-async fn a_disk_that_gets_full_refuses_pushes_and_answers_reads_until_there_is_room(_: u64) -> anyhow::Result<()> {
+async fn full_disk_rejects_pushes_but_serves_reads(_: u64) -> anyhow::Result<()> {
     cannot_run(missing(true, &["mount"]))?;
     // Reserve 20 MiB of a 64 MiB disk. The ballast file below takes free space under the reserve.
     let config = "[storage]\ndisk_reserve_bytes = 20971520\n";
@@ -137,9 +137,7 @@ async fn a_disk_that_gets_full_refuses_pushes_and_answers_reads_until_there_is_r
     disk.unmount()
 }
 
-async fn a_disk_without_a_reserve_ends_the_process_and_it_starts_again_with_all_that_was_acknowledged(
-    _: u64,
-) -> anyhow::Result<()> {
+async fn replica_recovers_from_a_full_disk_without_a_reserve(_: u64) -> anyhow::Result<()> {
     cannot_run(missing(true, &["mount"]))?;
     let mut cluster = Cluster::prepare(1, "[storage]\ndisk_reserve_bytes = 0\n")?;
     let disk = Mount::tmpfs(&cluster.member(1).data_dir, 64)?;

@@ -19,7 +19,7 @@ pub(super) const TRIAL: Trial = Trial {
     about: "the disk that a replica uses is bounded",
     cases: &[
         case!(long 1800 the_directory_does_not_grow_with_the_number_of_pushes),
-        case!(long 1800 what_was_removed_gives_back_disk_and_memory),
+        case!(long 1800 removing_data_reclaims_disk_and_memory),
     ],
 };
 
@@ -77,7 +77,7 @@ fn reset_peak(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
 }
 
 /// Measures the restart of a 300 MB catalog, then checks that emptying it reclaims disk and memory.
-async fn what_was_removed_gives_back_disk_and_memory(_: u64) -> anyhow::Result<()> {
+async fn removing_data_reclaims_disk_and_memory(_: u64) -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     without_history(&cluster).await?;
     let client = cluster.client_of_all()?;

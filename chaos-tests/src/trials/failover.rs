@@ -20,9 +20,9 @@ pub(super) const TRIAL: Trial = Trial {
     about: "the leader goes, by force or as planned, under load",
     cases: &[
         case!(slice 120 killed_leaders_are_replaced_and_nothing_fails_or_is_lost),
-        case!(slice 120 a_planned_stop_hands_the_lead_over_and_no_request_fails),
+        case!(slice 120 graceful_stop_transfers_leadership_without_errors),
         case!(slice 120 a_rolling_restart_under_load_fails_no_read_and_loses_no_push),
-        case!(long 180 the_lead_moves_while_all_replicas_are_pushed_to_and_no_push_waits),
+        case!(long 180 leadership_transfers_do_not_stall_pushes),
         case!(long 900 failover_measured),
         case!(long 600 planned_stops_measured),
         case!(long 900 no_false_election_in_ten_minutes_of_full_load),
@@ -127,7 +127,7 @@ async fn planned_stops(times: usize) -> anyhow::Result<Vec<(Duration, Duration)>
     Ok(longest)
 }
 
-async fn a_planned_stop_hands_the_lead_over_and_no_request_fails(_: u64) -> anyhow::Result<()> {
+async fn graceful_stop_transfers_leadership_without_errors(_: u64) -> anyhow::Result<()> {
     print_line(&format!("longest push and read: {:?}", planned_stops(2).await?));
     Ok(())
 }
@@ -140,7 +140,7 @@ async fn planned_stops_measured(_: u64) -> anyhow::Result<()> {
 }
 
 /// During a leadership transfer, replicas relay pushes to each other and must not deadlock.
-async fn the_lead_moves_while_all_replicas_are_pushed_to_and_no_push_waits(_: u64) -> anyhow::Result<()> {
+async fn leadership_transfers_do_not_stall_pushes(_: u64) -> anyhow::Result<()> {
     const PUSHERS: usize = 12;
     const MOVES: usize = 30;
     let cluster = Cluster::start(3).await?;

@@ -15,8 +15,8 @@ pub(super) const TRIAL: Trial = Trial {
     name: "identities",
     about: "certificates change hands while leaders die under load",
     cases: &[
-        case!(slice 180 certificates_change_hands_while_leaders_die_and_no_push_fails),
-        case!(long 1200 certificates_change_hands_forty_times),
+        case!(slice 180 certificate_rotation_during_failover_fails_no_push),
+        case!(long 1200 certificate_rotation_survives_40_failovers),
     ],
 };
 
@@ -40,11 +40,11 @@ const PUBLIC_KEY: [u8; 65] = {
     key
 };
 
-async fn certificates_change_hands_while_leaders_die_and_no_push_fails(_: u64) -> anyhow::Result<()> {
+async fn certificate_rotation_during_failover_fails_no_push(_: u64) -> anyhow::Result<()> {
     rotate_certificates(2).await
 }
 
-async fn certificates_change_hands_forty_times(_: u64) -> anyhow::Result<()> {
+async fn certificate_rotation_survives_40_failovers(_: u64) -> anyhow::Result<()> {
     rotate_certificates(40).await
 }
 

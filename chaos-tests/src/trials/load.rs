@@ -14,7 +14,7 @@ pub(super) const TRIAL: Trial = Trial {
     name: "load",
     about: "hostile queries cost nobody the leader; a fan-out waits for the endpoint that hangs",
     cases: &[
-        case!(slice 60 hostile_queries_do_not_cost_the_group_its_leader),
+        case!(slice 60 expensive_queries_cause_no_election),
         case!(slice 60 a_fan_out_waits_for_the_endpoint_that_hangs),
     ],
 };
@@ -28,7 +28,7 @@ async fn number(client: &Client, sql: &str) -> Option<i64> {
     result.rows().next()?.get("n").ok()
 }
 
-async fn hostile_queries_do_not_cost_the_group_its_leader(_: u64) -> anyhow::Result<()> {
+async fn expensive_queries_cause_no_election(_: u64) -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
     let term = "SELECT term AS n FROM replicas LIMIT 1";

@@ -7,6 +7,7 @@
 //! A case that cannot run on this host calls `cannot_run` and counts as skipped, never as passed.
 
 mod alerts;
+mod aliases;
 mod chaos;
 mod disk;
 mod disk_use;
@@ -30,6 +31,7 @@ mod trial;
 mod upgrade;
 mod wan;
 
+pub use aliases::current_case_name;
 pub use trial::{Case, Tally, Trial};
 
 pub const ALL: &[Trial] = &[

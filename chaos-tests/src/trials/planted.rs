@@ -9,7 +9,7 @@ pub(super) const TRIAL: Trial = Trial {
     name: "planted",
     about: "bugs that are planted in a build of the server are found",
     cases: &[
-        case!(long 60 without_a_bug_none_is_found),
+        case!(long 60 control_run_passes_without_a_bug),
         case!(long 90 skip_barrier),
         case!(long 90 reuse_round),
         case!(long 90 half_push),
@@ -34,7 +34,7 @@ async fn is_found(bug: &str, seed: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn without_a_bug_none_is_found(seed: u64) -> anyhow::Result<()> {
+async fn control_run_passes_without_a_bug(seed: u64) -> anyhow::Result<()> {
     control(planted("skip-barrier")?.scenario(), seed).await
 }
 

@@ -9,10 +9,7 @@ use crate::harness::sandbox;
 pub(super) const TRIAL: Trial = Trial {
     name: "sandbox",
     about: "a chaos run that is ended from outside leaves no process (root)",
-    cases: &[
-        case!(slice 120 a_run_that_is_killed_leaves_nothing),
-        case!(slice 120 a_run_that_is_terminated_leaves_nothing),
-    ],
+    cases: &[case!(slice 120 sigkill_leaves_no_processes), case!(slice 120 sigterm_leaves_no_processes)],
 };
 
 /// Counts the processes of `program` that have `dir` in their arguments.
@@ -45,10 +42,10 @@ async fn leaves_nothing_after(name: &str) -> anyhow::Result<()> {
     until("no process is left", nobody).await
 }
 
-async fn a_run_that_is_killed_leaves_nothing(_: u64) -> anyhow::Result<()> {
+async fn sigkill_leaves_no_processes(_: u64) -> anyhow::Result<()> {
     leaves_nothing_after("KILL").await
 }
 
-async fn a_run_that_is_terminated_leaves_nothing(_: u64) -> anyhow::Result<()> {
+async fn sigterm_leaves_no_processes(_: u64) -> anyhow::Result<()> {
     leaves_nothing_after("TERM").await
 }

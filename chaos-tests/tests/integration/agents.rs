@@ -55,7 +55,7 @@ async fn count(client: &Client, sql: &str) -> Option<i64> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs root"]
-async fn an_agent_goes_on_while_a_mount_hangs() -> anyhow::Result<()> {
+async fn agent_keeps_pushing_while_a_mount_hangs() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let dir = tempfile::tempdir()?;
     // Declare the mount last so that it is dropped first. Processes blocked in it cannot be killed.

@@ -127,7 +127,7 @@ async fn sql_command_returns_expected_rows_and_exit_codes() -> anyhow::Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_push_is_refused_and_changes_nothing() -> anyhow::Result<()> {
+async fn invalid_push_is_rejected_without_effect() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client: Client = cluster.client(1)?;
     let publisher = |id: &str| client.publisher(NodeDescription::new(NodeKey::parse("test", id).unwrap()));

@@ -124,7 +124,7 @@ fn events(history: &[Operation]) -> History<Op> {
 }
 
 #[test]
-fn the_graph_agrees_with_a_general_checker_on_random_histories() {
+fn register_checker_agrees_with_a_general_checker_on_random_histories() {
     let (mut accepted, mut rejected) = (0, 0);
     for seed in 0..HISTORIES {
         let history = random_history(seed);

@@ -8,7 +8,7 @@ use unum_client::{Client, Error};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_push_acknowledged_anywhere_is_in_every_later_answer_everywhere() -> anyhow::Result<()> {
+async fn acknowledged_push_is_visible_on_every_replica() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let clients = [cluster.client(1)?, cluster.client(2)?, cluster.client(3)?];
     let mut publishers: Vec<_> = clients.iter().zip(["a", "b", "c"]).map(|(c, id)| publisher(c, id)).collect();
@@ -47,7 +47,7 @@ async fn each_replica_serves_local_and_cluster_wide_rows() -> anyhow::Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pushes_and_queries_go_on_when_the_leader_is_killed() -> anyhow::Result<()> {
+async fn pushes_and_queries_survive_leader_failure() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let writer = cluster.client_of_all()?;
     let (stop, mut stopped) = tokio::sync::watch::channel(false);
@@ -136,7 +136,7 @@ async fn reads_without_quorum_time_out_instead_of_returning_stale_rows() -> anyh
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn all_replicas_stop_on_sigterm_and_continue_from_their_directories() -> anyhow::Result<()> {
+async fn data_survives_a_graceful_restart_of_all_replicas() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let before = publisher(&cluster.client(1)?, "a").push(counter(7)).await?.revision;
     for id in 1..=3 {
@@ -158,7 +158,7 @@ async fn all_replicas_stop_on_sigterm_and_continue_from_their_directories() -> a
 /// stale reads.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_leader_that_restarts_at_once_is_elected_before_it_answers() -> anyhow::Result<()> {
+async fn restarted_leader_needs_an_election_before_serving_reads() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
     let client = cluster.client(leader)?;
@@ -185,7 +185,7 @@ async fn term(client: &Client) -> anyhow::Result<u64> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_replica_that_missed_more_than_the_log_keeps_catches_up_by_raft_snapshot() -> anyhow::Result<()> {
+async fn replica_behind_the_purged_log_catches_up_from_a_snapshot() -> anyhow::Result<()> {
     let config = "[raft]\nraft_snapshot_entries = 40\nraft_log_entries_kept = 5\n";
     let mut cluster = Cluster::start_with(3, config).await?;
     let leader = cluster.leader(1).await?;

@@ -11,7 +11,7 @@ use crate::console_api::Http;
 
 #[test]
 #[ignore = "slow tier"]
-fn the_demo_answers_and_leaves_nothing_behind() -> anyhow::Result<()> {
+fn demo_runs_queries_and_removes_its_directory() -> anyhow::Result<()> {
     let temporary = tempfile::tempdir()?;
     let output = Command::new(binary("unumd")?)
         .args(["demo", "--format", "csv", "-e", "SELECT id, node_type FROM cluster_node_infos ORDER BY id"])
@@ -29,7 +29,7 @@ fn the_demo_answers_and_leaves_nothing_behind() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "slow tier"]
-fn a_wrong_statement_ends_the_demo_with_1() -> anyhow::Result<()> {
+fn demo_exits_with_1_on_an_invalid_statement() -> anyhow::Result<()> {
     let output = Command::new(binary("unumd")?).args(["demo", "-e", "SELECT * FROM nodess"]).output()?;
     assert_eq!(output.status.code(), Some(1));
     assert!(String::from_utf8(output.stderr)?.contains("did you mean nodes?"));

@@ -33,7 +33,7 @@ fn newcomer(dir: &Path, id: &str, address: &str, at: &str, token: &str) -> anyho
 /// Uses the commands from docs/SECURITY.md.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_replica_joins_with_nothing_but_a_token() -> anyhow::Result<()> {
+async fn replica_enrolls_and_joins_with_only_a_token() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(3).await?;
     let root = authority.issue("user/root")?.display().to_string();
     let all = cluster.client_of_all()?;

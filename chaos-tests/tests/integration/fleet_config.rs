@@ -281,7 +281,7 @@ async fn invalid_changes_are_rejected_with_a_remedy_and_no_effect() -> anyhow::R
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn secrets_reach_their_node_and_nobody_else() -> anyhow::Result<()> {
+async fn secret_settings_are_delivered_only_to_their_node() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[sql]\nslow_query_threshold_ms = 0\n[publish]\ninterval_ms = 200\n").await?;
     let client = cluster.client(1)?.with_timeout(WAIT_TIMEOUT);
     let agents = Agents::new(&cluster)?;
@@ -384,7 +384,7 @@ async fn set_config_applies_to_replicas_and_persists() -> anyhow::Result<()> {
 
 /// Host tables are still pushed, and the problem is reported until it clears.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_configuration_that_cannot_be_published_never_ends_the_agent() -> anyhow::Result<()> {
+async fn agent_survives_an_unpublishable_configuration() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let (client, agents) = (cluster.client_of_all()?, Agents::new(&cluster)?);
     let list = agents.path("list");
@@ -426,7 +426,7 @@ async fn a_configuration_that_cannot_be_published_never_ends_the_agent() -> anyh
 /// Plants canary secrets in every input and searches every output for them.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn no_secret_is_seen_anywhere() -> anyhow::Result<()> {
+async fn secrets_appear_in_no_table_log_or_metric() -> anyhow::Result<()> {
     const CANARIES: [&str; 8] = [
         "canary-file",
         "canary-url",

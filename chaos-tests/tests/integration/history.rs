@@ -60,7 +60,7 @@ async fn samples_survive_failover_restarts_joins_and_corruption() -> anyhow::Res
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn the_timer_continues_under_a_new_leader() -> anyhow::Result<()> {
+async fn automatic_sampling_continues_after_failover() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;
     client.finalize_upgrade().await?;
@@ -120,7 +120,7 @@ async fn blocks_expire_by_size_and_age_unless_pinned() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_purge_deletes_what_a_drop_leaves() -> anyhow::Result<()> {
+async fn dropped_data_stays_in_history_until_purged() -> anyhow::Result<()> {
     const PAYLOAD_BYTES: usize = 60_000;
     let cluster = Cluster::start(2).await?;
     let mut model = Model::new(&cluster).await?;

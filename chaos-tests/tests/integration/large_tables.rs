@@ -34,7 +34,7 @@ async fn rows(client: &Client, sql: &str) -> anyhow::Result<Vec<(String, i64)>> 
 /// The push has thirty parts. Concurrent readers must see the rows of exactly one push, at one revision.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_large_table_is_seen_whole_or_not_at_all() -> anyhow::Result<()> {
+async fn multipart_push_is_atomic() -> anyhow::Result<()> {
     const ROWS: usize = 60_000;
     const GENERATIONS: &str =
         "SELECT generation, COUNT(*) AS n, COUNT(DISTINCT revision) AS revisions FROM cluster_big GROUP BY generation";
@@ -162,7 +162,7 @@ async fn append_only_table_evicts_its_oldest_rows() -> anyhow::Result<()> {
 
 /// When another publisher takes the lease, incomplete parts are discarded and the rows stay unchanged.
 #[tokio::test(flavor = "multi_thread")]
-async fn parts_of_a_publisher_that_has_gone_are_dropped() -> anyhow::Result<()> {
+async fn incomplete_multipart_push_is_discarded_on_takeover() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     let node = || -> anyhow::Result<NodeDescription> { Ok(NodeDescription::new(NodeKey::parse("db", "one")?)) };

@@ -22,7 +22,7 @@ async fn role(cluster: &Cluster, id: u64) -> Option<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_replica_joins_answers_votes_and_takes_the_place_of_another() -> anyhow::Result<()> {
+async fn new_replica_catches_up_is_promoted_and_outlives_the_removed_leader() -> anyhow::Result<()> {
     // The log is purged, so the new replica catches up from a snapshot whose membership does not include it.
     let config = "[raft]\nraft_snapshot_entries = 40\nraft_log_entries_kept = 5\n";
     let mut cluster = Cluster::start_with(3, config).await?;
@@ -293,7 +293,7 @@ async fn unknown_outcome_is_distinguished_from_no_effect() -> anyhow::Result<()>
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_replica_takes_the_place_of_a_dead_one_in_one_command() -> anyhow::Result<()> {
+async fn one_command_replaces_a_dead_replica() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
     let dead = cluster.leader(1).await?;

@@ -73,7 +73,7 @@ async fn unchanged_pushes_keep_rows_fresh_with_few_log_entries() -> anyhow::Resu
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_removed_node_comes_back_with_a_new_epoch_only() -> anyhow::Result<()> {
+async fn removed_node_needs_a_new_epoch_to_push_again() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;
     let mut first = publisher(&client, "a");

@@ -26,7 +26,7 @@ fn masked(text: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs tmux"]
-async fn the_prompt_does_what_is_typed() -> anyhow::Result<()> {
+async fn interactive_session_matches_the_golden_transcript() -> anyhow::Result<()> {
     if Terminal::is_missing() {
         return Ok(());
     }

@@ -159,7 +159,7 @@ async fn endless_joins_do_not_starve_other_queries() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_query_ends_though_its_caller_does_not_read() -> anyhow::Result<()> {
+async fn query_ends_even_if_its_client_stops_reading() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     let running = "SELECT id AS n FROM information_schema.processlist WHERE info LIKE 'SELECT ''unread''%'";
@@ -189,7 +189,7 @@ async fn a_query_ends_though_its_caller_does_not_read() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_replica_that_runs_many_long_statements_publishes_itself() -> anyhow::Result<()> {
+async fn replica_publishes_a_process_list_of_many_long_statements() -> anyhow::Result<()> {
     const MANY: i64 = 160;
     let cluster = Cluster::start_with(1, "[publish]\ninterval_ms = 200\n").await?;
     let client = cluster.client(1)?;

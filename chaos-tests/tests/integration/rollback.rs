@@ -27,7 +27,7 @@ async fn followers(cluster: &Cluster) -> anyhow::Result<(u64, u64, u64)> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_replica_from_the_past_gets_back_what_it_had() -> anyhow::Result<()> {
+async fn rolled_back_replica_recovers_its_lost_entries() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let (leader, past, other) = followers(&cluster).await?;
     let mut pushing = publisher(&cluster.client(leader)?, "a");

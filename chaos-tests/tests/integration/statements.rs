@@ -163,7 +163,7 @@ async fn unparsable_statements_are_fully_redacted() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_table_is_dropped_once_and_stays_dropped() -> anyhow::Result<()> {
+async fn retried_drop_table_applies_only_once() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let direct = cluster.client(1)?;
     let mut publisher = direct.publisher(NodeDescription::new(NodeKey::parse("tikv", "tikv_1")?));
@@ -198,7 +198,7 @@ async fn a_table_is_dropped_once_and_stays_dropped() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_that_is_killed_is_not_sent_again() -> anyhow::Result<()> {
+async fn killed_change_is_not_retried() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let direct = cluster.client(1)?;
     silent_node(&direct).await?;

@@ -123,7 +123,7 @@ async fn connect_agents(limit: &str, agents: usize) -> anyhow::Result<(i64, Opti
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "by command: takes several minutes"]
-async fn more_agents_than_files_find_room() -> anyhow::Result<()> {
+async fn more_agents_than_the_open_file_limit_can_push() -> anyhow::Result<()> {
     const AGENTS: usize = 5_000;
     if let Some(why) = too_few_files(3 * AGENTS as u64) {
         skip(&why);
@@ -138,7 +138,7 @@ async fn more_agents_than_files_find_room() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn half_a_request_is_not_waited_for() -> anyhow::Result<()> {
+async fn incomplete_requests_time_out() -> anyhow::Result<()> {
     let (cluster, mut secured) =
         (Cluster::start(1).await?, Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?);
     secured.start_all().await?;
