@@ -55,11 +55,11 @@ pub use unum_host::{
 pub use unum_sdk::certs::private_files as own_files;
 pub use unum_sdk::{
     Ack, Address, Build, CertificateRequest, Certificates, Change, ChangeId, Client, ClientBuilder, ClusterId, Column,
-    ColumnName, Consistency, DataType, EnrolmentToken, Error, ErrorCode, FeatureLevel, Found, FromValue, Invalid, Kept,
-    MadeCertificate, MemberStatus, MemberVersion, Newcomer, Newcomers, NodeDescription, NodeKey, NodeName, OwnInstance,
-    Part, Publisher, QueryError, QueryResult, ReplicaId, ReplicaStatus, Row, Table, TableName, TableRefusal,
-    TableSchema, TableSnapshot, UpgradeStatus, Value, ValueRef, Watch, WatchBatch, backup, certs, export, keep_renewed,
-    keep_up, kill, state_directory,
+    ColumnName, Consistency, DataType, Enrollee, EnrollmentScope, EnrolmentToken, Error, ErrorCode, FeatureLevel,
+    Found, FromValue, Invalid, IssuedCertificate, Kept, MemberStatus, MemberVersion, NodeDescription, NodeKey,
+    NodeName, OwnInstance, Part, Publisher, QueryError, QueryResult, ReplicaId, ReplicaStatus, Row, Table, TableName,
+    TableRefusal, TableSchema, TableSnapshot, UpgradeStatus, Value, ValueRef, Watch, WatchBatch, backup, certs, export,
+    keep_renewed, keep_up, kill, state_directory,
 };
 #[doc(hidden)]
 pub use unum_sdk::{compression, multiset, result};
@@ -83,3 +83,7 @@ pub mod repl {
     pub use unum_repl::output;
     pub use unum_repl::{Format, Script, Verdict, run_interactive, run_script, show};
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{Enrollee as Newcomer, EnrollmentScope as Newcomers, IssuedCertificate as MadeCertificate};

@@ -21,7 +21,7 @@ use unum_proto::model::{DataType, NodeDescription, NodeKey, Push, Row, SqlSessio
 use unum_raft::{ReadBarrier, RoundError, RoundSource};
 use unum_sdk::Table;
 use unum_sql::{
-    Action, AlarmRow, Engine, Limits, Live, QueryMemory, Reader, ReplicaRow, Request, Rows, SYSTEM_TABLES, View,
+    Action, AlarmRow, Engine, Limits, Live, QueryMemory, ReadContext, Reader, ReplicaRow, Request, Rows, SYSTEM_TABLES,
 };
 use unum_storage::{Batch, Durability, MemoryEngine, SledEngine, Store, Tree};
 
@@ -115,7 +115,7 @@ fn sql(c: &mut Criterion) {
     let runtime = Runtime::new().unwrap();
     let state = Arc::new(full());
     let session = SqlSession::default();
-    let view = Arc::new(View {
+    let view = Arc::new(ReadContext {
         system_tables: SYSTEM_TABLES,
         state,
         own: NodeKey::parse("unum", "unum_1").unwrap(),

@@ -9,7 +9,7 @@ use unum_common::disk::DiskSpace;
 use unum_common::tasks::TaskGroup;
 use unum_host::Program;
 use unum_proto::model::NodeKey;
-use unum_proto::pki::tls::{Certificates, Shown};
+use unum_proto::pki::tls::{Certificates, PresentedCertificate};
 use unum_raft::{AlarmKind, Group, Member};
 use unum_sdk::Invalid;
 use unum_storage::{Batch, DataDir, Tree};
@@ -36,7 +36,7 @@ use crate::service::history::HistoryService;
 use crate::service::ingest::IngestService;
 use crate::service::ingest::upload::UploadService;
 use crate::service::maintenance::{defrag, health, liveness, narrowing, node_gc, table_gc, upload_gc};
-use crate::service::mutation::replica_settings::Own;
+use crate::service::mutation::replica_settings::LocalReplica;
 use crate::service::node_config::ConfigService;
 use crate::service::query::{QueryService, Threads};
 use crate::service::query_log::QueryLog;
@@ -182,7 +182,8 @@ impl Replica {
         let tasks = TaskGroup::default();
         if let Some(certificates) = options.certificates.clone() {
             let state = group.state_reader();
-            certificates.refuse(move |Shown { who, made_at_us }| state.newest().is_revoked(who, *made_at_us));
+            certificates
+                .refuse(move |PresentedCertificate { who, made_at_us }| state.newest().is_revoked(who, *made_at_us));
             tasks.spawn("certificate renewal", certificate_renewal::run(certificates.clone()));
             tasks.spawn("certificates", unum_sdk::keep_up(certificates));
         }
@@ -201,7 +202,7 @@ impl Replica {
         let (ingest, run_ingest) = IngestService::new(group.clone(), disk.clone(), options.tunables.limits.clone());
         tasks.spawn("ingest", run_ingest);
         let queries = QueryLog::new(identity.replica, options.tunables.query_log.clone());
-        let own = Own { node: options.own_node(), would_take, go_together };
+        let own = LocalReplica { node: options.own_node(), would_take, go_together };
         let threads = query_threads.0.clone();
         let copy = options.audit_copy.as_deref().map(|target| {
             AuditSink::open(target).with_context(|| format!("cannot open the audit log destination {target}"))
@@ -312,7 +313,7 @@ impl Replica {
             _query_threads: query_threads,
         };
         if let Entry::Joiner { endpoint, advertise } = &options.entry {
-            join::join(&replica.group, join::Door::new(endpoint, &options), advertise).await?;
+            join::join(&replica.group, join::SeedMember::new(endpoint, &options), advertise).await?;
         }
         Ok(replica)
     }

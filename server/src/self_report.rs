@@ -75,7 +75,9 @@ pub(crate) async fn run(options: Options, addr: SocketAddr, own: OwnTables, prog
             request = push_requests.next() => Some(request),
         };
         if let Some(request) = request {
-            tell(push_changed(&own.group, config_table(own.settings.entries()), &mut publisher, &mut config).await);
+            log_failure(
+                push_changed(&own.group, config_table(own.settings.entries()), &mut publisher, &mut config).await,
+            );
             request.done();
             continue;
         }
@@ -92,16 +94,16 @@ pub(crate) async fn run(options: Options, addr: SocketAddr, own: OwnTables, prog
         };
         // Reclaim the node name if another publisher took it or the node was removed.
         if matches!(pushed, Err(Error::Refused(_))) {
-            tell(publisher.register().await.map(drop));
+            log_failure(publisher.register().await.map(drop));
         }
-        tell(pushed);
-        tell(push_audit(&own.audit, &mut publisher).await);
+        log_failure(pushed);
+        log_failure(push_audit(&own.audit, &mut publisher).await);
         // Push settings last, so that they cannot delay the heartbeat.
-        tell(push_changed(&own.group, config_table(own.settings.entries()), &mut publisher, &mut config).await);
+        log_failure(push_changed(&own.group, config_table(own.settings.entries()), &mut publisher, &mut config).await);
     }
 }
 
-fn tell(pushed: Result<(), Error>) {
+fn log_failure(pushed: Result<(), Error>) {
     if let Err(error) = pushed {
         tracing::warn!(%error, "cannot publish this replica's tables; retrying at the next interval");
     }

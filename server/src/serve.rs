@@ -108,7 +108,7 @@ async fn serve(
     // Report readiness while waiting for other members, since the local service manager can do no more.
     let waits_for = OnceLock::new();
     let waits = |what: String| {
-        manager.tell(Word::Ready(what.clone()));
+        manager.queue_notification(Notification::Ready(what.clone()));
         // This is called at most once.
         let _ = waits_for.set(what);
     };
@@ -126,11 +126,11 @@ async fn serve(
             }
             replica = &mut start => break replica?,
             () = manager.next() => if let Some(what) = waits_for.get() {
-                manager.tell(Word::Status(what.clone(), true));
+                manager.queue_notification(Notification::Status(what.clone(), true));
             }
         }
     };
-    manager.tell(Word::Ready(replica.role()));
+    manager.queue_notification(Notification::Ready(replica.role()));
     let mut membership = Box::pin(async {
         match auto {
             Some(auto) => auto.maintain(replica.group()).await,
@@ -150,11 +150,11 @@ async fn serve(
             why = &mut membership => break Some(why),
             () = hangups.next() => reload(&replica, config.as_deref()),
             () = questions.next() => describe(&replica, &log),
-            () = manager.next() => manager.tell_of(&replica).await,
+            () = manager.next() => manager.notify_status(&replica).await,
         }
     };
     drop(membership);
-    manager.tell_of_end();
+    manager.notify_stopping();
     match failed {
         None => replica.stop().await,
         Some(why) => {
@@ -185,7 +185,7 @@ fn describe(replica: &Replica, log: &LogLines) {
 }
 
 /// A notification for the service manager.
-enum Word {
+enum Notification {
     /// The replica is serving or waiting for bootstrap, with this status text.
     Ready(String),
     /// The status text, and whether to reset the watchdog.
@@ -197,7 +197,7 @@ enum Word {
 /// Notifies systemd or a compatible service manager from a separate thread, so that a blocked socket cannot stall the
 /// replica.
 struct ServiceManager {
-    words: SyncSender<Word>,
+    words: SyncSender<Notification>,
     /// `None` if there is no service manager.
     interval: Option<Duration>,
     has_watchdog: bool,
@@ -212,7 +212,9 @@ impl ServiceManager {
         });
         let (words, waiting) = sync_channel(WORDS_MAX);
         if interval.is_some() {
-            std::thread::Builder::new().name("unum-notify".into()).spawn(move || waiting.into_iter().for_each(say))?;
+            std::thread::Builder::new()
+                .name("unum-notify".into())
+                .spawn(move || waiting.into_iter().for_each(send_notification))?;
         }
         Ok(Self { words, interval, has_watchdog: watchdog.is_some() })
     }
@@ -225,30 +227,32 @@ impl ServiceManager {
         }
     }
 
-    async fn tell_of(&self, replica: &Replica) {
+    async fn notify_status(&self, replica: &Replica) {
         // A hung replica stops resetting the watchdog and is restarted.
         let is_alive = self.has_watchdog && replica.responds().await;
-        self.tell(Word::Status(replica.role(), is_alive));
+        self.queue_notification(Notification::Status(replica.role(), is_alive));
     }
 
     /// Queues a notification, or drops it if the queue is full, since a newer one will follow.
-    fn tell(&self, word: Word) {
+    fn queue_notification(&self, word: Notification) {
         let _ = self.words.try_send(word);
     }
 
-    fn tell_of_end(&self) {
+    fn notify_stopping(&self) {
         let (said, wait) = sync_channel(1);
-        self.tell(Word::Stopping(said));
+        self.queue_notification(Notification::Stopping(said));
         let _ = wait.recv_timeout(END_TIMEOUT);
     }
 }
 
-fn say(word: Word) {
+fn send_notification(word: Notification) {
     let (said, done) = match &word {
-        Word::Ready(status) => (sd_notify::notify(&[NotifyState::Ready, NotifyState::Status(status)]), None),
-        Word::Status(status, true) => (sd_notify::notify(&[NotifyState::Status(status), NotifyState::Watchdog]), None),
-        Word::Status(status, false) => (sd_notify::notify(&[NotifyState::Status(status)]), None),
-        Word::Stopping(done) => (sd_notify::notify(&[NotifyState::Stopping]), Some(done)),
+        Notification::Ready(status) => (sd_notify::notify(&[NotifyState::Ready, NotifyState::Status(status)]), None),
+        Notification::Status(status, true) => {
+            (sd_notify::notify(&[NotifyState::Status(status), NotifyState::Watchdog]), None)
+        }
+        Notification::Status(status, false) => (sd_notify::notify(&[NotifyState::Status(status)]), None),
+        Notification::Stopping(done) => (sd_notify::notify(&[NotifyState::Stopping]), Some(done)),
     };
     if let Err(error) = said {
         tracing::warn!(%error, "cannot notify the service manager");

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use unum_client::{CertificateRequest, Certificates, Client, EnrolmentToken, Error, Newcomers, NodeKey};
+use unum_client::{CertificateRequest, Certificates, Client, EnrollmentScope, EnrolmentToken, Error, NodeKey};
 
 use super::trial::{Trial, case};
 use crate::counter::{counter, publisher};
@@ -101,7 +101,7 @@ impl Changes<'_> {
 
     /// Enrolls an agent with a single-use token, and checks that a second use fails.
     async fn enroll(&self) -> anyhow::Result<()> {
-        let whom = Newcomers::OfType("test".parse()?);
+        let whom = EnrollmentScope::OfType("test".parse()?);
         let token = self.root.create_enrolment_token(&whom, Duration::from_secs(60), 1).await?;
         let token: EnrolmentToken = token.parse()?;
         let newcomer = Certificates::of_newcomer(token.authority)?;

@@ -2,8 +2,8 @@
 
 use crate::collect::disk_space::SpaceReader;
 use crate::collect::reader::{HostReader, ProcessReader};
-use crate::process::OneProcess;
-use crate::shared_file::FileKeeper;
+use crate::process::ProcessInspector;
+use crate::shared_file::FileHelper;
 use crate::subprocess;
 use crate::subprocess::{Kind, Program};
 use crate::tail::Follower;
@@ -17,8 +17,8 @@ pub fn this_program() -> Program {
             (HostReader::NAME, subprocess::serve::<HostReader> as fn() -> bool),
             (ProcessReader::NAME, subprocess::serve::<ProcessReader>),
             (SpaceReader::NAME, subprocess::serve::<SpaceReader>),
-            (FileKeeper::NAME, subprocess::serve::<FileKeeper>),
-            (OneProcess::NAME, subprocess::serve::<OneProcess>),
+            (FileHelper::NAME, subprocess::serve::<FileHelper>),
+            (ProcessInspector::NAME, subprocess::serve::<ProcessInspector>),
             (Follower::NAME, subprocess::serve::<Follower>),
         ];
         let serve = kinds.iter().find(|(name, _)| kind == *name).map(|(_, serve)| *serve);

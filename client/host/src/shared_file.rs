@@ -17,13 +17,13 @@ use crate::subprocess::{Helper, Kind, Program, as_bytes};
 const STILL_PAUSE: Duration = Duration::from_millis(50);
 
 /// Read attempts before reporting that a file keeps changing.
-const LOOKS_MAX: u32 = 10;
+const READ_ATTEMPTS_MAX: u32 = 10;
 
 /// Base timeout for the helper process.
-const ANSWER_LIMIT: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The assumed speed of a slow disk, used to extend the timeout by the file's size limit.
-const BYTES_A_SECOND: u64 = 32 * 1024 * 1024;
+const SLOW_DISK_BYTES_PER_S: u64 = 32 * 1024 * 1024;
 
 /// Buffer size for copying extended attributes.
 const ATTRIBUTES_BYTES_MAX: usize = 64 * 1024;
@@ -33,7 +33,7 @@ const ATTRIBUTES_BYTES_MAX: usize = 64 * 1024;
 pub struct SharedFile {
     path: PathBuf,
     bytes_max: u64,
-    helper: Helper<FileKeeper>,
+    helper: Helper<FileHelper>,
 }
 
 /// A file's state at the time it was read.
@@ -71,11 +71,13 @@ impl SharedFile {
     /// # Errors
     /// Fails if the file is missing, too large, being written or unresponsive. The message starts with the path.
     pub async fn read(&mut self, known: Option<Stamp>) -> Result<Option<Contents>, String> {
-        let question = FileQuestion::Read { path: self.path.clone(), known, bytes_max: self.bytes_max };
+        let question = FileRequest::Read { path: self.path.clone(), known, bytes_max: self.bytes_max };
         match self.ask(question).await? {
-            FileAnswer::Same => Ok(None),
-            FileAnswer::Read(contents) => Ok(Some(contents)),
-            FileAnswer::Replaced(_) => Err(self.told("internal error: unexpected reply from the file helper process")),
+            FileResponse::Same => Ok(None),
+            FileResponse::Read(contents) => Ok(Some(contents)),
+            FileResponse::Replaced(_) => {
+                Err(self.path_error("internal error: unexpected reply from the file helper process"))
+            }
         }
     }
 
@@ -85,11 +87,11 @@ impl SharedFile {
     /// Fails if the file changed since `read` or cannot be written. The message starts with the path. After a timeout,
     /// the file may still have been replaced.
     pub async fn replace(&mut self, read: &Contents, bytes: Vec<u8>) -> Result<Stamp, String> {
-        let question = FileQuestion::Replace { path: self.path.clone(), before: read.clone(), bytes };
+        let question = FileRequest::Replace { path: self.path.clone(), before: read.clone(), bytes };
         match self.ask(question).await? {
-            FileAnswer::Replaced(stamp) => Ok(stamp),
-            FileAnswer::Same | FileAnswer::Read(_) => {
-                Err(self.told("internal error: unexpected reply from the file helper process"))
+            FileResponse::Replaced(stamp) => Ok(stamp),
+            FileResponse::Same | FileResponse::Read(_) => {
+                Err(self.path_error("internal error: unexpected reply from the file helper process"))
             }
         }
     }
@@ -101,23 +103,25 @@ impl SharedFile {
         self.helper.hangs().is_some()
     }
 
-    async fn ask(&mut self, question: FileQuestion) -> Result<FileAnswer, String> {
-        let answer =
-            self.helper.ask(&question, ANSWER_LIMIT + Duration::from_secs(self.bytes_max / BYTES_A_SECOND)).await;
-        answer.map_err(|silence| self.told(silence))?.map_err(|why| self.told(why))
+    async fn ask(&mut self, question: FileRequest) -> Result<FileResponse, String> {
+        let answer = self
+            .helper
+            .ask(&question, RESPONSE_TIMEOUT + Duration::from_secs(self.bytes_max / SLOW_DISK_BYTES_PER_S))
+            .await;
+        answer.map_err(|silence| self.path_error(silence))?.map_err(|why| self.path_error(why))
     }
 
-    fn told(&self, why: impl std::fmt::Display) -> String {
+    fn path_error(&self, why: impl std::fmt::Display) -> String {
         format!("{}: {why}", self.path.display())
     }
 }
 
 /// The helper process that reads and replaces files.
 #[derive(Debug)]
-pub(crate) struct FileKeeper;
+pub(crate) struct FileHelper;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum FileQuestion {
+pub(crate) enum FileRequest {
     Read {
         path: PathBuf,
         known: Option<Stamp>,
@@ -132,30 +136,30 @@ pub(crate) enum FileQuestion {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum FileAnswer {
+pub(crate) enum FileResponse {
     Same,
     Read(Contents),
     Replaced(Stamp),
 }
 
-impl Kind for FileKeeper {
+impl Kind for FileHelper {
     const NAME: &'static str = "file";
-    type Question = FileQuestion;
-    type Answer = Result<FileAnswer, String>;
+    type Question = FileRequest;
+    type Answer = Result<FileResponse, String>;
 
     fn start() -> Self {
         Self
     }
 
-    fn answer(&mut self, question: FileQuestion) -> Self::Answer {
+    fn answer(&mut self, question: FileRequest) -> Self::Answer {
         match question {
-            FileQuestion::Read { path, known, bytes_max } => {
+            FileRequest::Read { path, known, bytes_max } => {
                 if known.is_some_and(|known| stamp(&path).is_ok_and(|now| now == known)) {
-                    return Ok(FileAnswer::Same);
+                    return Ok(FileResponse::Same);
                 }
-                still(|| look(&path, bytes_max)).map(FileAnswer::Read)
+                read_until_stable(|| look(&path, bytes_max)).map(FileResponse::Read)
             }
-            FileQuestion::Replace { path, before, bytes } => replace(&path, &before, &bytes).map(FileAnswer::Replaced),
+            FileRequest::Replace { path, before, bytes } => replace(&path, &before, &bytes).map(FileResponse::Replaced),
         }
     }
 }
@@ -185,9 +189,9 @@ fn stamp_of(metadata: &Metadata) -> Stamp {
 }
 
 /// Rereads the file until two consecutive reads match.
-fn still(mut look: impl FnMut() -> Result<Contents, String>) -> Result<Contents, String> {
+fn read_until_stable(mut look: impl FnMut() -> Result<Contents, String>) -> Result<Contents, String> {
     let mut before = look()?;
-    for _ in 0..LOOKS_MAX {
+    for _ in 0..READ_ATTEMPTS_MAX {
         std::thread::sleep(STILL_PAUSE);
         let now = look()?;
         if now == before {
@@ -233,7 +237,7 @@ pub fn replace(path: &Path, before: &Contents, bytes: &[u8]) -> Result<Stamp, St
     let directory = path.parent().unwrap_or(Path::new("/"));
     let metadata = std::fs::metadata(&path).map_err(|e| unreadable(&e))?;
     let new = tempfile::Builder::new().prefix(".unum-").tempfile_in(directory).map_err(failed)?;
-    let prepared = new.as_file().write_all(bytes).and_then(|()| dress(&new, &path, &metadata));
+    let prepared = new.as_file().write_all(bytes).and_then(|()| copy_metadata(&new, &path, &metadata));
     prepared.and_then(|()| new.as_file().sync_all()).map_err(failed)?;
     // Check again just before the rename, to avoid overwriting a concurrent edit.
     is_same()?;
@@ -248,7 +252,7 @@ fn changed() -> String {
 
 /// Copies the old file's mode, owner and extended attributes, including ACLs and security labels.
 #[cfg(unix)]
-fn dress(new: &tempfile::NamedTempFile, old: &Path, metadata: &Metadata) -> std::io::Result<()> {
+fn copy_metadata(new: &tempfile::NamedTempFile, old: &Path, metadata: &Metadata) -> std::io::Result<()> {
     use std::os::unix::fs::MetadataExt;
     if metadata.nlink() > 1 {
         let names = metadata.nlink();
@@ -265,7 +269,7 @@ fn dress(new: &tempfile::NamedTempFile, old: &Path, metadata: &Metadata) -> std:
 }
 
 #[cfg(not(unix))]
-fn dress(new: &tempfile::NamedTempFile, _old: &Path, metadata: &Metadata) -> std::io::Result<()> {
+fn copy_metadata(new: &tempfile::NamedTempFile, _old: &Path, metadata: &Metadata) -> std::io::Result<()> {
     new.as_file().set_permissions(metadata.permissions())
 }
 
@@ -346,7 +350,7 @@ mod tests {
     #[test]
     fn replace_succeeds_unless_the_file_changed_since_the_read() {
         let (dir, path) = file("old");
-        let read = still(|| look(&path, 10)).unwrap();
+        let read = read_until_stable(|| look(&path, 10)).unwrap();
         let stamp = replace(&path, &read, b"new").unwrap();
         assert_eq!(std::fs::read(&path).unwrap(), b"new");
         let now = look(&path, 10).unwrap();
@@ -364,7 +368,7 @@ mod tests {
         let (_dir, path) = file("a");
         let grows = |times: u32| {
             let mut looks = 0;
-            still(|| {
+            read_until_stable(|| {
                 looks += 1;
                 if looks <= times {
                     std::fs::write(&path, "b".repeat(looks as usize)).unwrap();
@@ -373,15 +377,15 @@ mod tests {
             })
         };
         assert_eq!(grows(3).unwrap().bytes, b"bbb");
-        assert!(grows(LOOKS_MAX + 1).unwrap_err().contains("the file keeps changing"));
+        assert!(grows(READ_ATTEMPTS_MAX + 1).unwrap_err().contains("the file keeps changing"));
     }
 
     #[test]
     fn oversized_missing_and_non_regular_files_are_rejected() {
         let (dir, path) = file("12345");
-        assert_eq!(still(|| look(&path, 4)).unwrap_err(), "the file has 5 bytes; the limit is 4");
-        assert!(still(|| look(dir.path(), 4)).unwrap_err().contains("not a regular file"));
-        assert!(still(|| look(&dir.path().join("no"), 4)).unwrap_err().contains("the file cannot be read"));
+        assert_eq!(read_until_stable(|| look(&path, 4)).unwrap_err(), "the file has 5 bytes; the limit is 4");
+        assert!(read_until_stable(|| look(dir.path(), 4)).unwrap_err().contains("not a regular file"));
+        assert!(read_until_stable(|| look(&dir.path().join("no"), 4)).unwrap_err().contains("the file cannot be read"));
     }
 
     #[cfg(target_os = "linux")]
@@ -393,7 +397,7 @@ mod tests {
         let tells = rustix::fs::setxattr(&path, "user.note", b"kept", rustix::fs::XattrFlags::empty()).is_ok();
         let link = dir.path().join("link");
         symlink(&path, &link).unwrap();
-        replace(&link, &still(|| look(&link, 10)).unwrap(), b"new").unwrap();
+        replace(&link, &read_until_stable(|| look(&link, 10)).unwrap(), b"new").unwrap();
         assert!(std::fs::symlink_metadata(&link).unwrap().is_symlink());
         assert_eq!(std::fs::read(&path).unwrap(), b"new");
         assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o7777, 0o640);
@@ -404,7 +408,7 @@ mod tests {
         }
         // Replacing a hard-linked file would break the link.
         std::fs::hard_link(&path, dir.path().join("second")).unwrap();
-        let why = replace(&path, &still(|| look(&path, 10)).unwrap(), b"x").unwrap_err();
+        let why = replace(&path, &read_until_stable(|| look(&path, 10)).unwrap(), b"x").unwrap_err();
         assert!(why.contains("2 hard links"), "{why}");
         assert_eq!(std::fs::read(&path).unwrap(), b"new");
     }

@@ -16,7 +16,7 @@ use crate::Program;
 use crate::subprocess::{Helper, Kind, as_bytes};
 
 /// Timeout for the helper process.
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Read limit per request. The rest is returned by later requests.
 const BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -78,7 +78,7 @@ impl Followed {
 
     /// Returns the bytes appended since the last call, in one chunk per file.
     pub async fn chunks(&mut self) -> Result<Vec<Chunk>, String> {
-        let answer = self.helper.ask(&self.request, ANSWER_LIMIT).await.map_err(|silence| silence.to_string());
+        let answer = self.helper.ask(&self.request, RESPONSE_TIMEOUT).await.map_err(|silence| silence.to_string());
         answer.and_then(|answer| answer).map_err(|why| format!("{}: {why}", self.path().display()))
     }
 

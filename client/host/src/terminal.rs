@@ -12,7 +12,7 @@ pub fn shown(text: &str) -> String {
 }
 
 /// Like `shown`, for untrusted messages. Indents continuation lines so that they cannot pass for our own output.
-pub fn told(text: &str) -> String {
+pub fn escape_message(text: &str) -> String {
     shown(text.trim_end()).replace('\n', "\n  ")
 }
 
@@ -21,6 +21,10 @@ pub fn is_command(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::escape_message as told;
 
 #[cfg(test)]
 mod tests {

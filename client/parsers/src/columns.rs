@@ -69,8 +69,8 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
     check_surroundings(&lines, header, &body, &mut sheet.report);
     let by_rule = rule.and_then(|rule| ruled(rule, header.1, &body));
     let (columns, cut): (Vec<Column>, Cut) = match by_rule.or_else(|| aligned(header.1, &body)) {
-        Some(columns) => (columns, cut_by_place),
-        None => (words_of(header.1), cut_by_words),
+        Some(columns) => (columns, split_by_position),
+        None => (words_of(header.1), split_by_words),
     };
     for column in &columns {
         sheet.add_column(header.0, &column.name)?;
@@ -216,7 +216,7 @@ fn is_total(line: &str) -> bool {
 
 /// The minimum word count of a row. Trailing cells may be missing, and a two-word name may have a one-word value.
 fn least_words(names: &[Column], header: &str) -> usize {
-    let parted = parted(header).len();
+    let parted = split_header(header).len();
     if parted > 1 { parted.min(names.len()).saturating_sub(2).max(1) } else { names.len().saturating_sub(1).max(1) }
 }
 
@@ -235,7 +235,7 @@ fn words_of(header: &str) -> Vec<Column> {
 }
 
 /// Splits a header at gaps of two or more spaces.
-fn parted(header: &str) -> Vec<Column> {
+fn split_header(header: &str) -> Vec<Column> {
     let column = |(from, name): (usize, String)| Column { from, to: from + name.chars().count(), name };
     pieces(header, 2).into_iter().map(column).collect()
 }
@@ -261,7 +261,7 @@ fn pieces(line: &str, blanks: usize) -> Vec<(usize, String)> {
 
 /// The columns of a left-aligned table, in which every row has a gap before each column.
 fn aligned(header: &str, body: &[Line<'_>]) -> Option<Vec<Column>> {
-    let columns = parted(header);
+    let columns = split_header(header);
     let has_gap = |line: &str| {
         let chars: Vec<char> = line.chars().collect();
         columns.iter().skip(1).all(|column| {
@@ -276,7 +276,7 @@ fn aligned(header: &str, body: &[Line<'_>]) -> Option<Vec<Column>> {
     // A column-sized gap within a cell means that a multi-word name is really several columns.
     let is_whole =
         |line: &str| {
-            let cells = cut_by_place(line, &columns).unwrap_or_default();
+            let cells = split_by_position(line, &columns).unwrap_or_default();
             cells.iter().zip(&columns).enumerate().all(|(at, (cell, column))| {
                 !cell.contains("  ") || (at + 1 == columns.len() && !column.name.contains(' '))
             })
@@ -285,7 +285,7 @@ fn aligned(header: &str, body: &[Line<'_>]) -> Option<Vec<Column>> {
     (columns.len() > 1 && !body.is_empty() && body.iter().all(|(_, line)| fits(line))).then_some(columns)
 }
 
-fn cut_by_place(line: &str, columns: &[Column]) -> Option<Vec<String>> {
+fn split_by_position(line: &str, columns: &[Column]) -> Option<Vec<String>> {
     let chars: Vec<char> = line.chars().collect();
     let cell = |(at, column): (usize, &Column)| {
         let end = columns.get(at + 1).map_or(chars.len(), |next| next.from).min(chars.len());
@@ -295,7 +295,7 @@ fn cut_by_place(line: &str, columns: &[Column]) -> Option<Vec<String>> {
     Some(columns.iter().enumerate().map(cell).collect())
 }
 
-fn cut_by_words(line: &str, columns: &[Column]) -> Option<Vec<String>> {
+fn split_by_words(line: &str, columns: &[Column]) -> Option<Vec<String>> {
     let line = &without_branches(line);
     let words = pieces(line, 1);
     // Extra words form one value only if they start under the last name, or further right after long values.

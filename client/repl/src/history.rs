@@ -12,9 +12,9 @@ use unum_proto::model::secrets::is_secret_statement;
 const ENTRIES_MAX: usize = 10_000;
 
 /// A statement history that skips entries that may contain secrets.
-pub(super) struct OwnHistory(FileBackedHistory);
+pub(super) struct FilteredHistory(FileBackedHistory);
 
-impl OwnHistory {
+impl FilteredHistory {
     /// Opens or creates the history file, with owner-only permissions.
     pub(super) fn open(path: PathBuf) -> Result<Self> {
         let own = || {
@@ -29,7 +29,7 @@ impl OwnHistory {
     }
 }
 
-impl History for OwnHistory {
+impl History for FilteredHistory {
     fn save(&mut self, item: HistoryItem) -> Result<HistoryItem> {
         if is_secret_statement(&item.command_line) { Ok(item) } else { self.0.save(item) }
     }
@@ -75,7 +75,7 @@ mod tests {
     fn history_file_is_private_and_omits_secrets() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("unum/history");
-        let mut history = OwnHistory::open(path.clone()).unwrap();
+        let mut history = FilteredHistory::open(path.clone()).unwrap();
         for line in ["SELECT 1;", "SET CONFIG tidb password = 'hunter2';", "SELECT 2;"] {
             history.save(HistoryItem::from_command_line(line)).unwrap();
         }

@@ -53,13 +53,13 @@ pub struct Script<'a> {
 }
 
 /// A statement's location, for error messages.
-struct Place {
+struct StatementLocation {
     file: String,
     line: usize,
     statement: String,
 }
 
-impl Place {
+impl StatementLocation {
     fn new(file: &std::path::Path, line: usize, part: &split::Part) -> Self {
         const SHOWN_MAX: usize = 80;
         let text = match part {
@@ -75,7 +75,7 @@ impl Place {
     }
 }
 
-impl std::fmt::Display for Place {
+impl std::fmt::Display for StatementLocation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}:{}: {}", self.file, self.line, self.statement)
     }
@@ -125,7 +125,7 @@ pub async fn run_script_as(
     let mut verdict = Verdict::Done;
     let split::Split { parts, lines, .. } = split::split(text);
     for (part, line) in parts.into_iter().zip(lines) {
-        let place = script.file.map(|file| Place::new(file, line, &part));
+        let place = script.file.map(|file| StatementLocation::new(file, line, &part));
         match runner.run(part).await {
             Ok(Flow::Continue) => {}
             Ok(Flow::Quit) => break,
@@ -163,5 +163,5 @@ pub async fn show(client: &Client, sql: &str, out: &mut dyn Write) -> Result<(),
 
 fn report(error: &Error) {
     // A failed write to stderr cannot be reported.
-    let _ = writeln!(std::io::stderr(), "error: {}", terminal::told(&remedy::add(error.to_string())));
+    let _ = writeln!(std::io::stderr(), "error: {}", terminal::escape_message(&remedy::add(error.to_string())));
 }

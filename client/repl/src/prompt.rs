@@ -14,7 +14,7 @@ use unum_sdk::{Client, Error};
 
 use crate::completer::LiveCompleter;
 use crate::highlighter::SqlHighlighter;
-use crate::history::OwnHistory;
+use crate::history::FilteredHistory;
 use crate::names::LiveNames;
 use crate::runner::{Flow, Runner};
 use crate::{Format, OutputFormat, report, split};
@@ -130,7 +130,7 @@ fn editor(names: LiveNames) -> Reedline {
     keys.add_binding(KeyModifiers::SHIFT, KeyCode::BackTab, ReedlineEvent::MenuPrevious);
     let menu = ColumnarMenu::default().with_name(MENU).with_columns(4).with_column_padding(2);
     let mut editor = Reedline::create()
-        .with_validator(Box::new(UntilEnded))
+        .with_validator(Box::new(StatementValidator))
         .with_completer(Box::new(LiveCompleter(names)))
         .with_menu(ReedlineMenu::EngineCompleter(Box::new(menu)))
         .with_quick_completions(true)
@@ -141,7 +141,7 @@ fn editor(names: LiveNames) -> Reedline {
         false => editor.with_ansi_colors(false),
     };
     let Some(path) = user_path("XDG_STATE_HOME", ".local/state", "history") else { return editor };
-    match OwnHistory::open(path.clone()) {
+    match FilteredHistory::open(path.clone()) {
         Ok(history) => editor.with_history(Box::new(history)),
         Err(error) => {
             tracing::warn!(path = %path.display(), %error, "cannot open the history file; history will not be saved");
@@ -151,9 +151,9 @@ fn editor(names: LiveNames) -> Reedline {
 }
 
 /// Continues multi-line input until the statement is terminated. Meta commands need no terminator.
-struct UntilEnded;
+struct StatementValidator;
 
-impl Validator for UntilEnded {
+impl Validator for StatementValidator {
     fn validate(&self, line: &str) -> ValidationResult {
         match bare_command(line).is_some() || split::split(line).complete {
             true => ValidationResult::Complete,

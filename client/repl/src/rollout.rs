@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Duration;
 
-use unum_host::terminal::told;
+use unum_host::terminal::escape_message;
 use unum_sdk::{Client, Error, QueryResult};
 
 /// Starts the server's warning for a change that failed after `WAIT`.
@@ -97,5 +97,6 @@ pub async fn follow(client: &Client, change: u64, out: &mut (dyn Write + Send)) 
 }
 
 fn print(out: &mut dyn Write, line: &str) -> Result<(), Error> {
-    writeln!(out, "{}", told(line)).map_err(|e| Error::Refused(format!("the progress cannot be written: {e}")))
+    writeln!(out, "{}", escape_message(line))
+        .map_err(|e| Error::Refused(format!("the progress cannot be written: {e}")))
 }

@@ -150,7 +150,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    fn say(&mut self, text: &str) -> Result<(), Error> {
+    fn print_line(&mut self, text: &str) -> Result<(), Error> {
         writeln!(self.out, "{text}").map_err(|e| Error::Refused(format!("cannot write to the terminal: {e}")))
     }
 
@@ -173,10 +173,10 @@ impl<'a> Runner<'a> {
             Meta::Output(Some(path)) => self.write_to(&path)?,
             Meta::Read(path) => return self.read(&path).await,
             Meta::Status => self.status().await?,
-            Meta::Help => self.say(&meta::help())?,
+            Meta::Help => self.print_line(&meta::help())?,
             Meta::StatementHelp(topic) => {
                 let text = help::statements(self.client, &topic).await?;
-                self.say(&text)?;
+                self.print_line(&text)?;
             }
             Meta::Quit => return Ok(Flow::Quit),
             Meta::Watch(interval) if self.interactive => self.watch(interval).await?,
@@ -196,7 +196,7 @@ impl<'a> Runner<'a> {
 
     /// Prints `text` in interactive mode only.
     fn note(&mut self, text: &str) -> Result<(), Error> {
-        if self.interactive { self.say(text) } else { Ok(()) }
+        if self.interactive { self.print_line(text) } else { Ok(()) }
     }
 
     /// Runs `text`, stopping at the first error.
@@ -245,14 +245,14 @@ impl<'a> Runner<'a> {
             format!("consistency  {}", text("level")),
             format!("version      {}", text("v")),
         ];
-        self.say(&lines.join("\n"))
+        self.print_line(&lines.join("\n"))
     }
 }
 
 fn warn(warnings: &[String]) -> std::io::Result<()> {
-    warnings
-        .iter()
-        .try_for_each(|warning| writeln!(std::io::stderr(), "warning: {}", unum_host::terminal::told(warning)))
+    warnings.iter().try_for_each(|warning| {
+        writeln!(std::io::stderr(), "warning: {}", unum_host::terminal::escape_message(warning))
+    })
 }
 
 fn on_off(on: bool) -> &'static str {

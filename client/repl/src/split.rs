@@ -35,7 +35,7 @@ pub(crate) struct Split {
 
 /// The scanner's lexical state.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Within {
+enum LexerState {
     Sql,
     Quote(char),
     LineComment,
@@ -50,32 +50,32 @@ pub(crate) fn split(text: &str) -> Split {
     let mut with_lf = text.to_owned();
     let mut parts = Vec::new();
     let mut starts = Vec::new();
-    let mut within = Within::Sql;
+    let mut within = LexerState::Sql;
     // The current statement's offset, and whether it has more than whitespace and comments so far.
     let (mut start, mut begun) = (0, false);
     let mut rest = text.char_indices().peekable();
     while let Some((at, c)) = rest.next() {
         let next = rest.peek().map(|(_, c)| *c);
-        let is_lone_cr = c == '\r' && next != Some('\n') && !matches!(within, Within::Quote(_));
+        let is_lone_cr = c == '\r' && next != Some('\n') && !matches!(within, LexerState::Quote(_));
         if is_lone_cr {
             with_lf.replace_range(at..=at, "\n");
         }
         match within {
-            Within::LineComment if c == '\n' || is_lone_cr => within = Within::Sql,
-            Within::BlockComment(_) if c == '*' && next == Some('/') => {
+            LexerState::LineComment if c == '\n' || is_lone_cr => within = LexerState::Sql,
+            LexerState::BlockComment(_) if c == '*' && next == Some('/') => {
                 rest.next();
-                within = Within::Sql;
+                within = LexerState::Sql;
             }
-            Within::Quote('\'' | '"') if c == '\\' => drop(rest.next()),
-            Within::Quote(quote) if c == quote => within = Within::Sql,
-            Within::LineComment | Within::BlockComment(_) | Within::Quote(_) => {}
-            Within::Sql => match (c, next) {
-                ('\'' | '"' | '`', _) => (within, begun) = (Within::Quote(c), true),
-                ('#', _) => within = Within::LineComment,
-                ('-', Some('-')) if is_blank_or_end(text[at + 2..].chars().next()) => within = Within::LineComment,
+            LexerState::Quote('\'' | '"') if c == '\\' => drop(rest.next()),
+            LexerState::Quote(quote) if c == quote => within = LexerState::Sql,
+            LexerState::LineComment | LexerState::BlockComment(_) | LexerState::Quote(_) => {}
+            LexerState::Sql => match (c, next) {
+                ('\'' | '"' | '`', _) => (within, begun) = (LexerState::Quote(c), true),
+                ('#', _) => within = LexerState::LineComment,
+                ('-', Some('-')) if is_blank_or_end(text[at + 2..].chars().next()) => within = LexerState::LineComment,
                 ('/', Some('*')) => {
                     rest.next();
-                    within = Within::BlockComment(at);
+                    within = LexerState::BlockComment(at);
                 }
                 (';', _) => {
                     push(&mut parts, &mut starts, &with_lf, start..at, begun, false);
@@ -99,8 +99,8 @@ pub(crate) fn split(text: &str) -> Split {
             },
         }
     }
-    let open = matches!(within, Within::Quote(_) | Within::BlockComment(_));
-    if let Within::BlockComment(at) = within {
+    let open = matches!(within, LexerState::Quote(_) | LexerState::BlockComment(_));
+    if let LexerState::BlockComment(at) = within {
         let line = lines_of(&with_lf, &[at])[0];
         parts.push(Part::UnclosedComment { line, text: with_lf[start..].trim().to_owned() });
         starts.push(at);

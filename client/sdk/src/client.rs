@@ -188,7 +188,7 @@ impl Client {
         let repeat = if only_reads(sql) { Repeat::Read } else { Repeat::Idempotent };
         let result = retry::over_endpoints(&self.endpoints, self.timeout, repeat, attempt).await;
         let result = result.map_err(|error| QueryError::new(error, number.load(Ordering::Relaxed)))?;
-        self.session.saw(result.header.revision);
+        self.session.observe(result.header.revision);
         Ok(result)
     }
 
@@ -221,7 +221,7 @@ impl Client {
     /// queried concurrently, without retries.
     pub async fn statuses(&self) -> Vec<(String, Result<ReplicaStatus, String>)> {
         let ask = async |endpoint: &Endpoint| {
-            let status = match transport::status(endpoint, self.timeout).await.map_err(Attempt::into_why) {
+            let status = match transport::status(endpoint, self.timeout).await.map_err(Attempt::into_message) {
                 Ok(status) => Ok(status),
                 Err(why) => Err(transport::explain_wrong_port(std::slice::from_ref(endpoint), why).await),
             };

@@ -58,7 +58,7 @@ impl KillServer {
                 Err(failure) => failure,
             };
             let is_rejected = matches!(failure, Attempt::Final(_));
-            tracing::debug!(why = failure.into_why(), "kill request stream disconnected");
+            tracing::debug!(why = failure.into_message(), "kill request stream disconnected");
             // A replica that lacks this service still accepts pushes, so the publisher stays with it.
             if !is_rejected {
                 self.endpoints.advance_from(&endpoint);

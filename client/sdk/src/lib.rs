@@ -7,7 +7,7 @@
 //! - [`Publisher`] pushes a node's [`Table`]s exactly once while it holds the lease on the node's name.
 //! - [`config`] publishes a node's configuration and applies `SET CONFIG` changes.
 //! - [`kill`] handles `KILL … ON NODE` requests.
-//! - [`Newcomer`], [`keep_renewed`] and [`keep_up`] obtain, renew and reload certificates.
+//! - [`Enrollee`], [`keep_renewed`] and [`keep_up`] obtain, renew and reload certificates.
 //! - [`backup`] reads and writes backup files.
 //!
 //! The SDK requires a Tokio runtime. The `unum_client` crate re-exports it and has a usage example.
@@ -36,7 +36,7 @@ mod watch;
 
 pub use builder::ClientBuilder;
 pub use certs::reload::keep_up;
-pub use certs::store::{Newcomer, keep_renewed};
+pub use certs::store::{Enrollee, keep_renewed};
 pub use client::Client;
 pub use error::Error;
 pub use error_code::{ErrorCode, QueryError};
@@ -50,6 +50,6 @@ pub use unum_proto::model::{
     Kept, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName, Part, ReplicaId, ReplicaStatus, TableName,
     TableRefusal, TableSchema, TableSnapshot, UpgradeStatus, Value, ValueRef,
 };
-pub use unum_proto::pki::enrollment::{CertificateRequest, EnrolmentToken, MadeCertificate, Newcomers};
+pub use unum_proto::pki::enrollment::{CertificateRequest, EnrollmentScope, EnrolmentToken, IssuedCertificate};
 pub use unum_proto::pki::tls::Certificates;
 pub use watch::{Watch, WatchBatch};

@@ -20,7 +20,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(320);
 
 /// With several endpoints, an attempt gets the remaining time divided by this, which leaves time for failover.
-const SHARE_OF_REST: u32 = 3;
+const ATTEMPT_TIME_DIVISOR: u32 = 3;
 
 /// The minimum time for one attempt: two intercontinental round trips.
 const ATTEMPT_MIN: Duration = Duration::from_millis(400);
@@ -61,7 +61,7 @@ pub(crate) enum Attempt {
 
 impl Attempt {
     /// Returns the error message.
-    pub(crate) fn into_why(self) -> String {
+    pub(crate) fn into_message(self) -> String {
         match self {
             Self::Final(error) | Self::Certain(error) => error.to_string(),
             Self::TooLate => NO_TIME.to_owned(),
@@ -132,7 +132,7 @@ where
 {
     let deadline = Instant::now() + timeout;
     let (mut pause, mut has_tried) = (PAUSE_MIN, false);
-    let mut so_far = SoFar { reached: 0, unknown: false, died: false, last: NO_TIME.to_owned() };
+    let mut so_far = AttemptHistory { reached: 0, unknown: false, died: false, last: NO_TIME.to_owned() };
     loop {
         // A replica rejects such a certificate by closing the connection, often before its TLS alert can be read.
         match endpoints.certificates().map(Certificates::check_validity) {
@@ -150,11 +150,12 @@ where
             if rest.is_zero() || (is_retry && repeat == Repeat::Once && rest < RETRY_ONCE_MIN) {
                 return Err(so_far.give_up(endpoints, timeout));
             }
-            let share = if endpoints.len() == 1 { rest } else { rest.min((rest / SHARE_OF_REST).max(ATTEMPT_MIN)) };
+            let share =
+                if endpoints.len() == 1 { rest } else { rest.min((rest / ATTEMPT_TIME_DIVISOR).max(ATTEMPT_MIN)) };
             let endpoint = endpoints.current();
             match attempt(endpoint.clone(), Time { share, rest, after_death: so_far.died }).await {
                 Ok(value) => {
-                    endpoint.channel.did();
+                    endpoint.channel.pin_cluster();
                     return Ok(value);
                 }
                 // An earlier attempt may have taken effect, and may even have caused this error.
@@ -192,7 +193,7 @@ where
                     so_far.reached += 1;
                     so_far.unknown |= repeat != Repeat::Read;
                     so_far.died |= matches!(attempt, Attempt::Died(_));
-                    so_far.last = attempt.into_why();
+                    so_far.last = attempt.into_message();
                     if repeat == Repeat::Once {
                         // The next request must not wait for the same unresponsive replica.
                         endpoints.advance_from(&endpoint);
@@ -213,7 +214,7 @@ where
 }
 
 /// The accumulated results of a call's attempts.
-struct SoFar {
+struct AttemptHistory {
     /// The number of attempts that reached a replica of the client's cluster.
     reached: usize,
     unknown: bool,
@@ -221,7 +222,7 @@ struct SoFar {
     last: String,
 }
 
-impl SoFar {
+impl AttemptHistory {
     fn give_up(self, endpoints: &Endpoints, timeout: Duration) -> Error {
         let Self { reached, unknown, last, .. } = self;
         match (unknown, reached > 0) {

@@ -12,7 +12,7 @@ impl Session {
         self.0.load(Ordering::Acquire)
     }
 
-    pub(crate) fn saw(&self, revision: u64) {
+    pub(crate) fn observe(&self, revision: u64) {
         self.0.fetch_max(revision, Ordering::AcqRel);
     }
 }

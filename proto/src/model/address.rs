@@ -68,7 +68,7 @@ impl Address {
     pub fn of_peer(text: &str) -> Result<Self, Invalid> {
         let address = Self::parse(text)?;
         match &address.host {
-            Host::Ip(ip) if is_nobodys(ip.to_canonical()) => {
+            Host::Ip(ip) if is_unroutable(ip.to_canonical()) => {
                 let remedy = "specify the address at which other replicas can reach this replica";
                 Err(Invalid::new(format!("{address} does not identify a single host"), remedy))
             }
@@ -77,7 +77,7 @@ impl Address {
     }
 }
 
-fn is_nobodys(ip: IpAddr) -> bool {
+fn is_unroutable(ip: IpAddr) -> bool {
     ip.is_unspecified() || ip.is_multicast() || ip == IpAddr::from([255; 4])
 }
 

@@ -26,7 +26,7 @@ macro_rules! text_newtype {
 
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                deserializer.deserialize_str(Legal($check, |text| Self(text.into())))
+                deserializer.deserialize_str(NameVisitor($check, |text| Self(text.into())))
             }
         }
 
@@ -46,9 +46,9 @@ macro_rules! text_newtype {
 }
 
 /// A serde visitor that validates a name, because data from disk or another replica may be invalid.
-struct Legal<T>(fn(&str) -> Result<(), Invalid>, fn(&str) -> T);
+struct NameVisitor<T>(fn(&str) -> Result<(), Invalid>, fn(&str) -> T);
 
-impl<T> de::Visitor<'_> for Legal<T> {
+impl<T> de::Visitor<'_> for NameVisitor<T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

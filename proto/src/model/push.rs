@@ -217,7 +217,7 @@ impl Push {
     /// # Errors
     /// If any field or table is invalid or exceeds a limit.
     pub fn new(node: NodeDescription, epoch: u64, sequence: u64, tables: Vec<TableSnapshot>) -> Result<Self, Invalid> {
-        check_around(&node, (epoch, sequence), tables.len())?;
+        check_envelope(&node, (epoch, sequence), tables.len())?;
         for (position, table) in tables.iter().enumerate() {
             check_table(table, &tables[..position], &node.key)?;
         }
@@ -231,7 +231,7 @@ impl Push {
     /// If any field or table is invalid or exceeds a limit.
     pub fn check(&self) -> Result<(), Invalid> {
         let Self { node, epoch, sequence, tables, refused, .. } = self;
-        check_around(node, (*epoch, *sequence), tables.len() + refused.len())?;
+        check_envelope(node, (*epoch, *sequence), tables.len() + refused.len())?;
         self.check_unchanged()?;
         for (position, table) in tables.iter().enumerate() {
             check_table(table, &tables[..position], &node.key)?;
@@ -254,7 +254,7 @@ impl Push {
         for (position, UnchangedTable { table, .. }) in unchanged.iter().enumerate() {
             let pushed = tables.iter().map(|table| &table.schema.name);
             if pushed.chain(unchanged[..position].iter().map(|before| &before.table)).any(|other| other == table) {
-                return Err(twice(table, &node.key));
+                return Err(duplicate_table(table, &node.key));
             }
         }
         Ok(())
@@ -270,7 +270,7 @@ impl Push {
         sequence: u64,
         tables: Vec<Result<TableSnapshot, TableRefusal>>,
     ) -> Result<Self, Invalid> {
-        check_around(&node, (epoch, sequence), tables.len())?;
+        check_envelope(&node, (epoch, sequence), tables.len())?;
         let (mut taken, mut refused) = (Vec::with_capacity(tables.len()), Vec::new());
         for table in tables {
             let checked = table.and_then(|table| match check_table(&table, &taken, &node.key) {
@@ -287,7 +287,7 @@ impl Push {
 }
 
 /// Validates the node description, epoch, sequence number and table count.
-fn check_around(node: &NodeDescription, (epoch, sequence): (u64, u64), tables: usize) -> Result<(), Invalid> {
+fn check_envelope(node: &NodeDescription, (epoch, sequence): (u64, u64), tables: usize) -> Result<(), Invalid> {
     if sequence == 0 {
         return Err(Invalid::new(format!("a push of node {} has sequence 0", node.key), "sequence numbers start at 1"));
     }
@@ -301,12 +301,12 @@ fn check_around(node: &NodeDescription, (epoch, sequence): (u64, u64), tables: u
 
 fn check_table(table: &TableSnapshot, earlier: &[TableSnapshot], node: &NodeKey) -> Result<(), Invalid> {
     if earlier.iter().any(|earlier| earlier.schema.name == table.schema.name) {
-        return Err(twice(&table.schema.name, node));
+        return Err(duplicate_table(&table.schema.name, node));
     }
     table.check(node)
 }
 
-pub(super) fn twice(table: &TableName, node: &NodeKey) -> Invalid {
+pub(super) fn duplicate_table(table: &TableName, node: &NodeKey) -> Invalid {
     Invalid::new(format!("a push of node {node} has the table {table} twice"), "send each table once")
 }
 

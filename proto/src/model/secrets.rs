@@ -102,7 +102,7 @@ const PAIRS: [(&str, &str); 6] = [
 ];
 
 /// Final words that indicate a harmless property of a secret, such as its length, lifetime or location.
-const ABOUT: [&str; 48] = [
+const HARMLESS_SUFFIXES: [&str; 48] = [
     "algorithm",
     "buffer",
     "cache",
@@ -222,7 +222,7 @@ fn is_secret_name(key: &str, rules: Rules) -> bool {
     if pair {
         return true;
     }
-    if ABOUT.contains(last) {
+    if HARMLESS_SUFFIXES.contains(last) {
         return false;
     }
     let is_key = |at: usize| !(words[at] == "key" && at > 0 && NO_KEY.contains(&words[at - 1]));

@@ -83,6 +83,6 @@ async fn connect(
     let late = |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out");
     let socket = BufReader::with_capacity(READ_BYTES, socket);
     let stream = tokio::time::timeout(timeout, certificates.connect(*to, socket)).await.map_err(late)??;
-    let answerer = certificates.answerer(&stream);
+    let answerer = certificates.server_identities(&stream);
     Ok((Either::Right(Box::new(stream)), Some(answerer)))
 }

@@ -15,7 +15,7 @@ use hyper_util::client::legacy::connect::dns::Name;
 use tower::Service;
 
 /// How long to wait for DNS before falling back to a host's last known addresses.
-const PATIENCE: Duration = Duration::from_millis(250);
+const DNS_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The maximum number of cached host names. A process normally uses only a few.
 const NAMES_MAX: usize = 1024;
@@ -73,7 +73,7 @@ impl Host {
         if known.is_empty() {
             return asked.await?;
         }
-        match tokio::time::timeout(PATIENCE, asked).await {
+        match tokio::time::timeout(DNS_TIMEOUT, asked).await {
             Ok(Ok(Ok(found))) => Ok(found),
             _ => Ok(known),
         }

@@ -19,10 +19,10 @@ use tonic::transport::server::Connected;
 use crate::pki::tls::PeerTrust;
 
 /// After this long without a write, the connection is considered idle and flushes immediately.
-const COMPANY: Duration = Duration::from_micros(100);
+const IDLE_AFTER: Duration = Duration::from_micros(100);
 
 /// The maximum number of buffered bytes.
-const TOGETHER_BYTES_MAX: usize = 64 * 1024;
+const BUFFERED_BYTES_MAX: usize = 64 * 1024;
 
 /// Writes of at least this size bypass the buffer, to avoid a copy.
 const LARGE_BYTES: usize = 8 * 1024;
@@ -70,7 +70,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> CoalescingStream<S> {
 
     /// Drains the buffer if a write of this size would overflow or bypass it.
     fn make_room(&mut self, bytes: usize, context: &mut Context<'_>) -> Poll<Result<()>> {
-        match self.waiting.len() + bytes > TOGETHER_BYTES_MAX || bytes >= LARGE_BYTES {
+        match self.waiting.len() + bytes > BUFFERED_BYTES_MAX || bytes >= LARGE_BYTES {
             true => self.write_waiting(context),
             false => Poll::Ready(Ok(())),
         }
@@ -128,7 +128,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for CoalescingStream<S> {
         if self.waiting.is_empty() {
             return Pin::new(&mut self.stream).poll_flush(context);
         }
-        if self.written.is_none_or(|at| at.elapsed() > COMPANY) {
+        if self.written.is_none_or(|at| at.elapsed() > IDLE_AFTER) {
             ready!(self.write_waiting(context))?;
             // Free the buffer, so that mostly idle connections hold no memory.
             self.waiting = BytesMut::new();
@@ -234,7 +234,7 @@ mod tests {
         let mut socket = CoalescingStream::new(near);
         let mut expected = Vec::new();
         for (number, size) in
-            [1, LARGE_BYTES, 7, 3 * TOGETHER_BYTES_MAX, 100, LARGE_BYTES - 1].repeat(20).iter().enumerate()
+            [1, LARGE_BYTES, 7, 3 * BUFFERED_BYTES_MAX, 100, LARGE_BYTES - 1].repeat(20).iter().enumerate()
         {
             let bytes = vec![number as u8; *size];
             socket.write_all(&bytes).await.unwrap();

@@ -17,7 +17,7 @@ const PREFIX: &str = "unum_enroll_";
 
 /// The identities that may enroll with a token. The variant order is part of the on-disk format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Newcomers {
+pub enum EnrollmentScope {
     /// The agent of any node.
     Nodes,
     /// The agent of any node of this type.
@@ -28,7 +28,7 @@ pub enum Newcomers {
     Replica(ReplicaId),
 }
 
-impl Newcomers {
+impl EnrollmentScope {
     /// Whether `who` is one of these identities.
     pub fn include(&self, who: &Who) -> bool {
         match (self, who) {
@@ -41,7 +41,7 @@ impl Newcomers {
     }
 }
 
-impl fmt::Display for Newcomers {
+impl fmt::Display for EnrollmentScope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Nodes => f.write_str("all nodes"),
@@ -72,7 +72,7 @@ impl CertificateRequest {
 
 /// A replica-issued certificate and the CA certificates to trust, all PEM-encoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MadeCertificate {
+pub struct IssuedCertificate {
     /// The chain: the new certificate, followed by the issuing replica's signing certificate.
     pub certificates: String,
     /// The certificate of the replica CA.
@@ -128,6 +128,10 @@ impl FromStr for EnrolmentToken {
         Ok(Self { authority: half(authority)?, secret: half(secret)? })
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{EnrollmentScope as Newcomers, IssuedCertificate as MadeCertificate};
 
 #[cfg(test)]
 mod tests {

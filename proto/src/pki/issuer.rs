@@ -15,12 +15,12 @@ use crate::model::{AuthorityId, Identity, Invalid, Who};
 use crate::pki::enrollment::CertificateRequest;
 
 /// Certificates are backdated by this much, to tolerate clock skew.
-pub const HOLDS_BEFORE: std::time::Duration = std::time::Duration::from_secs(3600);
+pub const BACKDATE: std::time::Duration = std::time::Duration::from_secs(3600);
 
 /// Validity of a node certificate, which is renewed automatically.
-const DAYS_OF_NODE: u16 = 30;
+const NODE_VALIDITY_DAYS: u16 = 30;
 /// Validity of a replica certificate, in practice capped by its signer's expiry. `unum cert issue` renews both.
-const DAYS_OF_REPLICA: u16 = 3650;
+const REPLICA_VALIDITY_DAYS: u16 = 3650;
 
 /// Validity of a replica's signing certificates. Until they expire, the replica renews its own certificate.
 pub const ISSUER_DAYS: u16 = 3650;
@@ -40,14 +40,14 @@ fn named(name: String) -> DistinguishedName {
 
 /// The kind of identity that a CA key certifies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SignsFor {
+pub enum IssuerKind {
     /// Replicas.
     Replicas,
     /// Nodes and users. A replica's signing key of this kind certifies only nodes.
     Clients,
 }
 
-impl SignsFor {
+impl IssuerKind {
     /// Returns the file names of a replica's signing certificate and signing key.
     pub fn issuer_files(self) -> [&'static str; 2] {
         match self {
@@ -58,10 +58,10 @@ impl SignsFor {
 }
 
 /// Returns the parameters of a CA certificate. They must not change, because issued certificates refer to them.
-pub fn authority(signs_for: SignsFor, id: AuthorityId) -> CertificateParams {
+pub fn authority(signs_for: IssuerKind, id: AuthorityId) -> CertificateParams {
     let name = match signs_for {
-        SignsFor::Replicas => "replicas",
-        SignsFor::Clients => "clients",
+        IssuerKind::Replicas => "replicas",
+        IssuerKind::Clients => "clients",
     };
     signer(format!("unum {name} {id}"), 1)
 }
@@ -70,10 +70,10 @@ pub fn authority(signs_for: SignsFor, id: AuthorityId) -> CertificateParams {
 ///
 /// # Errors
 /// If the identity cannot be encoded as a URI name, which indicates a bug.
-pub fn issuer(replica: &Identity, signs_for: SignsFor) -> Result<CertificateParams, Invalid> {
+pub fn issuer(replica: &Identity, signs_for: IssuerKind) -> Result<CertificateParams, Invalid> {
     let name = match signs_for {
-        SignsFor::Replicas => "replicas",
-        SignsFor::Clients => "nodes",
+        IssuerKind::Replicas => "replicas",
+        IssuerKind::Clients => "nodes",
     };
     let mut params = signer(format!("unum {name} {} by {}", replica.authority, replica.who), 0);
     // Include the replica's identity, so that revoking the replica also revokes the certificates that it signed.
@@ -93,9 +93,9 @@ fn signer(name: String, signers_below: u8) -> CertificateParams {
     params
 }
 
-/// Sets the validity period to end `days` from now, with its start backdated by [`HOLDS_BEFORE`].
+/// Sets the validity period to end `days` from now, with its start backdated by [`BACKDATE`].
 pub fn holding(mut params: CertificateParams, days: u16) -> CertificateParams {
-    params.not_before = OffsetDateTime::now_utc() - HOLDS_BEFORE;
+    params.not_before = OffsetDateTime::now_utc() - BACKDATE;
     params.not_after = OffsetDateTime::now_utc() + Duration::days(days.into());
     params.use_authority_key_identifier_extension = true;
     params
@@ -167,16 +167,20 @@ impl Signer<'_> {
             return Err(Invalid::new(what, "send an uncompressed P-256 point"));
         }
         let (signs_for, days) = match who {
-            Who::Replica(_) => (SignsFor::Replicas, DAYS_OF_REPLICA),
-            _ => (SignsFor::Clients, DAYS_OF_NODE),
+            Who::Replica(_) => (IssuerKind::Replicas, REPLICA_VALIDITY_DAYS),
+            _ => (IssuerKind::Clients, NODE_VALIDITY_DAYS),
         };
         let issuer = Issuer::new(issuer(self.replica, signs_for)?, KeyPair::from_pem(self.key).map_err(of_rcgen)?);
         let mut params = owner(&Identity { authority: self.replica.authority, who: who.clone() }, days)?;
         add_hosts(&mut params, hosts)?;
         params.not_after = params.not_after.min(OffsetDateTime::UNIX_EPOCH + self.until);
         if let Some(made_at_us) = made_at_us {
-            params.not_before = OffsetDateTime::UNIX_EPOCH + Duration::microseconds(made_at_us) - HOLDS_BEFORE;
+            params.not_before = OffsetDateTime::UNIX_EPOCH + Duration::microseconds(made_at_us) - BACKDATE;
         }
         Ok(params.signed_by(&PublicKey(public_key), &issuer).map_err(of_rcgen)?.pem())
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{BACKDATE as HOLDS_BEFORE, IssuerKind as SignsFor};

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use x509_cert::der::{Reader, SliceReader};
 
 use crate::model::Invalid;
-use crate::pki::tls::{Certificates, Shown};
+use crate::pki::tls::{Certificates, PresentedCertificate};
 
 /// Prefixes the signed payload, so that data signed for another purpose is never accepted as a token.
 const PURPOSE: &[u8] = b"unum token 1\0";
@@ -43,7 +43,7 @@ impl Certificates {
     ///
     /// # Errors
     /// If the token is malformed, too long or not signed by a replica of this cluster.
-    pub fn vouched<T: DeserializeOwned>(&self, token: &str) -> Result<(T, Vec<Shown>), Invalid> {
+    pub fn vouched<T: DeserializeOwned>(&self, token: &str) -> Result<(T, Vec<PresentedCertificate>), Invalid> {
         let no_token =
             |why: String| Invalid::new(format!("the token is not valid for this cluster: {why}"), "log in again");
         if token.len() > TOKEN_CHARS_MAX {

@@ -13,7 +13,7 @@ use unum_proto::pki::sealed_secret::SealingKey;
 use unum_proto::stored::change::Kind;
 
 use crate::Hashed;
-use crate::apply::{PushAgain, Transition};
+use crate::apply::{ResendScope, Transition};
 use crate::rbac::{AccountChange, EnrolmentGrant, TokenHash};
 
 /// The number of change keys kept for deduplication. A client retries only until its statement times out, long before
@@ -107,7 +107,7 @@ pub enum CatalogChange {
 
 impl CatalogChange {
     /// Whether this is an access control change. These use a later format version, so that older binaries reject them.
-    pub(super) fn is_about_access(&self) -> bool {
+    pub(super) fn is_access_control(&self) -> bool {
         match self {
             Self::Account(_)
             | Self::RevokeCertificates { .. }
@@ -211,7 +211,7 @@ impl Transition<'_> {
         let changed = match change {
             CatalogChange::DropTable { table, if_exists } => self.drop_table(&table, if_exists)?,
             CatalogChange::DropColumn { table, column, if_exists } => {
-                self.drop_column(&table, &column, if_exists, PushAgain::All)?
+                self.drop_column(&table, &column, if_exists, ResendScope::All)?
             }
             CatalogChange::SetType { table, column, data_type } => self.set_type(&table, &column, data_type)?,
             CatalogChange::DropNode { node, if_exists } => self.drop_node(&node, if_exists)?,

@@ -54,7 +54,7 @@ mod widening;
 
 pub use addresses::Addresses;
 pub use apply::Applied;
-pub use command::{Command, DecodeError, Outcome, Silence, StampedPush, TooLarge};
+pub use command::{Command, DecodeError, LivenessChange, Outcome, StampedPush, TooLarge};
 pub use delta::Deltas;
 pub use proposal::Proposal;
 pub use publisher::{Publisher, Rival};
@@ -64,9 +64,15 @@ pub use rbac as access;
 pub use record::{Record, RecordError, RecordKey, RecordRef};
 pub use refusal::reworded;
 pub use schema::{ColumnFacts, KnownSchema, Widened};
-pub use segments::{Abandoned, Begun, Came, PackedRun, Piece, Pieces, Run, Unfinished};
+pub use segments::{Abandoned, PackedRun, Piece, Pieces, Provenance, Run, Unfinished, UploadProgress};
 pub use state::{NODES_MAX, Node, NodeStatus, Repeated, Snapshot, State, TABLES_MAX, TTLS_UNTIL_DOWN, Table};
 pub use state_hash::{Hashed, ROW_BYTES};
 pub use stored::{StoredRow, StoredRows};
-pub use unused::{Place, Unused};
-pub use usage::Held;
+pub use unused::{SchemaObject, Unused};
+pub use usage::QuotaUsage;
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    LivenessChange as Silence, Provenance as Came, QuotaUsage as Held, SchemaObject as Place, UploadProgress as Begun,
+};

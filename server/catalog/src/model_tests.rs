@@ -13,7 +13,7 @@ use unum_proto::model::{
 };
 
 use crate::change::CatalogChange;
-use crate::{Command, NodeStatus, Outcome, Silence, StampedPush, State};
+use crate::{Command, LivenessChange, NodeStatus, Outcome, StampedPush, State};
 
 /// One generated operation. Names and numbers come from small ranges, so that steps collide.
 #[derive(Debug, Clone)]
@@ -109,7 +109,7 @@ fn command(step: &Step, model: &Model) -> Command {
         }
         Step::Silence { node, epoch, sequence, down } => {
             let status = if down { NodeStatus::Down } else { NodeStatus::Stale };
-            Command::Silences { at_us: 2, silences: vec![Silence { node: key(node), epoch, sequence, status }] }
+            Command::Silences { at_us: 2, silences: vec![LivenessChange { node: key(node), epoch, sequence, status }] }
         }
         Step::Remove { node } => Command::RemoveNode { at_us: 3, node: key(node) },
         Step::Reap { all } => {

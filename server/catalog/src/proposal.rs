@@ -8,7 +8,7 @@ use unum_proto::stored::{self, AuditEntry};
 use crate::change::{CatalogChange, Changed};
 use crate::config::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
 use crate::rbac::{ActiveRoles, Denied};
-use crate::{Abandoned, Command, Deltas, Outcome, Place, Silence, StampedPush, State};
+use crate::{Abandoned, Command, Deltas, LivenessChange, Outcome, SchemaObject, StampedPush, State};
 
 /// A command whose outcome has type `O`.
 #[derive(Debug, Clone)]
@@ -43,7 +43,7 @@ impl Proposal<Vec<PushOutcome>> {
 
 impl Proposal<u32> {
     /// See [`Command::Silences`]; how many nodes changed their status.
-    pub fn silences(at_us: i64, silences: Vec<Silence>) -> Self {
+    pub fn silences(at_us: i64, silences: Vec<LivenessChange>) -> Self {
         let read = |outcome| match outcome {
             Outcome::Silences { changed } => Ok(changed),
             other => Err(other),
@@ -87,7 +87,7 @@ impl Proposal<u32> {
     }
 
     /// See [`Command::Sweep`]. Returns the number of tables and columns dropped.
-    pub fn sweep(at_us: i64, before_us: i64, places: Vec<Place>) -> Self {
+    pub fn sweep(at_us: i64, before_us: i64, places: Vec<SchemaObject>) -> Self {
         let read = |outcome| match outcome {
             Outcome::Swept { gone } => Ok(gone),
             other => Err(other),

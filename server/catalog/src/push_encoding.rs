@@ -31,7 +31,7 @@ pub(super) struct PackedPush<'a> {
 
 /// The layout of command version 2, in which one refused table rejected the whole push.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct PackedPushBefore<'a> {
+pub(super) struct PackedPushV2<'a> {
     node: Cow<'a, NodeDescription>,
     epoch: u64,
     sequence: u64,
@@ -46,9 +46,9 @@ struct PackedTable<'a> {
     collected_at_us: i64,
 }
 
-impl<'a> From<PackedPushBefore<'a>> for PackedPush<'a> {
-    fn from(before: PackedPushBefore<'a>) -> Self {
-        let PackedPushBefore { node, epoch, sequence, tables, content_hash } = before;
+impl<'a> From<PackedPushV2<'a>> for PackedPush<'a> {
+    fn from(before: PackedPushV2<'a>) -> Self {
+        let PackedPushV2 { node, epoch, sequence, tables, content_hash } = before;
         Self { node, epoch, sequence, tables, content_hash, refused: Cow::Borrowed(&[]), whole: true }
     }
 }

@@ -16,10 +16,12 @@ use crate::history::{HistoryKey, HistoryRecord};
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
 use crate::rules::{RuleKey, RuleRecord};
 use crate::state_hash::Hashed;
-use crate::{Begun, Came, KnownSchema, Node, NodeStatus, Piece, Publisher, Snapshot, StoredRows, Unused};
+use crate::{
+    KnownSchema, Node, NodeStatus, Piece, Provenance, Publisher, Snapshot, StoredRows, Unused, UploadProgress,
+};
 
 /// The format from before per-table refusals and type widening. Only node and schema records differ.
-const VERSION_BEFORE: u8 = 1;
+const VERSION_1: u8 = 1;
 
 const VERSION: u8 = 2;
 const VERSION_PROTOBUF: u8 = 3;
@@ -117,7 +119,7 @@ pub enum Record {
     /// See [`RecordKey::Piece`].
     Piece(Piece),
     /// See [`RecordKey::Unfinished`].
-    Unfinished(Begun),
+    Unfinished(UploadProgress),
     /// See [`RecordKey::Account`].
     Account(Account),
     /// See [`RecordKey::Revoked`].
@@ -162,7 +164,7 @@ pub enum RecordRef<'a> {
     /// See [`RecordKey::Piece`].
     Piece(&'a Piece),
     /// See [`RecordKey::Unfinished`].
-    Unfinished(&'a Begun),
+    Unfinished(&'a UploadProgress),
     /// See [`RecordKey::Account`].
     Account(&'a Account),
     /// See [`RecordKey::Revoked`].
@@ -261,9 +263,9 @@ impl Hashed<Piece> {
     }
 }
 
-impl Hashed<Begun> {
+impl Hashed<UploadProgress> {
     /// The progress of a multipart upload.
-    pub fn begun(node: &NodeKey, table: &TableName, value: Begun) -> Self {
+    pub fn begun(node: &NodeKey, table: &TableName, value: UploadProgress) -> Self {
         Self::named(UNFINISHED, (node, table), value)
     }
 }
@@ -404,14 +406,14 @@ impl Record {
         Ok(match *kind {
             NODE => {
                 let node: Node = match bytes {
-                    [VERSION_BEFORE, ..] => decode::<NodeBefore>(key, bytes)?.into(),
+                    [VERSION_1, ..] => decode::<NodeV1>(key, bytes)?.into(),
                     _ => decode(key, bytes).or_else(|error| node_without_repeated(bytes).ok_or(error))?,
                 };
                 (RecordKey::Node(node.description.key.clone()), Self::Node(node))
             }
             SCHEMA => {
                 let schema = match bytes {
-                    [VERSION_BEFORE, ..] => KnownSchema::of_old_record(decode(key, bytes)?),
+                    [VERSION_1, ..] => KnownSchema::of_old_record(decode(key, bytes)?),
                     _ => decode::<KnownSchema>(key, bytes)?,
                 };
                 if !schema.is_whole() {
@@ -507,7 +509,7 @@ impl Record {
 
 /// A node as version 1 wrote it.
 #[derive(Deserialize)]
-struct NodeBefore {
+struct NodeV1 {
     description: NodeDescription,
     status: NodeStatus,
     epoch: u64,
@@ -518,18 +520,10 @@ struct NodeBefore {
     status_since_us: i64,
 }
 
-impl From<NodeBefore> for Node {
-    fn from(before: NodeBefore) -> Self {
-        let NodeBefore {
-            description,
-            status,
-            epoch,
-            sequence,
-            content_hash,
-            received_at_us,
-            revision,
-            status_since_us,
-        } = before;
+impl From<NodeV1> for Node {
+    fn from(before: NodeV1) -> Self {
+        let NodeV1 { description, status, epoch, sequence, content_hash, received_at_us, revision, status_since_us } =
+            before;
         let (refused, repeated) = (Vec::new(), Vec::new());
         Self {
             description,
@@ -548,7 +542,7 @@ impl From<NodeBefore> for Node {
 
 /// Decodes a node record that omits its empty `repeated` field.
 fn node_without_repeated(bytes: &[u8]) -> Option<Node> {
-    let (node, rest) = postcard::take_from_bytes::<(NodeBefore, _)>(bytes.get(1..)?).ok()?;
+    let (node, rest) = postcard::take_from_bytes::<(NodeV1, _)>(bytes.get(1..)?).ok()?;
     let (before, refused) = node;
     rest.is_empty().then(|| Node { refused, ..before.into() })
 }
@@ -597,7 +591,7 @@ fn encode_rows(rows: &StoredRows, rest: &impl Serialize) -> Vec<u8> {
 }
 
 fn decode_columns(body: &[u8]) -> Option<Snapshot> {
-    let (columns, Came { collected_at_us, received_at_us, revision }) =
+    let (columns, Provenance { collected_at_us, received_at_us, revision }) =
         postcard::from_bytes::<(PackedRows, _)>(body).ok()?;
     Some(Snapshot { rows: StoredRows::from_transposed(&columns)?, collected_at_us, received_at_us, revision })
 }
@@ -605,7 +599,7 @@ fn decode_columns(body: &[u8]) -> Option<Snapshot> {
 fn decode<T: for<'de> Deserialize<'de>>(key: &[u8], bytes: &[u8]) -> Result<T, RecordError> {
     let key = || key.escape_ascii().to_string();
     match bytes {
-        [VERSION_BEFORE | VERSION, body @ ..] => {
+        [VERSION_1 | VERSION, body @ ..] => {
             postcard::from_bytes(body).map_err(|e| RecordError::Corrupt { key: key(), why: e.to_string() })
         }
         [version, ..] => Err(RecordError::Newer { key: key(), version: *version }),
@@ -676,11 +670,11 @@ mod tests {
         let key = NodeKey::parse("tikv", "1").unwrap();
         let description = NodeDescription::new(key.clone());
         let before = (&description, NodeStatus::Stale, 5u64, 6u64, 7u64, 8i64, 9u64, 10i64);
-        let bytes = postcard::to_extend(&before, vec![VERSION_BEFORE]).unwrap();
+        let bytes = postcard::to_extend(&before, vec![VERSION_1]).unwrap();
         let (_, Record::Node(node)) = Record::read(&RecordKey::Node(key).bytes(), &bytes).unwrap() else { panic!() };
         assert_eq!((node.status, node.sequence, node.status_since_us), (NodeStatus::Stale, 6, 10));
         let schema = TableSchema::of("t", &[("a", DataType::Int64, "")]).unwrap();
-        let bytes = postcard::to_extend(&schema, vec![VERSION_BEFORE]).unwrap();
+        let bytes = postcard::to_extend(&schema, vec![VERSION_1]).unwrap();
         let key = RecordKey::Schema(schema.name.clone());
         let expected = Record::Schema(KnownSchema::of_old_record(schema));
         assert_eq!(Record::read(&key.bytes(), &bytes), Ok((key, expected)));

@@ -137,7 +137,7 @@ impl KnownSchema {
             } else if is_marked && !matches!(column.data_type, DataType::Text | DataType::Bytes) {
                 (known, ColumnFacts { has_type: true, widened: Some(widening(column.data_type)) })
             } else {
-                let holds_known = |wider| state.values_beside(pushed, node, position).all(|value| value.fits(wider));
+                let holds_known = |wider| state.retained_values(pushed, node, position).all(|value| value.fits(wider));
                 match known.widened_by(holds_known, values.clone()) {
                     same if same == known => continue,
                     wider => (wider, ColumnFacts { has_type: true, widened: Some(widening(known)) }),
@@ -158,7 +158,7 @@ impl KnownSchema {
 
 impl State {
     /// A column's stored values, including unfinished uploads, except those that the push replaces.
-    fn values_beside(
+    fn retained_values(
         &self,
         pushed: &TableSnapshot,
         node: &NodeKey,

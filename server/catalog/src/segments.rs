@@ -20,12 +20,12 @@ pub struct Piece {
     /// The rows, as in [`Snapshot`] but always packed.
     pub rows: StoredRows,
     /// `None` for a non-final part of an upload, which takes its times and revision from the final part.
-    pub came: Option<Came>,
+    pub came: Option<Provenance>,
 }
 
 /// When rows were collected, received and made visible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Came {
+pub struct Provenance {
     /// The node's wall clock when it read the rows, microseconds since the epoch.
     pub collected_at_us: i64,
     /// The leader's wall clock when it received them.
@@ -46,7 +46,7 @@ pub struct Pieces {
 
 /// The progress of a multipart upload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Begun {
+pub struct UploadProgress {
     /// The epoch of its pushes.
     pub epoch: u64,
     /// The number of parts received.
@@ -63,13 +63,13 @@ pub struct Abandoned {
     /// The table being uploaded.
     pub table: TableName,
     /// The observed progress. The upload is kept if it has advanced since.
-    pub begun: Begun,
+    pub begun: UploadProgress,
 }
 
 /// An unfinished multipart upload, invisible to queries.
 #[derive(Debug, Clone)]
 pub struct Unfinished {
-    pub(super) begun: Hashed<Begun>,
+    pub(super) begun: Hashed<UploadProgress>,
     pub(super) pieces: Pieces,
 }
 
@@ -79,7 +79,7 @@ pub struct PackedRun<'a> {
     /// As in [`Snapshot`].
     pub rows: &'a StoredRows,
     /// Their times and revision.
-    pub came: Came,
+    pub came: Provenance,
 }
 
 /// A decoded [`PackedRun`].
@@ -88,7 +88,7 @@ pub struct Run<'a> {
     /// The rows, laid out as in [`Snapshot`].
     pub rows: &'a [Row],
     /// Their times and revision.
-    pub came: Came,
+    pub came: Provenance,
 }
 
 impl Pieces {
@@ -167,7 +167,7 @@ impl Pieces {
     }
 
     /// The number of leading pieces that became visible together, and their times.
-    pub(super) fn first_came(&self) -> Option<(usize, Came)> {
+    pub(super) fn first_visible_group(&self) -> Option<(usize, Provenance)> {
         self.list.iter().enumerate().find_map(|(at, piece)| Some((at + 1, piece.came?)))
     }
 
@@ -201,8 +201,12 @@ impl Snapshot {
     }
 
     /// The times and revision of the rows.
-    pub fn came(&self) -> Came {
-        Came { collected_at_us: self.collected_at_us, received_at_us: self.received_at_us, revision: self.revision }
+    pub fn came(&self) -> Provenance {
+        Provenance {
+            collected_at_us: self.collected_at_us,
+            received_at_us: self.received_at_us,
+            revision: self.revision,
+        }
     }
 }
 
@@ -289,7 +293,7 @@ impl Unfinished {
     }
 
     /// The upload's progress.
-    pub fn begun(&self) -> &Begun {
+    pub fn begun(&self) -> &UploadProgress {
         &self.begun
     }
 }
@@ -308,7 +312,7 @@ impl RestoredPieces {
     pub(super) fn unfinished(
         &mut self,
         of: (&NodeKey, &TableName),
-        begun: Hashed<Begun>,
+        begun: Hashed<UploadProgress>,
     ) -> Result<Unfinished, String> {
         let key = (of.0.clone(), of.1.clone());
         let parts = self.0.get_mut(&key).map(|pieces| pieces.split_off(&begun.first)).unwrap_or_default();

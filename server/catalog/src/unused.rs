@@ -21,7 +21,7 @@ pub struct Unused {
 
 /// A table, or a column of one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+pub struct SchemaObject {
     /// The table.
     pub table: TableName,
     /// The column, or `None` for the whole table.

@@ -9,7 +9,7 @@ use crate::{State, Table};
 
 /// The quota usage of one or more nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Held {
+pub struct QuotaUsage {
     /// The number of tables, counted once per node.
     pub tables: u64,
     /// The number of rows.
@@ -18,7 +18,7 @@ pub struct Held {
     pub bytes: u64,
 }
 
-impl AddAssign for Held {
+impl AddAssign for QuotaUsage {
     fn add_assign(&mut self, other: Self) {
         self.tables += other.tables;
         self.rows += other.rows;
@@ -28,22 +28,22 @@ impl AddAssign for Held {
 
 impl Table {
     /// A node's usage in this table; zero if it has not pushed the table.
-    pub fn held_by(&self, node: &NodeKey) -> Held {
-        let Some(snapshot) = self.snapshots.get(node) else { return Held::default() };
+    pub fn held_by(&self, node: &NodeKey) -> QuotaUsage {
+        let Some(snapshot) = self.snapshots.get(node) else { return QuotaUsage::default() };
         let (rows, bytes) = self.pieces.get(node).map_or((0, 0), |pieces| (pieces.rows(), pieces.kept_bytes()));
-        Held { tables: 1, rows: rows + snapshot.rows.len() as u64, bytes: bytes + snapshot.part().bytes }
+        QuotaUsage { tables: 1, rows: rows + snapshot.rows.len() as u64, bytes: bytes + snapshot.part().bytes }
     }
 }
 
 impl State {
     /// A node's usage in one table.
-    pub fn held_of(&self, table: &TableName, node: &NodeKey) -> Held {
-        self.tables.get(table).map_or_else(Held::default, |table| table.held_by(node))
+    pub fn held_of(&self, table: &TableName, node: &NodeKey) -> QuotaUsage {
+        self.tables.get(table).map_or_else(QuotaUsage::default, |table| table.held_by(node))
     }
 
     /// A node's usage across all tables.
-    pub fn held_by(&self, node: &NodeKey) -> Held {
-        let mut held = Held::default();
+    pub fn held_by(&self, node: &NodeKey) -> QuotaUsage {
+        let mut held = QuotaUsage::default();
         self.tables.values().for_each(|table| held += table.held_by(node));
         held
     }
@@ -55,8 +55,8 @@ impl State {
     }
 
     /// The usage of every node that has a table.
-    pub fn held(&self) -> BTreeMap<&NodeKey, Held> {
-        let mut all = BTreeMap::<_, Held>::new();
+    pub fn held(&self) -> BTreeMap<&NodeKey, QuotaUsage> {
+        let mut all = BTreeMap::<_, QuotaUsage>::new();
         for table in self.tables.values() {
             table.snapshots.keys().for_each(|node| *all.entry(node).or_default() += table.held_by(node));
         }

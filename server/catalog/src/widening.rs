@@ -78,7 +78,7 @@ mod tests {
 
     use super::*;
     use crate::change::CatalogChange;
-    use crate::{Command, Place, StampedPush};
+    use crate::{Command, SchemaObject, StampedPush};
 
     /// A catalog with one table `t` that has one column `ms`.
     struct Catalog(State);
@@ -115,7 +115,7 @@ mod tests {
         }
 
         fn sweep(&mut self) -> DataType {
-            let places = vec![Place { table: "t".parse().unwrap(), column: Some("ms".parse().unwrap()) }];
+            let places = vec![SchemaObject { table: "t".parse().unwrap(), column: Some("ms".parse().unwrap()) }];
             self.apply(Command::Sweep { at_us: 3, before_us: 0, places }).unwrap()
         }
 

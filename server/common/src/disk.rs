@@ -12,7 +12,7 @@ use crate::ticker;
 use crate::tunable::Tunable;
 
 /// How often free space is measured. The reserve exceeds what can be written in this time.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// sled has files in two levels of directories.
 const DEPTH_MAX: usize = 3;
@@ -29,16 +29,16 @@ impl DiskSpace {
     /// Creates a monitor and takes its first measurement.
     pub fn new(dir: &Path, reserve_bytes: Tunable<u64>) -> Self {
         let space = Self { dir: dir.to_owned(), reserve_bytes, free_bytes: Arc::new(AtomicU64::new(u64::MAX)) };
-        space.look();
+        space.measure();
         space
     }
 
     /// Measures periodically, and logs when free space crosses the reserve. Never returns.
     pub async fn watch(self) {
         loop {
-            ticker::next(LOOK_INTERVAL).await;
+            ticker::next(POLL_INTERVAL).await;
             let low_before = self.exhausted().is_some();
-            self.look();
+            self.measure();
             match (low_before, self.exhausted()) {
                 (false, Some(why)) => tracing::warn!(why, "low disk space; rejecting pushes"),
                 (true, None) => {
@@ -72,7 +72,7 @@ impl DiskSpace {
         })
     }
 
-    fn look(&self) {
+    fn measure(&self) {
         match free_bytes(&self.dir) {
             Ok(free) => self.free_bytes.store(free, Ordering::Relaxed),
             Err(error) => {

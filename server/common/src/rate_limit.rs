@@ -10,16 +10,16 @@ const KNOWN_MAX: usize = 100_000;
 
 /// Token buckets by key, each holding up to one second's worth of tokens.
 #[derive(Debug, Default)]
-pub struct RateLimiter(Mutex<HashMap<String, Left>>);
+pub struct RateLimiter(Mutex<HashMap<String, TokenBucket>>);
 
 #[derive(Debug, Clone, Copy)]
-struct Left {
+struct TokenBucket {
     /// The tokens available at time `at`.
     times: f64,
     at: Instant,
 }
 
-impl Left {
+impl TokenBucket {
     fn now(self, per_second: f64, now: Instant) -> f64 {
         per_second.min(self.times + per_second * now.duration_since(self.at).as_secs_f64())
     }
@@ -35,14 +35,14 @@ impl RateLimiter {
             if times < 1.0 {
                 return Err(Duration::from_secs_f64((1.0 - times) / per_second));
             }
-            *left = Left { times: times - 1.0, at: now };
+            *left = TokenBucket { times: times - 1.0, at: now };
             return Ok(());
         }
         if known.len() >= KNOWN_MAX {
             known.retain(|_, left| left.now(per_second, now) < per_second);
         }
         if known.len() < KNOWN_MAX {
-            known.insert(who.to_owned(), Left { times: per_second - 1.0, at: now });
+            known.insert(who.to_owned(), TokenBucket { times: per_second - 1.0, at: now });
         }
         Ok(())
     }

@@ -28,10 +28,10 @@ use tokio_util::sync::CancellationToken;
 const SHORT: Duration = Duration::from_millis(100);
 
 /// How long the short lane may make no progress before it gets another thread.
-const SHORT_PATIENCE: Duration = Duration::from_millis(25);
+const SHORT_STALL_TIMEOUT: Duration = Duration::from_millis(25);
 
 /// The same for the long lane. Its tasks are not urgent, and more threads than CPUs would not speed them up.
-const LONG_PATIENCE: Duration = Duration::from_millis(500);
+const LONG_STALL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How often shutdown checks whether all threads have exited.
 const END_POLL: Duration = Duration::from_millis(10);
@@ -82,7 +82,7 @@ struct Task<J> {
 
 struct Queue<J> {
     ready: VecDeque<Runnable<Task<J>>>,
-    at_work: BTreeMap<u64, AtWork<J>>,
+    at_work: BTreeMap<u64, RunningTask<J>>,
     /// Deprioritized threads. Their priority cannot be raised again, so each exits after its current poll.
     slow: BTreeSet<u64>,
     threads: usize,
@@ -94,7 +94,7 @@ struct Queue<J> {
 
 /// A task that is being polled.
 #[derive(Debug, Clone)]
-pub struct AtWork<J> {
+pub struct RunningTask<J> {
     /// The task's label.
     pub job: J,
     /// When this poll started.
@@ -165,8 +165,8 @@ impl<J: Clone + Send + Sync + 'static> ThreadPool<J> {
         let inner = Arc::new(Inner {
             name,
             size,
-            short: Lane::new(SHORT_PATIENCE, 0),
-            long: Lane::new(LONG_PATIENCE, LONG_NICE),
+            short: Lane::new(SHORT_STALL_TIMEOUT, 0),
+            long: Lane::new(LONG_STALL_TIMEOUT, LONG_NICE),
             timers: timers.handle().clone(),
             closed: CancellationToken::new(),
         });
@@ -200,7 +200,7 @@ impl<J: Clone + Send + Sync + 'static> ThreadPool<J> {
     }
 
     /// The tasks that are being polled right now.
-    pub fn at_work(&self) -> Vec<AtWork<J>> {
+    pub fn at_work(&self) -> Vec<RunningTask<J>> {
         let of = |lane: &Lane<J>| lane.lock().at_work.values().cloned().collect::<Vec<_>>();
         [of(&self.0.short), of(&self.0.long)].concat()
     }
@@ -255,7 +255,7 @@ impl<J> Inner<J> {
 }
 
 /// Selects a lane of a pool.
-type Which<J> = fn(&Inner<J>) -> &Lane<J>;
+type LaneSelector<J> = fn(&Inner<J>) -> &Lane<J>;
 
 /// Runs `task`, adding the duration of each poll to `had_us`.
 async fn measured<T>(mut task: Pin<Box<impl Future<Output = T>>>, had_us: Arc<AtomicU64>) -> T {
@@ -274,7 +274,7 @@ fn schedule<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, runnable: R
         return drop(runnable);
     }
     let had = Duration::from_micros(runnable.metadata().had_us.load(Ordering::Relaxed));
-    let which: Which<J> = if had < SHORT { Inner::short } else { Inner::long };
+    let which: LaneSelector<J> = if had < SHORT { Inner::short } else { Inner::long };
     let lane = which(inner);
     let mut queue = lane.lock();
     // Check again under the lock: a task queued after `close` has drained the queue would never run.
@@ -293,7 +293,7 @@ fn schedule<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, runnable: R
     }
 }
 
-fn add_thread<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Which<J>, queue: &mut Queue<J>) {
+fn add_thread<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: LaneSelector<J>, queue: &mut Queue<J>) {
     queue.next += 1;
     let (number, own) = (queue.next, Arc::clone(inner));
     let thread = std::thread::Builder::new().name(inner.name.to_owned()).stack_size(inner.size.stack_bytes);
@@ -305,7 +305,7 @@ fn add_thread<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Wh
 }
 
 /// Adds a thread whenever tasks are queued and no poll has completed for a while.
-async fn watch<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Which<J>) {
+async fn watch<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: LaneSelector<J>) {
     let lane = which(inner);
     loop {
         lane.crowded.notified().await;
@@ -327,7 +327,7 @@ async fn watch<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: W
 }
 
 /// A worker's loop. It exits when the pool closes, enough other threads are idle, or it was deprioritized.
-fn work<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Which<J>, number: u64) {
+fn work<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: LaneSelector<J>, number: u64) {
     let (lane, thread) = (which(inner), own_thread_id());
     if let Some(own) = thread.filter(|_| lane.nice > 0) {
         // On failure, the thread keeps its normal priority.
@@ -337,7 +337,7 @@ fn work<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, which: Which<J>
     loop {
         if let Some(runnable) = queue.ready.pop_front() {
             let (job, since) = (runnable.metadata().job.clone(), Instant::now());
-            queue.at_work.insert(number, AtWork { job, since, thread });
+            queue.at_work.insert(number, RunningTask { job, since, thread });
             drop(queue);
             // Poll inside a runtime, so that tokio's cooperative budget makes the task yield.
             inner.timers.block_on(async { runnable.run() });
@@ -374,13 +374,13 @@ impl<J> Job<J> {
     pub async fn ended(&mut self) -> Ended {
         match (&mut self.0).await {
             Some(Ok(Some(()))) => Ended::Done,
-            Some(Err(panic)) => Ended::Panicked(said(panic.as_ref())),
+            Some(Err(panic)) => Ended::Panicked(panic_message(panic.as_ref())),
             None | Some(Ok(None)) => Ended::Closed,
         }
     }
 }
 
-fn said(panic: &(dyn std::any::Any + Send)) -> String {
+fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default()
 }
@@ -388,6 +388,10 @@ fn said(panic: &(dyn std::any::Any + Send)) -> String {
 // Names in earlier releases.
 #[doc(hidden)]
 pub use ThreadPool as Crew;
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::RunningTask as AtWork;
 
 #[cfg(test)]
 mod tests {

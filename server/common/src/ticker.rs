@@ -13,25 +13,28 @@ static FIRST: LazyLock<Instant> = LazyLock::new(Instant::now);
 /// Sleeps until the next multiple of `interval` since a process-wide origin. Tasks whose intervals are multiples of
 /// each other therefore wake together.
 pub async fn next(interval: Duration) {
-    tokio::time::sleep_until(*FIRST + moment_after(FIRST.elapsed(), interval)).await;
+    tokio::time::sleep_until(*FIRST + next_tick(FIRST.elapsed(), interval)).await;
 }
 
 /// The bounds on the interval between retention checks.
-const KEPT_LOOK_MAX: Duration = Duration::from_secs(3_600);
-const KEPT_LOOK_MIN: Duration = Duration::from_millis(250);
+const RETENTION_CHECK_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
+const RETENTION_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(250);
 
 /// Checks per retention period, so data expires up to a tenth of the period late.
-const KEPT_LOOKS: u32 = 10;
+const CHECKS_PER_RETENTION: u32 = 10;
 
 /// Waits for the next retention check and returns the retention period. Keeps waiting while the period is zero, which
 /// means unlimited.
 pub async fn next_for_kept(kept: &Tunable<Duration>) -> Duration {
     loop {
         let keep = kept.get();
-        let pause =
-            if keep.is_zero() { KEPT_LOOK_MAX } else { (keep / KEPT_LOOKS).clamp(KEPT_LOOK_MIN, KEPT_LOOK_MAX) };
-        for _ in 0..pause.as_millis() / KEPT_LOOK_MIN.as_millis() {
-            next(KEPT_LOOK_MIN).await;
+        let pause = if keep.is_zero() {
+            RETENTION_CHECK_INTERVAL_MAX
+        } else {
+            (keep / CHECKS_PER_RETENTION).clamp(RETENTION_CHECK_INTERVAL_MIN, RETENTION_CHECK_INTERVAL_MAX)
+        };
+        for _ in 0..pause.as_millis() / RETENTION_CHECK_INTERVAL_MIN.as_millis() {
+            next(RETENTION_CHECK_INTERVAL_MIN).await;
             // Sleep in short steps to notice a changed setting promptly.
             if kept.get() != keep {
                 break;
@@ -44,7 +47,7 @@ pub async fn next_for_kept(kept: &Tunable<Duration>) -> Duration {
 }
 
 /// The first multiple of `interval` after `time`.
-fn moment_after(time: Duration, interval: Duration) -> Duration {
+fn next_tick(time: Duration, interval: Duration) -> Duration {
     let since_last = time.as_nanos() % interval.as_nanos();
     time + interval - Duration::from_nanos_u128(since_last)
 }
@@ -56,7 +59,7 @@ mod tests {
     #[test]
     fn ticks_of_different_intervals_are_aligned() {
         let ms = Duration::from_millis;
-        let after = |time: u64| [250, 500, 1_000].map(|interval| moment_after(ms(time), ms(interval)));
+        let after = |time: u64| [250, 500, 1_000].map(|interval| next_tick(ms(time), ms(interval)));
         assert_eq!(after(0), [ms(250), ms(500), ms(1_000)]);
         assert_eq!(after(250), [ms(500), ms(500), ms(1_000)]);
         assert_eq!(after(999), [ms(1_000); 3]);

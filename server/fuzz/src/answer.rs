@@ -32,17 +32,17 @@ const IS_LOOKED_UP: u8 = 4;
 
 /// A mock server that returns preset replies.
 #[derive(Debug, Clone, Default)]
-struct Replies(Arc<Mutex<Said>>);
+struct Replies(Arc<Mutex<ScriptedReplies>>);
 
 #[derive(Debug, Clone, Default)]
-struct Said {
+struct ScriptedReplies {
     replies: Vec<QueryReply>,
     /// If `None`, the lookup is declined and the client retries it as a normal query.
     looked_up: Option<Outcome>,
 }
 
 impl Replies {
-    fn said(&self) -> MutexGuard<'_, Said> {
+    fn script(&self) -> MutexGuard<'_, ScriptedReplies> {
         self.0.lock()
     }
 }
@@ -60,14 +60,14 @@ impl Query for Replies {
         let replies = self.clone();
         let sent_back = || Outcome::SentBack(SentBack::Unspecified.into());
         let reply = move |asked: Result<LookUpRequest, Status>| {
-            let outcome = replies.said().looked_up.clone().unwrap_or_else(sent_back);
+            let outcome = replies.script().looked_up.clone().unwrap_or_else(sent_back);
             Ok(LookUpReply { id: asked?.id, outcome: Some(outcome) })
         };
         Ok(Response::new(Box::pin(requests.into_inner().map(reply))))
     }
 
     async fn execute(&self, _: Request<QueryRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
-        let replies = self.said().replies.clone();
+        let replies = self.script().replies.clone();
         Ok(Response::new(Box::pin(stream::iter(replies.into_iter().map(Ok)))))
     }
 }
@@ -107,7 +107,7 @@ pub fn run(input: &[u8]) {
         let (_, data) = piece.split_first().filter(|(kind, _)| *kind & IS_LOOKED_UP != 0)?;
         LookUpReply::decode(data).ok()?.outcome
     });
-    *replies.said() = Said { replies: said, looked_up };
+    *replies.script() = ScriptedReplies { replies: said, looked_up };
     let Ok(result) = runtime.block_on(client.query("SELECT * FROM t WHERE id = 'a'")) else { return };
     result.batches();
     for row in result.rows() {

@@ -50,7 +50,7 @@ const METHODS: [&str; 31] = [
 ];
 
 /// Timeout for the first response, since some calls block indefinitely.
-const PATIENCE: Duration = Duration::from_millis(50);
+const TIMEOUT: Duration = Duration::from_millis(50);
 
 pub fn run(input: &[u8]) {
     let [method, messages @ ..] = input else { return };
@@ -59,7 +59,7 @@ pub fn run(input: &[u8]) {
         let is_of_peers = method.starts_with("Replica/") || method == "Founding/Found";
         let channel = if is_of_peers { served.peers.clone() } else { served.clients.clone() };
         let messages: Vec<Vec<u8>> = pieces(messages).map(<[u8]>::to_vec).collect();
-        if let Ok(Err(status)) = tokio::time::timeout(PATIENCE, answer(channel, method, messages)).await {
+        if let Ok(Err(status)) = tokio::time::timeout(TIMEOUT, answer(channel, method, messages)).await {
             assert!(status.code() != Code::Internal, "{method}: {status}");
         }
     });

@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use unum_catalog::change::{CatalogChange, Nodes};
-use unum_catalog::config::{Assignment, ConfigProposal, ConfigStep, ConfigWish};
-use unum_catalog::{Command, NodeStatus, Place, Silence, StampedPush, State};
+use unum_catalog::config::{Assignment, ConfigIntent, ConfigProposal, ConfigStep};
+use unum_catalog::{Command, LivenessChange, NodeStatus, SchemaObject, StampedPush, State};
 use unum_client::Table;
 use unum_client::config::{ConfigEntry, ConfigType, config_table};
 use unum_proto::model::{
@@ -91,7 +91,7 @@ fn made() -> Vec<Command> {
                 who: "somebody".into(),
                 host: "127.0.0.1".into(),
                 statement: "SET CONFIG tikv limit = 2".into(),
-                wish: ConfigWish::Set {
+                wish: ConfigIntent::Set {
                     assignments: vec![assignment],
                     // Two nodes have pushed their settings.
                     seen: 2,
@@ -103,7 +103,7 @@ fn made() -> Vec<Command> {
         },
         Command::Silences {
             at_us: AT_US,
-            silences: vec![Silence { node: key("a"), epoch: 1, sequence: 1, status: NodeStatus::Stale }],
+            silences: vec![LivenessChange { node: key("a"), epoch: 1, sequence: 1, status: NodeStatus::Stale }],
         },
     ]
 }
@@ -133,7 +133,7 @@ pub fn commands() -> Vec<Command> {
         Command::Release { at_us: AT_US, node: key("c"), epoch: 4 },
         Command::RemoveNode { at_us: AT_US, node: key("a") },
         Command::Reap { at_us: AT_US, before_us: AT_US, nodes: vec![key("a")] },
-        Command::Sweep { at_us: AT_US, before_us: AT_US, places: vec![Place { table: table(), column: None }] },
+        Command::Sweep { at_us: AT_US, before_us: AT_US, places: vec![SchemaObject { table: table(), column: None }] },
         Command::Abandon { at_us: AT_US, abandoned: Vec::new() },
         push("b", 3, vec![numbers("parts", last_part)]),
     ];

@@ -13,7 +13,7 @@ use crate::pieces::{joined, pieces};
 use crate::served::{self, Served};
 
 /// How long all answers of a connection are waited for: a statement may sleep.
-const PATIENCE: Duration = Duration::from_millis(200);
+const TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Client capability flags.
 const COMPRESS: u32 = 0x20;
@@ -49,7 +49,7 @@ fn framed(packet: &[u8], number: u8) -> Vec<u8> {
 }
 
 /// Sends the handshake and commands, then reads until the server closes the connection.
-async fn say(served: &Served, hello: &[u8], commands: impl Iterator<Item = Vec<u8>>) -> io::Result<Vec<u8>> {
+async fn exchange(served: &Served, hello: &[u8], commands: impl Iterator<Item = Vec<u8>>) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect(served.mysql).await?;
     stream.write_all(&framed(hello, 1)).await?;
     let is_compressed = hello.first_chunk().is_some_and(|can| u32::from_le_bytes(*can) & COMPRESS != 0);
@@ -69,10 +69,10 @@ async fn say(served: &Served, hello: &[u8], commands: impl Iterator<Item = Vec<u
     Ok(answers)
 }
 
-fn try_it(hello: &[u8], commands: impl Iterator<Item = Vec<u8>>) {
+fn run_connection(hello: &[u8], commands: impl Iterator<Item = Vec<u8>>) {
     served::asked(async |served| {
         // A disconnect or timeout is an acceptable outcome.
-        if let Ok(Ok(answers)) = tokio::time::timeout(PATIENCE, say(served, hello, commands)).await {
+        if let Ok(Ok(answers)) = tokio::time::timeout(TIMEOUT, exchange(served, hello, commands)).await {
             let is_ours = answers.windows(14).any(|part| part == b"internal error");
             assert!(!is_ours, "{}", String::from_utf8_lossy(&answers));
         }
@@ -83,7 +83,7 @@ fn try_it(hello: &[u8], commands: impl Iterator<Item = Vec<u8>>) {
 pub fn packets(input: &[u8]) {
     let mut pieces = pieces(input);
     let Some(hello) = pieces.next() else { return };
-    try_it(hello, pieces.map(<[u8]>::to_vec));
+    run_connection(hello, pieces.map(<[u8]>::to_vec));
 }
 
 /// Uses each piece as the parameters of a three-parameter statement, or as long data.
@@ -94,7 +94,7 @@ pub fn parameters(input: &[u8]) {
         Some((_, rest)) => [&[EXECUTE], &FIRST[..], &[0, 1, 0, 0, 0], rest].concat(),
         None => vec![EXECUTE],
     });
-    try_it(&hello(PLAIN), [prepare].into_iter().chain(values));
+    run_connection(&hello(PLAIN), [prepare].into_iter().chain(values));
 }
 
 pub fn packet_seeds() -> Vec<Vec<u8>> {

@@ -9,7 +9,7 @@ use crate::pieces::{joined, pieces};
 use crate::replica::{OTHERS, Replica, block_on, encoded, message};
 
 /// Response timeout, since some handlers contact peers that do not exist.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Message kinds. A piece's first byte encodes the kind and the sender.
 const APPEND: u8 = 0;
@@ -25,13 +25,13 @@ pub fn run(input: &[u8]) {
             let from = OTHERS[usize::from(kind >> 7)];
             // What it answers does not matter.
             let _ =
-                tokio::time::timeout(PATIENCE, say(&replica, (kind & 0x7f) % 5, message(from, body.to_vec()))).await;
+                tokio::time::timeout(TIMEOUT, deliver(&replica, (kind & 0x7f) % 5, message(from, body.to_vec()))).await;
         }
         replica.end().await;
     });
 }
 
-async fn say(replica: &Replica, kind: u8, message: RaftMessage) {
+async fn deliver(replica: &Replica, kind: u8, message: RaftMessage) {
     let inbound = replica.group.inbound();
     let _ = match kind {
         APPEND => inbound.append_entries(message).await,

@@ -14,7 +14,7 @@ const VERSION: u8 = 3;
 
 const REVISION: u64 = 9;
 
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub fn run(input: &[u8]) {
     block_on(async {
@@ -33,7 +33,7 @@ pub fn run(input: &[u8]) {
             SnapshotPiece { crc32: crc32fast::hash(&data), data, ..SnapshotPiece::default() },
         ];
         let install = inbound.install_snapshot(tokio_stream::iter(pieces.map(Ok::<_, &str>)));
-        let installed = tokio::time::timeout(PATIENCE, install).await.expect("it is answered");
+        let installed = tokio::time::timeout(TIMEOUT, install).await.expect("it is answered");
         if installed.is_ok() {
             assert_eq!(replica.group.state_reader().newest().revision, REVISION);
         }

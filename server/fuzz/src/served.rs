@@ -27,7 +27,7 @@ use unum_server::service::cluster::backup::BackupService;
 use unum_server::service::cluster::upgrade::UpgradeService;
 use unum_server::service::history::HistoryService;
 use unum_server::service::ingest::IngestService;
-use unum_server::service::mutation::replica_settings::Own;
+use unum_server::service::mutation::replica_settings::LocalReplica;
 use unum_server::service::node_config::ConfigService;
 use unum_server::service::query::{QueryService, Threads};
 use unum_server::service::query_log::QueryLog;
@@ -73,7 +73,7 @@ impl Served {
         let threads = Threads::new().expect("threads");
         let audit = AuditLog::new(None);
         let logs = (QueryLog::new(1.into(), options.tunables.query_log.clone()), audit.clone());
-        let own = Own { node: options.own_node(), would_take, go_together };
+        let own = LocalReplica { node: options.own_node(), would_take, go_together };
         let query =
             QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads.clone(), history.clone());
         tokio::spawn(query.oversee());

@@ -11,8 +11,8 @@ use unum_common::tunable::Tunable;
 use unum_proto::model::{NodeKey, Row, SqlSession, Value};
 use unum_sql::running::{Running, scope};
 use unum_sql::{
-    Action, AlarmRow, Command, Engine, Error, Limits, Live, QueryMemory, Reader, ReplicaRow, Request, Rows,
-    SYSTEM_TABLES, View,
+    Action, AlarmRow, Command, Engine, Error, Limits, Live, QueryMemory, ReadContext, Reader, ReplicaRow, Request,
+    Rows, SYSTEM_TABLES,
 };
 
 use crate::everything;
@@ -78,7 +78,7 @@ impl Fixture {
         let session = SqlSession::default();
         let request = Request { sql, parameters: &[], session: &session, own: OWN, user: "", query_id: 7.into() };
         let action = self.engine.prepare(&request)?.action;
-        let view = View {
+        let view = ReadContext {
             system_tables: SYSTEM_TABLES,
             state: Arc::clone(&self.state),
             own: NodeKey::parse("tikv", "a").expect("a legal name"),

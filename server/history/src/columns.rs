@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, NullArray, TimestampMicrosecondArray, UInt64Array};
 use arrow::compute::concat;
 use arrow::datatypes::{DataType as ArrowType, Fields, Float64Type, Int64Type, TimestampMicrosecondType, UInt64Type};
-use unum_catalog::{Came, NodeStatus, StoredRow, columnar};
+use unum_catalog::{NodeStatus, Provenance, StoredRow, columnar};
 use unum_proto::model::{Column, DataType, TableSchema, ValueRef};
 
 use crate::diff::RowHash;
@@ -58,7 +58,7 @@ pub struct Reading {
     /// The status that `cluster_T` showed for the node's rows.
     pub status: NodeStatus,
     /// When the rows were last collected and received, and the revision at which they became visible.
-    pub came: Came,
+    pub came: Provenance,
     /// The number of rows.
     pub rows: u64,
 }
@@ -123,7 +123,7 @@ pub(crate) struct StateRow<'a> {
     /// May be shorter than the schema, and may have narrower types.
     pub(crate) values: StoredRow<'a>,
     /// Set in an append-only table, whose rows keep the provenance of their own push.
-    pub(crate) came: Option<Came>,
+    pub(crate) came: Option<Provenance>,
 }
 
 impl Encode for StateRow<'_> {
@@ -158,7 +158,7 @@ pub struct Version {
     /// The last one, inclusive.
     pub last_sample: u64,
     /// The provenance of a row in an append-only table. Other rows have that of each sample's [`Reading`].
-    pub came: Option<Came>,
+    pub came: Option<Provenance>,
 }
 
 /// The internal columns of the rows series in a sealed block.
@@ -177,7 +177,7 @@ pub(crate) fn row_lifetime(columns: &[ArrayRef], row: usize) -> Option<(u64, u64
 }
 
 /// The provenance of a record of the rows series.
-pub(crate) fn row_provenance(columns: &[ArrayRef], row: usize) -> Option<Came> {
+pub(crate) fn row_provenance(columns: &[ArrayRef], row: usize) -> Option<Provenance> {
     provenance_at(&columns[LIFETIME.len()..], row)
 }
 
@@ -233,18 +233,18 @@ fn unsigned_at(column: &ArrayRef, row: usize) -> Option<u64> {
     column.is_valid(row).then(|| column.as_primitive::<UInt64Type>().value(row))
 }
 
-fn provenance_columns(rows: impl Iterator<Item = Option<Came>> + Clone) -> [ArrayRef; 3] {
-    let times = |time: fn(Came) -> i64| -> ArrayRef {
+fn provenance_columns(rows: impl Iterator<Item = Option<Provenance>> + Clone) -> [ArrayRef; 3] {
+    let times = |time: fn(Provenance) -> i64| -> ArrayRef {
         Arc::new(rows.clone().map(|came| came.map(time)).collect::<TimestampMicrosecondArray>())
     };
     let revisions = unsigned(rows.clone().map(|came| came.map(|came| came.revision)));
     [times(|came| came.collected_at_us), times(|came| came.received_at_us), revisions]
 }
 
-fn provenance_at(columns: &[ArrayRef], row: usize) -> Option<Came> {
+fn provenance_at(columns: &[ArrayRef], row: usize) -> Option<Provenance> {
     let time =
         |column: &ArrayRef| column.is_valid(row).then(|| column.as_primitive::<TimestampMicrosecondType>().value(row));
-    Some(Came {
+    Some(Provenance {
         collected_at_us: time(&columns[0])?,
         received_at_us: time(&columns[1])?,
         revision: unsigned_at(&columns[2], row)?,

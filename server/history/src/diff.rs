@@ -84,12 +84,12 @@ pub(crate) fn difference(previous: &[RowHash], current: &[RowHash]) -> Differenc
 
 #[cfg(test)]
 mod tests {
-    use unum_catalog::Came;
+    use unum_catalog::Provenance;
     use unum_proto::model::{DataType, PackedRows, Value};
 
     use super::*;
 
-    fn hash(values: &[Value], came: Option<Came>) -> Result<RowHash> {
+    fn hash(values: &[Value], came: Option<Provenance>) -> Result<RowHash> {
         let columns = [("a", DataType::Text, ""), ("b", DataType::Text, ""), ("c", DataType::Float64, "")];
         let rows = PackedRows::from(vec![values.to_vec()]);
         hash_row(
@@ -102,7 +102,7 @@ mod tests {
     /// The expected value is from Python's `xxhash`.
     #[test]
     fn the_row_hash_is_frozen() {
-        let came = Came { collected_at_us: 1, received_at_us: 2, revision: 3 };
+        let came = Provenance { collected_at_us: 1, received_at_us: 2, revision: 3 };
         let actual = hash(&["ab".into(), Value::Null, Value::Int64(7)], Some(came)).unwrap();
         assert_eq!(actual, 0x4d67_8676_b653_4a6e_9fc8_9ce1_af46_716e);
     }

@@ -11,7 +11,7 @@ use chrono::{DateTime, NaiveDate};
 use parquet::arrow::arrow_writer::ArrowWriter;
 use parquet::file::properties::EnabledStatistics;
 use unum_catalog::history::{BLOCK_SAMPLES, History, Sample, samples_of};
-use unum_catalog::{Came, KnownSchema};
+use unum_catalog::{KnownSchema, Provenance};
 use unum_proto::model::{self, CONFIG_COLUMNS, CONFIG_TABLE, NodeKey, TableName};
 use unum_proto::schemas;
 
@@ -165,7 +165,7 @@ fn identity(node: &NodeKey, rows: usize) -> Columns {
     named([("node_type", repeated(node.node_type.as_str())), ("node_id", repeated(node.id.as_str()))])
 }
 
-fn provenance(rows: impl Iterator<Item = Option<Came>> + Clone) -> Columns {
+fn provenance(rows: impl Iterator<Item = Option<Provenance>> + Clone) -> Columns {
     let revisions = rows.clone().map(|came| came.map(|came| came.revision.cast_signed()));
     named([
         ("collected_at", times(rows.clone().map(|came| came.map(|came| came.collected_at_us)))),

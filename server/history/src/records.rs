@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use unum_catalog::{Came, KnownSchema, Piece, Record, RecordKey, Snapshot};
+use unum_catalog::{KnownSchema, Piece, Provenance, Record, RecordKey, Snapshot};
 use unum_proto::model::{NodeKey, PackedRowsBuilder, TableName};
 
 use crate::columns::{Reading, value};
@@ -100,13 +100,15 @@ impl NodeRows {
     }
 
     /// The snapshot and, for an append-only table, one piece per push.
-    fn into_records(self, node: &NodeKey, table: &TableName, reading: Came) -> Vec<(RecordKey, Record)> {
-        let Came { collected_at_us, received_at_us, revision } = reading;
+    fn into_records(self, node: &NodeKey, table: &TableName, reading: Provenance) -> Vec<(RecordKey, Record)> {
+        let Provenance { collected_at_us, received_at_us, revision } = reading;
         let snapshot = Snapshot { rows: self.snapshot.finish().into(), collected_at_us, received_at_us, revision };
         let mut records = vec![(RecordKey::Snapshot(node.clone(), table.clone()), Record::Snapshot(snapshot))];
         for (number, ((revision, received_at_us, collected_at_us), rows)) in (0..).zip(self.pushes) {
-            let piece =
-                Piece { rows: rows.finish().into(), came: Some(Came { collected_at_us, received_at_us, revision }) };
+            let piece = Piece {
+                rows: rows.finish().into(),
+                came: Some(Provenance { collected_at_us, received_at_us, revision }),
+            };
             records.push((RecordKey::Piece(node.clone(), table.clone(), number), Record::Piece(piece)));
         }
         records

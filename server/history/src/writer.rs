@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use unum_catalog::history::block_of;
 use unum_catalog::rbac::AUDIT_TABLE;
-use unum_catalog::{Came, Hashed, KnownSchema, Node, State};
+use unum_catalog::{Hashed, KnownSchema, Node, Provenance, State};
 use unum_proto::model::{NodeKey, PackedRows, TableName};
 
 use crate::columns::{CELL_BYTES, Change, Reading, StateRow};
@@ -107,7 +107,7 @@ impl SampleWriter {
         let (rows, sample) = (PackedRows::from(rows), self.sample);
         let nodes = state.nodes.iter().zip(rows.refs()).map(|((key, node), values)| {
             let Node { status, received_at_us, revision, .. } = *node.value();
-            let came = Came { collected_at_us: received_at_us, received_at_us, revision };
+            let came = Provenance { collected_at_us: received_at_us, received_at_us, revision };
             let rows = std::iter::once(StateRow { values: values.into(), came: None });
             Ok(NodeRows { key, reading: Reading { sample, status, came, rows: 1 }, record_hash: None, rows })
         });

@@ -18,13 +18,13 @@ where
     T: 'static,
     F: Future<Output = T> + Send + 'static,
 {
-    ToItsEnd(Some(Box::pin(call(raft.clone())))).await
+    RunToCompletion(Some(Box::pin(call(raft.clone())))).await
 }
 
 /// A future that continues as a background task if it is dropped before completing.
-struct ToItsEnd<T: 'static>(Option<Pin<Box<dyn Future<Output = T> + Send>>>);
+struct RunToCompletion<T: 'static>(Option<Pin<Box<dyn Future<Output = T> + Send>>>);
 
-impl<T> Future for ToItsEnd<T> {
+impl<T> Future for RunToCompletion<T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
@@ -37,7 +37,7 @@ impl<T> Future for ToItsEnd<T> {
     }
 }
 
-impl<T> Drop for ToItsEnd<T> {
+impl<T> Drop for RunToCompletion<T> {
     fn drop(&mut self) {
         // Without a runtime, Raft's tasks have stopped too.
         if let (Some(call), Ok(runtime)) = (self.0.take(), tokio::runtime::Handle::try_current()) {
@@ -59,7 +59,7 @@ mod tests {
     async fn dropped_call_runs_to_completion() {
         let (go_on, wait) = oneshot::channel::<()>();
         let (ended, end) = oneshot::channel();
-        let call = ToItsEnd(Some(Box::pin(async move {
+        let call = RunToCompletion(Some(Box::pin(async move {
             wait.await.unwrap();
             ended.send(()).unwrap();
         })));

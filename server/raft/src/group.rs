@@ -18,7 +18,7 @@ use unum_common::fault_injection::{Bug, planted};
 use unum_common::tunable::Tunable;
 use unum_proto::model::{Address, ClusterId, ReplicaId};
 use unum_proto::pki::tls::Certificates;
-use unum_storage::{Identity, Place, Store, StoreId};
+use unum_storage::{DirectoryId, Identity, Store, StoreId};
 
 use crate::applied_state::AppliedState;
 use crate::cancel_safe;
@@ -37,7 +37,7 @@ use crate::recovery::vote_guard::{Part, VoteGuard};
 use crate::snapshot::log_pin::LogPins;
 use crate::snapshot::store::SavedSnapshot;
 use crate::state_machine::{Raft, StateMachine};
-use crate::transport::inbound::{Inbound, Known};
+use crate::transport::inbound::{Inbound, LocalState};
 use crate::transport::leader_check::Transfers;
 use crate::transport::roster::Roster;
 use crate::transport::{Channels, Network, PeerClient, Peers, roster};
@@ -57,15 +57,15 @@ pub struct Options {
     /// The address to announce to peers, if any.
     pub advertise: Option<Address>,
     /// The data directory's new file system identity, if it is a copy.
-    pub copied_to: Option<Place>,
+    pub copied_to: Option<DirectoryId>,
     /// The certificates for mutual TLS between replicas, if enabled.
     pub certificates: Option<Certificates>,
     /// The members learned when joining or bootstrapping, used until the log has a membership.
     pub told_of: Vec<roster::Member>,
 }
 
-/// See [`Group::silent_after`].
-const SILENT_AFTER: Duration = Duration::from_secs(3);
+/// See [`Group::unreachable_after`].
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
 
 /// Heartbeat and election timing. Must be the same on all replicas.
 #[derive(Debug, Clone, Copy)]
@@ -97,7 +97,7 @@ impl Options {
             // A leader that resumed its term after a restart could serve reads that miss writes it had acknowledged.
             // See docs/design/raft.md.
             enable_leader_restore: Some(false),
-            // Otherwise `come_back` enables elections after checking for a rolled-back data directory.
+            // Otherwise `run_rejoin` enables elections after checking for a rolled-back data directory.
             enable_elect: founds,
             // A rolled-back follower has lost acknowledged entries. Resend them; `VoteGuard` keeps its votes safe.
             allow_log_reversion: Some(true),
@@ -202,7 +202,7 @@ impl Group {
         for member in roster.members() {
             channels.told(member.to());
         }
-        let known = Known {
+        let known = LocalState {
             cluster_id,
             me: replica,
             roster: roster.clone(),
@@ -241,12 +241,12 @@ impl Group {
         let tasks: Tasks = vec![
             ("read barrier", Box::pin(run_barrier)),
             ("compaction", Box::pin(compaction)),
-            ("rejoin", Box::pin(group.clone().come_back(options.copied_to))),
+            ("rejoin", Box::pin(group.clone().run_rejoin(options.copied_to))),
             ("progress reports", Box::pin(group.clone().report_progress())),
             ("membership changes", Box::pin(group.clone().finish_changes())),
             ("clone detection", Box::pin(group.clone().watch_for_original())),
             ("observer", Box::pin(group.clone().observe())),
-            ("peer stop notices", Box::pin(group.clone().heed())),
+            ("peer stop notices", Box::pin(group.clone().act_on_eviction_notices())),
         ];
         Ok((group, tasks))
     }
@@ -311,7 +311,7 @@ impl Group {
     /// The committed membership, so a change shows only once it would survive the loss of a member. Falls back to the
     /// latest membership in the log if no leader is known.
     pub fn members(&self) -> Members {
-        let (progress, leader) = (self.all_progress(), self.heard_leader());
+        let (progress, leader) = (self.all_progress(), self.reachable_leader());
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let decided = self.newest.membership();
@@ -325,7 +325,7 @@ impl Group {
     }
 
     /// The latest membership in the log, which may be uncommitted.
-    pub(super) fn members_to_be(&self) -> Members {
+    pub(super) fn latest_members(&self) -> Members {
         let progress = self.all_progress();
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -351,7 +351,7 @@ impl Group {
     }
 
     /// Accepts messages from `members`, learned from an operator-specified endpoint, even if the log lacks them.
-    pub fn told_of(&self, members: Vec<roster::Member>) {
+    pub fn trust_members(&self, members: Vec<roster::Member>) {
         for member in &members {
             self.channels.hinted(member.to());
         }
@@ -364,7 +364,7 @@ impl Group {
     }
 
     /// Fails with `NotLeader` unless this replica is the leader.
-    pub fn must_lead(&self) -> Result<(), ProposeError> {
+    pub fn require_leader(&self) -> Result<(), ProposeError> {
         match self.leads() {
             true => Ok(()),
             false => Err(self.not_leader()),
@@ -391,7 +391,7 @@ impl Group {
     }
 
     /// Waits for a leader other than `than`. May never return, so the caller needs a deadline.
-    pub async fn another_leads(&self, than: ReplicaId) {
+    pub async fn wait_for_other_leader(&self, than: ReplicaId) {
         let mut leaders = self.raft.server_metrics();
         while leaders.borrow_and_update().current_leader.is_none_or(|leader| leader == than) {
             if leaders.changed().await.is_err() {
@@ -402,18 +402,18 @@ impl Group {
     }
 
     /// The leader, if it was recently in contact. Raft itself reports the last leader until another is elected.
-    pub fn heard_leader(&self) -> Option<ReplicaId> {
+    pub fn reachable_leader(&self) -> Option<ReplicaId> {
         let leader = self.leader()?.replica;
         let is_heard = match leader == self.replica() {
             true => self.leads_with_majority(),
-            false => self.inbound.hears_leader(self.silent_after()),
+            false => self.inbound.has_leader_contact(self.unreachable_after()),
         };
         is_heard.then_some(leader)
     }
 
     /// The time without contact after which a peer is unreachable. It spans many heartbeats to tolerate pauses.
-    pub(super) fn silent_after(&self) -> Duration {
-        SILENT_AFTER.max(2 * self.quorum_within)
+    pub(super) fn unreachable_after(&self) -> Duration {
+        UNREACHABLE_AFTER.max(2 * self.quorum_within)
     }
 
     /// The last known leader and its address.
@@ -436,7 +436,7 @@ impl Group {
         if planted(Bug::SkipBarrier) {
             return Ok(self.newest.state());
         }
-        self.must_be_of_the_group()?;
+        self.require_membership()?;
         let index = self.barrier.read_index(deadline).await?;
         self.wait_for_revision(index, deadline).await
     }
@@ -453,11 +453,11 @@ impl Group {
 
     /// Returns the local state, however stale. Fails if this replica's log has diverged from the cluster's.
     pub fn read_stale(&self) -> Result<Arc<State>, BarrierError> {
-        self.must_be_of_the_group()?;
+        self.require_membership()?;
         Ok(self.newest.state())
     }
 
-    fn must_be_of_the_group(&self) -> Result<(), BarrierError> {
+    fn require_membership(&self) -> Result<(), BarrierError> {
         match self.peers.contradicted_from() {
             None => Ok(()),
             Some(_) => Err(BarrierError::LeftBehind { replica: self.replica() }),

@@ -47,6 +47,7 @@ mod applied_state;
 mod cancel_safe;
 #[cfg(test)]
 mod conformance;
+mod deprecated;
 mod error;
 pub mod format_1;
 mod group;

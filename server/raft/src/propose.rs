@@ -42,7 +42,7 @@ impl Group {
 
     /// On the leader: stamps a forwarded command with the local time, commits it and returns the encoded outcome.
     pub async fn propose_encoded(&self, command: &[u8]) -> Result<Vec<u8>, ProposeError> {
-        self.must_lead()?;
+        self.require_leader()?;
         let command = Command::decode(command).map_err(|e| ProposeError::Refused(e.to_string()))?;
         Ok(self.commit(&command.stamped(clock::now_us())).await?.encode())
     }

@@ -17,7 +17,7 @@ use unum_storage::{Batch, Store, Tree, keys};
 
 use crate::applied_state::AppliedState;
 use crate::log::codec;
-use crate::log::codec::Wanted;
+use crate::log::codec::DesiredSettings;
 use crate::snapshot::format::{RaftSnapshot, Shipped};
 use crate::snapshot::store::{Builder, SavedSnapshot};
 use crate::types::{LogId, Reply, SnapshotMeta, StoredMembership, TypeConfig};
@@ -113,7 +113,7 @@ impl StateMachine {
         }
         self.wanted_at = revision;
         let mut batch = Batch::default();
-        batch.put(keys::WANTED.to_vec(), codec::encode_wanted(&Wanted::of(&self.state, &self.own_node)));
+        batch.put(keys::WANTED.to_vec(), codec::encode_desired(&DesiredSettings::of(&self.state, &self.own_node)));
         self.store.write(Tree::Catalog, batch).await.map_err(io::Error::other)
     }
 }
@@ -123,9 +123,9 @@ pub fn wanted_settings(store: &Store) -> Result<Vec<(String, String)>, unum_stor
     read_wanted(store).map(|wanted| wanted.settings)
 }
 
-fn read_wanted(store: &Store) -> Result<Wanted, unum_storage::Error> {
+fn read_wanted(store: &Store) -> Result<DesiredSettings, unum_storage::Error> {
     let wanted = store.get(Tree::Catalog, keys::WANTED)?;
-    wanted.map_or_else(|| Ok(Wanted::default()), |bytes| codec::decode_wanted(&bytes))
+    wanted.map_or_else(|| Ok(DesiredSettings::default()), |bytes| codec::decode_desired(&bytes))
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {

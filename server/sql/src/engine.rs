@@ -19,19 +19,19 @@ use crate::exec::execution::{Execution, ResultHead};
 use crate::exec::memory::QueryMemory;
 use crate::plan::text_cache::TextCache;
 use crate::plan::{Found, Plan, PlanCache, Planner, plan, text_cache, view_changes};
-use crate::prepared::{KeptRead, Prepared, Read};
+use crate::prepared::{CachedRead, Prepared, Read};
 use crate::rules::LastResults;
 use crate::statement::{Select, Statement, ViewChange};
 use crate::syntax::modes::has_no_escapes;
 use crate::syntax::names::current_schema;
 use crate::syntax::{Digest, Tokens};
 use crate::tables::lookup::SmallRows;
-use crate::tables::view::View;
+use crate::tables::view::ReadContext;
 use crate::variables::Context;
 use crate::{Error, Limits, statement, variables};
 
 /// The size limit of a statement that is tokenized in the request handler.
-const KEPT_BYTES_MAX: usize = 1024;
+const INLINE_STATEMENT_BYTES_MAX: usize = 1024;
 
 /// The size limit of a lookup's result, which may wait for its client without a timeout.
 const SMALL_BYTES_MAX: usize = 4 * 1024;
@@ -65,13 +65,13 @@ pub struct Engine {
 
 /// A lookup with a cached plan.
 #[derive(Debug)]
-pub struct KeptLookup(Found);
+pub struct CachedLookup(Found);
 
 /// Whether a statement can run as a lookup.
 #[derive(Debug)]
-pub enum Asked {
+pub enum LookupEligibility {
     /// Its cached plan is a lookup.
-    Lookup(KeptLookup),
+    Lookup(CachedLookup),
     /// It needs the query executor.
     Other,
     /// It has no cached plan.
@@ -80,7 +80,7 @@ pub enum Asked {
 
 /// The outcome of a lookup.
 #[derive(Debug)]
-pub enum LookedUp {
+pub enum LookupOutcome {
     /// The complete result.
     Found(ResultHead, SmallRows),
     /// Its plan is out of date.
@@ -89,7 +89,7 @@ pub enum LookedUp {
     TooMuch,
 }
 
-impl KeptLookup {
+impl CachedLookup {
     /// The normalized statement and its hash.
     pub fn digest(&self) -> &Arc<Digest> {
         &self.0.digest
@@ -138,21 +138,22 @@ impl Engine {
 
     /// Prepares a short statement without parsing it, if its plan is cached.
     pub fn kept(&self, sql: &str, parameters: &[Value], session: &SqlSession) -> Option<Prepared> {
-        if sql.len() + bytes_of(parameters) > KEPT_BYTES_MAX {
+        if sql.len() + bytes_of(parameters) > INLINE_STATEMENT_BYTES_MAX {
             return None;
         }
         Some(Prepared::kept(sql, parameters, self.found(sql, parameters, session)?))
     }
 
     /// Checks whether a statement is a lookup with a cached plan. A repeated text is not tokenized again.
-    pub fn lookup(&self, sql: &str, parameters: &[Value], session: &SqlSession) -> Asked {
-        let found = (sql.len() + bytes_of(parameters) <= KEPT_BYTES_MAX).then(|| self.found(sql, parameters, session));
+    pub fn lookup(&self, sql: &str, parameters: &[Value], session: &SqlSession) -> LookupEligibility {
+        let found = (sql.len() + bytes_of(parameters) <= INLINE_STATEMENT_BYTES_MAX)
+            .then(|| self.found(sql, parameters, session));
         match found {
             // Too long to tokenize in the request handler.
-            None => Asked::Other,
-            Some(None) => Asked::Unknown,
-            Some(Some(found)) if found.plan.lookup.is_some() => Asked::Lookup(KeptLookup(found)),
-            Some(Some(_)) => Asked::Other,
+            None => LookupEligibility::Other,
+            Some(None) => LookupEligibility::Unknown,
+            Some(Some(found)) if found.plan.lookup.is_some() => LookupEligibility::Lookup(CachedLookup(found)),
+            Some(Some(_)) => LookupEligibility::Other,
         }
     }
 
@@ -172,36 +173,41 @@ impl Engine {
     }
 
     /// Executes a lookup that has a small result.
-    pub fn find(&self, lookup: &KeptLookup, view: &View) -> LookedUp {
-        let KeptLookup(Found { plan, values, .. }) = lookup;
+    pub fn find(&self, lookup: &CachedLookup, view: &ReadContext) -> LookupOutcome {
+        let CachedLookup(Found { plan, values, .. }) = lookup;
         if !plan.serves(view) {
-            return LookedUp::Outdated;
+            return LookupOutcome::Outdated;
         }
         let limits = self.limits(&view.session);
         let small =
             plan.lookup.as_ref().and_then(|lookup| lookup.cells(view, values, SMALL_BYTES_MAX.min(limits.bytes)));
         match small.filter(|small| small.rows <= limits.rows) {
-            Some(small) => LookedUp::Found(ResultHead::new(plan, view), small),
-            None => LookedUp::TooMuch,
+            Some(small) => LookupOutcome::Found(ResultHead::new(plan, view), small),
+            None => LookupOutcome::TooMuch,
         }
     }
 
     /// Executes a lookup synchronously. Returns `None` if its plan is out of date or it would read too much.
-    pub fn look_up(&self, read: &Read, view: &View) -> Result<Option<Execution>, Error> {
-        let Read::Kept(KeptRead { plan, values, .. }) = read else { return Ok(None) };
+    pub fn look_up(&self, read: &Read, view: &ReadContext) -> Result<Option<Execution>, Error> {
+        let Read::Kept(CachedRead { plan, values, .. }) = read else { return Ok(None) };
         let Some(lookup) = plan.lookup.as_ref().filter(|_| plan.serves(view)) else { return Ok(None) };
         let Some(parts) = lookup.rows(view, values) else { return Ok(None) };
         Execution::ready(plan, view, self.limits(&view.session), parts).map(Some)
     }
 
     /// Executes a read over a view. Rows are computed on demand.
-    pub async fn execute(&self, read: &Read, view: Arc<View>, memory: &Arc<QueryMemory>) -> Result<Execution, Error> {
+    pub async fn execute(
+        &self,
+        read: &Read,
+        view: Arc<ReadContext>,
+        memory: &Arc<QueryMemory>,
+    ) -> Result<Execution, Error> {
         match read {
             Read::New(select) => self.plan_and_run(view, select, memory).await,
-            Read::Kept(KeptRead { plan, values, .. }) if plan.serves(&view) => {
+            Read::Kept(CachedRead { plan, values, .. }) if plan.serves(&view) => {
                 self.run(&view, plan, plan.bound(&view, values)?, self.planner.tasks(memory, plan))
             }
-            Read::Kept(KeptRead { sql, parameters, .. }) => {
+            Read::Kept(CachedRead { sql, parameters, .. }) => {
                 let select = self.again(&Tokens::parse(sql)?.bind(parameters)?, &view)?;
                 self.plan_and_run(view, &select, memory).await
             }
@@ -212,7 +218,7 @@ impl Engine {
     pub async fn check_view_change(
         &self,
         change: &ViewChange,
-        view: Arc<View>,
+        view: Arc<ReadContext>,
         memory: &Arc<QueryMemory>,
     ) -> Result<(Kind, Vec<String>), Error> {
         Ok(match change {
@@ -224,7 +230,7 @@ impl Engine {
     }
 
     /// Parses a statement whose cached plan is out of date.
-    fn again(&self, tokens: &Tokens, view: &View) -> Result<Box<Select>, Error> {
+    fn again(&self, tokens: &Tokens, view: &ReadContext) -> Result<Box<Select>, Error> {
         let own = view.own.to_string();
         let fingerprint = tokens.fingerprint(&place(&view.session));
         match statement::parse(tokens, fingerprint, &view.context(&own))? {
@@ -236,7 +242,7 @@ impl Engine {
     /// Boxed for the reason given in [`crate::opaque`].
     fn plan_and_run<'a>(
         &'a self,
-        view: Arc<View>,
+        view: Arc<ReadContext>,
         select: &'a Select,
         memory: &'a Arc<QueryMemory>,
     ) -> BoxFuture<'a, Result<Execution, Error>> {
@@ -245,7 +251,7 @@ impl Engine {
 
     async fn plan_and_run_unboxed(
         &self,
-        view: Arc<View>,
+        view: Arc<ReadContext>,
         select: &Select,
         memory: &Arc<QueryMemory>,
     ) -> Result<Execution, Error> {
@@ -271,7 +277,7 @@ impl Engine {
     /// Runs a plan in the session that made it.
     pub(crate) fn start(
         &self,
-        view: &View,
+        view: &ReadContext,
         session: &SessionState,
         plan: &Plan,
         runnable: Arc<dyn ExecutionPlan>,
@@ -282,7 +288,7 @@ impl Engine {
 
     fn run(
         &self,
-        view: &View,
+        view: &ReadContext,
         plan: &Plan,
         runnable: Arc<dyn ExecutionPlan>,
         tasks: Arc<TaskContext>,

@@ -16,7 +16,7 @@ pub enum Error {
     Invalid(String),
     /// The statement is invalid, and MySQL has a specific error code for the cause.
     #[error("{1}")]
-    Wrong(Mistake, String),
+    Wrong(ErrorKind, String),
     /// The statement cannot be parsed.
     #[error("{0}")]
     Syntax(String),
@@ -56,7 +56,7 @@ impl Error {
 
 /// A semantic error in a statement that parses and refers only to existing objects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mistake {
+pub enum ErrorKind {
     /// A column name matches several tables.
     Ambiguous,
     /// A column is neither grouped by nor aggregated.
@@ -159,7 +159,7 @@ impl From<DataFusionError> for Error {
                 Self::Internal(error_messages::first_sentence(&message).to_owned())
             }
             _ => match error_messages::in_sql(&message) {
-                Some(message) if message.contains(OUT_OF_RANGE) => Self::Wrong(Mistake::OutOfRange, message),
+                Some(message) if message.contains(OUT_OF_RANGE) => Self::Wrong(ErrorKind::OutOfRange, message),
                 Some(message) => Self::Invalid(message),
                 None => {
                     tracing::warn!(error = %error.strip_backtrace(), "failed to plan statement");

@@ -7,7 +7,7 @@ pub(crate) const RENAMED: char = '\u{200b}';
 pub(crate) const OUT_OF_RANGE: &str = " value is out of range";
 
 /// The error for a sort key that DISTINCT has removed.
-pub(crate) const UNDISTINCT: &str =
+pub(crate) const SORT_KEY_NOT_SELECTED: &str =
     "with DISTINCT, ORDER BY expressions must be in the select list; select them or remove DISTINCT";
 
 /// The error for a column that grouping has removed.
@@ -33,7 +33,7 @@ const ADVICE: [&str; 4] =
     ["This issue was likely caused", "This was likely caused", "Please help us to resolve this", "\n\nbacktrace"];
 
 /// Fragments that identify a message about engine internals, which users cannot act on.
-const INSIDE: [&str; 27] = [
+const INTERNAL_FRAGMENTS: [&str; 27] = [
     "#",
     "AggregateFunction",
     "Binary(",
@@ -86,7 +86,7 @@ pub(crate) fn in_sql(message: &str) -> Option<String> {
     if let Some((_, remedy)) = REMEDIES.iter().find(|(cause, _)| plain.contains(cause)) {
         plain = format!("{plain}; {remedy}");
     }
-    (!INSIDE.iter().any(|word| plain.contains(word))).then_some(plain)
+    (!INTERNAL_FRAGMENTS.iter().any(|word| plain.contains(word))).then_some(plain)
 }
 
 /// Strips trailing developer advice and backtraces.

@@ -8,7 +8,7 @@
 //!    a KILL, or a configuration or catalog change, or rejects it. SHOW and DESC become SELECTs over
 //!    `information_schema`, and `mysql` maps MySQL's operators and functions onto DataFusion's. Statements that differ
 //!    only in their literals have the same fingerprint and share an entry in the plan cache (`plan`).
-//! 2. [`Engine::execute`] plans a read against a [`View`]: the snapshot plus replica-local information (the replica's
+//! 2. [`Engine::execute`] plans a read against a [`ReadContext`]: the snapshot plus replica-local information (the replica's
 //!    name, the cluster members, running queries). The plan streams record batches under memory, row and byte limits
 //!    (`exec`). Point lookups by string equality bypass the physical operators ([`Engine::look_up`]).
 //!
@@ -47,8 +47,8 @@ pub mod increases {
     pub use crate::history::increases::{Merge, SampleWriter, discard_invalid, missing_files};
 }
 
-pub use engine::{Asked, Engine, KeptLookup, LookedUp, Request};
-pub use error::{Error, Mistake, Named};
+pub use engine::{CachedLookup, Engine, LookupEligibility, LookupOutcome, Request};
+pub use error::{Error, ErrorKind, Named};
 pub use exec::execution::{Execution, ResultHead, RowStream, Rows};
 pub use exec::memory::QueryMemory;
 pub use exec::shared_memory::SharedMemory;
@@ -72,8 +72,15 @@ pub use tables::information_schema::pushed::instance;
 pub use tables::lookup::SmallRows;
 pub use tables::reader::Reader;
 pub use tables::registry::SYSTEM_TABLES;
-pub use tables::view::{AlarmRow, Coverage, Live, ReplicaRow, View};
+pub use tables::view::{AlarmRow, Coverage, Live, ReadContext, ReplicaRow};
 pub use variables::{
     ACTIVE_ROLES, AUTOCOMMIT, CONSISTENCY, IN_TRANSACTION, MAX_EXECUTION_TIME, READ_ONLY, SNAPSHOT_REVISION, WAIT_S,
     WAIT_TIMEOUT, active_roles, version,
+};
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    CachedLookup as KeptLookup, ErrorKind as Mistake, LookupEligibility as Asked, LookupOutcome as LookedUp,
+    ReadContext as View,
 };

@@ -38,12 +38,12 @@ pub enum Read {
     /// A read that still needs planning.
     New(Box<Select>),
     /// A read with a cached plan.
-    Kept(KeptRead),
+    Kept(CachedRead),
 }
 
 /// A read with a cached plan.
 #[derive(Debug)]
-pub struct KeptRead {
+pub struct CachedRead {
     pub(super) plan: Arc<Plan>,
     pub(super) values: Vec<ScalarValue>,
     /// Used to plan the statement again if the cached plan is stale.
@@ -109,7 +109,7 @@ impl Prepared {
     pub(super) fn kept(sql: &str, parameters: &[Value], found: Found) -> Self {
         metrics::counter!("unum_plans_total", "planned" => "before").increment(1);
         let Found { plan, values, digest } = found;
-        let read = KeptRead { plan, values, sql: sql.to_owned(), parameters: parameters.to_vec() };
+        let read = CachedRead { plan, values, sql: sql.to_owned(), parameters: parameters.to_vec() };
         Self { action: Action::Read(Read::Kept(read)), digest, text: StatementText::Text(sql.to_owned()) }
     }
 }

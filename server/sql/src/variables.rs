@@ -11,18 +11,18 @@ use unum_proto::model::{Consistency, QueryId, SqlSession};
 
 use crate::mysql::functions::zone::Zone;
 use crate::syntax::modes;
-use crate::{Error, Limits, Mistake, Named, suggest};
+use crate::{Error, ErrorKind, Limits, Named, suggest};
 
 /// A system variable.
 struct Variable {
     name: &'static str,
     /// The variable's default value.
-    first: First,
-    takes: Takes,
+    first: DefaultValue,
+    takes: AcceptedValues,
 }
 
 /// The variable's default value.
-enum First {
+enum DefaultValue {
     /// NULL.
     Null,
     Text(&'static str),
@@ -33,7 +33,7 @@ enum First {
 
 /// The values that SET accepts for a variable.
 #[derive(Clone, Copy)]
-enum Takes {
+enum AcceptedValues {
     /// The variable is read-only.
     Nothing,
     /// Any value. It is stored and shown for client compatibility, but has no effect.
@@ -72,14 +72,14 @@ impl<'a> Context<'a> {
         self.asked.get()
     }
 
-    fn asks<T>(&self, what: T) -> T {
+    fn mark_accessed<T>(&self, what: T) -> T {
         self.asked.set(true);
         what
     }
 
     /// The session.
     pub fn session(&self) -> &'a SqlSession {
-        self.asks(self.session)
+        self.mark_accessed(self.session)
     }
 
     /// The session time zone. It is part of the plan cache key, so this access is not recorded.
@@ -99,22 +99,22 @@ impl<'a> Context<'a> {
 
     /// The limits of the replica.
     pub fn limits(&self) -> &'a Limits {
-        self.asks(self.limits)
+        self.mark_accessed(self.limits)
     }
 
     /// The replica's node name.
     pub fn own(&self) -> &'a str {
-        self.asks(self.own)
+        self.mark_accessed(self.own)
     }
 
     /// The session's user.
     pub fn user(&self) -> &'a str {
-        self.asks(self.user)
+        self.mark_accessed(self.user)
     }
 
     /// The statement's ID in `processlist`.
     pub fn query_id(&self) -> QueryId {
-        self.asks(self.query_id)
+        self.mark_accessed(self.query_id)
     }
 }
 
@@ -195,91 +195,91 @@ fn server_id(context: &Context<'_>) -> String {
 
 #[rustfmt::skip]
 static VARIABLES: &[Variable] = &[
-    Variable { name: ACTIVE_ROLES, first: First::Text("ALL"), takes: Takes::Checked(roles) },
-    Variable { name: "auto_increment_increment", first: First::Number(1), takes: Takes::Anything },
-    Variable { name: AUTOCOMMIT, first: First::Number(1), takes: Takes::Flag },
-    Variable { name: "basedir", first: First::Text(""), takes: Takes::Nothing },
-    Variable { name: "bulk_insert_buffer_size", first: First::Number(8_388_608), takes: Takes::Number },
-    Variable { name: "character_set_client", first: First::Text(CHARACTERS), takes: Takes::Anything },
-    Variable { name: "character_set_connection", first: First::Text(CHARACTERS), takes: Takes::Anything },
-    Variable { name: "character_set_database", first: First::Text(CHARACTERS), takes: Takes::Anything },
-    Variable { name: "character_set_results", first: First::Text(CHARACTERS), takes: Takes::Anything },
-    Variable { name: "character_set_server", first: First::Text(CHARACTERS), takes: Takes::Anything },
-    Variable { name: "character_set_system", first: First::Text(CHARACTERS), takes: Takes::Nothing },
-    Variable { name: "collation_connection", first: First::Text(COLLATION), takes: Takes::Anything },
-    Variable { name: "collation_database", first: First::Text(COLLATION), takes: Takes::Anything },
-    Variable { name: "collation_server", first: First::Text(COLLATION), takes: Takes::Anything },
-    Variable { name: CONSISTENCY, first: First::Text("linearizable"), takes: Takes::Checked(consistency) },
-    Variable { name: "datadir", first: First::Text(""), takes: Takes::Nothing },
-    Variable { name: "default_storage_engine", first: First::Text("Unum"), takes: Takes::Anything },
-    Variable { name: "default_week_format", first: First::Number(0), takes: Takes::Nothing },
-    Variable { name: "div_precision_increment", first: First::Number(4), takes: Takes::Nothing },
-    Variable { name: "error_count", first: First::Number(0), takes: Takes::Nothing },
-    Variable { name: "event_scheduler", first: First::Text("DISABLED"), takes: Takes::Nothing },
-    Variable { name: "foreign_key_checks", first: First::Number(1), takes: Takes::Flag },
-    Variable { name: "group_concat_max_len", first: First::Number(u64::MAX), takes: Takes::Number },
-    Variable { name: "hostname", first: First::Of(|c| c.own().into()), takes: Takes::Nothing },
-    Variable { name: IN_TRANSACTION, first: First::Number(0), takes: Takes::Nothing },
-    Variable { name: "identity", first: First::Number(0), takes: Takes::Anything },
-    Variable { name: "information_schema_stats_expiry", first: First::Number(0), takes: Takes::Number },
-    Variable { name: "init_connect", first: First::Text(""), takes: Takes::Nothing },
-    Variable { name: "innodb_read_only", first: First::Number(1), takes: Takes::Nothing },
-    Variable { name: "innodb_lock_wait_timeout", first: First::Number(50), takes: Takes::Number },
-    Variable { name: "interactive_timeout", first: First::Number(WAIT_S), takes: Takes::Number },
-    Variable { name: "join_buffer_size", first: First::Number(262_144), takes: Takes::Number },
-    Variable { name: "last_insert_id", first: First::Number(0), takes: Takes::Anything },
-    Variable { name: "lc_messages", first: First::Text(LANGUAGE), takes: Takes::Anything },
-    Variable { name: "lc_time_names", first: First::Text(LANGUAGE), takes: Takes::Checked(language) },
-    Variable { name: "license", first: First::Text(env!("CARGO_PKG_LICENSE")), takes: Takes::Nothing },
-    Variable { name: "local_infile", first: First::Number(0), takes: Takes::Nothing },
-    Variable { name: "lock_wait_timeout", first: First::Number(31_536_000), takes: Takes::Number },
-    Variable { name: "log_bin", first: First::Number(0), takes: Takes::Nothing },
-    Variable { name: "lower_case_table_names", first: First::Number(2), takes: Takes::Nothing },
-    Variable { name: "max_allowed_packet", first: First::Number(MESSAGE_BYTES_MAX as u64), takes: Takes::Nothing },
-    Variable { name: MAX_EXECUTION_TIME, first: First::Number(0), takes: Takes::Number },
-    Variable { name: "max_heap_table_size", first: First::Number(16_777_216), takes: Takes::Number },
-    Variable { name: "max_join_size", first: First::Number(u64::MAX), takes: Takes::Number },
-    Variable { name: "net_read_timeout", first: First::Number(30), takes: Takes::Number },
-    Variable { name: "net_write_timeout", first: First::Number(60), takes: Takes::Number },
-    Variable { name: "optimizer_switch", first: First::Text(""), takes: Takes::Anything },
-    Variable { name: "performance_schema", first: First::Number(0), takes: Takes::Nothing },
-    Variable { name: "profiling", first: First::Number(0), takes: Takes::Flag },
-    Variable { name: "protocol_version", first: First::Number(10), takes: Takes::Nothing },
-    Variable { name: QUERY_MEMORY_BYTES_MAX, first: First::Of(|c| c.limits().memory_bytes.to_string()), takes: Takes::Number },
-    Variable { name: "read_only", first: First::Number(1), takes: Takes::Nothing },
-    Variable { name: RESULT_BYTES_MAX, first: First::Of(|c| c.limits().bytes.to_string()), takes: Takes::Number },
-    Variable { name: RESULT_ROWS_MAX, first: First::Of(|c| c.limits().rows.to_string()), takes: Takes::Number },
-    Variable { name: "server_id", first: First::Of(server_id), takes: Takes::Nothing },
-    Variable { name: "session_track_schema", first: First::Number(0), takes: Takes::Flag },
-    Variable { name: "session_track_system_variables", first: First::Text(""), takes: Takes::Anything },
-    Variable { name: "slow_query_log", first: First::Number(1), takes: Takes::Nothing },
-    Variable { name: SNAPSHOT_REVISION, first: First::Number(0), takes: Takes::Nothing },
-    Variable { name: "socket", first: First::Null, takes: Takes::Nothing },
-    Variable { name: "sort_buffer_size", first: First::Number(262_144), takes: Takes::Number },
-    Variable { name: "sql_auto_is_null", first: First::Number(0), takes: Takes::Flag },
-    Variable { name: "sql_big_selects", first: First::Number(1), takes: Takes::Flag },
-    Variable { name: "sql_log_bin", first: First::Number(1), takes: Takes::Flag },
-    Variable { name: modes::SQL_MODE, first: First::Text(""), takes: Takes::Modes },
-    Variable { name: "sql_notes", first: First::Number(1), takes: Takes::Flag },
-    Variable { name: "sql_quote_show_create", first: First::Number(1), takes: Takes::Flag },
-    Variable { name: "sql_safe_updates", first: First::Number(0), takes: Takes::Flag },
-    Variable { name: SQL_SELECT_LIMIT, first: First::Number(u64::MAX), takes: Takes::Number },
-    Variable { name: "sql_warnings", first: First::Number(0), takes: Takes::Flag },
-    Variable { name: "super_read_only", first: First::Number(1), takes: Takes::Nothing },
-    Variable { name: "system_time_zone", first: First::Text(UTC), takes: Takes::Nothing },
-    Variable { name: TIME_ZONE, first: First::Text(UTC), takes: Takes::Checked(zone) },
-    Variable { name: "tmp_table_size", first: First::Number(16_777_216), takes: Takes::Number },
-    Variable { name: "transaction_isolation", first: First::Text("REPEATABLE-READ"), takes: Takes::Anything },
-    Variable { name: READ_ONLY, first: First::Number(0), takes: Takes::Flag },
-    Variable { name: "tx_isolation", first: First::Text("REPEATABLE-READ"), takes: Takes::Anything },
-    Variable { name: "tx_read_only", first: First::Number(0), takes: Takes::Flag },
-    Variable { name: "unique_checks", first: First::Number(1), takes: Takes::Flag },
-    Variable { name: "version", first: First::Of(|_| version()), takes: Takes::Nothing },
-    Variable { name: "version_comment", first: First::Text("Unum: many nodes, one SQL table"), takes: Takes::Nothing },
-    Variable { name: "version_compile_machine", first: First::Text(std::env::consts::ARCH), takes: Takes::Nothing },
-    Variable { name: "version_compile_os", first: First::Text(std::env::consts::OS), takes: Takes::Nothing },
-    Variable { name: WAIT_TIMEOUT, first: First::Number(WAIT_S), takes: Takes::Number },
-    Variable { name: "warning_count", first: First::Of(|c| c.session().warnings.len().to_string()), takes: Takes::Nothing },
+    Variable { name: ACTIVE_ROLES, first: DefaultValue::Text("ALL"), takes: AcceptedValues::Checked(roles) },
+    Variable { name: "auto_increment_increment", first: DefaultValue::Number(1), takes: AcceptedValues::Anything },
+    Variable { name: AUTOCOMMIT, first: DefaultValue::Number(1), takes: AcceptedValues::Flag },
+    Variable { name: "basedir", first: DefaultValue::Text(""), takes: AcceptedValues::Nothing },
+    Variable { name: "bulk_insert_buffer_size", first: DefaultValue::Number(8_388_608), takes: AcceptedValues::Number },
+    Variable { name: "character_set_client", first: DefaultValue::Text(CHARACTERS), takes: AcceptedValues::Anything },
+    Variable { name: "character_set_connection", first: DefaultValue::Text(CHARACTERS), takes: AcceptedValues::Anything },
+    Variable { name: "character_set_database", first: DefaultValue::Text(CHARACTERS), takes: AcceptedValues::Anything },
+    Variable { name: "character_set_results", first: DefaultValue::Text(CHARACTERS), takes: AcceptedValues::Anything },
+    Variable { name: "character_set_server", first: DefaultValue::Text(CHARACTERS), takes: AcceptedValues::Anything },
+    Variable { name: "character_set_system", first: DefaultValue::Text(CHARACTERS), takes: AcceptedValues::Nothing },
+    Variable { name: "collation_connection", first: DefaultValue::Text(COLLATION), takes: AcceptedValues::Anything },
+    Variable { name: "collation_database", first: DefaultValue::Text(COLLATION), takes: AcceptedValues::Anything },
+    Variable { name: "collation_server", first: DefaultValue::Text(COLLATION), takes: AcceptedValues::Anything },
+    Variable { name: CONSISTENCY, first: DefaultValue::Text("linearizable"), takes: AcceptedValues::Checked(consistency) },
+    Variable { name: "datadir", first: DefaultValue::Text(""), takes: AcceptedValues::Nothing },
+    Variable { name: "default_storage_engine", first: DefaultValue::Text("Unum"), takes: AcceptedValues::Anything },
+    Variable { name: "default_week_format", first: DefaultValue::Number(0), takes: AcceptedValues::Nothing },
+    Variable { name: "div_precision_increment", first: DefaultValue::Number(4), takes: AcceptedValues::Nothing },
+    Variable { name: "error_count", first: DefaultValue::Number(0), takes: AcceptedValues::Nothing },
+    Variable { name: "event_scheduler", first: DefaultValue::Text("DISABLED"), takes: AcceptedValues::Nothing },
+    Variable { name: "foreign_key_checks", first: DefaultValue::Number(1), takes: AcceptedValues::Flag },
+    Variable { name: "group_concat_max_len", first: DefaultValue::Number(u64::MAX), takes: AcceptedValues::Number },
+    Variable { name: "hostname", first: DefaultValue::Of(|c| c.own().into()), takes: AcceptedValues::Nothing },
+    Variable { name: IN_TRANSACTION, first: DefaultValue::Number(0), takes: AcceptedValues::Nothing },
+    Variable { name: "identity", first: DefaultValue::Number(0), takes: AcceptedValues::Anything },
+    Variable { name: "information_schema_stats_expiry", first: DefaultValue::Number(0), takes: AcceptedValues::Number },
+    Variable { name: "init_connect", first: DefaultValue::Text(""), takes: AcceptedValues::Nothing },
+    Variable { name: "innodb_read_only", first: DefaultValue::Number(1), takes: AcceptedValues::Nothing },
+    Variable { name: "innodb_lock_wait_timeout", first: DefaultValue::Number(50), takes: AcceptedValues::Number },
+    Variable { name: "interactive_timeout", first: DefaultValue::Number(WAIT_S), takes: AcceptedValues::Number },
+    Variable { name: "join_buffer_size", first: DefaultValue::Number(262_144), takes: AcceptedValues::Number },
+    Variable { name: "last_insert_id", first: DefaultValue::Number(0), takes: AcceptedValues::Anything },
+    Variable { name: "lc_messages", first: DefaultValue::Text(LANGUAGE), takes: AcceptedValues::Anything },
+    Variable { name: "lc_time_names", first: DefaultValue::Text(LANGUAGE), takes: AcceptedValues::Checked(language) },
+    Variable { name: "license", first: DefaultValue::Text(env!("CARGO_PKG_LICENSE")), takes: AcceptedValues::Nothing },
+    Variable { name: "local_infile", first: DefaultValue::Number(0), takes: AcceptedValues::Nothing },
+    Variable { name: "lock_wait_timeout", first: DefaultValue::Number(31_536_000), takes: AcceptedValues::Number },
+    Variable { name: "log_bin", first: DefaultValue::Number(0), takes: AcceptedValues::Nothing },
+    Variable { name: "lower_case_table_names", first: DefaultValue::Number(2), takes: AcceptedValues::Nothing },
+    Variable { name: "max_allowed_packet", first: DefaultValue::Number(MESSAGE_BYTES_MAX as u64), takes: AcceptedValues::Nothing },
+    Variable { name: MAX_EXECUTION_TIME, first: DefaultValue::Number(0), takes: AcceptedValues::Number },
+    Variable { name: "max_heap_table_size", first: DefaultValue::Number(16_777_216), takes: AcceptedValues::Number },
+    Variable { name: "max_join_size", first: DefaultValue::Number(u64::MAX), takes: AcceptedValues::Number },
+    Variable { name: "net_read_timeout", first: DefaultValue::Number(30), takes: AcceptedValues::Number },
+    Variable { name: "net_write_timeout", first: DefaultValue::Number(60), takes: AcceptedValues::Number },
+    Variable { name: "optimizer_switch", first: DefaultValue::Text(""), takes: AcceptedValues::Anything },
+    Variable { name: "performance_schema", first: DefaultValue::Number(0), takes: AcceptedValues::Nothing },
+    Variable { name: "profiling", first: DefaultValue::Number(0), takes: AcceptedValues::Flag },
+    Variable { name: "protocol_version", first: DefaultValue::Number(10), takes: AcceptedValues::Nothing },
+    Variable { name: QUERY_MEMORY_BYTES_MAX, first: DefaultValue::Of(|c| c.limits().memory_bytes.to_string()), takes: AcceptedValues::Number },
+    Variable { name: "read_only", first: DefaultValue::Number(1), takes: AcceptedValues::Nothing },
+    Variable { name: RESULT_BYTES_MAX, first: DefaultValue::Of(|c| c.limits().bytes.to_string()), takes: AcceptedValues::Number },
+    Variable { name: RESULT_ROWS_MAX, first: DefaultValue::Of(|c| c.limits().rows.to_string()), takes: AcceptedValues::Number },
+    Variable { name: "server_id", first: DefaultValue::Of(server_id), takes: AcceptedValues::Nothing },
+    Variable { name: "session_track_schema", first: DefaultValue::Number(0), takes: AcceptedValues::Flag },
+    Variable { name: "session_track_system_variables", first: DefaultValue::Text(""), takes: AcceptedValues::Anything },
+    Variable { name: "slow_query_log", first: DefaultValue::Number(1), takes: AcceptedValues::Nothing },
+    Variable { name: SNAPSHOT_REVISION, first: DefaultValue::Number(0), takes: AcceptedValues::Nothing },
+    Variable { name: "socket", first: DefaultValue::Null, takes: AcceptedValues::Nothing },
+    Variable { name: "sort_buffer_size", first: DefaultValue::Number(262_144), takes: AcceptedValues::Number },
+    Variable { name: "sql_auto_is_null", first: DefaultValue::Number(0), takes: AcceptedValues::Flag },
+    Variable { name: "sql_big_selects", first: DefaultValue::Number(1), takes: AcceptedValues::Flag },
+    Variable { name: "sql_log_bin", first: DefaultValue::Number(1), takes: AcceptedValues::Flag },
+    Variable { name: modes::SQL_MODE, first: DefaultValue::Text(""), takes: AcceptedValues::Modes },
+    Variable { name: "sql_notes", first: DefaultValue::Number(1), takes: AcceptedValues::Flag },
+    Variable { name: "sql_quote_show_create", first: DefaultValue::Number(1), takes: AcceptedValues::Flag },
+    Variable { name: "sql_safe_updates", first: DefaultValue::Number(0), takes: AcceptedValues::Flag },
+    Variable { name: SQL_SELECT_LIMIT, first: DefaultValue::Number(u64::MAX), takes: AcceptedValues::Number },
+    Variable { name: "sql_warnings", first: DefaultValue::Number(0), takes: AcceptedValues::Flag },
+    Variable { name: "super_read_only", first: DefaultValue::Number(1), takes: AcceptedValues::Nothing },
+    Variable { name: "system_time_zone", first: DefaultValue::Text(UTC), takes: AcceptedValues::Nothing },
+    Variable { name: TIME_ZONE, first: DefaultValue::Text(UTC), takes: AcceptedValues::Checked(zone) },
+    Variable { name: "tmp_table_size", first: DefaultValue::Number(16_777_216), takes: AcceptedValues::Number },
+    Variable { name: "transaction_isolation", first: DefaultValue::Text("REPEATABLE-READ"), takes: AcceptedValues::Anything },
+    Variable { name: READ_ONLY, first: DefaultValue::Number(0), takes: AcceptedValues::Flag },
+    Variable { name: "tx_isolation", first: DefaultValue::Text("REPEATABLE-READ"), takes: AcceptedValues::Anything },
+    Variable { name: "tx_read_only", first: DefaultValue::Number(0), takes: AcceptedValues::Flag },
+    Variable { name: "unique_checks", first: DefaultValue::Number(1), takes: AcceptedValues::Flag },
+    Variable { name: "version", first: DefaultValue::Of(|_| version()), takes: AcceptedValues::Nothing },
+    Variable { name: "version_comment", first: DefaultValue::Text("Unum: many nodes, one SQL table"), takes: AcceptedValues::Nothing },
+    Variable { name: "version_compile_machine", first: DefaultValue::Text(std::env::consts::ARCH), takes: AcceptedValues::Nothing },
+    Variable { name: "version_compile_os", first: DefaultValue::Text(std::env::consts::OS), takes: AcceptedValues::Nothing },
+    Variable { name: WAIT_TIMEOUT, first: DefaultValue::Number(WAIT_S), takes: AcceptedValues::Number },
+    Variable { name: "warning_count", first: DefaultValue::Of(|c| c.session().warnings.len().to_string()), takes: AcceptedValues::Nothing },
 ];
 
 /// The result of `VERSION()`. MySQL clients detect features from its prefix.
@@ -319,7 +319,7 @@ impl Setting {
     }
 
     /// Encodes the value for storage in the session as variable `name`.
-    pub(crate) fn into_kept(self, name: &str) -> String {
+    pub(crate) fn into_stored(self, name: &str) -> String {
         match self {
             Self::Text(value) if name.starts_with('@') => format!("{TEXT_MARK}{value}"),
             other => other.into_plain(),
@@ -354,10 +354,10 @@ pub(crate) fn get(name: &str, context: &Context<'_>) -> Result<Setting, Error> {
 /// Returns the default value of a system variable.
 pub(crate) fn first(name: &str, context: &Context<'_>) -> Result<Setting, Error> {
     Ok(match find(name)?.first {
-        First::Null => Setting::Null,
-        First::Text(text) => Setting::Text(text.to_owned()),
-        First::Number(number) => Setting::Number(number.to_string()),
-        First::Of(of) => Setting::plain(of(context)),
+        DefaultValue::Null => Setting::Null,
+        DefaultValue::Text(text) => Setting::Text(text.to_owned()),
+        DefaultValue::Number(number) => Setting::Number(number.to_string()),
+        DefaultValue::Of(of) => Setting::plain(of(context)),
     })
 }
 
@@ -369,8 +369,8 @@ pub(crate) fn all(context: &Context<'_>) -> Vec<(&'static str, String)> {
             None => first(variable.name, context).map_or_else(|_| String::new(), Setting::into_plain),
         };
         match (variable.takes, value.as_str()) {
-            (Takes::Flag, "0") => "OFF".to_owned(),
-            (Takes::Flag, "1") => "ON".to_owned(),
+            (AcceptedValues::Flag, "0") => "OFF".to_owned(),
+            (AcceptedValues::Flag, "1") => "ON".to_owned(),
             _ => value,
         }
     };
@@ -380,27 +380,27 @@ pub(crate) fn all(context: &Context<'_>) -> Vec<(&'static str, String)> {
 /// Validates an assignment to `name`, and encodes the value for storage in the session.
 pub(crate) fn kept(name: &str, value: Setting) -> Result<String, Error> {
     if name.starts_with('@') {
-        return Ok(value.into_kept(name));
+        return Ok(value.into_stored(name));
     }
     let value = value.into_plain();
     let refused = |remedy: &str| {
-        let mistake = if name == TIME_ZONE { Mistake::TimeZone } else { Mistake::Value };
+        let mistake = if name == TIME_ZONE { ErrorKind::TimeZone } else { ErrorKind::Value };
         Error::Wrong(mistake, format!("invalid value {value:?} for {name}; {remedy}"))
     };
     match find(name)?.takes {
-        Takes::Nothing => Err(Error::Wrong(Mistake::ReadOnly, format!("variable {name} is read-only"))),
-        Takes::Anything => Ok(value),
-        Takes::Flag => match value.to_ascii_uppercase().as_str() {
+        AcceptedValues::Nothing => Err(Error::Wrong(ErrorKind::ReadOnly, format!("variable {name} is read-only"))),
+        AcceptedValues::Anything => Ok(value),
+        AcceptedValues::Flag => match value.to_ascii_uppercase().as_str() {
             "0" | "OFF" | "FALSE" => Ok("0".to_owned()),
             "1" | "ON" | "TRUE" => Ok("1".to_owned()),
             _ => Err(refused("expected ON or OFF")),
         },
-        Takes::Number => match value.parse::<u64>() {
+        AcceptedValues::Number => match value.parse::<u64>() {
             Ok(number) => Ok(number.to_string()),
             Err(_) => Err(refused("expected a non-negative integer")),
         },
-        Takes::Modes => modes::kept(&value).map_err(|remedy| refused(&remedy)),
-        Takes::Checked(check) => check(&value).map(|()| value.clone()).map_err(|remedy| refused(&remedy)),
+        AcceptedValues::Modes => modes::kept(&value).map_err(|remedy| refused(&remedy)),
+        AcceptedValues::Checked(check) => check(&value).map(|()| value.clone()).map_err(|remedy| refused(&remedy)),
     }
 }
 

@@ -14,7 +14,7 @@ use crate::history::functions;
 use crate::syntax::names::{HISTORY, last_part, schema_of};
 use crate::syntax::{Tokens, as_of};
 use crate::tables::stored_views::has_as_of;
-use crate::{Digest, Error, QueryMemory, Read, View};
+use crate::{Digest, Error, QueryMemory, Read, ReadContext};
 
 /// The error for watching any other statement.
 pub fn not_a_select() -> Error {
@@ -38,7 +38,7 @@ pub fn select_digest(sql: &str) -> Result<Digest, Error> {
 }
 
 /// Whether a statement uses `AS OF`, a history function or a table of schema `history`, directly or through views.
-pub fn reads_history(read: &Read, view: &View) -> bool {
+pub fn reads_history(read: &Read, view: &ReadContext) -> bool {
     let mut open = match read {
         // The plan's views may have been replaced since it was cached.
         Read::Kept(kept) => kept.plan.tables.clone(),

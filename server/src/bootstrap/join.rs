@@ -8,7 +8,7 @@ use anyhow::Context;
 use unum_proto::model::{Address, ClusterId, Who};
 use unum_proto::pki::tls::Certificates;
 use unum_raft::{Group, KnownMember, Role};
-use unum_sdk::{Change, Client, Error, MemberStatus, Newcomer};
+use unum_sdk::{Change, Client, Enrollee, Error, MemberStatus};
 
 use crate::config::{Enrolment, Entry, Options};
 
@@ -19,12 +19,12 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// An existing member to join through, and the certificates to present to it.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Door<'a> {
+pub(crate) struct SeedMember<'a> {
     endpoint: &'a Address,
     certificates: Option<&'a Certificates>,
 }
 
-impl<'a> Door<'a> {
+impl<'a> SeedMember<'a> {
     pub(crate) fn new(endpoint: &'a Address, options: &'a Options) -> Self {
         Self { endpoint, certificates: options.certificates.as_ref() }
     }
@@ -40,7 +40,7 @@ pub(crate) async fn enroll(enrolment: Enrolment, endpoints: &[Address]) -> anyho
     let Enrolment { replica, token, dir, hosts, .. } = enrolment;
     let endpoints: Vec<_> = endpoints.iter().map(Address::to_string).collect();
     let listed = endpoints.join(", ");
-    let newcomer = Newcomer { who: Who::Replica(replica), hosts, dir, endpoints, timeout: JOIN_TIMEOUT };
+    let newcomer = Enrollee { who: Who::Replica(replica), hosts, dir, endpoints, timeout: JOIN_TIMEOUT };
     let enrolled = newcomer.enroll(&token).await;
     enrolled.with_context(|| format!("replica {replica} cannot enroll with its token at {listed}"))
 }
@@ -49,7 +49,7 @@ pub(crate) async fn enroll(enrolment: Enrolment, endpoints: &[Address]) -> anyho
 /// leader. If none responds, the first stays: a replica that has joined before must start without them.
 pub(crate) async fn select_endpoint(options: &mut Options, endpoints: &[Address]) -> anyhow::Result<()> {
     let (Entry::Joiner { endpoint, .. }, [_, _, ..]) = (&mut options.entry, endpoints) else { return Ok(()) };
-    let client = Client::builder(endpoints.iter().map(Address::to_string)).timeout(ASK_AGAIN_TIMEOUT);
+    let client = Client::builder(endpoints.iter().map(Address::to_string)).timeout(REFRESH_TIMEOUT);
     let statuses = client.certificates(options.certificates.clone()).build()?.statuses().await;
     let members = statuses.into_iter().filter_map(|(address, status)| Some((address, status.ok()?)));
     let members = members.filter(|(_, status)| status.cluster_id.is_some());
@@ -60,10 +60,10 @@ pub(crate) async fn select_endpoint(options: &mut Options, endpoints: &[Address]
 }
 
 /// Timeout for refreshing the member list, which startup can proceed without.
-const ASK_AGAIN_TIMEOUT: Duration = Duration::from_secs(2);
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The cluster that the replica there belongs to, and its members.
-pub(crate) async fn group_at(door: Door<'_>) -> anyhow::Result<(ClusterId, Vec<KnownMember>)> {
+pub(crate) async fn group_at(door: SeedMember<'_>) -> anyhow::Result<(ClusterId, Vec<KnownMember>)> {
     members_at(door.client()?, door.endpoint).await
 }
 
@@ -83,11 +83,11 @@ async fn members_at(client: Client, endpoint: &Address) -> anyhow::Result<(Clust
 }
 
 /// Joins the cluster unless this replica is already a member.
-pub(crate) async fn join(group: &Group, door: Door<'_>, advertise: &Address) -> anyhow::Result<()> {
+pub(crate) async fn join(group: &Group, door: SeedMember<'_>, advertise: &Address) -> anyhow::Result<()> {
     let (replica, endpoint) = (group.replica(), door.endpoint);
     // The local log may be empty or lack newer members, whose messages would then be rejected.
-    match members_at(door.client()?.with_timeout(ASK_AGAIN_TIMEOUT), endpoint).await {
-        Ok((_, members)) => group.told_of(members),
+    match members_at(door.client()?.with_timeout(REFRESH_TIMEOUT), endpoint).await {
+        Ok((_, members)) => group.trust_members(members),
         Err(error) => tracing::debug!(%error, "cannot fetch the member list; using the membership in the local log"),
     }
     if group.members().members.iter().any(|member| member.id == replica) {

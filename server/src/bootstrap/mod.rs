@@ -14,18 +14,18 @@ use anyhow::bail;
 use tokio::runtime::Handle;
 use unum_common::tasks::TaskGroup;
 use unum_proto::model::{FeatureLevel, ReplicaId};
-use unum_raft::transport::{Channels, FounderClient};
+use unum_raft::transport::{BootstrapClient, Channels};
 use unum_raft::{DurableState, KnownMember};
 use unum_sdk::Invalid;
 use unum_storage::{DataDir, Identity};
 
-use crate::bootstrap::join::Door;
+use crate::bootstrap::join::SeedMember;
 use crate::config::{Entry, Options};
-use crate::frontend::grpc::{self, Asks};
+use crate::frontend::grpc::{self, PortRole};
 use crate::frontend::http::{self, Trusted};
 use crate::frontend::listener::Listener;
 use crate::frontend::mysql;
-use crate::service::cluster::init::Founder;
+use crate::service::cluster::init::InitialMember;
 use crate::telemetry::Telemetry;
 
 /// The listeners and hooks that a replica uses while waiting for bootstrap.
@@ -58,7 +58,7 @@ pub async fn admit(
     if let Some(identity) = data_dir.identity_of(options.id)? {
         let founders = data_dir.founders()?;
         if !founders.is_empty() && DurableState::committed_in(&data_dir.store, None)?.last == (0, 0) {
-            founder(options, &founders).nobody_is_elsewhere(identity.cluster_id).await?;
+            founder(options, &founders).check_members_can_join(identity.cluster_id).await?;
         }
         // The local log may have no membership yet if the cluster was just bootstrapped.
         let named = match &options.entry {
@@ -72,10 +72,10 @@ pub async fn admit(
             Ok((data_dir.claim(*cluster_id, options.id, founders, Some(FeatureLevel::NEWEST)).await?, Vec::new()))
         }
         Entry::Joiner { endpoint, .. } => {
-            let (cluster_id, members) = join::group_at(Door::new(endpoint, options)).await?;
+            let (cluster_id, members) = join::group_at(SeedMember::new(endpoint, options)).await?;
             Ok((data_dir.claim(cluster_id, options.id, &nobody, None).await?, members))
         }
-        Entry::Founder { founders } => founded(options, founders, data_dir, waiting).await,
+        Entry::Founder { founders } => wait_for_bootstrap(options, founders, data_dir, waiting).await,
         Entry::Returns => Err(Invalid::new(
             format!("data directory {} is not initialized and no cluster is specified", options.data_dir.display()),
             "pass --initial-cluster to bootstrap a cluster, --join to join a running cluster, or --single to run one \
@@ -89,13 +89,13 @@ fn voter(replica: ReplicaId, addr: &str) -> KnownMember {
     KnownMember { replica, addr: addr.to_owned(), votes: true }
 }
 
-fn founder(options: &Options, founders: &BTreeMap<ReplicaId, String>) -> Founder {
+fn founder(options: &Options, founders: &BTreeMap<ReplicaId, String>) -> InitialMember {
     let channels = Channels::on(Handle::current(), options.certificates.clone());
-    Founder::new(options.id, founders.clone(), FounderClient::new(channels))
+    InitialMember::new(options.id, founders.clone(), BootstrapClient::new(channels))
 }
 
 /// Waits until the initial members have bootstrapped the cluster.
-async fn founded(
+async fn wait_for_bootstrap(
     options: &Options,
     founders: &BTreeMap<ReplicaId, String>,
     data_dir: &mut DataDir,
@@ -120,7 +120,7 @@ async fn founded(
     }
     let founder = founder(options, founders);
     let tasks = TaskGroup::default();
-    for (name, listener, asks) in [("gRPC", clients, Asks::Clients), ("peers", peers, Asks::Peers)] {
+    for (name, listener, asks) in [("gRPC", clients, PortRole::Clients), ("peers", peers, PortRole::Peers)] {
         let (listener, serving, stop) = (listener.again()?, founder.clone(), tasks.stopping());
         tasks.spawn_graceful(name, async move {
             if let Err(error) = grpc::serve_founder(listener, asks, serving, stop).await {

@@ -29,7 +29,7 @@ use crate::service::history::archive;
 
 /// A restored cluster's first revision is the wall clock divided by this many microseconds. That exceeds every revision
 /// of the original or an earlier restore, since no cluster sustains 10,000 entries per second.
-const US_A_REVISION: i64 = 100;
+const US_PER_REVISION: i64 = 100;
 
 /// The first replica of a new group. Others join it.
 #[derive(Debug, Clone)]
@@ -239,7 +239,7 @@ impl NewReplica {
         let addr = self.addr()?;
         // A random ID distinguishes even clusters restored from the same state.
         let cluster = ClusterId::from(rand::random::<NonZeroU64>());
-        let revision = u64::try_from(clock::now_us() / US_A_REVISION).unwrap_or(0).max(state.revision + 1);
+        let revision = u64::try_from(clock::now_us() / US_PER_REVISION).unwrap_or(0).max(state.revision + 1);
         let described =
             format!("{} nodes, {} tables, state hash {:016x}", state.nodes.len(), state.tables.len(), state.hash());
         // Strip any trailing slash.

@@ -435,7 +435,7 @@ pub(crate) const PEER_PORT: u16 = 2;
 const MYSQL_PORT: u16 = 6;
 
 /// Adds an offset to the client port. Port 0 stays 0.
-fn beside(listen: SocketAddr, by: u16, flag: &str) -> Result<SocketAddr, Invalid> {
+fn with_port_offset(listen: SocketAddr, by: u16, flag: &str) -> Result<SocketAddr, Invalid> {
     let port = if listen.port() == 0 { Some(0) } else { listen.port().checked_add(by) };
     port.map(|port| SocketAddr::new(listen.ip(), port)).ok_or_else(|| {
         Invalid::new(
@@ -446,14 +446,14 @@ fn beside(listen: SocketAddr, by: u16, flag: &str) -> Result<SocketAddr, Invalid
 }
 
 fn peer_listen(flags: &Flags) -> Result<SocketAddr, Invalid> {
-    flags.peer_listen.map_or_else(|| beside(flags.listen, PEER_PORT, "--peer-listen"), Ok)
+    flags.peer_listen.map_or_else(|| with_port_offset(flags.listen, PEER_PORT, "--peer-listen"), Ok)
 }
 
 fn mysql_listen(flags: &Flags) -> Result<Option<SocketAddr>, Invalid> {
     match flags.mysql_listen {
         Some(Served::At(addr)) => Ok(Some(addr)),
         Some(Served::Nowhere) => Ok(None),
-        None => beside(flags.listen, MYSQL_PORT, "--mysql-listen").map(Some),
+        None => with_port_offset(flags.listen, MYSQL_PORT, "--mysql-listen").map(Some),
     }
 }
 

@@ -11,7 +11,7 @@ use unum_sdk::Client;
 
 use super::agent::Agent;
 use super::simulation::Fleet;
-use super::{START_TIMEOUT, say};
+use super::{START_TIMEOUT, print_status};
 
 const SAMPLE_INTERVAL_S: u64 = 5;
 
@@ -47,7 +47,7 @@ impl Incident {
         client.upgrade_status().await.context("cannot read the feature level")?;
         let fleet = Fleet::new()?;
         let nodes = fleet.nodes();
-        say(&format!(
+        print_status(&format!(
             "Scenario: the {} databases named sim_* are simulated. In {} s, a guarded rollout of a bad setting starts; \
              then {CRASHING_NODE} crashes, sessions block on {BLOCKED_NODE}, and a statement runs away on {RUNAWAY_NODE}.",
             nodes.len(),

@@ -99,7 +99,7 @@ async fn use_cluster(
     wait_until_all_published(client).await?;
     // With -e, the cluster stops before anyone could open the console.
     if statements.is_empty() {
-        say(banner);
+        print_status(banner);
     }
     let incident = match scenario {
         Some(Scenario::Incident) => Some(Incident::prepare(client).await?),
@@ -109,7 +109,7 @@ async fn use_cluster(
     let script = Script { format, bail: true, output: None, file: None };
     if !statements.is_empty() {
         if let Some(incident) = &incident {
-            incident.unfold(say).await?;
+            incident.unfold(print_status).await?;
         }
         unum_repl::run_script(client, &statements.join(";\n"), script, &mut out).await?;
     } else if std::io::stdin().is_terminal() {
@@ -119,7 +119,7 @@ async fn use_cluster(
             () = play_forever(incident.as_ref(), |_| {}) => {}
         }
     } else if incident.is_some() {
-        play_forever(incident.as_ref(), say).await;
+        play_forever(incident.as_ref(), print_status).await;
     } else {
         // Reading can block indefinitely, and the replicas must run meanwhile.
         let read = tokio::task::spawn_blocking(|| std::io::read_to_string(std::io::stdin())).await?;
@@ -134,13 +134,13 @@ async fn play_forever(incident: Option<&Incident>, announce: fn(&str)) {
     if let Some(incident) = incident
         && let Err(error) = incident.unfold(announce).await
     {
-        say(&format!("warning: the scenario stopped early: {error:#}"));
+        print_status(&format!("warning: the scenario stopped early: {error:#}"));
     }
     std::future::pending().await
 }
 
 /// Writes a line to standard error. There is nowhere to report a failure to do so.
-fn say(line: &str) {
+fn print_status(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 

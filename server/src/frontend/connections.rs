@@ -32,13 +32,13 @@ const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(5);
 const FIRST_BYTES: usize = 24 + 9;
 
 /// How long a client may leave pending output unread.
-const TAKES_NOTHING_TIMEOUT: Duration = Duration::from_secs(30);
+const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Delay after `accept` fails for lack of system resources.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Extra slots reserved for members' addresses. Each member has several connections to every other.
-pub const OF_MEMBERS: usize = 64;
+pub const MEMBER_SLOTS: usize = 64;
 
 /// Addresses of members that are remembered.
 const MEMBER_ADDRESSES_MAX: usize = 64;
@@ -69,13 +69,13 @@ impl MemberAddresses {
 const IDLE: Duration = Duration::from_secs(10);
 
 /// Maximum evicted connections that have not closed yet. They still use file descriptors.
-const LEAVING_MAX: usize = 64;
+const EVICTED_MAX: usize = 64;
 
 /// Delay between unsuccessful scans for an idle connection, since there may be many to scan.
-const LOOK_PAUSE: Duration = Duration::from_millis(100);
+const SCAN_PAUSE: Duration = Duration::from_millis(100);
 
 /// Minimum transfer that counts as activity. HTTP/2 keepalives are shorter.
-const SAYS_SOMETHING: usize = 32;
+const ACTIVITY_BYTES_MIN: usize = 32;
 
 /// The overhead that TLS adds to a keepalive.
 const RECORD_BYTES: usize = 22;
@@ -113,38 +113,38 @@ pub struct Bounds {
 impl Bounds {
     /// Allows `all` connections, at most three quarters of them from one address.
     pub const fn of(all: usize) -> Self {
-        Self { all, of_address: share(all), says_something: SAYS_SOMETHING }
+        Self { all, of_address: share(all), says_something: ACTIVITY_BYTES_MIN }
     }
 
     /// Adjusts the activity threshold for TLS overhead.
     #[must_use]
     pub const fn encrypted(self) -> Self {
-        Self { says_something: SAYS_SOMETHING + RECORD_BYTES, ..self }
+        Self { says_something: ACTIVITY_BYTES_MIN + RECORD_BYTES, ..self }
     }
 }
 
 /// The connection slots of a listener.
 #[derive(Debug)]
-struct Places {
+struct Slots {
     bounds: Bounds,
     members: MemberAddresses,
     began: Instant,
-    taken: Mutex<Taken>,
+    taken: Mutex<OccupiedSlots>,
 }
 
 /// The occupied slots.
 #[derive(Debug, Default)]
-struct Taken {
+struct OccupiedSlots {
     by_address: HashMap<IpAddr, usize>,
     all: HashMap<u64, Arc<Activity>>,
     next: u64,
     looked: Option<Instant>,
 }
 
-impl Taken {
+impl OccupiedSlots {
     /// Evicts the longest-idle connection, optionally of one address. Returns whether there was one.
     fn make_room(&mut self, of: Option<IpAddr>, now_ms: u64) -> bool {
-        if self.looked.is_some_and(|at| at.elapsed() < LOOK_PAUSE) {
+        if self.looked.is_some_and(|at| at.elapsed() < SCAN_PAUSE) {
             return false;
         }
         let is_idle = |one: &&Arc<Activity>| {
@@ -176,14 +176,14 @@ impl Taken {
         let Some((address, most)) = staying.into_iter().max_by_key(|(_, count)| *count) else { return false };
         let of_him = |one: &&Arc<Activity>| one.address == address && !one.must_go.load(Ordering::Relaxed);
         let longest = self.all.values().filter(of_him).min_by_key(|one| one.last_ms.load(Ordering::Relaxed));
-        let Some(longest) = longest.filter(|_| most > own + 1 && leaving < LEAVING_MAX) else { return false };
+        let Some(longest) = longest.filter(|_| most > own + 1 && leaving < EVICTED_MAX) else { return false };
         longest.end();
         true
     }
 }
 
-impl Places {
-    fn lock(&self) -> MutexGuard<'_, Taken> {
+impl Slots {
+    fn lock(&self) -> MutexGuard<'_, OccupiedSlots> {
         self.taken.lock()
     }
 
@@ -192,11 +192,11 @@ impl Places {
     }
 
     /// Acquires a slot, or returns the reason for rejection.
-    fn take(self: &Arc<Self>, address: IpAddr) -> std::result::Result<Place, String> {
+    fn take(self: &Arc<Self>, address: IpAddr) -> std::result::Result<Slot, String> {
         let mut taken = self.lock();
         let all = taken.all.len();
         let own = taken.by_address.get(&address).copied().unwrap_or(0);
-        let more = if self.members.has(address) { OF_MEMBERS } else { 0 };
+        let more = if self.members.has(address) { MEMBER_SLOTS } else { 0 };
         let (all_max, of_address) = (self.bounds.all + more, self.bounds.of_address + more);
         let now_ms = self.now_ms();
         if all >= all_max && !taken.make_room(None, now_ms) && !taken.share(own, &self.members) {
@@ -216,34 +216,34 @@ impl Places {
         let number = taken.next;
         taken.next += 1;
         taken.all.insert(number, Arc::clone(&activity));
-        Ok(Place { places: Arc::clone(self), number, activity })
+        Ok(Slot { places: Arc::clone(self), number, activity })
     }
 }
 
 /// A connection slot, released on drop.
 #[derive(Debug)]
-struct Place {
-    places: Arc<Places>,
+struct Slot {
+    places: Arc<Slots>,
     number: u64,
     activity: Arc<Activity>,
 }
 
-impl Place {
+impl Slot {
     /// Records a read or write as activity unless it is as small as a keepalive.
-    fn says(&self, bytes: usize) {
+    fn record_activity(&self, bytes: usize) {
         if bytes >= self.places.bounds.says_something {
             self.activity.last_ms.store(self.places.now_ms(), Ordering::Relaxed);
         }
     }
 
     /// Whether the connection was evicted. Registers the task to be woken on eviction.
-    fn must_go(&self, context: &Context<'_>) -> bool {
+    fn poll_evicted(&self, context: &Context<'_>) -> bool {
         self.activity.waker.register(context.waker());
         self.activity.must_go.load(Ordering::Relaxed)
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
         let mut taken = self.places.lock();
         taken.all.remove(&self.number);
@@ -258,7 +258,7 @@ impl Drop for Place {
 
 /// The result of accepting a connection.
 #[derive(Debug)]
-pub enum Came {
+pub enum Accepted {
     /// The connection was given a slot.
     Taken(Connection),
     /// The connection was rejected for this reason.
@@ -269,7 +269,7 @@ pub enum Came {
 #[derive(Debug)]
 pub struct Connections {
     socket: TcpListener,
-    places: Arc<Places>,
+    places: Arc<Slots>,
     refusals: LogThrottle,
     failures: LogThrottle,
 }
@@ -277,15 +277,15 @@ pub struct Connections {
 impl Connections {
     /// Accepts from `socket` within `bounds`.
     pub fn new(socket: TcpListener, bounds: Bounds, members: MemberAddresses) -> Self {
-        let places = Arc::new(Places { bounds, members, began: Instant::now(), taken: Mutex::default() });
+        let places = Arc::new(Slots { bounds, members, began: Instant::now(), taken: Mutex::default() });
         Self { socket, places, refusals: LogThrottle::new(), failures: LogThrottle::new() }
     }
 
     /// Accepts the next connection, retrying while system resources are exhausted.
-    pub async fn accept(&self) -> Came {
+    pub async fn accept(&self) -> Accepted {
         loop {
             match self.socket.accept().await {
-                Ok((stream, from)) => return self.seat(stream, from),
+                Ok((stream, from)) => return self.assign_slot(stream, from),
                 // The client disconnected before being accepted.
                 Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
                 Err(error) => {
@@ -298,17 +298,17 @@ impl Connections {
         }
     }
 
-    fn seat(&self, stream: TcpStream, from: SocketAddr) -> Came {
+    fn assign_slot(&self, stream: TcpStream, from: SocketAddr) -> Accepted {
         // Every small reply would wait 40 ms for a delayed acknowledgement.
         let _ = stream.set_nodelay(true);
         match self.places.take(from.ip()) {
-            Ok(place) => Came::Taken(Connection::new(stream, place)),
+            Ok(place) => Accepted::Taken(Connection::new(stream, place)),
             Err(why) => {
                 metrics::counter!("unum_connections_refused_total").increment(1);
                 if let Some(before) = self.refusals.now() {
                     tracing::warn!(%from, before, "connection rejected: {why}");
                 }
-                Came::Turned(stream, why)
+                Accepted::Turned(stream, why)
             }
         }
     }
@@ -316,9 +316,9 @@ impl Connections {
 
 /// A weak handle for closing a connection from another task.
 #[derive(Debug, Clone)]
-pub struct Ender(Weak<Activity>);
+pub struct CloseHandle(Weak<Activity>);
 
-impl Ender {
+impl CloseHandle {
     /// Closes the connection, even if it has requests in progress.
     pub fn end(&self) {
         if let Some(activity) = self.0.upgrade() {
@@ -341,7 +341,7 @@ pub struct Connection {
     until: Pin<Box<Sleep>>,
     /// Whether a write is blocked.
     is_full: bool,
-    place: Place,
+    place: Slot,
 }
 
 /// The first byte of a TLS connection: the handshake record type.
@@ -357,8 +357,8 @@ impl Connection {
     }
 
     /// Returns a handle that can close this connection.
-    pub(super) fn ender(&self) -> Ender {
-        Ender(Arc::downgrade(&self.place.activity))
+    pub(super) fn close_handle(&self) -> CloseHandle {
+        CloseHandle(Arc::downgrade(&self.place.activity))
     }
 
     /// Releases the slot and returns the socket.
@@ -366,7 +366,7 @@ impl Connection {
         self.stream
     }
 
-    fn new(stream: TcpStream, place: Place) -> Self {
+    fn new(stream: TcpStream, place: Slot) -> Self {
         let until = Box::pin(tokio::time::sleep(FIRST_BYTES_TIMEOUT));
         Self { stream, first: 0, until, is_full: false, place }
     }
@@ -379,7 +379,7 @@ impl Connection {
         }
         if !self.is_full {
             self.is_full = true;
-            self.until.as_mut().reset(Instant::now() + TAKES_NOTHING_TIMEOUT);
+            self.until.as_mut().reset(Instant::now() + WRITE_STALL_TIMEOUT);
         }
         match self.until.as_mut().poll(context) {
             Poll::Ready(()) => {
@@ -394,8 +394,8 @@ impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
         let before = buffer.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
-        self.place.says(buffer.filled().len() - before);
-        if read.is_pending() && self.place.must_go(context) {
+        self.place.record_activity(buffer.filled().len() - before);
+        if read.is_pending() && self.place.poll_evicted(context) {
             return Poll::Ready(Err(Error::new(
                 ErrorKind::TimedOut,
                 "connection closed to free its slot, or because its credentials are no longer valid",
@@ -417,7 +417,7 @@ impl AsyncRead for Connection {
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.place.says(bytes.len());
+        self.place.record_activity(bytes.len());
         self.takes(written, context)
     }
 
@@ -427,7 +427,7 @@ impl AsyncWrite for Connection {
         slices: &[std::io::IoSlice<'_>],
     ) -> Poll<Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
-        self.place.says(slices.iter().map(|slice| slice.len()).sum());
+        self.place.record_activity(slices.iter().map(|slice| slice.len()).sum());
         self.takes(written, context)
     }
 
@@ -457,9 +457,13 @@ pub fn taken(connections: Connections, turned: impl Fn(TcpStream, String)) -> im
     futures::stream::unfold((connections, turned), async |(connections, turned)| {
         loop {
             match connections.accept().await {
-                Came::Taken(connection) => return Some((Ok(connection), (connections, turned))),
-                Came::Turned(stream, why) => turned(stream, why),
+                Accepted::Taken(connection) => return Some((Ok(connection), (connections, turned))),
+                Accepted::Turned(stream, why) => turned(stream, why),
             }
         }
     })
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{Accepted as Came, CloseHandle as Ender, MEMBER_SLOTS as OF_MEMBERS};

@@ -23,24 +23,29 @@ pub(super) enum Claim {
 /// The header is malformed or uses an unsupported scheme.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid Authorization header; use Basic with a user and password, or Bearer with a token")]
-pub(super) struct Unknown;
+pub(super) struct InvalidAuthorization;
 
 impl Claim {
     /// Reads the value of the header `Authorization`, if there is one.
     ///
     /// # Errors
     /// If the header has no valid Basic or Bearer credentials.
-    pub(super) fn of(header: Option<&[u8]>) -> Result<Self, Unknown> {
+    pub(super) fn of(header: Option<&[u8]>) -> Result<Self, InvalidAuthorization> {
         let Some(header) = header else { return Ok(Self::Nothing) };
-        let (scheme, said) = str::from_utf8(header).ok().and_then(|header| header.split_once(' ')).ok_or(Unknown)?;
+        let (scheme, said) =
+            str::from_utf8(header).ok().and_then(|header| header.split_once(' ')).ok_or(InvalidAuthorization)?;
         if scheme.eq_ignore_ascii_case("bearer") {
             return Ok(Self::Token(said.trim().to_owned()));
         }
         if !scheme.eq_ignore_ascii_case("basic") {
-            return Err(Unknown);
+            return Err(InvalidAuthorization);
         }
-        let text = BASE64.decode(said.trim()).ok().and_then(|bytes| String::from_utf8(bytes).ok()).ok_or(Unknown)?;
-        let (user, password) = text.split_once(':').ok_or(Unknown)?;
+        let text = BASE64
+            .decode(said.trim())
+            .ok()
+            .and_then(|bytes| String::from_utf8(bytes).ok())
+            .ok_or(InvalidAuthorization)?;
+        let (user, password) = text.split_once(':').ok_or(InvalidAuthorization)?;
         Ok(Self::Password(user.to_owned(), password.to_owned()))
     }
 }
@@ -60,7 +65,7 @@ mod tests {
         let unfilled = Claim::Password("Aladdin".into(), "open sesame".into());
         assert_eq!(claim("Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ"), Ok(unfilled));
         for wrong in ["", "Basic", "Basic ?", "Basic QQ==", "Digest a"] {
-            assert_eq!(claim(wrong), Err(Unknown), "{wrong:?}");
+            assert_eq!(claim(wrong), Err(InvalidAuthorization), "{wrong:?}");
         }
     }
 }

@@ -8,26 +8,26 @@ use unum_proto::model::Who;
 use unum_proto::pki::tls::Validity;
 use unum_raft::Group;
 
-use super::connections::Ender;
+use super::connections::CloseHandle;
 
 /// How often connections are checked for revoked certificates.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Tracks the certificates of open connections to enforce revocation. Clones share the list.
 #[derive(Debug, Clone, Default)]
 pub struct Revocations {
     /// `None` before bootstrap, when nothing can be revoked.
     group: Option<Group>,
-    shown: Arc<Mutex<Vec<Shown>>>,
+    shown: Arc<Mutex<Vec<TrackedCertificate>>>,
 }
 
 /// A certificate presented on a connection.
 #[derive(Debug)]
-struct Shown {
+struct TrackedCertificate {
     who: Who,
     made_at_us: i64,
     validity: Option<Validity>,
-    connection: Ender,
+    connection: CloseHandle,
 }
 
 impl Revocations {
@@ -36,17 +36,23 @@ impl Revocations {
         Self { group: Some(group), shown: Arc::default() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Shown>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<TrackedCertificate>> {
         self.shown.lock()
     }
 
     /// Returns false if the certificate is revoked. Otherwise tracks its connection for later revocation.
-    pub(super) fn believes(&self, who: &Who, made_at_us: i64, validity: Option<Validity>, connection: Ender) -> bool {
+    pub(super) fn check_and_track(
+        &self,
+        who: &Who,
+        made_at_us: i64,
+        validity: Option<Validity>,
+        connection: CloseHandle,
+    ) -> bool {
         let Some(group) = &self.group else { return true };
         if group.state_reader().newest().is_revoked(who, made_at_us) {
             return false;
         }
-        self.lock().push(Shown { who: who.clone(), made_at_us, validity, connection });
+        self.lock().push(TrackedCertificate { who: who.clone(), made_at_us, validity, connection });
         true
     }
 
@@ -54,7 +60,7 @@ impl Revocations {
     pub async fn run(self) {
         let Some(group) = &self.group else { return };
         loop {
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let state = group.state_reader().newest();
             self.lock().retain(|shown| {
                 let is_revoked = state.is_revoked(&shown.who, shown.made_at_us);

@@ -17,16 +17,16 @@ use tokio_util::either::Either;
 use tonic::transport::server::{Connected, TcpConnectInfo};
 use unum_common::log_throttle::LogThrottle;
 use unum_proto::model::{Principal, Who};
-use unum_proto::pki::tls::{Callers, Certificates, IdentityMap, Shown};
+use unum_proto::pki::tls::{Callers, Certificates, IdentityMap, PresentedCertificate};
 
 use super::connections::Connection;
 use super::revocations::Revocations;
 
 /// How long a connection with a revoked certificate stays open, so that the client can read the error.
-const REVOKED_STAYS: Duration = Duration::from_secs(5);
+const REVOKED_GRACE: Duration = Duration::from_secs(5);
 
 /// The TLS handshake timeout.
-const SHOWN_WITHIN: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A connection, encrypted or not.
 pub(super) type Stream = Either<Connection, Box<TlsStream<Connection>>>;
@@ -40,12 +40,12 @@ pub struct Secured {
 
 enum State {
     /// The TLS handshake is in progress, so no application data can pass.
-    Shows(Box<Shows>),
+    Shows(Box<PendingHandshake>),
     Open(Stream),
     Refused,
 }
 
-struct Shows {
+struct PendingHandshake {
     accept: Accept<Connection>,
     until: Pin<Box<Sleep>>,
     /// Maps the peer's certificate to an identity.
@@ -64,7 +64,7 @@ impl std::fmt::Debug for State {
 
 /// The issue time of the caller's certificate, in microseconds since the epoch.
 #[derive(Debug, Clone, Copy)]
-pub struct MadeAt(pub i64);
+pub struct IssuedAt(pub i64);
 
 /// Who is at the other end of a connection.
 #[derive(Debug, Clone)]
@@ -73,7 +73,7 @@ pub struct Caller {
     /// Set before the first request, unless the client authenticates by password.
     shown: Arc<OnceLock<Principal>>,
     /// The issue time of the client's certificate.
-    made_at: Arc<OnceLock<MadeAt>>,
+    made_at: Arc<OnceLock<IssuedAt>>,
     /// The kinds of caller allowed. The peer port admits only replicas.
     callers: Callers,
     revocations: Revocations,
@@ -81,7 +81,7 @@ pub struct Caller {
 
 impl Caller {
     /// Attaches the caller's address and principal to a request. A request without a principal is unauthenticated.
-    pub fn introduced<B>(mut request: Request<B>) -> Request<B> {
+    pub fn attach_caller<B>(mut request: Request<B>) -> Request<B> {
         let extensions = request.extensions_mut();
         if let Some(Self { at, shown, made_at, .. }) = extensions.remove::<Self>() {
             extensions.insert(at);
@@ -113,8 +113,8 @@ impl Secured {
             }
             Some(certificates) => match certificates.accept(callers, connection) {
                 Some(accept) => {
-                    let until = Box::pin(tokio::time::sleep(SHOWN_WITHIN));
-                    State::Shows(Box::new(Shows { accept, until, naming: certificates.naming() }))
+                    let until = Box::pin(tokio::time::sleep(HANDSHAKE_TIMEOUT));
+                    State::Shows(Box::new(PendingHandshake { accept, until, naming: certificates.naming() }))
                 }
                 // Not expected: a replica's certificates can always serve connections.
                 None => State::Refused,
@@ -126,7 +126,7 @@ impl Secured {
     /// Drives the handshake and returns the stream once it completes.
     fn open(&mut self, context: &mut Context<'_>) -> Poll<Result<Pin<&mut Stream>>> {
         if let State::Shows(shows) = &mut self.state {
-            let Shows { accept, until, naming } = shows.as_mut();
+            let PendingHandshake { accept, until, naming } = shows.as_mut();
             let shown = match Pin::new(accept).poll(context) {
                 Poll::Pending => {
                     ready!(until.as_mut().poll(context));
@@ -160,7 +160,7 @@ pub(super) async fn secure(
     let caller = Caller { at, shown: Arc::default(), made_at: Arc::default(), callers, revocations };
     let accept = certificates.accept_without_protocol(connection).ok_or(ErrorKind::NotConnected)?;
     let late = |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out");
-    let stream = tokio::time::timeout(SHOWN_WITHIN, accept).await.map_err(late)??;
+    let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, accept).await.map_err(late)??;
     caller.take(&stream, &certificates.naming())?;
     Ok((stream, caller.shown.get().cloned()))
 }
@@ -171,24 +171,25 @@ impl Caller {
         // Password clients present no certificate. On the peer port, the handshake has already rejected them.
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let shown = naming.shown(chain).map_err(|invalid| Error::other(invalid.to_string()))?;
-        let Some(Shown { who, made_at_us }) = shown.first().cloned() else { return Ok(()) };
+        let Some(PresentedCertificate { who, made_at_us }) = shown.first().cloned() else { return Ok(()) };
         let validity = naming.validity(chain).map_err(|invalid| Error::other(invalid.to_string()))?;
-        let believes =
-            |one: &Shown| self.revocations.believes(&one.who, one.made_at_us, validity, stream.get_ref().0.ender());
+        let believes = |one: &PresentedCertificate| {
+            self.revocations.check_and_track(&one.who, one.made_at_us, validity, stream.get_ref().0.close_handle())
+        };
         // Do not short-circuit: each certificate must be tracked for later revocation.
         let is_believed = !shown.iter().map(believes).collect::<Vec<_>>().contains(&false);
         if is_believed {
             // It is set once.
-            let _ = self.made_at.set(MadeAt(made_at_us));
+            let _ = self.made_at.set(IssuedAt(made_at_us));
             self.is(Principal::Known(who));
         } else if self.callers == Callers::Replicas {
             return Err(Error::other(format!("the certificate of {who} was revoked")));
         } else if !matches!(who, Who::User(_)) {
             // A revoked certificate leaves the client unauthenticated, which its requests report. Close the connection
             // soon, so that it reconnects with any renewed certificate. Users stay, since they may have a password.
-            let connection = stream.get_ref().0.ender();
+            let connection = stream.get_ref().0.close_handle();
             tokio::spawn(async move {
-                tokio::time::sleep(REVOKED_STAYS).await;
+                tokio::time::sleep(REVOKED_GRACE).await;
                 connection.end();
             });
         }
@@ -258,3 +259,7 @@ impl Connected for Secured {
         self.caller.clone()
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::IssuedAt as MadeAt;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use unum_proto::model::{QueryId, ReplicaId};
 use unum_raft::BarrierError;
 
-use crate::service::auth::principal::Ungranted;
-use crate::service::query_log::TooMany;
+use crate::service::auth::principal::AuthorizationError;
+use crate::service::query_log::AdmissionError;
 
 /// Why a query failed.
 #[derive(Debug, thiserror::Error)]
@@ -72,7 +72,7 @@ pub enum Error {
     },
     /// The limit on concurrent queries was reached.
     #[error(transparent)]
-    TooMany(#[from] TooMany),
+    TooMany(#[from] AdmissionError),
     /// The replica that runs the query to be killed did not answer.
     #[error("cannot kill query {query}: replica {replica} is unreachable: {why}")]
     KillFailed {
@@ -85,11 +85,11 @@ pub enum Error {
     },
 }
 
-impl From<Ungranted> for Error {
-    fn from(ungranted: Ungranted) -> Self {
+impl From<AuthorizationError> for Error {
+    fn from(ungranted: AuthorizationError) -> Self {
         match ungranted {
-            Ungranted::Denied(denied) => unum_sql::Error::from(denied).into(),
-            Ungranted::Unknown(why) => why.into(),
+            AuthorizationError::Denied(denied) => unum_sql::Error::from(denied).into(),
+            AuthorizationError::Unknown(why) => why.into(),
         }
     }
 }
@@ -112,7 +112,7 @@ impl Error {
 
     /// Adapts the error for a statement that may already have committed a change.
     #[must_use]
-    pub(crate) fn of_a_change(self) -> Self {
+    pub(crate) fn after_possible_commit(self) -> Self {
         match self {
             // These errors already state the outcome.
             Self::Sql(_)

@@ -59,14 +59,14 @@ pub struct Identity {
 
 /// A directory's file system identity, used to detect copies. It cannot detect a restored VM snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place {
+pub struct DirectoryId {
     /// The inode of the `LOCK` file.
     inode: u64,
     /// The creation time of `LOCK`, or 0 if unavailable. Needed because inodes are reused.
     made_ns: u64,
 }
 
-impl Place {
+impl DirectoryId {
     /// Encodes the value of the `PLACE` record.
     pub fn to_bytes(self) -> Vec<u8> {
         [self.inode, self.made_ns].map(u64::to_le_bytes).concat()
@@ -91,7 +91,7 @@ pub struct DataDir {
     path: PathBuf,
     store_key: Option<StoreKey>,
     identity: Option<Identity>,
-    place: Place,
+    place: DirectoryId,
     /// Held until the directory is closed.
     _lock: File,
 }
@@ -150,7 +150,7 @@ impl DataDir {
         let file = lock.metadata().map_err(|e| refused(path, format!("LOCK: {e}")))?;
         let made = file.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         let made_ns = made.map_or(0, |made| u64::try_from(made.as_nanos()).unwrap_or(0));
-        let place = Place { inode: file.ino(), made_ns };
+        let place = DirectoryId { inode: file.ino(), made_ns };
         Ok(Self { store, path: path.to_owned(), store_key, identity, place, _lock: lock })
     }
 
@@ -234,8 +234,8 @@ impl DataDir {
     }
 
     /// The directory's new file system identity if it is a copy, otherwise `None`.
-    pub fn copied_to(&self) -> Result<Option<Place>, Error> {
-        let kept = self.store.get(Tree::Meta, keys::PLACE)?.and_then(|bytes| Place::from_bytes(&bytes));
+    pub fn copied_to(&self) -> Result<Option<DirectoryId>, Error> {
+        let kept = self.store.get(Tree::Meta, keys::PLACE)?.and_then(|bytes| DirectoryId::from_bytes(&bytes));
         Ok(kept.is_some_and(|kept| !kept.is(self.place)).then_some(self.place))
     }
 

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use ring::aead::{Aad, LessSafeKey, NONCE_LEN, Nonce};
 use ring::rand::{Random, SystemRandom};
 
-use crate::engine::{Anew, Engine, Error, Pairs, Tree, Write};
+use crate::engine::{DefragStep, Engine, Error, Pairs, Tree, Write};
 use crate::store_key::StoreKey;
 
 const SALT_BYTES: usize = 16;
@@ -23,7 +23,7 @@ const TAG_BYTES: usize = 16;
 pub(crate) const ADDED_BYTES: usize = SALT_BYTES + NONCE_LEN + TAG_BYTES;
 
 /// The maximum number of values per derived key, which keeps a collision of random nonces negligibly likely.
-const VALUES_A_KEY: u32 = 1 << 30;
+const VALUES_PER_KEY_MAX: u32 = 1 << 30;
 
 /// The capacity of the cache of earlier keys. Each process start derives a new key.
 const KEYS_MAX: usize = 256;
@@ -72,7 +72,7 @@ impl<E: Engine> EncryptedEngine<E> {
 
     fn sealed(&self, tree: Tree, key: &[u8], mut value: Vec<u8>) -> Result<Vec<u8>, Error> {
         let mut with = self.current.load();
-        if with.used.fetch_add(1, Ordering::Relaxed) >= VALUES_A_KEY {
+        if with.used.fetch_add(1, Ordering::Relaxed) >= VALUES_PER_KEY_MAX {
             self.current.store(Arc::new(ValueKey::drawn(&self.store_key)));
             with = self.current.load();
         }
@@ -138,7 +138,7 @@ impl<E: Engine> Engine for EncryptedEngine<E> {
     }
 
     /// Copies the ciphertext without decrypting it.
-    fn write_anew(&self, bytes: usize) -> Result<Anew, Error> {
+    fn write_anew(&self, bytes: usize) -> Result<DefragStep, Error> {
         self.inner.write_anew(bytes)
     }
 

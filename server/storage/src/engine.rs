@@ -41,7 +41,7 @@ pub enum Error {
 
 /// The outcome of one defragmentation step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Anew {
+pub enum DefragStep {
     /// More data remains to be copied.
     GoesOn,
     /// The new store has replaced the old one.
@@ -70,8 +70,8 @@ pub trait Engine: Send + Sync + std::fmt::Debug + 'static {
     fn sync(&self) -> Result<(), Error>;
 
     /// Runs one defragmentation step, for engines that do not reclaim disk space: copies about `bytes` to a new store,
-    /// which replaces this one when complete. A failure while copying is reported as `Anew::GivenUp`, not as an error.
-    fn write_anew(&self, bytes: usize) -> Result<Anew, Error>;
+    /// which replaces this one when complete. A failure while copying is reported as `DefragStep::GivenUp`, not as an error.
+    fn write_anew(&self, bytes: usize) -> Result<DefragStep, Error>;
 
     /// The disk space in use.
     fn disk_bytes(&self) -> u64;

@@ -27,7 +27,7 @@ mod store_key;
 mod write_latency;
 
 pub use batch::Batch;
-pub use data_dir::{DataDir, Identity, Place, StoreId};
+pub use data_dir::{DataDir, DirectoryId, Identity, StoreId};
 pub use engine::{Engine, Error, Pairs, Tree};
 pub use high_water::peek as peek_high_water;
 pub use memory::MemoryEngine;
@@ -35,3 +35,7 @@ pub use store::{Durability, Store};
 pub use store_key::StoreKey;
 
 pub use self::sled::SledEngine;
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::DirectoryId as Place;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::engine::{Anew, Engine, Error, Pairs, Tree, Write};
+use crate::engine::{DefragStep, Engine, Error, Pairs, Tree, Write};
 
 /// Trees in memory. Nothing survives the process.
 #[derive(Debug, Default)]
@@ -51,8 +51,8 @@ impl Engine for MemoryEngine {
         Ok(())
     }
 
-    fn write_anew(&self, _bytes: usize) -> Result<Anew, Error> {
-        Ok(Anew::Done)
+    fn write_anew(&self, _bytes: usize) -> Result<DefragStep, Error> {
+        Ok(DefragStep::Done)
     }
 
     fn disk_bytes(&self) -> u64 {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::engine::{Anew, Engine, Error, Pairs, Tree};
+use crate::engine::{DefragStep, Engine, Error, Pairs, Tree};
 use crate::format::KnownFormat;
 use crate::record::PartSize;
 use crate::write_latency::WriteLatency;
@@ -34,13 +34,13 @@ const COPIED_BYTES: usize = 64 * 1024;
 const SLOW_ROUND: Duration = Duration::from_millis(500);
 
 /// Called on the writer thread when a write reaches the requested durability or fails. Must not block.
-type Done = Box<dyn FnOnce(Result<(), Error>) + Send>;
+type WriteCallback = Box<dyn FnOnce(Result<(), Error>) + Send>;
 
 struct Job {
     tree: Tree,
     batch: Batch,
     durability: Durability,
-    done: Done,
+    done: WriteCallback,
 }
 
 /// When a write is synced, and how it moves the high-water mark. The mark must never be ahead of the durable data, so
@@ -82,22 +82,22 @@ struct Shared {
 }
 
 impl Shared {
-    fn anew(&self) -> MutexGuard<'_, Vec<oneshot::Sender<bool>>> {
+    fn defrag_waiters(&self) -> MutexGuard<'_, Vec<oneshot::Sender<bool>>> {
         self.anew.lock()
     }
 
     /// Runs one defragmentation step if requested. Returns whether more steps are needed.
     fn write_anew(&self, engine: &dyn Engine, written: usize) -> Result<bool, Error> {
-        if self.anew().is_empty() {
+        if self.defrag_waiters().is_empty() {
             return Ok(false);
         }
         // Copy faster than new data arrives, or the copy would never finish.
         let is_done = match engine.write_anew(COPIED_BYTES.max(2 * written))? {
-            Anew::GoesOn => return Ok(true),
-            Anew::Done => true,
-            Anew::GivenUp => false,
+            DefragStep::GoesOn => return Ok(true),
+            DefragStep::Done => true,
+            DefragStep::GivenUp => false,
         };
-        for waits in self.anew().drain(..) {
+        for waits in self.defrag_waiters().drain(..) {
             // The caller may have been cancelled.
             let _ = waits.send(is_done);
         }
@@ -143,7 +143,7 @@ impl Store {
     /// Writes a batch and waits for the requested durability.
     pub async fn write_as(&self, tree: Tree, batch: Batch, durability: Durability) -> Result<(), Error> {
         let (done, answer) = oneshot::channel();
-        let done: Done = Box::new(move |result| {
+        let done: WriteCallback = Box::new(move |result| {
             // The caller may have been cancelled.
             let _ = done.send(result);
         });
@@ -152,7 +152,13 @@ impl Store {
     }
 
     /// Queues a write and calls `done` from the writer thread when it is durable.
-    pub async fn submit(&self, tree: Tree, batch: Batch, durability: Durability, done: Done) -> Result<(), Error> {
+    pub async fn submit(
+        &self,
+        tree: Tree,
+        batch: Batch,
+        durability: Durability,
+        done: WriteCallback,
+    ) -> Result<(), Error> {
         let jobs = self.writer.jobs.as_ref().ok_or_else(stopped)?;
         jobs.send(Job { tree, batch, durability, done }).await.map_err(|_| stopped())
     }
@@ -166,7 +172,7 @@ impl Store {
     /// Defragments the store to reclaim disk space, while writes continue. Returns false if the attempt was abandoned.
     pub async fn write_anew(&self) -> Result<bool, Error> {
         let (done, answer) = oneshot::channel();
-        self.writer.shared.anew().push(done);
+        self.writer.shared.defrag_waiters().push(done);
         // Wake the writer thread with an empty write.
         self.write(Tree::Meta, Batch::default()).await?;
         answer.await.map_err(|_| stopped())
@@ -179,7 +185,7 @@ impl Store {
 
     /// The duration of the longest group commit since the previous call, if there was one.
     pub fn longest_round(&self) -> Option<Duration> {
-        self.writer.shared.pace.look()
+        self.writer.shared.pace.take_longest()
     }
 
     /// Writes and syncs the high-water mark.
@@ -266,7 +272,7 @@ fn run(engine: &dyn Engine, mut jobs: mpsc::Receiver<Job>, shared: &Shared) {
         (written_bytes, unsynced_bytes) = (round.bytes, round.unsynced_bytes);
         if failed.is_some() {
             // Fail the callers waiting for defragmentation, which can no longer finish.
-            shared.anew().clear();
+            shared.defrag_waiters().clear();
         }
         shared.pace.end();
     }

@@ -69,9 +69,9 @@ fn refused(dir: &Path, why: &str) -> Error {
 }
 
 /// The wrapped data key, as stored in the directory.
-struct Kept(Vec<u8>);
+struct WrappedKey(Vec<u8>);
 
-impl Kept {
+impl WrappedKey {
     fn in_dir(dir: &Path) -> Result<Option<Self>, Error> {
         let path = dir.join(FILE);
         match fs::read(&path) {
@@ -116,7 +116,7 @@ impl StoreKey {
     ///
     /// If the key cannot be unwrapped, or `key_file` is given for an existing unencrypted store.
     pub fn to_use(dir: &Path, is_new: bool, key_file: Option<&Path>) -> Result<Option<Self>, Error> {
-        match (Kept::in_dir(dir)?, key_file) {
+        match (WrappedKey::in_dir(dir)?, key_file) {
             (None, Some(_)) if !is_new => Err(refused(
                 dir,
                 "it has no store-key file: either it was created without --key-file, or the file is lost and the data \
@@ -147,7 +147,7 @@ impl StoreKey {
     ///
     /// If the directory is encrypted and no key in `key_file` unwraps its key.
     pub fn to_read(dir: &Path, key_file: Option<&Path>) -> Result<Option<Self>, Error> {
-        Kept::in_dir(dir)?.map(|kept| kept.open(dir, key_file).map(|(key, ..)| key)).transpose()
+        WrappedKey::in_dir(dir)?.map(|kept| kept.open(dir, key_file).map(|(key, ..)| key)).transpose()
     }
 
     /// Wraps this key with the first of `keys` and atomically replaces the stored copy.

@@ -32,7 +32,7 @@ impl WriteLatency {
     }
 
     /// The longest group commit since the previous call, including one still in progress.
-    pub(crate) fn look(&self) -> Option<Duration> {
+    pub(crate) fn take_longest(&self) -> Option<Duration> {
         let ended = self.longest.swap(0, Ordering::Relaxed).checked_sub(1);
         let goes_on = match self.began.load(Ordering::Relaxed) {
             0 => None,
@@ -49,13 +49,13 @@ mod tests {
     #[test]
     fn round_is_reported_while_running_and_once_after_it_ends() {
         let pace = WriteLatency::new();
-        assert_eq!(pace.look(), None);
+        assert_eq!(pace.take_longest(), None);
         pace.begin();
         std::thread::sleep(Duration::from_millis(20));
-        let (first, second) = (pace.look().unwrap(), pace.look().unwrap());
+        let (first, second) = (pace.take_longest().unwrap(), pace.take_longest().unwrap());
         assert!(Duration::from_millis(19) <= first && first <= second);
         pace.end();
-        assert!(pace.look().unwrap() >= second);
-        assert_eq!(pace.look(), None);
+        assert!(pace.take_longest().unwrap() >= second);
+        assert_eq!(pace.take_longest(), None);
     }
 }

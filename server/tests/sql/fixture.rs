@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType};
 use tokio_util::sync::CancellationToken;
 use unum_catalog::rbac::{ActiveRoles, Rights};
-use unum_catalog::{Command, NodeStatus, Outcome, Silence, StampedPush, State};
+use unum_catalog::{Command, LivenessChange, NodeStatus, Outcome, StampedPush, State};
 use unum_client::Table;
 use unum_common::tunable::Tunable;
 use unum_proto::model::{
@@ -16,8 +16,8 @@ use unum_proto::model::{
 };
 use unum_server::service::builtin_tables::conformed;
 use unum_sql::{
-    Action, AlarmRow, Command as SqlCommand, Digest, Engine, Error, Limits, Live, QueryMemory, Read, Reader,
-    ReplicaRow, Request, RowStream, Rows, SYSTEM_TABLES, View, with_values,
+    Action, AlarmRow, Command as SqlCommand, Digest, Engine, Error, Limits, Live, QueryMemory, Read, ReadContext,
+    Reader, ReplicaRow, Request, RowStream, Rows, SYSTEM_TABLES, with_values,
 };
 
 use super::harness;
@@ -139,7 +139,7 @@ impl Fixture {
     /// Marks a node as down.
     pub(crate) fn silence(&mut self, node_type: &str, id: &str) {
         let node = NodeKey::parse(node_type, id).unwrap();
-        let silences = vec![Silence { node, epoch: EPOCH, sequence: 1, status: NodeStatus::Down }];
+        let silences = vec![LivenessChange { node, epoch: EPOCH, sequence: 1, status: NodeStatus::Down }];
         let mut state = State::clone(&self.state);
         state.apply(state.revision + 1, Command::Silences { at_us: EPOCH as i64 + 200_000_000, silences });
         self.state = Arc::new(state);
@@ -199,8 +199,8 @@ impl Fixture {
         Ok(Some(answer))
     }
 
-    pub(crate) fn view(&self) -> Arc<View> {
-        Arc::new(View {
+    pub(crate) fn view(&self) -> Arc<ReadContext> {
+        Arc::new(ReadContext {
             system_tables: SYSTEM_TABLES,
             state: Arc::clone(&self.state),
             own: NodeKey::parse("unum", "unum_1").unwrap(),

@@ -5,7 +5,7 @@ use unum_chaos_tests::harness::databases::{self, Database, Kind};
 use unum_chaos_tests::harness::host::skip;
 use unum_client::Program;
 use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, ConfigUpdate};
-use unum_client::sources::{self, Lasting, SourceSpec, Wanted};
+use unum_client::sources::{self, Persistence, SourceSpec, TableSelection};
 
 use super::{Monitor, node};
 
@@ -505,7 +505,8 @@ impl Subject {
         };
         let spec = SourceSpec { url: Some(url), ..SourceSpec::new(kind) };
         let source = sources::open(&spec, &Program::at(binary("unum")?)).unwrap();
-        let entries = source.read(&Wanted::of(kind, Some(&["config".into()])).unwrap()).await.unwrap().config.unwrap();
+        let entries =
+            source.read(&TableSelection::of(kind, Some(&["config".into()])).unwrap()).await.unwrap().config.unwrap();
         let entries: Vec<_> = entries.into_iter().filter(|entry| entry.value.is_some() && !entry.is_secret()).collect();
         let value = |entry: &ConfigEntry| entry.value.clone().unwrap();
 
@@ -530,7 +531,7 @@ impl Subject {
                         *canonical == value(entry) || (canonical == "\"\"" && value(entry).is_empty())
                     })
                 }
-                (ConfigOutcome::Rejected(_), dynamic) if result.settled.lasting == Lasting::OnlyInFile => !dynamic,
+                (ConfigOutcome::Rejected(_), dynamic) if result.settled.lasting == Persistence::OnlyInFile => !dynamic,
                 // The agent lists it as read-only, but early MySQL 8.0 releases can set it.
                 (ConfigOutcome::Applied, false) => entry.key == "ssl_fips_mode",
                 // The test starts PostgreSQL with `-F`.

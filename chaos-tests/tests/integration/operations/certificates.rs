@@ -5,9 +5,9 @@ use std::time::Duration;
 use unum_chaos_tests::harness::assert_unanswered;
 use unum_chaos_tests::harness::cluster::{Cluster, Setup, WAIT_TIMEOUT, binary, run, until};
 use unum_chaos_tests::harness::host::{skip, skip_unless};
-use unum_client::{Certificates, Client, Consistency, Error, Newcomer};
+use unum_client::{Certificates, Client, Consistency, Enrollee, Error};
 use unum_proto::model::Who;
-use unum_proto::pki::enrollment::Newcomers;
+use unum_proto::pki::enrollment::EnrollmentScope;
 
 use super::count;
 
@@ -86,9 +86,9 @@ async fn a_client_certificate_outside_its_validity_exits_with_4() -> anyhow::Res
 #[tokio::test(flavor = "multi_thread")]
 async fn revoking_the_signer_of_the_remaining_voters_needs_force() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(1).await?;
-    let token = cluster.client(1)?.create_enrolment_token(&Newcomers::Replica(2.into()), WAIT_TIMEOUT, 1).await?;
+    let token = cluster.client(1)?.create_enrolment_token(&EnrollmentScope::Replica(2.into()), WAIT_TIMEOUT, 1).await?;
     let (who, dir) = (Who::Replica(2.into()), authority.dir_of("replica/2"));
-    Newcomer { who, hosts: Vec::new(), dir, endpoints: cluster.endpoints(), timeout: WAIT_TIMEOUT }
+    Enrollee { who, hosts: Vec::new(), dir, endpoints: cluster.endpoints(), timeout: WAIT_TIMEOUT }
         .enroll(&token.parse()?)
         .await?;
     cluster.join(2)?;

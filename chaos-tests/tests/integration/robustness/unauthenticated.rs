@@ -10,7 +10,7 @@ use tonic::transport::Endpoint;
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Authority, Cluster, Setup, binary, run, until};
 use unum_chaos_tests::harness::host::skip;
-use unum_client::{Certificates, Change, Client, Error, Newcomers, NodeKey};
+use unum_client::{Certificates, Change, Client, EnrollmentScope, Error, NodeKey};
 use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire;
 use unum_proto::wire::config_client::ConfigClient;
@@ -160,7 +160,7 @@ async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
     assert_eq!(read_counter(&ann, "a").await?, 7);
 
     let node = NodeKey::parse("test", "a")?;
-    let of_type = Newcomers::OfType(node.node_type.clone());
+    let of_type = EnrollmentScope::OfType(node.node_type.clone());
     let change = async |change: Change| ann.change(change).await.map(drop);
     for (what, done) in [
         ("pushes in the name of a node", publisher(&ann, "a").push(counter(8)).await.map(drop)),
@@ -171,7 +171,7 @@ async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
         ("lets agents in", ann.create_enrolment_token(&of_type, REQUEST_TIMEOUT, 1).await.map(drop)),
         (
             "lets a replica in",
-            ann.create_enrolment_token(&Newcomers::Replica(4.into()), REQUEST_TIMEOUT, 1).await.map(drop),
+            ann.create_enrolment_token(&EnrollmentScope::Replica(4.into()), REQUEST_TIMEOUT, 1).await.map(drop),
         ),
         ("renews a node's certificate", ann.renew(&[4; 65]).await.map(drop)),
         ("sets a node's settings", ann.query("SET CONFIG ALL log.level = 'debug'").await.map(drop)),

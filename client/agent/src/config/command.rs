@@ -25,7 +25,7 @@ const PIPES_PAUSE: Duration = Duration::from_millis(100);
 const END_PAUSE: Duration = Duration::from_secs(1);
 
 /// Poll interval while waiting for that exit.
-const END_LOOK: Duration = Duration::from_millis(10);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs shell commands, at most one instance of each at a time. Clones share this limit.
 #[derive(Debug, Clone, Default)]
@@ -168,7 +168,7 @@ impl Group {
             if Instant::now() >= deadline {
                 return false;
             }
-            tokio::time::sleep(END_LOOK).await;
+            tokio::time::sleep(EXIT_POLL_INTERVAL).await;
         }
         true
     }

@@ -11,7 +11,7 @@ use unum_host::Program;
 use unum_sdk::config::config_table;
 use unum_sdk::{Client, Error, NodeDescription, NodeKey};
 
-use super::feed::{Feeder, News};
+use super::feed::{FeedUpdate, Feeder};
 use super::node_info::HostInfo;
 use super::push_loop::{Node, ttl_of};
 use super::settings::{self, Settings};
@@ -61,7 +61,7 @@ pub(super) async fn publish(
                 tables.extend(config_table(entries.clone()));
                 cluster.shared.set_config(number, entries).await;
             }
-            cluster.feeder.push(News { tables, ..News::default() }).await;
+            cluster.feeder.push(FeedUpdate { tables, ..FeedUpdate::default() }).await;
         }
     }
 }

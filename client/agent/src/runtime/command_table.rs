@@ -6,10 +6,10 @@ use clap::Args;
 use unum_host::Program;
 use unum_sdk::{Error, TableName};
 
-use super::feed::News;
+use super::feed::FeedUpdate;
 use super::push_loop::Node;
 use crate::sources;
-use crate::sources::{Kind, SourceSpec, Wanted};
+use crate::sources::{Kind, SourceSpec, TableSelection};
 
 /// The flags that define command tables.
 #[derive(Debug, Args)]
@@ -54,11 +54,12 @@ pub fn start(args: TablesArgs, program: &Program, node: &mut Node) -> Result<(),
             let mut rounds = feeder.rounds(spec.interval);
             loop {
                 rounds.next().await;
-                let news = match source.read(&Wanted::default()).await {
-                    Ok(reading) => News { tables: reading.tables, ..News::default() },
-                    Err(why) => {
-                        News { failed: vec![(name.to_string(), format!("--table command: {why}"))], ..News::default() }
-                    }
+                let news = match source.read(&TableSelection::default()).await {
+                    Ok(reading) => FeedUpdate { tables: reading.tables, ..FeedUpdate::default() },
+                    Err(why) => FeedUpdate {
+                        failed: vec![(name.to_string(), format!("--table command: {why}"))],
+                        ..FeedUpdate::default()
+                    },
                 };
                 rounds.push(news).await;
             }

@@ -16,7 +16,7 @@ use unum_sdk::config::{
 };
 use unum_sdk::{Error, TableSnapshot};
 
-use super::feed::{Feeder, News};
+use super::feed::{FeedUpdate, Feeder};
 use super::push_loop::Node;
 use crate::config::command::Commands;
 use crate::config::file::{Changed, ConfigFile, Format};
@@ -73,7 +73,7 @@ struct AgentConfig {
     source: Source,
     timeout: Duration,
     commands: Commands,
-    known: Known,
+    known: KnownEntries,
     /// The last acknowledged table snapshot.
     published: Option<TableSnapshot>,
     asked: PushRequests,
@@ -113,7 +113,7 @@ impl AgentConfig {
             Source::Command(_) => None,
         };
         let commands = Commands::default();
-        let known = Known::default();
+        let known = KnownEntries::default();
         let setter = Setter { commands: commands.clone(), file, hook: on_config, timeout, known: known.clone() };
         let apply = move |requests: Vec<ConfigRequest>| {
             let (setter, ask, keys) = (setter.clone(), ask.clone(), keys.clone());
@@ -139,12 +139,14 @@ impl AgentConfig {
             let name = || CONFIG_TABLE.to_owned();
             match self.news().await {
                 Ok(Some(table)) => {
-                    if rounds.push(News { tables: vec![table.clone()], ..News::default() }).await {
+                    if rounds.push(FeedUpdate { tables: vec![table.clone()], ..FeedUpdate::default() }).await {
                         self.published = Some(table);
                     }
                 }
-                Ok(None) => drop(rounds.push(News { unchanged: vec![name()], ..News::default() }).await),
-                Err(why) => drop(rounds.push(News { failed: vec![(name(), why)], ..News::default() }).await),
+                Ok(None) => drop(rounds.push(FeedUpdate { unchanged: vec![name()], ..FeedUpdate::default() }).await),
+                Err(why) => {
+                    drop(rounds.push(FeedUpdate { failed: vec![(name(), why)], ..FeedUpdate::default() }).await)
+                }
             }
             asked.into_iter().for_each(PushRequest::done);
         }
@@ -166,9 +168,9 @@ impl AgentConfig {
 
 /// The most recently read entries, by key.
 #[derive(Debug, Clone, Default)]
-struct Known(Arc<Mutex<BTreeMap<String, ConfigEntry>>>);
+struct KnownEntries(Arc<Mutex<BTreeMap<String, ConfigEntry>>>);
 
-impl Known {
+impl KnownEntries {
     async fn set(&self, entries: &[ConfigEntry]) {
         *self.0.lock().await = entries.iter().map(|entry| (entry.key.clone(), entry.clone())).collect();
     }
@@ -181,7 +183,7 @@ struct Setter {
     file: Option<Arc<Mutex<ConfigFile>>>,
     hook: Option<String>,
     timeout: Duration,
-    known: Known,
+    known: KnownEntries,
 }
 
 impl Setter {

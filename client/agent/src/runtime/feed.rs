@@ -22,7 +22,7 @@ const QUEUED_MAX: usize = 64;
 
 /// The result of one round of a feed.
 #[derive(Debug, Default)]
-pub struct News {
+pub struct FeedUpdate {
     /// Tables to push.
     pub tables: Vec<TableSnapshot>,
     /// Tables that cannot be read, and why.
@@ -57,21 +57,21 @@ pub struct Feeder {
 
 /// Asks all feeds of a node to read again at once.
 #[derive(Debug, Clone)]
-pub struct Again(watch::Sender<u64>);
+pub struct RefreshTrigger(watch::Sender<u64>);
 
 /// Creates the channel from the feeds to their node.
-pub(super) fn feeds(again: &Again) -> (Feeder, Deliveries) {
+pub(super) fn feeds(again: &RefreshTrigger) -> (Feeder, Deliveries) {
     let ((deliveries, queue), schedule) = (mpsc::channel(QUEUED_MAX), Schedule::default());
     (Feeder { deliveries, schedule: schedule.clone(), again: again.0.subscribe() }, Deliveries::new(queue, schedule))
 }
 
-impl Default for Again {
+impl Default for RefreshTrigger {
     fn default() -> Self {
         Self(watch::Sender::new(0))
     }
 }
 
-impl Again {
+impl RefreshTrigger {
     /// Triggers an immediate round in every feed.
     pub fn ask(&self) {
         self.0.send_modify(|times| *times += 1);
@@ -80,11 +80,11 @@ impl Again {
 
 impl Feeder {
     /// Pushes without waiting for other feeds. Returns whether the node's push attempt was acknowledged.
-    pub async fn push(&self, news: News) -> bool {
+    pub async fn push(&self, news: FeedUpdate) -> bool {
         self.deliver(news, None, Duration::ZERO).await
     }
 
-    async fn deliver(&self, news: News, due: Option<Due>, hold: Duration) -> bool {
+    async fn deliver(&self, news: FeedUpdate, due: Option<Due>, hold: Duration) -> bool {
         let (reply, outcome) = oneshot::channel();
         let delivery = Delivery { news, reply, due, ready_at: Instant::now(), hold };
         self.deliveries.send(delivery).await.is_ok() && outcome.await.unwrap_or(false)
@@ -136,7 +136,7 @@ impl Rounds {
     }
 
     /// Like [`Feeder::push`], but shares the push with the feeds whose rounds are at about the same time.
-    pub async fn push(&self, news: News) -> bool {
+    pub async fn push(&self, news: FeedUpdate) -> bool {
         let hold = HOLD_MAX.min(self.interval.period() / HOLDS_PER_INTERVAL);
         self.feeder.deliver(news, Some(self.due.clone()), hold).await
     }

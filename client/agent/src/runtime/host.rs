@@ -5,7 +5,7 @@ use std::time::Duration;
 use unum_host::collect::HostTables;
 use unum_sdk::NodeDescription;
 
-use super::feed::{Feeder, News};
+use super::feed::{FeedUpdate, Feeder};
 use super::node_info::Database;
 use super::push_loop::new_ip;
 
@@ -29,7 +29,7 @@ pub async fn feed(
                 let info = collected.tables.iter().position(|table| table.schema.name.as_str() == "node_info");
                 let mut news = match database.as_mut().zip(info) {
                     Some((database, at)) => database.node_info(&node, Some(&collected.tables.remove(at))).await,
-                    None => News::default(),
+                    None => FeedUpdate::default(),
                 };
                 news.tables.extend(collected.tables);
                 news.unread = Some(collected.unread);

@@ -17,7 +17,7 @@ use super::source::Numbered;
 use super::source_entry::SourceEntry;
 use crate::setup::remedies;
 use crate::sources;
-use crate::sources::Wanted;
+use crate::sources::TableSelection;
 use crate::sources::context::Context;
 
 /// Size limit for the agent's configuration file.
@@ -153,7 +153,7 @@ fn warn_of_readers(_path: &Path, _text: &[u8]) {}
 impl File {
     pub(crate) fn parse(text: &[u8]) -> Result<Self, String> {
         let text = std::str::from_utf8(text).map_err(|e| format!("the file is not UTF-8: {e}"))?;
-        let file: Self = toml::from_str(text).map_err(|e| mistake(text, &e))?;
+        let file: Self = toml::from_str(text).map_err(|e| describe_parse_error(text, &e))?;
         let mut keys = Vec::new();
         for node in &file.nodes {
             let key = node.key()?;
@@ -169,7 +169,7 @@ impl File {
 }
 
 /// Describes a parse error with its line number. Omits the line itself, which may contain a password.
-fn mistake(text: &str, error: &toml::de::Error) -> String {
+fn describe_parse_error(text: &str, error: &toml::de::Error) -> String {
     let at = error.span().map_or(0, |span| span.start.min(text.len()));
     let number = text.as_bytes()[..at].iter().filter(|byte| **byte == b'\n').count() + 1;
     let line = text.lines().nth(number - 1).unwrap_or_default();
@@ -232,7 +232,7 @@ impl NodeSpec {
                 let is_taken = is_shared || self.sources.iter().any(names_it);
                 spec.tables.is_none() && is_taken && !is_released
             };
-            let wanted = Wanted::of(spec.kind, spec.tables.as_deref()).map_err(told)?.without(yields);
+            let wanted = TableSelection::of(spec.kind, spec.tables.as_deref()).map_err(told)?.without(yields);
             let context = Context::new(spec, entry.options.clone());
             if context.is_requested(PLANS.name) && !(entry.options.plans && wanted.has(PLANS.name)) {
                 return Err(told(

@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 use unum_proto::model::Placement;
 use unum_sdk::TableSnapshot;
 
-use super::feed::News;
+use super::feed::FeedUpdate;
 
 /// The start of each feed's current or next round. `None` from its delivery until it waits for the next round.
 #[derive(Debug, Clone, Default)]
@@ -42,7 +42,7 @@ impl Due {
 /// A feed's result, queued for its node to push.
 #[derive(Debug)]
 pub(super) struct Delivery {
-    pub news: News,
+    pub news: FeedUpdate,
     /// Receives whether the push was acknowledged.
     pub reply: oneshot::Sender<bool>,
     pub due: Option<Due>,
@@ -66,7 +66,7 @@ impl Deliveries {
     }
 
     /// The content of the next push, and the feeds that await it. Merges up to `entries_max` tables and problems.
-    pub(super) async fn next(&mut self, entries_max: usize) -> Option<(News, Vec<oneshot::Sender<bool>>)> {
+    pub(super) async fn next(&mut self, entries_max: usize) -> Option<(FeedUpdate, Vec<oneshot::Sender<bool>>)> {
         let Delivery { mut news, reply, ready_at, hold, .. } = self.receive().await?;
         let (mut replies, mut deadline) = (vec![reply], ready_at + hold);
         while news.entries() < entries_max {
@@ -98,7 +98,7 @@ impl Deliveries {
     }
 }
 
-impl News {
+impl FeedUpdate {
     /// The tables and problems, which count toward a push's table limit.
     fn entries(&self) -> usize {
         let outages: usize = self.outages.iter().map(|(_, outages)| outages.len()).sum();
@@ -147,7 +147,7 @@ mod tests {
     fn channel() -> (Deliveries, impl Fn(Vec<TableSnapshot>, Option<Due>, Duration)) {
         let (sender, queue) = mpsc::channel(8);
         let deliver = move |tables, due, hold| {
-            let (news, reply) = (News { tables, ..News::default() }, oneshot::channel().0);
+            let (news, reply) = (FeedUpdate { tables, ..FeedUpdate::default() }, oneshot::channel().0);
             sender.try_send(Delivery { news, reply, due, ready_at: Instant::now(), hold }).unwrap();
         };
         (Deliveries::new(queue, Schedule::default()), deliver)

@@ -8,7 +8,7 @@ use unum_host::collect::{HostTables, info_of_program};
 use unum_proto::model::limits::DESCRIPTION_CHARS_MAX;
 use unum_sdk::{NodeDescription, NodeKey, TableSnapshot};
 
-use super::feed::{Feeder, News};
+use super::feed::{FeedUpdate, Feeder};
 use super::push_loop::new_ip;
 use super::source::Shared;
 use crate::sources::ProcessWatch;
@@ -65,17 +65,21 @@ pub struct Database {
 
 impl Database {
     /// The host's `node_info` with the database's version, start time and resource usage.
-    pub(super) async fn node_info(&mut self, node: &NodeDescription, host: Option<&TableSnapshot>) -> News {
+    pub(super) async fn node_info(&mut self, node: &NodeDescription, host: Option<&TableSnapshot>) -> FeedUpdate {
         let (reported, version) = self.shared.process().await;
         let version = version.map(|version| version.chars().take(DESCRIPTION_CHARS_MAX).collect::<String>());
         let described = NodeDescription { version: version.as_ref().unwrap_or(&node.version).clone(), ..node.clone() };
         let (facts, cpu) = self.process.look(reported).await;
         match info_of_program(&described, host, &facts, cpu) {
             // In `nodes`, a configured version takes precedence.
-            Ok(info) => {
-                News { tables: vec![info], version: version.filter(|_| node.version.is_empty()), ..News::default() }
+            Ok(info) => FeedUpdate {
+                tables: vec![info],
+                version: version.filter(|_| node.version.is_empty()),
+                ..FeedUpdate::default()
+            },
+            Err(error) => {
+                FeedUpdate { failed: vec![("node_info".to_owned(), error.to_string())], ..FeedUpdate::default() }
             }
-            Err(error) => News { failed: vec![("node_info".to_owned(), error.to_string())], ..News::default() },
         }
     }
 }

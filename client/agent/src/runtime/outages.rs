@@ -8,7 +8,7 @@ use unum_proto::schemas;
 use unum_sdk::Table;
 
 use super::feed::Outage;
-use crate::sources::{Kind, Reading, SourceSpec, Wanted};
+use crate::sources::{Kind, Reading, SourceSpec, TableSelection};
 
 /// Stands for the monitored program itself.
 const WHOLE_NODE: &str = "";
@@ -27,7 +27,7 @@ impl Outages {
     }
 
     /// Records a poll that failed entirely.
-    pub(super) fn failed(&mut self, spec: &SourceSpec, wanted: &Wanted, began: Instant) {
+    pub(super) fn failed(&mut self, spec: &SourceSpec, wanted: &TableSelection, began: Instant) {
         let mut tables: Vec<String> = match self.known.is_empty() {
             true => wanted
                 .names()
@@ -46,7 +46,7 @@ impl Outages {
     }
 
     /// Records a successful poll. Adds an empty table for each one that was never readable, so that queries of it warn.
-    pub(super) fn succeeded(&mut self, kind: Kind, wanted: &Wanted, reading: &mut Reading, began: Instant) {
+    pub(super) fn succeeded(&mut self, kind: Kind, wanted: &TableSelection, reading: &mut Reading, began: Instant) {
         let names = reading.tables.iter().map(|table| table.schema.name.as_str());
         let read: BTreeSet<String> = names
             .chain(reading.config.is_some().then_some(CONFIG_TABLE))

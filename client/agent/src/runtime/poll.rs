@@ -11,7 +11,7 @@ use unum_sdk::TableSnapshot;
 
 use super::source::Numbered;
 use crate::sources::context::Progress;
-use crate::sources::{Missing, Reading, URGENT, Wanted};
+use crate::sources::{Missing, Reading, TableSelection, URGENT};
 
 /// How often a running poll publishes its finished tables. A faster poll is a single push.
 const PART_INTERVAL: Duration = Duration::from_secs(1);
@@ -47,7 +47,7 @@ pub(super) async fn supervised<T>(source: &Numbered, call: impl Future<Output = 
 }
 
 /// Polls once. A timeout is a failure only if no table was read before it.
-pub(super) async fn run(source: &Numbered, wanted: &Wanted) -> Result<Poll, String> {
+pub(super) async fn run(source: &Numbered, wanted: &TableSelection) -> Result<Poll, String> {
     let (result, Progress { mut reading, begun }) =
         source.context.observe(wanted, supervised(source, source.source.read(wanted))).await;
     let mut interrupted_at = None;
@@ -81,7 +81,7 @@ pub(super) async fn run(source: &Numbered, wanted: &Wanted) -> Result<Poll, Stri
 /// Also returns the stored tables.
 pub(super) async fn run_publishing<F: Future<Output = bool>>(
     source: &Numbered,
-    wanted: &Wanted,
+    wanted: &TableSelection,
     mut publish: impl FnMut(Vec<TableSnapshot>) -> F,
 ) -> (Result<Poll, String>, Vec<TableSnapshot>) {
     let ended = CancellationToken::new();

@@ -13,7 +13,7 @@ use unum_proto::schemas::{current, statements_summary};
 use unum_sdk::config::Subscription;
 use unum_sdk::{Error, Publisher, TableName, TableRefusal, TableSnapshot};
 
-use super::feed::{Again, Feeder, News, Outage, feeds};
+use super::feed::{FeedUpdate, Feeder, Outage, RefreshTrigger, feeds};
 use super::merge::Deliveries;
 use crate::runtime::lease::{LIVE_TTL_MIN, release};
 
@@ -38,7 +38,7 @@ pub struct Node {
     /// The labels of the configuration, which override those that a source reports.
     configured_labels: BTreeMap<String, String>,
     feeder: Feeder,
-    again: Again,
+    again: RefreshTrigger,
     deliveries: Deliveries,
     /// The time of the last push whose data the server adjusted.
     adjusted_at: Option<Instant>,
@@ -59,11 +59,11 @@ type Deferred = Box<dyn FnOnce(&Publisher) -> BoxFuture<'static, ()> + Send>;
 impl Node {
     /// A node without feeds. With `follows_route`, its IP address follows the host's default route.
     pub fn new(publisher: Publisher, follows_route: bool) -> Self {
-        Self::with(publisher, follows_route, Again::default())
+        Self::with(publisher, follows_route, RefreshTrigger::default())
     }
 
     /// Creates a node whose feeds are refreshed through an existing `again` handle.
-    pub fn with(publisher: Publisher, follows_route: bool, again: Again) -> Self {
+    pub fn with(publisher: Publisher, follows_route: bool, again: RefreshTrigger) -> Self {
         let (feeder, deliveries) = feeds(&again);
         let (name, refused) = (Name::default(), Refused::default());
         let (subscribe, subscription) = (None, None);
@@ -102,7 +102,7 @@ impl Node {
     }
 
     /// A handle that makes the node's feeds read again immediately.
-    pub fn again(&self) -> Again {
+    pub fn again(&self) -> RefreshTrigger {
         self.again.clone()
     }
 
@@ -157,8 +157,8 @@ impl Node {
 
     /// Pushes once and returns whether the push was acknowledged. Retryable errors are logged and left for the feed to
     /// retry; others are returned.
-    async fn push(&mut self, news: News) -> Result<bool, Error> {
-        let News { mut tables, failed, unchanged, unread, outages, version } = news;
+    async fn push(&mut self, news: FeedUpdate) -> Result<bool, Error> {
+        let FeedUpdate { mut tables, failed, unchanged, unread, outages, version } = news;
         self.refused.outages.extend(outages);
         if let Some(version) = version {
             self.publisher.set_version(version);
@@ -184,13 +184,13 @@ impl Node {
         match self.publisher.push(tables).await {
             Ok(ack) => {
                 tracing::debug!(revision = ack.revision, duplicate = ack.duplicate, "pushed");
-                self.refused.heard(&names, &ack.refused);
+                self.refused.record_rejections(&names, &ack.refused);
                 if !ack.notes.is_empty() {
                     self.adjusted_at = Some(Instant::now());
                 }
                 Ok(true)
             }
-            Err(error) if may_be_better_later(&error) => {
+            Err(error) if is_transient(&error) => {
                 tracing::warn!(%error, "push failed; retrying at the next interval");
                 Ok(false)
             }
@@ -221,7 +221,7 @@ pub fn new_ip(before: &str) -> Option<String> {
     (now != before && !ip.is_loopback()).then_some(now)
 }
 
-fn may_be_better_later(error: &Error) -> bool {
+fn is_transient(error: &Error) -> bool {
     matches!(error, Error::Unreachable { .. } | Error::Deadline { .. } | Error::OutcomeUnknown { .. })
 }
 
@@ -254,7 +254,7 @@ impl Name {
                 self.told = message;
             }
             Err(Error::NameHeld(_)) => {}
-            Err(error) if may_be_better_later(&error) => {
+            Err(error) if is_transient(&error) => {
                 tracing::warn!(%error, "registration failed; retrying at the next interval");
             }
             Err(error) => return Err(error),
@@ -288,7 +288,7 @@ impl Refused {
     }
 
     /// Records which of the pushed `tables` were rejected, and clears the others.
-    fn heard(&mut self, tables: &[TableName], refused: &[TableRefusal]) {
+    fn record_rejections(&mut self, tables: &[TableName], refused: &[TableRefusal]) {
         for table in tables.iter().map(TableName::as_str) {
             match refused.iter().find(|refusal| refusal.table == table) {
                 Some(refusal) => self.add(table, &refusal.why),

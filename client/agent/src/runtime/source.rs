@@ -14,7 +14,7 @@ use unum_proto::schemas;
 use unum_sdk::config::{ConfigEntry, config_table};
 use unum_sdk::{NodeKey, Table, TableSnapshot, Value};
 
-use super::feed::{Feeder, News};
+use super::feed::{FeedUpdate, Feeder};
 use super::lifecycle::Lifecycle;
 use super::masked_settings::MaskedSettings;
 use super::outages::Outages;
@@ -22,7 +22,7 @@ use super::poll::{self, Poll, supervised};
 use crate::setup::remedies;
 use crate::sources::context::Context;
 use crate::sources::{
-    Cluster, Kind, Missing, ProcessFacts, Reading, SAMPLE_INTERVAL, Source, SourceSpec, Wanted, now_us,
+    Cluster, Kind, Missing, ProcessFacts, Reading, SAMPLE_INTERVAL, Source, SourceSpec, TableSelection, now_us,
 };
 
 /// Maximum backoff before a failing source is retried.
@@ -150,7 +150,7 @@ pub(crate) struct Numbered {
     pub name: String,
     pub spec: SourceSpec,
     pub source: Arc<dyn Source>,
-    pub wanted: Wanted,
+    pub wanted: TableSelection,
     pub context: Context,
     pub program: Program,
     pub(super) mask_settings: MaskedSettings,
@@ -167,7 +167,7 @@ impl Numbered {
 pub(super) type Clusters = tokio::sync::mpsc::Sender<(usize, Option<Cluster>)>;
 
 /// Reads a source outside its regular polls. A timeout or panic is a failure; the next poll uses a new connection.
-pub(super) async fn read(source: &Numbered, wanted: &Wanted) -> Result<Reading, String> {
+pub(super) async fn read(source: &Numbered, wanted: &TableSelection) -> Result<Reading, String> {
     let mut reading = supervised(source, source.source.read(wanted)).await.map_err(|abort| abort.to_string())??;
     source.mask_settings.apply(&mut reading);
     Ok(reading)
@@ -213,10 +213,10 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
         paused_at.retain(|_, at| at.elapsed() < SLOW_TABLE_PAUSE);
         let mut wanted = source.wanted.due(&read_at).without(|table| paused_at.contains_key(table));
         let began = Instant::now();
-        let publish = |tables| feeder.push(News { tables, ..News::default() });
+        let publish = |tables| feeder.push(FeedUpdate { tables, ..FeedUpdate::default() });
         let (read, published) = poll::run_publishing(&source, &wanted, publish).await;
         state.duration = began.elapsed();
-        let mut news = News::default();
+        let mut news = FeedUpdate::default();
         let pause = match read {
             Ok(Poll { mut reading, interrupted_at, slow }) => {
                 paused_at.extend(slow.into_iter().map(|table| (table, began)));
@@ -278,7 +278,12 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
 }
 
 /// Reports the tables whose stored rows an interrupted poll left behind. Returns the tables whose state is now known.
-fn report_unreached(wanted: Wanted, interrupted_at: &str, outages: &Outages, reading: &mut Reading) -> Wanted {
+fn report_unreached(
+    wanted: TableSelection,
+    interrupted_at: &str,
+    outages: &Outages,
+    reading: &mut Reading,
+) -> TableSelection {
     for table in wanted.names() {
         if outages.was_read(table) && !reading.has(table) && !reading.lacks(table) {
             reading.missing.push(Missing::new(table, format!("skipped after {interrupted_at} timed out"), ""));
@@ -289,7 +294,7 @@ fn report_unreached(wanted: Wanted, interrupted_at: &str, outages: &Outages, rea
 
 /// Updates the shared state from a reading and forwards its cluster-wide data. Returns the node's own tables.
 async fn take(
-    (source, wanted): (&Numbered, &Wanted),
+    (source, wanted): (&Numbered, &TableSelection),
     shared: &Shared,
     state: &mut State,
     reading: Reading,

@@ -12,7 +12,7 @@ use unum_proto::schemas::processlist;
 
 use super::masked_settings::MaskedSettings;
 use crate::sources::context::Options;
-use crate::sources::{SourceSpec, Wanted};
+use crate::sources::{SourceSpec, TableSelection};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SourceEntry {
@@ -26,7 +26,8 @@ pub(crate) struct SourceEntry {
 impl SourceEntry {
     /// Whether the source publishes `processlist`.
     pub(super) fn has_sessions(&self) -> bool {
-        Wanted::of(self.spec.kind, self.spec.tables.as_deref()).is_ok_and(|wanted| wanted.has(processlist::TABLE.name))
+        TableSelection::of(self.spec.kind, self.spec.tables.as_deref())
+            .is_ok_and(|wanted| wanted.has(processlist::TABLE.name))
     }
 }
 

@@ -17,7 +17,7 @@ use unum_sdk::{Client, Error, NodeDescription, NodeKey};
 
 use super::cluster::{self, Common};
 use super::discovery::Discoveries;
-use super::feed::Again;
+use super::feed::RefreshTrigger;
 use super::manifest::{File, Manifest, NodeSpec, interval};
 use super::push_loop::{Node, ttl_of};
 use super::settings::{self, Settings};
@@ -36,7 +36,7 @@ const RESTART_PAUSE: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 struct Running {
     spec: NodeSpec,
-    again: Again,
+    again: RefreshTrigger,
     end: CancellationToken,
     task: JoinHandle<()>,
 }
@@ -86,7 +86,7 @@ pub async fn run(
                 known = contents.stamp;
                 match File::parse(&contents.bytes) {
                     // An editor or a full disk may have truncated it.
-                    Ok(_) if contents.bytes.is_empty() => tell(Err("the file is empty".into()), &path),
+                    Ok(_) if contents.bytes.is_empty() => log_failure(Err("the file is empty".into()), &path),
                     Ok(changed) => {
                         if changed.endpoints != file.endpoints
                             || changed.state_dir != file.state_dir
@@ -97,9 +97,9 @@ pub async fn run(
                             );
                         }
                         let result = apply(&discoveries.nodes(&changed.nodes), &common, &mut nodes).await;
-                        tell(result.map(|()| declared = changed.nodes), &path);
+                        log_failure(result.map(|()| declared = changed.nodes), &path);
                     }
-                    Err(why) => tell(Err(why), &path),
+                    Err(why) => log_failure(Err(why), &path),
                 }
             }
             Ok(None) => {}
@@ -111,7 +111,7 @@ pub async fn run(
         discoveries.supervise(&declared);
         let wanted = discoveries.nodes(&declared);
         if wanted != applied {
-            tell(apply(&wanted, &common, &mut nodes).await.map(|()| applied = wanted), &path);
+            log_failure(apply(&wanted, &common, &mut nodes).await.map(|()| applied = wanted), &path);
         }
         if is_asked {
             tracing::info!("received SIGHUP; reloading");
@@ -130,7 +130,7 @@ pub async fn run(
     Ok(())
 }
 
-fn tell(applied: Result<(), String>, path: &Path) {
+fn log_failure(applied: Result<(), String>, path: &Path) {
     if let Err(why) = applied {
         tracing::error!(file = %path.display(), why, "invalid configuration file; keeping the current configuration");
     }
@@ -156,7 +156,7 @@ async fn apply(specs: &[NodeSpec], common: &Common, nodes: &mut BTreeMap<NodeKey
     }
     for (key, (spec, sources)) in wanted {
         if let Some(sources) = sources {
-            let again = Again::default();
+            let again = RefreshTrigger::default();
             let end = CancellationToken::new();
             let task = tokio::spawn(keep_running(spec.clone(), sources, common.clone(), again.clone(), end.clone()));
             nodes.insert(key, Running { spec, again, end, task });
@@ -166,7 +166,13 @@ async fn apply(specs: &[NodeSpec], common: &Common, nodes: &mut BTreeMap<NodeKey
 }
 
 /// Publishes a node until `end` is cancelled. Logs failures and restarts the node, without affecting other nodes.
-async fn keep_running(spec: NodeSpec, sources: Vec<Numbered>, common: Common, again: Again, end: CancellationToken) {
+async fn keep_running(
+    spec: NodeSpec,
+    sources: Vec<Numbered>,
+    common: Common,
+    again: RefreshTrigger,
+    end: CancellationToken,
+) {
     while !end.is_cancelled() {
         let ended = match begin(&spec, &sources, &common, &again) {
             Ok(node) => node.run(end.cancelled()).await,
@@ -182,7 +188,7 @@ async fn keep_running(spec: NodeSpec, sources: Vec<Numbered>, common: Common, ag
     }
 }
 
-fn begin(spec: &NodeSpec, sources: &[Numbered], common: &Common, again: &Again) -> Result<Node, Error> {
+fn begin(spec: &NodeSpec, sources: &[Numbered], common: &Common, again: &RefreshTrigger) -> Result<Node, Error> {
     let mut described = NodeDescription::new(spec.key().map_err(Error::Refused)?);
     described.ip = spec.ip.clone().unwrap_or_else(|| host_ip().to_string());
     described.version = spec.version.clone().unwrap_or_default();

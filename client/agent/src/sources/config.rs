@@ -5,29 +5,29 @@ use unum_proto::model::config::parse_boolean;
 use unum_proto::model::{ConfigOutcome, ConfigType, ReportDetails};
 use unum_sdk::config::{ConfigEntry, ConfigRequest};
 
-use super::source::{Lasting, Settled, Source};
+use super::source::{Persistence, SetOutcome, Source};
 
 /// The result of [`Source::update`] for one setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Updated {
     /// The outcome, and whether it survives a restart.
-    pub settled: Settled,
+    pub settled: SetOutcome,
     /// Further results. The canonical value is also the one to write to the source's configuration file.
     pub details: ReportDetails,
     /// False if the server would refuse to start with this setting in its configuration file.
     pub is_startup_option: bool,
 }
 
-impl<T: Into<Settled>> From<T> for Updated {
+impl<T: Into<SetOutcome>> From<T> for Updated {
     fn from(settled: T) -> Self {
         Self { settled: settled.into(), details: ReportDetails::default(), is_startup_option: true }
     }
 }
 
 impl Updated {
-    pub(super) fn new(outcome: ConfigOutcome, lasting: Lasting, canonical: Option<String>) -> Self {
-        let mut updated = Self::from(Settled { outcome, lasting });
+    pub(super) fn new(outcome: ConfigOutcome, lasting: Persistence, canonical: Option<String>) -> Self {
+        let mut updated = Self::from(SetOutcome { outcome, lasting });
         updated.details.canonical = canonical;
         updated
     }
@@ -39,7 +39,7 @@ impl Updated {
     /// A setting that the server refused with `why` because it reads it only at startup.
     pub(super) fn only_in_file(why: &str, canonical: String) -> Self {
         let why = format!("{why}; to change it in the server's configuration file, set config_file for this source");
-        Self::new(ConfigOutcome::Rejected(why), Lasting::OnlyInFile, Some(canonical))
+        Self::new(ConfigOutcome::Rejected(why), Persistence::OnlyInFile, Some(canonical))
     }
 
     /// Adds the warning for a restart-only value that could not be checked.
@@ -52,7 +52,7 @@ impl Updated {
 }
 
 /// [`Source::set`] for a source that implements [`Source::update`].
-pub(super) async fn set_by_update(source: &impl Source, requests: &[ConfigRequest]) -> Vec<Settled> {
+pub(super) async fn set_by_update(source: &impl Source, requests: &[ConfigRequest]) -> Vec<SetOutcome> {
     let updates: Vec<_> = requests.iter().cloned().map(Into::into).collect();
     source.update(&updates).await.into_iter().map(|updated| updated.settled).collect()
 }

@@ -12,7 +12,7 @@ use unum_proto::schemas::evidence::{ERRORS, EVENTS, LOG, PLANS};
 
 use super::evidence::{Event, Evidence, LogEntry, Plan};
 use super::logs::{LogFile, LogFormat, Record};
-use super::source::{Missing, Reading, Wanted};
+use super::source::{Missing, Reading, TableSelection};
 use super::spec::SourceSpec;
 
 /// The source options that the released [`SourceSpec`] cannot hold.
@@ -160,7 +160,7 @@ impl Context {
 /// The side of the runtime.
 impl Context {
     /// Runs a poll and collects its progress. Other reads of the source, as for `SET CONFIG`, keep their tables.
-    pub(crate) async fn observe<T>(&self, wanted: &Wanted, poll: impl Future<Output = T>) -> (T, Progress) {
+    pub(crate) async fn observe<T>(&self, wanted: &TableSelection, poll: impl Future<Output = T>) -> (T, Progress) {
         self.state().unavailable.retain(|table, _| !wanted.has(table));
         let result = OBSERVED.scope((), poll).await;
         (result, std::mem::take(&mut self.state().progress))
@@ -180,7 +180,7 @@ impl Context {
     pub(crate) async fn add_evidence(
         &self,
         program: &Program,
-        wanted: &Wanted,
+        wanted: &TableSelection,
         is_complete: bool,
         reading: &mut Reading,
     ) {

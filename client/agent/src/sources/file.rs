@@ -10,7 +10,7 @@ use unum_proto::model::{TableSchema, TableSnapshot};
 use unum_sdk::Table;
 use unum_sdk::config::ConfigRequest;
 
-use super::source::{Reading, Settled, Source, Wanted};
+use super::source::{Reading, SetOutcome, Source, TableSelection};
 use super::spec::{Kind, SourceSpec};
 use crate::config::command::Commands;
 use crate::parsers::{Options, ParseError, Reading as TextReading};
@@ -20,7 +20,7 @@ const TEXT_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// A source that parses one table from a file or a command's output.
 #[derive(Debug)]
-pub(super) struct Printed {
+pub(super) struct TextSource {
     table: String,
     reading: TextReading,
     from: From,
@@ -44,7 +44,7 @@ struct File {
     last: Option<(unum_host::Stamp, Option<TableSnapshot>)>,
 }
 
-impl Printed {
+impl TextSource {
     pub(super) fn new(spec: &SourceSpec, program: &Program) -> Result<Self, String> {
         let kind = spec.kind;
         let table =
@@ -139,14 +139,14 @@ fn topic(message: &str) -> String {
 }
 
 #[async_trait]
-impl Source for Printed {
-    async fn read(&self, _wanted: &Wanted) -> Result<Reading, String> {
+impl Source for TextSource {
+    async fn read(&self, _wanted: &TableSelection) -> Result<Reading, String> {
         // A command's error output may contain secrets.
         let table = self.table().await.map_err(|why| redacted(&why, []))?;
         Ok(Reading { tables: table.into_iter().collect(), ..Reading::default() })
     }
 
-    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
-        Settled::rejected("command and file sources have no settings", requests.len())
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<SetOutcome> {
+        SetOutcome::rejected("command and file sources have no settings", requests.len())
     }
 }

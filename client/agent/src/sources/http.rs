@@ -18,13 +18,13 @@ use super::spec::{Secret, SourceSpec};
 use super::tls;
 
 /// Response size limit: several times the metrics of a large TiKV.
-const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Each request gets this fraction of the source's timeout, so that a hung one leaves time for the others.
 const PARTS: u64 = 3;
 
 /// How much of a response body is quoted in an error.
-const TOLD_CHARS_MAX: usize = 200;
+const EXCERPT_CHARS_MAX: usize = 200;
 
 /// An HTTP client for one source.
 #[derive(Debug)]
@@ -64,20 +64,20 @@ impl Answer {
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, String> {
         self.ok()?;
         serde_json::from_slice(&self.body)
-            .map_err(|e| format!("response is not the expected JSON: {e}: {}", self.told()))
+            .map_err(|e| format!("response is not the expected JSON: {e}: {}", self.excerpt()))
     }
 
     pub(super) fn ok(&self) -> Result<(), String> {
         match self.status {
             200..300 => Ok(()),
             status if self.body.is_empty() => Err(format!("status {status}")),
-            status => Err(format!("status {status}: {}", self.told())),
+            status => Err(format!("status {status}: {}", self.excerpt())),
         }
     }
 
     /// The start of the body, for error messages.
-    pub(super) fn told(&self) -> String {
-        String::from_utf8_lossy(&self.body).trim().chars().filter(|c| !c.is_control()).take(TOLD_CHARS_MAX).collect()
+    pub(super) fn excerpt(&self) -> String {
+        String::from_utf8_lossy(&self.body).trim().chars().filter(|c| !c.is_control()).take(EXCERPT_CHARS_MAX).collect()
     }
 }
 
@@ -154,7 +154,7 @@ impl Http {
     async fn exchange(&self, method: Method, path: &str, body: String) -> Result<Answer, String> {
         let told = |why: &dyn std::fmt::Display| format!("{method} {path}: {why}");
         let bare = self.host.trim_matches(['[', ']']);
-        let stream = TcpStream::connect((bare, self.port)).await.map_err(|e| told(&e))?;
+        let stream = TcpStream::connect((bare, self.port)).await.map_err(|e| excerpt(&e))?;
         let mut request = Request::builder().method(&method).uri(path);
         if let Some(flag) = self.flag {
             request = request.header(flag, "true");
@@ -172,17 +172,17 @@ impl Http {
             .header(header::CONTENT_TYPE, "application/json")
             .header(header::CONNECTION, "close")
             .body(Full::new(Bytes::from(body)))
-            .map_err(|e| told(&e))?;
+            .map_err(|e| excerpt(&e))?;
         let answer = match &self.tls {
             None => exchange(TokioIo::new(stream), request).await,
             Some(TlsClient(config)) => {
-                let name = ServerName::try_from(bare.to_owned()).map_err(|e| told(&e))?;
+                let name = ServerName::try_from(bare.to_owned()).map_err(|e| excerpt(&e))?;
                 let stream =
-                    TlsConnector::from(Arc::clone(config)).connect(name, stream).await.map_err(|e| told(&e))?;
+                    TlsConnector::from(Arc::clone(config)).connect(name, stream).await.map_err(|e| excerpt(&e))?;
                 exchange(TokioIo::new(stream), request).await
             }
         };
-        answer.map_err(|why| told(&why))
+        answer.map_err(|why| excerpt(&why))
     }
 }
 
@@ -200,10 +200,10 @@ where
     // Following it would send the credentials to an address that was not configured.
     if let Some(location) = answer.headers().get(header::LOCATION).filter(|_| answer.status().is_redirection()) {
         let location = String::from_utf8_lossy(location.as_bytes());
-        let target: String = location.chars().take_while(|c| *c != '?').take(TOLD_CHARS_MAX).collect();
+        let target: String = location.chars().take_while(|c| *c != '?').take(EXCERPT_CHARS_MAX).collect();
         return Err(format!("status {status}: redirected to {target}; use that address as the url"));
     }
-    let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX)
+    let body = Limited::new(answer.into_body(), RESPONSE_BYTES_MAX)
         .collect()
         .await
         .map_err(|e| format!("cannot read the response: {e}"))?;

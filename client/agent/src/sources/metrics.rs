@@ -6,7 +6,7 @@ use unum_proto::schemas;
 
 use super::http::Answer;
 use super::rows::Rows;
-use super::source::{Missing, Reading, Wanted};
+use super::source::{Missing, Reading, TableSelection};
 use super::spec::SourceSpec;
 use crate::parsers::{Format, Reading as TextReading};
 
@@ -58,7 +58,7 @@ pub(crate) fn matches(pattern: &str, name: &str) -> bool {
 }
 
 /// Prefixes of the metrics that are always parsed, regardless of the filter.
-const OF_PROCESS: [&str; 4] = ["process_", "go_memstats_heap_inuse_bytes", "go_threads", "tikv_server_info"];
+const PROCESS_PREFIXES: [&str; 4] = ["process_", "go_memstats_heap_inuse_bytes", "go_threads", "tikv_server_info"];
 
 /// Drops unwanted lines before parsing, because a scrape can have tens of thousands. Also returns the number of samples
 /// over the row limit.
@@ -72,7 +72,7 @@ fn thinned(text: &[u8], filter: &Filter) -> (String, usize) {
             continue;
         }
         let name = described.unwrap_or(line).split(['{', ' ', '\t']).next().unwrap_or_default();
-        let is_of_process = OF_PROCESS.iter().any(|known| name.starts_with(known));
+        let is_of_process = PROCESS_PREFIXES.iter().any(|known| name.starts_with(known));
         // Keep all `# TYPE` lines, because a histogram's name is only a prefix of its samples' names.
         let is_taken = described.is_some() || filter.takes(name);
         if described.is_none() && is_taken {
@@ -153,7 +153,7 @@ impl Page {
     }
 
     /// Adds the process data to `reading`, and the `metrics` table if it is wanted.
-    pub(super) fn add_to(self, reading: &mut Reading, filter: &Filter, wanted: &Wanted) {
+    pub(super) fn add_to(self, reading: &mut Reading, filter: &Filter, wanted: &TableSelection) {
         reading.process = self.process();
         if wanted.has("metrics") {
             let (table, missing) = self.table(filter);

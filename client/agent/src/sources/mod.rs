@@ -49,7 +49,7 @@ pub(crate) use self::redis::is_read_at_startup_only as is_redis_startup_setting;
 pub(crate) use self::rows::now_us;
 pub(crate) use self::samples::SAMPLE_INTERVAL;
 pub(crate) use self::source::URGENT;
-pub use self::source::{Cluster, Lasting, Missing, Reading, Settled, Source, Wanted};
+pub use self::source::{Cluster, Missing, Persistence, Reading, SetOutcome, Source, TableSelection};
 pub use self::spec::{Kind, Secret, SourceSpec, Tls, duration};
 pub(crate) use self::tidb::labels as tidb_labels;
 
@@ -72,6 +72,10 @@ pub(crate) fn open_with(spec: &SourceSpec, program: &Program, context: Context) 
         Kind::Pd => Box::new(pd::Pd::new(spec, context)?),
         Kind::Tikv => Box::new(tikv::Tikv::new(spec, context)?),
         Kind::Prometheus => Box::new(prometheus::Prometheus::new(spec)?),
-        Kind::Command | Kind::File => Box::new(file::Printed::new(spec, program)?),
+        Kind::Command | Kind::File => Box::new(file::TextSource::new(spec, program)?),
     })
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{Persistence as Lasting, SetOutcome as Settled, TableSelection as Wanted};

@@ -21,7 +21,7 @@ use super::context::Context;
 use super::http::Http;
 use super::metrics::{Filter, Page};
 use super::rows::{Rows, of_json};
-use super::source::{Cluster, Missing, Reading, Settled, Source, Wanted};
+use super::source::{Cluster, Missing, Reading, SetOutcome, Source, TableSelection};
 use super::spec::SourceSpec;
 use super::unified_log::ServerLog;
 
@@ -121,7 +121,7 @@ impl Pd {
     /// leadership changes during the read.
     async fn cluster(
         &self,
-        wanted: &Wanted,
+        wanted: &TableSelection,
         name: &str,
         config: Option<Vec<ConfigEntry>>,
     ) -> Result<(Option<Cluster>, Vec<Missing>), String> {
@@ -165,7 +165,7 @@ impl Pd {
 
 #[async_trait]
 impl Source for Pd {
-    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
         let status: Status = self.own.get("/pd/api/v1/status").await?.json()?;
         let mut reading = Reading { version: Some(status.version), ..Reading::default() };
         match Page::of(self.http.get("/metrics").await, &self.filter).await {
@@ -211,17 +211,17 @@ impl Source for Pd {
         Ok(reading)
     }
 
-    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<SetOutcome> {
         // A follower would silently forward the change to the leader.
         let leader = match self.members().await {
             Ok(members) => members.leader.map(|leader| leader.name),
-            Err(why) => return Settled::failed(&why, requests.len()),
+            Err(why) => return SetOutcome::failed(&why, requests.len()),
         };
         if leader.is_none() || leader != *self.name.lock().await {
             let leader = leader.unwrap_or_else(|| "none".to_owned());
             let why =
                 format!("this PD member is not the leader (current leader: {leader}); apply the change to the leader");
-            return Settled::rejected(&why, requests.len());
+            return SetOutcome::rejected(&why, requests.len());
         }
         let mut outcomes = Vec::with_capacity(requests.len());
         for ConfigRequest { key, value, .. } in requests {
@@ -231,8 +231,8 @@ impl Source for Pd {
                         let change = json!({ key: config::json_of(value, &settings, key) });
                         self.http.post("/pd/api/v1/config", &change).await.map(|answer| match answer.status {
                             200..300 => ConfigOutcome::Applied,
-                            400..500 => ConfigOutcome::Rejected(answer.told()),
-                            _ => ConfigOutcome::Failed(answer.told()),
+                            400..500 => ConfigOutcome::Rejected(answer.excerpt()),
+                            _ => ConfigOutcome::Failed(answer.excerpt()),
                         })
                     }
                     false => Ok(ConfigOutcome::Rejected(format!("PD has no setting {key}"))),

@@ -5,7 +5,7 @@ use unum_sdk::config::ConfigRequest;
 
 use super::http::Http;
 use super::metrics::{Filter, Page};
-use super::source::{Reading, Settled, Source, Wanted};
+use super::source::{Reading, SetOutcome, Source, TableSelection};
 use super::spec::SourceSpec;
 
 /// A source that scrapes a Prometheus endpoint.
@@ -23,14 +23,14 @@ impl Prometheus {
 
 #[async_trait]
 impl Source for Prometheus {
-    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
         let page = Page::of(self.http.page().await, &self.filter).await?;
         let mut reading = Reading::default();
         page.add_to(&mut reading, &self.filter, wanted);
         Ok(reading)
     }
 
-    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
-        Settled::rejected("a prometheus source has no settings", requests.len())
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<SetOutcome> {
+        SetOutcome::rejected("a prometheus source has no settings", requests.len())
     }
 }

@@ -13,7 +13,7 @@ use unum_proto::schemas::workload::SESSION_SAMPLES;
 
 use super::redact::{self, Dialect};
 use super::rows::{Named, Rows, host_of, now_us, rounded, short_name, shortened, text, text_ref};
-use super::source::Wanted;
+use super::source::TableSelection;
 
 /// The time between two samples.
 pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -155,7 +155,7 @@ impl Samples {
     /// The wanted tables, while sampling works. `digest_of` finds the server's digest for a schema and a statement.
     pub(super) fn tables(
         &mut self,
-        wanted: &Wanted,
+        wanted: &TableSelection,
         mut digest_of: impl FnMut(&str, &str) -> Option<String>,
     ) -> Vec<TableSnapshot> {
         if !self.is_running {
@@ -232,7 +232,7 @@ mod tests {
     }
 
     fn tables(samples: &mut Samples) -> Vec<TableSnapshot> {
-        let wanted = Wanted::of(crate::sources::Kind::Mysql, None).unwrap();
+        let wanted = TableSelection::of(crate::sources::Kind::Mysql, None).unwrap();
         samples.tables(&wanted, |_, statement| statement.contains(" IN ").then(|| "linked".to_owned()))
     }
 

@@ -130,7 +130,7 @@ impl fmt::Display for Missing {
 #[async_trait]
 pub trait Source: fmt::Debug + Send + Sync {
     /// Reads the wanted tables. Fails only if none can be read. The error contains no secrets.
-    async fn read(&self, wanted: &Wanted) -> Result<Reading, String>;
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String>;
 
     /// Samples the active sessions. The agent calls this once a second if it publishes `session_samples`. The next
     /// [`Source::read`] reports a lasting failure.
@@ -138,7 +138,7 @@ pub trait Source: fmt::Debug + Send + Sync {
 
     /// Applies one change and returns the outcomes in request order. A value counts as applied only once the source
     /// confirms it.
-    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled>;
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<SetOutcome>;
 
     /// Like [`Source::set`], but also removes overrides and reports how the source spells each value.
     async fn update(&self, updates: &[ConfigUpdate]) -> Vec<Updated> {
@@ -149,16 +149,16 @@ pub trait Source: fmt::Debug + Send + Sync {
 
 /// The result of setting one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Settled {
+pub struct SetOutcome {
     /// The outcome to report to the cluster.
     pub outcome: ConfigOutcome,
     /// Whether the value survives a restart.
-    pub lasting: Lasting,
+    pub lasting: Persistence,
 }
 
 /// Whether a changed setting survives a restart of the source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Lasting {
+pub enum Persistence {
     /// The value is persistent, or nothing was set.
     Kept,
     /// A restart reverts to the value in the configuration file.
@@ -167,13 +167,13 @@ pub enum Lasting {
     OnlyInFile,
 }
 
-impl From<ConfigOutcome> for Settled {
+impl From<ConfigOutcome> for SetOutcome {
     fn from(outcome: ConfigOutcome) -> Self {
-        Self { outcome, lasting: Lasting::Kept }
+        Self { outcome, lasting: Persistence::Kept }
     }
 }
 
-impl Settled {
+impl SetOutcome {
     /// The same failure for each of `keys` requests.
     pub(super) fn failed(why: &str, keys: usize) -> Vec<Self> {
         vec![ConfigOutcome::Failed(why.to_owned()).into(); keys]
@@ -186,7 +186,7 @@ impl Settled {
 }
 
 /// The message for a value that the server adjusted.
-pub(super) fn made_otherwise(made: &str, is_back: bool) -> String {
+pub(super) fn adjusted_message(made: &str, is_back: bool) -> String {
     match is_back {
         true => format!(
             "the server adjusted the value to {made}, so the previous value was restored; set the \
@@ -198,7 +198,7 @@ pub(super) fn made_otherwise(made: &str, is_back: bool) -> String {
 
 /// Which tables are wanted of a source.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Wanted(Vec<&'static str>);
+pub struct TableSelection(Vec<&'static str>);
 
 /// Minimum read intervals for tables that are expensive and change slowly.
 const SELDOM: [(&str, Duration); 9] = [
@@ -217,7 +217,7 @@ const SELDOM: [(&str, Duration); 9] = [
 pub(crate) const URGENT: [&str; 6] =
     ["processlist", "transactions", "lock_waits", "tidb_trx", "session_samples", "session_activity"];
 
-impl Wanted {
+impl TableSelection {
     /// Selects the `named` tables, or by default all tables of `kind`.
     ///
     /// # Errors

@@ -16,7 +16,7 @@ use super::config;
 use super::http::Http;
 use super::metrics::{Filter, Page};
 use super::rows::{Rows, as_type, of_json};
-use super::source::{Lasting, Missing, Reading, Settled, Source, Wanted};
+use super::source::{Missing, Persistence, Reading, SetOutcome, Source, TableSelection};
 use super::spec::SourceSpec;
 
 /// The default metric allowlist: throughput, latency and resource usage.
@@ -110,7 +110,7 @@ impl Tidb {
         let text = typed.as_str().map_or_else(|| typed.to_string(), str::to_owned);
         let answer = self.http.post_field("/settings", field, &text).await?;
         if (400..500).contains(&answer.status) {
-            return Ok(ConfigOutcome::Rejected(answer.told()));
+            return Ok(ConfigOutcome::Rejected(answer.excerpt()));
         }
         // TiDB also answers 200 to a field that it does not know.
         answer.ok()?;
@@ -120,7 +120,7 @@ impl Tidb {
 
 #[async_trait]
 impl Source for Tidb {
-    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
         let status: Status = self.http.get("/status").await?.json()?;
         let version = status.version.rsplit("-TiDB-").next().map(str::to_owned);
         let mut reading = Reading { version, ..Reading::default() };
@@ -148,11 +148,11 @@ impl Source for Tidb {
         Ok(reading)
     }
 
-    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<SetOutcome> {
         let mut settled = Vec::with_capacity(requests.len());
         for request in requests {
             settled.push(match self.set_one(request).await.unwrap_or_else(ConfigOutcome::Failed) {
-                outcome @ ConfigOutcome::Applied => Settled { outcome, lasting: Lasting::Lost },
+                outcome @ ConfigOutcome::Applied => SetOutcome { outcome, lasting: Persistence::Lost },
                 outcome => outcome.into(),
             });
         }

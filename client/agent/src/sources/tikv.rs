@@ -11,7 +11,7 @@ use super::config;
 use super::context::Context;
 use super::http::{Answer, Http};
 use super::metrics::{Filter, Page};
-use super::source::{Lasting, Missing, Reading, Settled, Source, Wanted};
+use super::source::{Missing, Persistence, Reading, SetOutcome, Source, TableSelection};
 use super::spec::SourceSpec;
 use super::unified_log::ServerLog;
 
@@ -48,7 +48,7 @@ impl Tikv {
 
 #[async_trait]
 impl Source for Tikv {
-    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
         self.http.get("/status").await?.ok()?;
         let mut reading = Reading::default();
         if wanted.has("config") {
@@ -71,10 +71,10 @@ impl Source for Tikv {
         Ok(reading)
     }
 
-    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<SetOutcome> {
         let settings = match self.config().await {
             Ok(settings) => settings,
-            Err(why) => return Settled::failed(&why, requests.len()),
+            Err(why) => return SetOutcome::failed(&why, requests.len()),
         };
         let known = config::flattened(&settings);
         let mut settled = Vec::with_capacity(requests.len());
@@ -89,7 +89,7 @@ impl Source for Tikv {
                 Err(why) => ConfigOutcome::Failed(why).into(),
             };
             settled.push(match of_answer.outcome {
-                ConfigOutcome::Applied => Settled { outcome: self.has(key, value).await, ..of_answer },
+                ConfigOutcome::Applied => SetOutcome { outcome: self.has(key, value).await, ..of_answer },
                 _ => of_answer,
             });
         }
@@ -108,12 +108,12 @@ impl Tikv {
 }
 
 /// Classifies the response to a change by its text, because TiKV uses one status for different failures.
-fn outcome(answer: &Answer) -> Settled {
-    let why = answer.told();
+fn outcome(answer: &Answer) -> SetOutcome {
+    let why = answer.excerpt();
     if answer.ok().is_ok() {
         ConfigOutcome::Applied.into()
     } else if why.contains("config changed, but failed to persist") {
-        Settled { outcome: ConfigOutcome::Applied, lasting: Lasting::Lost }
+        SetOutcome { outcome: ConfigOutcome::Applied, lasting: Persistence::Lost }
     } else if why.contains("failed to update") || why.contains("failed to decode") || answer.status == 403 {
         ConfigOutcome::Rejected(why).into()
     } else {

@@ -14,7 +14,7 @@ use unum_proto::schemas::evidence::LOG;
 use super::context::Context;
 use super::evidence::{Event, EventKind, LogEntry, LogTime, Severity};
 use super::logs::{LogFormat, LogParser, Record};
-use super::source::{Missing, Reading, Wanted};
+use super::source::{Missing, Reading, TableSelection};
 use super::spec::SourceSpec;
 
 pub(super) static FORMAT: LogFormat = LogFormat {
@@ -28,6 +28,10 @@ pub(super) static FORMAT: LogFormat = LogFormat {
         "Unknown column '{value}' in '{value}'",
         "Unknown database '{name}'",
         "Table '{name}' doesn't exist",
+        "Table '{name}' already exists",
+        "{name} command denied to user '{name}'@'{name}' for table '{name}'",
+        "Truncated incorrect {name} value: {value}",
+        "Information schema is changed during the execution of the statement{value}",
         "Column '{name}' cannot be null",
         "Data too long for column '{name}' at row {number}",
         "Deadlock found when trying to get lock; try restarting transaction",
@@ -48,17 +52,24 @@ pub(super) static FORMAT: LogFormat = LogFormat {
     example,
 };
 
-/// TiDB logs an error that it returned to a client with this message, at the level INFO.
+const TIME_FORMAT: &str = "%Y/%m/%d %H:%M:%S%.f %:z";
+
+/// TiDB logs an error that it returned to a client with this message. The level depends on the version.
 const FAILED_STATEMENT: &str = "command dispatched failed";
 
 /// Syntax errors and unknown columns. Their statements can have values outside quotes, which redaction would keep.
 const MISQUOTED: [&str; 3] = ["1054", "1064", "1149"];
 
-static PATTERNS: LazyLock<[Regex; 3]> = LazyLock::new(|| {
+/// The start of a Go panic's message. It has no error number, but its statement was parsed.
+const PANIC: &str = "runtime error: ";
+
+static PATTERNS: LazyLock<[Regex; 4]> = LazyLock::new(|| {
     [
-        r"(?s)^(?:previous statement: .*?: )?\[[a-z]+:([0-9]{4})\]",
+        // A failed COMMIT or prepared statement has a statement before the error.
+        r"(?:^|: )\[[a-z]+:([0-9]{4,5})\]",
+        r"^\[(PD:[a-z]+:Err[A-Za-z]+)\]",
         r"^id:[0-9]+, addr:(\S*) status:[0-9]+, collation:\w*, user:(.*)$",
-        r"^[a-z0-9_]+\.(go|rs):[0-9]+$",
+        r"^[a-z0-9_]+\.(go|rs|cc):[0-9]+$",
     ]
     .map(|pattern| Regex::new(pattern).expect("a valid pattern"))
 });
@@ -87,7 +98,7 @@ impl ServerLog {
         *self.file.lock().unwrap_or_else(PoisonError::into_inner) = path(config).filter(|_| self.is_local);
     }
 
-    pub(super) fn follow(&self, wanted: &Wanted, reading: &mut Reading) {
+    pub(super) fn follow(&self, wanted: &TableSelection, reading: &mut Reading) {
         if wanted.has(LOG.name) {
             follow(&self.context, self.file.lock().unwrap_or_else(PoisonError::into_inner).clone(), reading);
         }
@@ -112,7 +123,9 @@ type Fields = BTreeMap<String, String>;
 impl LogParser for Parser {
     fn line(&mut self, line: &str, out: &mut Vec<Record>) {
         let fields = if line.starts_with('{') { json_fields(line) } else { text_fields(line) };
-        let Some(entry) = fields.and_then(entry) else { return };
+        let Some(fields) = fields else { return };
+        let Some(Ok(time)) = fields.get("time").map(|time| DateTime::parse_from_str(time, TIME_FORMAT)) else { return };
+        let Some(entry) = entry(fields, LogTime::Utc(time.timestamp_micros())) else { return out.push(Record::Routine) };
         let is_fatal = entry.severity == Severity::Fatal;
         out.push(Record::Log(entry));
         if is_fatal {
@@ -156,8 +169,9 @@ fn token(rest: &mut &str, delimiter: char) -> Option<String> {
     Some(token)
 }
 
-fn entry(mut fields: Fields) -> Option<LogEntry> {
-    let [error_code, connection, caller] = &*PATTERNS;
+/// `None` for an entry that is not published.
+fn entry(mut fields: Fields, time: LogTime) -> Option<LogEntry> {
+    let [error_code, pd_error, connection, caller] = &*PATTERNS;
     let mut message = fields.remove("message")?;
     let severity = match fields.get("level")?.as_str() {
         _ if message == FAILED_STATEMENT => Severity::Error,
@@ -167,16 +181,18 @@ fn entry(mut fields: Fields) -> Option<LogEntry> {
         "INFO" if message.starts_with("Welcome to ") => Severity::Info,
         _ => return None,
     };
-    let time = DateTime::parse_from_str(fields.get("time")?, "%Y/%m/%d %H:%M:%S%.f %:z").ok()?;
     // The source location identifies a message that has no error number, whatever redaction leaves of it.
     let mut code = fields.remove("caller").filter(|location| caller.is_match(location));
+    let mut error_name = fields.remove("err_code");
     let mut is_well_formed = true;
     if let Some(error) = fields.get("err").or(fields.get("error")) {
         let mut error = error.split_once("\ngithub.com/").map_or(error.as_str(), |(error, _stack)| error);
-        let prefix = error_code.captures(error);
-        is_well_formed = prefix.as_ref().is_some_and(|prefix| !MISQUOTED.contains(&&prefix[1]));
-        if let Some(prefix) = prefix {
-            (code, error) = (Some(prefix[1].to_owned()), &error[prefix[0].len()..]);
+        is_well_formed = error.starts_with(PANIC);
+        if let Some(found) = pd_error.captures(error) {
+            (error_name, error) = (Some(found[1].to_owned()), &error[found[0].len()..]);
+        } else if let Some(found) = error_code.captures(error) {
+            is_well_formed = !MISQUOTED.contains(&&found[1]);
+            (code, error) = (Some(found[1].to_owned()), &error[found.get(0)?.end()..]);
         }
         message = if message == FAILED_STATEMENT { error.to_owned() } else { format!("{message}: {error}") };
     }
@@ -186,14 +202,16 @@ fn entry(mut fields: Fields) -> Option<LogEntry> {
     let is_sql =
         fields.get("command").is_none_or(|command| matches!(command.as_str(), "Query" | "Prepare" | "Execute"));
     Some(LogEntry {
-        time: LogTime::Utc(time.timestamp_micros()),
+        time,
         severity,
         code,
+        error_name,
         message,
-        user,
+        schema: fields.remove("database"),
+        user: user.or(fields.remove("user")),
         client,
-        session_id: fields.get("conn").and_then(|id| id.parse().ok()),
-        statement: fields.remove("sql").filter(|_| is_sql && is_well_formed),
+        session_id: fields.get("conn").or(fields.get("conn_id")).and_then(|id| id.parse().ok()),
+        statement: fields.remove("sql").or(fields.remove("lastSQL")).filter(|_| is_sql && is_well_formed),
         ..LogEntry::default()
     })
 }
@@ -202,10 +220,13 @@ fn example(value: &str) -> String {
     let time = "2026/12/26 13:35:35.276 +00:00";
     let sql = format!("INSERT INTO t VALUES ('{}')", value.replace('\\', "\\\\").replace('\'', "''"));
     let error = format!("[kv:1062]Duplicate entry '{value}' for key 't.PRIMARY'");
-    let [misquoted, at_commit, prepared, locked, sql, error, value] = [
+    let prepared = format!("INSERT INTO t VALUES (?) [arguments: \"{value}\"]");
+    let [marked, at_execute, misquoted, at_commit, prepared, locked, sql, error, value] = [
+        format!("insert into `t` values ( ‹{}› )", value.replace('‹', "‹‹").replace('›', "››")),
+        format!("{prepared}: {error}"),
         format!("INSERT INTO t VALUES ('O'Brien', '{value}')"),
         format!("previous statement: {sql}: {error}"),
-        format!("INSERT INTO t VALUES (?) [arguments: \"{value}\"]"),
+        prepared,
         format!("Key is locked (will clean up) primary_lock: {value}"),
         sql,
         error,
@@ -216,7 +237,8 @@ fn example(value: &str) -> String {
     format!(
         "{failed} [command=Query] [sql={sql}] [err={error}]\n\
          {failed} [command=Query] [sql=COMMIT] [err={at_commit}]\n\
-         {failed} [command=Execute] [sql={prepared}] [err={error}]\n\
+         {failed} [command=Execute] [sql={prepared}] [err={at_execute}]\n\
+         {failed} [command=Query] [sql={marked}] [err={error}]\n\
          {failed} [command=Query] [sql={misquoted}] [err=\"[parser:1064]You have an error\"]\n\
          {failed} [command=Query] [sql={misquoted}] [err={value}]\n\
          {failed} [command=\"Long Data\"] [sql={value}] [err={error}]\n\
@@ -260,6 +282,33 @@ mod tests {
         assert_eq!(entry, &expected);
     }
 
+    /// The layouts are those of published server logs, except the first, which is from TiDB 8.5's `conn_stmt.go`.
+    #[test]
+    fn each_layout_gives_its_code_message_session_and_statement() {
+        for (entry, expected) in [
+            (
+                r#"["command dispatched failed"] [session_alias=] [command=Execute] [sql="DO ? [arguments: 5]"]
+                   [err="DO ? [arguments: 5]: [kv:1062]Duplicate entry"]"#,
+                "1062||Duplicate entry||||DO ? [arguments: 5]",
+            ),
+            (r#"["command dispatched failed"] [sql="DO 1"] [err="[tikv:10000]a"]"#, "10000||a||||DO 1"),
+            (r#"["command dispatched failed"] [sql="DO 1"] [err="cannot parse"]"#, "a.go:1||cannot parse||||"),
+            (r#"[panic] [conn=9] [lastSQL="DO 1"] [err="runtime error: a"] []"#, "a.go:1||panic: runtime error: a|9|||DO 1"),
+            (
+                r#"[expensive_query] [conn_id=9] [user=shop] [database=app] [table_ids="[1,2]"] [sql="DO 1"]"#,
+                "a.go:1||expensive_query|9|shop|app|DO 1",
+            ),
+            (r#"[failed] [error="[PD:etcd:ErrEtcdKVGet]a"]"#, "a.go:1|PD:etcd:ErrEtcdKVGet|failed: a||||"),
+            ("[failed] [err_code=KV:Unknown] [err=a]", "a.go:1|KV:Unknown|failed: a||||"),
+        ] {
+            let record = parse(&format!("[2026/12/26 13:35:35.276 +00:00] [WARN] [a.go:1] {entry}")).pop();
+            let Some(Record::Log(log)) = record else { panic!("{entry}") };
+            let session = log.session_id.map(|id| id.to_string());
+            let parts = [log.code, log.error_name, Some(log.message), session, log.user, log.schema, log.statement];
+            assert_eq!(parts.map(Option::unwrap_or_default).join("|"), expected);
+        }
+    }
+
     #[test]
     fn a_fatal_entry_is_a_crash_and_routine_entries_are_skipped() {
         let text = r#"[2024/12/05 08:52:23.049 +00:00] [FATAL] [lib.rs:480] ["assertion failed"] [backtrace="   0: a"#;
@@ -267,7 +316,8 @@ mod tests {
         for line in [text, json] {
             let [Record::Log(entry), Record::Event(event)] = &parse(line)[..] else { panic!("{line}") };
             assert_eq!((entry.code.as_deref(), &event.kind), (Some("lib.rs:480"), &EventKind::Crash));
-            assert!(parse(&line.replace("FATAL", "INFO")).is_empty());
+            assert_eq!(parse(&line.replace("FATAL", "INFO")), [Record::Routine]);
+            assert!(parse(&line.replace("2024/12/05", "today")).is_empty());
         }
     }
 }

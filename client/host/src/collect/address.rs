@@ -20,17 +20,17 @@ fn source(to: SocketAddr) -> Option<IpAddr> {
     let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0)).ok()?;
     socket.connect(to).ok()?;
-    Some(socket.local_addr().ok()?.ip()).filter(is_of_the_host)
+    Some(socket.local_addr().ok()?.ip()).filter(is_host_address)
 }
 
 /// Picks the smallest address, because interfaces are unordered and the result must be stable.
 fn first_address() -> Option<IpAddr> {
     let networks = Networks::new_with_refreshed_list().ok()?;
     let addresses = networks.values().flat_map(|network| network.ip_networks()).map(|network| network.addr);
-    addresses.filter(is_of_the_host).min()
+    addresses.filter(is_host_address).min()
 }
 
-fn is_of_the_host(ip: &IpAddr) -> bool {
+fn is_host_address(ip: &IpAddr) -> bool {
     let is_link_local = match ip {
         IpAddr::V4(ip) => ip.is_link_local(),
         IpAddr::V6(ip) => ip.is_unicast_link_local(),

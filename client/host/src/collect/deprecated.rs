@@ -37,7 +37,10 @@ impl HostCollector {
     pub fn collect(&mut self, node: &NodeDescription) -> Result<TableSnapshot, Invalid> {
         let disks = platform::mounts().into_iter().filter(|mount| mount.is_disk);
         let disks: Vec<_> = disks
-            .map(|mount| MountSpace { space: disk_space::look(&mount.path, mount.device).ok().flatten(), mount })
+            .map(|mount| MountSpace {
+                space: disk_space::measure_space(&mount.path, mount.device).ok().flatten(),
+                mount,
+            })
             .collect();
         let whole_host = true;
         let row = self.reader.read(node, self.started_at_us, whole_host, &disks);

@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use super::mounts::{Mount, Space};
-use crate::subprocess::{Helper, Kind, Program, Silence};
+use crate::subprocess::{Helper, HelperError, Kind, Program};
 
 /// How long one mount may take to answer.
-const ANSWER_LIMIT: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Timeout for one round over all mounts. The next round starts with the mounts that were not reached.
 const ROUND_LIMIT: Duration = Duration::from_secs(2);
@@ -59,23 +59,23 @@ impl Spaces {
         let mut round = Round::default();
         for mount in mounts[first..].iter().chain(&mounts[..first]) {
             let answer = match self.hanging.get_mut(&mount.path).and_then(Helper::hangs) {
-                Some(since) => Err(Silence::Hangs { since }),
+                Some(since) => Err(HelperError::Hangs { since }),
                 None if Instant::now() >= deadline || self.hanging.len() >= HANGING_MAX => {
                     self.next.get_or_insert_with(|| mount.path.clone());
                     continue;
                 }
-                None => self.ask_one(mount).await,
+                None => self.query_mount(mount).await,
             };
             let space = match answer {
-                Ok(Looked::Space(space)) => Some(space),
-                Ok(Looked::NotThere) => continue,
-                Ok(Looked::Denied) => None,
-                Ok(Looked::Fails(why)) => {
-                    round.unread.push(told(mount, why));
+                Ok(SpaceResponse::Space(space)) => Some(space),
+                Ok(SpaceResponse::NotThere) => continue,
+                Ok(SpaceResponse::Denied) => None,
+                Ok(SpaceResponse::Fails(why)) => {
+                    round.unread.push(mount_error(mount, why));
                     None
                 }
                 Err(silence) => {
-                    round.unread.push(told(mount, silence));
+                    round.unread.push(mount_error(mount, silence));
                     None
                 }
             };
@@ -86,9 +86,9 @@ impl Spaces {
         round
     }
 
-    async fn ask_one(&mut self, mount: &Mount) -> Result<Looked, Silence> {
-        let question = Look { path: mount.path.clone(), device: mount.device };
-        let answer = self.helper.ask(&question, ANSWER_LIMIT).await;
+    async fn query_mount(&mut self, mount: &Mount) -> Result<SpaceResponse, HelperError> {
+        let question = SpaceRequest { path: mount.path.clone(), device: mount.device };
+        let answer = self.helper.ask(&question, RESPONSE_TIMEOUT).await;
         if self.helper.hangs().is_some() {
             let helper = std::mem::replace(&mut self.helper, Helper::new(&self.program));
             self.hanging.insert(mount.path.clone(), helper);
@@ -97,7 +97,7 @@ impl Spaces {
     }
 }
 
-fn told(mount: &Mount, why: impl std::fmt::Display) -> String {
+fn mount_error(mount: &Mount, why: impl std::fmt::Display) -> String {
     format!("disk {} on {} ({}): {why}", mount.name, mount.path.display(), mount.file_system)
 }
 
@@ -107,13 +107,13 @@ pub(crate) struct SpaceReader;
 
 /// A mount point and its expected device, which detects another mount shadowing it.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Look {
+pub(crate) struct SpaceRequest {
     path: PathBuf,
     device: Option<(u32, u32)>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Looked {
+pub(crate) enum SpaceResponse {
     Space(Space),
     /// The mount has no capacity or is not visible to this process.
     NotThere,
@@ -124,28 +124,28 @@ pub(crate) enum Looked {
 
 impl Kind for SpaceReader {
     const NAME: &'static str = "space";
-    type Question = Look;
-    type Answer = Looked;
+    type Question = SpaceRequest;
+    type Answer = SpaceResponse;
 
     fn start() -> Self {
         Self
     }
 
-    fn answer(&mut self, Look { path, device }: Look) -> Looked {
-        match look(&path, device) {
-            Ok(Some(space)) => Looked::Space(space),
-            Ok(None) => Looked::NotThere,
+    fn answer(&mut self, SpaceRequest { path, device }: SpaceRequest) -> SpaceResponse {
+        match measure_space(&path, device) {
+            Ok(Some(space)) => SpaceResponse::Space(space),
+            Ok(None) => SpaceResponse::NotThere,
             Err(error) => match error.kind() {
-                std::io::ErrorKind::NotFound | std::io::ErrorKind::NotADirectory => Looked::NotThere,
-                std::io::ErrorKind::PermissionDenied => Looked::Denied,
-                _ => Looked::Fails(error.to_string()),
+                std::io::ErrorKind::NotFound | std::io::ErrorKind::NotADirectory => SpaceResponse::NotThere,
+                std::io::ErrorKind::PermissionDenied => SpaceResponse::Denied,
+                _ => SpaceResponse::Fails(error.to_string()),
             },
         }
     }
 }
 
 #[cfg(unix)]
-pub(super) fn look(path: &Path, device: Option<(u32, u32)>) -> std::io::Result<Option<Space>> {
+pub(super) fn measure_space(path: &Path, device: Option<(u32, u32)>) -> std::io::Result<Option<Space>> {
     let found = rustix::fs::stat(path)?.st_dev;
     if device.is_some_and(|device| device != (rustix::fs::major(found), rustix::fs::minor(found))) {
         return Ok(None);
@@ -157,6 +157,6 @@ pub(super) fn look(path: &Path, device: Option<(u32, u32)>) -> std::io::Result<O
 }
 
 #[cfg(not(unix))]
-pub(super) fn look(_path: &Path, _device: Option<(u32, u32)>) -> std::io::Result<Option<Space>> {
+pub(super) fn measure_space(_path: &Path, _device: Option<(u32, u32)>) -> std::io::Result<Option<Space>> {
     Ok(None)
 }

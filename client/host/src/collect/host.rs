@@ -24,7 +24,7 @@ pub(super) const TABLE: PublishedTable = PublishedTable {
 typed_rows! {
     /// The columns of `node_info`: the seven of the original design, then the details.
     const COLUMNS;
-    fn row(now: &Now<'_>, node: &NodeDescription) {
+    fn row(now: &HostSample<'_>, node: &NodeDescription) {
         let Measures { cpu, iowait, memory, swap, disk, traffic, load, system, bounds } = &now.measures;
         // sysinfo returns 0 for values that it cannot read.
         let known = |number: u64| (number > 0).then_some(number);
@@ -72,7 +72,7 @@ typed_rows! {
 }
 
 /// The inputs of one `node_info` row.
-struct Now<'a> {
+struct HostSample<'a> {
     measures: Measures<'a>,
     /// Time since the previous row.
     seconds: f64,
@@ -84,8 +84,8 @@ struct Now<'a> {
 struct Measures<'a> {
     cpu: Option<f64>,
     iowait: Option<f64>,
-    memory: Option<Filled>,
-    swap: Option<Filled>,
+    memory: Option<ByteUsage>,
+    swap: Option<ByteUsage>,
     disk: Option<Space>,
     traffic: Option<Bytes>,
     load: Option<sysinfo::LoadAvg>,
@@ -95,7 +95,7 @@ struct Measures<'a> {
 
 /// Capacity and usage in bytes.
 #[derive(Debug, Clone, Copy)]
-struct Filled {
+struct ByteUsage {
     total: u64,
     used: u64,
 }
@@ -150,7 +150,7 @@ impl HostCollector {
         let seconds = self.refreshed.elapsed().as_secs_f64();
         self.refreshed = Instant::now();
         let measures = self.measures(seconds, whole, spaces);
-        row(&Now { measures, seconds, started_at_us }, node)
+        row(&HostSample { measures, seconds, started_at_us }, node)
     }
 
     fn measures(&mut self, seconds: f64, whole: bool, spaces: &[MountSpace]) -> Measures<'_> {
@@ -161,11 +161,11 @@ impl HostCollector {
         let bytes = self.traffic.as_ref().zip(traffic_before).map(|(now, before)| now.since(&before));
         let iowait = self.io_wait.percent();
         let system = self.system.as_ref();
-        let host_cpu = system.filter(|system| !system.cpus().is_empty() && super::platform::tells_cpu());
+        let host_cpu = system.filter(|system| !system.cpus().is_empty() && super::platform::has_cpu_times());
         let host_cpu = host_cpu.map(|system| f64::from(system.global_cpu_usage()));
         // sysinfo returns 0 for values that it cannot read.
         let known = system.filter(|system| system.total_memory() > 0);
-        let host_memory = known.map(|system| Filled { total: system.total_memory(), used: system.used_memory() });
+        let host_memory = known.map(|system| ByteUsage { total: system.total_memory(), used: system.used_memory() });
         let cores = system.map_or(0, |system| system.cpus().len()) as f64;
         let cpu = match bounds.cpus.filter(|now| !whole && now.limit < cores && now.used_us.is_some()) {
             Some(now) => cpus_before.and_then(|before| busy(now, before, seconds)),
@@ -173,13 +173,13 @@ impl HostCollector {
         };
         let own_memory =
             bounds.memory.filter(|bound| !whole && host_memory.is_none_or(|host| bound.limit < host.total));
-        let own_memory = own_memory.map(|bound| Filled { total: bound.limit, used: bound.used });
+        let own_memory = own_memory.map(|bound| ByteUsage { total: bound.limit, used: bound.used });
         let disks = spaces.iter().filter_map(|space| Some((&space.mount, space.space?)));
         Measures {
             cpu,
             iowait,
             memory: own_memory.or(host_memory),
-            swap: known.map(|system| Filled { total: system.total_swap(), used: system.used_swap() }),
+            swap: known.map(|system| ByteUsage { total: system.total_swap(), used: system.used_swap() }),
             disk: mounts::total(disks),
             traffic: bytes,
             load: load_average(),
@@ -235,7 +235,7 @@ pub fn info_of_program(
 
 /// The row for an unreadable host: its identity, without measurements.
 pub(super) fn unread(node: &NodeDescription, started_at_us: i64) -> Row {
-    row(&Now { measures: Measures::default(), seconds: 0.0, started_at_us }, node)
+    row(&HostSample { measures: Measures::default(), seconds: 0.0, started_at_us }, node)
 }
 
 /// CPU usage as a percentage of the cgroup's quota. Capped at 100, because a group can briefly burst above its quota.
@@ -246,7 +246,7 @@ fn busy(now: CpuBound, before: CpuBound, seconds: f64) -> Option<f64> {
 
 /// `None` on Windows, which has no load average and where sysinfo returns zeros.
 pub(super) fn load_average() -> Option<sysinfo::LoadAvg> {
-    System::load_average().ok().filter(|_| cfg!(unix) && super::platform::tells_load())
+    System::load_average().ok().filter(|_| cfg!(unix) && super::platform::has_load_average())
 }
 
 fn percent(part: u64, whole: u64) -> Option<f64> {

@@ -12,9 +12,9 @@ use unum_sdk::Table;
 
 use super::disk_space::Spaces;
 use super::host;
-use super::reader::{Busiest, HostAnswer, HostQuestion, HostReader, ProcessReader, Tables, Wanted};
+use super::reader::{Busiest, HostReader, HostRequest, HostResponse, ProcessReader, Tables, Wanted};
 use super::tables::{hardware, load, processes, systeminfo};
-use crate::subprocess::{Helper, Program, Silence};
+use crate::subprocess::{Helper, HelperError, Program};
 
 /// Read interval for tables that rarely change.
 const STATIC_READ_INTERVAL: Duration = Duration::from_secs(60);
@@ -23,7 +23,7 @@ const STATIC_READ_INTERVAL: Duration = Duration::from_secs(60);
 const STATIC_SEND_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Timeout for reading the host. Mounts have their own.
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Default number of processes that an agent publishes.
 pub const PROCESSES_DEFAULT: usize = 50;
@@ -173,31 +173,31 @@ impl HostTables {
         node: &NodeDescription,
         wanted: Wanted,
         unread: &mut Vec<String>,
-    ) -> Result<Tables, Silence> {
-        let mounts = match self.host.ask(&HostQuestion::Mounts, ANSWER_LIMIT).await? {
-            HostAnswer::Mounts(mounts) => mounts,
-            HostAnswer::Tables(_) => return Err(other_answer()),
+    ) -> Result<Tables, HelperError> {
+        let mounts = match self.host.ask(&HostRequest::Mounts, RESPONSE_TIMEOUT).await? {
+            HostResponse::Mounts(mounts) => mounts,
+            HostResponse::Tables(_) => return Err(other_answer()),
         };
         let mut round = self.spaces.ask(mounts).await;
         unread.append(&mut round.unread);
         let (node, started_at_us, whole) = (node.clone(), self.started_at_us, self.whole);
-        let question = HostQuestion::Tables { node, started_at_us, whole, spaces: round.spaces, wanted };
-        match self.host.ask(&question, ANSWER_LIMIT).await? {
-            HostAnswer::Tables(tables) => Ok(tables),
-            HostAnswer::Mounts(_) => Err(other_answer()),
+        let question = HostRequest::Tables { node, started_at_us, whole, spaces: round.spaces, wanted };
+        match self.host.ask(&question, RESPONSE_TIMEOUT).await? {
+            HostResponse::Tables(tables) => Ok(tables),
+            HostResponse::Mounts(_) => Err(other_answer()),
         }
     }
 
-    async fn busiest(&mut self) -> Result<Vec<Row>, Silence> {
+    async fn busiest(&mut self) -> Result<Vec<Row>, HelperError> {
         match self.busiest.most {
             0 => Ok(Vec::new()),
-            _ => self.processes.ask(&self.busiest, ANSWER_LIMIT).await,
+            _ => self.processes.ask(&self.busiest, RESPONSE_TIMEOUT).await,
         }
     }
 }
 
-fn other_answer() -> Silence {
-    Silence::Fails("the helper process sent an unexpected reply".into())
+fn other_answer() -> HelperError {
+    HelperError::Fails("the helper process sent an unexpected reply".into())
 }
 
 impl Static {

@@ -41,7 +41,7 @@ pub(super) struct Bytes {
 
 /// The classification of a network device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Nature {
+struct DeviceClass {
     is_loopback: bool,
     /// A physical NIC or a virtual machine's NIC.
     is_hardware: bool,
@@ -52,8 +52,8 @@ struct Nature {
 /// Reads the counters of the devices that make up the host's traffic. Returns `None` if they are unreadable.
 pub(super) fn read() -> Option<Traffic> {
     let devices = platform::net_devices();
-    let nature = if files::has_procfs() { nature } else { nature_by_name };
-    (!devices.is_empty()).then(|| Traffic(counted(devices, nature)))
+    let device_class = if files::has_procfs() { device_class } else { device_class_by_name };
+    (!devices.is_empty()).then(|| Traffic(counted(devices, device_class)))
 }
 
 impl Traffic {
@@ -69,27 +69,27 @@ impl Traffic {
 
 /// Selects the NICs. Without any, as in a container, selects the non-loopback devices that duplicate no other's
 /// traffic.
-fn counted(devices: Vec<NetDevice>, nature: impl Fn(&str) -> Nature) -> BTreeMap<String, Bytes> {
-    let devices: Vec<_> = devices.into_iter().map(|device| (nature(&device.name), device)).collect();
-    let has_hardware = devices.iter().any(|(nature, _)| nature.is_hardware);
-    let counts = |nature: &Nature| match has_hardware {
-        true => nature.is_hardware,
-        false => !nature.is_loopback && !nature.is_carried,
+fn counted(devices: Vec<NetDevice>, device_class: impl Fn(&str) -> DeviceClass) -> BTreeMap<String, Bytes> {
+    let devices: Vec<_> = devices.into_iter().map(|device| (device_class(&device.name), device)).collect();
+    let has_hardware = devices.iter().any(|(device_class, _)| device_class.is_hardware);
+    let counts = |device_class: &DeviceClass| match has_hardware {
+        true => device_class.is_hardware,
+        false => !device_class.is_loopback && !device_class.is_carried,
     };
-    let devices = devices.into_iter().filter(|(nature, _)| counts(nature));
+    let devices = devices.into_iter().filter(|(device_class, _)| counts(device_class));
     devices
         .map(|(_, device)| (device.name.clone(), Bytes { received: device.received(), sent: device.sent() }))
         .collect()
 }
 
-fn nature(name: &str) -> Nature {
+fn device_class(name: &str) -> DeviceClass {
     let dir = format!("{DEVICES}/{name}");
     let has = |entry: &str| std::fs::symlink_metadata(format!("{dir}/{entry}")).is_ok();
     let kind = files::text(format!("{dir}/uevent")).unwrap_or_default();
     let kind = kind.lines().find_map(|line| line.strip_prefix("DEVTYPE="));
     let flags = files::text(format!("{dir}/flags"));
     let is_loopback = flags.as_deref().and_then(proc::parse_net_flags).map_or(name == "lo", |flags| flags[3].1);
-    Nature {
+    DeviceClass {
         is_loopback,
         is_hardware: has("device"),
         is_carried: has("bridge")
@@ -100,9 +100,9 @@ fn nature(name: &str) -> Nature {
 }
 
 /// Classifies an interface where there is no `/sys`. macOS names its wired and wireless cards `en0`, `en1` and so on.
-fn nature_by_name(name: &str) -> Nature {
+fn device_class_by_name(name: &str) -> DeviceClass {
     let kind = name.trim_end_matches(|c: char| c.is_ascii_digit());
-    Nature {
+    DeviceClass {
         is_loopback: kind == "lo",
         is_hardware: ["en", "eth"].contains(&kind),
         is_carried: ["bond", "bridge", "gif", "stf", "utun", "vlan"].contains(&kind),
@@ -128,17 +128,17 @@ mod tests {
 
     #[test]
     fn traffic_is_not_double_counted() {
-        let nature = |hardware: &'static [&'static str]| {
-            move |name: &str| Nature {
+        let device_class = |hardware: &'static [&'static str]| {
+            move |name: &str| DeviceClass {
                 is_loopback: name == "lo",
                 is_hardware: hardware.contains(&name),
                 is_carried: ["docker0", "veth1"].contains(&name),
             }
         };
         // A host with one NIC, a host with two, and a container with none.
-        assert_eq!(sum(&counted(devices(), nature(&["eth0"]))), (10, 20));
-        assert_eq!(sum(&counted(devices(), nature(&["eth0", "eth1"]))), (10_010, 20_020));
-        assert_eq!(sum(&counted(devices(), nature(&[]))), (10_010, 20_020));
+        assert_eq!(sum(&counted(devices(), device_class(&["eth0"]))), (10, 20));
+        assert_eq!(sum(&counted(devices(), device_class(&["eth0", "eth1"]))), (10_010, 20_020));
+        assert_eq!(sum(&counted(devices(), device_class(&[]))), (10_010, 20_020));
     }
 
     #[test]
@@ -148,7 +148,7 @@ mod tests {
             (&["lo0", "ppp0", "utun3"], &["ppp0"]),
         ] {
             let device = |name: &&str| NetDevice { name: (*name).to_owned(), ..devices().remove(0) };
-            let counted = counted(names.iter().map(device).collect(), nature_by_name);
+            let counted = counted(names.iter().map(device).collect(), device_class_by_name);
             assert_eq!(counted.into_keys().collect::<Vec<_>>(), expected);
         }
     }

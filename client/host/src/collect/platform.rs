@@ -48,12 +48,12 @@ pub(super) fn processes() -> Option<u64> {
 }
 
 /// Whether CPU times are readable. If not, sysinfo returns 0.
-pub(super) fn tells_cpu() -> bool {
+pub(super) fn has_cpu_times() -> bool {
     !files::has_procfs() || times().is_some()
 }
 
 /// Whether the load average is readable. sysinfo returns 0 for an empty file.
-pub(super) fn tells_load() -> bool {
+pub(super) fn has_load_average() -> bool {
     !files::has_procfs() || files::trimmed("/proc/loadavg").is_some()
 }
 

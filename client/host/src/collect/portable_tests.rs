@@ -11,7 +11,7 @@ use std::time::Instant;
 use unum_proto::model::{NodeDescription, NodeKey, Row, Value};
 
 use super::disk_space::{self, MountSpace};
-use super::reader::{HostAnswer, HostQuestion, HostReader, Tables, Wanted};
+use super::reader::{HostReader, HostRequest, HostResponse, Tables, Wanted};
 use super::{files, host};
 use crate::subprocess::Kind;
 
@@ -28,15 +28,15 @@ fn start() -> HostReader {
 
 /// Does what `HostTables` does, but in this thread instead of helper processes.
 fn collect(reader: &mut HostReader) -> Tables {
-    let HostAnswer::Mounts(mounts) = reader.answer(HostQuestion::Mounts) else { panic!("expected mounts") };
+    let HostResponse::Mounts(mounts) = reader.answer(HostRequest::Mounts) else { panic!("expected mounts") };
     let space = |mount: super::mounts::Mount| {
-        let space = disk_space::look(&mount.path, mount.device).ok().flatten()?;
+        let space = disk_space::measure_space(&mount.path, mount.device).ok().flatten()?;
         Some(MountSpace { mount, space: Some(space) })
     };
     let spaces = mounts.into_iter().filter_map(space).collect();
     let node = NodeDescription::new(NodeKey::parse("host", "portable").unwrap());
-    let question = HostQuestion::Tables { node, started_at_us: 0, whole: false, spaces, wanted: Wanted::All };
-    let HostAnswer::Tables(tables) = reader.answer(question) else { panic!("expected tables") };
+    let question = HostRequest::Tables { node, started_at_us: 0, whole: false, spaces, wanted: Wanted::All };
+    let HostResponse::Tables(tables) = reader.answer(question) else { panic!("expected tables") };
     tables
 }
 

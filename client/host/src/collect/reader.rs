@@ -22,7 +22,7 @@ pub(crate) struct HostReader {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum HostQuestion {
+pub(crate) enum HostRequest {
     /// List the mounts with storage capacity.
     Mounts,
     /// Read the host tables.
@@ -47,7 +47,7 @@ pub(crate) enum Wanted {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum HostAnswer {
+pub(crate) enum HostResponse {
     Mounts(Vec<Mount>),
     Tables(Tables),
 }
@@ -65,8 +65,8 @@ pub(crate) struct Tables {
 
 impl Kind for HostReader {
     const NAME: &'static str = "host";
-    type Question = HostQuestion;
-    type Answer = HostAnswer;
+    type Question = HostRequest;
+    type Answer = HostResponse;
 
     fn start() -> Self {
         Self {
@@ -77,10 +77,10 @@ impl Kind for HostReader {
         }
     }
 
-    fn answer(&mut self, question: HostQuestion) -> HostAnswer {
+    fn answer(&mut self, question: HostRequest) -> HostResponse {
         match question {
-            HostQuestion::Mounts => HostAnswer::Mounts(platform::mounts()),
-            HostQuestion::Tables { node, started_at_us, whole, spaces, wanted } => {
+            HostRequest::Mounts => HostResponse::Mounts(platform::mounts()),
+            HostRequest::Tables { node, started_at_us, whole, spaces, wanted } => {
                 let info = self.host.read(&node, started_at_us, whole, &spaces);
                 let moving = wanted != Wanted::Info;
                 let all = wanted == Wanted::All;
@@ -88,8 +88,8 @@ impl Kind for HostReader {
                 let hardware = all.then(|| self.hardware.read(&self.host, &spaces));
                 let systeminfo = all.then(|| self.systeminfo.read());
                 let bounds = [&self.load.bounds, &self.hardware.bounds, &self.systeminfo.bounds];
-                let cut = bounds.into_iter().flat_map(Bounds::told).collect();
-                HostAnswer::Tables(Tables { info, load, hardware, systeminfo, cut })
+                let cut = bounds.into_iter().flat_map(Bounds::truncation_messages).collect();
+                HostResponse::Tables(Tables { info, load, hardware, systeminfo, cut })
             }
         }
     }
@@ -141,8 +141,8 @@ mod tests {
         let node = NodeDescription::new(NodeKey::parse("tikv", "tikv_1").unwrap());
         let mut read = || {
             let (node, spaces) = (node.clone(), Vec::new());
-            let question = HostQuestion::Tables { node, started_at_us: 0, whole: false, spaces, wanted: Wanted::All };
-            let HostAnswer::Tables(tables) = reader.answer(question) else { panic!("tables were wanted") };
+            let question = HostRequest::Tables { node, started_at_us: 0, whole: false, spaces, wanted: Wanted::All };
+            let HostResponse::Tables(tables) = reader.answer(question) else { panic!("tables were wanted") };
             (tables.hardware.unwrap(), tables.systeminfo.unwrap())
         };
         // Retry, because a setting may change between two reads. A counter would differ on every attempt.

@@ -20,12 +20,12 @@ pub struct ProcessFacts {
     /// When it started, microseconds since the epoch.
     pub started_at_us: Option<i64>,
     /// How to find a local process in order to read the values that it does not report.
-    pub found_by: Option<FoundBy>,
+    pub found_by: Option<ProcessSelector>,
 }
 
 /// How a process is found.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum FoundBy {
+pub enum ProcessSelector {
     /// A PID and the expected name prefix. A PID from a container may belong to another process on the host.
     Pid(u32, String),
     /// The PID and name prefix of a child, such as a PostgreSQL backend.

@@ -5,13 +5,15 @@ use std::path::Path;
 use procfs::process::{FDTarget, Process, Status};
 use procfs::{CurrentSI, KernelStats};
 
-use super::facts::{FoundBy, ProcessFacts};
+use super::facts::{ProcessFacts, ProcessSelector};
 
-pub(super) fn read(found_by: FoundBy) -> Option<ProcessFacts> {
+pub(super) fn read(found_by: ProcessSelector) -> Option<ProcessFacts> {
     let pid = match found_by {
-        FoundBy::Pid(pid, name) => named(i32::try_from(pid).ok()?, &name)?,
-        FoundBy::Child(pid, name) => named(Process::new(i32::try_from(pid).ok()?).ok()?.stat().ok()?.ppid, &name)?,
-        FoundBy::PidFile(path, port) => in_file(&path).or_else(|| listening(port))?,
+        ProcessSelector::Pid(pid, name) => named(i32::try_from(pid).ok()?, &name)?,
+        ProcessSelector::Child(pid, name) => {
+            named(Process::new(i32::try_from(pid).ok()?).ok()?.stat().ok()?.ppid, &name)?
+        }
+        ProcessSelector::PidFile(path, port) => in_file(&path).or_else(|| listening(port))?,
     };
     facts(pid)
 }

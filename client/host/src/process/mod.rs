@@ -10,7 +10,7 @@ mod other;
 
 use std::time::{Duration, Instant};
 
-pub use self::facts::{FoundBy, ProcessFacts};
+pub use self::facts::{ProcessFacts, ProcessSelector};
 #[cfg(not(target_os = "linux"))]
 use self::other as linux;
 use crate::subprocess::{Helper, Kind, Program};
@@ -18,12 +18,12 @@ use crate::subprocess::{Helper, Kind, Program};
 /// Tracks the resource usage and CPU utilization of one node's process.
 #[derive(Debug)]
 pub struct ProcessWatch {
-    helper: Helper<OneProcess>,
+    helper: Helper<ProcessInspector>,
     before: Option<(f64, Instant)>,
 }
 
 /// Timeout for the helper process.
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl ProcessWatch {
     /// Creates a watch without a CPU baseline.
@@ -36,7 +36,7 @@ impl ProcessWatch {
     pub async fn look(&mut self, said: ProcessFacts) -> (ProcessFacts, Option<f64>) {
         let facts = match &said.found_by {
             // If the helper does not respond, the values stay unknown.
-            Some(by) => said.clone().or(self.helper.ask(by, ANSWER_LIMIT).await.ok().flatten().unwrap_or_default()),
+            Some(by) => said.clone().or(self.helper.ask(by, RESPONSE_TIMEOUT).await.ok().flatten().unwrap_or_default()),
             None => said,
         };
         let now = facts.cpu_s.map(|seconds| (seconds, Instant::now()));
@@ -52,18 +52,18 @@ impl ProcessWatch {
 
 /// The helper process that reads a local process and its descendants.
 #[derive(Debug)]
-pub(crate) struct OneProcess;
+pub(crate) struct ProcessInspector;
 
-impl Kind for OneProcess {
+impl Kind for ProcessInspector {
     const NAME: &'static str = "process";
-    type Question = FoundBy;
+    type Question = ProcessSelector;
     type Answer = Option<ProcessFacts>;
 
     fn start() -> Self {
         Self
     }
 
-    fn answer(&mut self, question: FoundBy) -> Option<ProcessFacts> {
+    fn answer(&mut self, question: ProcessSelector) -> Option<ProcessFacts> {
         linux::read(question)
     }
 }
@@ -80,11 +80,12 @@ mod tests {
         let port = listener.local_addr().unwrap().port();
         let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
         let name = |pid: u32| std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap().trim().to_owned();
-        let by_port = FoundBy::PidFile("/no/such/file".into(), port);
-        let found: Vec<_> = [FoundBy::Pid(own, name(own)), FoundBy::Child(child.id(), name(own)), by_port]
-            .into_iter()
-            .map(|by| OneProcess.answer(by).expect("it runs"))
-            .collect();
+        let by_port = ProcessSelector::PidFile("/no/such/file".into(), port);
+        let found: Vec<_> =
+            [ProcessSelector::Pid(own, name(own)), ProcessSelector::Child(child.id(), name(own)), by_port]
+                .into_iter()
+                .map(|by| ProcessInspector.answer(by).expect("it runs"))
+                .collect();
         child.kill().unwrap();
         child.wait().unwrap();
         for facts in &found {
@@ -94,7 +95,7 @@ mod tests {
                 "{facts:?}"
             );
         }
-        assert_eq!(OneProcess.answer(FoundBy::Pid(u32::MAX, String::new())), None);
-        assert_eq!(OneProcess.answer(FoundBy::Pid(own, "another".into())), None);
+        assert_eq!(ProcessInspector.answer(ProcessSelector::Pid(u32::MAX, String::new())), None);
+        assert_eq!(ProcessInspector.answer(ProcessSelector::Pid(own, "another".into())), None);
     }
 }

@@ -59,7 +59,7 @@ impl Child {
     }
 
     /// Kills the process and returns whether it has exited, without waiting.
-    pub(super) fn ended_when_told(&mut self) -> bool {
+    pub(super) fn kill_and_poll(&mut self) -> bool {
         let _ = self.process.start_kill();
         matches!(self.process.try_wait(), Ok(Some(_)))
     }

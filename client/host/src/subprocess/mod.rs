@@ -70,14 +70,14 @@ pub(crate) fn kind_of_this_process() -> Option<OsString> {
 
 /// Why a helper did not respond.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Silence {
+pub(crate) enum HelperError {
     /// The child has been blocked since this request time.
     Hangs { since: SystemTime },
     /// The child could not be started or reached.
     Fails(String),
 }
 
-impl fmt::Display for Silence {
+impl fmt::Display for HelperError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             // Print a timestamp rather than a duration, so that the message stays identical while the fault lasts.
@@ -104,10 +104,10 @@ impl<K: Kind> Helper<K> {
     }
 
     /// Sends a request. After a timeout or cancellation the child is killed, and until it exits all requests fail
-    /// immediately with `Silence::Hangs`.
-    pub(crate) async fn ask(&mut self, question: &K::Question, limit: Duration) -> Result<K::Answer, Silence> {
+    /// immediately with `HelperError::Hangs`.
+    pub(crate) async fn ask(&mut self, question: &K::Question, limit: Duration) -> Result<K::Answer, HelperError> {
         if let Some(since) = self.hangs() {
-            return Err(Silence::Hangs { since });
+            return Err(HelperError::Hangs { since });
         }
         let since = SystemTime::now();
         self.asked = Some(since);
@@ -125,7 +125,7 @@ impl<K: Kind> Helper<K> {
             }
             Ok(Err(why)) => {
                 (self.child, self.asked) = (None, None);
-                Err(Silence::Fails(why))
+                Err(HelperError::Fails(why))
             }
             Err(_) => {
                 let ended = match &mut self.child {
@@ -135,7 +135,7 @@ impl<K: Kind> Helper<K> {
                 if ended {
                     (self.child, self.asked) = (None, None);
                 }
-                Err(Silence::Hangs { since })
+                Err(HelperError::Hangs { since })
             }
         }
     }
@@ -143,7 +143,7 @@ impl<K: Kind> Helper<K> {
     /// The start of the current hang. `None` if there is none or the hung child has exited.
     pub(crate) fn hangs(&mut self) -> Option<SystemTime> {
         let since = self.asked?;
-        if self.child.as_mut().is_none_or(Child::ended_when_told) {
+        if self.child.as_mut().is_none_or(Child::kill_and_poll) {
             (self.child, self.asked) = (None, None);
             return None;
         }

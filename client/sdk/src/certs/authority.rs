@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rcgen::{Issuer, KeyPair};
 use unum_proto::model::{AuthorityId, Identity, Invalid, Who};
-use unum_proto::pki::issuer::{self, SignsFor};
+use unum_proto::pki::issuer::{self, IssuerKind};
 use unum_proto::pki::tls::{
     CERTIFICATE_FILE, CLIENTS_AUTHORITY_FILE, KEY_FILE, REPLICAS_AUTHORITY_FILE, certificates_in, hosts_of, identity_of,
 };
@@ -18,7 +18,7 @@ const ID_FILE: &str = "authority";
 const REPLICAS_KEY_FILE: &str = "replicas-authority.key";
 const CLIENTS_KEY_FILE: &str = "clients-authority.key";
 
-fn told(path: &Path) -> impl Fn(std::io::Error) -> String {
+fn path_error(path: &Path) -> impl Fn(std::io::Error) -> String {
     move |error| format!("{}: {error}", path.display())
 }
 
@@ -27,7 +27,7 @@ fn of_rcgen(error: rcgen::Error) -> String {
 }
 
 fn read_file(dir: &Path, name: &str) -> Result<String, String> {
-    fs::read_to_string(dir.join(name)).map_err(told(&dir.join(name)))
+    fs::read_to_string(dir.join(name)).map_err(path_error(&dir.join(name)))
 }
 
 fn authority_id(dir: &Path) -> Result<AuthorityId, String> {
@@ -82,8 +82,8 @@ pub fn create(dir: &Path, id: AuthorityId) -> Result<String, String> {
     make_dir(dir)?;
     let mut files = Vec::new();
     for (signs_for, key_file, file) in [
-        (SignsFor::Replicas, REPLICAS_KEY_FILE, REPLICAS_AUTHORITY_FILE),
-        (SignsFor::Clients, CLIENTS_KEY_FILE, CLIENTS_AUTHORITY_FILE),
+        (IssuerKind::Replicas, REPLICAS_KEY_FILE, REPLICAS_AUTHORITY_FILE),
+        (IssuerKind::Clients, CLIENTS_KEY_FILE, CLIENTS_AUTHORITY_FILE),
     ] {
         let key = KeyPair::generate().map_err(of_rcgen)?;
         let certificate = issuer::authority(signs_for, id).self_signed(&key).map_err(of_rcgen)?;
@@ -123,11 +123,11 @@ pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16
             hosts = hosts_of(&certificates_in(&path)?[0]).map_err(|e| format!("{}: {e}", path.display()))?;
         }
     }
-    let signer = |signs_for: SignsFor, key_file: &str| -> Result<_, String> {
+    let signer = |signs_for: IssuerKind, key_file: &str| -> Result<_, String> {
         Ok(Issuer::new(issuer::authority(signs_for, id), KeyPair::from_pem(&read(key_file)?).map_err(of_rcgen)?))
     };
     let (of_replicas, of_clients) =
-        (signer(SignsFor::Replicas, REPLICAS_KEY_FILE)?, signer(SignsFor::Clients, CLIENTS_KEY_FILE)?);
+        (signer(IssuerKind::Replicas, REPLICAS_KEY_FILE)?, signer(IssuerKind::Clients, CLIENTS_KEY_FILE)?);
     // A replica renews its certificate with the same key, and replicas sign only P-256 keys.
     let key = if is_replica { KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256) } else { KeyPair::generate() };
     let key = key.map_err(of_rcgen)?;
@@ -139,7 +139,7 @@ pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16
     let mut files = vec![(REPLICAS_AUTHORITY_FILE, read(REPLICAS_AUTHORITY_FILE)?)];
     if is_replica {
         files.push((CLIENTS_AUTHORITY_FILE, read(CLIENTS_AUTHORITY_FILE)?));
-        for (signs_for, authority) in [(SignsFor::Replicas, &of_replicas), (SignsFor::Clients, &of_clients)] {
+        for (signs_for, authority) in [(IssuerKind::Replicas, &of_replicas), (IssuerKind::Clients, &of_clients)] {
             let key = KeyPair::generate().map_err(of_rcgen)?;
             let issuer = issuer::issuer(&identity, signs_for).map_err(|e| e.to_string())?;
             let issuer = issuer::holding(issuer, issuer::ISSUER_DAYS).signed_by(&key, authority).map_err(of_rcgen)?;
@@ -157,7 +157,7 @@ fn check_authority(dir: &Path) -> Result<(), String> {
     let id_file = dir.join(ID_FILE);
     match fs::metadata(&id_file) {
         Ok(metadata) if metadata.is_file() => return Ok(()),
-        Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => return Err(told(&id_file)(error)),
+        Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => return Err(path_error(&id_file)(error)),
         _ => {}
     }
     let nearby = [dir.join("authority"), PathBuf::from("cluster/authority")];

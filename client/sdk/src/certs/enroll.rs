@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use unum_proto::pki::enrollment::{CertificateRequest, MadeCertificate, Newcomers};
+use unum_proto::pki::enrollment::{CertificateRequest, EnrollmentScope, IssuedCertificate};
 
 use crate::retry::{self, Repeat, Time};
-use crate::transport::{self, Asked, Endpoint};
+use crate::transport::{self, Endpoint, SigningRequest};
 use crate::{Client, Error};
 
 impl Client {
@@ -14,7 +14,12 @@ impl Client {
     /// # Errors
     /// [`Error::NotPermitted`] unless the caller may push as the nodes in `whom`. A replica token requires the `admin`
     /// role.
-    pub async fn create_enrolment_token(&self, whom: &Newcomers, ttl: Duration, uses: u32) -> Result<String, Error> {
+    pub async fn create_enrolment_token(
+        &self,
+        whom: &EnrollmentScope,
+        ttl: Duration,
+        uses: u32,
+    ) -> Result<String, Error> {
         let request = &transport::token_request(whom, ttl, uses);
         let attempt =
             |endpoint: Endpoint, time: Time| async move { transport::token(&endpoint, request, time.share).await };
@@ -27,19 +32,19 @@ impl Client {
     ///
     /// # Errors
     /// [`Error::Refused`] if the token does not cover the requested identity, has no uses left or has expired.
-    pub async fn enroll(&self, secret: [u8; 32], request: CertificateRequest) -> Result<MadeCertificate, Error> {
-        self.certificate(&Asked::Enroll { secret, request }).await
+    pub async fn enroll(&self, secret: [u8; 32], request: CertificateRequest) -> Result<IssuedCertificate, Error> {
+        self.certificate(&SigningRequest::Enroll { secret, request }).await
     }
 
     /// Requests a new certificate for the calling agent. `public_key` is an uncompressed P-256 point.
     ///
     /// # Errors
     /// [`Error::NotPermitted`] unless the caller authenticates with a node certificate.
-    pub async fn renew(&self, public_key: &[u8]) -> Result<MadeCertificate, Error> {
-        self.certificate(&Asked::Renew { public_key: public_key.to_vec() }).await
+    pub async fn renew(&self, public_key: &[u8]) -> Result<IssuedCertificate, Error> {
+        self.certificate(&SigningRequest::Renew { public_key: public_key.to_vec() }).await
     }
 
-    async fn certificate(&self, asked: &Asked) -> Result<MadeCertificate, Error> {
+    async fn certificate(&self, asked: &SigningRequest) -> Result<IssuedCertificate, Error> {
         let attempt =
             |endpoint: Endpoint, time: Time| async move { transport::certificate(&endpoint, asked, time.share).await };
         retry::over_endpoints(self.endpoints(), self.timeout(), Repeat::Idempotent, attempt).await

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use unum_proto::owner_only;
 
-fn told(path: &Path) -> impl Fn(io::Error) -> String {
+fn path_error(path: &Path) -> impl Fn(io::Error) -> String {
     move |error| format!("{}: {error}", path.display())
 }
 
@@ -26,9 +26,9 @@ pub fn write(dir: &Path, files: &[(&str, String)]) -> Result<(), String> {
         let file = owner_only::open_options()
             .and_then(|mut options| options.write(true).create(true).truncate(true).open(&path));
         let written = file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
-        written.map_err(told(&path))?;
+        written.map_err(path_error(&path))?;
     }
-    files.iter().try_for_each(|(name, _)| fs::rename(new(name), dir.join(name)).map_err(told(&dir.join(name))))
+    files.iter().try_for_each(|(name, _)| fs::rename(new(name), dir.join(name)).map_err(path_error(&dir.join(name))))
 }
 
 /// Creates a directory and any missing parents with mode 0700. An existing directory is left unchanged.
@@ -36,5 +36,5 @@ pub fn write(dir: &Path, files: &[(&str, String)]) -> Result<(), String> {
 /// # Errors
 /// If the directory cannot be created. The message includes its path.
 pub fn make_dir(path: &Path) -> Result<(), String> {
-    owner_only::create_dir_all(path).map_err(told(path))
+    owner_only::create_dir_all(path).map_err(path_error(path))
 }

@@ -7,8 +7,8 @@ use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use unum_proto::model::Who;
-use unum_proto::pki::enrollment::{CertificateRequest, EnrolmentToken, MadeCertificate};
-use unum_proto::pki::issuer::SignsFor;
+use unum_proto::pki::enrollment::{CertificateRequest, EnrolmentToken, IssuedCertificate};
+use unum_proto::pki::issuer::IssuerKind;
 use unum_proto::pki::tls::{
     CERTIFICATE_FILE, CLIENTS_AUTHORITY_FILE, Certificates, KEY_FILE, REPLICAS_AUTHORITY_FILE, certificates_in,
     fingerprint, holds, identity_of,
@@ -24,14 +24,14 @@ const NEW_KEY_FILE: &str = "new-key.pem";
 const RENEWED_BEFORE: Duration = Duration::from_secs(10 * 86_400);
 
 /// How often to check whether renewal is due.
-const LOOK_INTERVAL: Duration = Duration::from_secs(3600);
+const POLL_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The timeout for checking that a replica still accepts the stored certificate.
 const COUNTS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An agent or replica that enrolls with a token.
 #[derive(Debug, Clone)]
-pub struct Newcomer {
+pub struct Enrollee {
     /// The node or replica identity to request.
     pub who: Who,
     /// For a replica, the DNS names and IP addresses that third-party clients verify.
@@ -44,7 +44,7 @@ pub struct Newcomer {
     pub timeout: Duration,
 }
 
-impl Newcomer {
+impl Enrollee {
     fn client(&self, certificates: Certificates) -> Result<Client, Error> {
         Client::builder(self.endpoints.clone()).timeout(self.timeout).certificates(Some(certificates)).build()
     }
@@ -104,11 +104,11 @@ fn new_key() -> Result<KeyPair, Error> {
         .map_err(|e| Error::Refused(format!("cannot generate a private key: {e}")))
 }
 
-fn keep(dir: &Path, made: MadeCertificate, key: &KeyPair) -> Result<(), Error> {
-    let MadeCertificate { certificates, replicas_authority, clients_authority } = made;
+fn keep(dir: &Path, made: IssuedCertificate, key: &KeyPair) -> Result<(), Error> {
+    let IssuedCertificate { certificates, replicas_authority, clients_authority } = made;
     if clients_authority.is_some() {
         // Remove the replica's old signing credentials: peers would not trust certificates issued with them.
-        for file in [SignsFor::Replicas, SignsFor::Clients].into_iter().flat_map(SignsFor::issuer_files) {
+        for file in [IssuerKind::Replicas, IssuerKind::Clients].into_iter().flat_map(IssuerKind::issuer_files) {
             let _ = std::fs::remove_file(dir.join(file));
         }
     }
@@ -139,7 +139,7 @@ pub async fn keep_renewed(dir: &Path, client: &Client) {
             Ok(false) => {}
             Err(error) => tracing::warn!(%error, "certificate renewal failed; retrying later"),
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -120,7 +120,7 @@ impl Subscriber {
                 Attempt::Final(error) | Attempt::Certain(error) => {
                     tracing::warn!(%error, "configuration subscription failed")
                 }
-                broken => tracing::debug!(why = broken.into_why(), "configuration subscription disconnected"),
+                broken => tracing::debug!(why = broken.into_message(), "configuration subscription disconnected"),
             }
             self.endpoints.advance_from(&endpoint);
             tokio::time::sleep(RECONNECT_PAUSE).await;

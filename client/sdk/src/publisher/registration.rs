@@ -14,7 +14,7 @@ use crate::transport::{self, Endpoint, Endpoints};
 use crate::{Error, retry};
 
 /// Consecutive requests to one endpoint. For a previously registered name, the first only learns the latest epoch.
-const ASKED_AT_ONCE: usize = 2;
+const REQUESTS_PER_ENDPOINT: usize = 2;
 
 /// Acquires the lease on `node` and returns the new epoch.
 ///
@@ -31,7 +31,7 @@ pub(super) async fn register(
     let (last, wanted) = (&last, &Registration { node, instance, take_over, after: None });
     let attempt = |endpoint: Endpoint, time: Time| async move {
         let until = Instant::now() + time.share;
-        for _ in 0..ASKED_AT_ONCE {
+        for _ in 0..REQUESTS_PER_ENDPOINT {
             let registration = Registration { after: Some(last.load(Ordering::Relaxed)), ..wanted.clone() };
             let rest = until.saturating_duration_since(Instant::now());
             match transport::register(&endpoint, &registration, rest).await? {

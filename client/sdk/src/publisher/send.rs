@@ -145,7 +145,7 @@ impl Publisher {
             self.feature_level = stream.feature_level;
         }
         if let Ok(Some(Ack { revision, notes, .. })) = &sent {
-            self.session.saw(*revision);
+            self.session.observe(*revision);
             if self.noted != *notes {
                 notes.iter().for_each(|note| tracing::warn!(node = %self.node.key, "{note}"));
                 self.noted.clone_from(notes);

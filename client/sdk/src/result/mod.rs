@@ -82,8 +82,9 @@ impl QueryResult {
             Rows::Batches(batches) => (batches.as_slice(), None),
             Rows::Cells(cells, types) => (&[][..], Some((cells, types.as_ref()))),
         };
-        let of_batch = |batch| (0..RecordBatch::num_rows(batch)).map(move |index| Place::Batch(batch, index));
-        let of_small = |(cells, types)| (0..Cells::rows(cells)).map(move |index| Place::Small(cells, types, index));
+        let of_batch = |batch| (0..RecordBatch::num_rows(batch)).map(move |index| RowLocation::Batch(batch, index));
+        let of_small =
+            |(cells, types)| (0..Cells::rows(cells)).map(move |index| RowLocation::Small(cells, types, index));
         let places = batches.iter().flat_map(of_batch).chain(small.into_iter().flat_map(of_small));
         places.map(|place| Row { schema: &self.schema, place })
     }
@@ -93,12 +94,12 @@ impl QueryResult {
 #[derive(Debug, Clone, Copy)]
 pub struct Row<'a> {
     schema: &'a SchemaRef,
-    place: Place<'a>,
+    place: RowLocation<'a>,
 }
 
 /// A row's backing data and its index in that data.
 #[derive(Debug, Clone, Copy)]
-enum Place<'a> {
+enum RowLocation<'a> {
     Batch(&'a RecordBatch, usize),
     Small(&'a Cells, &'a [DataType], usize),
 }
@@ -115,8 +116,8 @@ impl Row<'_> {
             Error::Refused(format!("the result has no column {column:?}; it has {}", names.join(", ")))
         })?;
         let value = match self.place {
-            Place::Batch(batch, index) => Found::of(batch.column(position), index),
-            Place::Small(cells, types, index) => Found::Plain(cells.get(index, position, types[position])),
+            RowLocation::Batch(batch, index) => Found::of(batch.column(position), index),
+            RowLocation::Small(cells, types, index) => Found::Plain(cells.get(index, position, types[position])),
         };
         let mistyped = |what: &str| {
             Error::Refused(format!("column {column:?} is {what}; read it as another type, or as an Option"))

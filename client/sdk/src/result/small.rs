@@ -63,7 +63,7 @@ mod tests {
     use unum_proto::model::CellsWriter;
 
     use super::*;
-    use crate::result::{Found, Place, Row};
+    use crate::result::{Found, Row, RowLocation};
 
     /// Values must read the same from row-encoded cells and from Arrow.
     #[test]
@@ -89,8 +89,8 @@ mod tests {
         let schema = Arc::new(Schema::new(columns.iter().enumerate().map(field).collect::<Vec<_>>()));
         let batch = batch(Arc::clone(&schema), &cells, &types);
         for index in 0..2 {
-            let small = Row { schema: &schema, place: Place::Small(&cells, &types, index) };
-            let arrow = Row { schema: &schema, place: Place::Batch(&batch, index) };
+            let small = Row { schema: &schema, place: RowLocation::Small(&cells, &types, index) };
+            let arrow = Row { schema: &schema, place: RowLocation::Batch(&batch, index) };
             for number in 0..columns.len() {
                 let (column, array) = (format!("c{number}"), batch.column(number));
                 let shown = small.get::<Option<String>>(&column).unwrap();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use unum_proto::model::Who;
-use unum_proto::pki::enrollment::{CertificateRequest, MadeCertificate, Newcomers};
+use unum_proto::pki::enrollment::{CertificateRequest, EnrollmentScope, IssuedCertificate};
 use unum_proto::wire;
 use unum_proto::wire::access_client::AccessClient;
 
@@ -13,7 +13,7 @@ use crate::retry::Attempt;
 
 /// A request for a certificate.
 #[derive(Debug, Clone)]
-pub(crate) enum Asked {
+pub(crate) enum SigningRequest {
     /// Exchanges an enrollment token's secret for a first certificate.
     Enroll {
         /// The secret part of the token.
@@ -34,21 +34,23 @@ fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
 /// Requests a certificate and the CA certificates to trust.
 pub(crate) async fn certificate(
     endpoint: &Endpoint,
-    asked: &Asked,
+    asked: &SigningRequest,
     time: Duration,
-) -> Result<MadeCertificate, Attempt> {
+) -> Result<IssuedCertificate, Attempt> {
     let mut client = AccessClient::new(endpoint.channel.clone());
     let made = async {
         match asked {
-            Asked::Enroll { secret, request } => client.enroll(enroll_request(secret, request)).await,
-            Asked::Renew { public_key } => client.renew(wire::RenewRequest { public_key: public_key.clone() }).await,
+            SigningRequest::Enroll { secret, request } => client.enroll(enroll_request(secret, request)).await,
+            SigningRequest::Renew { public_key } => {
+                client.renew(wire::RenewRequest { public_key: public_key.clone() }).await
+            }
         }
     };
     let reply = tokio::time::timeout(time, made).await.map_err(|_| late(endpoint, time))?;
     let wire::EnrollReply { certificates, authority, clients_authority } =
         reply.map_err(|status| to_attempt(&endpoint.addr, &status))?.into_inner();
     let clients_authority = (!clients_authority.is_empty()).then_some(clients_authority);
-    Ok(MadeCertificate { certificates, replicas_authority: authority, clients_authority })
+    Ok(IssuedCertificate { certificates, replicas_authority: authority, clients_authority })
 }
 
 fn enroll_request(secret: &[u8], request: &CertificateRequest) -> wire::EnrollRequest {
@@ -76,13 +78,13 @@ pub(crate) async fn token(
 }
 
 /// Encodes the scope, lifetime and use limit of an enrollment token.
-pub(crate) fn token_request(whom: &Newcomers, ttl: Duration, uses: u32) -> wire::CreateTokenRequest {
+pub(crate) fn token_request(whom: &EnrollmentScope, ttl: Duration, uses: u32) -> wire::CreateTokenRequest {
     let ttl_ms = ttl.as_millis().try_into().unwrap_or(u64::MAX);
     let (node_type, id, replica) = match whom {
-        Newcomers::Nodes => ("*".to_owned(), String::new(), 0),
-        Newcomers::OfType(node_type) => (node_type.to_string(), String::new(), 0),
-        Newcomers::Node(node) => (node.node_type.to_string(), node.id.to_string(), 0),
-        Newcomers::Replica(replica) => (String::new(), String::new(), u64::from(*replica)),
+        EnrollmentScope::Nodes => ("*".to_owned(), String::new(), 0),
+        EnrollmentScope::OfType(node_type) => (node_type.to_string(), String::new(), 0),
+        EnrollmentScope::Node(node) => (node.node_type.to_string(), node.id.to_string(), 0),
+        EnrollmentScope::Replica(replica) => (String::new(), String::new(), u64::from(*replica)),
     };
     wire::CreateTokenRequest { node_type, id, ttl_ms, uses, replica }
 }

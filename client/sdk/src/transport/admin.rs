@@ -28,7 +28,7 @@ pub(super) fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
 
 /// Returns the replica's view of its cluster.
 pub(crate) async fn status(endpoint: &Endpoint, time: Duration) -> Result<ReplicaStatus, Attempt> {
-    let mut client = AdminClient::new(endpoint.channel.of_any());
+    let mut client = AdminClient::new(endpoint.channel.unpinned());
     let reply = tokio::time::timeout(time, client.status(wire::StatusRequest {})).await;
     let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
     Ok(reply.into_inner().into())
@@ -52,7 +52,7 @@ pub(crate) async fn change(endpoint: &Endpoint, request: &ChangeRequest, time: D
 
 /// Asks the replica to bootstrap its cluster and returns a summary.
 pub(crate) async fn init(endpoint: &Endpoint, time: Duration) -> Result<String, Attempt> {
-    let mut client = FoundingClient::new(endpoint.channel.of_any());
+    let mut client = FoundingClient::new(endpoint.channel.unpinned());
     let reply = tokio::time::timeout(time, client.init(wire::InitRequest {})).await;
     let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
     Ok(reply.into_inner().done)

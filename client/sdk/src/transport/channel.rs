@@ -39,13 +39,13 @@ pub(super) struct OtherCluster {
 /// again.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(super) struct VoidToken(String);
+pub(super) struct TokenRejected(String);
 
 /// The ID of the pinned cluster, once it is known. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Known(Arc<OnceLock<HeaderValue>>);
+pub(crate) struct PinnedCluster(Arc<OnceLock<HeaderValue>>);
 
-impl Known {
+impl PinnedCluster {
     /// Pinned to `cluster`, or else to the first cluster that serves a request.
     pub(super) fn new(cluster: Option<ClusterId>) -> Self {
         let header = |id: ClusterId| HeaderValue::from_str(&id.to_string()).expect("hexadecimal digits");
@@ -58,7 +58,7 @@ impl Known {
 pub(crate) struct Channel {
     channel: tonic::transport::Channel,
     /// The pinned cluster, or `None` if this channel accepts any cluster.
-    known: Option<Known>,
+    known: Option<PinnedCluster>,
     /// The cluster ID of the latest response before pinning.
     seen: Arc<Mutex<Option<HeaderValue>>>,
     /// The credentials for password authentication, if it is used.
@@ -66,14 +66,14 @@ pub(crate) struct Channel {
 }
 
 impl Channel {
-    pub(super) fn new(channel: tonic::transport::Channel, known: Known, log_in: Option<LogIn>) -> Self {
+    pub(super) fn new(channel: tonic::transport::Channel, known: PinnedCluster, log_in: Option<LogIn>) -> Self {
         Self { channel, known: Some(known), seen: Arc::default(), log_in }
     }
 
     /// Pins the client to this replica's cluster. Call it only after a successful request, because an error may come
     /// from a stray replica of another cluster.
-    pub(crate) fn did(&self) {
-        if let Some(Known(known)) = &self.known
+    pub(crate) fn pin_cluster(&self) {
+        if let Some(PinnedCluster(known)) = &self.known
             && known.get().is_none()
             && let Some(seen) = lock(&self.seen).clone()
         {
@@ -88,13 +88,13 @@ impl Channel {
     }
 
     /// Whether a response comes from a cluster other than the pinned one.
-    fn is_of_other(&self, answer: &Response<Body>) -> bool {
+    fn is_from_other_cluster(&self, answer: &Response<Body>) -> bool {
         let known = self.known.as_ref().and_then(|known| known.0.get());
         known.is_some_and(|known| answer.headers().get(CLUSTER).is_some_and(|of| of != known))
     }
 
     /// Returns an unpinned copy of the channel, for finding out which cluster an endpoint serves.
-    pub(super) fn of_any(&self) -> Self {
+    pub(super) fn unpinned(&self) -> Self {
         Self { known: None, ..self.clone() }
     }
 }
@@ -130,22 +130,22 @@ async fn logged_in(
     request.headers_mut().insert(AUTHORIZATION, shown.clone());
     poll_fn(|context| channel.poll_ready(context)).await?;
     let answer = channel.call(request).await?;
-    if is_void(&answer) {
+    if is_token_rejected(&answer) {
         log_in.forget(&shown);
     }
     Ok(answer)
 }
 
 /// Whether the replica rejected the request's credentials.
-fn is_void(answer: &Response<Body>) -> bool {
+fn is_token_rejected(answer: &Response<Body>) -> bool {
     answer.headers().get(STATUS).is_some_and(|status| status.as_bytes() == UNAUTHENTICATED)
 }
 
-type OfConnection = <tonic::transport::Channel as Service<Request<Body>>>::Future;
+type ChannelFuture = <tonic::transport::Channel as Service<Request<Body>>>::Future;
 
 /// A pending response, whose cluster ID is checked on arrival.
 pub(crate) struct Answer {
-    answer: Either<OfConnection, BoxFuture<'static, Result<Response<Body>, StdError>>>,
+    answer: Either<ChannelFuture, BoxFuture<'static, Result<Response<Body>, StdError>>>,
     of: Channel,
 }
 
@@ -163,13 +163,13 @@ impl Future for Answer {
             Either::Right(answer) => ready!(answer.as_mut().poll(context))?,
         };
         let text = |id: &HeaderValue| String::from_utf8_lossy(id.as_bytes()).into_owned();
-        if self.of.log_in.is_some() && is_void(&answer) && !self.of.is_of_other(&answer) {
+        if self.of.log_in.is_some() && is_token_rejected(&answer) && !self.of.is_from_other_cluster(&answer) {
             let why = Status::from_header_map(answer.headers()).map_or_else(String::new, |s| s.message().to_owned());
-            return Poll::Ready(Err(VoidToken(why).into()));
+            return Poll::Ready(Err(TokenRejected(why).into()));
         }
         // A replica has no cluster ID before bootstrap.
         let Some(of) = answer.headers().get(CLUSTER) else { return Poll::Ready(Ok(answer)) };
-        let Some(Known(known)) = &self.of.known else { return Poll::Ready(Ok(answer)) };
+        let Some(PinnedCluster(known)) = &self.of.known else { return Poll::Ready(Ok(answer)) };
         match known.get() {
             Some(known) if known != of => Poll::Ready(Err(OtherCluster { of: text(of), known: text(known) }.into())),
             Some(_) => Poll::Ready(Ok(answer)),

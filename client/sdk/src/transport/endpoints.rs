@@ -13,7 +13,7 @@ use unum_proto::model::limits::MEMBERS_MAX;
 use unum_proto::pki::tls::Certificates;
 
 use super::arrow_result::Schemas;
-use super::channel::{Channel, Known, lock};
+use super::channel::{Channel, PinnedCluster, lock};
 use super::dialer::Dialer;
 use super::lookups::Lookups;
 use super::shared_pushes::SharedPushes;
@@ -44,7 +44,7 @@ struct Connections {
 #[derive(Debug)]
 struct Pool {
     dialer: Dialer,
-    known: Known,
+    known: PinnedCluster,
     /// Publishers can be created outside the runtime that drives the connections.
     runtime: Handle,
     /// The addresses that the caller specified. They are never removed.
@@ -108,7 +108,7 @@ impl Endpoints {
         if configured.is_empty() {
             return Err(Error::Refused("no endpoints specified; use host:port, for example 127.0.0.1:7400".into()));
         }
-        let (set, known) = (Connections::default(), Known::new(dialer.cluster_id));
+        let (set, known) = (Connections::default(), PinnedCluster::new(dialer.cluster_id));
         let sets = Mutex::new(vec![(set.clone(), Arc::new(()))]);
         let pool = Pool { dialer: dialer.clone(), known, runtime: Handle::current(), configured, sets };
         pool.connect(&set, &pool.configured)?;

@@ -71,7 +71,10 @@ impl Lookups {
     /// Runs a statement as a lookup, if it may be one.
     pub(super) async fn ask(&self, channel: &Channel, schemas: &Schemas, query: &Query, time: Duration) -> Answer {
         let (kind, started, unplanned) = (kind(&query.sql), Instant::now(), &self.0.unplanned);
-        if !may_be_one(&query.sql) || self.is_sent_back(0) || self.is_sent_back(kind) || lock(unplanned).take_skip(kind)
+        if !may_be_lookup(&query.sql)
+            || self.was_declined(0)
+            || self.was_declined(kind)
+            || lock(unplanned).take_skip(kind)
         {
             return Answer::SentBack(None);
         }
@@ -114,18 +117,18 @@ impl Lookups {
                 let result = columns.read(*found).map(Box::new);
                 result.map_or_else(|what| Answer::Failed(Status::internal(what)), Answer::Found)
             }
-            Ok(Reply::SentBack(SentBack::OfAnotherKind)) => self.send_back(kind),
+            Ok(Reply::SentBack(SentBack::OfAnotherKind)) => self.record_declined(kind),
             Ok(Reply::SentBack(_)) => return None,
-            Err(status) if status.code() == Code::Unimplemented => self.send_back(0),
+            Err(status) if status.code() == Code::Unimplemented => self.record_declined(0),
             Err(status) => Answer::Failed(status),
         })
     }
 
-    fn is_sent_back(&self, kind: u64) -> bool {
+    fn was_declined(&self, kind: u64) -> bool {
         lock(&self.0.sent_back).get(&kind).is_some_and(|until| Instant::now() < *until)
     }
 
-    fn send_back(&self, kind: u64) -> Answer {
+    fn record_declined(&self, kind: u64) -> Answer {
         let mut sent_back = lock(&self.0.sent_back);
         if sent_back.len() >= KINDS_MAX {
             sent_back.clear();
@@ -149,7 +152,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn may_be_one(sql: &str) -> bool {
+fn may_be_lookup(sql: &str) -> bool {
     let begins = |word: &str| sql.get(..word.len()).is_some_and(|begin| begin.eq_ignore_ascii_case(word));
     sql.len() <= SQL_BYTES_MAX && begins("SELECT") && sql.contains('=')
 }
@@ -211,20 +214,20 @@ impl Requests {
             Ok(by_id) => by_id.insert(id, reply),
             Err(over) => return Err(over.clone()),
         };
-        let _forgotten = Forgotten { waiting: &self.waiting, id };
+        let _forgotten = WaiterGuard { waiting: &self.waiting, id };
         // If the stream has ended, the waiter receives the cause.
         let _ = self.sender.send(LookUpRequest { id, query: Some(query) });
-        replied.await.unwrap_or_else(|_| Err(broke_off()))
+        replied.await.unwrap_or_else(|_| Err(stream_interrupted()))
     }
 }
 
 /// Unregisters a caller that stops waiting.
-struct Forgotten<'a> {
+struct WaiterGuard<'a> {
     waiting: &'a Waiting,
     id: u64,
 }
 
-impl Drop for Forgotten<'_> {
+impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
         if let Ok(by_id) = &mut *lock(&self.waiting.by_id) {
             by_id.remove(&self.id);
@@ -233,7 +236,7 @@ impl Drop for Forgotten<'_> {
 }
 
 /// A retryable status, which is safe because lookups have no side effects.
-fn broke_off() -> Status {
+fn stream_interrupted() -> Status {
     Status::unavailable("the result stream was interrupted")
 }
 
@@ -260,7 +263,7 @@ impl Stream for CoalescingStream {
 
 /// Delivers replies to their callers until the stream ends.
 async fn run(channel: Channel, schemas: Schemas, requests: CoalescingStream, waiting: Arc<Waiting>) {
-    let mut end = End { waiting, why: broke_off() };
+    let mut end = End { waiting, why: stream_interrupted() };
     let over = replies(channel, &schemas, requests, &end.waiting).await.unwrap_or_else(|status| status);
     end.why = match over.code() {
         Code::Unimplemented => over,
@@ -316,7 +319,7 @@ async fn replies(
             let _ = asked.send(reply);
         }
     }
-    Ok(broke_off())
+    Ok(stream_interrupted())
 }
 
 #[derive(Debug, Clone)]

@@ -25,7 +25,7 @@ mod unplanned;
 mod watch;
 mod wrong_port;
 
-pub(crate) use access::{Asked, certificate, token, token_request};
+pub(crate) use access::{SigningRequest, certificate, token, token_request};
 pub(crate) use admin::{backup, change, finalize_upgrade, init, member_endpoints, status, upgrade_status};
 pub(crate) use config::{ConfigWatch, report_config};
 pub(crate) use dialer::Dialer;

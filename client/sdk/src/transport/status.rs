@@ -3,7 +3,7 @@
 use rustls::CertificateError;
 use tonic::{Code, ConnectError, Status};
 
-use super::channel::{OtherCluster, VoidToken};
+use super::channel::{OtherCluster, TokenRejected};
 use crate::Error;
 use crate::retry::Attempt;
 
@@ -13,7 +13,7 @@ pub(super) fn to_attempt(addr: &str, status: &Status) -> Attempt {
     if let Some(other) = sources(status).find_map(|error| error.downcast_ref::<OtherCluster>()) {
         return Attempt::OtherCluster(format!("{addr}: {other}"));
     }
-    if let Some(void) = sources(status).find_map(|error| error.downcast_ref::<VoidToken>()) {
+    if let Some(void) = sources(status).find_map(|error| error.downcast_ref::<TokenRejected>()) {
         return Attempt::Retry(format!("{addr}: {void}"));
     }
     match status.code() {

@@ -123,7 +123,7 @@ impl Watch {
         };
         self.delivered = Arc::clone(&position.rows);
         let revision = position.header.revision;
-        self.session.saw(revision);
+        self.session.observe(revision);
         let rows = result_of(&position, changes.rows().clone());
         Ok(WatchBatch { revision, rows, counts: changes.counts().to_vec(), position })
     }

@@ -80,7 +80,7 @@ pub(crate) enum NodeCommand {
         node: Option<String>,
         /// Remove all nodes with this status.
         #[arg(long, value_enum, requires = "older_than")]
-        status: Option<Gone>,
+        status: Option<RemovableStatus>,
         /// With --status: minimum time that a node has been down, for example 7d.
         #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, requires = "status")]
         older_than: Option<Duration>,
@@ -94,7 +94,7 @@ pub(crate) enum NodeCommand {
 
 /// What nodes have to be for all of them to be removed at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Gone {
+pub(crate) enum RemovableStatus {
     /// No push received for three times the node's TTL.
     Down,
 }

@@ -166,21 +166,21 @@ impl Connection {
         let certificates = self.certificates()?;
         let valid = certificates.iter().try_for_each(Certificates::check_validity);
         valid.map_err(|invalid| Error::NotPermitted(invalid.to_string()))?;
-        self.showing(certificates)
+        self.builder_with(certificates)
     }
 
     /// A client that goes on for long: it reloads its certificates and follows membership changes.
-    pub(crate) fn lasting(&self) -> Result<Client, Error> {
+    pub(crate) fn long_lived(&self) -> Result<Client, Error> {
         let certificates = self.certificates()?;
         if let Some(certificates) = certificates.clone() {
             tokio::spawn(unum_sdk::keep_up(certificates));
         }
-        let client = self.showing(certificates)?.build()?;
+        let client = self.builder_with(certificates)?.build()?;
         tokio::spawn(follow_members(client.clone()));
         Ok(client)
     }
 
-    fn showing(&self, certificates: Option<Certificates>) -> Result<ClientBuilder, Error> {
+    fn builder_with(&self, certificates: Option<Certificates>) -> Result<ClientBuilder, Error> {
         Ok(self.builders(certificates)?(self.endpoints.clone()))
     }
 

@@ -70,7 +70,7 @@ impl Location {
 }
 
 fn note(line: &str) -> Result<(), Error> {
-    writeln!(std::io::stderr(), "{}", terminal::told(line))
+    writeln!(std::io::stderr(), "{}", terminal::escape_message(line))
         .map_err(|error| Error::Refused(format!("cannot write to standard error: {error}")))
 }
 

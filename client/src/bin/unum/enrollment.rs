@@ -7,7 +7,7 @@ use std::str::FromStr;
 use unum_proto::model::{HostName, Who};
 use unum_proto::pki::enrollment::EnrolmentToken;
 use unum_sdk::certs::private_files::write;
-use unum_sdk::{Certificates, Error, Invalid, Newcomer, NodeKey};
+use unum_sdk::{Certificates, Enrollee, Error, Invalid, NodeKey};
 
 use crate::connection::{Connection, Named};
 
@@ -98,7 +98,7 @@ impl Token {
             )));
         }
         let (endpoints, timeout) = (connection.endpoints.clone(), connection.timeout);
-        Newcomer { who, hosts: Vec::new(), dir: dir.clone(), endpoints, timeout }.enroll(&self.secret).await?;
+        Enrollee { who, hosts: Vec::new(), dir: dir.clone(), endpoints, timeout }.enroll(&self.secret).await?;
         if self.host.is_some() {
             write(&dir, &[(ENDPOINTS_FILE, connection.endpoints.join(",") + "\n")]).map_err(Error::Refused)?;
         }

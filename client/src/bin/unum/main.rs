@@ -232,7 +232,7 @@ async fn start(program: Program) -> ExitCode {
             code
         }
         Err(error) => {
-            let line = format!("error: {}", terminal::told(&remedy::add(error.to_string())));
+            let line = format!("error: {}", terminal::escape_message(&remedy::add(error.to_string())));
             match log {
                 Some(log) => log.last_line(&line, LOG_TIMEOUT),
                 // A failed write to stderr cannot be reported.
@@ -245,6 +245,6 @@ async fn start(program: Program) -> ExitCode {
 
 /// Prints a line that may contain untrusted text.
 fn print(line: &str) -> Result<(), Error> {
-    writeln!(std::io::stdout(), "{}", terminal::told(line))
+    writeln!(std::io::stdout(), "{}", terminal::escape_message(line))
         .map_err(|e| Error::Refused(format!("cannot write to standard output: {e}")))
 }

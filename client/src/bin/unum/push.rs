@@ -87,7 +87,7 @@ pub(crate) async fn run(args: PushArgs, program: &Program) -> Result<(), Error> 
     if dry_run {
         return input.preview(PREVIEW_ROWS).await?.iter().try_for_each(|line| print(line));
     }
-    let client = connection.lasting()?;
+    let client = connection.long_lived()?;
     let rows = input.load(&client).await?.unwrap_or_default();
     let default_ttl = if watch { LIVE_TTL_MIN } else { Duration::from_millis(TTL_MS_MAX.into()) };
     let ttl = ttl.unwrap_or(default_ttl);

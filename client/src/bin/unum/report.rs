@@ -102,7 +102,7 @@ impl ReportArgs {
 }
 
 /// Writes to standard error. There is nowhere to report a failure to do so.
-fn say(text: &str) {
+fn print_status(text: &str) {
     let _ = write!(std::io::stderr(), "{text}");
 }
 
@@ -112,12 +112,12 @@ pub(crate) async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
     let is_interactive = std::io::stderr().is_terminal();
     let mut progress = |Progress { step, steps, title }| {
         if is_interactive {
-            say(&format!("{CLEAR_LINE}[{step}/{steps}] {title}"));
+            print_status(&format!("{CLEAR_LINE}[{step}/{steps}] {title}"));
         }
     };
     let report = unum_report::collect(&client, &request, &mut progress).await;
     if is_interactive {
-        say(CLEAR_LINE);
+        print_status(CLEAR_LINE);
     }
     let report = report?;
     let text = unum_report::render(&report, format, Local).map_err(|error| Error::Refused(error.to_string()))?;
@@ -129,17 +129,17 @@ pub(crate) async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
             let mut tables = report.sections.iter().flat_map(|section| &section.tables);
             let has_rules = tables.any(|table| table.id == "rule_findings" && !table.rows.is_empty());
             let more = if has_rules { ", and findings of rules" } else { "" };
-            say(&format!("wrote {path}: {count} finding{}{more}\n", if count == 1 { "" } else { "s" }));
+            print_status(&format!("wrote {path}: {count} finding{}{more}\n", if count == 1 { "" } else { "s" }));
         }
         None => std::io::stdout()
             .write_all(text.as_bytes())
             .map_err(|e| Error::Refused(format!("cannot write to standard output: {e}")))?,
     }
     if report.has(Status::Withheld) {
-        say("warning: parts of the report are withheld; it names the missing privileges\n");
+        print_status("warning: parts of the report are withheld; it names the missing privileges\n");
     }
     if report.has(Status::Failed) {
-        say("error: some queries failed; the report has their errors\n");
+        print_status("error: some queries failed; the report has their errors\n");
         return Ok(ExitCode::FAILURE);
     }
     Ok(ExitCode::SUCCESS)

@@ -63,12 +63,12 @@ fn replica(text: &str) -> Result<Address, String> {
 }
 
 /// A replica's host and base port.
-struct Place {
+struct ReplicaAddress {
     host: String,
     port: u16,
 }
 
-impl Place {
+impl ReplicaAddress {
     fn of(address: &Address) -> Result<Self, String> {
         let text = address.to_string();
         let split = text.rsplit_once(':').and_then(|(host, port)| Some((host.to_owned(), port.parse().ok()?)));
@@ -95,7 +95,7 @@ impl Place {
 
 /// The console of the replica at `endpoint`, if it has the ports that this command assigns.
 pub(crate) fn console_url(endpoint: &str) -> Option<String> {
-    Some(Place::of(&replica(endpoint).ok()?).ok()?.console_url())
+    Some(ReplicaAddress::of(&replica(endpoint).ok()?).ok()?.console_url())
 }
 
 pub(crate) fn run(args: &SetupArgs) -> Result<(), Error> {
@@ -104,8 +104,8 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), Error> {
 
 /// Creates all files, or none on failure. Returns the instructions to print.
 fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
-    let places: Vec<Place> = args.replicas.iter().map(Place::of).collect::<Result<_, _>>()?;
-    go_together(&places)?;
+    let places: Vec<ReplicaAddress> = args.replicas.iter().map(ReplicaAddress::of).collect::<Result<_, _>>()?;
+    check_conflicts(&places)?;
     let profile = profile_directory(&args.profile)?;
     for (taken, flag) in [(&args.out, "--out"), (&profile, "--profile")] {
         if taken.exists() {
@@ -130,7 +130,7 @@ fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
 }
 
 /// Checks that the replicas can form one cluster without conflicts.
-fn go_together(places: &[Place]) -> Result<(), String> {
+fn check_conflicts(places: &[ReplicaAddress]) -> Result<(), String> {
     if places.len() > MEMBERS_MAX {
         return Err(format!(
             "a cluster can have at most {MEMBERS_MAX} replicas, but --replicas lists {}",
@@ -139,7 +139,8 @@ fn go_together(places: &[Place]) -> Result<(), String> {
     }
     for (number, place) in places.iter().enumerate() {
         let takes = |port: u16| PORTS.iter().any(|offset| place.port + offset == port);
-        let meets = |other: &&Place| other.host == place.host && PORTS.iter().any(|offset| takes(other.port + offset));
+        let meets =
+            |other: &&ReplicaAddress| other.host == place.host && PORTS.iter().any(|offset| takes(other.port + offset));
         if let Some(other) = places[..number].iter().find(meets) {
             return Err(format!(
                 "{} and {} have overlapping ports; each replica needs PORT, PORT+1, PORT+2 and PORT+6",
@@ -152,7 +153,7 @@ fn go_together(places: &[Place]) -> Result<(), String> {
 }
 
 /// Creates the CA and each replica's directory.
-fn folders(args: &SetupArgs, places: &[Place]) -> Result<Vec<String>, String> {
+fn folders(args: &SetupArgs, places: &[ReplicaAddress]) -> Result<Vec<String>, String> {
     let members: Vec<String> = (1..).zip(places).map(|(id, place)| format!("{id}={}", place.reached_at(2))).collect();
     let authority = args.out.join(AUTHORITY);
     let mut told = vec![cert::init(&authority)?];
@@ -175,7 +176,7 @@ fn folders(args: &SetupArgs, places: &[Place]) -> Result<Vec<String>, String> {
 }
 
 /// Writes the agent's unit and an environment file for this cluster, and returns the instruction for installing them.
-fn agent_files(dir: &Path, places: &[Place]) -> Result<String, String> {
+fn agent_files(dir: &Path, places: &[ReplicaAddress]) -> Result<String, String> {
     let endpoints: Vec<_> = places.iter().map(|place| place.reached_at(0)).collect();
     let environment = AGENT_ENVIRONMENT
         .replace("#UNUM_ENDPOINTS=127.0.0.1:7400", &format!("UNUM_ENDPOINTS={}", endpoints.join(",")))
@@ -189,7 +190,7 @@ fn agent_files(dir: &Path, places: &[Place]) -> Result<String, String> {
 }
 
 /// Creates the profile for `user/root`.
-fn of_root(args: &SetupArgs, dir: &Path, places: &[Place]) -> Result<(), String> {
+fn of_root(args: &SetupArgs, dir: &Path, places: &[ReplicaAddress]) -> Result<(), String> {
     let profile = Profile { endpoints: places.iter().map(|place| place.reached_at(0)).collect(), user: None };
     let text = toml::to_string(&profile).map_err(|e| e.to_string())?;
     make_dir(dir)?;
@@ -199,7 +200,7 @@ fn of_root(args: &SetupArgs, dir: &Path, places: &[Place]) -> Result<(), String>
 }
 
 /// Renders a replica's settings file.
-fn settings(id: u64, place: &Place, members: &str) -> String {
+fn settings(id: u64, place: &ReplicaAddress, members: &str) -> String {
     let mut replica = Table::new();
     replica.decor_mut().set_prefix(
         "# Defaults for `unumd serve`; command-line flags override them. For other sections, see docs/SETTINGS.md\n",
@@ -226,7 +227,7 @@ mod tests {
 
     #[test]
     fn replica_addresses_use_explicit_or_default_ports() {
-        let place = |text: &str| Place::of(&replica(text).unwrap()).unwrap();
+        let place = |text: &str| ReplicaAddress::of(&replica(text).unwrap()).unwrap();
         assert_eq!(place("10.0.0.1").listens_at(2), "10.0.0.1:7402");
         assert_eq!(place("[fd00::1]:9000").listens_at(1), "[fd00::1]:9001");
         let named = place("db-1");
@@ -234,9 +235,9 @@ mod tests {
         for wrong in ["0.0.0.0", "a b", "db-1:x", "fd00::1", ""] {
             assert!(replica(wrong).is_err(), "{wrong}");
         }
-        assert!(Place::of(&replica("db-1:65534").unwrap()).is_err());
-        assert!(go_together(&[place("a"), place("b"), place("a:7403")]).is_ok());
-        assert!(go_together(&[place("a"), place("a:7406")]).is_err());
-        assert!(go_together(&[place("a"), place("b"), place("a:7402")]).is_err());
+        assert!(ReplicaAddress::of(&replica("db-1:65534").unwrap()).is_err());
+        assert!(check_conflicts(&[place("a"), place("b"), place("a:7403")]).is_ok());
+        assert!(check_conflicts(&[place("a"), place("a:7406")]).is_err());
+        assert!(check_conflicts(&[place("a"), place("b"), place("a:7402")]).is_err());
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Subcommand};
 use unum_proto::model::HostName;
-use unum_proto::pki::enrollment::Newcomers;
+use unum_proto::pki::enrollment::EnrollmentScope;
 use unum_sdk::{Error, Invalid, NodeKey, ReplicaId};
 
 use crate::enrollment::Token;
@@ -25,7 +25,7 @@ pub(crate) enum TokenCommand {
         node: Option<NodeKey>,
         /// Allow the agent of any node of this type to enroll. * allows all types.
         #[arg(long = "type", value_name = "TYPE", value_parser = of_type, group = "whom")]
-        node_type: Option<Newcomers>,
+        node_type: Option<EnrollmentScope>,
         /// Allow the replica with this ID to enroll.
         #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..), group = "whom")]
         replica: Option<u64>,
@@ -41,10 +41,10 @@ pub(crate) enum TokenCommand {
 }
 
 /// Parses a node type or `*`. A trailing `/*` is optional.
-fn of_type(text: &str) -> Result<Newcomers, Invalid> {
+fn of_type(text: &str) -> Result<EnrollmentScope, Invalid> {
     match text.strip_suffix("/*").unwrap_or(text) {
-        "*" => Ok(Newcomers::Nodes),
-        node_type => node_type.parse().map(Newcomers::OfType),
+        "*" => Ok(EnrollmentScope::Nodes),
+        node_type => node_type.parse().map(EnrollmentScope::OfType),
     }
 }
 
@@ -55,9 +55,9 @@ fn node(text: &str) -> Result<NodeKey, String> {
 
 pub(crate) async fn run(command: TokenCommand) -> Result<(), Error> {
     let TokenCommand::Create { host, node, node_type, replica, ttl, uses, connection } = command;
-    let replica = replica.map(|id| Newcomers::Replica(ReplicaId::from(id)));
+    let replica = replica.map(|id| EnrollmentScope::Replica(ReplicaId::from(id)));
     let node = node.or(host.as_ref().map(HostName::identity));
-    let whom = node.map(Newcomers::Node).or(node_type).or(replica);
+    let whom = node.map(EnrollmentScope::Node).or(node_type).or(replica);
     let whom = whom.ok_or_else(|| Error::Refused("one of --host, --node, --type and --replica is required".into()))?;
     let secret = connection.open().await?.create_enrolment_token(&whom, ttl, uses).await?.parse()?;
     print(&Token { secret, host: host.map(|host| (host, connection.endpoints)) }.to_string())

@@ -229,18 +229,20 @@ impl Push {
 }
 
 /// An upper bound on the encoded size in bytes of a protobuf tag, length or number.
-const AROUND: usize = 16;
+const FIELD_OVERHEAD_BYTES: usize = 16;
 
 impl Push {
     /// Returns an upper bound on the encoded size in bytes, without encoding the push.
     fn bytes_at_most(&self) -> usize {
         let description = &self.node;
-        let labels = description.labels.iter().map(|(name, value)| name.len() + value.len() + 2 * AROUND);
+        let labels = description.labels.iter().map(|(name, value)| name.len() + value.len() + 2 * FIELD_OVERHEAD_BYTES);
         let node = description.ip.len() + description.version.len() + labels.sum::<usize>();
-        let names = 2 * NODE_NAME_CHARS_MAX + 8 * AROUND;
-        let refused = self.refused.iter().map(|refusal| refusal.table.len() + refusal.why.len() + 3 * AROUND);
+        let names = 2 * NODE_NAME_CHARS_MAX + 8 * FIELD_OVERHEAD_BYTES;
+        let refused =
+            self.refused.iter().map(|refusal| refusal.table.len() + refusal.why.len() + 3 * FIELD_OVERHEAD_BYTES);
         let tables = self.tables.iter().map(TableSnapshot::wire_bytes_at_most);
-        let unchanged = self.unchanged.iter().map(|unchanged| unchanged.table.as_str().len() + 3 * AROUND);
+        let unchanged =
+            self.unchanged.iter().map(|unchanged| unchanged.table.as_str().len() + 3 * FIELD_OVERHEAD_BYTES);
         node + names + refused.sum::<usize>() + tables.sum::<usize>() + unchanged.sum::<usize>()
     }
 }
@@ -249,14 +251,14 @@ impl TableSnapshot {
     /// Returns an upper bound on the encoded size in bytes, without encoding the snapshot.
     pub fn wire_bytes_at_most(&self) -> usize {
         let columns = self.schema.columns.iter().map(|column| column.name.as_str().len() + column.comment.len());
-        let around = (10 + 4 * self.schema.columns.len()) * AROUND;
+        let around = (10 + 4 * self.schema.columns.len()) * FIELD_OVERHEAD_BYTES;
         let rows = self.rows.iter().map(Self::row_wire_bytes_at_most);
         self.schema.name.as_str().len() + columns.sum::<usize>() + rows.sum::<usize>() + around
     }
 
     /// Returns an upper bound on the encoded size of one row in bytes.
     pub fn row_wire_bytes_at_most(row: &Row) -> usize {
-        row.iter().map(|value| value.bytes() + AROUND).sum::<usize>() + AROUND
+        row.iter().map(|value| value.bytes() + FIELD_OVERHEAD_BYTES).sum::<usize>() + FIELD_OVERHEAD_BYTES
     }
 }
 

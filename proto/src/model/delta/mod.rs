@@ -106,7 +106,7 @@ impl Push {
                 || self.unchanged.iter().any(|other| other.table == *table)
                 || deltas[..position].iter().any(|other| other.table == *table)
             {
-                return Err(super::push::twice(table, node));
+                return Err(super::push::duplicate_table(table, node));
             }
         }
         Ok(())

@@ -11,7 +11,7 @@ use super::certificate::{Validity, hosts_of, now};
 use super::identity_map::IdentityMap;
 use crate::model::Invalid;
 use crate::pki::enrollment::CertificateRequest;
-use crate::pki::issuer::{Signer, SignsFor};
+use crate::pki::issuer::{IssuerKind, Signer};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -46,7 +46,7 @@ impl Certificates {
     pub fn cannot_sign(&self) -> bool {
         let issuers = self.held().issuers;
         matches!(*self.naming(), IdentityMap::Own)
-            && !issuers.iter().any(|issuer| issuer.signs_for == SignsFor::Clients && issuer.until > now())
+            && !issuers.iter().any(|issuer| issuer.signs_for == IssuerKind::Clients && issuer.until > now())
     }
 
     /// The directory that the certificates were loaded from.
@@ -64,7 +64,7 @@ impl Certificates {
     /// If the current certificate or the signing key is unusable.
     pub fn renewed(&self) -> Result<Option<String>, Invalid> {
         let held = self.held();
-        let issuer = held.issuers.iter().find(|issuer| issuer.signs_for == SignsFor::Replicas);
+        let issuer = held.issuers.iter().find(|issuer| issuer.signs_for == IssuerKind::Replicas);
         let (IdentityMap::Own, Some(own), Some((chain, _)), Some(issuer), Some(validity)) =
             (&*held.verifier.naming, &held.own, &held.signs, issuer, held.validity)
         else {

@@ -21,7 +21,7 @@ use x509_cert::ext::pkix::name::GeneralName;
 
 use super::certificate::{Validity, fingerprint, holds, identity_of};
 use crate::model::{AuthorityId, Identity, Invalid, ROOT, Who, quoted};
-use crate::pki::issuer::HOLDS_BEFORE;
+use crate::pki::issuer::BACKDATE;
 
 /// The file that maps certificates from an external CA to identities.
 pub const IDENTITIES_FILE: &str = "identities.toml";
@@ -60,7 +60,7 @@ const KINDS: [(&str, Kind); 4] =
 
 /// The identity and issue time of one certificate in a peer's chain, used for revocation checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Shown {
+pub struct PresentedCertificate {
     /// The certificate's owner.
     pub who: Who,
     /// The issue time by the issuer's clock, in microseconds since the Unix epoch.
@@ -101,9 +101,9 @@ impl IdentityMap {
             return Err(Invalid::new("no identity mapping rules are defined", format!("create {IDENTITIES_FILE}")));
         };
         // Exact rules take precedence over rules with placeholders.
-        let mut found = found(rules.iter().filter(|rule| !rule.is_of_many()), names)?;
+        let mut found = found(rules.iter().filter(|rule| !rule.has_placeholders()), names)?;
         if found.is_empty() {
-            found = self::found(rules.iter().filter(|rule| rule.is_of_many()), names)?;
+            found = self::found(rules.iter().filter(|rule| rule.has_placeholders()), names)?;
         }
         match (found.pop(), found.pop()) {
             (Some(who), None) => Ok(Identity { authority: *authority, who }),
@@ -128,7 +128,7 @@ impl IdentityMap {
     ///
     /// # Errors
     /// See [`IdentityMap::identity_of`].
-    pub fn shown(&self, chain: &[CertificateDer<'_>]) -> Result<Vec<Shown>, Invalid> {
+    pub fn shown(&self, chain: &[CertificateDer<'_>]) -> Result<Vec<PresentedCertificate>, Invalid> {
         self.with_identity(chain).iter().map(|certificate| self.one(certificate)).collect()
     }
 
@@ -147,17 +147,17 @@ impl IdentityMap {
     }
 
     /// Returns the identities in a server's chain, skipping certificates that have none, such as the CA's.
-    pub(super) fn named(&self, chain: &[CertificateDer<'_>]) -> Vec<Shown> {
+    pub(super) fn named(&self, chain: &[CertificateDer<'_>]) -> Vec<PresentedCertificate> {
         chain.iter().filter_map(|certificate| self.one(certificate).ok()).collect()
     }
 
-    fn one(&self, certificate: &CertificateDer<'_>) -> Result<Shown, Invalid> {
+    fn one(&self, certificate: &CertificateDer<'_>) -> Result<PresentedCertificate, Invalid> {
         let (from, _) = holds(certificate)?;
         // An external CA may not backdate. Adding the offset could then yield a future issue time, which would escape a
         // revocation made now.
-        let made_at = if matches!(self, Self::Own) { from + HOLDS_BEFORE } else { from };
+        let made_at = if matches!(self, Self::Own) { from + BACKDATE } else { from };
         let made_at_us = i64::try_from(made_at.as_micros()).unwrap_or(i64::MAX);
-        Ok(Shown { who: self.identity_of(certificate)?.who, made_at_us })
+        Ok(PresentedCertificate { who: self.identity_of(certificate)?.who, made_at_us })
     }
 
     /// Whether two identities match. The ID of an external CA is ignored, so that the CA can be replaced.
@@ -209,18 +209,20 @@ impl Rule {
             name: Template::parse(&if kind == Kind::Dns { name.to_ascii_lowercase() } else { name.to_owned() })
                 .map_err(&wrong)?,
         };
-        if let Some(unknown) = rule.who.places().find(|place| !rule.name.places().any(|known| known == *place)) {
+        if let Some(unknown) =
+            rule.who.placeholders().find(|place| !rule.name.placeholders().any(|known| known == *place))
+        {
             return Err(wrong(format!("placeholder {{{unknown}}} does not appear in the name")));
         }
         // Check that the template yields a valid identity when filled with sample values.
-        let example = rule.who.filled(&rule.who.places().map(|place| (place, "1")).collect());
+        let example = rule.who.filled(&rule.who.placeholders().map(|place| (place, "1")).collect());
         example.parse::<Who>().map_err(|invalid| wrong(invalid.what))?;
         Ok(rule)
     }
 
     /// Whether the rule has placeholders.
-    fn is_of_many(&self) -> bool {
-        self.name.places().next().is_some()
+    fn has_placeholders(&self) -> bool {
+        self.name.placeholders().next().is_some()
     }
 
     /// Maps a certificate name to an identity. Returns `None` if the rule does not match.
@@ -290,7 +292,7 @@ impl Template {
         Ok(Self(pieces))
     }
 
-    fn places(&self) -> impl Iterator<Item = &str> {
+    fn placeholders(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|piece| match piece {
             Piece::Place(name) => Some(name.as_str()),
             Piece::Text(_) => None,

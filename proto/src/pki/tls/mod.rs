@@ -29,12 +29,12 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{Accept, TlsAcceptor, TlsConnector, client};
 
 pub use self::certificate::{Validity, certificates_in, fingerprint, holds, hosts_of, identity_of};
-pub use self::identity_map::{IDENTITIES_FILE, IdentityMap, Shown};
-use self::verifier::{Answerer, Caller, TrustStore, refused};
+pub use self::identity_map::{IDENTITIES_FILE, IdentityMap, PresentedCertificate};
+use self::verifier::{ClientVerifier, ServerVerifier, TrustStore, refused};
 use crate::model::{AuthorityId, Identity, Invalid, ReplicaId, Who};
-use crate::pki::enrollment::{CertificateRequest, MadeCertificate};
-pub use crate::pki::issuer::HOLDS_BEFORE;
-use crate::pki::issuer::{Signer, SignsFor};
+use crate::pki::enrollment::{CertificateRequest, IssuedCertificate};
+pub use crate::pki::issuer::BACKDATE;
+use crate::pki::issuer::{IssuerKind, Signer};
 use crate::pki::sealed_secret::OpeningKey;
 
 /// The file with the owner's certificate chain, in a certificate directory.
@@ -50,7 +50,7 @@ pub const CLIENTS_AUTHORITY_FILE: &str = "clients-authority.pem";
 const HTTP2: &[u8] = b"h2";
 
 /// How often the certificate files are polled for changes.
-const LOOK_INTERVAL: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How often an outbound connection rechecks the server's certificates for revocation.
 const REVOKED_INTERVAL: Duration = Duration::from_secs(1);
@@ -79,13 +79,13 @@ pub struct Certificates {
     dir: PathBuf,
     /// Whether the owner's certificate is loaded and presented to peers.
     are_shown: bool,
-    held: Arc<Mutex<Held>>,
+    held: Arc<Mutex<Loaded>>,
     /// The revocation check, installed once by [`Certificates::refuse`].
     revoked: Arc<OnceLock<Revoked>>,
 }
 
 /// A callback that reports whether a certificate is revoked.
-struct Revoked(Box<dyn Fn(&Shown) -> bool + Send + Sync>);
+struct Revoked(Box<dyn Fn(&PresentedCertificate) -> bool + Send + Sync>);
 
 impl std::fmt::Debug for Revoked {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -97,7 +97,7 @@ impl std::fmt::Debug for Revoked {
 type Chain = Arc<[CertificateDer<'static>]>;
 
 #[derive(Debug, Clone)]
-struct Held {
+struct Loaded {
     /// The owner's identity, or `None` for a client without a certificate, such as one that uses a password.
     own: Option<Arc<Identity>>,
     calls: Arc<ClientConfig>,
@@ -111,7 +111,7 @@ struct Held {
     replicas_authority: Arc<str>,
     /// Replicas only: the client CA's certificate (PEM).
     clients_authority: Option<Arc<str>>,
-    verifier: Arc<Answerer>,
+    verifier: Arc<ServerVerifier>,
     /// The modification times of the files when they were loaded.
     as_of: [Option<SystemTime>; 4],
     /// The validity period of the owner's earliest-expiring certificate, as time since the Unix epoch.
@@ -122,7 +122,7 @@ struct Held {
 
 /// A replica's signing certificate and its private key, both PEM-encoded.
 struct Issuer {
-    signs_for: SignsFor,
+    signs_for: IssuerKind,
     certificate: String,
     key: String,
     /// The validity period, as time since the Unix epoch.
@@ -139,7 +139,7 @@ impl std::fmt::Debug for Issuer {
 
 impl Issuer {
     /// Loads the certificate and key from `dir`. Returns `None` unless both files are readable.
-    fn read(dir: &Path, signs_for: SignsFor) -> Result<Option<Self>, String> {
+    fn read(dir: &Path, signs_for: IssuerKind) -> Result<Option<Self>, String> {
         let [file, key_file] = signs_for.issuer_files();
         let read = |name: &str| std::fs::read_to_string(dir.join(name)).ok();
         let (Some(certificate), Some(key)) = (read(file), read(key_file)) else { return Ok(None) };
@@ -170,7 +170,7 @@ impl Certificates {
     }
 
     fn read_as(dir: &Path, are_shown: bool) -> Result<Self, Invalid> {
-        let held = Arc::new(Mutex::new(Held::read(dir, are_shown)?));
+        let held = Arc::new(Mutex::new(Loaded::read(dir, are_shown)?));
         Ok(Self { dir: dir.to_owned(), are_shown, held, revoked: Arc::default() })
     }
 
@@ -206,10 +206,10 @@ impl Certificates {
     /// Only if the TLS configuration cannot be built, which indicates a bug.
     pub fn of_newcomer(authority: [u8; 32]) -> Result<Self, Invalid> {
         let (naming, believed) = (Arc::new(IdentityMap::Own), TrustStore::Fingerprint(authority));
-        let verifier = Arc::new(Answerer { naming, authority: None, believed, provider: provider() });
+        let verifier = Arc::new(ServerVerifier { naming, authority: None, believed, provider: provider() });
         let wrong = |e: Error| Invalid::new(e.to_string(), "this is a bug");
-        let calls = calling(&verifier, None).map_err(wrong)?;
-        let held = Held {
+        let calls = client_config(&verifier, None).map_err(wrong)?;
+        let held = Loaded {
             own: None,
             calls: Arc::new(calls),
             answers: None,
@@ -237,10 +237,10 @@ impl Certificates {
         &self,
         request: &CertificateRequest,
         made_at_us: Option<i64>,
-    ) -> Result<Option<MadeCertificate>, Invalid> {
+    ) -> Result<Option<IssuedCertificate>, Invalid> {
         let signs_for = match &request.who {
-            Who::Replica(_) => SignsFor::Replicas,
-            Who::Node(_) => SignsFor::Clients,
+            Who::Replica(_) => IssuerKind::Replicas,
+            Who::Node(_) => IssuerKind::Clients,
             Who::User(_) => {
                 return Err(Invalid::new("replicas cannot issue user certificates", "use `unum cert issue`"));
             }
@@ -250,8 +250,8 @@ impl Certificates {
         let issuer = held.issuers.iter().find(|issuer| issuer.signs_for == signs_for && issuer.until > now);
         let (Some(own), Some(issuer)) = (held.own, issuer) else { return Ok(None) };
         let certificate = Signer { replica: &own, key: &issuer.key, until: issuer.until }.sign(request, made_at_us)?;
-        let clients_authority = held.clients_authority.filter(|_| signs_for == SignsFor::Replicas);
-        Ok(Some(MadeCertificate {
+        let clients_authority = held.clients_authority.filter(|_| signs_for == IssuerKind::Replicas);
+        Ok(Some(IssuedCertificate {
             certificates: format!("{certificate}{}", issuer.certificate),
             replicas_authority: held.replicas_authority.as_ref().to_owned(),
             clients_authority: clients_authority.map(|authority| authority.as_ref().to_owned()),
@@ -309,7 +309,7 @@ impl Certificates {
     /// If the files are incomplete or invalid, or their identity has changed. The current certificates then stay in
     /// use.
     pub fn read_again(&self) -> Result<(), Invalid> {
-        let (new, own) = (Held::read(&self.dir, self.are_shown)?, self.held().own);
+        let (new, own) = (Loaded::read(&self.dir, self.are_shown)?, self.held().own);
         if !new.verifier.naming.are_same(new.own.as_deref(), own.as_deref()) {
             let shown = |own: Option<Arc<Identity>>| own.map_or("no identity".to_owned(), |own| own.to_string());
             let what = format!(
@@ -331,7 +331,7 @@ impl Certificates {
     pub async fn changed(&self) -> Result<(), Invalid> {
         let mut seen = self.held().as_of;
         loop {
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             // File system calls can hang, so keep them off the async runtime's threads.
             let dir = self.dir.clone();
             let now = tokio::task::spawn_blocking(move || changed_at(&dir)).await.unwrap_or(seen);
@@ -374,7 +374,7 @@ impl Certificates {
         let shown = self.naming().named(stream.get_ref().1.peer_certificates().unwrap_or_default());
         self.refuse_revoked(&shown)?;
         match (to, shown.first()) {
-            (Some(to), Some(Shown { who: Who::Replica(other), .. })) if *other != to => {
+            (Some(to), Some(PresentedCertificate { who: Who::Replica(other), .. })) if *other != to => {
                 Err(io::Error::other(format!("expected replica {to} at this address, but found replica {other}")))
             }
             _ => Ok(stream),
@@ -386,17 +386,17 @@ impl Certificates {
     ///
     /// # Errors
     /// See [`Certificates::connect`].
-    pub async fn chain_of<S>(&self, to: ReplicaId, socket: S) -> io::Result<Vec<Shown>>
+    pub async fn chain_of<S>(&self, to: ReplicaId, socket: S) -> io::Result<Vec<PresentedCertificate>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        Ok(self.answerer(&self.connect(Some(to), socket).await?).shown)
+        Ok(self.server_identities(&self.connect(Some(to), socket).await?).shown)
     }
 
-    fn refuse_revoked(&self, shown: &[Shown]) -> io::Result<()> {
-        let is_revoked = |shown: &&Shown| self.revoked.get().is_some_and(|Revoked(says)| says(shown));
+    fn refuse_revoked(&self, shown: &[PresentedCertificate]) -> io::Result<()> {
+        let is_revoked = |shown: &&PresentedCertificate| self.revoked.get().is_some_and(|Revoked(says)| says(shown));
         match shown.iter().find(is_revoked) {
-            Some(Shown { who, .. }) => Err(io::Error::other(format!(
+            Some(PresentedCertificate { who, .. }) => Err(io::Error::other(format!(
                 "the server's certificate chain contains a certificate of {who} that was revoked"
             ))),
             None => Ok(()),
@@ -404,13 +404,13 @@ impl Certificates {
     }
 
     /// Captures the server's identities for later revocation checks.
-    pub(crate) fn answerer<S>(&self, stream: &client::TlsStream<S>) -> PeerTrust {
+    pub(crate) fn server_identities<S>(&self, stream: &client::TlsStream<S>) -> PeerTrust {
         let shown = self.naming().named(stream.get_ref().1.peer_certificates().unwrap_or_default());
         PeerTrust { certificates: self.clone(), shown, looked: Instant::now() }
     }
 
     /// Installs the revocation check for server certificates. Only the first call has an effect.
-    pub fn refuse(&self, is_revoked: impl Fn(&Shown) -> bool + Send + Sync + 'static) {
+    pub fn refuse(&self, is_revoked: impl Fn(&PresentedCertificate) -> bool + Send + Sync + 'static) {
         let _ = self.revoked.set(Revoked(Box::new(is_revoked)));
     }
 
@@ -436,7 +436,7 @@ impl Certificates {
         Some(TlsAcceptor::from(Arc::new(config)).accept(socket))
     }
 
-    fn held(&self) -> Held {
+    fn held(&self) -> Loaded {
         // Poisoning can be ignored, because no code panics while holding the lock.
         self.held.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -446,7 +446,7 @@ impl Certificates {
 #[derive(Debug)]
 pub(crate) struct PeerTrust {
     certificates: Certificates,
-    shown: Vec<Shown>,
+    shown: Vec<PresentedCertificate>,
     looked: Instant,
 }
 
@@ -467,7 +467,7 @@ fn changed_at(dir: &Path) -> [Option<SystemTime>; 4] {
     files.map(|file| std::fs::metadata(dir.join(file)).and_then(|file| file.modified()).ok())
 }
 
-impl Held {
+impl Loaded {
     fn read(dir: &Path, are_shown: bool) -> Result<Self, Invalid> {
         let told = |why: String| Invalid::new(why, "create a certificate directory with `unum cert issue`");
         let path = dir.join(CERTIFICATE_FILE);
@@ -508,7 +508,7 @@ impl Held {
             let server = |others| server_config(of(others), shown.clone(), key()?).map_err(wrong);
             answers = Some((server(None)?, server(Some(&clients))?));
             signs = Some((chain.clone().into(), provider().key_provider.load_private_key(key()?).map_err(wrong)?));
-            for signs_for in [SignsFor::Replicas, SignsFor::Clients] {
+            for signs_for in [IssuerKind::Replicas, IssuerKind::Clients] {
                 issuers.extend(Issuer::read(dir, signs_for).map_err(told)?);
             }
         }
@@ -517,10 +517,11 @@ impl Held {
         let all = held.into_iter().chain(issuers.iter().map(|issuer| (issuer.from, issuer.until)));
         let holds = all.min_by_key(|(_, until)| *until);
         let authority = own.as_ref().map(|own| own.authority);
-        let verifier = Answerer { naming, authority, believed: TrustStore::Roots(replicas), provider: provider() };
+        let verifier =
+            ServerVerifier { naming, authority, believed: TrustStore::Roots(replicas), provider: provider() };
         let verifier = Arc::new(verifier);
         let shown = if own.is_some() { Some((chain, key()?)) } else { None };
-        let calls = calling(&verifier, shown).map_err(wrong)?;
+        let calls = client_config(&verifier, shown).map_err(wrong)?;
         Ok(Self {
             own: own.map(Arc::new),
             calls: Arc::new(calls),
@@ -538,8 +539,8 @@ impl Held {
 }
 
 /// Builds the TLS client configuration, with `shown` as the optional client certificate chain and key.
-fn calling(
-    verifier: &Arc<Answerer>,
+fn client_config(
+    verifier: &Arc<ServerVerifier>,
     shown: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
 ) -> Result<ClientConfig, Error> {
     let calls = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
@@ -568,7 +569,7 @@ fn server_config(
         verifier.map_err(|e| Error::General(e.to_string()))
     };
     let (replicas, others) = (signed_by(replicas)?, others.map(signed_by).transpose()?);
-    let caller = Caller { naming, authority, replicas, others };
+    let caller = ClientVerifier { naming, authority, replicas, others };
     let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
     let mut config = config.with_client_cert_verifier(Arc::new(caller)).with_single_cert(chain, key)?;
     config.alpn_protocols = vec![HTTP2.to_vec()];
@@ -580,3 +581,7 @@ fn server_config(
 // Names in earlier releases.
 #[doc(hidden)]
 pub use IdentityMap as Naming;
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{BACKDATE as HOLDS_BEFORE, PresentedCertificate as Shown};

@@ -32,7 +32,7 @@ pub(super) fn refused(why: String) -> Error {
 
 /// Verifies client certificates on inbound connections.
 #[derive(Debug)]
-pub(super) struct Caller {
+pub(super) struct ClientVerifier {
     pub(super) naming: Arc<IdentityMap>,
     pub(super) authority: AuthorityId,
     /// The verifier for the replica CA.
@@ -41,7 +41,7 @@ pub(super) struct Caller {
     pub(super) others: Option<Arc<dyn ClientCertVerifier>>,
 }
 
-impl ClientCertVerifier for Caller {
+impl ClientCertVerifier for ClientVerifier {
     /// A listener that admits clients does not require a certificate, because they may use a password.
     fn client_auth_mandatory(&self) -> bool {
         self.others.is_none()
@@ -121,7 +121,7 @@ impl TrustStore {
 
 /// Verifies that the server of an outbound connection is a replica of this cluster.
 #[derive(Debug)]
-pub(super) struct Answerer {
+pub(super) struct ServerVerifier {
     pub(super) naming: Arc<IdentityMap>,
     /// The expected CA ID. `None` for a client without a certificate, which identifies the cluster by the CA's key
     /// alone.
@@ -130,7 +130,7 @@ pub(super) struct Answerer {
     pub(super) provider: Arc<CryptoProvider>,
 }
 
-impl ServerCertVerifier for Answerer {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

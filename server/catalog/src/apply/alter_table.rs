@@ -8,11 +8,11 @@ use super::Transition;
 use crate::columnar::chunks::Chunks;
 use crate::columnar::narrowed;
 use crate::segments::{Piece, Pieces};
-use crate::{Hashed, KnownSchema, Place, Snapshot, StoredRows, Table};
+use crate::{Hashed, KnownSchema, SchemaObject, Snapshot, StoredRows, Table};
 
 /// Which nodes must resend an altered table in full, instead of declaring it unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PushAgain {
+pub(crate) enum ResendScope {
     /// Every node that has the table.
     All,
     /// Only the nodes whose stored rows changed.
@@ -26,7 +26,7 @@ impl Transition<'_> {
         name: &TableName,
         column: &ColumnName,
         if_exists: bool,
-        again: PushAgain,
+        again: ResendScope,
     ) -> Result<bool, String> {
         let table = self.alterable(name)?;
         let Some(position) = table.schema.position(column.as_str()) else {
@@ -40,7 +40,7 @@ impl Transition<'_> {
                 row.remove(position);
             }
         });
-        self.mark_used(&Place { table: name.clone(), column: Some(column.clone()) });
+        self.mark_used(&SchemaObject { table: name.clone(), column: Some(column.clone()) });
         Ok(true)
     }
 
@@ -57,11 +57,11 @@ impl Transition<'_> {
         for node in table.snapshots.keys() {
             let mut values = table.node_rows(node).map(|row| Value::from(row.value(position)));
             if let Some(value) = values.find(|value| narrowed(value, of).is_none()) {
-                return Err(cannot_be(name, column, node, &value, of));
+                return Err(conversion_error(name, column, node, &value, of));
             }
         }
         let schema = table.schema.with_type(position, of);
-        self.altered(name, &table, schema, PushAgain::Altered, |row| {
+        self.altered(name, &table, schema, ResendScope::Altered, |row| {
             if let Some(value) = row.get_mut(position) {
                 *value = narrowed(value, of).unwrap_or(Value::Null);
             }
@@ -83,7 +83,7 @@ impl Transition<'_> {
         name: &TableName,
         before: &Table,
         schema: KnownSchema,
-        again: PushAgain,
+        again: ResendScope,
         alter: impl Fn(&mut Vec<Value>),
     ) {
         let schema = Hashed::schema(schema);
@@ -97,7 +97,7 @@ impl Transition<'_> {
         }
         for (node, snapshot) in &before.snapshots {
             let rows = StoredRows::arranged(altered_rows(&snapshot.rows, &alter), self.state.level());
-            if again == PushAgain::Altered && snapshot.has_rows_of(&rows) {
+            if again == ResendScope::Altered && snapshot.has_rows_of(&rows) {
                 continue;
             }
             // The new revision invalidates the publisher's reference to these rows, so it resends them.
@@ -139,7 +139,7 @@ fn no_column(table: &TableName, column: &ColumnName) -> String {
     format!("cluster_{table} has no pushed column {column}; see DESC cluster_{table}")
 }
 
-fn cannot_be(table: &TableName, column: &ColumnName, node: &NodeKey, value: &Value, of: DataType) -> String {
+fn conversion_error(table: &TableName, column: &ColumnName, node: &NodeKey, value: &Value, of: DataType) -> String {
     const CHARS_MAX: usize = 60;
     let shown: String = format!("{value:?}").chars().take(CHARS_MAX).collect();
     format!(

@@ -3,11 +3,11 @@
 use unum_proto::model::NodeKey;
 
 use super::Transition;
-use crate::{Node, NodeStatus, Silence, State};
+use crate::{LivenessChange, Node, NodeStatus, State};
 
 impl Transition<'_> {
     /// Marks a node as stale or down, unless it has pushed since. Returns whether its status changed.
-    pub(super) fn silence(&mut self, silence: &Silence) -> bool {
+    pub(super) fn silence(&mut self, silence: &LivenessChange) -> bool {
         let Some(node) = self.state.nodes.get(&silence.node) else { return false };
         let since = (node.epoch, node.sequence) == (silence.epoch, silence.sequence);
         // This command can neither remove a node nor mark it as up.
@@ -16,7 +16,7 @@ impl Transition<'_> {
             return false;
         }
         let node = Node { status: silence.status, status_since_us: self.at_us, ..Node::clone(node) };
-        self.redraw(&silence.node);
+        self.invalidate_columns(&silence.node);
         self.put_node(node);
         self.abandon_all(|node, _| *node == silence.node);
         true
@@ -63,7 +63,7 @@ impl Transition<'_> {
             self.state.replaced(removed.map(|snapshot| snapshot.part()), None);
         }
         self.abandon_all(|node, _| node == key);
-        self.redraw(key);
+        self.invalidate_columns(key);
         self.config_node_removed(key);
         self.remove_publisher(key);
         let repeated = Vec::new();

@@ -35,7 +35,7 @@ use std::sync::Arc;
 
 use unum_proto::model::{NodeKey, TableName, UserName};
 
-pub(super) use self::alter_table::PushAgain;
+pub(super) use self::alter_table::ResendScope;
 use crate::state_hash::Part;
 use crate::{Command, DecodeError, Deltas, Hashed, Node, Outcome, State, Table};
 
@@ -83,12 +83,12 @@ impl State {
             return Applied { outcome: Outcome::Illegal(invalid.to_string()), wanted_changed: false };
         }
         let (entry, command) = match command {
-            Command::Audited { entry, command } => ((!self.was_made(&command)).then_some(entry), *command),
+            Command::Audited { entry, command } => ((!self.was_applied(&command)).then_some(entry), *command),
             command => (None, command),
         };
         let (by, command) = match command {
             // Do not authorize a retry again: the change itself may have revoked the user's privilege.
-            Command::By { command, .. } if self.was_made(&command) => (None, *command),
+            Command::By { command, .. } if self.was_applied(&command) => (None, *command),
             Command::By { user, roles, command } => match self.permit(&user, &roles, &command) {
                 Ok(()) => (Some(user), *command),
                 Err(denied) => return Applied { outcome: Outcome::Denied(denied.to_string()), wanted_changed: false },
@@ -139,13 +139,13 @@ impl State {
     }
 
     /// Whether a command was applied before, as its change key tells.
-    fn was_made(&self, command: &Command) -> bool {
+    fn was_applied(&self, command: &Command) -> bool {
         match command {
             Command::Change { change_key, .. } | Command::StoredChange { change_key, .. } => {
                 self.change_keys.revision_of(change_key).is_some()
             }
             Command::ProposeConfig { proposal, .. } => self.config.by_change_key.contains_key(&proposal.change_key),
-            Command::By { command, .. } => self.was_made(command),
+            Command::By { command, .. } => self.was_applied(command),
             _ => false,
         }
     }
@@ -180,7 +180,7 @@ impl Transition<'_> {
     }
 
     /// Invalidates a node's cached columns, which include its status.
-    pub(super) fn redraw(&mut self, node: &NodeKey) {
+    pub(super) fn invalidate_columns(&mut self, node: &NodeKey) {
         for name in self.state.tables_of(node) {
             let mut table = Table::clone(&self.state.tables[&name]);
             table.columnar.changed(node, false, &table.snapshots, &table.pieces);

@@ -27,7 +27,7 @@ impl Transition<'_> {
         if !deltas.tables.is_empty() && self.state.has_declined(&stamped) {
             return PushOutcome::RowsNeeded;
         }
-        if let Some(outcome) = self.state.decided_before(&stamped) {
+        if let Some(outcome) = self.state.early_outcome(&stamped) {
             return outcome;
         }
         if !self.state.has_unchanged(&stamped.push) {
@@ -86,7 +86,7 @@ impl Transition<'_> {
             self.forget_oldest_removed();
         }
         if known.is_some_and(|known| known.status != NodeStatus::Up || known.stale_tables().ne(node.stale_tables())) {
-            self.redraw(&key);
+            self.invalidate_columns(&key);
         }
         self.state.store_refusals(&mut node, coded);
         self.put_node(node);
@@ -157,7 +157,7 @@ impl Transition<'_> {
 impl State {
     /// Checks the lease, the node limit and the push's epoch and sequence. Returns the outcome of a rejected or
     /// duplicate push, or `None` if it should be applied.
-    fn decided_before(&self, stamped: &StampedPush) -> Option<PushOutcome> {
+    fn early_outcome(&self, stamped: &StampedPush) -> Option<PushOutcome> {
         let push = &stamped.push;
         let key = &push.node.key;
         if let Some(message) = self.other_publisher(push) {

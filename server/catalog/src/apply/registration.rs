@@ -98,7 +98,7 @@ mod tests {
     use unum_proto::model::{Evidence, Instance, NodeDescription, Push, PushOutcome};
 
     use super::*;
-    use crate::{Command, Outcome, Silence, StampedPush};
+    use crate::{Command, LivenessChange, Outcome, StampedPush};
 
     const NODE: &str = "one";
 
@@ -165,7 +165,7 @@ mod tests {
         fn silent(&mut self) {
             let node = self.0.nodes[&key()].value();
             let silence =
-                Silence { node: key(), epoch: node.epoch, sequence: node.sequence, status: NodeStatus::Stale };
+                LivenessChange { node: key(), epoch: node.epoch, sequence: node.sequence, status: NodeStatus::Stale };
             self.apply(Command::Silences { at_us: 1, silences: vec![silence] });
         }
     }

@@ -8,12 +8,12 @@ use unum_proto::stored::{Refusal, RefusalCode};
 
 use super::Transition;
 use crate::refusal::refusal;
-use crate::segments::{Begun, Came, Piece, Pieces, Unfinished};
+use crate::segments::{Piece, Pieces, Provenance, Unfinished, UploadProgress};
 use crate::state::{PIECES_MAX, UNFINISHED_MAX};
 use crate::{Abandoned, Hashed, Node, Snapshot, State, StoredRows, Table, columnar};
 
 /// The upper limit on the retention that a publisher can request for an append-only table.
-const KEPT_MAX: Kept = Kept { rows: TABLE_ROWS_MAX, bytes: TABLE_BYTES_MAX, age_ms: u64::MAX };
+const RETENTION_MAX: Kept = Kept { rows: TABLE_ROWS_MAX, bytes: TABLE_BYTES_MAX, age_ms: u64::MAX };
 
 /// Rows of a push, in the order of the table's columns.
 pub(super) struct Placed {
@@ -32,7 +32,7 @@ impl Transition<'_> {
             return self.keep_part(node, name, part, rows);
         }
         let added = if self.state.is_audit_log(node, name) { Some(super::audit::RETENTION) } else { added };
-        let came = Came { collected_at_us, received_at_us: self.at_us, revision: self.state.revision };
+        let came = Provenance { collected_at_us, received_at_us: self.at_us, revision: self.state.revision };
         let parts = match part {
             Some(Part { number: 2.., .. }) => self.take_unfinished(node, name),
             // Any other push to the table cancels an unfinished upload.
@@ -49,7 +49,7 @@ impl Transition<'_> {
                 if parts.is_some() || !rows.is_empty() {
                     self.add_piece(node, name, &mut log, Piece { rows, came: Some(came) });
                 }
-                self.cut_log(node, name, &mut log, kept.at_most(KEPT_MAX));
+                self.cut_log(node, name, &mut log, kept.at_most(RETENTION_MAX));
                 (StoredRows::default(), Some(log))
             }
             (parts, None) => {
@@ -63,7 +63,7 @@ impl Transition<'_> {
                 }
             }
         };
-        let Came { received_at_us, revision, .. } = came;
+        let Provenance { received_at_us, revision, .. } = came;
         let snapshot = Snapshot { rows: own, collected_at_us, received_at_us, revision };
         self.put_rows(node, name, snapshot, pieces.filter(|pieces| !pieces.is_empty()), changed_in_place);
     }
@@ -112,7 +112,7 @@ impl Transition<'_> {
         };
         let epoch = self.state.nodes[node].epoch;
         self.add_piece(node, name, &mut pieces, Piece { rows, came: None });
-        let begun = Hashed::begun(node, name, Begun { epoch, parts: part.number, first: pieces.first() });
+        let begun = Hashed::begun(node, name, UploadProgress { epoch, parts: part.number, first: pieces.first() });
         self.state.replaced(None, Some(begun.part()));
         self.state.unfinished.insert((node.clone(), name.clone()), Arc::new(Unfinished { begun, pieces }));
     }
@@ -212,7 +212,7 @@ impl Transition<'_> {
     /// Enforces retention on an append-only table: first by age, then by size, then by row count.
     fn cut_log(&mut self, node: &NodeKey, name: &TableName, log: &mut Pieces, kept: Kept) {
         let oldest_us = self.at_us.saturating_sub_unsigned(kept.age_ms.saturating_mul(1000));
-        while let Some((together, _)) = log.first_came().filter(|(_, came)| came.received_at_us < oldest_us) {
+        while let Some((together, _)) = log.first_visible_group().filter(|(_, came)| came.received_at_us < oldest_us) {
             (0..together).for_each(|_| self.forget_first(log));
         }
         // Keep the last segment even if it alone exceeds the limit, so that the table is not emptied.

@@ -5,17 +5,17 @@ use std::sync::Arc;
 use unum_proto::model::{CONFIG_TABLE, TableName};
 
 use super::Transition;
-use super::alter_table::PushAgain;
+use super::alter_table::ResendScope;
 use crate::Hashed;
-use crate::unused::{Place, Unused};
+use crate::unused::{SchemaObject, Unused};
 
 impl Transition<'_> {
     /// Marks newly unused tables and columns among `places`, and drops those unused since `before_us`. Returns the
     /// number dropped. Also narrows columns that no longer need to be TEXT.
-    pub(super) fn sweep(&mut self, places: &[Place], before_us: i64) -> u32 {
+    pub(super) fn sweep(&mut self, places: &[SchemaObject], before_us: i64) -> u32 {
         let mut gone = 0;
         for place in places {
-            let Place { table: name, column } = place;
+            let SchemaObject { table: name, column } = place;
             let Some(table) = self.state.tables.get(name) else {
                 self.put_unused(name, Unused::default());
                 continue;
@@ -30,7 +30,7 @@ impl Transition<'_> {
                     let taken = match column {
                         None => self.remove_table(name),
                         // A table's only column stays. Do not make all nodes resend, which would recreate the column.
-                        Some(column) => self.drop_column(name, column, true, PushAgain::Altered).unwrap_or(false),
+                        Some(column) => self.drop_column(name, column, true, ResendScope::Altered).unwrap_or(false),
                     };
                     gone += u32::from(taken);
                     self.mark_used(place);
@@ -44,11 +44,11 @@ impl Transition<'_> {
     }
 
     /// Clears the unused mark, which restarts the retention period.
-    pub(super) fn mark_used(&mut self, place: &Place) {
+    pub(super) fn mark_used(&mut self, place: &SchemaObject) {
         self.mark(place, None);
     }
 
-    fn mark(&mut self, place: &Place, since_us: Option<i64>) {
+    fn mark(&mut self, place: &SchemaObject, since_us: Option<i64>) {
         let mut unused = self.state.unused.get(&place.table).map_or_else(Unused::default, |of| of.value().clone());
         match (&place.column, since_us) {
             (None, since_us) => unused.table_since_us = since_us,
@@ -106,7 +106,8 @@ mod tests {
         }
 
         fn sweep(&mut self, at_us: i64, column: Option<&str>) -> u32 {
-            let place = Place { table: "t".parse().unwrap(), column: column.map(|column| column.parse().unwrap()) };
+            let place =
+                SchemaObject { table: "t".parse().unwrap(), column: column.map(|column| column.parse().unwrap()) };
             match self.apply(Command::Sweep { at_us, before_us: at_us - KEEP_US, places: vec![place] }) {
                 Outcome::Swept { gone } => gone,
                 other => panic!("{other:?}"),

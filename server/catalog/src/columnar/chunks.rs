@@ -112,7 +112,7 @@ impl Chunks {
     /// Partitions a table's nodes into chunks without building any column.
     pub fn of(snapshots: &Snapshots, pieces: &NodePieces) -> Self {
         // Start half full, so that new nodes do not cause immediate splits.
-        let by_first = parted(snapshots.keys(), NODES_MAX / 2, (snapshots, pieces)).collect();
+        let by_first = partition_nodes(snapshots.keys(), NODES_MAX / 2, (snapshots, pieces)).collect();
         Self { by_first, whole: Arc::default() }
     }
 
@@ -123,7 +123,7 @@ impl Chunks {
         }
         self.whole = Arc::default();
         let Some((first, chunk)) = self.covering(node) else {
-            self.by_first.extend(parted([node].into_iter(), NODES_MAX, (snapshots, pieces)));
+            self.by_first.extend(partition_nodes([node].into_iter(), NODES_MAX, (snapshots, pieces)));
             return;
         };
         let nodes = chunk.nodes + usize::from(is_new);
@@ -133,7 +133,7 @@ impl Chunks {
         self.by_first.remove(&first);
         if chunk.is_columnar || !pieces.is_empty() || is_large(node, (snapshots, pieces)) {
             let covered = snapshots.range::<_, NodeKey>(&from..).take(nodes).map(|(key, _)| key);
-            self.by_first.extend(parted(covered, NODES_MAX, (snapshots, pieces)));
+            self.by_first.extend(partition_nodes(covered, NODES_MAX, (snapshots, pieces)));
             return;
         }
         if nodes <= NODES_MAX {
@@ -213,7 +213,7 @@ fn is_large(node: &NodeKey, (snapshots, pieces): (&Snapshots, &NodePieces)) -> b
 }
 
 /// Groups `nodes` into chunks of at most `most`. Each large node gets its own.
-fn parted<'a>(
+fn partition_nodes<'a>(
     nodes: impl Iterator<Item = &'a NodeKey>,
     most: usize,
     rows: (&Snapshots, &NodePieces),

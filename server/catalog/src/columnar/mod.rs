@@ -15,7 +15,7 @@ use arrow::datatypes::{DataType as ArrowType, Field, Schema, SchemaRef, TimeUnit
 pub use cell::{build, converted, narrowed};
 use unum_proto::model::{DataType, NodeKey, TableName, TableSchema, ValueRef};
 
-use crate::{Came, PackedRun, Snapshot, State, Table};
+use crate::{PackedRun, Provenance, Snapshot, State, Table};
 
 /// Where a row comes from: the columns that every `cluster_T` ends with, unless the table has one of that name.
 const PROVENANCE: [(&str, DataType, &str); 6] = [
@@ -149,7 +149,13 @@ fn provenance_at(schema: &TableSchema, position: usize) -> (&'static str, DataTy
     (name, data_type)
 }
 
-fn provenance_cell<'a>(state: &'a State, table: &TableName, name: &str, node: &'a NodeKey, came: Came) -> ValueRef<'a> {
+fn provenance_cell<'a>(
+    state: &'a State,
+    table: &TableName,
+    name: &str,
+    node: &'a NodeKey,
+    came: Provenance,
+) -> ValueRef<'a> {
     let repeated = || state.nodes.get(node)?.repeated.iter().find(|repeated| repeated.table == *table);
     match name {
         "node_type" => ValueRef::Text(node.node_type.as_str()),

@@ -8,7 +8,7 @@ use unum_proto::model::{FeatureLevel, Invalid, Push, UserName, limits};
 use unum_proto::stored;
 
 use super::{Command, Outcome, StampedPush};
-use crate::push_encoding::{AllUnchanged, Packed, PackedPush, PackedPushBefore, Placements};
+use crate::push_encoding::{AllUnchanged, Packed, PackedPush, PackedPushV2, Placements};
 use crate::rbac::ActiveRoles;
 use crate::{Deltas, compression, push_encoding};
 
@@ -28,7 +28,7 @@ const VERSION_PLACED: u8 = 4;
 const VERSION_UNCHANGED: u8 = 5;
 
 /// An optional user, then a plain command. Access control changes always use this version.
-const VERSION_BY: u8 = 6;
+const VERSION_WITH_USER: u8 = 6;
 /// A protobuf command's version is this plus its feature level, so an older binary rejects it before it enters the log.
 const LEVEL_OFFSET: u8 = 5;
 const VERSION_PROTOBUF: u8 = version_of(FeatureLevel::V2);
@@ -102,10 +102,10 @@ impl Command {
                     version,
                     Ok(stored::Command { by: Some(user_to_protobuf(user, roles)), ..message }.encode_to_vec()),
                 ),
-                None => (VERSION_BY, postcard::to_stdvec(&(Some((user, roles)), command))),
+                None => (VERSION_WITH_USER, postcard::to_stdvec(&(Some((user, roles)), command))),
             },
-            Self::Change { change, .. } if change.is_about_access() => {
-                (VERSION_BY, postcard::to_stdvec(&(None::<(UserName, ActiveRoles)>, self)))
+            Self::Change { change, .. } if change.is_access_control() => {
+                (VERSION_WITH_USER, postcard::to_stdvec(&(None::<(UserName, ActiveRoles)>, self)))
             }
             other => match other.to_protobuf()? {
                 Some((version, message)) => (version, Ok(message.encode_to_vec())),
@@ -289,7 +289,7 @@ impl Command {
                 push_encoding::put_unchanged(&mut pushes, unchanged).map_err(|e| malformed(&e))?;
                 Self::of_unpacked((received_at_us, pushes))
             }
-            VERSION_BY => {
+            VERSION_WITH_USER => {
                 let (by, command): (Option<(UserName, ActiveRoles)>, Self) =
                     postcard::from_bytes(body).map_err(|e| malformed(&e))?;
                 match by {
@@ -298,7 +298,7 @@ impl Command {
                 }
             }
             VERSION_PACKED_BEFORE => {
-                let packed: Packed<PackedPushBefore<'_>> = postcard::from_bytes(body).map_err(|e| malformed(&e))?;
+                let packed: Packed<PackedPushV2<'_>> = postcard::from_bytes(body).map_err(|e| malformed(&e))?;
                 Self::of_unpacked(packed.unpack().map_err(|e| malformed(&e))?)
             }
             VERSION_PROTOBUF..=VERSION_MAX => {

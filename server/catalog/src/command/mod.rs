@@ -15,7 +15,7 @@ pub use self::encoding::{DecodeError, TooLarge};
 use crate::change::{CatalogChange, Changed};
 use crate::config::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
 use crate::rbac::ActiveRoles;
-use crate::{Abandoned, Deltas, NodeStatus, Place, push_encoding};
+use crate::{Abandoned, Deltas, NodeStatus, SchemaObject, push_encoding};
 
 /// A change to the catalog.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -32,7 +32,7 @@ pub enum Command {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
         /// One status change per node.
-        silences: Vec<Silence>,
+        silences: Vec<LivenessChange>,
     },
     /// Removes a node and its rows.
     RemoveNode {
@@ -98,7 +98,7 @@ pub enum Command {
         /// Candidates that have been unused since this time are dropped.
         before_us: i64,
         /// The candidates that the leader found.
-        places: Vec<Place>,
+        places: Vec<SchemaObject>,
     },
     /// Discards stalled multipart uploads.
     Abandon {
@@ -229,7 +229,7 @@ impl Command {
 
 /// A status change for a node that stopped pushing. It is ignored if the node has pushed again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Silence {
+pub struct LivenessChange {
     /// The node.
     pub node: NodeKey,
     /// The epoch of the node's last push.

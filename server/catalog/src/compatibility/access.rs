@@ -1,13 +1,13 @@
 //! Recorded workloads for accounts, authorization and enrollment tokens.
 
 use unum_proto::model::{TableName, UserName};
-use unum_proto::pki::enrollment::Newcomers;
+use unum_proto::pki::enrollment::EnrollmentScope;
 
 use super::config::{proposal, publish, wish};
 use super::recorder::{Recorder, Workload, node};
 use crate::Command;
 use crate::change::{CatalogChange, Nodes};
-use crate::config::{ConfigStep, ConfigWish};
+use crate::config::{ConfigIntent, ConfigStep};
 use crate::rbac::password::Verifier;
 use crate::rbac::{AccountChange, ActiveRoles, EnrolmentGrant, Granted, Kind, Privilege, Scope, Tables, TokenHash};
 
@@ -40,7 +40,7 @@ fn token(number: u16) -> TokenHash {
     TokenHash(std::array::from_fn(|at| number.to_le_bytes().get(at).copied().unwrap_or(0)))
 }
 
-fn create_token(number: u16, whom: Newcomers, uses: u32, until_us: i64, by: &str) -> CatalogChange {
+fn create_token(number: u16, whom: EnrollmentScope, uses: u32, until_us: i64, by: &str) -> CatalogChange {
     let grant = EnrolmentGrant { whom, uses, until_us, by: by.parse().ok(), used: Default::default() };
     CatalogChange::CreateToken { hash: token(number), grant }
 }
@@ -98,8 +98,8 @@ fn authorization(log: &mut Recorder) {
             set_password(user),
             set_password("is_admin"),
             grant(&[], "foreign", &own),
-            create_token(1, Newcomers::Nodes, 1, i64::MAX, user),
-            create_token(2, Newcomers::Replica(4.into()), 1, i64::MAX, user),
+            create_token(1, EnrollmentScope::Nodes, 1, i64::MAX, user),
+            create_token(2, EnrollmentScope::Replica(4.into()), 1, i64::MAX, user),
             CatalogChange::RevokeTokens,
             CatalogChange::ForgetSetting { nodes: Nodes::All, key: "k".into() },
         ];
@@ -113,7 +113,7 @@ fn authorization(log: &mut Recorder) {
         log.apply(by(user, set.clone()));
         let change = log.state.revision.into();
         log.apply(by("unknown", set));
-        log.apply(by(user, proposal(log, ConfigWish::Rollback { of: change })));
+        log.apply(by(user, proposal(log, ConfigIntent::Rollback { of: change })));
         log.apply(by(user, Command::StepConfig { at_us: 0, change, step: ConfigStep::Cancel }));
         log.apply(by(user, Command::Release { at_us: 0, node: node("a"), epoch: 1 }));
         for roles in [ActiveRoles::All, ActiveRoles::Only(names("operator"))] {
@@ -139,13 +139,13 @@ fn account_limits(log: &mut Recorder) {
 
 fn tokens(log: &mut Recorder) {
     let grants = [
-        (Newcomers::Nodes, 0, i64::MAX, ""),
-        (Newcomers::Nodes, 1001, i64::MAX, ""),
-        (Newcomers::Nodes, 1, 0, ""),
-        (Newcomers::Nodes, 1, i64::MAX, "dropped"),
-        (Newcomers::OfType(node("a").node_type), 1, i64::MAX, "root"),
-        (Newcomers::Node(node("a")), 1000, i64::MAX, ""),
-        (Newcomers::Replica(4.into()), 1, i64::MAX, ""),
+        (EnrollmentScope::Nodes, 0, i64::MAX, ""),
+        (EnrollmentScope::Nodes, 1001, i64::MAX, ""),
+        (EnrollmentScope::Nodes, 1, 0, ""),
+        (EnrollmentScope::Nodes, 1, i64::MAX, "dropped"),
+        (EnrollmentScope::OfType(node("a").node_type), 1, i64::MAX, "root"),
+        (EnrollmentScope::Node(node("a")), 1000, i64::MAX, ""),
+        (EnrollmentScope::Replica(4.into()), 1, i64::MAX, ""),
     ];
     for (number, (whom, uses, until_us, by)) in (0..).zip(grants) {
         log.change(create_token(number, whom, uses, until_us, by));
@@ -155,5 +155,5 @@ fn tokens(log: &mut Recorder) {
         log.change(CatalogChange::UseTokenOfReplica { hash: token(number), replica: 4.into(), by: token(3) });
     }
     log.change(CatalogChange::RevokeTokens);
-    (0..=1000).for_each(|number| log.change(create_token(number, Newcomers::Nodes, 1, i64::MAX, "root")));
+    (0..=1000).for_each(|number| log.change(create_token(number, EnrollmentScope::Nodes, 1, i64::MAX, "root")));
 }

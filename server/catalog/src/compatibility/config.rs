@@ -6,7 +6,7 @@ use unum_proto::stored::{ReportDetails, history_change};
 use super::recorder::{Recorder, Workload, node, table};
 use crate::Command;
 use crate::change::{CatalogChange, Nodes};
-use crate::config::{Assignment, ConfigProposal, ConfigStep, ConfigWish};
+use crate::config::{Assignment, ConfigIntent, ConfigProposal, ConfigStep};
 
 pub(super) const WORKLOADS: &[Workload] = &[rollouts, value_types, secrets, change_limit];
 pub(super) const PROTOBUF_WORKLOADS: &[Workload] = &[database_settings, inherited_settings, purged_settings];
@@ -17,14 +17,14 @@ pub(super) fn publish(log: &mut Recorder, id: &str, settings: &[[&str; 3]]) {
     log.push(id, table("config", &["key", "value", "type"], rows));
 }
 
-pub(super) fn wish(log: &Recorder, ids: &[&str], key: &str, value: &str, if_revision: Option<u64>) -> ConfigWish {
+pub(super) fn wish(log: &Recorder, ids: &[&str], key: &str, value: &str, if_revision: Option<u64>) -> ConfigIntent {
     let nodes = ids.iter().map(|id| node(id)).collect();
     let assignments = vec![Assignment { key: key.into(), value: value.into(), nodes }];
     let (canaries, enforce) = ((ids.len() > 1).then_some(1), ids.len() > 1);
-    ConfigWish::Set { assignments, seen: log.state.config.version, canaries, if_revision, enforce }
+    ConfigIntent::Set { assignments, seen: log.state.config.version, canaries, if_revision, enforce }
 }
 
-pub(super) fn proposal(log: &Recorder, wish: ConfigWish) -> Command {
+pub(super) fn proposal(log: &Recorder, wish: ConfigIntent) -> Command {
     let change_key = log.state.revision.to_string();
     let proposal = ConfigProposal { change_key, who: "dba".into(), host: "host".into(), statement: "SET".into(), wish };
     Command::ProposeConfig { at_us: 0, proposal }
@@ -36,7 +36,7 @@ pub(super) fn set(log: &mut Recorder, ids: &[&str], key: &str, value: &str) -> C
 }
 
 pub(super) fn roll_back(log: &mut Recorder, of: ChangeId) {
-    log.apply(proposal(log, ConfigWish::Rollback { of }));
+    log.apply(proposal(log, ConfigIntent::Rollback { of }));
 }
 
 pub(super) fn step(log: &mut Recorder, change: ChangeId, step: ConfigStep) {
@@ -183,7 +183,10 @@ fn inherited_settings(log: &mut Recorder) {
     [1, 2].into_iter().for_each(|id| join(log, id));
     let assignments = vec![Assignment { key: "k".into(), value: "2".into(), nodes: vec![replica(1), replica(2)] }];
     let seen = log.state.config.version;
-    log.apply(proposal(log, ConfigWish::Set { assignments, seen, canaries: None, if_revision: None, enforce: false }));
+    log.apply(proposal(
+        log,
+        ConfigIntent::Set { assignments, seen, canaries: None, if_revision: None, enforce: false },
+    ));
     let change = log.state.revision.into();
     join(log, 3);
     roll_back(log, change);

@@ -143,14 +143,14 @@ fn enums_in_postcard_commands_have_no_new_variants() {
         ("Verifier", variants::<rbac::password::Verifier>()),
         ("ConfigRefusal", variants::<config::ConfigRefusal>()),
         ("ConfigStep", variants::<config::ConfigStep>()),
-        ("ConfigWish", variants::<config::ConfigWish>()),
+        ("ConfigWish", variants::<config::ConfigIntent>()),
         ("ConfigOutcome", variants::<model::ConfigOutcome>()),
         ("DataType", variants::<model::DataType>()),
         ("NotRegistered", variants::<model::NotRegistered>()),
         ("PushOutcome", variants::<model::PushOutcome>()),
         ("Value", variants::<model::Value>()),
         ("Who", variants::<model::Who>()),
-        ("Newcomers", variants::<unum_proto::pki::enrollment::Newcomers>()),
+        ("Newcomers", variants::<unum_proto::pki::enrollment::EnrollmentScope>()),
     ];
     let current: String = counts.iter().map(|(name, count)| format!("{name}\t{count}\n")).collect();
     for (path, recorded) in released("variants", || current.clone()) {

@@ -7,7 +7,7 @@ use unum_proto::model::{
 
 use super::recorder::{Recorder, Workload, node, table};
 use crate::change::CatalogChange;
-use crate::{Abandoned, Command, NodeStatus, Place, Silence, StampedPush};
+use crate::{Abandoned, Command, LivenessChange, NodeStatus, SchemaObject, StampedPush};
 
 pub(super) const WORKLOADS: &[Workload] =
     &[sequences, invalid_input, widening, parts, table_limits, publishers, departures, alterations];
@@ -178,7 +178,7 @@ fn departures(log: &mut Recorder) {
     for (sequence, status) in
         [(9, NodeStatus::Stale), (1, NodeStatus::Removed), (1, NodeStatus::Stale), (1, NodeStatus::Down)]
     {
-        let silences = ["a", "b", "x"].map(|id| Silence { node: node(id), epoch: 1, sequence, status }).into();
+        let silences = ["a", "b", "x"].map(|id| LivenessChange { node: node(id), epoch: 1, sequence, status }).into();
         log.apply(Command::Silences { at_us: 0, silences });
     }
     log.push("b", one("t", 2));
@@ -203,7 +203,7 @@ fn alterations(log: &mut Recorder) {
     log.push("b", one("unused", 1));
     log.apply(Command::RemoveNode { at_us: 0, node: node("b") });
     for before_us in [0, 0, i64::MAX] {
-        let place = |(table, column): (&str, Option<&str>)| Place {
+        let place = |(table, column): (&str, Option<&str>)| SchemaObject {
             table: table.parse().unwrap(),
             column: column.map(|name| name.parse().unwrap()),
         };

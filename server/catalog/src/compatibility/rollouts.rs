@@ -8,7 +8,7 @@ use unum_proto::stored::{RolloutStage, RolloutState, RolloutStep, StartRollout};
 use super::config::{self, proposal, publish, report, roll_back, set, wish};
 use super::recorder::{Recorder, Workload, node};
 use crate::config::rollout::encode_proposal;
-use crate::config::{ConfigStep, ConfigWish};
+use crate::config::{ConfigIntent, ConfigStep};
 use crate::{Command, State};
 
 pub(super) const WORKLOADS: &[Workload] =
@@ -18,7 +18,7 @@ fn start(log: &mut Recorder, stages: &[&[&str]]) -> ChangeId {
     let ids = stages.concat();
     ids.iter().for_each(|id| publish(log, id, &[["k", "1", "integer"]]));
     let mut wish = wish(log, &ids, "k", "2", None);
-    if let ConfigWish::Set { enforce, .. } = &mut wish {
+    if let ConfigIntent::Set { enforce, .. } = &mut wish {
         *enforce = false;
     }
     let Command::ProposeConfig { proposal, .. } = proposal(log, wish) else { unreachable!() };

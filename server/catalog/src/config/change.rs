@@ -27,12 +27,12 @@ pub struct ConfigProposal {
     /// The statement text, with secrets masked.
     pub statement: String,
     /// The requested operation.
-    pub wish: ConfigWish,
+    pub wish: ConfigIntent,
 }
 
 /// The operation that a configuration change performs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ConfigWish {
+pub enum ConfigIntent {
     /// Sets new values.
     Set {
         /// The values and their target nodes.
@@ -126,23 +126,23 @@ impl Transition<'_> {
     fn begin(&mut self, proposal: ConfigProposal) -> Result<ConfigDone, ConfigRefusal> {
         let ConfigProposal { change_key, who, host, statement, wish } = proposal;
         let id = ChangeId::from(self.state.revision);
-        let ends_rollout = matches!(wish, ConfigWish::Rollback { of } if self.state.active_rollout(of).is_some());
+        let ends_rollout = matches!(wish, ConfigIntent::Rollback { of } if self.state.active_rollout(of).is_some());
         // Nothing may refuse the rollback of a rollout, so it can exceed the limit.
         self.make_room().or_else(|full| if ends_rollout { Ok(()) } else { Err(full) })?;
         let (kind, canaries, enforce, mut targets) = match wish {
-            ConfigWish::Set { assignments, seen, canaries, if_revision, enforce } => {
+            ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce } => {
                 if self.state.config.version != seen {
                     return Err(ConfigRefusal::Moved);
                 }
                 (Kind::Set, canaries, enforce, self.targets_of(assignments, if_revision)?)
             }
-            ConfigWish::Rollback { of } if ends_rollout => {
+            ConfigIntent::Rollback { of } if ends_rollout => {
                 let values = self.values_to_restore(of);
                 self.cancel(of, &format!("change {id} rolled it back"))?;
                 self.end_rollout(of, RolloutState::RolledBack, Some(id));
                 (Kind::Rollback { of }, None, false, self.restoring_targets(values))
             }
-            ConfigWish::Rollback { of } => {
+            ConfigIntent::Rollback { of } => {
                 self.cancel(of, &format!("change {id} rolled it back"))?;
                 (Kind::Rollback { of }, None, false, self.former_values(of)?)
             }
@@ -158,7 +158,7 @@ impl Transition<'_> {
                 self.put_details(id, &setting, TargetDetails { removes_override: true, ..TargetDetails::default() });
             }
             if target.state == TargetState::Pending {
-                self.want(id, &setting, target.value.clone());
+                self.set_desired(id, &setting, target.value.clone());
             }
             self.put_config(ConfigRecordKey::Target(id, setting), Some(ConfigRecord::Target(target)));
         }
@@ -349,7 +349,7 @@ impl Transition<'_> {
         }
     }
 
-    pub(super) fn want(&mut self, change: ChangeId, setting: &Setting, value: ConfigValue) {
+    pub(super) fn set_desired(&mut self, change: ChangeId, setting: &Setting, value: ConfigValue) {
         let desired = Desired { value, change, revision: self.state.revision };
         self.put_config(ConfigRecordKey::Desired(setting.clone()), Some(ConfigRecord::Desired(desired)));
     }
@@ -376,7 +376,7 @@ impl Transition<'_> {
                 let change = ConfigChange { phase: Phase::Running, ..change };
                 self.put_config(ConfigRecordKey::Change(id), Some(ConfigRecord::Change(change)));
                 for (setting, target) in self.targets_in(id, |state| *state == TargetState::Waiting) {
-                    self.want(id, &setting, target.value.clone());
+                    self.set_desired(id, &setting, target.value.clone());
                     let target = Target { state: TargetState::Pending, ..target };
                     self.put_config(ConfigRecordKey::Target(id, setting), Some(ConfigRecord::Target(target)));
                 }
@@ -421,14 +421,14 @@ impl Transition<'_> {
 
     /// Cancels one target and restores the previous desired value.
     pub(super) fn cancel_target(&mut self, id: ChangeId, setting: Setting, target: Target, why: &str) {
-        self.want_as_before(id, &setting, &target);
+        self.restore_desired(id, &setting, &target);
         let state = TargetState::Cancelled(why.to_owned());
         let target =
             Target { state, reported_at_us: Some(self.at_us), reported_at: Some(self.state.revision), ..target };
         self.put_config(ConfigRecordKey::Target(id, setting), Some(ConfigRecord::Target(target)));
     }
 
-    pub(super) fn want_as_before(&mut self, id: ChangeId, setting: &Setting, target: &Target) {
+    pub(super) fn restore_desired(&mut self, id: ChangeId, setting: &Setting, target: &Target) {
         if self.state.config.desired_of(setting).is_some_and(|wanted| wanted.change == id) {
             let before = target.before.clone().map(ConfigRecord::Desired);
             self.put_config(ConfigRecordKey::Desired(setting.clone()), before);

@@ -86,7 +86,7 @@ impl Transition<'_> {
                 continue;
             }
             if matches!(outcome, ConfigOutcome::Rejected(_)) {
-                self.want_as_before(change, &setting, &target);
+                self.restore_desired(change, &setting, &target);
             }
             self.record_details(change, &setting, &outcome, details);
             self.decide(change, setting, Target { attempts: attempt, ..target }, outcome);

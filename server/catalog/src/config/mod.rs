@@ -36,7 +36,7 @@ mod tests;
 
 use std::sync::Arc;
 
-pub use change::{Assignment, ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep, ConfigWish};
+pub use change::{Assignment, ConfigDone, ConfigIntent, ConfigProposal, ConfigRefusal, ConfigStep};
 pub use database::Database;
 use imbl::OrdMap;
 pub use records::{
@@ -238,3 +238,7 @@ impl Transition<'_> {
         self.state.replaced(removed, added);
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ConfigIntent as ConfigWish;

@@ -11,7 +11,7 @@ use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::{ChangeId, MASK};
 use unum_proto::stored::{Rollout, RolloutAction, RolloutState, RolloutStep, StartRollout};
 
-use super::change::{ConfigProposal, ConfigRefusal, ConfigWish};
+use super::change::{ConfigIntent, ConfigProposal, ConfigRefusal};
 use super::records::{ConfigRecord, ConfigRecordKey, Target, TargetState};
 use super::rows::config_row;
 use crate::apply::Transition;
@@ -71,7 +71,7 @@ impl State {
 impl Transition<'_> {
     pub(crate) fn start_rollout(&mut self, start: StartRollout) -> Result<(), String> {
         let mut proposal = proposal_of(&start)?;
-        let ConfigWish::Set { canaries, .. } = &mut proposal.wish else {
+        let ConfigIntent::Set { canaries, .. } = &mut proposal.wish else {
             return Err("a rollout must set values".into());
         };
         *canaries = Some(0);
@@ -127,7 +127,7 @@ impl Transition<'_> {
                 // The value may have been edited on the node while it waited.
                 let current = config_row(self.state, &setting.node, &setting.key).and_then(|row| row.value);
                 let old = current.filter(|value| *value != MASK).map(str::to_owned).or_else(|| target.old.clone());
-                self.want(id, &setting, target.value.clone());
+                self.set_desired(id, &setting, target.value.clone());
                 let target = Target { state: TargetState::Pending, old, ..target };
                 self.put_config(ConfigRecordKey::Target(id, setting), Some(ConfigRecord::Target(target)));
             }
@@ -190,7 +190,7 @@ impl Transition<'_> {
             who: self.by.as_ref().map(ToString::to_string).or_else(requester).unwrap_or_default(),
             host: "rollout guard".into(),
             statement: format!("ROLLBACK CHANGE {of}"),
-            wish: ConfigWish::Rollback { of },
+            wish: ConfigIntent::Rollback { of },
         };
         Ok(self.propose_config(proposal).map_err(text_of)?.change)
     }

@@ -63,7 +63,7 @@ impl Cluster {
         self.apply(Command::Pushes { received_at_us: 7, pushes: vec![StampedPush::new(push)] });
     }
 
-    fn propose(&mut self, change_key: &str, wish: ConfigWish) -> Result<ConfigDone, ConfigRefusal> {
+    fn propose(&mut self, change_key: &str, wish: ConfigIntent) -> Result<ConfigDone, ConfigRefusal> {
         let text = |text: &str| text.to_owned();
         let proposal = ConfigProposal {
             change_key: text(change_key),
@@ -78,10 +78,10 @@ impl Cluster {
         }
     }
 
-    fn wish(&self, key: &str, value: &str, ids: &[u8]) -> ConfigWish {
+    fn wish(&self, key: &str, value: &str, ids: &[u8]) -> ConfigIntent {
         let nodes = ids.iter().copied().map(node).collect();
         let assignments = vec![Assignment { key: key.into(), value: value.into(), nodes }];
-        ConfigWish::Set {
+        ConfigIntent::Set {
             assignments,
             seen: self.state.config.version,
             canaries: None,
@@ -176,15 +176,15 @@ fn rejected_change_leaves_the_state_unchanged() {
         assert!(why.contains(part), "{why}");
     }
     let stale = |wish| match wish {
-        ConfigWish::Set { assignments, seen, .. } => {
-            ConfigWish::Set { assignments, seen, canaries: None, if_revision: Some(revision), enforce: false }
+        ConfigIntent::Set { assignments, seen, .. } => {
+            ConfigIntent::Set { assignments, seen, canaries: None, if_revision: Some(revision), enforce: false }
         }
         other => other,
     };
     let wish = stale(cluster.wish("pool.size", "9", &[2]));
     assert!(refusal(cluster.propose("cas", wish)).contains("was changed at revision"));
-    let ConfigWish::Set { assignments, .. } = cluster.wish("pool.size", "9", &[2]) else { unreachable!() };
-    let moved = ConfigWish::Set { assignments, seen: 1, canaries: None, if_revision: None, enforce: false };
+    let ConfigIntent::Set { assignments, .. } = cluster.wish("pool.size", "9", &[2]) else { unreachable!() };
+    let moved = ConfigIntent::Set { assignments, seen: 1, canaries: None, if_revision: None, enforce: false };
     assert_eq!(cluster.propose("moved", moved), Err(ConfigRefusal::Moved));
     assert!(refusal(cluster.step(999.into(), ConfigStep::Cancel)).contains("unknown change 999"));
     assert_eq!(cluster.state.whole, hash);
@@ -200,8 +200,8 @@ fn retries_are_deduplicated_and_if_revision_detects_conflicts() {
     cluster.report(1, first.change, "log.level", ConfigOutcome::Applied, 1);
     let base = cluster.state.revision;
     let set = |cluster: &Cluster, value: &str| match cluster.wish("log.level", value, &[2]) {
-        ConfigWish::Set { assignments, seen, .. } => {
-            ConfigWish::Set { assignments, seen, canaries: None, if_revision: Some(base), enforce: false }
+        ConfigIntent::Set { assignments, seen, .. } => {
+            ConfigIntent::Set { assignments, seen, canaries: None, if_revision: Some(base), enforce: false }
         }
         other => other,
     };
@@ -215,10 +215,10 @@ fn retries_are_deduplicated_and_if_revision_detects_conflicts() {
 fn nodes_after_the_canaries_wait_until_resumed_or_cancelled() {
     for resume in [true, false] {
         let mut cluster = Cluster::new();
-        let ConfigWish::Set { assignments, seen, .. } = cluster.wish("log.level", "info", &[1, 2, 3]) else {
+        let ConfigIntent::Set { assignments, seen, .. } = cluster.wish("log.level", "info", &[1, 2, 3]) else {
             unreachable!()
         };
-        let wish = ConfigWish::Set { assignments, seen, canaries: Some(1), if_revision: None, enforce: false };
+        let wish = ConfigIntent::Set { assignments, seen, canaries: Some(1), if_revision: None, enforce: false };
         let change = cluster.propose("c", wish).unwrap().change;
         assert_eq!(cluster.states(change), ["pending", "waiting", "waiting"]);
         assert_eq!((cluster.wanted(1).len(), cluster.wanted(2).len()), (1, 0));
@@ -245,7 +245,7 @@ fn rollback_restores_old_values_and_cancels_open_targets() {
     let change = cluster.set("pool.size", "8", &[1, 2]).unwrap();
     cluster.report(1, change, "pool.size", ConfigOutcome::Applied, 1);
     cluster.push(1, "warn", "8");
-    let back = cluster.propose("back", ConfigWish::Rollback { of: change }).unwrap().change;
+    let back = cluster.propose("back", ConfigIntent::Rollback { of: change }).unwrap().change;
     assert_eq!(cluster.states(change), ["applied", "cancelled"]);
     assert_eq!((cluster.wanted(1), cluster.wanted(2)), (vec![pair("pool.size", "4")], vec![]));
     cluster.report(1, back, "pool.size", ConfigOutcome::Applied, 1);
@@ -253,15 +253,15 @@ fn rollback_restores_old_values_and_cancels_open_targets() {
     let later = cluster.set("pool.size", "9", &[1]).unwrap();
     cluster.report(1, later, "pool.size", ConfigOutcome::Applied, 1);
     assert!(
-        refusal(cluster.propose("again", ConfigWish::Rollback { of: back })).contains("roll back that change first")
+        refusal(cluster.propose("again", ConfigIntent::Rollback { of: back })).contains("roll back that change first")
     );
 }
 
 #[test]
 fn enforced_drift_is_reapplied_and_a_restart_completes_a_target() {
     let mut cluster = Cluster::new();
-    let ConfigWish::Set { assignments, seen, .. } = cluster.wish("pool.size", "8", &[1, 2]) else { unreachable!() };
-    let wish = ConfigWish::Set { assignments, seen, canaries: None, if_revision: None, enforce: true };
+    let ConfigIntent::Set { assignments, seen, .. } = cluster.wish("pool.size", "8", &[1, 2]) else { unreachable!() };
+    let wish = ConfigIntent::Set { assignments, seen, canaries: None, if_revision: None, enforce: true };
     let change = cluster.propose("e", wish).unwrap().change;
     cluster.report(1, change, "pool.size", ConfigOutcome::Applied, 1);
     cluster.report(2, change, "pool.size", ConfigOutcome::NeedsRestart, 1);
@@ -328,7 +328,7 @@ fn a_secret_is_sealed_for_each_node_before_it_is_in_a_command() {
 
     let assignments = seal(&cluster.state, false, password()).unwrap();
     let seen = cluster.state.config.version;
-    let wish = ConfigWish::Set { assignments, seen, canaries: None, if_revision: None, enforce: true };
+    let wish = ConfigIntent::Set { assignments, seen, canaries: None, if_revision: None, enforce: true };
     let first = cluster.propose("first", wish).unwrap().change;
     for (id, key) in (1..).zip(&keys[..2]) {
         let wanted = cluster.state.config.to_be_set(&node(id), false);
@@ -341,7 +341,7 @@ fn a_secret_is_sealed_for_each_node_before_it_is_in_a_command() {
     assert_eq!(cluster.states(first), ["applied", "applied"]);
     let second = cluster.set("db.password", "unum_sealed_", &[1]).unwrap();
     cluster.report(1, second, "db.password", ConfigOutcome::Applied, 1);
-    let back = cluster.propose("back", ConfigWish::Rollback { of: second }).unwrap().change;
+    let back = cluster.propose("back", ConfigIntent::Rollback { of: second }).unwrap().change;
     let wanted = cluster.state.config.to_be_set(&node(1), false);
     let ConfigValue::Sealed(sealed) = &wanted[0].value else { panic!("{wanted:?}") };
     assert_eq!((wanted[0].change, keys[0].open(&node(1), "db.password", sealed).unwrap()), (back, "hush".to_owned()));
@@ -352,7 +352,7 @@ fn a_secret_is_sealed_for_each_node_before_it_is_in_a_command() {
         let set = cluster.set("db.password", value, &[3]).unwrap();
         cluster.report(3, set, "db.password", ConfigOutcome::Applied, 1);
         if value == "other" {
-            let told = refusal(cluster.propose("bare", ConfigWish::Rollback { of: set }));
+            let told = refusal(cluster.propose("bare", ConfigIntent::Rollback { of: set }));
             assert!(told.contains("an unencrypted secret") && !told.contains("bare"), "{told}");
         }
     }
@@ -410,7 +410,7 @@ fn the_canonical_value_is_enforced_and_its_override_is_rolled_back() {
     let mut cluster = Cluster::database(FeatureLevel::V2);
     assert!(refusal(cluster.set("timeout", "soon", &[1])).contains("not a valid duration"));
     let mut wish = cluster.wish("timeout", "1000", &[1]);
-    if let ConfigWish::Set { enforce, .. } = &mut wish {
+    if let ConfigIntent::Set { enforce, .. } = &mut wish {
         *enforce = true;
     }
     let change = cluster.propose("set", wish).unwrap().change;
@@ -423,7 +423,7 @@ fn the_canonical_value_is_enforced_and_its_override_is_rolled_back() {
     assert_eq!(cluster.wanted(1), [pair("timeout", "1s")]);
     cluster.report(1, change, "timeout", ConfigOutcome::Applied, 2);
 
-    let rollback = cluster.propose("undo", ConfigWish::Rollback { of: change }).unwrap().change;
+    let rollback = cluster.propose("undo", ConfigIntent::Rollback { of: change }).unwrap().change;
     assert!(cluster.state.target_details(rollback, &Setting::new(&node(1), "timeout")).unwrap().removes_override);
     for (key, record) in cluster.state.records() {
         assert_eq!(Record::read(&key.bytes(), &record.bytes(&key)).unwrap(), (key, record.to_owned()));
@@ -481,8 +481,8 @@ fn purge_erases_past_values_from_level_3_on() {
     assert!(!cluster.stores(LEAKED));
 
     assert_eq!(cluster.state.config.plain_desired(&node(1)).collect::<Vec<_>>(), [("pool.size", "5")]);
-    assert!(refusal(cluster.propose("r1", ConfigWish::Rollback { of: repair })).contains("is unknown"));
+    assert!(refusal(cluster.propose("r1", ConfigIntent::Rollback { of: repair })).contains("is unknown"));
     assert_eq!(cluster.wanted(3), [pair("log.level", "info")]);
-    cluster.propose("r2", ConfigWish::Rollback { of: open }).unwrap();
+    cluster.propose("r2", ConfigIntent::Rollback { of: open }).unwrap();
     assert_eq!(cluster.wanted(2), [pair("log.level", "warn")]);
 }

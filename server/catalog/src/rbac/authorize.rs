@@ -11,7 +11,7 @@ use super::change::AccountChange;
 use super::privilege::{Privilege, Scope};
 use super::rights::{ActiveRoles, Denied, Rights};
 use crate::change::CatalogChange;
-use crate::config::{ConfigWish, Setting, rollout};
+use crate::config::{ConfigIntent, Setting, rollout};
 use crate::{Command, State, history, kills, rules, views};
 
 impl State {
@@ -42,12 +42,12 @@ impl State {
                 crate::apply::event::permit(&rights, event)
             }
             Command::StoredChange { change: Kind::StartRollout(start), .. } => {
-                self.permit_wish(&rights, &rollout::proposal_of(start).map_err(Denied)?.wish)
+                self.permit_intent(&rights, &rollout::proposal_of(start).map_err(Denied)?.wish)
             }
             Command::StoredChange { change: Kind::StepRollout(step), .. } => {
                 configure(&rights, self.nodes_of_change(step.change.into()))
             }
-            Command::ProposeConfig { proposal, .. } => self.permit_wish(&rights, &proposal.wish),
+            Command::ProposeConfig { proposal, .. } => self.permit_intent(&rights, &proposal.wish),
             Command::StepConfig { change, .. } => configure(&rights, self.nodes_of_change(*change)),
             // Internal commands come from the leader or from nodes, never on behalf of a user.
             Command::Pushes { .. }
@@ -68,12 +68,12 @@ impl State {
         }
     }
 
-    fn permit_wish(&self, rights: &Rights, wish: &ConfigWish) -> Result<(), Denied> {
+    fn permit_intent(&self, rights: &Rights, wish: &ConfigIntent) -> Result<(), Denied> {
         match wish {
-            ConfigWish::Set { assignments, .. } => {
+            ConfigIntent::Set { assignments, .. } => {
                 configure(rights, assignments.iter().flat_map(|assignment| &assignment.nodes))
             }
-            ConfigWish::Rollback { of } => configure(rights, self.nodes_of_change(*of)),
+            ConfigIntent::Rollback { of } => configure(rights, self.nodes_of_change(*of)),
         }
     }
 

@@ -237,7 +237,7 @@ impl Transition<'_> {
             }
         }
         let to: BTreeSet<UserName> = to.into_iter().collect();
-        self.check_room(granted, &to)?;
+        self.check_grant_limits(granted, &to)?;
         let roles = self.state.all_roles(granted.roles.iter());
         let mut changed = Vec::new();
         for name in &to {
@@ -259,7 +259,7 @@ impl Transition<'_> {
     }
 
     /// Checks the cluster-wide grant limits, conservatively counting every requested grant as new.
-    fn check_room(&self, granted: &Granted, to: &BTreeSet<UserName>) -> Result<(), String> {
+    fn check_grant_limits(&self, granted: &Granted, to: &BTreeSet<UserName>) -> Result<(), String> {
         let new = granted.privileges.len() + granted.roles.len();
         let (mut all, mut of_roles) = (0, 0);
         for (name, account) in &self.state.accounts {
@@ -312,7 +312,7 @@ mod tests {
 
     use super::*;
     use crate::change::{CatalogChange, Changed};
-    use crate::rbac::{ActiveRoles, Scope, Seen};
+    use crate::rbac::{ActiveRoles, Scope, TableVisibility};
     use crate::{Command, Outcome};
 
     fn name(text: &str) -> UserName {
@@ -353,9 +353,9 @@ mod tests {
         }
     }
 
-    fn seen(state: &State, user: &str, table: &str) -> Seen {
+    fn seen(state: &State, user: &str, table: &str) -> TableVisibility {
         let who = Principal::Known(Who::User(name(user)));
-        state.rights(&who, &ActiveRoles::All).map_or(Seen::Nothing, |rights| rights.seen(table))
+        state.rights(&who, &ActiveRoles::All).map_or(TableVisibility::Nothing, |rights| rights.seen(table))
     }
 
     #[test]
@@ -368,26 +368,26 @@ mod tests {
         ask(&mut state, "root", grant(&[], &["r"], "ann")).unwrap();
         ask(&mut state, "root", grant(&[], &["reader"], "bob")).unwrap();
         for (user, table, expected) in [
-            ("ann", "slow_query", Seen::All),
-            ("ann", "node_info", Seen::Nothing),
-            ("bob", "node_info", Seen::All),
-            ("bob", "slow_query", Seen::Nothing),
-            ("bob", "config", Seen::Nothing),
-            ("bob", "audit_log", Seen::Nothing),
-            ("root", "audit_log", Seen::All),
-            ("nobody", "node_info", Seen::Nothing),
+            ("ann", "slow_query", TableVisibility::All),
+            ("ann", "node_info", TableVisibility::Nothing),
+            ("bob", "node_info", TableVisibility::All),
+            ("bob", "slow_query", TableVisibility::Nothing),
+            ("bob", "config", TableVisibility::Nothing),
+            ("bob", "audit_log", TableVisibility::Nothing),
+            ("root", "audit_log", TableVisibility::All),
+            ("nobody", "node_info", TableVisibility::Nothing),
         ] {
             assert_eq!(seen(&state, user, table), expected, "{user} {table}");
         }
         let tikv = Privilege::Config(Scope::Type("tikv".parse().unwrap()));
         ask(&mut state, "root", grant(&[tikv], &[], "bob")).unwrap();
-        assert_eq!(seen(&state, "bob", "config"), Seen::Configured);
+        assert_eq!(seen(&state, "bob", "config"), TableVisibility::Configured);
         let rights = state.rights_of(&name("bob"), &ActiveRoles::All).unwrap();
         let configures = |node_type: &str| rights.configures(&NodeKey::parse(node_type, "1").unwrap());
         assert!(configures("tikv") && !configures("tidb"));
         let drop = AccountChange::Drop { names: vec![name("r")], kind: Kind::Role, if_exists: false };
         ask(&mut state, "root", drop).unwrap();
-        assert_eq!(seen(&state, "ann", "slow_query"), Seen::Nothing);
+        assert_eq!(seen(&state, "ann", "slow_query"), TableVisibility::Nothing);
     }
 
     #[test]

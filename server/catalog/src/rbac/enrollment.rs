@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{UserName, Who};
-use unum_proto::pki::enrollment::Newcomers;
+use unum_proto::pki::enrollment::EnrollmentScope;
 
 use super::privilege::{Privilege, Scope};
 use super::rights::{ActiveRoles, Denied, Rights};
@@ -20,7 +20,7 @@ use crate::{Hashed, State};
 pub(super) const TOKENS_MAX: usize = 10_000;
 
 /// The maximum number of tokens per creator.
-pub(super) const OF_USER_MAX: usize = 1_000;
+pub(super) const TOKENS_PER_USER_MAX: usize = 1_000;
 
 /// The maximum number of uses per token. Each use is stored in the token's record.
 pub(super) const USES_MAX: u32 = 1_000;
@@ -33,7 +33,7 @@ pub struct TokenHash(pub [u8; 32]);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EnrolmentGrant {
     /// The identities that may enroll.
-    pub whom: Newcomers,
+    pub whom: EnrollmentScope,
     /// The number of remaining uses.
     pub uses: u32,
     /// The expiry time on the leader's clock, in microseconds since the Unix epoch.
@@ -49,7 +49,7 @@ impl State {
     pub(super) fn permit_token(&self, user: &UserName, rights: &Rights, grant: &EnrolmentGrant) -> Result<(), Denied> {
         match nodes_of(&grant.whom) {
             Some(nodes) => rights.need(&Privilege::Push(nodes), "create enrollment tokens for these nodes"),
-            None if may_give(rights, &grant.whom) => Ok(()),
+            None if may_issue(rights, &grant.whom) => Ok(()),
             // A replica holds the whole catalog and can sign node certificates.
             None => Err(Denied(format!(
                 "{user} may not create enrollment tokens for replicas; this requires the admin role (see \
@@ -60,16 +60,16 @@ impl State {
 }
 
 /// The nodes that a token can enroll, or `None` for a replica token, which confers full trust.
-fn nodes_of(whom: &Newcomers) -> Option<Scope> {
+fn nodes_of(whom: &EnrollmentScope) -> Option<Scope> {
     match whom {
-        Newcomers::Nodes => Some(Scope::All),
-        Newcomers::OfType(node_type) => Some(Scope::Type(node_type.clone())),
-        Newcomers::Node(node) => Some(Scope::Node(node.clone())),
-        Newcomers::Replica(_) => None,
+        EnrollmentScope::Nodes => Some(Scope::All),
+        EnrollmentScope::OfType(node_type) => Some(Scope::Type(node_type.clone())),
+        EnrollmentScope::Node(node) => Some(Scope::Node(node.clone())),
+        EnrollmentScope::Replica(_) => None,
     }
 }
 
-fn may_give(rights: &Rights, whom: &Newcomers) -> bool {
+fn may_issue(rights: &Rights, whom: &EnrollmentScope) -> bool {
     match nodes_of(whom) {
         Some(nodes) => rights.has(&Privilege::Push(nodes)),
         None => rights.cover(&Rights::EVERYTHING),
@@ -88,9 +88,9 @@ impl Transition<'_> {
             ));
         }
         let of_user = self.state.tokens.values().filter(|token| token.by == grant.by && grant.by.is_some());
-        if of_user.count() >= OF_USER_MAX {
+        if of_user.count() >= TOKENS_PER_USER_MAX {
             return Err(format!(
-                "the limit of {OF_USER_MAX} enrollment tokens per user has been reached; wait for tokens to \
+                "the limit of {TOKENS_PER_USER_MAX} enrollment tokens per user has been reached; wait for tokens to \
                  expire, and use --uses to enroll several nodes with one token"
             ));
         }
@@ -112,7 +112,7 @@ impl Transition<'_> {
             Some(user) => self.state.rights_of(user, &ActiveRoles::All),
             None => Ok(Rights::EVERYTHING),
         };
-        if !rights.is_ok_and(|rights| may_give(&rights, &grant.whom)) {
+        if !rights.is_ok_and(|rights| may_issue(&rights, &grant.whom)) {
             return Err(format!(
                 "the token's creator is no longer authorized to enroll {}; create a new token",
                 grant.whom
@@ -177,7 +177,7 @@ mod tests {
         let token = |hash: u8, uses| CatalogChange::CreateToken {
             hash: TokenHash([hash; 32]),
             grant: EnrolmentGrant {
-                whom: Newcomers::OfType("tikv".parse().unwrap()),
+                whom: EnrollmentScope::OfType("tikv".parse().unwrap()),
                 uses,
                 until_us: 100,
                 by: None,

@@ -24,4 +24,8 @@ pub use account::{Account, BUILT_IN, BuiltIn, Kind};
 pub use change::{AccountChange, Granted};
 pub use enrollment::{EnrolmentGrant, TokenHash};
 pub use privilege::{KINDS, Privilege, Scope, Tables};
-pub use rights::{AUDIT_TABLE, ActiveRoles, Denied, Rights, Seen};
+pub use rights::{AUDIT_TABLE, ActiveRoles, Denied, Rights, TableVisibility};
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::TableVisibility as Seen;

@@ -118,7 +118,7 @@ impl Privilege {
 impl fmt::Display for Privilege {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Select(Tables::Column(table, column)) => write!(f, "SELECT ({column}) ON {}", Shown(table)),
+            Self::Select(Tables::Column(table, column)) => write!(f, "SELECT ({column}) ON {}", GrantTableName(table)),
             Self::Select(_) | Self::Config(_) => write!(f, "{} ON {}", self.name(), self.object()),
             Self::Push(_) => write!(f, "{} AS {}", self.name(), self.object()),
             _ => f.write_str(self.name()),
@@ -127,9 +127,9 @@ impl fmt::Display for Privilege {
 }
 
 /// Displays a table's name as in `GRANT`, with the `cluster_` prefix for pushed tables.
-struct Shown<'a>(&'a TableName);
+struct GrantTableName<'a>(&'a TableName);
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for GrantTableName<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_own = RESERVED_TABLES.contains(&self.0.as_str());
         write!(f, "{}{}", if is_own { "" } else { CLUSTER_PREFIX }, self.0)
@@ -140,8 +140,8 @@ impl fmt::Display for Tables {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::All => f.write_str("*"),
-            Self::Named(name) => Shown(name).fmt(f),
-            Self::Column(name, column) => write!(f, "{} ({column})", Shown(name)),
+            Self::Named(name) => GrantTableName(name).fmt(f),
+            Self::Column(name, column) => write!(f, "{} ({column})", GrantTableName(name)),
         }
     }
 }

@@ -52,7 +52,7 @@ pub enum ActiveRoles {
 
 /// How much of a table a user may read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Seen {
+pub enum TableVisibility {
     /// All rows and columns.
     All,
     /// The rows of nodes on which the user has `CONFIG`.
@@ -94,10 +94,10 @@ impl Rights {
     pub fn has(&self, privilege: &Privilege) -> bool {
         let Some(granted) = &self.0 else { return true };
         match privilege {
-            Privilege::Select(Tables::Named(table)) => self.seen(table.as_str()) == Seen::All,
+            Privilege::Select(Tables::Named(table)) => self.seen(table.as_str()) == TableVisibility::All,
             // `CONFIG` on some nodes does not imply a column privilege, which covers all nodes.
             Privilege::Select(Tables::Column(table, _)) => {
-                self.seen(table.as_str()) == Seen::All || granted.privileges.contains(privilege)
+                self.seen(table.as_str()) == TableVisibility::All || granted.privileges.contains(privilege)
             }
             Privilege::Config(scope) => {
                 self.of_scopes(|own| matches!(own, Privilege::Config(own) if own.includes(scope)))
@@ -131,18 +131,18 @@ impl Rights {
     }
 
     /// How much of `table` may be read. Pushed tables are named without the `cluster_` prefix.
-    pub fn seen(&self, table: &str) -> Seen {
-        let Some(Granted { privileges, .. }) = self.0.as_deref() else { return Seen::All };
+    pub fn seen(&self, table: &str) -> TableVisibility {
+        let Some(Granted { privileges, .. }) = self.0.as_deref() else { return TableVisibility::All };
         let of_table =
             |own: &Privilege| matches!(own, Privilege::Select(Tables::Column(own, _)) if own.as_str() == table);
-        let least = if privileges.iter().any(of_table) { Seen::Columns } else { Seen::Nothing };
-        let all_if = |sees: bool| if sees { Seen::All } else { least };
+        let least = if privileges.iter().any(of_table) { TableVisibility::Columns } else { TableVisibility::Nothing };
+        let all_if = |sees: bool| if sees { TableVisibility::All } else { least };
         if table == AUDIT_TABLE {
             return all_if(privileges.contains(&Privilege::Audit));
         }
         let is_named = |own: &Privilege| matches!(own, Privilege::Select(Tables::Named(own)) if own.as_str() == table);
         if privileges.iter().any(is_named) {
-            return Seen::All;
+            return TableVisibility::All;
         }
         let reads_all = privileges.contains(&Privilege::Select(Tables::All));
         if self.has_statements(table) {
@@ -152,7 +152,7 @@ impl Rights {
             return all_if(reads_all);
         }
         match privileges.contains(&Privilege::Config(Scope::All)) {
-            false if privileges.iter().any(|own| matches!(own, Privilege::Config(_))) => Seen::Configured,
+            false if privileges.iter().any(|own| matches!(own, Privilege::Config(_))) => TableVisibility::Configured,
             all => all_if(all),
         }
     }
@@ -161,9 +161,9 @@ impl Rights {
     pub fn sees(&self, table: &str, column: &str) -> bool {
         let is_it = |own: &Privilege| matches!(own, Privilege::Select(Tables::Column(of, own)) if of.as_str() == table && own.as_str() == column);
         match self.seen(table) {
-            Seen::All | Seen::Configured => true,
-            Seen::Columns => self.0.as_ref().is_some_and(|granted| granted.privileges.iter().any(is_it)),
-            Seen::Nothing => false,
+            TableVisibility::All | TableVisibility::Configured => true,
+            TableVisibility::Columns => self.0.as_ref().is_some_and(|granted| granted.privileges.iter().any(is_it)),
+            TableVisibility::Nothing => false,
         }
     }
 

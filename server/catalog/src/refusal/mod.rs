@@ -85,7 +85,7 @@ mod tests {
     use unum_proto::model::{DataType, NodeDescription, Part, PushOutcome, TableSchema, TableSnapshot};
 
     use super::*;
-    use crate::{Command, NodeStatus, Outcome, Record, RecordKey, Silence};
+    use crate::{Command, LivenessChange, NodeStatus, Outcome, Record, RecordKey};
 
     fn key() -> NodeKey {
         NodeKey::parse("db", "a").unwrap()
@@ -130,7 +130,7 @@ mod tests {
         push(&mut state, 3, 1, "");
         assert!(state.record(&record).is_none());
         push(&mut state, 4, 3, "");
-        let silences = vec![Silence { node: key(), epoch: 1, sequence: 4, status: NodeStatus::Down }];
+        let silences = vec![LivenessChange { node: key(), epoch: 1, sequence: 4, status: NodeStatus::Down }];
         apply(&mut state, Command::Silences { at_us: 1, silences });
         apply(&mut state, Command::Reap { at_us: 2, before_us: 2, nodes: vec![key()] });
         assert!(state.record(&record).is_none());

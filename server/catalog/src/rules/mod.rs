@@ -26,7 +26,7 @@ use unum_proto::stored::{Delivery, Finding, Rule, RuleCounters, RuleRow, Severit
 
 pub use self::record::{RuleKey, RuleRecord};
 use crate::State;
-use crate::rbac::{Denied, Privilege, Rights, Seen};
+use crate::rbac::{Denied, Privilege, Rights, TableVisibility};
 
 /// The name of the feature in errors.
 pub const FEATURE: &str = "using rules";
@@ -73,7 +73,8 @@ pub fn permit(rights: &Rights) -> Result<(), Denied> {
 
 /// Whether a user may see a rule or finding that reads these tables: that requires all of their rows and columns.
 pub fn is_visible(reads: &[String], rights: &Rights) -> bool {
-    rights.privileges().is_none() || reads.iter().all(|table| table != ANY_TABLE && rights.seen(table) == Seen::All)
+    rights.privileges().is_none()
+        || reads.iter().all(|table| table != ANY_TABLE && rights.seen(table) == TableVisibility::All)
 }
 
 /// A severity as SQL and Alertmanager show it.

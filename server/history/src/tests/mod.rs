@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use unum_catalog::columnar::chunks::whole_column;
 use unum_catalog::columnar::cluster_schema;
 use unum_catalog::history::block_of;
-use unum_catalog::{Came, Node, State};
+use unum_catalog::{Node, Provenance, State};
 use unum_proto::model::{TableName, ValueRef};
 
 use self::workload::Workload;
@@ -170,7 +170,7 @@ fn expand(result: &[NodeHistory], id: u64) -> Vec<String> {
                 continue;
             }
             let reading = node.readings.iter().find(|reading| reading.sample == id).unwrap();
-            let Came { collected_at_us, received_at_us, revision } = version.came.unwrap_or(reading.came);
+            let Provenance { collected_at_us, received_at_us, revision } = version.came.unwrap_or(reading.came);
             let mut cells: Vec<_> = (0..node.columns.len()).map(|column| node.value(column, at)).collect();
             cells.extend([node.node.node_type.as_str(), node.node.id.as_str()].map(ValueRef::Text));
             cells.push(ValueRef::Text(reading.status.as_str()));

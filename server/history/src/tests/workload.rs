@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use unum_catalog::change::CatalogChange;
-use unum_catalog::{Command, NodeStatus, Outcome, Silence, StampedPush, State};
+use unum_catalog::{Command, LivenessChange, NodeStatus, Outcome, StampedPush, State};
 use unum_proto::model::{
     DataType, FeatureLevel, Kept, NodeDescription, NodeKey, Part, Placement, Push, PushOutcome, Row, TableRefusal,
     TableSchema, TableSnapshot, UnchangedTable, Value,
@@ -135,7 +135,7 @@ impl Workload {
             87..92 => {
                 let Some(known) = self.state.nodes.get(&node) else { return };
                 let status = *[NodeStatus::Stale, NodeStatus::Down].choose(&mut self.rng).unwrap();
-                let silences = vec![Silence { node, epoch: known.epoch, sequence: known.sequence, status }];
+                let silences = vec![LivenessChange { node, epoch: known.epoch, sequence: known.sequence, status }];
                 self.apply(Command::Silences { at_us: self.now_us(), silences });
             }
             92..95 => {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Capacities up to the leader's divided by this are ignored as implausible. Otherwise one false report could block all
 /// pushes.
-const LEAST_PART: u64 = 16;
+const IMPLAUSIBLE_DIVISOR: u64 = 16;
 
 /// With at least this many reports, the lowest is ignored to tolerate one faulty voter.
 const WITNESSES: usize = 4;
@@ -24,7 +24,7 @@ impl Capacity {
     }
 
     /// The smallest voter's capacity in bytes, capped at `own`.
-    pub(crate) fn least(&self, own: u64) -> u64 {
+    pub(crate) fn smallest(&self, own: u64) -> u64 {
         match self.least.load(Ordering::Relaxed) {
             0 => own,
             least => own.min(least),
@@ -35,7 +35,7 @@ impl Capacity {
     pub(crate) fn set(&self, own: u64, mut others: Vec<u64>) {
         others.sort_unstable();
         let lies = usize::from(others.len() >= WITNESSES);
-        let believed = others.into_iter().skip(lies).filter(|said| *said > own / LEAST_PART);
+        let believed = others.into_iter().skip(lies).filter(|said| *said > own / IMPLAUSIBLE_DIVISOR);
         self.own.store(own, Ordering::Relaxed);
         self.least.store(believed.fold(own, u64::min), Ordering::Relaxed);
     }
@@ -50,12 +50,12 @@ mod tests {
         let least = |others: &[u64]| {
             let room = Capacity::default();
             room.set(1_600, others.to_vec());
-            room.least(1_600)
+            room.smallest(1_600)
         };
-        assert_eq!(least(&[]), 1_600);
-        assert_eq!(least(&[800, 3_200]), 800);
-        assert_eq!(least(&[1, 0, 3_200]), 1_600, "one has not said it yet");
-        assert_eq!(least(&[200, 900, 1_600, 1_600]), 900);
-        assert_eq!(Capacity::default().least(7), 7);
+        assert_eq!(smallest(&[]), 1_600);
+        assert_eq!(smallest(&[800, 3_200]), 800);
+        assert_eq!(smallest(&[1, 0, 3_200]), 1_600, "one has not said it yet");
+        assert_eq!(smallest(&[200, 900, 1_600, 1_600]), 900);
+        assert_eq!(Capacity::default().smallest(7), 7);
     }
 }

@@ -14,12 +14,12 @@ use crate::group::Group;
 use crate::types::Metrics;
 
 /// How often reachability is checked.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Group {
     /// Logs leader and reachability changes and updates their alarms. Never returns.
     pub(crate) async fn observe(self) {
-        let mut told = Told { silent_after: self.silent_after(), ..Told::default() };
+        let mut told = LoggedState { silent_after: self.unreachable_after(), ..LoggedState::default() };
         let mut leaders = self.raft.server_metrics();
         loop {
             tokio::select! {
@@ -27,10 +27,10 @@ impl Group {
                     // Raft has stopped; `Group::failed` reports the cause.
                     std::future::pending().await
                 },
-                () = ticker::next(LOOK_INTERVAL) => {
-                    told.of_silence(&self.raft.metrics().borrow_watched());
+                () = ticker::next(POLL_INTERVAL) => {
+                    told.track_unreachable(&self.raft.metrics().borrow_watched());
                     self.alarms.set(AlarmKind::Silent, told.silent.iter().map(|id| u64::from(*id)));
-                    self.alarms.set(AlarmKind::NoLeader, told.of_nobody(self.heard_leader().is_some()));
+                    self.alarms.set(AlarmKind::NoLeader, told.leaderless_seconds(self.reachable_leader().is_some()));
                 }
             }
             let now = leaders.borrow_and_update();
@@ -41,7 +41,7 @@ impl Group {
 
 /// The last observed state, so that only changes are logged.
 #[derive(Default)]
-struct Told {
+struct LoggedState {
     leader: Option<ReplicaId>,
     silent_after: Duration,
     /// When contact with a leader was lost.
@@ -51,7 +51,7 @@ struct Told {
     silent: BTreeSet<ReplicaId>,
 }
 
-impl Told {
+impl LoggedState {
     /// Logs a new leader. Elections without a winner are not logged.
     fn of_leader(&mut self, leader: Option<ReplicaId>, term: u64) {
         let Some(leader) = leader.filter(|leader| Some(*leader) != self.leader) else { return };
@@ -61,7 +61,7 @@ impl Told {
     }
 
     /// The seconds without a leader, once that has lasted longer than a normal election.
-    fn of_nobody(&mut self, has_leader: bool) -> Option<u64> {
+    fn leaderless_seconds(&mut self, has_leader: bool) -> Option<u64> {
         if has_leader {
             self.led_by_nobody_since = None;
             return None;
@@ -71,7 +71,7 @@ impl Told {
     }
 
     /// Tracks unreachable members. Only the leader has the heartbeat replies needed for this.
-    fn of_silence(&mut self, metrics: &Metrics) {
+    fn track_unreachable(&mut self, metrics: &Metrics) {
         let Some(answered) = &metrics.heartbeat else {
             self.silent.clear();
             self.leads_since = None;

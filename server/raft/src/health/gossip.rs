@@ -37,7 +37,7 @@ pub enum ReportError {
 }
 
 /// A member's reply to a progress report.
-pub(crate) struct Answered {
+pub(crate) struct ProgressReply {
     /// This replica's durable state, as the member remembers it.
     pub had: DurableState,
     /// The term and index of the member's last entry.
@@ -174,7 +174,7 @@ impl Group {
         for turn in 0.. {
             let met_stranger = tokio::select! {
                 _ = ticks.tick() => false,
-                () = self.roster.stranger() => true,
+                () = self.roster.wait_for_unknown_sender() => true,
             };
             let progress = self.own_progress();
             if let Some(why) = self.removed(self.replica(), progress.member_at) {
@@ -183,7 +183,7 @@ impl Group {
             for member in self.roster.members() {
                 self.channels.told(member.to());
             }
-            let others = self.roster.fellows();
+            let others = self.roster.other_members();
             let leader = self.leader().map(|leader| leader.replica);
             // Ask all peers: an eviction notice needs confirmation, and any of them may know an unknown sender.
             if met_stranger || self.peers.is_doubted() {
@@ -227,7 +227,7 @@ impl Group {
     }
 
     /// Sends a progress report to `member` and processes the reply. Returns `None` if the RPC fails.
-    pub(crate) async fn report_to(&self, member: &Member, timeout: Duration) -> Option<Answered> {
+    pub(crate) async fn report_to(&self, member: &Member, timeout: Duration) -> Option<ProgressReply> {
         let addr = self.advertised();
         let progress = self.own_progress();
         let fingerprint = self.inbound().reported_fingerprint(progress.had);
@@ -254,11 +254,11 @@ impl Group {
                     self.newest.progress().replace(all);
                 }
                 self.learn(stores).await;
-                Some(Answered { had, last: has.last, leads })
+                Some(ProgressReply { had, last: has.last, leads })
             }
             Ok(Err(why)) => {
                 self.peers.told(member.replica, why);
-                Some(Answered { had: DurableState::default(), last: (0, 0), leads: false })
+                Some(ProgressReply { had: DurableState::default(), last: (0, 0), leads: false })
             }
             Err(error) => {
                 tracing::debug!(replica = u64::from(member.replica), %error, "progress report failed");
@@ -268,17 +268,17 @@ impl Group {
     }
 
     /// Stops or excludes this replica once enough peers send the same eviction notice.
-    pub(crate) async fn heed(self) {
+    pub(crate) async fn act_on_eviction_notices(self) {
         let others = |reason: &StopReason| {
             // Learners on an abandoned fork must not outvote the working quorum.
             let counts = |member: &Member| member.votes || *reason != StopReason::LeftBehind;
-            self.roster.fellows().into_iter().filter(counts).map(|member| member.replica).collect()
+            self.roster.other_members().into_iter().filter(counts).map(|member| member.replica).collect()
         };
         // One notice suffices if the log has no membership yet: this replica has nothing to lose, and other members may
         // have been wiped too.
         let needed = |others: usize| if self.roster.members().is_empty() { 1 } else { others / 2 + 1 };
         let keep_out = || {
-            self.standing.keep_out();
+            self.standing.disable_voting();
             self.raft.runtime_config().elect(false);
         };
         self.peers.heed(others, needed, keep_out).await;

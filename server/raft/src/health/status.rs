@@ -90,7 +90,7 @@ impl Group {
     }
 
     /// Sets this replica's catalog capacity, and recomputes the cluster's from the voters' reports.
-    pub fn can_hold(&self, bytes: u64) {
+    pub fn set_capacity(&self, bytes: u64) {
         let members = self.members();
         let votes =
             |id: ReplicaId| members.members.iter().any(|member| member.id == id && member.role != Role::Learner);
@@ -99,8 +99,8 @@ impl Group {
     }
 
     /// The smallest voter's catalog capacity in bytes, capped at `own`.
-    pub fn voters_hold(&self, own: u64) -> u64 {
-        self.room.least(own)
+    pub fn cluster_capacity(&self, own: u64) -> u64 {
+        self.room.smallest(own)
     }
 
     /// The duration of the store's longest group commit since the previous call, if there was one.
@@ -120,7 +120,7 @@ impl Group {
     /// # Errors
     ///
     /// If the store has failed, which is fatal for the replica.
-    pub async fn write_store_anew(&self) -> Result<bool, Error> {
+    pub async fn defragment_store(&self) -> Result<bool, Error> {
         self.store.write_anew().await
     }
 }

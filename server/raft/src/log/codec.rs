@@ -193,13 +193,13 @@ pub(crate) fn decode_saved(bytes: &[u8]) -> Result<Saved, Error> {
 
 /// A replica's desired settings at a revision.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Wanted {
+pub(crate) struct DesiredSettings {
     pub revision: u64,
     /// Pairs of name and value.
     pub settings: Vec<(String, String)>,
 }
 
-impl Wanted {
+impl DesiredSettings {
     /// Extracts the desired settings of `own_node` from `state`.
     pub(crate) fn of(state: &State, own_node: &NodeKey) -> Self {
         let wanted = state.config.plain_desired(own_node);
@@ -208,12 +208,12 @@ impl Wanted {
     }
 }
 
-pub(crate) fn encode_wanted(wanted: &Wanted) -> Vec<u8> {
+pub(crate) fn encode_desired(wanted: &DesiredSettings) -> Vec<u8> {
     to_bytes(wanted)
 }
 
-/// Reads what [`encode_wanted`] wrote.
-pub(crate) fn decode_wanted(bytes: &[u8]) -> Result<Wanted, Error> {
+/// Reads what [`encode_desired`] wrote.
+pub(crate) fn decode_desired(bytes: &[u8]) -> Result<DesiredSettings, Error> {
     from_bytes("list of setting overrides", bytes)
 }
 

@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The log may grow to this multiple of the snapshot's size, which limits the share of writes that snapshots cause.
 /// Startup replays that much log.
-const SNAPSHOTS_OF_LOG: u64 = 5;
+const LOG_TO_SNAPSHOT_RATIO: u64 = 5;
 
 /// Each snapshot is due at a random percentage of the thresholds. All replicas have the same log, and would otherwise
 /// build theirs at the same time. It never exceeds 100, because the settings bound the time until a purge is erased.
@@ -60,7 +60,7 @@ pub struct Bounds {
 impl Bounds {
     /// The log since a snapshot of `encoded_bytes`, as a percentage of the nearer threshold.
     fn percent_reached(&self, entries: u64, bytes: u64, encoded_bytes: u64) -> u64 {
-        let bytes_max = self.snapshot_bytes.max(SNAPSHOTS_OF_LOG * encoded_bytes);
+        let bytes_max = self.snapshot_bytes.max(LOG_TO_SNAPSHOT_RATIO * encoded_bytes);
         (100 * entries / self.snapshot_entries.max(1)).max(100 * bytes / bytes_max.max(1))
     }
 }

@@ -23,24 +23,24 @@ const PROMOTE_LAG_MAX: u64 = 1_000;
 
 /// How long a member has to answer a heartbeat. A change checks twice, and the SDK allows each replica at least two
 /// seconds.
-const HEARD_WITHIN: Duration = Duration::from_millis(1_500);
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// How long to wait for a leadership transfer: a few election timeouts.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a committed joint configuration may last before the leader treats the change as interrupted.
-const SECOND_STEP_WITHIN: Duration = Duration::from_secs(1);
+const JOINT_CONFIG_TIMEOUT: Duration = Duration::from_secs(1);
 
 type WriteError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
 
 impl Group {
     /// Adds a learner, which receives the log but does not vote.
     pub async fn add_learner(&self, id: ReplicaId, addr: String) -> Result<(), ProposeError> {
-        self.must_lead()?;
-        let members = self.members_to_be();
+        self.require_leader()?;
+        let members = self.latest_members();
         if let Some(member) = members.members.iter().find(|member| member.id == id) {
             if member.addr == addr {
-                return self.until_decided().await;
+                return self.wait_for_membership_commit().await;
             }
             return Err(refused(format!(
                 "replica {id} is already a member, at {}; `unum member update {id} --addr {addr}` changes its address",
@@ -68,30 +68,30 @@ impl Group {
 
     /// Promotes a caught-up learner to voter. `force` skips the reachability checks.
     pub async fn promote(&self, id: ReplicaId, force: bool) -> Result<(), ProposeError> {
-        self.must_lead()?;
-        let members = self.members_to_be();
+        self.require_leader()?;
+        let members = self.latest_members();
         let member = members.members.iter().find(|member| member.id == id);
         let member = member.ok_or_else(|| not_a_member(id))?;
         // A retry completes a change that was interrupted in joint consensus.
         if member.role != Role::Learner && !self.membership_is_joint() {
-            return self.until_decided().await;
+            return self.wait_for_membership_commit().await;
         }
-        lacks_little(member).map_err(refused)?;
+        require_caught_up(member).map_err(refused)?;
         self.supports_level(member).map_err(refused)?;
         if !force {
-            self.must_hear(&BTreeSet::from([id])).await?;
-            self.must_carry(|voters| voters.insert(id)).await?;
+            self.require_reachable(&BTreeSet::from([id])).await?;
+            self.require_quorum(|voters| voters.insert(id)).await?;
         }
         self.change_membership(ChangeMembers::AddVoterIds(BTreeSet::from([id]))).await
     }
 
     /// Changes a member's address.
     pub async fn update_member(&self, id: ReplicaId, address: &Address) -> Result<(), ProposeError> {
-        self.must_lead()?;
-        let (members, addr) = (self.members_to_be(), address.to_string());
+        self.require_leader()?;
+        let (members, addr) = (self.latest_members(), address.to_string());
         let member = members.members.iter().find(|member| member.id == id).ok_or_else(|| not_a_member(id))?;
         if member.addr == addr {
-            return self.until_decided().await;
+            return self.wait_for_membership_commit().await;
         }
         if let Some(member) = members.members.iter().find(|member| member.addr == addr) {
             return Err(refused(format!(
@@ -111,7 +111,7 @@ impl Group {
     /// On the leader: updates a member's address in the background if it announces a new one.
     pub(crate) fn follow_member(&self, id: ReplicaId, addr: &Address) {
         let is_known =
-            self.members_to_be().members.iter().any(|member| member.id == id && member.addr == addr.to_string());
+            self.latest_members().members.iter().any(|member| member.id == id && member.addr == addr.to_string());
         // Skip this if an update is running; the next report repeats the address.
         let Some(one_at_a_time) = (!is_known).then(|| Arc::clone(&self.moves).try_acquire_owned().ok()).flatten()
         else {
@@ -132,12 +132,14 @@ impl Group {
 
     /// Promotes `new` and removes the voter `old` in one membership change.
     pub async fn replace(&self, old: ReplicaId, new: ReplicaId, force: bool) -> Result<(), ProposeError> {
-        self.must_lead()?;
-        let members = self.members_to_be();
+        self.require_leader()?;
+        let members = self.latest_members();
         let role = |id: ReplicaId| members.members.iter().find(|member| member.id == id).map(|member| member.role);
         match (role(old), role(new)) {
             // A retry after a lost reply.
-            (None, Some(Role::Leader | Role::Follower)) if self.peers.knows(old) => return self.until_decided().await,
+            (None, Some(Role::Leader | Role::Follower)) if self.peers.knows(old) => {
+                return self.wait_for_membership_commit().await;
+            }
             (None, _) => return Err(not_a_member(old)),
             (Some(Role::Learner), _) => {
                 return Err(refused(format!(
@@ -148,14 +150,14 @@ impl Group {
         }
         let member = members.members.iter().find(|member| member.id == new).ok_or_else(|| not_a_member(new))?;
         // Return a retryable error, so that the caller waits for the learner to catch up.
-        lacks_little(member).map_err(ProposeError::Unavailable)?;
+        require_caught_up(member).map_err(ProposeError::Unavailable)?;
         self.supports_level(member).map_err(ProposeError::Unavailable)?;
         let change = |voters: &mut BTreeSet<ReplicaId>| voters.remove(&old) | voters.insert(new);
         if !force {
             // An unreachable member may still be starting, so make these errors retryable too.
             let later = |error: ProposeError| ProposeError::Unavailable(error.to_string());
-            self.must_hear(&BTreeSet::from([new])).await.map_err(later)?;
-            self.must_carry(change).await.map_err(later)?;
+            self.require_reachable(&BTreeSet::from([new])).await.map_err(later)?;
+            self.require_quorum(change).await.map_err(later)?;
         }
         let mut voters = self.voters();
         change(&mut voters);
@@ -164,11 +166,11 @@ impl Group {
 
     /// Removes a member. A leader can remove itself, which causes an election.
     pub async fn remove(&self, id: ReplicaId, force: bool) -> Result<(), ProposeError> {
-        self.must_lead()?;
-        let members = self.members_to_be();
+        self.require_leader()?;
+        let members = self.latest_members();
         let Some(member) = members.members.iter().find(|member| member.id == id) else {
             // For a former member, this is a retry after a lost reply.
-            return if self.peers.knows(id) { self.until_decided().await } else { Err(not_a_member(id)) };
+            return if self.peers.knows(id) { self.wait_for_membership_commit().await } else { Err(not_a_member(id)) };
         };
         let change = match member.role {
             Role::Learner => ChangeMembers::RemoveNodes(BTreeSet::from([id])),
@@ -177,7 +179,7 @@ impl Group {
                     return Err(refused(format!("replica {id} is the last voter; promote another one first")));
                 }
                 if !force {
-                    self.must_carry(|voters| voters.remove(&id)).await?;
+                    self.require_quorum(|voters| voters.remove(&id)).await?;
                 }
                 ChangeMembers::RemoveVoters(BTreeSet::from([id]))
             }
@@ -188,7 +190,7 @@ impl Group {
     /// The healthy voter with the longest log.
     #[doc(hidden)]
     #[deprecated(since = "0.3.0", note = "internal to Unum")]
-    pub fn fitter(&self) -> Option<ReplicaId> {
+    pub fn best_successor(&self) -> Option<ReplicaId> {
         self.healthy_followers().first().copied()
     }
 
@@ -200,24 +202,24 @@ impl Group {
             let answered = metrics.heartbeat.as_ref().and_then(|answered| answered.get(id)?.as_ref());
             answered.is_some_and(|answered| answered.elapsed() < self.quorum_within)
         };
-        let others = self.members_to_be().members.into_iter().filter(|member| member.role == Role::Follower);
-        let others = others.filter(|member| is_heard(&member.id) && lacks_little(member).is_ok());
-        let mut healthy: Vec<_> = others.filter(|member| self.is_fit(member.id)).collect();
+        let others = self.latest_members().members.into_iter().filter(|member| member.role == Role::Follower);
+        let others = others.filter(|member| is_heard(&member.id) && require_caught_up(member).is_ok());
+        let mut healthy: Vec<_> = others.filter(|member| self.is_eligible_leader(member.id)).collect();
         healthy.sort_by_key(|member| member.last_log);
         healthy.iter().rev().map(|member| member.id).collect()
     }
 
     /// Whether a peer has reported, and has no alarm that makes it unsuitable as leader.
-    fn is_fit(&self, id: ReplicaId) -> bool {
+    fn is_eligible_leader(&self, id: ReplicaId) -> bool {
         let said = self.newest.progress().all().into_iter().find(|one| one.replica == id);
         said.is_some_and(|one| !one.alarms.iter().any(Alarm::keeps_from_leading))
     }
 
     /// Transfers leadership to `to`, or by default to the healthy voter with the longest log. Returns the new leader.
     pub async fn transfer_leader(&self, to: Option<ReplicaId>) -> Result<ReplicaId, ProposeError> {
-        self.must_lead()?;
+        self.require_leader()?;
         let me = self.replica();
-        let members = self.members_to_be();
+        let members = self.latest_members();
         let voter =
             |id: ReplicaId| members.members.iter().any(|member| member.id == id && member.role != Role::Learner);
         let to = match to {
@@ -231,7 +233,7 @@ impl Group {
             None => {
                 let others = members.members.iter().filter(|member| member.role == Role::Follower && member.id != me);
                 others
-                    .max_by_key(|member| (self.is_fit(member.id), member.last_log))
+                    .max_by_key(|member| (self.is_eligible_leader(member.id), member.last_log))
                     .map(|member| member.id)
                     .ok_or_else(|| refused("no other voter can take over leadership".into()))?
             }
@@ -284,7 +286,7 @@ impl Group {
                 }
                 continue;
             };
-            tokio::time::sleep(SECOND_STEP_WITHIN).await;
+            tokio::time::sleep(JOINT_CONFIG_TIMEOUT).await;
             if left_at(&metrics.borrow_and_update()) != Some(at) {
                 continue;
             }
@@ -298,14 +300,14 @@ impl Group {
 
     /// Waits until the log's latest membership is committed. A retried change must not succeed earlier: a new leader
     /// could revert it, and an operator who relied on it could lose quorum by stopping one replica.
-    async fn until_decided(&self) -> Result<(), ProposeError> {
+    async fn wait_for_membership_commit(&self) -> Result<(), ProposeError> {
         let decided = |metrics: &Metrics| {
             (metrics.committed_membership_config.log_id() >= metrics.membership_config.log_id()).then_some(())
         };
-        self.wait_for(HEARD_WITHIN, decided).await.ok_or_else(|| {
+        self.wait_for(HEARTBEAT_TIMEOUT, decided).await.ok_or_else(|| {
             ProposeError::Unavailable("the membership change is in the log but not yet committed by a quorum".into())
         })?;
-        self.must_lead()
+        self.require_leader()
     }
 
     /// A binary that does not support the feature level stalls before the entry that set it, possibly with little lag.
@@ -334,14 +336,14 @@ impl Group {
 
     /// Rejects a change unless the reachable voters form a quorum before and after it. Without a quorum, the change
     /// could not even be undone.
-    async fn must_carry(&self, change: impl FnOnce(&mut BTreeSet<ReplicaId>) -> bool) -> Result<(), ProposeError> {
+    async fn require_quorum(&self, change: impl FnOnce(&mut BTreeSet<ReplicaId>) -> bool) -> Result<(), ProposeError> {
         let now = self.voters();
         let mut then = now.clone();
         change(&mut then);
         // Joint consensus needs a quorum of both configurations.
         for (voters, are) in [(now, "are"), (then, "would be")] {
             let majority = voters.len() / 2 + 1;
-            let silent = self.silent(&voters, majority).await?;
+            let silent = self.unreachable_members(&voters, majority).await?;
             if !silent.is_empty() {
                 return Err(refused(format!(
                     "this membership change would lose quorum: the voters {are} {} (quorum: {majority}), and \
@@ -354,15 +356,19 @@ impl Group {
         Ok(())
     }
 
-    async fn must_hear(&self, members: &BTreeSet<ReplicaId>) -> Result<(), ProposeError> {
-        match self.silent(members, members.len()).await? {
+    async fn require_reachable(&self, members: &BTreeSet<ReplicaId>) -> Result<(), ProposeError> {
+        match self.unreachable_members(members, members.len()).await? {
             silent if silent.is_empty() => Ok(()),
             silent => Err(refused(format!("the leader cannot reach {}; start it or pass --force", listed(&silent)))),
         }
     }
 
     /// Sends a heartbeat. Returns an empty set once `needed` of `members` reply, or else those that timed out.
-    async fn silent(&self, members: &BTreeSet<ReplicaId>, needed: usize) -> Result<BTreeSet<ReplicaId>, ProposeError> {
+    async fn unreachable_members(
+        &self,
+        members: &BTreeSet<ReplicaId>,
+        needed: usize,
+    ) -> Result<BTreeSet<ReplicaId>, ProposeError> {
         let (me, asked) = (self.replica(), Instant::now());
         // The next scheduled heartbeat may be seconds away.
         let unavailable = |why: String| ProposeError::Unavailable(why);
@@ -376,10 +382,10 @@ impl Group {
             let heard: BTreeSet<ReplicaId> = heard(metrics);
             (heard.len() >= needed).then_some(())
         };
-        if self.wait_for(HEARD_WITHIN, enough).await.is_some() {
+        if self.wait_for(HEARTBEAT_TIMEOUT, enough).await.is_some() {
             return Ok(BTreeSet::new());
         }
-        self.must_lead()?;
+        self.require_leader()?;
         let heard = heard(&self.raft.metrics().borrow_watched());
         Ok(members - &heard)
     }
@@ -405,7 +411,7 @@ impl Group {
 }
 
 /// Checks that a member has caught up enough to become a voter.
-fn lacks_little(member: &Member) -> Result<(), String> {
+fn require_caught_up(member: &Member) -> Result<(), String> {
     // Treat unknown progress as unlimited lag.
     let lag = member.lag.filter(|_| member.last_log.is_some()).unwrap_or(u64::MAX);
     if lag <= PROMOTE_LAG_MAX {

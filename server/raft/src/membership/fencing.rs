@@ -43,7 +43,7 @@ impl Group {
     /// Probes the other members' addresses. Progress reports also find a successor, but an old quorum can elect a leader
     /// and serve clients before that.
     async fn check_for_successor(&self) -> Result<(), Stop> {
-        let members = self.roster.fellows();
+        let members = self.roster.other_members();
         let probes = members.iter().map(|member| self.peer_client.successor_at(&member.addr, PROBE_TIMEOUT));
         let mut probes: FuturesUnordered<_> = probes.collect();
         while let Some(found) = probes.next().await {

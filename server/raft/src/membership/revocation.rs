@@ -22,7 +22,7 @@ impl Group {
     /// Names the affected and the unreachable voters.
     pub async fn check_revocation(&self, id: ReplicaId) -> Result<(), String> {
         let Some(certificates) = self.channels.certificates() else { return Ok(()) };
-        let mut voters = self.members_to_be().members;
+        let mut voters = self.latest_members().members;
         voters.retain(|member| member.role != Role::Learner);
         let probes: Vec<_> = voters.iter().map(|voter| depends_on(certificates.clone(), voter.clone(), id)).collect();
         let results = self.channels.runtime().spawn(join_all(probes)).await.map_err(|error| error.to_string())?;

@@ -31,11 +31,11 @@ const ROUND_TIMEOUT: Duration = Duration::from_millis(1000);
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// After a round with at least this many queries, the next one waits briefly to batch more.
-const CROWD: usize = 4;
+const BATCHING_THRESHOLD: usize = 4;
 
 /// How often to yield while batching. Each yield runs ready tasks and polls sockets. Rounds cost CPU on every replica,
 /// so batching lowers latency under load. Sleeping for 1 ms instead cut lookup throughput by a third.
-const COMPANY_TURNS: usize = 3;
+const BATCHING_YIELDS: usize = 3;
 
 /// The error message of a failed round.
 pub type RoundError = String;
@@ -121,7 +121,7 @@ async fn run(
     while waiting.recv_many(&mut joined, WAITING_MAX).await > 0 {
         if crowded {
             // Let the previous round's clients send their next queries, which would otherwise need an extra round.
-            for _ in 0..COMPANY_TURNS {
+            for _ in 0..BATCHING_YIELDS {
                 tokio::task::yield_now().await;
             }
             while joined.len() < WAITING_MAX
@@ -130,7 +130,7 @@ async fn run(
                 joined.push(waiter);
             }
         }
-        crowded = joined.len() >= CROWD;
+        crowded = joined.len() >= BATCHING_THRESHOLD;
         id += 1;
         metrics::counter!("unum_read_rounds_total").increment(1);
         metrics::counter!("unum_read_barriers_total").increment(joined.len() as u64);

@@ -16,7 +16,7 @@ use crate::log::store::{LoggedTerms, StoredVote};
 use crate::membership::listed;
 use crate::recovery::vote_guard::VoteGuard;
 use crate::state_machine::Raft;
-use crate::transport::{PeerClient, To};
+use crate::transport::{Destination, PeerClient};
 use crate::types::{Metrics, ReadIndex, TypeConfig};
 
 /// The leader's id and address.
@@ -30,8 +30,8 @@ pub struct Leader {
 
 impl Leader {
     /// The leader as an RPC destination.
-    pub fn to(&self) -> To<'_> {
-        To { replica: self.replica, addr: &self.addr }
+    pub fn to(&self) -> Destination<'_> {
+        Destination { replica: self.replica, addr: &self.addr }
     }
 }
 
@@ -100,7 +100,7 @@ impl RoundSource for Rounds {
 }
 
 impl Rounds {
-    async fn ask(&self, id: u64, view: &View) -> Result<u64, RoundError> {
+    async fn ask(&self, id: u64, view: &LeadershipState) -> Result<u64, RoundError> {
         match &view.leader {
             None => Err(format!("no leader is known in term {}", view.term)),
             Some(_) if view.leads && planted(Bug::TrustOwnLead) => {
@@ -115,7 +115,7 @@ impl Rounds {
             }
             Some(leader) => {
                 let replica = leader.replica;
-                let term = self.standing.vouches(follower_fast_path::own_term(&self.stored_vote));
+                let term = self.standing.trusted_term(follower_fast_path::own_term(&self.stored_vote));
                 let committed_before = self.raft.metrics().borrow_watched().local_committed;
                 let read = self.peer_client.read_index(leader.to(), id, term).await;
                 let (ReadIndex { index, term }, fingerprint) =
@@ -141,12 +141,12 @@ impl Rounds {
 
 /// The leadership state at the start of a round. Any change aborts the round.
 #[derive(Debug, PartialEq, Eq)]
-struct View {
+struct LeadershipState {
     term: u64,
     leads: bool,
     leader: Option<Leader>,
 }
 
-fn view(metrics: &Metrics) -> View {
-    View { term: metrics.current_term, leads: metrics.state == ServerState::Leader, leader: leader(metrics) }
+fn view(metrics: &Metrics) -> LeadershipState {
+    LeadershipState { term: metrics.current_term, leads: metrics.state == ServerState::Leader, leader: leader(metrics) }
 }

@@ -14,7 +14,7 @@ use unum_proto::model::{NodeKey, ReplicaId};
 use unum_storage::{Batch, Error, Store, Tree, keys};
 
 use crate::log::codec;
-use crate::log::codec::{Wanted, log_id};
+use crate::log::codec::{DesiredSettings, log_id};
 use crate::log::store::LogStore;
 use crate::snapshot::format::{Content, RaftSnapshot};
 use crate::snapshot::store::SavedSnapshot;
@@ -41,7 +41,7 @@ pub async fn seed(
 ) -> Result<(), Error> {
     let failed = |error: std::io::Error| Error::Io(error.to_string());
     state.skip(revision);
-    let wanted = Wanted::of(&state, &NodeKey::of_replica(me));
+    let wanted = DesiredSettings::of(&state, &NodeKey::of_replica(me));
     let last = log_id(TERM, revision);
     let nodes = BTreeMap::from([(me, BasicNode { addr })]);
     let membership = Membership::new(vec![BTreeSet::from([me])], nodes)
@@ -56,7 +56,7 @@ pub async fn seed(
     saved.keep(RaftSnapshot { meta, content }).await?;
     log.purge(last).await.map_err(failed)?;
     let mut batch = Batch::default();
-    batch.put(keys::WANTED.to_vec(), codec::encode_wanted(&wanted));
+    batch.put(keys::WANTED.to_vec(), codec::encode_desired(&wanted));
     store.write(Tree::Catalog, batch).await?;
     // Saving the vote also syncs all earlier writes.
     let vote = Vote { leader_id: leader_id_std::LeaderId { term: TERM, voted_for: me }, committed: false };

@@ -56,15 +56,15 @@ impl State {
         if self.is_out { self.part.min(Part::Follows) } else { self.part }
     }
 
-    fn had(&self) -> DurableState {
+    fn reported_state(&self) -> DurableState {
         // Ignore the peers' own terms: if all directories were copied, the longest log must still be electable.
-        let last = self.most(|(had, last)| if self.is_copied { had.last.max(*last) } else { had.last });
-        DurableState { term: self.most(|(had, _)| had.term), last }
+        let last = self.highest_credible(|(had, last)| if self.is_copied { had.last.max(*last) } else { had.last });
+        DurableState { term: self.highest_credible(|(had, _)| had.term), last }
     }
 
     /// The highest reported value, or the second highest given `WITNESSES` reports. In a cluster that large, every
     /// entry that this replica helped to commit is on at least two peers.
-    fn most<T: Ord + Default + Copy>(&self, of: impl Fn(&(DurableState, (u64, u64))) -> T) -> T {
+    fn highest_credible<T: Ord + Default + Copy>(&self, of: impl Fn(&(DurableState, (u64, u64))) -> T) -> T {
         let mut all: Vec<T> = self.said.values().map(of).collect();
         all.sort_unstable_by(|a, b| b.cmp(a));
         all.get(usize::from(all.len() >= WITNESSES)).copied().unwrap_or_default()
@@ -82,7 +82,7 @@ impl VoteGuard {
     }
 
     /// Permanently disables voting, because the cluster continued without entries committed here.
-    pub(crate) fn keep_out(&self) {
+    pub(crate) fn disable_voting(&self) {
         self.state().is_out = true;
     }
 
@@ -111,7 +111,7 @@ impl VoteGuard {
 
     /// The state that peers remember, if `own` is behind it.
     pub(crate) fn lacks(&self, own: DurableState) -> Option<DurableState> {
-        Some(self.state().had()).filter(|had| !had.is_in(own))
+        Some(self.state().reported_state()).filter(|had| !had.is_in(own))
     }
 
     /// Checks whether to accept a leader of `term`. The inner error is the higher vote with which to reject it.
@@ -140,7 +140,7 @@ impl VoteGuard {
         let may_have_voted = own.term < had.term && request.vote.leader_id.term <= had.term;
         let last = request.last_log_id.map_or((0, 0), |last| (last.leader_id.term, last.index));
         // Reports lag, so also require the peers' last entries, which this replica may have acknowledged since.
-        let lacks_it_too = last < had.last.max(self.state().most(|(_, last)| *last));
+        let lacks_it_too = last < had.last.max(self.state().highest_credible(|(_, last)| *last));
         Ok(match may_have_voted || lacks_it_too {
             true => Err(Vote::new(had.term.max(own.term), self.me)),
             false => Ok(()),
@@ -148,14 +148,14 @@ impl VoteGuard {
     }
 
     /// Whether this replica may campaign.
-    pub(crate) fn may_stand(&self, own: DurableState) -> bool {
+    pub(crate) fn may_campaign(&self, own: DurableState) -> bool {
         self.part() == Part::Votes && self.lacks(own).is_none()
     }
 
     /// Returns the stored term `own` if it can be trusted for the ReadIndex fast path.
-    pub(crate) fn vouches(&self, own: Option<u64>) -> Option<u64> {
+    pub(crate) fn trusted_term(&self, own: Option<u64>) -> Option<u64> {
         let state = self.state();
-        own.filter(|own| state.part() == Part::Votes && *own >= state.had().term)
+        own.filter(|own| state.part() == Part::Votes && *own >= state.reported_state().term)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -179,12 +179,14 @@ mod tests {
     fn participation_level_gates_following_and_voting() {
         let standing = VoteGuard::new(3.into(), Part::None);
         assert!(
-            !asks(&standing, 9, (5, 200)) && standing.follows(9, OWN).is_err() && standing.vouches(Some(4)).is_none()
+            !asks(&standing, 9, (5, 200))
+                && standing.follows(9, OWN).is_err()
+                && standing.trusted_term(Some(4)).is_none()
         );
         standing.take(Part::Follows);
-        assert!(!asks(&standing, 9, (5, 200)) && standing.follows(1, OWN).is_ok() && !standing.may_stand(OWN));
+        assert!(!asks(&standing, 9, (5, 200)) && standing.follows(1, OWN).is_ok() && !standing.may_campaign(OWN));
         standing.take(Part::Votes);
-        assert!(asks(&standing, 1, (1, 1)) && standing.may_stand(OWN), "Raft decides");
+        assert!(asks(&standing, 1, (1, 1)) && standing.may_campaign(OWN), "Raft decides");
     }
 
     #[test]
@@ -195,35 +197,37 @@ mod tests {
         assert!(!asks(&standing, 5, (4, 100)), "it may have voted for another one");
         assert!(!asks(&standing, 6, (4, 99)), "what was acknowledged would be gone");
         assert_eq!(standing.follows(4, OWN).unwrap(), Err(Vote::new(5, 3.into())));
-        assert!(standing.follows(5, OWN).unwrap().is_ok() && standing.vouches(Some(4)).is_none());
-        assert!(!standing.may_stand(OWN) && standing.may_stand(DurableState { term: 5, last: (5, 1) }));
+        assert!(standing.follows(5, OWN).unwrap().is_ok() && standing.trusted_term(Some(4)).is_none());
+        assert!(!standing.may_campaign(OWN) && standing.may_campaign(DurableState { term: 5, last: (5, 1) }));
         standing.remembered(2.into(), DurableState::default(), (4, 110), OWN);
         assert!(
             !asks(&standing, 6, (4, 100)) && asks(&standing, 6, (4, 110)),
             "it may have had what the other one has"
         );
         standing.is_whole();
-        assert!(asks(&standing, 5, (1, 1)) && standing.vouches(Some(4)) == Some(4));
+        assert!(asks(&standing, 5, (1, 1)) && standing.trusted_term(Some(4)) == Some(4));
     }
 
     #[test]
     fn copied_replica_requires_its_peers_latest_entries() {
         let standing = VoteGuard::new(3.into(), Part::Votes);
         standing.remembered(1.into(), OWN, (4, 90), OWN);
-        assert!(asks(&standing, 5, (4, 50)) && standing.may_stand(OWN));
+        assert!(asks(&standing, 5, (4, 50)) && standing.may_campaign(OWN));
         standing.is_copied();
-        assert!(!asks(&standing, 5, (4, 89)) && asks(&standing, 5, (4, 90)) && !standing.may_stand(OWN));
-        assert!(standing.may_stand(DurableState { term: 4, last: (4, 90) }));
+        assert!(!asks(&standing, 5, (4, 89)) && asks(&standing, 5, (4, 90)) && !standing.may_campaign(OWN));
+        assert!(standing.may_campaign(DurableState { term: 4, last: (4, 90) }));
         standing.is_whole();
-        assert!(asks(&standing, 5, (4, 50)) && standing.may_stand(OWN));
+        assert!(asks(&standing, 5, (4, 50)) && standing.may_campaign(OWN));
     }
 
     #[test]
     fn left_behind_replica_never_votes() {
         let standing = VoteGuard::new(3.into(), Part::None);
-        standing.keep_out();
+        standing.disable_voting();
         standing.take(Part::Votes);
-        assert!(!asks(&standing, 9, (5, 200)) && !standing.may_stand(OWN) && standing.vouches(Some(4)).is_none());
+        assert!(
+            !asks(&standing, 9, (5, 200)) && !standing.may_campaign(OWN) && standing.trusted_term(Some(4)).is_none()
+        );
         assert!(standing.follows(9, OWN).is_ok(), "it hears from where on it is alone");
     }
 
@@ -233,8 +237,8 @@ mod tests {
         for (by, last) in [(1, (4, 50)), (2, (4, 40)), (4, (4, u64::MAX))] {
             standing.remembered(by.into(), DurableState { term: 4, last }, last, OWN);
         }
-        assert!(standing.may_stand(OWN));
+        assert!(standing.may_campaign(OWN));
         standing.remembered(5.into(), DurableState { term: u64::MAX, last: (0, 0) }, (0, 0), OWN);
-        assert_eq!(standing.vouches(Some(4)), Some(4), "no such term can be");
+        assert_eq!(standing.trusted_term(Some(4)), Some(4), "no such term can be");
     }
 }

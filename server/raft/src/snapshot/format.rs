@@ -132,7 +132,7 @@ impl Content {
     }
 
     fn decode(&self, bytes_max: u64) -> io::Result<State> {
-        decode(BufReader::new(FromStart { content: self, at: 0 }), bytes_max)
+        decode(BufReader::new(OffsetReader { content: self, at: 0 }), bytes_max)
     }
 
     /// Identifies this file when a transfer resumes.
@@ -164,12 +164,12 @@ impl Content {
 }
 
 /// A reader with its own offset, so that several can share the file.
-struct FromStart<'a> {
+struct OffsetReader<'a> {
     content: &'a Content,
     at: u64,
 }
 
-impl Read for FromStart<'_> {
+impl Read for OffsetReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.content.file.read_at(buffer, self.at)?;
         self.at += read as u64;

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// How long a pin outlives its transfer, so that the receiver can resume or fetch the following entries.
-const KEPT_FOR: Duration = Duration::from_secs(30);
+const PIN_GRACE: Duration = Duration::from_secs(30);
 
 /// A shorter transfer is unpinned at once: it was rejected, or normal log retention covers it.
 const SHORT: Duration = Duration::from_secs(2);
@@ -21,11 +21,11 @@ pub struct LogPins(Arc<Mutex<Transfers>>);
 #[derive(Debug, Default)]
 struct Transfers {
     next: u64,
-    all: BTreeMap<u64, Of>,
+    all: BTreeMap<u64, TransferPin>,
 }
 
 #[derive(Debug)]
-struct Of {
+struct TransferPin {
     /// The last index included in the snapshot.
     last: u64,
     began: Instant,
@@ -40,7 +40,9 @@ impl LogPins {
         let mut transfers = self.lock();
         transfers.next += 1;
         let number = transfers.next;
-        transfers.all.insert(number, Of { last, began: Instant::now(), ended: None, given_up: given_up.clone() });
+        transfers
+            .all
+            .insert(number, TransferPin { last, began: Instant::now(), ended: None, given_up: given_up.clone() });
         Transfer { sending: self.clone(), number, given_up }
     }
 
@@ -51,7 +53,7 @@ impl LogPins {
 
     fn oldest_at(&self, now: Instant) -> Option<u64> {
         let mut transfers = self.lock();
-        transfers.all.retain(|_, of| of.ended.is_none_or(|ended| now.duration_since(ended) < KEPT_FOR));
+        transfers.all.retain(|_, of| of.ended.is_none_or(|ended| now.duration_since(ended) < PIN_GRACE));
         transfers.all.values().map(|of| of.last).min()
     }
 
@@ -108,7 +110,7 @@ mod tests {
         let ended = Instant::now() + SHORT;
         sending.end(first.number, ended);
         assert_eq!(sending.oldest_at(ended), Some(7));
-        assert_eq!(sending.oldest_at(ended + KEPT_FOR), Some(9));
+        assert_eq!(sending.oldest_at(ended + PIN_GRACE), Some(9));
         drop(sending.begin(3));
         assert_eq!(sending.oldest(), Some(9), "it was refused");
         assert!(!second.given_up.is_cancelled());

@@ -10,7 +10,7 @@ use unum_common::scratch_file::ScratchFile;
 use unum_proto::model::ReplicaId;
 
 /// How long a partial snapshot is kept without progress.
-const KEPT_FOR: Duration = Duration::from_secs(600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Identifies a snapshot file. It includes the sender, because content ids are not unique across members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,14 +67,14 @@ impl PartialSnapshot {
     }
 
     /// Spawns a task that discards the partial snapshot when it expires.
-    pub(crate) fn forget_later(&self) {
+    pub(crate) fn spawn_expiry(&self) {
         let kept = self.clone();
         tokio::spawn(async move {
             loop {
                 // Each new chunk extends the deadline.
-                let Some(until) = kept.lock().as_ref().map(|part| part.at + KEPT_FOR) else { return };
+                let Some(until) = kept.lock().as_ref().map(|part| part.at + IDLE_TIMEOUT) else { return };
                 tokio::time::sleep_until(until).await;
-                drop(kept.lock().take_if(|part| part.at.elapsed() >= KEPT_FOR));
+                drop(kept.lock().take_if(|part| part.at.elapsed() >= IDLE_TIMEOUT));
             }
         });
     }

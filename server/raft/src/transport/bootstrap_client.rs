@@ -11,13 +11,13 @@ use unum_proto::wire::admin_client::AdminClient;
 use unum_proto::wire::founding_client::FoundingClient;
 use unum_proto::wire::{self};
 
-use super::channels::{Channels, Purpose, To};
-use super::peer_client::{PeerError, in_time};
+use super::channels::{Channels, Destination, Purpose};
+use super::peer_client::{PeerError, with_timeout};
 use super::roster::Member;
 
 /// A request to bootstrap a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Founding {
+pub struct BootstrapRequest {
     /// The new cluster's random id.
     pub cluster_id: ClusterId,
     /// The replica that coordinates the bootstrap.
@@ -28,8 +28,8 @@ pub struct Founding {
     pub is_founded: bool,
 }
 
-impl From<&Founding> for wire::FoundRequest {
-    fn from(founding: &Founding) -> Self {
+impl From<&BootstrapRequest> for wire::FoundRequest {
+    fn from(founding: &BootstrapRequest) -> Self {
         let founder =
             |(replica, addr): (&ReplicaId, &String)| Member { replica: *replica, addr: addr.clone(), votes: true };
         Self {
@@ -41,7 +41,7 @@ impl From<&Founding> for wire::FoundRequest {
     }
 }
 
-impl TryFrom<wire::FoundRequest> for Founding {
+impl TryFrom<wire::FoundRequest> for BootstrapRequest {
     type Error = Invalid;
 
     fn try_from(wire: wire::FoundRequest) -> Result<Self, Invalid> {
@@ -58,13 +58,13 @@ fn not_reached(addr: &str, error: &tonic::transport::Error) -> PeerError {
 
 /// The client for RPCs between initial members.
 #[derive(Debug, Clone)]
-pub struct FounderClient {
+pub struct BootstrapClient {
     channels: Channels,
     /// Cached channels that accept any replica id.
     by_address: Arc<Mutex<HashMap<String, Channel>>>,
 }
 
-impl FounderClient {
+impl BootstrapClient {
     /// Creates a client that uses `channels`.
     pub fn new(channels: Channels) -> Self {
         Self { channels, by_address: Arc::default() }
@@ -72,26 +72,31 @@ impl FounderClient {
 
     /// The status of whichever replica is at `addr`, which may have replaced the initial member there.
     pub async fn status(&self, addr: &str, timeout: Duration) -> Result<ReplicaStatus, PeerError> {
-        let mut client = AdminClient::new(self.whoever_is_at(addr).map_err(|e| not_reached(addr, &e))?);
-        let reply = in_time(addr, timeout, client.status(wire::StatusRequest {})).await?;
+        let mut client = AdminClient::new(self.connect_to_address(addr).map_err(|e| not_reached(addr, &e))?);
+        let reply = with_timeout(addr, timeout, client.status(wire::StatusRequest {})).await?;
         Ok(reply.into())
     }
 
-    fn whoever_is_at(&self, addr: &str) -> Result<Channel, tonic::transport::Error> {
+    fn connect_to_address(&self, addr: &str) -> Result<Channel, tonic::transport::Error> {
         let mut known = self.by_address.lock();
         if let Some(channel) = known.get(addr) {
             return Ok(channel.clone());
         }
-        let channel = self.channels.whoever_is_at(addr)?;
+        let channel = self.channels.connect_to_address(addr)?;
         known.insert(addr.to_owned(), channel.clone());
         Ok(channel)
     }
 
     /// Asks a replica to join a bootstrap, or announces its completion. Returns the replica's highest feature level.
-    pub async fn found(&self, to: To<'_>, founding: &Founding, timeout: Duration) -> Result<FeatureLevel, PeerError> {
+    pub async fn found(
+        &self,
+        to: Destination<'_>,
+        founding: &BootstrapRequest,
+        timeout: Duration,
+    ) -> Result<FeatureLevel, PeerError> {
         let channel = self.channels.channel(to, Purpose::Leader).map_err(|e| not_reached(to.addr, &e))?;
         let mut client = FoundingClient::new(channel.0);
-        let reply = in_time(to.addr, timeout, client.found(wire::FoundRequest::from(founding))).await?;
+        let reply = with_timeout(to.addr, timeout, client.found(wire::FoundRequest::from(founding))).await?;
         Ok(FeatureLevel::new(reply.feature_level_max))
     }
 }

@@ -47,7 +47,7 @@ impl Purpose {
 
 /// An RPC destination: a replica and its last known address.
 #[derive(Debug, Clone, Copy)]
-pub struct To<'a> {
+pub struct Destination<'a> {
     /// The replica's id.
     pub replica: ReplicaId,
     /// `host:port`
@@ -66,21 +66,21 @@ pub struct Channels {
 
 #[derive(Debug, Default)]
 struct Shared {
-    places: BTreeMap<ReplicaId, Places>,
+    places: BTreeMap<ReplicaId, CandidateAddresses>,
     /// Each with the address that it was made for.
     channels: HashMap<(ReplicaId, Purpose), (String, Channel)>,
 }
 
 /// A replica's candidate addresses.
 #[derive(Debug, Default)]
-struct Places {
+struct CandidateAddresses {
     /// The latest address from the membership.
     told: Option<String>,
     /// In ascending order of preference.
     all: Vec<String>,
 }
 
-impl Places {
+impl CandidateAddresses {
     /// Prefers the membership's address if it has changed, and returns whether it has. Repeated calls keep the order.
     fn told(&mut self, addr: &str) -> bool {
         if self.told.as_deref() == Some(addr) {
@@ -133,7 +133,7 @@ impl Channels {
     /// Returns a client for `purpose` and its target address. Connects lazily.
     pub fn client(
         &self,
-        to: To<'_>,
+        to: Destination<'_>,
         purpose: Purpose,
     ) -> Result<(ReplicaClient<Channel>, String), tonic::transport::Error> {
         let (channel, addr) = self.channel(to, purpose)?;
@@ -144,7 +144,7 @@ impl Channels {
     }
 
     /// Returns the channel for `purpose` and its target address. Connects lazily.
-    pub fn channel(&self, to: To<'_>, purpose: Purpose) -> Result<(Channel, String), tonic::transport::Error> {
+    pub fn channel(&self, to: Destination<'_>, purpose: Purpose) -> Result<(Channel, String), tonic::transport::Error> {
         let mut shared = self.shared();
         let Shared { places, channels } = &mut *shared;
         let places = places.entry(to.replica).or_default();
@@ -176,7 +176,7 @@ impl Channels {
     }
 
     /// Records a replica's address from the membership.
-    pub fn told(&self, member: To<'_>) {
+    pub fn told(&self, member: Destination<'_>) {
         if self.shared().places.entry(member.replica).or_default().told(member.addr) {
             // Resolve it now. Followers first contact each other in an election, when a DNS lookup is too slow.
             self.runtime.spawn(resolver::learn(member.addr.to_owned()));
@@ -184,7 +184,7 @@ impl Channels {
     }
 
     /// Adds an operator-supplied fallback address.
-    pub fn hinted(&self, member: To<'_>) {
+    pub fn hinted(&self, member: Destination<'_>) {
         self.shared().places.entry(member.replica).or_default().hinted(member.addr);
     }
 
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn newest_address_is_preferred_until_another_server_answers() {
-        let mut places = Places::default();
+        let mut places = CandidateAddresses::default();
         places.hinted("new:1");
         places.told("a:1");
         places.hinted("b:1");

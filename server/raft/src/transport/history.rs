@@ -6,8 +6,8 @@ use tonic::transport::Channel;
 use unum_proto::wire;
 use unum_proto::wire::history_transfer_client::HistoryTransferClient;
 
-use super::channels::{Purpose, To};
-use super::peer_client::{PeerClient, PeerError, in_time};
+use super::channels::{Destination, Purpose};
+use super::peer_client::{PeerClient, PeerError, with_timeout};
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,7 +41,7 @@ pub struct HistoryFile {
 impl PeerClient {
     fn history_client(
         &self,
-        to: To<'_>,
+        to: Destination<'_>,
         purpose: Purpose,
     ) -> Result<(HistoryTransferClient<Channel>, String), PeerError> {
         let channel = self.channels.channel(to, purpose);
@@ -50,11 +50,11 @@ impl PeerClient {
     }
 
     /// Lists a member's files of these blocks.
-    pub async fn list_history(&self, to: To<'_>, blocks: Vec<u64>) -> Result<Inventory, PeerError> {
+    pub async fn list_history(&self, to: Destination<'_>, blocks: Vec<u64>) -> Result<Inventory, PeerError> {
         let (cluster_id, from) = (self.cluster_id.get(), self.me.into());
         let request = wire::ListHistoryRequest { cluster_id, from, to: to.replica.into(), blocks };
         let (mut client, addr) = self.history_client(to, Purpose::Leader)?;
-        let reply = in_time(&addr, LIST_TIMEOUT, client.list(request)).await?;
+        let reply = with_timeout(&addr, LIST_TIMEOUT, client.list(request)).await?;
         Ok(Inventory {
             settled_through: reply.settled_through,
             files: reply.files.into_iter().map(Into::into).collect(),
@@ -63,19 +63,24 @@ impl PeerClient {
 
     /// Whether a member's disk has no space for another block. Releases before feature level 3 report `false`.
     #[doc(hidden)]
-    pub async fn is_low_on_history_space(&self, to: To<'_>) -> Result<bool, PeerError> {
+    pub async fn is_low_on_history_space(&self, to: Destination<'_>) -> Result<bool, PeerError> {
         let (cluster_id, from) = (self.cluster_id.get(), self.me.into());
         let request = wire::ListHistoryRequest { cluster_id, from, to: to.replica.into(), blocks: Vec::new() };
         let (mut client, addr) = self.history_client(to, Purpose::Leader)?;
-        Ok(in_time(&addr, LIST_TIMEOUT, client.list(request)).await?.is_low_on_space)
+        Ok(with_timeout(&addr, LIST_TIMEOUT, client.list(request)).await?.is_low_on_space)
     }
 
     /// Reads the next part of a member's file. It is empty at the end.
-    pub async fn read_history(&self, to: To<'_>, file: &HistoryFile, offset: u64) -> Result<Vec<u8>, PeerError> {
+    pub async fn read_history(
+        &self,
+        to: Destination<'_>,
+        file: &HistoryFile,
+        offset: u64,
+    ) -> Result<Vec<u8>, PeerError> {
         let (cluster_id, from, file) = (self.cluster_id.get(), self.me.into(), Some(file.clone().into()));
         let request = wire::ReadHistoryRequest { cluster_id, from, to: to.replica.into(), file, offset };
         let (mut client, addr) = self.history_client(to, Purpose::Snapshot)?;
-        Ok(in_time(&addr, READ_TIMEOUT, client.read(request)).await?.data)
+        Ok(with_timeout(&addr, READ_TIMEOUT, client.read(request)).await?.data)
     }
 }
 

@@ -12,7 +12,7 @@ use unum_proto::model::{ClusterId, ReplicaId};
 use unum_proto::wire::{OwnsReply, OwnsRequest, RaftMessage};
 use unum_storage::StoreId;
 
-use super::channels::To;
+use super::channels::Destination;
 use super::codec::{self, Message};
 use super::error::InboundError;
 use super::leader_check::Transfers;
@@ -33,7 +33,7 @@ use crate::state_machine::Raft;
 use crate::types::{LogId, ReadIndex, TypeConfig, Vote};
 
 /// How long a member has to confirm its store id. At startup, a member sends messages before it serves requests.
-const MEET_TIMEOUT: Duration = Duration::from_secs(1);
+const STORE_ID_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Delays the rejection of entries that conflict with committed ones, to throttle the leader's retries.
 const CONTRADICTED_PAUSE: Duration = Duration::from_millis(200);
@@ -42,7 +42,7 @@ const CONTRADICTED_PAUSE: Duration = Duration::from_millis(200);
 #[derive(Clone)]
 pub struct Inbound {
     pub(super) raft: Raft,
-    pub(super) known: Known,
+    pub(super) known: LocalState,
     /// One raft snapshot at a time: each takes a file, and the memory of a state.
     pub(super) receiving: Arc<Semaphore>,
     pub(super) partial: PartialSnapshot,
@@ -58,7 +58,7 @@ impl std::fmt::Debug for Inbound {
 
 /// The local state against which messages are validated.
 #[derive(Clone)]
-pub(crate) struct Known {
+pub(crate) struct LocalState {
     pub cluster_id: ClusterId,
     pub me: ReplicaId,
     pub roster: Roster,
@@ -76,13 +76,13 @@ pub(crate) struct Known {
 }
 
 impl Inbound {
-    pub(crate) fn new(raft: Raft, known: Known) -> Self {
+    pub(crate) fn new(raft: Raft, known: LocalState) -> Self {
         let receiving = Arc::new(Semaphore::new(1));
         Self { raft, known, receiving, partial: PartialSnapshot::default(), heard: Arc::default() }
     }
 
     /// Whether the leader has sent entries or a heartbeat in the last `within`.
-    pub(crate) fn hears_leader(&self, within: Duration) -> bool {
+    pub(crate) fn has_leader_contact(&self, within: Duration) -> bool {
         let heard = *self.heard.lock();
         heard.is_some_and(|at| at.elapsed() < within)
     }
@@ -122,7 +122,7 @@ impl Inbound {
         // A leader that was removed leads until its removal is committed.
         let is_known = from != self.known.me && (self.known.roster.votes(from).is_some() || self.follows(from));
         let Some(from_store) = StoreId::from_u64(message.from_store).filter(|_| is_known) else {
-            self.known.roster.meet_stranger();
+            self.known.roster.signal_unknown_sender();
             return Err(InboundError::Stranger(from));
         };
         self.known.peers.check_addressee(StoreId::from_u64(message.to_store))?;
@@ -147,10 +147,10 @@ impl Inbound {
     /// Checks a member's store id. The first id is recorded permanently, so it is confirmed at the member's own
     /// address.
     pub async fn meet(&self, member: ReplicaId, store: StoreId) -> Result<(), InboundError> {
-        let Known { peers, roster, peer_client, .. } = &self.known;
+        let LocalState { peers, roster, peer_client, .. } = &self.known;
         if peers.store_of(member).is_none() {
             let addr = roster.addr(member).ok_or(InboundError::Stranger(member))?;
-            match peer_client.owns(To { replica: member, addr: &addr }, store, MEET_TIMEOUT).await {
+            match peer_client.owns(Destination { replica: member, addr: &addr }, store, STORE_ID_TIMEOUT).await {
                 Ok(true) => {}
                 Ok(false) => return Err(InvalidMessage(format!("replica {member} has another data directory")).into()),
                 Err(error) => return Err(InboundError::Unconfirmed(member, error.to_string())),
@@ -216,16 +216,16 @@ impl Inbound {
         if vote.leader_id.term <= self.promised().0 {
             return Ok(());
         }
-        let Known { roster, me, peer_client, .. } = &self.known;
+        let LocalState { roster, me, peer_client, .. } = &self.known;
         if roster.votes(from) != Some(true) && !self.follows(from) {
-            roster.meet_stranger();
+            roster.signal_unknown_sender();
             return Err(InvalidMessage(format!("replica {from} claims leadership but is not a known voter")).into());
         }
         let addr = roster.addr(from).ok_or(InboundError::Stranger(from))?;
         let votes_here = roster.votes(*me) == Some(true);
         match leader_check::is_elected(
             vote,
-            To { replica: from, addr: &addr },
+            Destination { replica: from, addr: &addr },
             roster.others([*me, from]),
             votes_here,
             peer_client,
@@ -346,7 +346,7 @@ impl Inbound {
         let (from, request) = self.open::<TransferLeaderRequest<TypeConfig>>(&message).await?;
         validate::transfer(&request, from, self.known_term())?;
         // The target would campaign immediately, even with its election timer disabled.
-        if *request.to_node_id() == self.known.me && !self.known.standing.may_stand(self.has()) {
+        if *request.to_node_id() == self.known.me && !self.known.standing.may_campaign(self.has()) {
             return Err(InboundError::Returning("it cannot become leader until it has caught up".into()));
         }
         if self.known.stored_vote.vote().as_ref() == Some(request.from_leader()) {

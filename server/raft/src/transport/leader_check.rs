@@ -16,13 +16,13 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use unum_proto::model::ReplicaId;
 
-use super::channels::To;
+use super::channels::Destination;
 use super::peer_client::PeerClient;
 use super::roster::Member;
 use crate::types::Vote;
 
 /// How long a transfer announcement stays valid: longer than an election.
-const TRANSFER_COUNTS: Duration = Duration::from_secs(2);
+const TRANSFER_LIFETIME: Duration = Duration::from_secs(2);
 
 /// How long to wait for the announcement if the candidate's vote request arrives first.
 const TRANSFER_WAIT: Duration = Duration::from_millis(100);
@@ -44,7 +44,7 @@ impl Transfers {
     pub async fn has_sent(&self, candidate: ReplicaId) -> bool {
         let mut transfer = self.0.subscribe();
         let is_it = |transfer: &Option<(ReplicaId, Instant)>| {
-            transfer.is_some_and(|(to, at)| to == candidate && at.elapsed() < TRANSFER_COUNTS)
+            transfer.is_some_and(|(to, at)| to == candidate && at.elapsed() < TRANSFER_LIFETIME)
         };
         tokio::time::timeout(TRANSFER_WAIT, transfer.wait_for(is_it)).await.is_ok_and(|sent| sent.is_ok())
     }
@@ -54,7 +54,7 @@ impl Transfers {
 /// tells whether this replica, which did not vote for it, is a voter.
 pub(crate) async fn is_elected(
     claimed: &Vote,
-    at: To<'_>,
+    at: Destination<'_>,
     others: Vec<Member>,
     votes_here: bool,
     peer_client: &PeerClient,

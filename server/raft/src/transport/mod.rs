@@ -5,7 +5,7 @@
 //!   forwarded pushes.
 //! - `network` is the client for openraft's messages, and [`PeerClient`] for Unum's own.
 //! - `inbound` and `snapshot_transfer` are the receiving side, which the server's `frontend` module calls.
-//! - [`FounderClient`] is the client for cluster bootstrap.
+//! - [`BootstrapClient`] is the client for cluster bootstrap.
 //! - Raft trusts its input, so `roster` checks the sender, `validate` the content and `leader_check` leadership claims.
 //!   `recovery::vote_guard` restricts a rejoining replica.
 //! - [`Peers`] keeps a wiped replica from rejoining under its old id, and collects eviction notices for this one.
@@ -31,8 +31,8 @@ pub mod stop;
 mod store_ids;
 pub(crate) mod validate;
 
-pub use bootstrap_client::{FounderClient, Founding};
-pub use channels::{Channels, To};
+pub use bootstrap_client::{BootstrapClient, BootstrapRequest};
+pub use channels::{Channels, Destination};
 pub use history::{HistoryFile, Inventory};
 pub use network::Network;
 pub use peer_client::{Kill, PeerClient, PeerError, Report, ReportAnswer, stores_from_wire, stores_to_wire};
@@ -40,3 +40,7 @@ pub use store_ids::{Peers, wiped};
 
 /// The size limit of a peer message. It has room for one replication read (1 MiB) plus the largest entry.
 pub const REPLICA_MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{BootstrapClient as FounderClient, BootstrapRequest as Founding, Destination as To};

@@ -22,7 +22,7 @@ use unum_proto::wire::replica_client::ReplicaClient;
 use unum_proto::wire::{RaftMessage, ReceivedRequest, SnapshotPart, SnapshotPiece};
 use unum_storage::StoreId;
 
-use super::channels::{Channels, Purpose, To};
+use super::channels::{Channels, Destination, Purpose};
 use super::codec::{self, Message};
 use super::leader_check::Transfers;
 use super::store_ids::Peers;
@@ -122,7 +122,7 @@ impl Peer {
         if self.network.peers.contradicted_from().is_some() {
             return Err(Unreachable::from_string("this replica was left behind").into());
         }
-        let client = self.network.channels.client(To { replica: self.target, addr: &self.addr }, self.purpose);
+        let client = self.network.channels.client(Destination { replica: self.target, addr: &self.addr }, self.purpose);
         client.map_err(|e| Unreachable::from_string(format!("{}: {e}", self.addr)).into())
     }
 
@@ -156,7 +156,7 @@ impl Peer {
 
     /// Rejects an implausible term in a reply, because Raft would adopt it permanently.
     fn check_vote(&self, sent: &Vote, answered: &Vote) -> Result<(), RpcError> {
-        validate::vote(answered, Some(sent.leader_id.term)).map_err(|untrue| self.untrue(untrue.to_string()))
+        validate::vote(answered, Some(sent.leader_id.term)).map_err(|untrue| self.invalid_response(untrue.to_string()))
     }
 
     /// The number of bytes that the target kept from an interrupted snapshot transfer.
@@ -173,7 +173,7 @@ impl Peer {
         Ok(reply.map_err(|status| self.failed(status, at))?.into_inner().bytes)
     }
 
-    fn untrue(&self, what: String) -> RpcError {
+    fn invalid_response(&self, what: String) -> RpcError {
         static LOG: LogThrottle = LogThrottle::new();
         if let Some(left_out) = LOG.now() {
             tracing::warn!(replica = u64::from(self.target), what, left_out, "invalid peer response");
@@ -224,7 +224,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let checked = match &answer {
             AppendEntriesResponse::HigherVote(vote) => self.check_vote(&request.vote, vote),
             AppendEntriesResponse::PartialSuccess(matched) if *matched < request.prev_log_id || *matched > last => {
-                Err(self.untrue(format!("acknowledged {matched:?}, but was only sent entries up to {last:?}")))
+                Err(self
+                    .invalid_response(format!("acknowledged {matched:?}, but was only sent entries up to {last:?}")))
             }
             AppendEntriesResponse::PartialSuccess(_)
             | AppendEntriesResponse::Success

@@ -13,7 +13,7 @@ use unum_proto::wire::replica_client::ReplicaClient;
 use unum_proto::wire::{self};
 use unum_storage::StoreId;
 
-use super::channels::{Channels, Purpose, To};
+use super::channels::{Channels, Destination, Purpose};
 use super::roster::Member;
 use crate::error::ProposeError;
 use crate::health::alarm::{Alarm, AlarmKind};
@@ -101,7 +101,7 @@ impl PeerClient {
         Self { cluster_id, me, channels }
     }
 
-    fn client(&self, to: To<'_>) -> Result<(ReplicaClient<Channel>, String), PeerError> {
+    fn client(&self, to: Destination<'_>) -> Result<(ReplicaClient<Channel>, String), PeerError> {
         self.channels.client(to, Purpose::Leader).map_err(|e| PeerError::NotReached(format!("{}: {e}", to.addr)))
     }
 
@@ -109,7 +109,7 @@ impl PeerClient {
     /// all of the round's queries have arrived.
     pub async fn read_index(
         &self,
-        to: To<'_>,
+        to: Destination<'_>,
         round: u64,
         term: Option<u64>,
     ) -> Result<(ReadIndex, Option<Fingerprint>), PeerError> {
@@ -123,18 +123,18 @@ impl PeerClient {
     }
 
     /// A peer's current term, and the replica that it voted for or follows.
-    pub async fn promised(&self, to: To<'_>, timeout: Duration) -> Result<(u64, ReplicaId), PeerError> {
+    pub async fn promised(&self, to: Destination<'_>, timeout: Duration) -> Result<(u64, ReplicaId), PeerError> {
         let request = wire::PromisedRequest { cluster_id: self.cluster_id.get() };
         let (mut client, addr) = self.client(to)?;
-        let reply = in_time(&addr, timeout, client.promised(request)).await?;
+        let reply = with_timeout(&addr, timeout, client.promised(request)).await?;
         Ok((reply.term, reply.replica.into()))
     }
 
     /// Asks a peer whether `store` is its store id.
-    pub async fn owns(&self, to: To<'_>, store: StoreId, timeout: Duration) -> Result<bool, PeerError> {
+    pub async fn owns(&self, to: Destination<'_>, store: StoreId, timeout: Duration) -> Result<bool, PeerError> {
         let request = wire::OwnsRequest { cluster_id: self.cluster_id.get(), store: store.get(), process: 0 };
         let (mut client, addr) = self.client(to)?;
-        let reply = in_time(&addr, timeout, client.owns(request)).await?;
+        let reply = with_timeout(&addr, timeout, client.owns(request)).await?;
         Ok(reply.owns)
     }
 
@@ -144,7 +144,7 @@ impl PeerClient {
         let request =
             wire::OwnsRequest { cluster_id: self.cluster_id.get(), store: store.get(), process: own.unwrap_or(0) };
         let mut client = ReplicaClient::new(self.channels.probe(addr, timeout).ok()?);
-        let reply = in_time(addr, timeout, client.owns(request)).await.ok()?;
+        let reply = with_timeout(addr, timeout, client.owns(request)).await.ok()?;
         reply.owns.then_some(reply.process)
     }
 
@@ -156,22 +156,22 @@ impl PeerClient {
         super::stop::from_status(&status).filter(|stop| matches!(stop.reason, crate::StopReason::Superseded(_)))
     }
 
-    fn admin_client(&self, to: To<'_>) -> Result<(AdminClient<Channel>, String), PeerError> {
+    fn admin_client(&self, to: Destination<'_>) -> Result<(AdminClient<Channel>, String), PeerError> {
         let channel = self.channels.channel(to, Purpose::Leader);
         let (channel, addr) = channel.map_err(|e| PeerError::NotReached(format!("{}: {e}", to.addr)))?;
         Ok((AdminClient::new(channel), addr))
     }
 
     /// The binary that a member runs right now.
-    pub async fn build(&self, to: To<'_>, timeout: Duration) -> Result<Build, PeerError> {
+    pub async fn build(&self, to: Destination<'_>, timeout: Duration) -> Result<Build, PeerError> {
         let reply = self.status(to, timeout).await?;
         Ok(Build::new(reply.version, FeatureLevel::new(reply.feature_level_max)))
     }
 
     /// A member's own status.
-    pub async fn status(&self, to: To<'_>, timeout: Duration) -> Result<wire::StatusReply, PeerError> {
+    pub async fn status(&self, to: Destination<'_>, timeout: Duration) -> Result<wire::StatusReply, PeerError> {
         let (mut client, addr) = self.admin_client(to)?;
-        let reply = in_time(&addr, timeout, client.status(wire::StatusRequest {})).await?;
+        let reply = with_timeout(&addr, timeout, client.status(wire::StatusRequest {})).await?;
         if (reply.cluster_id, reply.replica) != (self.cluster_id.get(), to.replica.into()) {
             return Err(PeerError::NotReached(format!("{addr} is not replica {} of this cluster", to.replica)));
         }
@@ -179,7 +179,7 @@ impl PeerClient {
     }
 
     /// Forwards an administrative change to the leader and returns its result message.
-    pub async fn change(&self, to: To<'_>, request: &ChangeRequest) -> Result<String, PeerError> {
+    pub async fn change(&self, to: Destination<'_>, request: &ChangeRequest) -> Result<String, PeerError> {
         let (mut client, addr) = self.admin_client(to)?;
         let reply = client.change(wire::ChangeRequest::from(request)).await;
         let reply = reply.map_err(|status| match status.code() {
@@ -191,7 +191,7 @@ impl PeerClient {
     }
 
     /// Forwards an encoded command to the leader and returns the encoded outcome.
-    pub async fn propose(&self, to: To<'_>, command: Vec<u8>) -> Result<Vec<u8>, PeerError> {
+    pub async fn propose(&self, to: Destination<'_>, command: Vec<u8>) -> Result<Vec<u8>, PeerError> {
         let request = wire::ProposeRequest { cluster_id: self.cluster_id.get(), command };
         let (mut client, addr) = self.client(to)?;
         let reply = client.propose(request).await;
@@ -199,7 +199,7 @@ impl PeerClient {
     }
 
     /// Kills a query or connection on any replica. Returns whether one was killed.
-    pub async fn kill(&self, to: To<'_>, kill: Kill<'_>, timeout: Duration) -> Result<bool, PeerError> {
+    pub async fn kill(&self, to: Destination<'_>, kill: Kill<'_>, timeout: Duration) -> Result<bool, PeerError> {
         let request = wire::KillRequest {
             cluster_id: self.cluster_id.get(),
             query_id: kill.id.into(),
@@ -207,14 +207,14 @@ impl PeerClient {
             connection: kill.connection,
         };
         let (mut client, addr) = self.client(to)?;
-        let reply = in_time(&addr, timeout, client.kill(request)).await?;
+        let reply = with_timeout(&addr, timeout, client.kill(request)).await?;
         Ok(reply.killed)
     }
 
     /// Sends a progress report. The inner error is an eviction notice.
     pub async fn report(
         &self,
-        to: To<'_>,
+        to: Destination<'_>,
         report: Report,
         timeout: Duration,
     ) -> Result<Result<ReportAnswer, Stop>, PeerError> {
@@ -256,7 +256,7 @@ impl PeerClient {
     /// Forwards pushes to the leader. Returns one result per push, in order.
     pub async fn relay<'a>(
         &self,
-        to: To<'_>,
+        to: Destination<'_>,
         pushes: impl ExactSizeIterator<Item = &'a Push>,
         timeout: Duration,
     ) -> Result<Vec<Result<PushOutcome, PushRetry>>, PeerError> {
@@ -267,7 +267,7 @@ impl PeerClient {
     /// Like [`Self::relay`], for pushes that may have deltas.
     pub async fn relay_with_deltas<'a>(
         &self,
-        to: To<'_>,
+        to: Destination<'_>,
         pushes: impl Iterator<Item = &'a DeltaPush>,
         timeout: Duration,
     ) -> Result<Vec<Result<PushOutcome, PushRetry>>, PeerError> {
@@ -277,14 +277,14 @@ impl PeerClient {
 
     async fn relay_encoded(
         &self,
-        to: To<'_>,
+        to: Destination<'_>,
         pushes: Vec<wire::Push>,
         timeout: Duration,
     ) -> Result<Vec<Result<PushOutcome, PushRetry>>, PeerError> {
         let pushes_sent = pushes.len();
         let request = wire::RelayRequest { cluster_id: self.cluster_id.get(), from: self.me.into(), pushes };
         let (mut client, addr) = self.client(to)?;
-        let replies = in_time(&addr, timeout, client.relay(request)).await?.replies;
+        let replies = with_timeout(&addr, timeout, client.relay(request)).await?.replies;
         if replies.len() != pushes_sent {
             return Err(PeerError::NoAnswer(format!("{addr} answered {} of {pushes_sent} pushes", replies.len())));
         }
@@ -407,7 +407,7 @@ fn alarm(wire: wire::Alarm) -> Option<Alarm> {
 }
 
 /// Awaits an RPC with a timeout and classifies its errors.
-pub(super) async fn in_time<T>(
+pub(super) async fn with_timeout<T>(
     addr: &str,
     timeout: Duration,
     asked: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use unum_proto::model::ReplicaId;
 use unum_proto::model::limits::{ADDRESS_BYTES_MAX, MEMBERS_MAX};
 
-use super::channels::To;
+use super::channels::Destination;
 use crate::state_machine::Raft;
 
 /// A member's id, address and voting status.
@@ -30,8 +30,8 @@ pub struct Member {
 
 impl Member {
     /// The member as an RPC destination.
-    pub fn to(&self) -> To<'_> {
-        To { replica: self.replica, addr: &self.addr }
+    pub fn to(&self) -> Destination<'_> {
+        Destination { replica: self.replica, addr: &self.addr }
     }
 }
 
@@ -57,7 +57,7 @@ impl Roster {
 
     /// The other members in the log. If it has no membership yet, the vouched members, provided that they include this
     /// replica. Empty for a replica that has not been added.
-    pub(crate) fn fellows(&self) -> Vec<Member> {
+    pub(crate) fn other_members(&self) -> Vec<Member> {
         let mut members = self.members();
         if members.is_empty() && self.vouched().contains_key(&self.me) {
             members = self.vouched().values().cloned().collect();
@@ -137,12 +137,12 @@ impl Roster {
     }
 
     /// Signals an unknown sender, which may be a new member, so that the roster is refreshed.
-    pub(crate) fn meet_stranger(&self) {
+    pub(crate) fn signal_unknown_sender(&self) {
         self.stranger.notify_one();
     }
 
     /// Waits for a message from an unknown sender.
-    pub(crate) async fn stranger(&self) {
+    pub(crate) async fn wait_for_unknown_sender(&self) {
         self.stranger.notified().await;
     }
 

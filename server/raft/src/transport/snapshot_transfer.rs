@@ -104,7 +104,7 @@ impl Inbound {
                 )));
             }
         };
-        self.partial.forget_later();
+        self.partial.spawn_expiry();
         let (file, mut bytes) = (Arc::new(file), part.from);
         while let Some(piece) = next(pieces).await? {
             if piece.message.is_some() {

@@ -25,16 +25,16 @@ use crate::membership::eviction::{Stop, StopReason};
 use crate::recovery::durable_state::DurableState;
 
 /// How long a peer's eviction notice stays valid. Peers repeat it every few seconds.
-const WORD_COUNTS: Duration = Duration::from_secs(15);
+const NOTICE_LIFETIME: Duration = Duration::from_secs(15);
 
 /// How long to poll all peers for confirmation after a sign of eviction.
-const DOUBT_LASTS: Duration = Duration::from_secs(5);
+const EVICTION_POLL_DURATION: Duration = Duration::from_secs(5);
 
 /// How long the alarm about a clone, or a member of the replaced cluster, stays after it was last seen.
-const SIGHTING_ALARM_LASTS: Duration = Duration::from_secs(600);
+const SIGHTING_ALARM_DURATION: Duration = Duration::from_secs(600);
 
 /// Each peer's latest eviction notice for this replica, with its arrival time.
-type Words = BTreeMap<ReplicaId, (Stop, Instant)>;
+type EvictionNotices = BTreeMap<ReplicaId, (Stop, Instant)>;
 
 /// The peers' store ids, durable states and eviction notices. Clones share them.
 #[derive(Debug, Clone)]
@@ -53,7 +53,7 @@ pub struct Peers {
     /// Rejected store ids, so that each is logged only once.
     refused: Arc<Mutex<BTreeSet<(ReplicaId, StoreId)>>>,
     stop: Arc<watch::Sender<Option<Stop>>>,
-    words: Arc<watch::Sender<Words>>,
+    words: Arc<watch::Sender<EvictionNotices>>,
     /// When the last unconfirmed sign of eviction arrived.
     doubted: Arc<Mutex<Option<Instant>>>,
     /// Distinguishes this process from one that runs on a copy of its directory. Never 0.
@@ -134,7 +134,7 @@ impl Peers {
     /// The replica of which a clone was seen recently.
     pub fn duplicate(&self) -> Option<ReplicaId> {
         let (replica, seen) = (*self.duplicate.lock())?;
-        (seen.elapsed() < SIGHTING_ALARM_LASTS).then_some(replica)
+        (seen.elapsed() < SIGHTING_ALARM_DURATION).then_some(replica)
     }
 
     /// The cluster that this replica was recovered from.
@@ -149,7 +149,7 @@ impl Peers {
 
     /// Whether such a request arrived recently.
     pub(crate) fn has_seen_predecessor(&self) -> bool {
-        self.predecessor_seen_at.lock().is_some_and(|at| at.elapsed() < SIGHTING_ALARM_LASTS)
+        self.predecessor_seen_at.lock().is_some_and(|at| at.elapsed() < SIGHTING_ALARM_DURATION)
     }
 
     /// The cluster that had replaced this one before this start.
@@ -212,14 +212,14 @@ impl Peers {
     pub async fn forked_at(&self, index: u64) {
         let is_news = self.differs_from.fetch_min(index, Ordering::AcqRel) > index;
         match self.is_left_behind.load(Ordering::Acquire) {
-            true if is_news => self.keep_contradicted().await,
+            true if is_news => self.persist_contradicted().await,
             true => {}
             false => self.doubt(),
         }
     }
 
     /// Permanently marks this replica as left behind, which preserves its data. Requires a majority's confirmation.
-    async fn left_behind(&self) {
+    async fn mark_left_behind(&self) {
         if self.is_left_behind.swap(true, Ordering::AcqRel) {
             return;
         }
@@ -227,10 +227,10 @@ impl Peers {
             "the cluster continued without entries that this replica committed: the replica is excluded and its data \
              directory is preserved"
         );
-        self.keep_contradicted().await;
+        self.persist_contradicted().await;
     }
 
-    async fn keep_contradicted(&self) {
+    async fn persist_contradicted(&self) {
         let mut batch = Batch::default();
         let from = self.differs_from.load(Ordering::Acquire);
         batch.put(keys::CONTRADICTED.to_vec(), from.to_le_bytes().to_vec());
@@ -251,14 +251,14 @@ impl Peers {
 
     /// The highest durable state reported for `replica`, directly or through the leader.
     pub fn had(&self, replica: ReplicaId) -> DurableState {
-        self.all_had().get(&replica).copied().unwrap_or_default()
+        self.durable_states().get(&replica).copied().unwrap_or_default()
     }
 
     /// Records the members' reported durable states. A recorded state never decreases.
     pub async fn remember(&self, members: &[Progress]) {
         let mut batch = Batch::default();
         {
-            let mut all_had = self.all_had();
+            let mut all_had = self.durable_states();
             for Progress { replica, had, .. } in members.iter().filter(|member| member.replica != self.me) {
                 let known = all_had.entry(*replica).or_default();
                 if !had.is_in(*known) {
@@ -324,7 +324,7 @@ impl Peers {
             tracing::warn!(by = u64::from(by), why = %word.0, "a peer reports that this replica must stop");
         }
         self.words.send_modify(|words| {
-            words.retain(|_, (_, at)| at.elapsed() < WORD_COUNTS);
+            words.retain(|_, (_, at)| at.elapsed() < NOTICE_LIFETIME);
             words.insert(by, word);
         });
     }
@@ -332,18 +332,20 @@ impl Peers {
     /// Whether `peer` recently reported that this replica was removed.
     pub(crate) fn reports_removal(&self, peer: ReplicaId) -> bool {
         let reports = self.words.borrow();
-        reports.get(&peer).is_some_and(|(stop, at)| stop.reason == StopReason::Removed && at.elapsed() < WORD_COUNTS)
+        reports
+            .get(&peer)
+            .is_some_and(|(stop, at)| stop.reason == StopReason::Removed && at.elapsed() < NOTICE_LIFETIME)
     }
 
     /// Whether any peer recently reported that this replica must stop.
     pub fn is_doubted(&self) -> bool {
         let doubted = *self.doubted.lock();
         let told = self.words.borrow().values().map(|(_, at)| *at).max();
-        doubted.max(told).is_some_and(|at| at.elapsed() < DOUBT_LASTS)
+        doubted.max(told).is_some_and(|at| at.elapsed() < EVICTION_POLL_DURATION)
     }
 
     /// Stops this replica once `needed` of the `others` send eviction notices with the same reason. For `LeftBehind`,
-    /// calls `keep_out` instead. Never returns.
+    /// calls `disable_voting` instead. Never returns.
     pub async fn heed(
         &self,
         others: impl Fn(&StopReason) -> BTreeSet<ReplicaId>,
@@ -353,7 +355,7 @@ impl Peers {
         let mut words = self.words.subscribe();
         while words.changed().await.is_ok() {
             let mut said = words.borrow_and_update().clone();
-            said.retain(|_, (_, at)| at.elapsed() < WORD_COUNTS);
+            said.retain(|_, (_, at)| at.elapsed() < NOTICE_LIFETIME);
             let is_confirmed = |stop: &&Stop| {
                 let others = others(&stop.reason);
                 let agree =
@@ -363,8 +365,8 @@ impl Peers {
             if let Some(stop) = said.values().map(|(stop, _)| stop).find(is_confirmed) {
                 match stop.reason {
                     StopReason::LeftBehind => {
-                        keep_out();
-                        self.left_behind().await;
+                        disable_voting();
+                        self.mark_left_behind().await;
                     }
                     _ => self.stop(stop.clone()),
                 }
@@ -389,7 +391,7 @@ impl Peers {
         stop
     }
 
-    fn all_had(&self) -> parking_lot::MutexGuard<'_, BTreeMap<ReplicaId, DurableState>> {
+    fn durable_states(&self) -> parking_lot::MutexGuard<'_, BTreeMap<ReplicaId, DurableState>> {
         self.had.lock()
     }
 

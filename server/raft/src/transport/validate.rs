@@ -27,7 +27,7 @@ pub struct InvalidMessage(pub String);
 
 type Checked = Result<(), InvalidMessage>;
 
-fn untrue(what: String) -> Checked {
+fn reject(what: String) -> Checked {
     Err(InvalidMessage(what))
 }
 
@@ -36,15 +36,15 @@ pub(crate) fn vote(vote: &Vote, known: Option<u64>) -> Checked {
     let term = vote.leader_id.term;
     let most = known.map_or(TERM_MAX, |known| known.saturating_add(TERM_STEP_MAX)).min(TERM_MAX - 1);
     if term > most {
-        return untrue(format!("term {term} exceeds the highest possible term {most}"));
+        return reject(format!("term {term} exceeds the highest possible term {most}"));
     }
     Ok(())
 }
 
 /// Checks that the vote names the sender as the elected leader of a plausible term.
-fn leads(of: &Vote, from: ReplicaId, known: Option<u64>) -> Checked {
+fn check_leader_vote(of: &Vote, from: ReplicaId, known: Option<u64>) -> Checked {
     if !of.committed || of.leader_id.voted_for != from {
-        return untrue(format!("replica {from} sent a leader-only message with the vote {of}"));
+        return reject(format!("replica {from} sent a leader-only message with the vote {of}"));
     }
     vote(of, known)
 }
@@ -53,7 +53,7 @@ fn leads(of: &Vote, from: ReplicaId, known: Option<u64>) -> Checked {
 fn log_id(id: Option<&LogId>, term: u64) -> Checked {
     match id {
         Some(id) if id.index >= INDEX_MAX || id.leader_id.term > term => {
-            untrue(format!("log entry {} of term {} is impossible in term {term}", id.index, id.leader_id.term))
+            reject(format!("log entry {} of term {} is impossible in term {term}", id.index, id.leader_id.term))
         }
         _ => Ok(()),
     }
@@ -61,7 +61,7 @@ fn log_id(id: Option<&LogId>, term: u64) -> Checked {
 
 /// Checks that AppendEntries comes from a leader and has consecutive, readable entries with non-decreasing terms.
 pub(crate) fn append(request: &AppendEntriesRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
-    leads(&request.vote, from, known)?;
+    check_leader_vote(&request.vote, from, known)?;
     let term = request.vote.leader_id.term;
     log_id(request.leader_commit.as_ref(), term)?;
     log_id(request.prev_log_id.as_ref(), term)?;
@@ -71,7 +71,7 @@ pub(crate) fn append(request: &AppendEntriesRequest<TypeConfig>, from: ReplicaId
         log_id(Some(&id), term)?;
         let follows = id.index == before.map_or(0, |before| before.index + 1);
         if !follows || before.is_some_and(|before| before.leader_id.term > id.leader_id.term) {
-            return untrue(format!("log entry {id} does not follow {before:?}"));
+            return reject(format!("log entry {id} does not follow {before:?}"));
         }
         payload(entry)?;
         before = Some(id);
@@ -97,13 +97,13 @@ fn membership(of: &Membership) -> Checked {
     if !(1..=2).contains(&configs.len())
         || configs.iter().any(|voters| voters.is_empty() || !voters.iter().all(has_node))
     {
-        return untrue(format!("the membership has no voters, or a voter without an address: {of}"));
+        return reject(format!("the membership has no voters, or a voter without an address: {of}"));
     }
     if of.nodes().count() > MEMBERS_MAX {
-        return untrue(format!("the membership has {} replicas; the limit is {MEMBERS_MAX}", of.nodes().count()));
+        return reject(format!("the membership has {} replicas; the limit is {MEMBERS_MAX}", of.nodes().count()));
     }
     match of.nodes().find(|(_, node)| node.addr.len() > ADDRESS_BYTES_MAX) {
-        Some((id, node)) => untrue(format!(
+        Some((id, node)) => reject(format!(
             "replica {id} has an address of {} bytes; the limit is {ADDRESS_BYTES_MAX}",
             node.addr.len()
         )),
@@ -115,7 +115,7 @@ fn membership(of: &Membership) -> Checked {
 pub(crate) fn candidacy(request: &VoteRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
     let of = &request.vote;
     if of.committed || of.leader_id.voted_for != from {
-        return untrue(format!("replica {from} requested the vote {of}, which is not for itself"));
+        return reject(format!("replica {from} requested the vote {of}, which is not for itself"));
     }
     vote(of, known)?;
     log_id(request.last_log_id.as_ref(), of.leader_id.term)
@@ -123,7 +123,7 @@ pub(crate) fn candidacy(request: &VoteRequest<TypeConfig>, from: ReplicaId, know
 
 /// Validates a leadership transfer request.
 pub(crate) fn transfer(request: &TransferLeaderRequest<TypeConfig>, from: ReplicaId, known: Option<u64>) -> Checked {
-    leads(request.from_leader(), from, known)?;
+    check_leader_vote(request.from_leader(), from, known)?;
     log_id(request.last_log_id(), request.from_leader().leader_id.term)
 }
 
@@ -135,13 +135,13 @@ pub(crate) fn snapshot(
     known: Option<u64>,
     committed: Option<LogId>,
 ) -> Checked {
-    leads(of, from, known)?;
-    let Some(last) = meta.last_log_id else { return untrue("the raft snapshot has no last log entry".into()) };
+    check_leader_vote(of, from, known)?;
+    let Some(last) = meta.last_log_id else { return reject("the raft snapshot has no last log entry".into()) };
     log_id(Some(&last), of.leader_id.term)?;
     log_id(meta.last_membership.log_id().as_ref(), last.leader_id.term)?;
     membership(meta.last_membership.membership())?;
     if committed.is_some_and(|committed| last > committed && last.index <= committed.index) {
-        return untrue(format!("a raft snapshot up to {last} contradicts the committed entry {committed:?}"));
+        return reject(format!("a raft snapshot up to {last} contradicts the committed entry {committed:?}"));
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use crate::history::samples::{self, Point};
 use crate::history::{functions, time};
 use crate::mysql::value::Value;
 use crate::mysql::warnings;
-use crate::tables::view::{SystemTable, View};
+use crate::tables::view::{ReadContext, SystemTable};
 use crate::{Error, QueryMemory};
 
 const DIAGNOSE: &str = "diagnose";
@@ -34,13 +34,13 @@ pub(crate) struct Call {
     rows: OnceCell<Vec<Row>>,
 }
 
-impl View {
+impl ReadContext {
     pub(crate) fn analyzer(&self) -> Result<&dyn Analyzer, Error> {
         self.live.analyzer().ok_or_else(|| Error::unavailable("this replica cannot analyze incidents"))
     }
 }
 
-fn period(view: &View, from: &Value<'_>, to: &Value<'_>) -> Result<(i64, i64), Error> {
+fn period(view: &ReadContext, from: &Value<'_>, to: &Value<'_>) -> Result<(i64, i64), Error> {
     let time_us = |value: &Value<'_>| match time::point(view, value)? {
         Point::Time(at_us) => Ok(at_us),
         point => samples::at(view.state.history(), point).map(|sample| sample.at_us),
@@ -54,7 +54,12 @@ fn node_names(list: Option<&Value<'_>>) -> Vec<String> {
 }
 
 impl Call {
-    pub(crate) fn new(view: &View, generated: String, function: &str, arguments: &[Value<'_>]) -> Result<Self, Error> {
+    pub(crate) fn new(
+        view: &ReadContext,
+        generated: String,
+        function: &str,
+        arguments: &[Value<'_>],
+    ) -> Result<Self, Error> {
         let allowed = view.state.level().require(FeatureLevel::V3, &format!("{function}()"));
         allowed.map_err(|invalid| Error::Invalid(invalid.to_string()))?;
         let subject = match (function, arguments) {
@@ -80,7 +85,7 @@ impl Call {
     /// The result's columns at these positions, which have the fields of `schema`.
     pub(crate) async fn scan(
         self: Arc<Self>,
-        view: Arc<View>,
+        view: Arc<ReadContext>,
         memory: Arc<QueryMemory>,
         columns: Arc<[usize]>,
         schema: SchemaRef,
@@ -91,7 +96,7 @@ impl Call {
         Ok(columnar::batch(schema, columns.iter().map(column).collect(), rows.len()))
     }
 
-    async fn analyze(&self, view: &View, memory: Arc<QueryMemory>) -> Result<Vec<Row>, Error> {
+    async fn analyze(&self, view: &ReadContext, memory: Arc<QueryMemory>) -> Result<Vec<Row>, Error> {
         if view.reader.rule.is_some() {
             memory.account.read_files_inline();
         }

@@ -16,7 +16,7 @@ use crate::rules::Inputs;
 use crate::statement::{self, Statement};
 use crate::syntax::Tokens;
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::View;
+use crate::tables::view::ReadContext;
 use crate::{Engine, Error, Execution, QueryMemory, Rows};
 
 /// The rows of a query, and its own warnings.
@@ -25,12 +25,12 @@ type Selected = (Vec<RecordBatch>, Vec<String>);
 /// The statement that called an analysis function.
 #[derive(Debug)]
 pub struct Caller {
-    view: Arc<View>,
+    view: Arc<ReadContext>,
     memory: Arc<QueryMemory>,
 }
 
 impl Caller {
-    pub(super) fn new(view: &View, memory: Arc<QueryMemory>) -> Self {
+    pub(super) fn new(view: &ReadContext, memory: Arc<QueryMemory>) -> Self {
         let view = view.with_past(Arc::clone(&view.state), Past::default()).for_rule(DEFAULT_SCHEMA, None);
         Self { view: Arc::new(view), memory }
     }

@@ -28,7 +28,7 @@ use crate::mysql::expr::{null, number, object_name, operator};
 use crate::mysql::operator::Operator;
 use crate::mysql::query_rewrites::select::name;
 use crate::statement::ColumnNames;
-use crate::{Error, Mistake, Named};
+use crate::{Error, ErrorKind, Named};
 
 /// Expression nodes that references to aliases may expand to, in one statement.
 const EXPANDED_NODES_MAX: usize = 100_000;
@@ -477,5 +477,5 @@ fn unnest(expr: &mut Expr) {
 
 fn ambiguous(name: &Ident, clause: &str) -> Error {
     let name = &name.value;
-    Error::Wrong(Mistake::Ambiguous, format!("column {name} in {clause} is ambiguous; qualify it as table.{name}"))
+    Error::Wrong(ErrorKind::Ambiguous, format!("column {name} in {clause} is ambiguous; qualify it as table.{name}"))
 }

@@ -16,7 +16,7 @@ use crate::error_messages::ungrouped;
 use crate::mysql::expr::{call, condition, joined, number, operate};
 use crate::mysql::operator::{Binary, Operator};
 use crate::mysql::query_rewrites::select::call_star;
-use crate::{Error, Mistake};
+use crate::{Error, ErrorKind};
 
 /// Functions whose result or effect differs when they are evaluated twice.
 const VOLATILE: [&str; 3] = ["random", "sleep", "uuid"];
@@ -183,7 +183,7 @@ fn rollup(
         }
     });
     if let Some(column) = ungrouped_column {
-        return Err(Error::Wrong(Mistake::Ungrouped, ungrouped(&column)));
+        return Err(Error::Wrong(ErrorKind::Ungrouped, ungrouped(&column)));
     }
     split.finish(select);
     let levels = columns.iter().map(|column| vec![column.clone()]).collect();

@@ -11,10 +11,10 @@ use super::split::keep_names;
 use super::walk::{
     self, Step, group_keys, is_column_of, is_window, item_expr, item_name, lower, own_tables, position, sort_keys, walk,
 };
-use crate::error_messages::UNDISTINCT;
+use crate::error_messages::SORT_KEY_NOT_SELECTED;
 use crate::mysql::expr::number;
 use crate::mysql::query_rewrites::select::{QUERY, column_name, empty_select, name, query_of, select_from};
-use crate::{Error, Mistake};
+use crate::{Error, ErrorKind};
 
 /// Rewrites the ORDER BY clause of one SELECT.
 pub(super) fn rewrite(select: &mut Select, order_by: &mut Option<OrderBy>, catalog: &Catalog<'_>) -> Result<(), Error> {
@@ -48,7 +48,7 @@ pub(super) fn rewrite(select: &mut Select, order_by: &mut Option<OrderBy>, catal
         });
     }
     if is_distinct && is_unselected && !has_wildcard {
-        return Err(Error::Wrong(Mistake::Undistinct, UNDISTINCT.to_owned()));
+        return Err(Error::Wrong(ErrorKind::Undistinct, SORT_KEY_NOT_SELECTED.to_owned()));
     }
     if conflicts && select.distinct.is_none() && !has_wildcard {
         return sort_outside(select, keys);

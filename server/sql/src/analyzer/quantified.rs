@@ -90,9 +90,9 @@ fn quantified(value: Expr, op: &BinaryOperator, quantifier: Quantifier, query: Q
 }
 
 fn has_query(expr: &Expr) -> bool {
-    struct Finds;
+    struct QueryFinder;
 
-    impl Visitor for Finds {
+    impl Visitor for QueryFinder {
         type Break = ();
 
         fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
@@ -100,5 +100,5 @@ fn has_query(expr: &Expr) -> bool {
         }
     }
 
-    expr.visit(&mut Finds).is_break()
+    expr.visit(&mut QueryFinder).is_break()
 }

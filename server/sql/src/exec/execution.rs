@@ -10,7 +10,7 @@ use futures::StreamExt;
 use crate::plan::Plan;
 use crate::plan::origins::Origins;
 use crate::tables::lookup::Columns;
-use crate::tables::view::{Coverage, View};
+use crate::tables::view::{Coverage, ReadContext};
 use crate::{Error, Limits};
 
 /// A statement that is being executed. Dropping it ends the query.
@@ -61,14 +61,14 @@ struct Tally {
 
 impl Execution {
     /// Creates a streaming result.
-    pub(crate) fn stream(plan: &Plan, view: &View, limits: Limits, stream: SendableRecordBatchStream) -> Self {
+    pub(crate) fn stream(plan: &Plan, view: &ReadContext, limits: Limits, stream: SendableRecordBatchStream) -> Self {
         let tally = Tally::new(&plan.schema, limits);
         let rows = Rows::Stream(RowStream { is_cooperative: plan.is_cooperative, stream, tally });
         Self { head: ResultHead::new(plan, view), rows }
     }
 
     /// Creates a result from computed rows. Fails if they exceed `limits`.
-    pub(crate) fn ready(plan: &Plan, view: &View, limits: Limits, parts: Vec<Columns>) -> Result<Self, Error> {
+    pub(crate) fn ready(plan: &Plan, view: &ReadContext, limits: Limits, parts: Vec<Columns>) -> Result<Self, Error> {
         let mut tally = Tally::new(&plan.schema, limits);
         let rows = parts.into_iter().map(|part| tally.take(part)).collect::<Result<_, _>>()?;
         Ok(Self { head: ResultHead::new(plan, view), rows: Rows::Ready(rows) })
@@ -76,7 +76,7 @@ impl Execution {
 }
 
 impl ResultHead {
-    pub(crate) fn new(plan: &Plan, view: &View) -> Self {
+    pub(crate) fn new(plan: &Plan, view: &ReadContext) -> Self {
         Self { schema: Arc::clone(&plan.schema), origins: Arc::clone(&plan.origins), coverage: plan.coverage(view) }
     }
 }

@@ -10,7 +10,7 @@ use crate::error_messages::RENAMED;
 use crate::history::functions;
 use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, SHOWN_SCHEMAS, cluster_table, current_schema};
 use crate::tables::information_schema::pushed;
-use crate::{Error, Named, SYSTEM_TABLES, View, suggest};
+use crate::{Error, Named, ReadContext, SYSTEM_TABLES, suggest};
 
 /// Longer names are cut, which bounds the cost of comparing them.
 const NAME_CHARS_MAX: usize = 64;
@@ -38,7 +38,7 @@ fn qualified(schema: &str, name: &str, current: &str) -> String {
 }
 
 /// Suggests only tables that are built in or that the reader may see.
-pub(crate) fn unknown_table(view: &View, schema: &str, name: &str) -> Error {
+pub(crate) fn unknown_table(view: &ReadContext, schema: &str, name: &str) -> Error {
     let shown = format!("{schema}.{name}");
     let bare = cluster_table(name).unwrap_or(name);
     if schema == DEFAULT_SCHEMA && pushed::is_documented(bare) {
@@ -62,7 +62,7 @@ pub(crate) fn unknown_table(view: &View, schema: &str, name: &str) -> Error {
     suggest::unknown(Named::Table, &shown, exact.or_else(|| similar_table(view, schema, name)).as_deref(), list)
 }
 
-fn similar_table(view: &View, schema: &str, name: &str) -> Option<String> {
+fn similar_table(view: &ReadContext, schema: &str, name: &str) -> Option<String> {
     let tables = view.list();
     // The common prefix would make all names similar.
     let bare = |name: &str| name.strip_prefix(CLUSTER_PREFIX).unwrap_or(name).to_owned();

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use datafusion::execution::memory_pool::MemoryReservation;
 use unum_catalog::history::Sample;
 use unum_catalog::rbac::AUDIT_TABLE;
-use unum_catalog::{Came, Record, RecordKey, Snapshot, State};
+use unum_catalog::{Provenance, Record, RecordKey, Snapshot, State};
 use unum_history::{Reservation, ScanRequest, Store};
 use unum_proto::model::TableName;
 
@@ -21,7 +21,7 @@ use crate::mysql::warnings;
 use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
 use crate::tables::stored_views::has_as_of;
 use crate::tables::unum::nodes;
-use crate::tables::view::{Reads, View};
+use crate::tables::view::{ReadContext, Reads};
 use crate::{Error, Named};
 
 /// How much larger rows are in memory than in their stored size, estimated.
@@ -36,7 +36,7 @@ struct Needed {
 
 impl Needed {
     /// Follows views, and refuses the tables that samples do not have.
-    fn of(view: &View, sample: &Sample, mut open: Vec<(String, String)>) -> Result<Self, Error> {
+    fn of(view: &ReadContext, sample: &Sample, mut open: Vec<(String, String)>) -> Result<Self, Error> {
         let (mut needed, mut visited) = (Self::default(), BTreeSet::new());
         while let Some((schema, name)) = open.pop() {
             if !visited.insert((schema.clone(), name.clone())) {
@@ -85,7 +85,7 @@ fn not_sampled(schema: &str, name: &str) -> Error {
 }
 
 /// The sample that an `AS OF` clause selects.
-pub(crate) fn sample_at(view: &View, point: Point) -> Result<Sample, Error> {
+pub(crate) fn sample_at(view: &ReadContext, point: Point) -> Result<Sample, Error> {
     let sample = samples::at(view.state.history(), point)?;
     if matches!(point, Point::Time(_)) {
         warnings::add(format!("AS OF read {}", samples::describe(&sample)));
@@ -95,12 +95,12 @@ pub(crate) fn sample_at(view: &View, point: Point) -> Result<Sample, Error> {
 
 /// The view of these tables at a sample. `memory` accounts for the state.
 pub(crate) async fn view_at(
-    view: &Arc<View>,
+    view: &Arc<ReadContext>,
     sample: Sample,
     tables: Vec<(String, String)>,
     memory: MemoryReservation,
     account: &Arc<Account>,
-) -> Result<View, Error> {
+) -> Result<ReadContext, Error> {
     let needed = Needed::of(view, &sample, tables)?;
     let store = files::store(view, &[sample]).await?;
     let (current, reader) = (Arc::clone(view), Arc::clone(account));
@@ -115,7 +115,7 @@ pub(crate) async fn view_at(
 /// Returns the state, and the reservation that accounts for it.
 fn load(
     store: &Store,
-    view: &View,
+    view: &ReadContext,
     sample: &Sample,
     needed: &Needed,
     account: &Arc<Account>,
@@ -134,7 +134,7 @@ fn load(
         for item in store.scan(request)? {
             let item = item?;
             for reading in &item.readings {
-                let Came { collected_at_us, received_at_us, revision } = reading.came;
+                let Provenance { collected_at_us, received_at_us, revision } = reading.came;
                 let snapshot = Snapshot { rows: Default::default(), collected_at_us, received_at_us, revision };
                 records.push((RecordKey::Snapshot(item.node.clone(), table.clone()), Record::Snapshot(snapshot)));
             }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use tokio::sync::OwnedSemaphorePermit;
 use unum_catalog::history::Sample;
-use unum_catalog::rbac::Seen;
+use unum_catalog::rbac::TableVisibility;
 use unum_history::{NodeFilter, NodeHistory, SampleRef, Scan, Store};
 use unum_proto::model::{NodeKey, TableName};
 
 use crate::Error;
 use crate::exec::shared_memory::Account;
-use crate::tables::view::View;
+use crate::tables::view::ReadContext;
 
 impl From<unum_history::Error> for Error {
     fn from(error: unum_history::Error) -> Self {
@@ -28,7 +28,7 @@ impl From<unum_history::Error> for Error {
 }
 
 /// The replica's store, once the samples that it is still writing are on disk.
-pub(super) async fn store(view: &View, samples: &[Sample]) -> Result<Store, Error> {
+pub(super) async fn store(view: &ReadContext, samples: &[Sample]) -> Result<Store, Error> {
     let store = view.live.history().ok_or_else(|| Error::unavailable("this replica stores no history"))?;
     if samples.iter().rev().any(|sample| !store.has(sample.into())) {
         view.live.wait_for_history(view.state.revision).await;
@@ -41,12 +41,12 @@ pub(super) fn references<'a>(samples: impl IntoIterator<Item = &'a Sample>) -> V
 }
 
 /// The nodes whose rows of a table the reader may see.
-pub(super) fn permitted_nodes(view: &View, table: &TableName) -> NodeFilter {
+pub(super) fn permitted_nodes(view: &ReadContext, table: &TableName) -> NodeFilter {
     let rights = view.rights().clone();
     match rights.seen(table.as_str()) {
-        Seen::Configured => Some(Arc::new(move |node: &NodeKey| rights.configures(node))),
-        Seen::All | Seen::Columns => None,
-        Seen::Nothing => only(Vec::new()),
+        TableVisibility::Configured => Some(Arc::new(move |node: &NodeKey| rights.configures(node))),
+        TableVisibility::All | TableVisibility::Columns => None,
+        TableVisibility::Nothing => only(Vec::new()),
     }
 }
 

@@ -17,7 +17,7 @@ use super::{keys, samples, time};
 use crate::mysql::value::Value;
 use crate::mysql::warnings;
 use crate::syntax::names::cluster_table;
-use crate::tables::view::View;
+use crate::tables::view::ReadContext;
 use crate::{Error, Named, suggest};
 
 /// Each function's name, the argument counts that it accepts, and its usage.
@@ -62,7 +62,7 @@ pub(super) struct Columns {
 }
 
 /// The sampled table that a user names, and the error for its hidden columns.
-fn resolve(view: &View, typed: &str) -> Result<(TableName, Denied), Error> {
+fn resolve(view: &ReadContext, typed: &str) -> Result<(TableName, Denied), Error> {
     let granted_as = cluster_table(typed).unwrap_or(typed);
     let denied = view.rights().unseen(granted_as, typed);
     if !table::is_visible(view, granted_as) {
@@ -72,7 +72,7 @@ fn resolve(view: &View, typed: &str) -> Result<(TableName, Denied), Error> {
 }
 
 impl Columns {
-    fn of(view: &View, table: TableName, denied: Denied, ids: &Ids) -> Self {
+    fn of(view: &ReadContext, table: TableName, denied: Denied, ids: &Ids) -> Self {
         let is_visible = |column: &Stored| view.rights().sees(table.as_str(), &column.name);
         let (visible, hidden) = table::stored_columns(view, &table, ids).into_iter().partition(is_visible);
         Self { table, visible, hidden, denied }
@@ -131,7 +131,7 @@ impl Columns {
 }
 
 /// The error for a table that no retained sample has.
-pub(crate) fn unknown_table(view: &View, name: &str) -> Error {
+pub(crate) fn unknown_table(view: &ReadContext, name: &str) -> Error {
     if view.state.history().latest().is_none() {
         let why = format!("unknown table history.{name}: the cluster has no samples; run CREATE SAMPLE");
         return Error::Unknown(Named::Table, why);
@@ -148,7 +148,7 @@ pub(crate) fn unknown_table(view: &View, name: &str) -> Error {
 }
 
 /// The result of a call with these argument values.
-pub(crate) fn call(view: &View, function: &str, arguments: &[Value<'_>]) -> Result<HistoryTable, Error> {
+pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) -> Result<HistoryTable, Error> {
     if !SIGNATURES.iter().any(|(name, counts, _)| *name == function && counts.contains(&arguments.len())) {
         return Err(usage(function));
     }
@@ -199,7 +199,7 @@ pub(crate) fn call(view: &View, function: &str, arguments: &[Value<'_>]) -> Resu
 }
 
 fn select_samples(
-    view: &View,
+    view: &ReadContext,
     function: &str,
     table: &TableName,
     from: samples::Point,

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::take;
-use unum_catalog::Came;
+use unum_catalog::Provenance;
 use unum_proto::model::ValueRef;
 
 use super::column::ColumnType;
@@ -63,7 +63,7 @@ impl Events {
 /// A value that is not stored in the row.
 fn value<'a>(timeline: &'a Timeline, event: &Event, origin: Origin) -> ValueRef<'a> {
     let step = &timeline.steps[event.step];
-    let came = || -> Option<Came> {
+    let came = || -> Option<Provenance> {
         let own = event.new.and_then(|row| timeline.came[row as usize]);
         own.or(step.reading.map(|reading| reading.came))
     };

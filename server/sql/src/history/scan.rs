@@ -19,7 +19,7 @@ use super::{files, increases, versions};
 use crate::Error;
 use crate::exec::shared_memory::Account;
 use crate::mysql::warnings;
-use crate::tables::view::View;
+use crate::tables::view::ReadContext;
 
 /// Nodes that the warnings of one scan name.
 const NODE_WARNINGS_MAX: usize = 8;
@@ -27,7 +27,7 @@ const NODE_WARNINGS_MAX: usize = 8;
 /// What a query needs from a history table.
 #[derive(Debug)]
 pub(crate) struct Request {
-    pub(crate) view: Arc<View>,
+    pub(crate) view: Arc<ReadContext>,
     pub(crate) table: Arc<HistoryTable>,
     /// The positions of the columns to return.
     pub(crate) columns: Arc<[usize]>,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use unum_catalog::Table;
 use unum_catalog::history::Sample;
-use unum_catalog::rbac::Seen;
+use unum_catalog::rbac::TableVisibility;
 use unum_proto::model::{CONFIG_TABLE, DataType, NodeKey, TableName};
 
 use super::column::ColumnType;
@@ -14,7 +14,7 @@ use super::increases::totals::Summing;
 use super::types::{self, ALL_IDS, Ids, Stored};
 use crate::syntax::names::cluster_table;
 use crate::tables::unum::nodes;
-use crate::tables::view::View;
+use crate::tables::view::ReadContext;
 
 /// Where the values of a result column come from. Numbers are positions in [`HistoryTable::stored`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,7 +117,7 @@ pub(crate) struct HistoryTable {
 }
 
 /// The sampled table that a user's `t` or `cluster_t` refers to, if any retained sample has it.
-pub(super) fn sampled_name(view: &View, name: &str) -> Option<TableName> {
+pub(super) fn sampled_name(view: &ReadContext, name: &str) -> Option<TableName> {
     let history = view.state.history();
     if name == nodes::TABLE.name {
         return history.latest().map(|_| unum_history::nodes_table());
@@ -131,17 +131,17 @@ pub(super) fn is_nodes(name: &TableName) -> bool {
 }
 
 /// Whether the reader may see any part of a sampled table.
-pub(super) fn is_visible(view: &View, name: &str) -> bool {
+pub(super) fn is_visible(view: &ReadContext, name: &str) -> bool {
     match view.rights().seen(name) {
-        Seen::All => true,
-        Seen::Configured => name == CONFIG_TABLE,
-        Seen::Columns => name != nodes::TABLE.name,
-        Seen::Nothing => false,
+        TableVisibility::All => true,
+        TableVisibility::Configured => name == CONFIG_TABLE,
+        TableVisibility::Columns => name != nodes::TABLE.name,
+        TableVisibility::Nothing => false,
     }
 }
 
 /// The table's columns with their descriptions, typed for the samples `ids`.
-pub(super) fn stored_columns(view: &View, name: &TableName, ids: &Ids) -> Vec<Stored> {
+pub(super) fn stored_columns(view: &ReadContext, name: &TableName, ids: &Ids) -> Vec<Stored> {
     if is_nodes(name) {
         return nodes::TABLE
             .columns
@@ -203,7 +203,7 @@ impl HistoryTable {
     }
 
     /// `history.t`, if it exists and the reader may see it.
-    pub(crate) fn named(view: &View, name: &str) -> Option<Self> {
+    pub(crate) fn named(view: &ReadContext, name: &str) -> Option<Self> {
         let name = sampled_name(view, name).filter(|name| is_visible(view, name.as_str()))?;
         let mut stored = stored_columns(view, &name, &ALL_IDS);
         stored.iter_mut().filter(|column| column.was_temporarily_text()).for_each(Stored::read_as_number);
@@ -220,7 +220,7 @@ impl HistoryTable {
                 }
             }
         }
-        if view.rights().seen(table.name.as_str()) == Seen::Columns {
+        if view.rights().seen(table.name.as_str()) == TableVisibility::Columns {
             let is_visible = |position: &usize| match table.columns[*position].0 {
                 Origin::Stored(stored) => view.rights().sees(table.name.as_str(), &table.stored[stored].name),
                 _ => true,
@@ -236,7 +236,7 @@ impl HistoryTable {
     }
 
     /// The names of the tables in schema `history` that the reader may see.
-    pub(crate) fn names(view: &View) -> impl Iterator<Item = &str> {
+    pub(crate) fn names(view: &ReadContext) -> impl Iterator<Item = &str> {
         let history = view.state.history();
         let all =
             history.latest().map(|_| nodes::TABLE.name).into_iter().chain(history.tables().map(TableName::as_str));

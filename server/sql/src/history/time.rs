@@ -4,11 +4,11 @@ use super::samples::Point;
 use crate::mysql::functions::zone::Zone;
 use crate::mysql::value::Value;
 use crate::statement::history::timestamp;
-use crate::tables::view::View;
+use crate::tables::view::ReadContext;
 use crate::{Error, variables};
 
 /// A value as a time. Without an offset, it is in the session's zone.
-pub(crate) fn time(view: &View, value: &Value<'_>) -> Result<Point, Error> {
+pub(crate) fn time(view: &ReadContext, value: &Value<'_>) -> Result<Point, Error> {
     let zone = variables::time_zone(&view.session);
     // MySQL's conversion ignores trailing text, such as an offset, and would select another sample.
     if let Some(text) = value.to_text().filter(|_| value.is_textual()) {
@@ -38,7 +38,7 @@ pub(super) fn shown(value: &Value<'_>) -> String {
 }
 
 /// A number is a sample ID, also if a driver binds it as a string. Anything else is a time.
-pub(crate) fn point(view: &View, value: &Value<'_>) -> Result<Point, Error> {
+pub(crate) fn point(view: &ReadContext, value: &Value<'_>) -> Result<Point, Error> {
     match value.to_text().is_some_and(|text| text.parse::<f64>().is_ok()) {
         true => number(value, "sample ID").map(Point::Sample),
         false => time(view, value),

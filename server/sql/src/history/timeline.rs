@@ -7,7 +7,7 @@ use arrow::array::{Array, ArrayRef, UInt32Array, new_null_array};
 use arrow::compute::take;
 use arrow::error::ArrowError;
 use bytes::Bytes;
-use unum_catalog::Came;
+use unum_catalog::Provenance;
 use unum_catalog::history::Sample;
 use unum_history::{NodeHistory, Reading};
 use unum_proto::model::{CellsWriter, NodeKey, ValueRef};
@@ -42,7 +42,7 @@ pub(super) struct Carry {
     pub(super) position: usize,
     reading: Option<Reading>,
     /// By row: its own provenance.
-    came: Vec<Option<Came>>,
+    came: Vec<Option<Provenance>>,
     columns: Vec<Option<ArrayRef>>,
     pub(super) bytes: usize,
 }
@@ -70,7 +70,7 @@ pub(super) struct Timeline {
     /// The columns that are not entirely NULL. Most of a built-in table's are, for any one kind of database.
     with_values: Vec<usize>,
     /// By row: its own provenance, which only rows of append-only tables have.
-    pub(super) came: Vec<Option<Came>>,
+    pub(super) came: Vec<Option<Provenance>>,
     /// By step: the rows that start there.
     starts: Vec<Vec<RowId>>,
     /// By row: its last step.
@@ -151,7 +151,7 @@ impl Timeline {
         carry.came.iter().for_each(|came| self.add_row(0..1, *came));
     }
 
-    fn add_row(&mut self, steps: std::ops::Range<usize>, came: Option<Came>) {
+    fn add_row(&mut self, steps: std::ops::Range<usize>, came: Option<Provenance>) {
         if !steps.is_empty() {
             self.starts[steps.start].push(self.ends.len() as RowId);
             (self.has_changes[steps.start], self.has_changes[steps.end]) = (true, true);

@@ -52,7 +52,7 @@ impl Arithmetic {
         if let Some(column) = self.of_doubles(args, rows)? {
             return Ok(column);
         }
-        if let Some(column) = self.of_wholes(args, rows)? {
+        if let Some(column) = self.of_integers(args, rows)? {
             return Ok(column);
         }
         let arguments = Arguments::new(args)?;
@@ -100,7 +100,7 @@ impl Arithmetic {
     }
 
     /// Vectorized fast path for BIGINT. Returns `None` on overflow, so that the row-by-row path reports the operands.
-    fn of_wholes(&self, args: &[ColumnarValue], rows: usize) -> Result<Option<ArrayRef>> {
+    fn of_integers(&self, args: &[ColumnarValue], rows: usize) -> Result<Option<ArrayRef>> {
         use Binary::{Add, Multiply, Subtract};
         let plain = |(op, made): &(Binary, Type)| *made == Type::Int && matches!(op, Add | Subtract | Multiply);
         if !self.steps.iter().all(plain) || !args.iter().all(|arg| arg.data_type() == DataType::Int64) {
@@ -148,7 +148,7 @@ pub(super) fn apply(op: Binary, left: &Value<'_>, right: &Value<'_>, data_type: 
                 _ => u32::try_from(b).ok().and_then(|by| a.checked_shr(by)).unwrap_or(0),
             }));
         }
-        DivideWhole => return divide_whole(left, right, data_type, out_of_range),
+        DivideWhole => return divide_integer(left, right, data_type, out_of_range),
         Binary::Same => {
             let same = match (left.is_null(), right.is_null()) {
                 (true, true) => true,
@@ -171,7 +171,7 @@ pub(super) fn apply(op: Binary, left: &Value<'_>, right: &Value<'_>, data_type: 
         _ => {}
     }
     match data_type {
-        Type::Int | Type::UInt => wholes(op, left, right, data_type, out_of_range),
+        Type::Int | Type::UInt => integers(op, left, right, data_type, out_of_range),
         Type::Decimal(_, kept) => {
             let (a, b) = (some(left.to_decimal())?, some(right.to_decimal())?);
             let made = match op {
@@ -223,8 +223,8 @@ fn nothing() -> Stop {
     Stop::Null
 }
 
-fn wholes(op: Binary, left: &Value<'_>, right: &Value<'_>, data_type: Type, wrong: impl Fn() -> Stop) -> Outcome {
-    let (a, b) = (some(left.to_whole())?, some(right.to_whole())?);
+fn integers(op: Binary, left: &Value<'_>, right: &Value<'_>, data_type: Type, wrong: impl Fn() -> Stop) -> Outcome {
+    let (a, b) = (some(left.to_integer())?, some(right.to_integer())?);
     let made = match op {
         Binary::Add => a.checked_add(b),
         Binary::Subtract => a.checked_sub(b),
@@ -242,7 +242,7 @@ fn whole(made: i128, data_type: Type, wrong: impl Fn() -> Stop) -> Outcome {
     }
 }
 
-fn divide_whole(left: &Value<'_>, right: &Value<'_>, data_type: Type, wrong: impl Fn() -> Stop) -> Outcome {
+fn divide_integer(left: &Value<'_>, right: &Value<'_>, data_type: Type, wrong: impl Fn() -> Stop) -> Outcome {
     // Doubles are converted to decimals, and become 0 on underflow.
     let exact = |value: &Value<'_>| match some(value.to_number())? {
         Number::Exact(decimal) => Ok(decimal),
@@ -252,7 +252,7 @@ fn divide_whole(left: &Value<'_>, right: &Value<'_>, data_type: Type, wrong: imp
     if b.is_zero() {
         return Err(nothing());
     }
-    let made = some(a.div_whole(b))?.to_i128().ok_or_else(&wrong)?;
+    let made = some(a.div_integer(b))?.to_i128().ok_or_else(&wrong)?;
     whole(made, data_type, wrong)
 }
 

@@ -34,10 +34,10 @@ pub(super) fn in_place(query: &mut Query) -> Result<(), Error> {
         let assigned = assigned_in(column);
         let mut behind = Vec::new();
         for name in &assigned {
-            behind.push((name.clone(), value_behind(column, name)?.ok_or_else(|| refused(name))?));
+            behind.push((name.clone(), value_after(column, name)?.ok_or_else(|| refused(name))?));
         }
         for part in behind.iter_mut().map(|(_, value)| value).chain([&mut *column]) {
-            take_out(part);
+            strip_assignments(part);
             let here = names(part, variable);
             let has_query = visit_relations(part, |_| ControlFlow::Break(())).is_break();
             // Inside a subquery, an inlined name could resolve to a different column.
@@ -45,7 +45,7 @@ pub(super) fn in_place(query: &mut Query) -> Result<(), Error> {
             if let Some(name) = here.iter().find(is_elsewhere) {
                 return Err(refused(name));
             }
-            put_in(part, &known, &mut left)?;
+            substitute(part, &known, &mut left)?;
             read.extend(here);
         }
         known.extend(behind);
@@ -100,20 +100,20 @@ fn assigned_in(tree: &impl Visit) -> BTreeSet<String> {
 }
 
 /// Returns the value of variable `name` after evaluating `expr`, or `None` if `expr` does not assign it.
-fn value_behind(expr: &Expr, name: &str) -> Result<Option<Expr>, Error> {
+fn value_after(expr: &Expr, name: &str) -> Result<Option<Expr>, Error> {
     if !assigned_in(expr).contains(name) {
         return Ok(None);
     }
     if let Some((assigned, value)) = assignment(expr) {
         return match assigned == name {
             true => Ok(Some(value.clone())),
-            false => value_behind(value, name),
+            false => value_after(value, name),
         };
     }
     // Every branch must assign the variable, or its value would depend on the previous row.
-    let always = |part: &Expr| value_behind(part, name)?.ok_or_else(|| refused(name));
+    let always = |part: &Expr| value_after(part, name)?.ok_or_else(|| refused(name));
     match expr {
-        Expr::Nested(part) | Expr::Cast { expr: part, .. } => value_behind(part, name),
+        Expr::Nested(part) | Expr::Cast { expr: part, .. } => value_after(part, name),
         Expr::Case { conditions, else_result: Some(other), .. } => {
             let mut made = expr.clone();
             let Expr::Case { conditions: made_conditions, else_result, .. } = &mut made else { return Ok(None) };
@@ -137,7 +137,7 @@ fn value_behind(expr: &Expr, name: &str) -> Result<Option<Expr>, Error> {
 }
 
 /// Replaces each assignment with its right-hand side.
-fn take_out(expr: &mut Expr) {
+fn strip_assignments(expr: &mut Expr) {
     let _ = visit_expressions_mut(expr, |part| {
         if assignment(part).is_some()
             && let Expr::BinaryOp { right, .. } = part
@@ -149,7 +149,7 @@ fn take_out(expr: &mut Expr) {
 }
 
 /// Substitutes the `known` expressions for variables, within the remaining node budget `left`.
-fn put_in(expr: &mut Expr, known: &BTreeMap<String, Expr>, left: &mut usize) -> Result<(), Error> {
+fn substitute(expr: &mut Expr, known: &BTreeMap<String, Expr>, left: &mut usize) -> Result<(), Error> {
     let put = visit_expressions_mut(expr, |part| {
         let Some(value) = variable(part).and_then(|name| known.get(&name)) else { return ControlFlow::Continue(()) };
         let (mut parts, mut is_volatile) = (0, false);

@@ -9,7 +9,7 @@ use sqlparser::parser::Parser;
 use super::expr::{call, null, number, object_name, operate, operator, text, unnamed};
 use super::operator::{Binary, Operator};
 use super::{intervals, list_aggregates};
-use crate::syntax::dialect::{Dialected, INTERVAL};
+use crate::syntax::dialect::{INTERVAL, UnumDialect};
 use crate::syntax::names::current_schema;
 use crate::variables::Context;
 use crate::{Error, variables};
@@ -109,7 +109,7 @@ pub(crate) fn as_query(function: &Function) -> Option<Expr> {
     if !function.name.to_string().eq_ignore_ascii_case("current_role") || !plain_args(function)?.is_empty() {
         return None;
     }
-    match Parser::parse_sql(&Dialected, CURRENT_ROLE).ok()?.pop()? {
+    match Parser::parse_sql(&UnumDialect, CURRENT_ROLE).ok()?.pop()? {
         Statement::Query(query) => Some(Expr::Subquery(query)),
         _ => None,
     }

@@ -166,12 +166,12 @@ pub(crate) fn literal(value: &Value<'_>, data_type: Type) -> Result<ScalarValue>
 #[derive(Debug)]
 pub(crate) struct Builder {
     data_type: Type,
-    kind: Making,
+    kind: ColumnBuffer,
     bytes: usize,
 }
 
 #[derive(Debug)]
-enum Making {
+enum ColumnBuffer {
     Null(usize),
     Bool(BooleanBuilder),
     Int(Int64Builder),
@@ -195,27 +195,27 @@ impl Builder {
     /// Creates a builder with capacity for `rows` values.
     pub(crate) fn new(data_type: Type, rows: usize) -> Self {
         let kind = match data_type {
-            Type::Null => Making::Null(0),
-            Type::Bool => Making::Bool(BooleanBuilder::with_capacity(rows)),
-            Type::Int => Making::Int(Int64Builder::with_capacity(rows)),
-            Type::UInt => Making::UInt(UInt64Builder::with_capacity(rows)),
+            Type::Null => ColumnBuffer::Null(0),
+            Type::Bool => ColumnBuffer::Bool(BooleanBuilder::with_capacity(rows)),
+            Type::Int => ColumnBuffer::Int(Int64Builder::with_capacity(rows)),
+            Type::UInt => ColumnBuffer::UInt(UInt64Builder::with_capacity(rows)),
             Type::Decimal(..) => match data_type.arrow() {
                 arrow @ DataType::Decimal128(..) => {
-                    Making::Decimal128(Decimal128Builder::with_capacity(rows).with_data_type(arrow))
+                    ColumnBuffer::Decimal128(Decimal128Builder::with_capacity(rows).with_data_type(arrow))
                 }
-                arrow => Making::Decimal256(Decimal256Builder::with_capacity(rows).with_data_type(arrow)),
+                arrow => ColumnBuffer::Decimal256(Decimal256Builder::with_capacity(rows).with_data_type(arrow)),
             },
-            Type::Double => Making::Double(Float64Builder::with_capacity(rows)),
-            Type::Text => Making::Text(StringBuilder::with_capacity(rows, 0)),
-            Type::Json => Making::Json(LargeStringBuilder::with_capacity(rows, 0)),
-            Type::Bytes => Making::Bytes(BinaryBuilder::with_capacity(rows, 0)),
-            Type::Date => Making::Date(Date32Builder::with_capacity(rows)),
-            Type::DateTime(0) => Making::Stamp0(TimestampSecondBuilder::with_capacity(rows)),
-            Type::DateTime(1..=3) => Making::Stamp3(TimestampMillisecondBuilder::with_capacity(rows)),
-            Type::DateTime(_) => Making::Stamp6(TimestampMicrosecondBuilder::with_capacity(rows)),
-            Type::Time(0) => Making::Time0(DurationSecondBuilder::with_capacity(rows)),
-            Type::Time(1..=3) => Making::Time3(DurationMillisecondBuilder::with_capacity(rows)),
-            Type::Time(_) => Making::Time6(DurationMicrosecondBuilder::with_capacity(rows)),
+            Type::Double => ColumnBuffer::Double(Float64Builder::with_capacity(rows)),
+            Type::Text => ColumnBuffer::Text(StringBuilder::with_capacity(rows, 0)),
+            Type::Json => ColumnBuffer::Json(LargeStringBuilder::with_capacity(rows, 0)),
+            Type::Bytes => ColumnBuffer::Bytes(BinaryBuilder::with_capacity(rows, 0)),
+            Type::Date => ColumnBuffer::Date(Date32Builder::with_capacity(rows)),
+            Type::DateTime(0) => ColumnBuffer::Stamp0(TimestampSecondBuilder::with_capacity(rows)),
+            Type::DateTime(1..=3) => ColumnBuffer::Stamp3(TimestampMillisecondBuilder::with_capacity(rows)),
+            Type::DateTime(_) => ColumnBuffer::Stamp6(TimestampMicrosecondBuilder::with_capacity(rows)),
+            Type::Time(0) => ColumnBuffer::Time0(DurationSecondBuilder::with_capacity(rows)),
+            Type::Time(1..=3) => ColumnBuffer::Time3(DurationMillisecondBuilder::with_capacity(rows)),
+            Type::Time(_) => ColumnBuffer::Time6(DurationMicrosecondBuilder::with_capacity(rows)),
         };
         Self { data_type, kind, bytes: 0 }
     }
@@ -234,40 +234,40 @@ impl Builder {
             exec_datafusion_err!("{} value is out of range in '{of}' ({shown})", name.name())
         };
         match &mut self.kind {
-            Making::Null(rows) => *rows += 1,
-            Making::Bool(column) => column.append_option(value.to_bool()),
-            Making::Int(column) => column.append_option(match value {
+            ColumnBuffer::Null(rows) => *rows += 1,
+            ColumnBuffer::Bool(column) => column.append_option(value.to_bool()),
+            ColumnBuffer::Int(column) => column.append_option(match value {
                 Value::Int(value) => Some(*value),
-                other => match other.to_whole() {
+                other => match other.to_integer() {
                     None => None,
                     Some(whole) => Some(i64::try_from(whole).map_err(|_| range(whole.to_string(), Type::Int))?),
                 },
             }),
-            Making::UInt(column) => column.append_option(match value.to_whole() {
+            ColumnBuffer::UInt(column) => column.append_option(match value.to_integer() {
                 None => None,
                 Some(whole) => Some(u64::try_from(whole).map_err(|_| range(whole.to_string(), Type::UInt))?),
             }),
-            Making::Decimal128(column) => match decimal_of(value, self.data_type) {
+            ColumnBuffer::Decimal128(column) => match decimal_of(value, self.data_type) {
                 None if value.is_null() => column.append_null(),
                 Some(unscaled) if unscaled.to_i128().is_some() => column.append_option(unscaled.to_i128()),
                 _ => return Err(range(value.to_text().unwrap_or_default().into_owned(), self.data_type)),
             },
-            Making::Decimal256(column) => match decimal_of(value, self.data_type) {
+            ColumnBuffer::Decimal256(column) => match decimal_of(value, self.data_type) {
                 None if value.is_null() => column.append_null(),
                 Some(unscaled) => column.append_value(unscaled),
                 None => return Err(range(value.to_text().unwrap_or_default().into_owned(), self.data_type)),
             },
             // Normalize negative zero, or grouping and joins would treat 0 and -0 as different keys.
-            Making::Double(column) => column.append_option(value.to_f64().map(|double| double + 0.0)),
-            Making::Text(_) | Making::Json(_) => return self.push_text(value, of),
-            Making::Bytes(_) => return self.push_bytes(value, of),
-            Making::Date(column) => column.append_option(value.to_date().map(Date32Type::from_naive_date)),
-            Making::Stamp0(column) => column.append_option(stamp(value, 1_000_000)),
-            Making::Stamp3(column) => column.append_option(stamp(value, 1_000)),
-            Making::Stamp6(column) => column.append_option(stamp(value, 1)),
-            Making::Time0(column) => column.append_option(span(value, 1_000_000)),
-            Making::Time3(column) => column.append_option(span(value, 1_000)),
-            Making::Time6(column) => column.append_option(span(value, 1)),
+            ColumnBuffer::Double(column) => column.append_option(value.to_f64().map(|double| double + 0.0)),
+            ColumnBuffer::Text(_) | ColumnBuffer::Json(_) => return self.push_text(value, of),
+            ColumnBuffer::Bytes(_) => return self.push_bytes(value, of),
+            ColumnBuffer::Date(column) => column.append_option(value.to_date().map(Date32Type::from_naive_date)),
+            ColumnBuffer::Stamp0(column) => column.append_option(stamp(value, 1_000_000)),
+            ColumnBuffer::Stamp3(column) => column.append_option(stamp(value, 1_000)),
+            ColumnBuffer::Stamp6(column) => column.append_option(stamp(value, 1)),
+            ColumnBuffer::Time0(column) => column.append_option(span(value, 1_000_000)),
+            ColumnBuffer::Time3(column) => column.append_option(span(value, 1_000)),
+            ColumnBuffer::Time6(column) => column.append_option(span(value, 1)),
         }
         Ok(())
     }
@@ -276,8 +276,8 @@ impl Builder {
         let text = value.to_text();
         self.count(text.as_ref().map_or(0, |text| text.len()), of)?;
         match &mut self.kind {
-            Making::Text(column) => column.append_option(text),
-            Making::Json(column) => column.append_option(text),
+            ColumnBuffer::Text(column) => column.append_option(text),
+            ColumnBuffer::Json(column) => column.append_option(text),
             _ => {}
         }
         Ok(())
@@ -286,7 +286,7 @@ impl Builder {
     fn push_bytes(&mut self, value: &Value<'_>, of: &str) -> Result<()> {
         let bytes = value.to_bytes();
         self.count(bytes.as_ref().map_or(0, |bytes| bytes.len()), of)?;
-        if let Making::Bytes(column) = &mut self.kind {
+        if let ColumnBuffer::Bytes(column) = &mut self.kind {
             column.append_option(bytes);
         }
         Ok(())
@@ -294,23 +294,23 @@ impl Builder {
 
     pub(crate) fn finish(self) -> Result<ArrayRef> {
         Ok(match self.kind {
-            Making::Null(rows) => Arc::new(NullArray::new(rows)),
-            Making::Bool(mut column) => Arc::new(column.finish()),
-            Making::Int(mut column) => Arc::new(column.finish()),
-            Making::UInt(mut column) => Arc::new(column.finish()),
-            Making::Decimal128(mut column) => Arc::new(column.finish()),
-            Making::Decimal256(mut column) => Arc::new(column.finish()),
-            Making::Double(mut column) => Arc::new(column.finish()),
-            Making::Text(mut column) => Arc::new(column.finish()),
-            Making::Json(mut column) => Arc::new(column.finish()),
-            Making::Bytes(mut column) => Arc::new(column.finish()),
-            Making::Date(mut column) => Arc::new(column.finish()),
-            Making::Stamp0(mut column) => Arc::new(column.finish()),
-            Making::Stamp3(mut column) => Arc::new(column.finish()),
-            Making::Stamp6(mut column) => Arc::new(column.finish()),
-            Making::Time0(mut column) => Arc::new(column.finish()),
-            Making::Time3(mut column) => Arc::new(column.finish()),
-            Making::Time6(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Null(rows) => Arc::new(NullArray::new(rows)),
+            ColumnBuffer::Bool(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Int(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::UInt(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Decimal128(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Decimal256(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Double(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Text(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Json(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Bytes(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Date(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Stamp0(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Stamp3(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Stamp6(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Time0(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Time3(mut column) => Arc::new(column.finish()),
+            ColumnBuffer::Time6(mut column) => Arc::new(column.finish()),
         })
     }
 }

@@ -48,7 +48,7 @@ pub(super) static NEGATE: Definition = Definition::new(
         };
         match call.returns {
             Type::Int => {
-                let whole = some(call.any(0).to_whole())?;
+                let whole = some(call.any(0).to_integer())?;
                 i64::try_from(-whole).map(Value::Int).map_err(|_| range(&whole))
             }
             Type::Decimal(..) => call.decimal(0).map(|decimal| Value::Decimal(decimal.negated())),
@@ -75,7 +75,7 @@ pub(super) static SIGNED: Definition = Definition::new(
         Ok(Value::Int(match call.value(0)? {
             Value::Int(value) => *value,
             Value::UInt(value) => value.cast_signed(),
-            text if text.is_textual() => match some(text.to_whole())? {
+            text if text.is_textual() => match some(text.to_integer())? {
                 whole if whole > i128::from(i64::MAX) => u64::try_from(whole).unwrap_or(u64::MAX).cast_signed(),
                 whole => i64::try_from(whole).unwrap_or(i64::MIN),
             },

@@ -160,7 +160,7 @@ impl Operator {
             },
             Self::Negate => match type_at(0).number() {
                 // A negated literal below the BIGINT range becomes DECIMAL. Column values must fit in BIGINT.
-                Type::UInt if args[0].constant.as_ref().and_then(Value::to_whole) > Some(1 << 63) => {
+                Type::UInt if args[0].constant.as_ref().and_then(Value::to_integer) > Some(1 << 63) => {
                     Type::Decimal(20, 0)
                 }
                 Type::UInt | Type::Null => Type::Int,
@@ -305,7 +305,7 @@ impl Binary {
     }
 
     /// The equivalent comparison with the operands swapped.
-    pub(crate) fn turned(self) -> Self {
+    pub(crate) fn swapped(self) -> Self {
         match self {
             Self::Less => Self::Greater,
             Self::LessOrEqual => Self::GreaterOrEqual,

@@ -24,7 +24,7 @@ pub(crate) fn aggregates() -> impl Iterator<Item = Arc<AggregateUDF>> {
 }
 
 /// Removes the disallowed aggregates from DataFusion's list, and applies resource limits to the rest.
-pub(crate) fn aggregates_there(functions: &mut Vec<Arc<AggregateUDF>>) {
+pub(crate) fn builtin_aggregates(functions: &mut Vec<Arc<AggregateUDF>>) {
     functions.retain(|function| !is_refused(function.name()));
     functions.iter_mut().for_each(|function| *function = bounded_aggregates::watched(Arc::clone(function)));
 }

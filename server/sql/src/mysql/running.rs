@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 /// Rows evaluated between cancellation checks. A single row can take a millisecond.
-const ROWS_UNWATCHED: usize = 4;
+const ROWS_PER_CANCEL_CHECK: usize = 4;
 
 /// Spawns a task on the query threads. Dropping the returned handle aborts the task.
 pub type Start = Arc<dyn Fn(BoxFuture<'static, ()>) -> Box<dyn Any + Send> + Send + Sync>;
@@ -64,7 +64,7 @@ pub async fn scope<T>(running: Running, statement: impl Future<Output = T>) -> T
     static FOLLOWED: OnceLock<()> = OnceLock::new();
     FOLLOWED.get_or_init(|| {
         // This fails only if the embedding program installed its own tracer. Spawned tasks then report no warnings.
-        if let Err(other) = set_join_set_tracer(&Follows) {
+        if let Err(other) = set_join_set_tracer(&ContextPropagator) {
             tracing::warn!("failed to install the query task tracer: {other}");
         }
     });
@@ -88,7 +88,7 @@ pub fn is_over() -> bool {
 
 /// Maximum bytes that a statement may produce without reserving memory. This bounds window aggregates, which can
 /// produce a large value for every row.
-const MADE_BYTES_MAX: usize = 256 * 1024 * 1024;
+const UNRESERVED_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// Smaller values are not counted: their total is proportional to the row count, which is tracked elsewhere.
 const SMALL_BYTES: usize = 256;
@@ -96,16 +96,16 @@ const SMALL_BYTES: usize = 256;
 /// Accounts for `times` copies of a value of `bytes` bytes.
 ///
 /// # Errors
-/// If the statement's total exceeds `MADE_BYTES_MAX`.
+/// If the statement's total exceeds `UNRESERVED_BYTES_MAX`.
 pub fn makes(bytes: usize, times: usize) -> Result<()> {
     if bytes < SMALL_BYTES {
         return Ok(());
     }
-    let bytes = bytes.saturating_mul(times).min(2 * MADE_BYTES_MAX);
+    let bytes = bytes.saturating_mul(times).min(2 * UNRESERVED_BYTES_MAX);
     let made = with(|running| running.made.fetch_add(bytes, Ordering::Relaxed) + bytes).unwrap_or(0);
-    match made > MADE_BYTES_MAX {
+    match made > UNRESERVED_BYTES_MAX {
         true => Err(resources_datafusion_err!(
-            "window functions produce more than {MADE_BYTES_MAX} bytes; use smaller frames or GROUP BY"
+            "window functions produce more than {UNRESERVED_BYTES_MAX} bytes; use smaller frames or GROUP BY"
         )),
         false => Ok(()),
     }
@@ -124,13 +124,13 @@ impl Watch {
         Self { ended: with(|running| running.ended.clone()), rows: 0 }
     }
 
-    /// Counts a row, and checks for cancellation every `ROWS_UNWATCHED` rows.
+    /// Counts a row, and checks for cancellation every `ROWS_PER_CANCEL_CHECK` rows.
     ///
     /// # Errors
     /// If the check finds the statement cancelled.
     pub fn row(&mut self) -> Result<()> {
         self.rows += 1;
-        if self.rows.is_multiple_of(ROWS_UNWATCHED) { self.look() } else { Ok(()) }
+        if self.rows.is_multiple_of(ROWS_PER_CANCEL_CHECK) { self.look() } else { Ok(()) }
     }
 
     /// Checks for cancellation immediately.
@@ -146,12 +146,12 @@ impl Watch {
 }
 
 /// Propagates the statement's context to the tasks that DataFusion spawns.
-struct Follows;
+struct ContextPropagator;
 
-type Made = Box<dyn Any + Send>;
+type TaskOutput = Box<dyn Any + Send>;
 
-impl JoinSetTracer for Follows {
-    fn trace_future(&self, task: BoxFuture<'static, Made>) -> BoxFuture<'static, Made> {
+impl JoinSetTracer for ContextPropagator {
+    fn trace_future(&self, task: BoxFuture<'static, TaskOutput>) -> BoxFuture<'static, TaskOutput> {
         let Some(running) = with(Running::clone) else { return task };
         let start = running.start.clone();
         let task = RUNNING.scope(running, task);
@@ -170,7 +170,7 @@ impl JoinSetTracer for Follows {
         })
     }
 
-    fn trace_block(&self, task: Box<dyn FnOnce() -> Made + Send>) -> Box<dyn FnOnce() -> Made + Send> {
+    fn trace_block(&self, task: Box<dyn FnOnce() -> TaskOutput + Send>) -> Box<dyn FnOnce() -> TaskOutput + Send> {
         match with(Running::clone) {
             Some(running) => Box::new(move || RUNNING.sync_scope(running, task)),
             None => task,

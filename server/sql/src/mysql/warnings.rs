@@ -35,7 +35,7 @@ pub fn code(warning: &str) -> i64 {
     }
 }
 
-fn tell(warning: impl FnOnce() -> String) {
+fn add_warning(warning: impl FnOnce() -> String) {
     let add = |running: &Running| {
         let mut told = running.told.lock();
         if told.len() < SESSION_WARNINGS_MAX {
@@ -48,7 +48,7 @@ fn tell(warning: impl FnOnce() -> String) {
 
 /// Adds a warning with a text of its own.
 pub(crate) fn add(warning: String) {
-    tell(|| warning);
+    add_warning(|| warning);
 }
 
 fn shown(text: &str) -> String {
@@ -57,15 +57,15 @@ fn shown(text: &str) -> String {
 
 /// Warns that converting `text` to the numeric type `of` ignored part of it.
 pub fn truncated(of: &str, text: &str) {
-    tell(|| format!("{TRUNCATED}{of} value: '{}'", shown(text)));
+    add_warning(|| format!("{TRUNCATED}{of} value: '{}'", shown(text)));
 }
 
 /// Warns that `text` is not a valid value of the temporal type `of`.
 pub fn no_time(of: &str, text: &str) {
-    tell(|| format!("{INCORRECT}{of} value: '{}'", shown(text)));
+    add_warning(|| format!("{INCORRECT}{of} value: '{}'", shown(text)));
 }
 
 /// Warns about a division by zero.
 pub fn division_by_zero() {
-    tell(|| DIVISION_BY_ZERO.to_owned());
+    add_warning(|| DIVISION_BY_ZERO.to_owned());
 }

@@ -8,7 +8,7 @@ use lru::LruCache;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::plan::Plan;
-use crate::statement::KeptUnder;
+use crate::statement::PlanKey;
 use crate::syntax::{Digest, Fingerprint};
 
 /// Capacity of the LRU cache, in fingerprints.
@@ -69,8 +69,8 @@ impl PlanCache {
     }
 
     /// Caches a statement's plan.
-    pub(crate) fn put(&self, kept_under: &KeptUnder, plan: Arc<Plan>) {
-        let KeptUnder { fingerprint, digest } = kept_under;
+    pub(crate) fn put(&self, kept_under: &PlanKey, plan: Arc<Plan>) {
+        let PlanKey { fingerprint, digest } = kept_under;
         let mut open = vec![false; fingerprint.literals.len()];
         plan.parameters.iter().for_each(|parameter| open[parameter.literal] = true);
         let fixed: Vec<String> = fingerprint.fixed(&open).into_iter().map(str::to_owned).collect();

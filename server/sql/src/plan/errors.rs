@@ -11,10 +11,10 @@ use datafusion::execution::SessionState;
 use sqlparser::ast::{Expr, Ident, Query, SelectItem, Statement as Ast, Visit, Visitor};
 use sqlparser::tokenizer::Location;
 
-use crate::error_messages::{RENAMED, UNDISTINCT, ungrouped};
+use crate::error_messages::{RENAMED, SORT_KEY_NOT_SELECTED, ungrouped};
 use crate::mysql::calls;
 use crate::syntax::dialect::INTERVAL;
-use crate::{Error, Mistake, Named, hints, suggest};
+use crate::{Error, ErrorKind, Named, hints, suggest};
 
 /// Converts a DataFusion planning error into a user-facing error.
 pub(crate) fn explain(error: DataFusionError, statement: &Ast, session: &SessionState) -> Error {
@@ -26,7 +26,7 @@ pub(crate) fn explain(error: DataFusionError, statement: &Ast, session: &Session
             SchemaError::AmbiguousReference { field } => {
                 let (name, place) = (&field.name, place_of(statement, &field.name));
                 let what = format!("column {name}{place} is ambiguous; qualify it as table.{name}");
-                return Error::Wrong(Mistake::Ambiguous, what);
+                return Error::Wrong(ErrorKind::Ambiguous, what);
             }
             _ => {}
         }
@@ -39,10 +39,10 @@ pub(crate) fn explain(error: DataFusionError, statement: &Ast, session: &Session
         return wrong_arguments(signature, &message, statement);
     }
     if let Some(column) = between(&message, "column \"", "\" must appear in the GROUP BY clause") {
-        return Error::Wrong(Mistake::Ungrouped, ungrouped(column));
+        return Error::Wrong(ErrorKind::Ungrouped, ungrouped(column));
     }
     if message.contains("For SELECT DISTINCT, ORDER BY expressions") {
-        return Error::Wrong(Mistake::Undistinct, UNDISTINCT.to_owned());
+        return Error::Wrong(ErrorKind::Undistinct, SORT_KEY_NOT_SELECTED.to_owned());
     }
     error.into()
 }

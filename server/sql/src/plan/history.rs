@@ -33,7 +33,7 @@ use crate::syntax::cursor::Cursor;
 use crate::syntax::names::HISTORY;
 use crate::tables::past::{Call, TableAsOf};
 use crate::tables::provider::ViewCatalog;
-use crate::tables::view::View;
+use crate::tables::view::ReadContext;
 use crate::{Error, analysis};
 
 /// The history function that a table factor calls.
@@ -180,13 +180,13 @@ pub(crate) fn named_tables(
 
 /// A statement with generated table names, and the view and session that have these tables.
 pub(super) struct Resolved {
-    view: Arc<View>,
+    view: Arc<ReadContext>,
     session: SessionState,
     select: Select,
 }
 
 impl Resolved {
-    pub(super) fn parts(&self) -> (&Arc<View>, &SessionState, &Select) {
+    pub(super) fn parts(&self) -> (&Arc<ReadContext>, &SessionState, &Select) {
         (&self.view, &self.session, &self.select)
     }
 }
@@ -195,7 +195,7 @@ impl Expansion {
     /// The statement to plan instead, if this one has an `AS OF` clause or calls a history function.
     pub(super) fn resolve_history<'a>(
         &'a mut self,
-        view: &'a Arc<View>,
+        view: &'a Arc<ReadContext>,
         session: &'a SessionState,
         select: &'a Select,
     ) -> BoxFuture<'a, Result<Option<Box<Resolved>>, Error>> {
@@ -219,7 +219,7 @@ impl Expansion {
 }
 
 /// Resolves the calls, and loads one state for each sample that an `AS OF` clause selects.
-async fn load(view: &Arc<View>, session: &SessionState, replaced: Vec<Replaced>) -> Result<Past, Error> {
+async fn load(view: &Arc<ReadContext>, session: &SessionState, replaced: Vec<Replaced>) -> Result<Past, Error> {
     let arguments = Select::uncached(select_arguments(&replaced)?, ColumnNames::default());
     let mut values = evaluate(view, session, &arguments).await?.into_iter();
     let (mut past, mut by_sample) = (Past::default(), BTreeMap::new());
@@ -256,7 +256,11 @@ async fn load(view: &Arc<View>, session: &SessionState, replaced: Vec<Replaced>)
 }
 
 /// The only row of a SELECT.
-async fn evaluate(view: &Arc<View>, session: &SessionState, select: &Select) -> Result<Vec<Value<'static>>, Error> {
+async fn evaluate(
+    view: &Arc<ReadContext>,
+    session: &SessionState,
+    select: &Select,
+) -> Result<Vec<Value<'static>>, Error> {
     let (planned, _) = Planner::plan_with(Expansion::of_arguments(), view, session, select).await?;
     let runnable = plan::bound_once(Arc::clone(&planned.physical), view)?;
     let batches = datafusion::physical_plan::collect(runnable, session.task_ctx()).await?;

@@ -14,7 +14,7 @@ use crate::syntax::Fingerprint;
 use crate::tables::lookup::Lookup;
 use crate::tables::parameter::Parameter;
 use crate::tables::scan::TableScan;
-use crate::tables::view::{Coverage, View};
+use crate::tables::view::{Coverage, ReadContext};
 use crate::tables::{parameter, past};
 
 /// A plan shared by all statements with the same fingerprint and the same non-parameterized literals.
@@ -29,7 +29,7 @@ pub(crate) struct Plan {
     /// The schema and name of each table that the plan reads.
     pub tables: Vec<(String, String)>,
     /// The tables that it reads with `AS OF`, each with the view of its sample.
-    pub past_tables: Vec<(Arc<View>, String, String)>,
+    pub past_tables: Vec<(Arc<ReadContext>, String, String)>,
     /// Determines which node counts and warnings accompany the result.
     pub kind: ResultKind,
     /// Whether it gives other queries their turn within moments ([`crate::optimizer::cooperative_joins`]).
@@ -70,14 +70,14 @@ pub(crate) fn batch_rows(plan: &LogicalPlan) -> Result<usize> {
 
 impl Plan {
     /// Whether the schemas of the plan's tables are unchanged in `view`.
-    pub(crate) fn serves(&self, view: &View) -> bool {
+    pub(crate) fn serves(&self, view: &ReadContext) -> bool {
         let same =
             |((schema, table), hash): (&(String, String), &Option<u64>)| view.schema_hash(schema, table) == Some(*hash);
         self.tables.iter().zip(&self.schemas).all(same)
     }
 
     /// The node counts and warnings that accompany a result read from `view`.
-    pub(crate) fn coverage(&self, view: &View) -> Coverage {
+    pub(crate) fn coverage(&self, view: &ReadContext) -> Coverage {
         match self.kind {
             ResultKind::NodeRows => {
                 let read: Vec<_> =
@@ -104,7 +104,7 @@ impl Plan {
     }
 
     /// Binds a copy of the plan to `view` and `values` for one execution, without state from earlier executions.
-    pub(crate) fn bound(&self, view: &Arc<View>, values: &[ScalarValue]) -> Result<Arc<dyn ExecutionPlan>> {
+    pub(crate) fn bound(&self, view: &Arc<ReadContext>, values: &[ScalarValue]) -> Result<Arc<dyn ExecutionPlan>> {
         let fill = |predicate: &_| parameter::fill(predicate, values);
         let bound = Arc::clone(&self.physical).transform_up(|node| match node.downcast_ref::<TableScan>() {
             Some(scan) => Ok(Transformed::yes(scan.bound(view, fill)?)),
@@ -115,7 +115,7 @@ impl Plan {
 }
 
 /// Binds a single-use plan to `view`.
-pub(crate) fn bound_once(plan: Arc<dyn ExecutionPlan>, view: &Arc<View>) -> Result<Arc<dyn ExecutionPlan>> {
+pub(crate) fn bound_once(plan: Arc<dyn ExecutionPlan>, view: &Arc<ReadContext>) -> Result<Arc<dyn ExecutionPlan>> {
     let bound = plan.transform_up(|node| match node.downcast_ref::<TableScan>() {
         Some(scan) => Ok(Transformed::yes(scan.bound(view, |predicate| Ok(Arc::clone(predicate)))?)),
         None => Ok(Transformed::no(node)),

@@ -41,14 +41,14 @@ use crate::optimizer::workarounds::{
     filter_projection, global_aggregate_filter, group_keys, in_list_nulls, is_enabled, sort_expressions,
     window_monotonicity,
 };
-use crate::statement::{ColumnNames, KeptUnder, Select};
+use crate::statement::{ColumnNames, PlanKey, Select};
 use crate::syntax::Fingerprint;
 use crate::syntax::names::{ALL_SCHEMAS, CATALOG, DEFAULT_SCHEMA, HISTORY, current_schema};
 use crate::tables::lookup::Lookup;
 use crate::tables::parameter::Parameter;
 use crate::tables::provider::ViewCatalog;
 use crate::tables::scan::ViewTable;
-use crate::tables::view::{SHOWN_AS, View};
+use crate::tables::view::{ReadContext, SHOWN_AS};
 use crate::{Error, hints, history, variables};
 
 /// Builds plans and their execution contexts.
@@ -103,7 +103,7 @@ impl Planner {
         registered.extend(own);
         registered.push(Arc::new(group_keys::marker()));
         let aggregates = builder.aggregate_functions().get_or_insert_default();
-        registry::aggregates_there(aggregates);
+        registry::builtin_aggregates(aggregates);
         aggregates.extend(registry::aggregates());
         let runtime = RuntimeEnvBuilder::new()
             .with_disk_manager_builder(DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled))
@@ -114,19 +114,19 @@ impl Planner {
 
     /// Plans a SELECT. Also returns the cache key, if the plan can be cached.
     pub(crate) async fn plan<'a>(
-        view: &Arc<View>,
+        view: &Arc<ReadContext>,
         session: &SessionState,
         select: &'a Select,
-    ) -> Result<(Arc<Plan>, Option<&'a KeptUnder>), Error> {
+    ) -> Result<(Arc<Plan>, Option<&'a PlanKey>), Error> {
         Self::plan_with(Expansion::default(), view, session, select).await
     }
 
     pub(super) async fn plan_with<'a>(
         mut expansion: Expansion,
-        view: &Arc<View>,
+        view: &Arc<ReadContext>,
         session: &SessionState,
         select: &'a Select,
-    ) -> Result<(Arc<Plan>, Option<&'a KeptUnder>), Error> {
+    ) -> Result<(Arc<Plan>, Option<&'a PlanKey>), Error> {
         let of = |ast: &Ast| DfStatement::Statement(Box::new(ast.clone()));
         let kept_under = select.kept_under.as_ref();
         let resolved = expansion.resolve_history(view, session, select).await?;
@@ -197,7 +197,7 @@ impl Planner {
     }
 
     /// Creates a DataFusion session for one statement, with its view, its memory pool and a fixed `now()`.
-    pub(crate) fn session(&self, view: Arc<View>, memory: &Arc<QueryMemory>) -> Result<SessionState, Error> {
+    pub(crate) fn session(&self, view: Arc<ReadContext>, memory: &Arc<QueryMemory>) -> Result<SessionState, Error> {
         let memory_pool: Arc<dyn MemoryPool> = Arc::clone(memory) as _;
         let runtime = Arc::new(RuntimeEnv { memory_pool, ..RuntimeEnv::clone(&self.runtime) });
         let (schema, now_us) = (current_schema(&view.session).to_owned(), view.reader.now_us);
@@ -222,7 +222,7 @@ pub(super) fn default_schema(session: &SessionState) -> &str {
 }
 
 /// A statement or view definition with its names resolved by MySQL's rules.
-pub(super) fn analyzed(select: &Select, view: &Arc<View>, session: &SessionState) -> Result<Ast, Error> {
+pub(super) fn analyzed(select: &Select, view: &Arc<ReadContext>, session: &SessionState) -> Result<Ast, Error> {
     let schema = default_schema(session);
     let catalog = Catalog {
         schema,
@@ -276,7 +276,7 @@ fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
 }
 
 /// A table's lowercase column names, each with whether it is a provenance column. `None` if the table does not exist.
-fn columns_of(view: &Arc<View>, schema: &str, name: &ObjectName) -> Option<Vec<(String, bool)>> {
+fn columns_of(view: &Arc<ReadContext>, schema: &str, name: &ObjectName) -> Option<Vec<(String, bool)>> {
     let names: Vec<String> =
         name.0.iter().filter_map(|part| part.as_ident()).map(|part| part.value.to_lowercase()).collect();
     let (schema, table) = match names.as_slice() {
@@ -364,7 +364,7 @@ pub(super) fn resolve<'a>(reference: &'a TableReference, schema: &'a str) -> Res
     }
 }
 
-pub(super) fn check_reads(view: &Arc<View>, schema: &str, references: &[TableReference]) -> Result<(), Error> {
+pub(super) fn check_reads(view: &Arc<ReadContext>, schema: &str, references: &[TableReference]) -> Result<(), Error> {
     for reference in references {
         let (schema, table) = resolve(reference, schema)?;
         let (view, table) = view.locate(schema, table);

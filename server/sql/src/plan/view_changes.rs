@@ -14,8 +14,8 @@ use crate::statement::NewView;
 use crate::syntax::Tokens;
 use crate::syntax::names::{DEFAULT_SCHEMA, current_schema};
 use crate::tables::stored_views::stored_type;
-use crate::tables::view::View;
-use crate::{Error, Mistake};
+use crate::tables::view::ReadContext;
+use crate::{Error, ErrorKind};
 
 /// MySQL's limit for a column name.
 const COLUMN_CHARS_MAX: usize = 64;
@@ -24,17 +24,17 @@ const COLUMN_CHARS_MAX: usize = 64;
 pub(crate) async fn create(
     planner: &Planner,
     new: &NewView,
-    view: Arc<View>,
+    view: Arc<ReadContext>,
     memory: &Arc<QueryMemory>,
 ) -> Result<CreateView, Error> {
     let name = new.name.as_str();
     if view.stored_view(DEFAULT_SCHEMA, name).is_some() {
         if !new.or_replace {
             let why = format!("view {name} already exists; use CREATE OR REPLACE VIEW");
-            return Err(Error::Wrong(Mistake::TableExists, why));
+            return Err(Error::Wrong(ErrorKind::TableExists, why));
         }
     } else if view.state.tables.contains_key(&new.name) || view.live.is_built_in(name) {
-        let mistake = if new.or_replace { Mistake::NotAView } else { Mistake::TableExists };
+        let mistake = if new.or_replace { ErrorKind::NotAView } else { ErrorKind::TableExists };
         return Err(Error::Wrong(mistake, format!("{name} is a table; choose another name for the view")));
     }
     let session = planner.session(Arc::clone(&view), memory)?;
@@ -50,7 +50,7 @@ pub(crate) async fn create(
     let (plan, _) = Planner::plan(&view, &session, &select).await?;
     if plan.tables.iter().any(|(schema, table)| schema == DEFAULT_SCHEMA && table == name) {
         let why = format!("view {name} would read itself; remove the cycle from the definition");
-        return Err(Error::Wrong(Mistake::ViewCycle, why));
+        return Err(Error::Wrong(ErrorKind::ViewCycle, why));
     }
     let schema = current_schema(&view.session);
     let reads = BTreeSet::from_iter(history::named_tables(&session, schema, &select.statement)?);
@@ -79,7 +79,7 @@ fn columns(result: &Schema, list: &[String]) -> Result<Vec<stored::ViewColumn>, 
     let (listed, selected) = (list.len(), result.fields().len());
     if listed != 0 && listed != selected {
         let why = format!("the view lists {listed} columns, but its SELECT has {selected}; make them match");
-        return Err(Error::Wrong(Mistake::ViewColumnCount, why));
+        return Err(Error::Wrong(ErrorKind::ViewColumnCount, why));
     }
     let is_valid = |name: &str| (1..=COLUMN_CHARS_MAX).contains(&name.chars().count()) && !name.ends_with(' ');
     let (mut columns, mut taken) = (Vec::with_capacity(selected), HashSet::new());
@@ -95,7 +95,7 @@ fn columns(result: &Schema, list: &[String]) -> Result<Vec<stored::ViewColumn>, 
         };
         if !taken.insert(name.to_lowercase()) {
             let why = format!("duplicate column name {name}; give each column of the view its own alias");
-            return Err(Error::Wrong(Mistake::DuplicateColumn, why));
+            return Err(Error::Wrong(ErrorKind::DuplicateColumn, why));
         }
         columns.push(stored::ViewColumn {
             name,
@@ -107,11 +107,11 @@ fn columns(result: &Schema, list: &[String]) -> Result<Vec<stored::ViewColumn>, 
 }
 
 /// Checks that the views exist. With `IF EXISTS`, returns a warning for each that does not.
-pub(crate) fn check_drop(drop: &DropViews, view: &View) -> Result<Vec<String>, Error> {
+pub(crate) fn check_drop(drop: &DropViews, view: &ReadContext) -> Result<Vec<String>, Error> {
     let missing = drop.names.iter().filter(|name| view.stored_view(DEFAULT_SCHEMA, name).is_none());
     let mut errors = missing.map(|name| match view.has_table(DEFAULT_SCHEMA, name) {
-        true => Error::Wrong(Mistake::NotAView, format!("{name} is a table, not a view; see SHOW FULL TABLES")),
-        false => Error::Wrong(Mistake::UnknownView, format!("unknown view {name}; see SHOW FULL TABLES")),
+        true => Error::Wrong(ErrorKind::NotAView, format!("{name} is a table, not a view; see SHOW FULL TABLES")),
+        false => Error::Wrong(ErrorKind::UnknownView, format!("unknown view {name}; see SHOW FULL TABLES")),
     });
     match drop.if_exists {
         true => Ok(errors.map(|error| error.to_string()).collect()),

@@ -28,9 +28,9 @@ use crate::syntax::modes::SQL_MODE;
 use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA};
 use crate::syntax::{Tokens, complexity};
 use crate::tables::provider::ViewCatalog;
-use crate::tables::view::{SHOWN_AS, View};
+use crate::tables::view::{ReadContext, SHOWN_AS};
 use crate::variables::Context;
-use crate::{Error, Mistake};
+use crate::{Error, ErrorKind};
 
 /// What one statement reads, directly and through views.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ pub(super) struct Expansion {
     /// The schema and name of each table and view that is read without `AS OF`.
     pub tables: BTreeSet<(String, String)>,
     /// The others, each with the view of its sample.
-    pub past_tables: Vec<(Arc<View>, String, String)>,
+    pub past_tables: Vec<(Arc<ReadContext>, String, String)>,
     /// The number of `AS OF` clauses and history function calls.
     pub generated_names: usize,
     /// Whether the statement computes the arguments of such clauses and calls.
@@ -55,7 +55,7 @@ pub(super) struct Expansion {
 
 /// The tables and views that a statement names, if the reader may read them all. `schema` is the default schema.
 fn references(
-    view: &Arc<View>,
+    view: &Arc<ReadContext>,
     session: &SessionState,
     schema: &str,
     statement: &Ast,
@@ -67,7 +67,7 @@ fn references(
 }
 
 /// Parses a view's definition. Also returns whether it uses the session.
-pub(super) fn parse(view: &View, tokens: &Tokens) -> Result<(Select, bool), Error> {
+pub(super) fn parse(view: &ReadContext, tokens: &Tokens) -> Result<(Select, bool), Error> {
     // Definitions are stored in the default syntax.
     let mut session = view.session.clone();
     session.variables.remove(SQL_MODE);
@@ -83,7 +83,7 @@ impl Expansion {
     }
 
     /// Records that a table is read. Returns whether that is new.
-    fn insert(&mut self, view: &Arc<View>, schema: &str, name: &str) -> bool {
+    fn insert(&mut self, view: &Arc<ReadContext>, schema: &str, name: &str) -> bool {
         if view.sample_id().is_none() {
             return self.tables.insert((schema.to_owned(), name.to_owned()));
         }
@@ -96,7 +96,7 @@ impl Expansion {
     /// Checks a statement's references, and registers its views in the session. Returns the number of tables read.
     pub(super) fn add<'a>(
         &'a mut self,
-        view: &'a Arc<View>,
+        view: &'a Arc<ReadContext>,
         session: &'a SessionState,
         statement: &'a Ast,
     ) -> BoxFuture<'a, Result<usize, Error>> {
@@ -131,7 +131,7 @@ impl Expansion {
     /// The logical plan of a view before lowering, and the number of tables that it reads.
     pub(super) async fn plan(
         &mut self,
-        view: &View,
+        view: &ReadContext,
         session: &SessionState,
         name: &str,
         definition: &stored::View,
@@ -151,7 +151,7 @@ impl Expansion {
         let resolved = self.resolve_history(view, &session, &select).await.map_err(|error| match error {
             // The definition needs no repair if a sample is missing.
             Error::Invalid(ref why) if !error.is_unavailable() => {
-                Error::Wrong(Mistake::InvalidView, format!("cannot read view {name}: {why}"))
+                Error::Wrong(ErrorKind::InvalidView, format!("cannot read view {name}: {why}"))
             }
             other => other,
         })?;
@@ -200,14 +200,14 @@ pub(super) fn with_spelling(physical: &Schema, logical: Option<&DFSchema>) -> Sc
 }
 
 /// The error for a view that cannot be planned.
-fn unreadable(view: &View, name: &str, definition: &stored::View, error: Error) -> Error {
+fn unreadable(view: &ReadContext, name: &str, definition: &stored::View, error: Error) -> Error {
     match (error, view.may_see_view(definition)) {
         // A column that the reader may not see looks like one that does not exist.
         (_, Err(denied)) => denied.into(),
-        (error @ (Error::TooLarge(_) | Error::Internal(_) | Error::Wrong(Mistake::InvalidView, _)), _) => error,
+        (error @ (Error::TooLarge(_) | Error::Internal(_) | Error::Wrong(ErrorKind::InvalidView, _)), _) => error,
         (error, _) if error.is_unavailable() => error,
         (error, _) => Error::Wrong(
-            Mistake::InvalidView,
+            ErrorKind::InvalidView,
             format!("view {name} is invalid ({error}); repair it with CREATE OR REPLACE VIEW"),
         ),
     }

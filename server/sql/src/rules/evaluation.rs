@@ -20,7 +20,7 @@ use crate::syntax::Tokens;
 use crate::syntax::names::current_schema;
 use crate::tables::information_schema::pushed::is_documented;
 use crate::tables::unum::nodes;
-use crate::tables::view::View;
+use crate::tables::view::ReadContext;
 use crate::values::BatchValues;
 use crate::variables::QUERY_MEMORY_BYTES_MAX;
 use crate::{Engine, Error, Named, QueryMemory, Read, Rows};
@@ -125,7 +125,7 @@ impl Engine {
     pub fn check_rule_change<'a>(
         &'a self,
         mut change: Change,
-        view: View,
+        view: ReadContext,
         memory: &'a Arc<QueryMemory>,
     ) -> BoxFuture<'a, Result<(Change, Vec<String>), Error>> {
         async move {
@@ -167,7 +167,7 @@ impl Engine {
     pub fn evaluate_rule<'a>(
         &'a self,
         rule: &'a Rule,
-        mut view: View,
+        mut view: ReadContext,
         findings: &'a Rules,
         memory: &'a Arc<QueryMemory>,
     ) -> BoxFuture<'a, RuleResult> {
@@ -223,7 +223,7 @@ impl Engine {
 
     fn parse_rule(
         &self,
-        view: &Arc<View>,
+        view: &Arc<ReadContext>,
         definition: &RuleDefinition,
         memory: &Arc<QueryMemory>,
     ) -> Result<(Select, Inputs), Error> {
@@ -237,7 +237,7 @@ impl Engine {
         &self,
         rule: &str,
         select: &Select,
-        view: &Arc<View>,
+        view: &Arc<ReadContext>,
         inputs: &Inputs,
         memory: &Arc<QueryMemory>,
     ) -> Result<Collected, Error> {

@@ -17,7 +17,7 @@ use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table, current_schem
 use crate::tables::inspection;
 use crate::tables::stored_views::has_as_of;
 use crate::tables::unum::nodes;
-use crate::tables::view::{Reads, View};
+use crate::tables::view::{ReadContext, Reads};
 
 /// System tables that need no privilege and are the same for every reader.
 const PUBLIC_TABLES: [&str; 4] = ["history_policy", "history_samples", "history_gaps", "history_baselines"];
@@ -45,7 +45,7 @@ pub(super) struct Missing<'a> {
 
 impl Inputs {
     /// Fails if the reader may not read one of the tables.
-    pub(crate) fn of(view: &View, session: &SessionState, select: &Select) -> Result<Self, Error> {
+    pub(crate) fn of(view: &ReadContext, session: &SessionState, select: &Select) -> Result<Self, Error> {
         let mut open = named_tables(session, current_schema(&view.session), &select.statement)?;
         let (mut inputs, mut visited) = (Self::default(), BTreeSet::new());
         if first_analysis(&select.statement)?.is_some() {

@@ -9,7 +9,7 @@ use unum_catalog::rules::Rules;
 use super::evaluation::Collected;
 use crate::plan::Plan;
 use crate::statement::Select;
-use crate::tables::view::View;
+use crate::tables::view::ReadContext;
 
 #[derive(Debug, Default)]
 pub(crate) struct LastResults {
@@ -19,7 +19,7 @@ pub(crate) struct LastResults {
 
 impl LastResults {
     /// Identifies a statement and its inputs. Returns `None` if it must run every time.
-    pub(super) fn key(&self, select: &Select, plan: &Plan, view: &View) -> Option<u64> {
+    pub(super) fn key(&self, select: &Select, plan: &Plan, view: &ReadContext) -> Option<u64> {
         if !plan.is_deterministic {
             return None;
         }

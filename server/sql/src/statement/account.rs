@@ -321,13 +321,13 @@ fn table(schema: &str, name: &str) -> Result<Object, Error> {
 
 /// `ALL | * | TYPE tikv | NODE 'tikv/tikv_1' | 'tikv/*' | 'tikv/tikv_1'`.
 fn nodes(statement: &mut Cursor<'_>) -> Result<Scope, Error> {
-    const WHAT: &str = "ALL, TYPE and a node type, or NODE and 'type/id'";
+    const EXPECTED: &str = "ALL, TYPE and a node type, or NODE and 'type/id'";
     if statement.take("ALL") || everything(statement)? {
         return Ok(Scope::All);
     }
     if statement.take("TYPE") {
         let name = match statement.peek().token {
-            Token::Word(_) => word(statement, WHAT)?,
+            Token::Word(_) => word(statement, EXPECTED)?,
             _ => statement.text("a node type")?,
         };
         return name.parse().map(Scope::Type).map_err(invalid);
@@ -335,13 +335,13 @@ fn nodes(statement: &mut Cursor<'_>) -> Result<Scope, Error> {
     let _ = statement.take("NODE");
     let text = match statement.peek().token {
         Token::Word(_) => {
-            let node_type = word(statement, WHAT)?;
+            let node_type = word(statement, EXPECTED)?;
             if !statement.take_token(&Token::Div) {
                 return statement.expected("/ and a node ID");
             }
             format!("{node_type}/{}", word(statement, "a node ID, or 'type/id' in quotes")?)
         }
-        _ => statement.text(WHAT)?,
+        _ => statement.text(EXPECTED)?,
     };
     match text.split_once('/') {
         Some((node_type, "*")) => node_type.parse::<NodeName>().map(Scope::Type).map_err(invalid),

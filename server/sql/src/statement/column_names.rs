@@ -27,10 +27,10 @@ pub struct ColumnNames {
 }
 
 /// A query's column names in order. `None` represents an unexpanded wildcard.
-type Known = Vec<Option<String>>;
+type OutputNames = Vec<Option<String>>;
 
 /// The column names of common table expressions, keyed by lowercase name.
-type Common = HashMap<String, Rc<Known>>;
+type Common = HashMap<String, Rc<OutputNames>>;
 
 impl ColumnNames {
     /// Specifies the name of every column.
@@ -54,7 +54,7 @@ impl ColumnNames {
     }
 }
 
-fn of_query(query: &Query, around: &Common, texts: &[&str]) -> Known {
+fn of_query(query: &Query, around: &Common, texts: &[&str]) -> OutputNames {
     let mut common = around.clone();
     for cte in query.with.iter().flat_map(|with| &with.cte_tables) {
         let columns = renamed(of_query(&cte.query, &common, &[]), Some(&cte.alias));
@@ -73,12 +73,12 @@ fn of_query(query: &Query, around: &Common, texts: &[&str]) -> Known {
     }
 }
 
-fn of_select(select: &Select, common: &Common, texts: &[&str]) -> Known {
+fn of_select(select: &Select, common: &Common, texts: &[&str]) -> OutputNames {
     let mut texts = texts.iter().copied().map(Some).filter(|_| texts.len() == select.projection.len());
     let is_all = |item: &SelectItem| matches!(item, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..));
     // Resolve FROM once for all items. Doing it per item would multiply the work at each nesting level.
     let tables = if select.projection.iter().any(is_all) { of_tables(select, common) } else { Vec::new() };
-    let mut known = Known::new();
+    let mut known = OutputNames::new();
     for item in &select.projection {
         let text = texts.next().flatten();
         match item {
@@ -103,7 +103,7 @@ fn of_select(select: &Select, common: &Common, texts: &[&str]) -> Known {
 }
 
 /// The lowercase name or alias, and the columns, of each table in FROM.
-fn of_tables(select: &Select, common: &Common) -> Vec<(Option<String>, Known)> {
+fn of_tables(select: &Select, common: &Common) -> Vec<(Option<String>, OutputNames)> {
     let joins = || select.from.iter().flat_map(|table| &table.joins);
     // USING and NATURAL joins merge their join columns and move them to the front.
     if joins().any(|join| {
@@ -135,7 +135,7 @@ fn of_tables(select: &Select, common: &Common) -> Vec<(Option<String>, Known)> {
 }
 
 /// Applies the column list of an alias such as `AS t (a, b)`.
-fn renamed(columns: Known, alias: Option<&TableAlias>) -> Known {
+fn renamed(columns: OutputNames, alias: Option<&TableAlias>) -> OutputNames {
     match alias {
         Some(alias) if !alias.columns.is_empty() => {
             alias.columns.iter().map(|column| Some(column.name.value.clone())).collect()
@@ -186,13 +186,13 @@ mod tests {
     use sqlparser::parser::Parser;
 
     use super::*;
-    use crate::syntax::dialect::Dialected;
+    use crate::syntax::dialect::UnumDialect;
 
     #[test]
     fn nested_wildcards_do_not_expand_exponentially() {
         let items = vec!["a.*"; 60].join(", ");
         let nested = (0..6).fold("SELECT * FROM t".to_owned(), |sql, _| format!("SELECT {items} FROM ({sql}) a"));
-        let statement = Parser::parse_sql(&Dialected, &nested).expect("legal SQL").remove(0);
+        let statement = Parser::parse_sql(&UnumDialect, &nested).expect("legal SQL").remove(0);
         assert_eq!(ColumnNames::of(&statement, &[]), ColumnNames::default());
     }
 
@@ -213,7 +213,7 @@ mod tests {
             ("SELECT * FROM t", 2, vec![None, None]),
             ("SELECT a + INTERVAL (1) DAY", 1, vec![Some("a + INTERVAL (1) DAY")]),
         ] {
-            let statement = Parser::parse_sql(&Dialected, sql).expect("legal SQL").remove(0);
+            let statement = Parser::parse_sql(&UnumDialect, sql).expect("legal SQL").remove(0);
             let typed = ColumnNames::of(&statement, &[]);
             let names: Vec<_> = (0..count).map(|position| typed.get(position, count)).collect();
             assert_eq!(names, expected, "{sql}");

@@ -312,7 +312,7 @@ mod tests {
     use sqlparser::tokenizer::Tokenizer;
 
     use super::*;
-    use crate::syntax::dialect::Dialected;
+    use crate::syntax::dialect::UnumDialect;
 
     #[test]
     fn every_example_is_shown_and_parses() {
@@ -336,7 +336,7 @@ mod tests {
             ("INSERT INTO t VALUES (1)", None),
             ("", None),
         ] {
-            let tokens = Tokenizer::new(&Dialected, sql).tokenize_with_location().expect("tokens");
+            let tokens = Tokenizer::new(&UnumDialect, sql).tokenize_with_location().expect("tokens");
             assert_eq!(find(&tokens).map(|(head, _)| head.usage), expected, "{sql}");
         }
     }

@@ -37,7 +37,7 @@ pub use self::column_names::ColumnNames;
 pub use self::configure::Configure;
 use self::heads::{Grammar, Head};
 pub use self::kill::KillSession;
-pub use self::select::{KeptUnder, ResultKind, Select};
+pub use self::select::{PlanKey, ResultKind, Select};
 pub use self::set::{NewSession, with_values};
 pub use self::text::StatementText;
 pub use self::view::{NewView, ViewChange};
@@ -117,7 +117,7 @@ pub fn parse(tokens: &Tokens, fingerprint: Option<Fingerprint>, context: &Contex
         && select.kind == ResultKind::NodeRows
         && !context.was_asked()
     {
-        select.kept_under = fingerprint.map(|fingerprint| KeptUnder { fingerprint, digest: Arc::new(tokens.digest()) });
+        select.kept_under = fingerprint.map(|fingerprint| PlanKey { fingerprint, digest: Arc::new(tokens.digest()) });
     }
     Ok(statement)
 }
@@ -394,6 +394,10 @@ pub fn would_change(sql: &str) -> bool {
     let first = words.next().unwrap_or_default();
     CHANGES.contains(&first.as_str()) || (first == "SET" && words.next().is_some_and(|word| word == "CONFIG"))
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::PlanKey as KeptUnder;
 
 #[cfg(test)]
 mod tests {

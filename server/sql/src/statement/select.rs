@@ -20,14 +20,14 @@ pub struct Select {
     /// Whether it shows the serving replica's status. Such a query is cheap, and is needed when nothing else works.
     pub(crate) is_status: bool,
     /// The plan cache key, if the statement's text alone determines the plan.
-    pub(crate) kept_under: Option<KeptUnder>,
+    pub(crate) kept_under: Option<PlanKey>,
     /// The statement to run instead if a view has this name: `SHOW CREATE` has other columns for a view.
     pub(crate) if_view: Option<(String, Box<Select>)>,
 }
 
 /// A plan cache key, with the digest of the statements that share it.
 #[derive(Debug)]
-pub struct KeptUnder {
+pub struct PlanKey {
     pub(crate) fingerprint: Fingerprint,
     pub(crate) digest: Arc<Digest>,
 }

@@ -4,7 +4,7 @@ use sqlparser::tokenizer::{Token, Tokenizer, Whitespace};
 use unum_proto::model::secrets::{is_secret, is_secret_value};
 
 use crate::syntax::Digest;
-use crate::syntax::dialect::Dialected;
+use crate::syntax::dialect::UnumDialect;
 
 /// Statement text for the process list, slow log and summaries. It starts as [`StatementText::Unclassified`], which is
 /// hidden, because secrets can be detected only after parsing.
@@ -44,7 +44,7 @@ impl StatementText {
 
 /// Detects likely secrets: a literal or comment that looks like one, or any literal together with a sensitive name.
 fn has_secret(sql: &str) -> bool {
-    let Ok(tokens) = Tokenizer::new(&Dialected, sql).tokenize() else { return true };
+    let Ok(tokens) = Tokenizer::new(&UnumDialect, sql).tokenize() else { return true };
     let (mut names, mut texts) = (false, false);
     for token in &tokens {
         match token {

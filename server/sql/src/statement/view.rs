@@ -11,7 +11,7 @@ use crate::syntax::Tokens;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::names::{DEFAULT_SCHEMA, last_part, schema_of};
 use crate::variables::Context;
-use crate::{Error, Mistake};
+use crate::{Error, ErrorKind};
 
 /// A statement that changes views.
 #[derive(Debug)]
@@ -175,7 +175,10 @@ fn significant<'a>(tokens: impl Iterator<Item = &'a Token>) -> Vec<Token> {
 }
 
 fn variable(token: &Token, owner: &str) -> Error {
-    Error::Wrong(Mistake::ViewVariable, format!("a {owner} cannot contain a variable ({token}); use its value instead"))
+    Error::Wrong(
+        ErrorKind::ViewVariable,
+        format!("a {owner} cannot contain a variable ({token}); use its value instead"),
+    )
 }
 
 /// An identifier in backticks.

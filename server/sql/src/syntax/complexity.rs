@@ -29,7 +29,7 @@ const TABLES_READ_MAX: usize = 1_000;
 pub(crate) const COLUMNS_MAX: usize = 4_096;
 
 /// The number of columns that a `*` counts as.
-const COLUMNS_OF_ALL: usize = 64;
+const WILDCARD_COLUMNS: usize = 64;
 
 /// Enforces the token and operator limits before parsing.
 pub(crate) fn check_tokens(tokens: &[TokenWithSpan]) -> Result<(), Error> {
@@ -90,19 +90,19 @@ pub(crate) fn count_reads(statement: &Ast, views: HashMap<String, usize>) -> Res
     let mut reads = Reads { counts: vec![0], known: views, ..Reads::default() };
     match statement.visit(&mut reads) {
         ControlFlow::Continue(()) => Ok(reads.counts.iter().sum()),
-        ControlFlow::Break(TooMany::Tables) => Err(Error::Invalid(format!(
+        ControlFlow::Break(ExceededLimit::Tables) => Err(Error::Invalid(format!(
             "the statement reads more than {TABLES_READ_MAX} tables, counting every reference to a common \
              table expression or view; split it into several statements"
         ))),
-        ControlFlow::Break(TooMany::Columns) => Err(Error::Invalid(format!(
-            "a SELECT has more than {COLUMNS_MAX} columns, counting each * as {COLUMNS_OF_ALL}; select fewer \
+        ControlFlow::Break(ExceededLimit::Columns) => Err(Error::Invalid(format!(
+            "a SELECT has more than {COLUMNS_MAX} columns, counting each * as {WILDCARD_COLUMNS}; select fewer \
              columns"
         ))),
     }
 }
 
 /// The limit that a statement exceeded.
-enum TooMany {
+enum ExceededLimit {
     Tables,
     Columns,
 }
@@ -110,7 +110,7 @@ enum TooMany {
 /// The column count of the widest SELECT in `body`, excluding subqueries.
 fn columns(body: &SetExpr) -> usize {
     let of = |item: &SelectItem| match item {
-        SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..) => COLUMNS_OF_ALL,
+        SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..) => WILDCARD_COLUMNS,
         _ => 1,
     };
     match body {
@@ -133,11 +133,11 @@ struct Reads {
 }
 
 impl Visitor for Reads {
-    type Break = TooMany;
+    type Break = ExceededLimit;
 
-    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<TooMany> {
+    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<ExceededLimit> {
         if columns(&query.body) > COLUMNS_MAX {
-            return ControlFlow::Break(TooMany::Columns);
+            return ControlFlow::Break(ExceededLimit::Columns);
         }
         for cte in query.with.iter().flat_map(|with| &with.cte_tables) {
             self.names.insert(std::ptr::from_ref(cte.query.as_ref()), cte.alias.name.value.to_lowercase());
@@ -146,13 +146,13 @@ impl Visitor for Reads {
         ControlFlow::Continue(())
     }
 
-    fn pre_visit_relation(&mut self, relation: &ObjectName) -> ControlFlow<TooMany> {
+    fn pre_visit_relation(&mut self, relation: &ObjectName) -> ControlFlow<ExceededLimit> {
         let name = relation.to_string().to_lowercase().replace('`', "");
         let reads = self.known.get(&name).copied().unwrap_or(1);
         self.add(reads)
     }
 
-    fn post_visit_query(&mut self, query: &Query) -> ControlFlow<TooMany> {
+    fn post_visit_query(&mut self, query: &Query) -> ControlFlow<ExceededLimit> {
         let reads = self.counts.pop().unwrap_or_default();
         match self.names.remove(&std::ptr::from_ref(query)) {
             Some(name) => {
@@ -166,11 +166,11 @@ impl Visitor for Reads {
 }
 
 impl Reads {
-    fn add(&mut self, reads: usize) -> ControlFlow<TooMany> {
+    fn add(&mut self, reads: usize) -> ControlFlow<ExceededLimit> {
         if let Some(count) = self.counts.last_mut() {
             *count = count.saturating_add(reads);
             if *count > TABLES_READ_MAX {
-                return ControlFlow::Break(TooMany::Tables);
+                return ControlFlow::Break(ExceededLimit::Tables);
             }
         }
         ControlFlow::Continue(())
@@ -183,7 +183,7 @@ mod tests {
     use sqlparser::tokenizer::Tokenizer;
 
     use super::*;
-    use crate::syntax::dialect::Dialected;
+    use crate::syntax::dialect::UnumDialect;
 
     #[test]
     fn long_chains_and_multiplied_tables_are_refused() {
@@ -199,7 +199,7 @@ mod tests {
             (format!("SELECT a{}", " MEMBER OF (b)".repeat(OPERATORS_MAX + 1)), false),
             (format!("SELECT '{}'", "+ OR ".repeat(10_000)), true),
         ] {
-            let tokens = Tokenizer::new(&Dialected, &sql).tokenize_with_location().expect("tokens");
+            let tokens = Tokenizer::new(&UnumDialect, &sql).tokenize_with_location().expect("tokens");
             assert_eq!(check_tokens(&tokens).is_ok(), fits, "{}", &sql[..sql.len().min(60)]);
         }
         let doubled = |levels: usize| {
@@ -216,9 +216,9 @@ mod tests {
             (inner, false),
             (wide(COLUMNS_MAX), true),
             (wide(COLUMNS_MAX + 1), false),
-            (format!("SELECT 1 IN (SELECT {}1)", "*, ".repeat(COLUMNS_MAX / COLUMNS_OF_ALL)), false),
+            (format!("SELECT 1 IN (SELECT {}1)", "*, ".repeat(COLUMNS_MAX / WILDCARD_COLUMNS)), false),
         ] {
-            let statement = Parser::parse_sql(&Dialected, &sql).expect("a statement").remove(0);
+            let statement = Parser::parse_sql(&UnumDialect, &sql).expect("a statement").remove(0);
             assert_eq!(check_reads(&statement).is_ok(), fits, "{sql}");
         }
     }

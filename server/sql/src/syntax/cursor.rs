@@ -5,7 +5,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 
 use super::complexity::NESTING_MAX;
-use super::dialect::Dialected;
+use super::dialect::UnumDialect;
 use super::spelling;
 use crate::Error;
 
@@ -15,12 +15,12 @@ pub(crate) struct Cursor<'a>(Parser<'a>);
 impl Cursor<'_> {
     pub(crate) fn new(tokens: Vec<TokenWithSpan>) -> Self {
         let tokens = spelling::known(tokens);
-        Self(Parser::new(&Dialected).with_recursion_limit(NESTING_MAX).with_tokens_with_locations(tokens))
+        Self(Parser::new(&UnumDialect).with_recursion_limit(NESTING_MAX).with_tokens_with_locations(tokens))
     }
 
     /// Tokenizes `sql` and starts at its first token.
     pub(crate) fn of(sql: &str) -> Result<Self, Error> {
-        let tokens = Tokenizer::new(&Dialected, sql).tokenize_with_location().map_err(ParserError::from)?;
+        let tokens = Tokenizer::new(&UnumDialect, sql).tokenize_with_location().map_err(ParserError::from)?;
         Ok(Self::new(tokens))
     }
 

@@ -12,7 +12,7 @@ use super::call::call;
 
 /// The MySQL-based dialect used for all user input.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Dialected;
+pub(crate) struct UnumDialect;
 
 const MYSQL: MySqlDialect = MySqlDialect {};
 
@@ -61,7 +61,7 @@ macro_rules! as_mysql {
     };
 }
 
-impl Dialect for Dialected {
+impl Dialect for UnumDialect {
     // Identify as MySQL to enable the parser's MySQL-specific branches.
     fn dialect(&self) -> TypeId {
         MYSQL.dialect()
@@ -336,7 +336,7 @@ mod tests {
             ("SELECT -a ^ b - ~c * d", "((-a) ^ b) - ((~c) * d)"),
             ("SELECT 1 + 2 << 3 & 4 | 5", "(((1 + 2) << 3) & 4) | 5"),
         ] {
-            let parsed = Parser::parse_sql(&Dialected, sql).expect(sql).remove(0);
+            let parsed = Parser::parse_sql(&UnumDialect, sql).expect(sql).remove(0);
             assert_eq!(grouped(&parsed), expected, "{sql}");
         }
     }

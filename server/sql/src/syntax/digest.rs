@@ -3,7 +3,7 @@
 use sqlparser::tokenizer::{Token, Tokenizer};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::dialect::Dialected;
+use super::dialect::UnumDialect;
 
 /// Normalized text is truncated to this length.
 const TEXT_BYTES_MAX: usize = 1024;
@@ -44,7 +44,7 @@ impl Digest {
 
     /// Computes the digest of `sql`. All input that cannot be tokenized shares one digest.
     pub fn of(sql: &str) -> Self {
-        match Tokenizer::new(&Dialected, sql).tokenize() {
+        match Tokenizer::new(&UnumDialect, sql).tokenize() {
             Ok(tokens) => Self::new(tokens.iter()),
             Err(_) => Self::not_understood(),
         }

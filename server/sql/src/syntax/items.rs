@@ -3,7 +3,7 @@
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
-use super::offsets::Places;
+use super::offsets::ByteOffsets;
 
 /// Keywords allowed between SELECT and the select list.
 const MODIFIERS: [&str; 11] = [
@@ -74,7 +74,7 @@ pub(super) fn typed<'a>(sql: &'a str, tokens: &[TokenWithSpan]) -> Vec<&'a str> 
         }
     }
     let Some(places) = items.into_iter().collect::<Option<Vec<_>>>() else { return Vec::new() };
-    let mut found = Places::new(sql);
+    let mut found = ByteOffsets::new(sql);
     // Positions in an executable comment are relative to its start, so the range may be invalid.
     let items = places.into_iter().map(|(start, end)| sql.get(found.find(start)..found.find(end)));
     items.collect::<Option<_>>().unwrap_or_default()
@@ -92,7 +92,7 @@ mod tests {
     use sqlparser::tokenizer::Tokenizer;
 
     use super::*;
-    use crate::syntax::dialect::Dialected;
+    use crate::syntax::dialect::UnumDialect;
 
     #[test]
     fn select_items_preserve_their_source_text() {
@@ -104,7 +104,7 @@ mod tests {
             ("(SELECT 1+1)", vec![]),
             ("SELECT", vec![]),
         ] {
-            let tokens = Tokenizer::new(&Dialected, sql).tokenize_with_location().expect("tokens");
+            let tokens = Tokenizer::new(&UnumDialect, sql).tokenize_with_location().expect("tokens");
             assert_eq!(typed(sql, &tokens), expected, "{sql}");
         }
     }

@@ -13,7 +13,7 @@ use sqlparser::parser::ParserError;
 use sqlparser::tokenizer::{Token, Tokenizer, Word};
 use unum_proto::model::SqlSession;
 
-use super::dialect::Dialected;
+use super::dialect::UnumDialect;
 use crate::Error;
 
 pub(crate) const SQL_MODE: &str = "sql_mode";
@@ -83,7 +83,7 @@ pub fn has_no_escapes(session: &SqlSession) -> bool {
 /// # Errors
 /// If tokenizing fails. Falling back to the default modes could change the meaning.
 pub fn plain<'a>(text: &'a str, session: &SqlSession) -> Result<Cow<'a, str>, Error> {
-    let meant = Meant { ansi: is_set(session, ANSI_QUOTES), no_escapes: has_no_escapes(session) };
+    let meant = SessionDialect { ansi: is_set(session, ANSI_QUOTES), no_escapes: has_no_escapes(session) };
     if !meant.ansi && !meant.no_escapes {
         return Ok(Cow::Borrowed(text));
     }
@@ -117,7 +117,7 @@ fn doubled(text: &str) -> String {
 
 /// The dialect for a session's SQL modes, used only for tokenizing.
 #[derive(Debug)]
-struct Meant {
+struct SessionDialect {
     /// `"a"` is an identifier.
     ansi: bool,
     /// `\` is an ordinary character.
@@ -128,14 +128,14 @@ struct Meant {
 macro_rules! as_everywhere {
     ($($name:ident),* $(,)?) => {
         $(fn $name(&self) -> bool {
-            Dialected.$name()
+            UnumDialect.$name()
         })*
     };
 }
 
-impl Dialect for Meant {
+impl Dialect for SessionDialect {
     fn dialect(&self) -> TypeId {
-        Dialected.dialect()
+        UnumDialect.dialect()
     }
 
     // The options that sqlparser's tokenizer consults.
@@ -161,19 +161,19 @@ impl Dialect for Meant {
     }
 
     fn is_identifier_start(&self, ch: char) -> bool {
-        Dialected.is_identifier_start(ch)
+        UnumDialect.is_identifier_start(ch)
     }
 
     fn is_identifier_part(&self, ch: char) -> bool {
-        Dialected.is_identifier_part(ch)
+        UnumDialect.is_identifier_part(ch)
     }
 
     fn is_custom_operator_part(&self, ch: char) -> bool {
-        Dialected.is_custom_operator_part(ch)
+        UnumDialect.is_custom_operator_part(ch)
     }
 
     fn is_delimited_identifier_start(&self, ch: char) -> bool {
-        (self.ansi && ch == '"') || Dialected.is_delimited_identifier_start(ch)
+        (self.ansi && ch == '"') || UnumDialect.is_delimited_identifier_start(ch)
     }
 }
 

@@ -4,13 +4,13 @@ use sqlparser::tokenizer::Location;
 
 /// Converts line and column positions to byte offsets in a single forward pass.
 #[derive(Debug)]
-pub(super) struct Places<'a> {
+pub(super) struct ByteOffsets<'a> {
     letters: std::iter::Peekable<std::str::CharIndices<'a>>,
     at: Location,
     length: usize,
 }
 
-impl<'a> Places<'a> {
+impl<'a> ByteOffsets<'a> {
     pub(super) fn new(text: &'a str) -> Self {
         Self { letters: text.char_indices().peekable(), at: Location::new(1, 1), length: text.len() }
     }

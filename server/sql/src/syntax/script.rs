@@ -4,8 +4,8 @@ use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 use unum_proto::model::Value;
 
 use super::Tokens;
-use super::dialect::Dialected;
-use super::offsets::Places;
+use super::dialect::UnumDialect;
+use super::offsets::ByteOffsets;
 use super::tokens::is_open;
 use crate::Error;
 
@@ -15,8 +15,8 @@ pub fn statements(text: &str) -> Vec<&str> {
     if !text.contains(';') {
         return vec![text];
     }
-    let Ok(tokens) = Tokenizer::new(&Dialected, text).tokenize_with_location() else { return vec![text] };
-    let mut places = Places::new(text);
+    let Ok(tokens) = Tokenizer::new(&UnumDialect, text).tokenize_with_location() else { return vec![text] };
+    let mut places = ByteOffsets::new(text);
     let (mut statements, mut from, mut is_empty) = (Vec::new(), 0, true);
     for TokenWithSpan { token, span } in tokens {
         match token {
@@ -106,7 +106,7 @@ pub fn with_literals(sql: &str, bound: Vec<Bound>) -> Result<(String, Vec<Value>
         return Ok((sql.to_owned(), bound.into_iter().map(Bound::into_value).collect()));
     }
     let tokens = Tokens::parse(sql)?;
-    let (mut places, mut written, mut from, mut values) = (Places::new(sql), String::new(), 0, Vec::new());
+    let (mut places, mut written, mut from, mut values) = (ByteOffsets::new(sql), String::new(), 0, Vec::new());
     let mut bound = bound.into_iter();
     for token in tokens.all().iter().filter(|token| is_open(token)) {
         match bound.next() {

@@ -68,7 +68,7 @@ mod tests {
     use sqlparser::tokenizer::Tokenizer;
 
     use super::*;
-    use crate::syntax::dialect::Dialected;
+    use crate::syntax::dialect::UnumDialect;
 
     #[test]
     fn mysql_specific_syntax_is_normalized() {
@@ -78,8 +78,8 @@ mod tests {
             ("SELECT a FROM t lock in share mode", "SELECT a FROM t"),
             ("SELECT top, n end, t.n view FROM t format", "SELECT `top`, n AS end, t.n AS view FROM t format"),
         ] {
-            let tokens = Tokenizer::new(&Dialected, sql).tokenize_with_location().expect("tokens");
-            let mut parser = Parser::new(&Dialected).with_tokens_with_locations(known(tokens));
+            let tokens = Tokenizer::new(&UnumDialect, sql).tokenize_with_location().expect("tokens");
+            let mut parser = Parser::new(&UnumDialect).with_tokens_with_locations(known(tokens));
             let parsed = parser.parse_statement().expect(sql).to_string();
             assert_eq!(parsed, expected);
         }

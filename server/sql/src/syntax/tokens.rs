@@ -10,7 +10,7 @@ use unum_common::text::hex;
 use unum_proto::model::Value;
 
 use super::complexity::{self, NESTING_MAX};
-use super::dialect::Dialected;
+use super::dialect::UnumDialect;
 use super::digest::Digest;
 use super::fingerprint::{Fingerprint, Template};
 use super::{items, spelling};
@@ -37,7 +37,7 @@ struct Bound {
 impl Tokens {
     /// Tokenizes a statement and enforces the token and operator limits.
     pub fn parse(sql: &str) -> Result<Self, Error> {
-        let tokens = Tokenizer::new(&Dialected, sql).tokenize_with_location().map_err(ParserError::from)?;
+        let tokens = Tokenizer::new(&UnumDialect, sql).tokenize_with_location().map_err(ParserError::from)?;
         complexity::check_tokens(&tokens)?;
         Ok(Self { sql: sql.to_owned(), tokens, bound: None })
     }
@@ -138,7 +138,7 @@ impl Tokens {
 
     fn parse_one(&self, tokens: Vec<TokenWithSpan>) -> Result<Ast, Error> {
         let tokens = spelling::known(tokens);
-        let mut parser = Parser::new(&Dialected).with_recursion_limit(NESTING_MAX).with_tokens_with_locations(tokens);
+        let mut parser = Parser::new(&UnumDialect).with_recursion_limit(NESTING_MAX).with_tokens_with_locations(tokens);
         let mut statements = parser.parse_statements().map_err(|e| with_position(e, &self.sql))?;
         match statements.len() {
             1 => Ok(statements.remove(0)),

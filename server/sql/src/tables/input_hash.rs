@@ -4,11 +4,11 @@ use std::hash::{Hash, Hasher};
 
 use unum_catalog::columnar;
 
-use super::view::{Source, View};
+use super::view::{ReadContext, Source};
 use super::warnings::reads;
 use crate::plan::Plan;
 
-impl View {
+impl ReadContext {
     /// Hashes a plan's inputs without reading rows. Returns `None` unless they are pushed tables and views of them.
     pub(crate) fn hash_inputs(&self, plan: &Plan, hasher: &mut impl Hasher) -> Option<()> {
         // The schema hashes cover view definitions and column grants.

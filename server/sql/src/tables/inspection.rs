@@ -10,7 +10,7 @@ use unum_proto::typed_rows;
 use super::information_schema::pushed::instance;
 use super::registry::Entry;
 use super::rollouts;
-use super::view::{Reads, RowIter, SystemTable, View};
+use super::view::{ReadContext, Reads, RowIter, SystemTable};
 use crate::statement::view::{quoted_name, quoted_text};
 use crate::syntax::names::{INFORMATION_SCHEMA, INSPECTION};
 
@@ -56,27 +56,27 @@ fn evaluated_at_us(rule: &Rule) -> Option<i64> {
 }
 
 /// The text of a built-in rule is public.
-fn visible_rules(view: &View) -> impl Iterator<Item = (&Rule, &RuleDefinition)> {
+fn visible_rules(view: &ReadContext) -> impl Iterator<Item = (&Rule, &RuleDefinition)> {
     let rules = view.state.rules().all().filter_map(|(_, rule)| Some((rule, rule.definition.as_ref()?)));
     rules.filter(|(rule, definition)| rule.is_builtin || is_visible(&definition.reads, view.rights()))
 }
 
 fn visible_findings<'a>(
-    view: &'a View,
+    view: &'a ReadContext,
     findings: impl Iterator<Item = (u64, &'a Finding)>,
 ) -> impl Iterator<Item = (u64, &'a Finding, &'a RuleRow)> {
     let findings = findings.filter(|(_, finding)| is_visible(&finding.reads, view.rights()));
     findings.filter_map(|(id, finding)| Some((id, finding, finding.row.as_ref()?)))
 }
 
-fn hint<'a>(view: &'a View, finding: &Finding) -> Option<&'a str> {
+fn hint<'a>(view: &'a ReadContext, finding: &Finding) -> Option<&'a str> {
     let definition = view.state.rules().rule(&finding.rule)?.definition.as_ref()?;
     nullable(&definition.hint).filter(|_| is_visible(&definition.reads, view.rights()))
 }
 
 typed_rows! {
     const RULE_COLUMNS;
-    fn rule_row(view: &View, rule: &Rule, definition: &RuleDefinition) {
+    fn rule_row(view: &ReadContext, rule: &Rule, definition: &RuleDefinition) {
         let status = match rule.status() {
             _ if rule.is_disabled => "disabled",
             RuleStatus::NotEvaluated => "not evaluated",
@@ -112,13 +112,13 @@ static RULES: SystemTable = SystemTable {
     rows: |view| rule_rows(view).collect(),
 };
 
-pub(super) fn rule_rows(view: &View) -> RowIter<'_> {
+pub(super) fn rule_rows(view: &ReadContext) -> RowIter<'_> {
     Box::new(visible_rules(view).map(move |(rule, definition)| rule_row(view, rule, definition)))
 }
 
 typed_rows! {
     const FINDING_COLUMNS;
-    fn finding_row(view: &View, id: u64, finding: &Finding, row: &RuleRow) {
+    fn finding_row(view: &ReadContext, id: u64, finding: &Finding, row: &RuleRow) {
         let resolved_at = finding.cleared_at_us.filter(|_| finding.resolution > 0);
     }
     "id": UInt64, "Finding ID, for ACKNOWLEDGE FINDING" => id;
@@ -151,14 +151,14 @@ static FINDINGS: SystemTable = SystemTable {
     rows: |view| finding_rows(view).collect(),
 };
 
-pub(super) fn finding_rows(view: &View) -> RowIter<'_> {
+pub(super) fn finding_rows(view: &ReadContext) -> RowIter<'_> {
     let findings = visible_findings(view, view.state.rules().findings());
     Box::new(findings.map(move |(id, finding, row)| finding_row(view, id, finding, row)))
 }
 
 typed_rows! {
     const RESULT_COLUMNS;
-    fn result_row(view: &View, finding: &Finding, row: &RuleRow) {
+    fn result_row(view: &ReadContext, finding: &Finding, row: &RuleRow) {
         let node = NodeKey::parse(&row.node_type, &row.node_id).ok().and_then(|key| view.state.nodes.get(&key));
         let instance = node.map_or(row.node_id.as_str(), |node| instance(node));
         let status_address = node.map(|node| node.description.ip.as_str());
@@ -185,7 +185,7 @@ static INSPECTION_RESULT: SystemTable = SystemTable {
     rows: |view| result_rows(view).collect(),
 };
 
-pub(super) fn result_rows(view: &View) -> RowIter<'_> {
+pub(super) fn result_rows(view: &ReadContext) -> RowIter<'_> {
     let fired = view.state.rules().open().filter(|(_, finding)| finding.fired_at_us.is_some());
     Box::new(visible_findings(view, fired).map(move |(_, finding, row)| result_row(view, finding, row)))
 }
@@ -207,7 +207,7 @@ static INSPECTION_RULES: SystemTable = SystemTable {
     rows: |view| visible_rules(view).map(|(_, definition)| tidb_rule_row(definition)).collect(),
 };
 
-impl View {
+impl ReadContext {
     /// If these tables include findings: why an empty result might not mean that all is well.
     pub(super) fn finding_warnings(&self, tables: &[(&str, &str)]) -> Vec<String> {
         let shows_findings = |table: &&SystemTable| tables.contains(&(table.schema, table.name));

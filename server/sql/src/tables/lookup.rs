@@ -22,7 +22,7 @@ use unum_proto::model::{CellsWriter, ValueRef};
 
 use super::parameter;
 use super::scan::{TableScan, equality};
-use super::view::{Source, View};
+use super::view::{ReadContext, Source};
 
 /// Maximum rows that a lookup scans: a few chunks of a table with one row per node.
 const ROWS_READ_MAX: usize = 1024;
@@ -98,7 +98,7 @@ impl Lookup {
     }
 
     /// Runs the lookup with the given parameter values. Returns `None` if it would exceed the scan limits.
-    pub fn rows(&self, view: &View, values: &[ScalarValue]) -> Option<Vec<Columns>> {
+    pub fn rows(&self, view: &ReadContext, values: &[ScalarValue]) -> Option<Vec<Columns>> {
         let columns = |run: Run<'_>| {
             let columns = run.chunk.columns(&self.columns).into_iter().map(|column| column.slice(run.from, run.rows));
             Columns { columns: columns.collect(), rows: run.rows }
@@ -107,7 +107,7 @@ impl Lookup {
     }
 
     /// Like `rows`, but encodes the result in one buffer. Also returns `None` if that exceeds `bytes_max`.
-    pub fn cells(&self, view: &View, values: &[ScalarValue], bytes_max: usize) -> Option<SmallRows> {
+    pub fn cells(&self, view: &ReadContext, values: &[ScalarValue], bytes_max: usize) -> Option<SmallRows> {
         let (mut rows, mut cells) = (0, CellsWriter::with_capacity(CELL_BYTES * self.columns.len()));
         for run in self.runs(view, values)? {
             rows += run.rows;
@@ -125,11 +125,11 @@ impl Lookup {
     }
 
     /// Finds the ranges of matching rows. Returns `None` if a regular scan is needed.
-    fn runs<'a>(&self, view: &'a View, values: &[ScalarValue]) -> Option<Vec<Run<'a>>> {
+    fn runs<'a>(&self, view: &'a ReadContext, values: &[ScalarValue]) -> Option<Vec<Run<'a>>> {
         let name = &self.scan.name;
         let Some(Source::Cluster(table)) = view.source(name.schema, &name.table) else { return None };
         // Tables filtered by the reader's privileges are not cached.
-        if view.shows_a_part_of(&name.table) || chunks::count(table) > CHUNKS_MAX {
+        if view.is_partly_visible(&name.table) || chunks::count(table) > CHUNKS_MAX {
             return None;
         }
         let conditions = self.conditions.iter().map(|(position, operand)| Some((*position, operand.text(values)?)));

@@ -5,7 +5,7 @@ use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::MYSQL;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -31,7 +31,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows,
 };
 
-fn rows(view: &View) -> Vec<Row> {
+fn rows(view: &ReadContext) -> Vec<Row> {
     let accounts = view.state.accounts.iter().filter(|_| view.rights().has(&Privilege::UserAdmin));
     accounts.map(|(name, account)| row(name.as_str(), account.value())).collect()
 }

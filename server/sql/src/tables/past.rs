@@ -8,7 +8,7 @@ use unum_proto::model::SqlSession;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 
 use super::reader::Reader;
-use super::view::{Coverage, Source, View};
+use super::view::{Coverage, ReadContext, Source};
 use crate::analysis;
 use crate::history::{HistoryTable, Past};
 
@@ -30,11 +30,11 @@ pub(crate) struct TableAsOf {
     pub(crate) schema: String,
     pub(crate) name: String,
     /// The catalog at its sample.
-    pub(crate) view: Arc<View>,
+    pub(crate) view: Arc<ReadContext>,
 }
 
 /// The coverage of tables that are read at different times. A node is up if it is up at each time that has its rows.
-pub(crate) fn coverage(reads: &[(&View, Vec<(&str, &str)>)]) -> Coverage {
+pub(crate) fn coverage(reads: &[(&ReadContext, Vec<(&str, &str)>)]) -> Coverage {
     let (mut nodes, mut warnings) = (BTreeMap::new(), Vec::new());
     for (view, tables) in reads {
         for key in view.nodes_of(tables.iter().copied()) {
@@ -51,7 +51,7 @@ pub(crate) fn coverage(reads: &[(&View, Vec<(&str, &str)>)]) -> Coverage {
     Coverage { nodes_up, nodes_total: nodes.len() as u32, warnings }
 }
 
-impl View {
+impl ReadContext {
     /// The ID of the sample that this view shows, or `None` for the present.
     pub(crate) fn sample_id(&self) -> Option<u64> {
         self.reader.past.as_of.map(|sample| sample.id)

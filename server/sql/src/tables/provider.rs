@@ -1,4 +1,4 @@
-//! Exposes a `View` as a DataFusion catalog.
+//! Exposes a `ReadContext` as a DataFusion catalog.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,13 +14,13 @@ use datafusion::logical_expr::LogicalPlanBuilder;
 use parking_lot::Mutex;
 
 use super::scan::ViewTable;
-use super::view::View;
+use super::view::ReadContext;
 use crate::syntax::names::{ALL_SCHEMAS, CATALOG, DEFAULT_SCHEMA};
 
 /// A view as DataFusion's catalog.
 #[derive(Debug)]
 pub struct ViewCatalog {
-    view: Arc<View>,
+    view: Arc<ReadContext>,
     expanded: Expanded,
 }
 
@@ -29,7 +29,7 @@ type Expanded = Arc<Mutex<HashMap<String, Arc<dyn TableProvider>>>>;
 
 impl ViewCatalog {
     /// The catalogs of one statement or view definition.
-    pub fn list(view: Arc<View>) -> Arc<dyn CatalogProviderList> {
+    pub fn list(view: Arc<ReadContext>) -> Arc<dyn CatalogProviderList> {
         let catalogs = MemoryCatalogProviderList::new();
         catalogs.register_catalog(CATALOG.to_owned(), Arc::new(Self { view, expanded: Expanded::default() }));
         Arc::new(catalogs)
@@ -49,7 +49,7 @@ impl CatalogProvider for ViewCatalog {
 
 #[derive(Debug)]
 struct ViewSchema {
-    view: Arc<View>,
+    view: Arc<ReadContext>,
     schema: &'static str,
     expanded: Expanded,
 }

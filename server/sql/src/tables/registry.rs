@@ -3,11 +3,11 @@
 use unum_history::{Refused, Reservation};
 
 use super::information_schema::pushed;
-use super::view::{Reads, RowIter, SystemTable, View};
+use super::view::{ReadContext, Reads, RowIter, SystemTable};
 use super::{information_schema, inspection, mysql_user, unum};
 
-type Rows = for<'a> fn(&'a View) -> RowIter<'a>;
-type StatefulRows = for<'a> fn(&'a View, &[(usize, String)], &mut Reservation) -> Result<RowIter<'a>, Refused>;
+type Rows = for<'a> fn(&'a ReadContext) -> RowIter<'a>;
+type StatefulRows = for<'a> fn(&'a ReadContext, &[(usize, String)], &mut Reservation) -> Result<RowIter<'a>, Refused>;
 
 /// A system table and how it is scanned. [`SystemTable`] is a released type, so it cannot hold this itself.
 pub(super) struct Entry {
@@ -49,7 +49,7 @@ impl Entry {
 /// Returns the same rows as `table.rows`, or `None` if the table is small. `memory` accounts for the iterator's state.
 pub(super) fn streamed_rows<'a>(
     table: &SystemTable,
-    view: &'a View,
+    view: &'a ReadContext,
     equalities: &[(usize, String)],
     memory: &mut Reservation,
 ) -> Result<Option<RowIter<'a>>, Refused> {

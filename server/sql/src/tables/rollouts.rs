@@ -7,7 +7,7 @@ use unum_proto::stored::{EvidenceVerdict, Rollout, RolloutEvidence, RolloutState
 use unum_proto::typed_rows;
 
 use super::unum::config::changes;
-use super::view::{Reads, RowIter, SystemTable, View};
+use super::view::{ReadContext, Reads, RowIter, SystemTable};
 use crate::syntax::names::INSPECTION;
 
 /// The `state` of `inspection.rollouts`.
@@ -48,7 +48,7 @@ pub(super) fn contains(table: &SystemTable) -> bool {
 }
 
 /// The rollouts whose change the reader sees in `config_changes`.
-fn visible(view: &View) -> impl Iterator<Item = (u64, &Rollout)> {
+fn visible(view: &ReadContext) -> impl Iterator<Item = (u64, &Rollout)> {
     view.state.rollouts().filter(|(id, _)| changes::is_shown(view, (*id).into()))
 }
 
@@ -138,22 +138,22 @@ pub(super) static EVIDENCE: SystemTable = SystemTable {
     rows: |view| evidence_rows(view).collect(),
 };
 
-pub(super) fn rollout_rows(view: &View) -> RowIter<'_> {
+pub(super) fn rollout_rows(view: &ReadContext) -> RowIter<'_> {
     Box::new(visible(view).map(|(id, rollout)| rollout_row(&view.state, id, rollout)))
 }
 
-fn stages(view: &View) -> impl Iterator<Item = (u64, &Rollout, usize)> {
+fn stages(view: &ReadContext) -> impl Iterator<Item = (u64, &Rollout, usize)> {
     visible(view).flat_map(|(id, rollout)| (0..rollout.stages.len()).map(move |index| (id, rollout, index)))
 }
 
-pub(super) fn node_rows(view: &View) -> RowIter<'_> {
+pub(super) fn node_rows(view: &ReadContext) -> RowIter<'_> {
     Box::new(stages(view).flat_map(|(id, rollout, index)| {
         let state = stage_state(&view.state, rollout, index);
         rollout.stages[index].nodes.iter().map(move |node| node_row(id, rollout, index, state, node))
     }))
 }
 
-pub(super) fn evidence_rows(view: &View) -> RowIter<'_> {
+pub(super) fn evidence_rows(view: &ReadContext) -> RowIter<'_> {
     Box::new(stages(view).flat_map(|(id, rollout, index)| {
         rollout.stages[index].evidence.iter().map(move |evidence| evidence_row(id, index, evidence))
     }))

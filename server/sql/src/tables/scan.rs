@@ -35,7 +35,7 @@ use unum_catalog::{State, Table, columnar};
 
 use super::parameter;
 use super::system_scan::SystemScan;
-use super::view::{SHOWN_AS, Source, View, seen_of};
+use super::view::{ReadContext, SHOWN_AS, Source, select_columns};
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT, compact, rows_per_batch};
 use crate::exec::execution::result_bytes;
 use crate::exec::memory::{account_of, exhausted, memory_of};
@@ -58,7 +58,7 @@ pub struct ViewTable {
     /// The estimated row count, used only for join ordering.
     rows: Option<usize>,
     /// The view to scan instead of the one that the plan is bound to.
-    pinned: Option<Arc<View>>,
+    pinned: Option<Arc<ReadContext>>,
 }
 
 /// A schema-qualified table name.
@@ -70,10 +70,10 @@ pub(super) struct Name {
 
 impl ViewTable {
     /// Looks up a table in `view`.
-    pub fn of(view: &View, schema: &'static str, table: &str) -> Option<Self> {
+    pub fn of(view: &ReadContext, schema: &'static str, table: &str) -> Option<Self> {
         let source = view.source(schema, table)?;
         let positions = view.planned_positions(schema, table, &source);
-        let columns = planned(&seen_of(source.columns(), positions.as_deref()));
+        let columns = planned(&select_columns(source.columns(), positions.as_deref()));
         let rows = match source {
             Source::System(_) | Source::Local(_) | Source::View(_) | Source::History(_) => None,
             Source::Cluster(table) => view.reader.past.as_of.is_none().then(|| chunks::rows(&view.state, table)),
@@ -82,7 +82,7 @@ impl ViewTable {
     }
 
     /// Makes its scans read `view`. Their plan must not be cached.
-    pub(super) fn pinned_to(self, view: &Arc<View>) -> Self {
+    pub(super) fn pinned_to(self, view: &Arc<ReadContext>) -> Self {
         Self { pinned: Some(Arc::clone(view)), ..self }
     }
 }
@@ -216,7 +216,7 @@ pub struct TableScan {
     pub(super) predicate: Option<Arc<dyn PhysicalExpr>>,
     pub(super) limit: Option<usize>,
     rows: Option<usize>,
-    view: Option<Arc<View>>,
+    view: Option<Arc<ReadContext>>,
     properties: Arc<PlanProperties>,
 }
 
@@ -224,7 +224,7 @@ impl TableScan {
     /// Binds the scan to a view, unless it is pinned to one, and fills in the parameters of its condition.
     pub fn bound(
         &self,
-        view: &Arc<View>,
+        view: &Arc<ReadContext>,
         fill: impl Fn(&Arc<dyn PhysicalExpr>) -> Result<Arc<dyn PhysicalExpr>>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let predicate = self.predicate.as_ref().map(fill).transpose()?;
@@ -232,7 +232,7 @@ impl TableScan {
     }
 
     /// Reads candidate rows, to which the caller still has to apply the predicate.
-    fn read(&self, view: &View, source: &Source<'_>) -> Result<Batches> {
+    fn read(&self, view: &ReadContext, source: &Source<'_>) -> Result<Batches> {
         let all = match source {
             Source::Local(table) => columnar::local_batch(table, &view.own),
             Source::Cluster(table) => return Ok(self.read_cluster(&view.state, table)),
@@ -255,7 +255,7 @@ impl TableScan {
             .map_err(external)
             .map_ok(move |batch| stream::iter(slices(batch, batch_rows).map(Ok::<_, DataFusionError>)))
             .try_flatten()
-            .try_filter_map(move |batch| std::future::ready(scan.judge(&batch)));
+            .try_filter_map(move |batch| std::future::ready(scan.filter_and_project(&batch)));
         let limited =
             stream::try_unfold((Box::pin(judged), self.limit.unwrap_or(usize::MAX)), |(mut judged, left)| async move {
                 let Some(batch) = (if left > 0 { judged.try_next().await? } else { None }) else { return Ok(None) };
@@ -266,7 +266,7 @@ impl TableScan {
     }
 
     fn read_cluster(&self, state: &Arc<State>, table: &Table) -> Batches {
-        let texts = self.texts_looked_for();
+        let texts = self.required_strings();
         if texts.is_empty() {
             let whole = self.read.iter().map(|position| chunks::whole_column(state, table, *position));
             if let Some(columns) = whole.collect::<Option<Vec<_>>>() {
@@ -288,7 +288,7 @@ impl TableScan {
     }
 
     /// The predicate's `column = 'string'` conjuncts, by column position, for pruning.
-    fn texts_looked_for(&self) -> Vec<(usize, String)> {
+    fn required_strings(&self) -> Vec<(usize, String)> {
         let text = |(column, value): (&Column, &Arc<dyn PhysicalExpr>)| match value.downcast_ref::<Literal>()?.value() {
             ScalarValue::Utf8(Some(text)) => Some((self.read[column.index()], text.clone())),
             _ => None,
@@ -297,7 +297,7 @@ impl TableScan {
     }
 
     /// Filters and projects a batch. Returns `None` if no row matches.
-    fn judge(&self, batch: &RecordBatch) -> Result<Option<RecordBatch>> {
+    fn filter_and_project(&self, batch: &RecordBatch) -> Result<Option<RecordBatch>> {
         let fulfilled = match &self.predicate {
             None => None,
             Some(predicate) => Some(predicate.evaluate(batch)?.into_array(batch.num_rows())?),
@@ -422,7 +422,7 @@ impl ExecutionPlan for TableScan {
                 columns,
                 schema,
                 account,
-                equalities: self.texts_looked_for(),
+                equalities: self.required_strings(),
             };
             return Ok(self.filtered(scan.run(), most));
         }
@@ -434,7 +434,7 @@ impl ExecutionPlan for TableScan {
         let batches = self.read(view, &source)?;
         let slices = batches.flat_map(move |batch| batch.and_then(sliced).unwrap_or_else(|error| vec![Err(error)]));
         let (scan, mut memory) = (self.clone(), account.reservation());
-        let mut judge = move |(slice, is_wide): (RecordBatch, bool)| match scan.judge(&slice)? {
+        let mut judge = move |(slice, is_wide): (RecordBatch, bool)| match scan.filter_and_project(&slice)? {
             Some(rows) if is_wide => {
                 memory
                     .resize(BATCHES_IN_FLIGHT * result_bytes(rows.columns()).map_err(external)?)

@@ -11,7 +11,7 @@ use unum_catalog::rbac::Denied;
 use unum_proto::stored;
 
 use super::reader::Reader;
-use super::view::{SHOWN_AS, Source, View, column_type, seen_of};
+use super::view::{ReadContext, SHOWN_AS, Source, column_type, select_columns};
 use crate::mysql::types::Type;
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 use crate::syntax::{Tokens, as_of};
@@ -58,7 +58,7 @@ fn mentions(definition: &stored::View, column: &str) -> bool {
     names.any(|name| name.eq_ignore_ascii_case(column))
 }
 
-impl View {
+impl ReadContext {
     /// The stored view with this name, whether or not the reader may see it.
     pub(crate) fn stored_view(&self, schema: &str, name: &str) -> Option<&Hashed<stored::View>> {
         (schema == DEFAULT_SCHEMA).then(|| self.state.view(name)).flatten()
@@ -73,7 +73,7 @@ impl View {
         self.with(Arc::clone(&self.state), reader)
     }
 
-    /// Like [`View::positions`], and further restricted inside a view's definition.
+    /// Like [`ReadContext::positions`], and further restricted inside a view's definition.
     pub(super) fn planned_positions(&self, schema: &str, table: &str, source: &Source<'_>) -> Option<Vec<usize>> {
         let visible = self.positions(source);
         let call = self.history_call(table);
@@ -95,7 +95,7 @@ impl View {
     /// The lowercase names of the columns that a statement can use. Empty if the table does not exist.
     pub(crate) fn column_names(&self, schema: &str, table: &str) -> Vec<String> {
         let Some(source) = self.source(schema, table) else { return Vec::new() };
-        let columns = seen_of(source.columns(), self.planned_positions(schema, table, &source).as_deref());
+        let columns = select_columns(source.columns(), self.planned_positions(schema, table, &source).as_deref());
         columns.fields().iter().map(|field| field.name().clone()).collect()
     }
 

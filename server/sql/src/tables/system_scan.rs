@@ -12,14 +12,14 @@ use unum_history::Refused;
 use unum_proto::model::{Row, Value, ValueRef};
 
 use super::registry;
-use super::view::{SystemTable, View};
+use super::view::{ReadContext, SystemTable};
 use crate::Error;
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT};
 use crate::exec::shared_memory::Account;
 
 /// What a query needs from a system table.
 pub(super) struct SystemScan {
-    pub(super) view: Arc<View>,
+    pub(super) view: Arc<ReadContext>,
     pub(super) table: &'static SystemTable,
     /// The positions of the columns to return.
     pub(super) columns: Arc<[usize]>,

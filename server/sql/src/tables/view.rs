@@ -42,7 +42,7 @@ pub struct SystemTable {
     /// The nodes that the rows come from.
     pub reads: Reads,
     /// Builds all rows. Scans call this only for tables that are registered as small.
-    pub rows: fn(&View) -> Vec<Row>,
+    pub rows: fn(&ReadContext) -> Vec<Row>,
 }
 
 /// The nodes that a system table's rows come from, for reporting how many are up.
@@ -111,7 +111,7 @@ impl SystemTable {
 
 /// The data that a statement reads: one catalog revision, plus the serving replica's local state.
 #[derive(Debug)]
-pub struct View {
+pub struct ReadContext {
     /// The tables whose rows the server generates.
     pub system_tables: &'static [&'static SystemTable],
     /// The catalog at the revision being read.
@@ -233,7 +233,7 @@ impl Source<'_> {
 }
 
 /// Projects a schema to `positions`. `None` keeps all columns.
-pub(super) fn seen_of(columns: SchemaRef, positions: Option<&[usize]>) -> SchemaRef {
+pub(super) fn select_columns(columns: SchemaRef, positions: Option<&[usize]>) -> SchemaRef {
     match positions {
         Some(positions) => {
             Arc::new(Schema::new(positions.iter().map(|at| Arc::clone(&columns.fields()[*at])).collect::<Vec<_>>()))
@@ -255,7 +255,7 @@ pub(crate) struct Listed<'a> {
 impl Listed<'_> {
     /// The columns that the user can see.
     pub(crate) fn arrow_schema(&self) -> SchemaRef {
-        seen_of(self.source.columns(), self.positions.as_deref())
+        select_columns(self.source.columns(), self.positions.as_deref())
     }
 
     /// Its definition, if it is a stored view.
@@ -276,7 +276,7 @@ impl Listed<'_> {
     }
 
     /// The description of one of its columns.
-    pub(crate) fn comment_of<'a>(&self, view: &View, field: &'a Field) -> &'a str {
+    pub(crate) fn comment_of<'a>(&self, view: &ReadContext, field: &'a Field) -> &'a str {
         let built_in = match self.source {
             Source::System(_) | Source::View(_) | Source::History(_) => None,
             Source::Local(table) | Source::Cluster(table) => {
@@ -306,7 +306,7 @@ impl Listed<'_> {
     }
 }
 
-impl View {
+impl ReadContext {
     /// The same statement's view of another state, or for another reader.
     pub(super) fn with(&self, state: Arc<State>, mut reader: Reader) -> Self {
         reader.now_us = self.reader.now_us;
@@ -479,3 +479,7 @@ impl View {
         (nodes.iter().filter(up).count() as u32, nodes.len() as u32)
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::ReadContext as View;

@@ -1,16 +1,16 @@
 //! Filters the catalog by the user's privileges.
 //!
-//! Planning, scans, table listings and suggestions all resolve tables through [`View::source`] and [`View::table`].
+//! Planning, scans, table listings and suggestions all resolve tables through [`ReadContext::source`] and [`ReadContext::table`].
 //! Objects that the user may not see are hidden from all of them, so system tables need no checks of their own.
 
-use unum_catalog::rbac::{Denied, Privilege, Rights, Seen};
+use unum_catalog::rbac::{Denied, Privilege, Rights, TableVisibility};
 use unum_catalog::{Table, columnar};
 use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, NodeKey, TableName};
 
 use super::reader::Reader;
 use super::rollouts;
 use super::unum::config::changes;
-use super::view::{Reads, Source, SystemTable, View};
+use super::view::{ReadContext, Reads, Source, SystemTable};
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 
 impl SystemTable {
@@ -28,11 +28,12 @@ impl SystemTable {
 
     pub(super) fn is_seen_by(&self, reader: &Reader) -> bool {
         // Column-level grants do not suffice, because a derived table may expose other columns.
-        self.granted_as().is_none_or(|name| matches!(reader.rights().seen(name), Seen::All | Seen::Configured))
+        self.granted_as()
+            .is_none_or(|name| matches!(reader.rights().seen(name), TableVisibility::All | TableVisibility::Configured))
     }
 }
 
-impl View {
+impl ReadContext {
     /// The reader's privileges.
     pub(crate) fn rights(&self) -> &Rights {
         self.reader.rights()
@@ -42,17 +43,17 @@ impl View {
     pub(crate) fn table(&self, name: &TableName) -> Option<&Table> {
         let table = self.state.tables.get(name)?;
         match self.rights().seen(name.as_str()) {
-            Seen::All => Some(table),
+            TableVisibility::All => Some(table),
             // Only the configuration table has per-node access control.
-            Seen::Configured if name.as_str() == CONFIG_TABLE => Some(self.reader.configured(table)),
-            Seen::Configured | Seen::Columns | Seen::Nothing => None,
+            TableVisibility::Configured if name.as_str() == CONFIG_TABLE => Some(self.reader.configured(table)),
+            TableVisibility::Configured | TableVisibility::Columns | TableVisibility::Nothing => None,
         }
     }
 
-    /// Like `table`, but also accepts column-level grants. The caller must restrict access to [`View::positions`].
+    /// Like `table`, but also accepts column-level grants. The caller must restrict access to [`ReadContext::positions`].
     pub(super) fn table_or_columns(&self, name: &TableName) -> Option<&Table> {
         match self.rights().seen(name.as_str()) {
-            Seen::Columns => self.state.tables.get(name).map(AsRef::as_ref),
+            TableVisibility::Columns => self.state.tables.get(name).map(AsRef::as_ref),
             _ => self.table(name),
         }
     }
@@ -66,7 +67,7 @@ impl View {
             Source::System(_) | Source::View(_) => return None,
         };
         let name = table.schema.name.as_str();
-        if self.rights().seen(name) != Seen::Columns {
+        if self.rights().seen(name) != TableVisibility::Columns {
             return None;
         }
         let is_seen = |column: &str| columnar::is_provenance(table, column) || self.rights().sees(name, column);
@@ -76,8 +77,8 @@ impl View {
     }
 
     /// Whether the reader may see only some nodes' rows of the `cluster_*` table `name`.
-    pub(crate) fn shows_a_part_of(&self, name: &str) -> bool {
-        cluster_table(name).is_some_and(|pushed| self.rights().seen(pushed) == Seen::Configured)
+    pub(crate) fn is_partly_visible(&self, name: &str) -> bool {
+        cluster_table(name).is_some_and(|pushed| self.rights().seen(pushed) == TableVisibility::Configured)
     }
 
     /// All pushed tables that the reader may see.
@@ -87,7 +88,7 @@ impl View {
 
     /// Whether the reader may see the settings of `node` in a configuration system table.
     pub(crate) fn shows_settings_of(&self, table: &SystemTable, node: &NodeKey) -> bool {
-        self.rights().seen(table.name) == Seen::All || self.rights().configures(node)
+        self.rights().seen(table.name) == TableVisibility::All || self.rights().configures(node)
     }
 
     /// Whether the reader may see other users' statements.
@@ -111,9 +112,9 @@ impl View {
             None => None,
         };
         let is_unseen = |name: &&str| match self.rights().seen(name) {
-            Seen::Nothing => true,
-            Seen::Columns => own.is_some(),
-            Seen::All | Seen::Configured => false,
+            TableVisibility::Nothing => true,
+            TableVisibility::Columns => own.is_some(),
+            TableVisibility::All | TableVisibility::Configured => false,
         };
         match granted_as.filter(is_unseen) {
             // The error suggests a grant, and one on the rollout table itself would have no effect.

@@ -11,7 +11,7 @@ use unum_proto::model::limits::{SESSION_WARNINGS_MAX, WARNING_BYTES_MAX};
 use unum_proto::model::{CLUSTER_PREFIX, DataType};
 
 use super::scan::TableScan;
-use super::view::{Reads, Source, View};
+use super::view::{ReadContext, Reads, Source};
 use crate::syntax::names::cluster_table;
 
 /// Leaves room for the warnings about nodes.
@@ -26,7 +26,7 @@ pub(super) fn reads(plan: &Arc<dyn ExecutionPlan>, table: &str, position: usize)
         || plan.children().into_iter().any(|child| reads(child, table, position))
 }
 
-impl View {
+impl ReadContext {
     /// Adds a warning for each column that the plan reads and that pushed strings have widened to TEXT.
     pub(crate) fn add_widening_warnings(
         &self,

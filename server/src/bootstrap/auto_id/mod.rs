@@ -160,7 +160,7 @@ impl AutoId {
         let Some(own) = members.iter().find(|member| member.replica == group.replica()) else { return Ok(false) };
         let (id, votes) = (own.replica, own.votes);
         // Until its log lists the members, the replica would reject their messages.
-        group.told_of(members);
+        group.trust_members(members);
         if !votes {
             client.change(Change::PromoteMember { id, force: false }).await.context("promotion failed")?;
             tracing::info!(replica = u64::from(id), "promoted to voter");

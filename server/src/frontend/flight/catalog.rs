@@ -16,7 +16,7 @@ use super::session::Options;
 use super::sql_info;
 use crate::frontend::grpc::status::from_query;
 use crate::frontend::utc::in_utc;
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::query::{Error, Part, QueryService};
 
 fn of_flight(error: FlightError) -> Status {
@@ -30,7 +30,7 @@ fn of_flight(error: FlightError) -> Status {
 /// Serves Flight SQL metadata commands for one client.
 pub(super) struct Browser<'a> {
     pub queries: &'a QueryService,
-    pub asker: &'a Asker,
+    pub asker: &'a Requester,
     /// The client's session options.
     pub options: &'a Options,
 }

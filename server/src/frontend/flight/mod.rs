@@ -39,14 +39,14 @@ use unum_sql::Bound;
 
 use self::options_wire::{CloseResult, NotSet, Of, OptionValue, SessionOptions, SetResult, Why};
 use self::running::Running;
-use self::session::{Options, Wrong};
+use self::session::{OptionError, Options};
 use self::types::client_schema;
 use super::credentials::Claim;
 use super::grpc::authorization::asker;
 use super::grpc::replies::replies;
 use super::grpc::status::{from_log_in, from_query};
 use crate::service::auth::login::LogInService;
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::query::{Part, QueryService};
 
 /// The supported Flight actions and their descriptions.
@@ -74,9 +74,9 @@ struct FlightApi {
     running: Running,
 }
 
-type Answers<T> = BoxStream<'static, Result<T, Status>>;
+type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 
-fn once<T: Send + 'static>(answer: T) -> Response<Answers<T>> {
+fn once<T: Send + 'static>(answer: T) -> Response<ResponseStream<T>> {
     Response::new(stream::iter([Ok(answer)]).boxed())
 }
 
@@ -138,7 +138,7 @@ impl FlightApi {
     }
 
     /// Runs a statement to its end; returns how many rows it had.
-    async fn run(&self, query: Query, asker: &Asker) -> Result<i64, Status> {
+    async fn run(&self, query: Query, asker: &Requester) -> Result<i64, Status> {
         let result = self.queries.execute(query, asker.clone()).await.map_err(from_query)?;
         let (_, mut parts) = result.head().await.map_err(from_query)?;
         loop {
@@ -149,7 +149,7 @@ impl FlightApi {
         }
     }
 
-    async fn prepare(&self, sql: String, asker: &Asker, options: &Options) -> Result<Vec<u8>, Status> {
+    async fn prepare(&self, sql: String, asker: &Requester, options: &Options) -> Result<Vec<u8>, Status> {
         let query = options.ask(sql, asker)?;
         let values = unum_sql::parameters(&query.sql).map_err(|error| from_query(error.into()))?;
         let handle = ticket::prepared(&query, asker);
@@ -166,12 +166,12 @@ impl FlightApi {
     }
 
     /// Cancels the statements running for a ticket.
-    fn cancel(&self, info: Option<FlightInfo>, asker: &Asker) -> Result<CancelStatus, Status> {
+    fn cancel(&self, info: Option<FlightInfo>, asker: &Requester) -> Result<CancelStatus, Status> {
         let tickets = info.into_iter().flat_map(|info| info.endpoint).filter_map(|endpoint| endpoint.ticket);
         let mut cancelled = CancelStatus::NotCancellable;
         for ticket in tickets {
             if let Command::TicketStatementQuery(ticket) = command(&ticket.ticket)?
-                && let (query, _) = ticket::of_any_age(&ticket.statement_handle, asker)?
+                && let (query, _) = ticket::decode_ignoring_expiry(&ticket.statement_handle, asker)?
                 && self.running.cancel(&(asker.who.to_string(), query.change_key))
             {
                 cancelled = CancelStatus::Cancelled;
@@ -192,11 +192,11 @@ fn set(options: &mut Options, asked: SessionOptions) -> SetResult {
     };
     let mut errors = std::collections::BTreeMap::new();
     for (name, value) in asked.options {
-        let set = text(value).ok_or(Wrong::Value(String::new())).and_then(|value| options.set(&name, &value));
+        let set = text(value).ok_or(OptionError::Value(String::new())).and_then(|value| options.set(&name, &value));
         let why = match set {
             Ok(()) => continue,
-            Err(Wrong::Name(_)) => Why::InvalidName,
-            Err(Wrong::Value(_)) => Why::InvalidValue,
+            Err(OptionError::Name(_)) => Why::InvalidName,
+            Err(OptionError::Value(_)) => Why::InvalidValue,
         };
         errors.insert(name, NotSet { why: why.into() });
     }
@@ -205,13 +205,13 @@ fn set(options: &mut Options, asked: SessionOptions) -> SetResult {
 
 #[tonic::async_trait]
 impl FlightService for FlightApi {
-    type HandshakeStream = Answers<HandshakeResponse>;
-    type ListFlightsStream = Answers<FlightInfo>;
-    type DoGetStream = Answers<FlightData>;
-    type DoPutStream = Answers<PutResult>;
-    type DoActionStream = Answers<arrow_flight::Result>;
-    type ListActionsStream = Answers<ActionType>;
-    type DoExchangeStream = Answers<FlightData>;
+    type HandshakeStream = ResponseStream<HandshakeResponse>;
+    type ListFlightsStream = ResponseStream<FlightInfo>;
+    type DoGetStream = ResponseStream<FlightData>;
+    type DoPutStream = ResponseStream<PutResult>;
+    type DoActionStream = ResponseStream<arrow_flight::Result>;
+    type ListActionsStream = ResponseStream<ActionType>;
+    type DoExchangeStream = ResponseStream<FlightData>;
 
     /// Exchanges a password for a token.
     async fn handshake(

@@ -9,7 +9,7 @@ use tonic::metadata::MetadataMap;
 use unum_proto::model::{Consistency, Invalid, Query, SqlSession};
 use url::form_urlencoded;
 
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 
 /// The cookie that has the session.
 const COOKIE: &str = "unum_session";
@@ -23,7 +23,7 @@ pub(super) struct Options(BTreeMap<String, String>);
 
 /// Why an option was rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Wrong {
+pub(super) enum OptionError {
     /// The option is unknown.
     #[error("unknown option {0:?}; use consistency, min_revision, schema or timeout")]
     Name(String),
@@ -32,12 +32,12 @@ pub(super) enum Wrong {
     Value(String),
 }
 
-fn wrong(error: &Wrong) -> Status {
+fn wrong(error: &OptionError) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
 /// Parses `30` (seconds), `30s` or `500ms` into milliseconds.
-fn timeout_ms(text: &str) -> Result<u32, Wrong> {
+fn timeout_ms(text: &str) -> Result<u32, OptionError> {
     let of = |number: &str, each: f64| number.parse::<f64>().ok().map(|number| number * each);
     let ms = match text.strip_suffix("ms") {
         Some(ms) => of(ms, 1.0),
@@ -45,7 +45,7 @@ fn timeout_ms(text: &str) -> Result<u32, Wrong> {
     };
     match ms.filter(|ms| (1.0..=f64::from(u32::MAX)).contains(ms)) {
         Some(ms) => Ok(ms as u32),
-        None => Err(Wrong::Value(format!(
+        None => Err(OptionError::Value(format!(
             "invalid timeout {text:?}; use a number of seconds or a duration such as 30s or 500ms"
         ))),
     }
@@ -80,9 +80,9 @@ impl Options {
     ///
     /// # Errors
     /// If the option is unknown or the value is invalid.
-    pub(super) fn set(&mut self, name: &str, value: &str) -> Result<(), Wrong> {
+    pub(super) fn set(&mut self, name: &str, value: &str) -> Result<(), OptionError> {
         if !NAMES.contains(&name) {
-            return Err(Wrong::Name(name.to_owned()));
+            return Err(OptionError::Name(name.to_owned()));
         }
         let mut set = self.clone();
         match value {
@@ -109,22 +109,22 @@ impl Options {
     ///
     /// # Errors
     /// When it is too long.
-    pub(super) fn ask(&self, sql: String, asker: &Asker) -> Result<Query, Status> {
+    pub(super) fn ask(&self, sql: String, asker: &Requester) -> Result<Query, Status> {
         let mut query = self.query(sql).map_err(|error| wrong(&error))?;
         query.user = asker.who.user().map_or_else(String::new, ToString::to_string);
         Ok(query)
     }
 
-    fn query(&self, sql: String) -> Result<Query, Wrong> {
+    fn query(&self, sql: String) -> Result<Query, OptionError> {
         let said = |name: &str| self.0.get(name).map(String::as_str);
-        let invalid = |invalid: Invalid| Wrong::Value(invalid.to_string());
+        let invalid = |invalid: Invalid| OptionError::Value(invalid.to_string());
         let mut query = Query::new(sql, said("timeout").map(timeout_ms).transpose()?.unwrap_or(0)).map_err(invalid)?;
         if let Some(consistency) = said("consistency") {
             query.consistency = consistency.parse::<Consistency>().map_err(invalid)?;
         }
         if let Some(revision) = said("min_revision") {
             let no_number =
-                |_| Wrong::Value(format!("invalid min_revision {revision:?}; expected a non-negative integer"));
+                |_| OptionError::Value(format!("invalid min_revision {revision:?}; expected a non-negative integer"));
             query.min_revision = revision.parse().map_err(no_number)?;
         }
         let schema = said("schema").unwrap_or_default().to_owned();
@@ -145,9 +145,9 @@ mod tests {
         options.set("consistency", "bounded:5s").unwrap();
         options.set("timeout", "1.5").unwrap();
         options.set("schema", "ünum; a=b").unwrap();
-        assert!(matches!(options.set("consistency", "some"), Err(Wrong::Value(_))));
-        assert!(matches!(options.set("timeout", "-1s"), Err(Wrong::Value(_))));
-        assert_eq!(options.set("color", "red"), Err(Wrong::Name("color".into())));
+        assert!(matches!(options.set("consistency", "some"), Err(OptionError::Value(_))));
+        assert!(matches!(options.set("timeout", "-1s"), Err(OptionError::Value(_))));
+        assert_eq!(options.set("color", "red"), Err(OptionError::Name("color".into())));
         let mut metadata = MetadataMap::new();
         metadata.insert("cookie", format!("other=1; {}", options.cookie()).parse().unwrap());
         assert_eq!(Options::of(&metadata).unwrap(), options);

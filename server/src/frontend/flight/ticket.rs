@@ -11,14 +11,14 @@ use unum_proto::model::Query;
 use unum_proto::wire;
 
 use crate::frontend::grpc::status;
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 
 /// How long a ticket can be redeemed.
-const TICKET_LASTS_US: i64 = 5 * 60 * 1_000_000;
+const TICKET_LIFETIME_US: i64 = 5 * 60 * 1_000_000;
 
 /// The contents of a ticket or prepared statement handle.
 #[derive(Clone, PartialEq, Message)]
-struct Carried {
+struct TicketPayload {
     #[prost(message, optional, tag = "1")]
     request: Option<wire::QueryRequest>,
     /// The owning principal.
@@ -32,23 +32,23 @@ struct Carried {
     prepared: String,
 }
 
-fn pack(query: &Query, asker: &Asker, until_us: i64, prepared: String) -> Bytes {
-    Carried { request: Some(query.into()), of: asker.who.to_string(), until_us, prepared }.encode_to_vec().into()
+fn pack(query: &Query, asker: &Requester, until_us: i64, prepared: String) -> Bytes {
+    TicketPayload { request: Some(query.into()), of: asker.who.to_string(), until_us, prepared }.encode_to_vec().into()
 }
 
 /// Creates a ticket. Its change key makes a write idempotent if the ticket is redeemed twice.
-pub(super) fn ticket(mut query: Query, asker: &Asker) -> Bytes {
+pub(super) fn ticket(mut query: Query, asker: &Requester) -> Bytes {
     query.change_key = format!("flight-{:032x}", rand::random::<u128>());
-    pack(&query, asker, clock::now_us() + TICKET_LASTS_US, String::new())
+    pack(&query, asker, clock::now_us() + TICKET_LIFETIME_US, String::new())
 }
 
 /// Creates a prepared statement handle, which never expires.
-pub(super) fn prepared(query: &Query, asker: &Asker) -> Bytes {
+pub(super) fn prepared(query: &Query, asker: &Requester) -> Bytes {
     pack(query, asker, 0, String::new())
 }
 
 /// Creates a handle with bound parameters. `prepared` is the SQL before any were inlined.
-pub(super) fn bound(query: &Query, asker: &Asker, prepared: String) -> Bytes {
+pub(super) fn bound(query: &Query, asker: &Requester, prepared: String) -> Bytes {
     pack(query, asker, 0, prepared)
 }
 
@@ -56,9 +56,9 @@ pub(super) fn bound(query: &Query, asker: &Asker, prepared: String) -> Bytes {
 ///
 /// # Errors
 /// See [`opened`].
-pub(super) fn unbound(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
+pub(super) fn unbound(bytes: &[u8], asker: &Requester) -> Result<Query, Status> {
     let mut query = opened(bytes, asker)?;
-    let before = Carried::decode(bytes).map(|carried| carried.prepared).unwrap_or_default();
+    let before = TicketPayload::decode(bytes).map(|carried| carried.prepared).unwrap_or_default();
     if !before.is_empty() {
         query.sql = before;
     }
@@ -69,8 +69,8 @@ pub(super) fn unbound(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
 ///
 /// # Errors
 /// If it is malformed, has expired or belongs to another principal.
-pub(super) fn opened(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
-    let (query, until_us) = of_any_age(bytes, asker)?;
+pub(super) fn opened(bytes: &[u8], asker: &Requester) -> Result<Query, Status> {
+    let (query, until_us) = decode_ignoring_expiry(bytes, asker)?;
     match until_us != 0 && until_us < clock::now_us() {
         true => Err(Status::not_found("the ticket has expired; run the query again")),
         false => Ok(query),
@@ -81,9 +81,9 @@ pub(super) fn opened(bytes: &[u8], asker: &Asker) -> Result<Query, Status> {
 ///
 /// # Errors
 /// If it is malformed or belongs to another principal.
-pub(super) fn of_any_age(bytes: &[u8], asker: &Asker) -> Result<(Query, i64), Status> {
+pub(super) fn decode_ignoring_expiry(bytes: &[u8], asker: &Requester) -> Result<(Query, i64), Status> {
     let strange = || Status::invalid_argument("not a valid ticket or prepared statement handle for this cluster");
-    let Carried { request, of, until_us, .. } = Carried::decode(bytes).map_err(|_| strange())?;
+    let TicketPayload { request, of, until_us, .. } = TicketPayload::decode(bytes).map_err(|_| strange())?;
     if of != asker.who.to_string() {
         return Err(Status::permission_denied("the statement was prepared by another user; prepare it again"));
     }

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use tonic::{Request, Response, Status};
 use unum_proto::model::{Invalid, NodeKey, Who};
-use unum_proto::pki::enrollment::{CertificateRequest, MadeCertificate, Newcomers};
+use unum_proto::pki::enrollment::{CertificateRequest, EnrollmentScope, IssuedCertificate};
 use unum_proto::wire;
 
 use super::authorization::{denied, principal};
 use super::status::{from_invalid, from_log_in, from_propose};
-use crate::frontend::tls::MadeAt;
+use crate::frontend::tls::IssuedAt;
 use crate::service::auth::enrollment::EnrolmentService;
 use crate::service::auth::login::LogInService;
 
@@ -29,19 +29,19 @@ fn address<T>(request: &Request<T>) -> String {
     request.remote_addr().map_or_else(String::new, |addr| addr.ip().to_string())
 }
 
-fn reply(made: MadeCertificate) -> Response<wire::EnrollReply> {
-    let MadeCertificate { certificates, replicas_authority: authority, clients_authority } = made;
+fn reply(made: IssuedCertificate) -> Response<wire::EnrollReply> {
+    let IssuedCertificate { certificates, replicas_authority: authority, clients_authority } = made;
     let clients_authority = clients_authority.unwrap_or_default();
     Response::new(wire::EnrollReply { certificates, authority, clients_authority })
 }
 
 /// Parses the scope of an enrollment token.
-fn newcomers(node_type: &str, id: &str, replica: u64) -> Result<Newcomers, Invalid> {
+fn newcomers(node_type: &str, id: &str, replica: u64) -> Result<EnrollmentScope, Invalid> {
     match (node_type, id, replica) {
-        ("*", "", 0) => Ok(Newcomers::Nodes),
-        (node_type, "", 0) => node_type.parse().map(Newcomers::OfType),
-        (node_type, id, 0) => NodeKey::parse(node_type, id).map(Newcomers::Node),
-        ("", "", replica) => Ok(Newcomers::Replica(replica.into())),
+        ("*", "", 0) => Ok(EnrollmentScope::Nodes),
+        (node_type, "", 0) => node_type.parse().map(EnrollmentScope::OfType),
+        (node_type, id, 0) => NodeKey::parse(node_type, id).map(EnrollmentScope::Node),
+        ("", "", replica) => Ok(EnrollmentScope::Replica(replica.into())),
         _ => Err(Invalid::new("a token cannot be for both nodes and a replica", "create separate tokens")),
     }
 }
@@ -97,8 +97,9 @@ impl wire::access_server::Access for AccessApi {
     }
 
     async fn renew(&self, request: Request<wire::RenewRequest>) -> Result<Response<wire::EnrollReply>, Status> {
-        let (who, made_at) = (principal(&request)?, request.extensions().get::<MadeAt>().copied());
-        let MadeAt(made_at_us) = made_at.ok_or_else(|| denied("renewal requires authentication with a certificate"))?;
+        let (who, made_at) = (principal(&request)?, request.extensions().get::<IssuedAt>().copied());
+        let IssuedAt(made_at_us) =
+            made_at.ok_or_else(|| denied("renewal requires authentication with a certificate"))?;
         let public_key = request.into_inner().public_key;
         self.enrolments.renew(&who, made_at_us, public_key).await.map(reply).map_err(from_propose)
     }

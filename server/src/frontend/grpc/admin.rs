@@ -7,7 +7,7 @@ use unum_proto::model::{ChangeRequest, Principal};
 use unum_proto::wire;
 
 use super::authorization::principal;
-use super::limits::Asks;
+use super::limits::PortRole;
 use super::status::{from_barrier, from_invalid, from_propose};
 use crate::service::cluster::admin::AdminService;
 use crate::service::cluster::backup::{Backup, BackupError, BackupService};
@@ -16,7 +16,7 @@ use crate::service::cluster::peer_monitor::Advertised;
 #[derive(Debug)]
 pub(super) struct AdminApi {
     /// Whether this handler serves the client port or the peer port.
-    pub asks: Asks,
+    pub asks: PortRole,
     pub admin: AdminService,
     pub backups: BackupService,
 }
@@ -45,7 +45,7 @@ impl wire::admin_server::Admin for AdminApi {
         let caller = principal(&request)?;
         let mut request = ChangeRequest::try_from(request.into_inner()).map_err(from_invalid)?;
         // Only replicas may forward on another principal's behalf. With authentication on, it cannot be anonymous.
-        let is_handed_on = self.asks == Asks::Peers && request.forwarded;
+        let is_handed_on = self.asks == PortRole::Peers && request.forwarded;
         if !is_handed_on || (request.by == Principal::Anybody && caller != Principal::Anybody) {
             request.by = caller;
         }
@@ -61,7 +61,7 @@ impl wire::admin_server::Admin for AdminApi {
         let (who, address) = (principal(&request)?, address(&request));
         let wire::BackupRequest { stale, history } = request.into_inner();
         let backup = self.backups.take_with(stale, history, &who).await;
-        self.admin.note_backup(user_name(&who), address, backup.as_ref().err().map(ToString::to_string));
+        self.admin.audit_backup(user_name(&who), address, backup.as_ref().err().map(ToString::to_string));
         let backup = backup.map_err(from_backup)?;
         let header = serde_json::to_string(backup.header()).map_err(|e| Status::unavailable(e.to_string()))?;
         let first = wire::BackupPiece { header, ..Default::default() };

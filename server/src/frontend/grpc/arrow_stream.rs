@@ -29,7 +29,7 @@ const END: [u8; 8] = [0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0];
 const SCHEMAS_MAX: NonZeroUsize = NonZeroUsize::new(512).unwrap();
 
 /// Larger schemas are not cached: encoding them is cheap compared with their rows.
-const KEPT_SCHEMA_BYTES_MAX: usize = 16 * 1024;
+const CACHED_SCHEMA_BYTES_MAX: usize = 16 * 1024;
 
 /// An LRU cache of encoded schemas, keyed by pointer.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ impl EncodedSchemas {
             return Ok(bytes.clone());
         }
         let bytes = encode(schema)?;
-        if bytes.len() <= KEPT_SCHEMA_BYTES_MAX {
+        if bytes.len() <= CACHED_SCHEMA_BYTES_MAX {
             lock().put(identity, (Arc::clone(schema), bytes.clone()));
         }
         Ok(bytes)

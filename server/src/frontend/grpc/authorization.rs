@@ -16,7 +16,7 @@ use unum_proto::model::{Principal, Who};
 
 use crate::frontend::credentials::Claim;
 use crate::service::auth::login::LogInService;
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 
 /// Kinds of callers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,7 +114,7 @@ impl<S> Authorization<S> {
         if request.extensions().get::<Principal>().is_none()
             && let Ok(Claim::Token(token)) = Claim::of(request.headers().get(AUTHORIZATION).map(HeaderValue::as_bytes))
         {
-            let user = self.log_ins.whose(&token).map_err(Status::unauthenticated)?;
+            let user = self.log_ins.verify_token(&token).map_err(Status::unauthenticated)?;
             request.extensions_mut().insert(user);
         }
         let path = request.uri().path();
@@ -156,9 +156,9 @@ pub(super) fn principal<T>(request: &tonic::Request<T>) -> Result<Principal, Sta
 }
 
 /// The request's principal and remote address.
-pub(crate) fn asker<T>(request: &tonic::Request<T>) -> Result<Asker, Status> {
+pub(crate) fn asker<T>(request: &tonic::Request<T>) -> Result<Requester, Status> {
     let host = request.remote_addr().map_or_else(String::new, |addr| addr.to_string());
-    Ok(Asker { who: principal(request)?, host, connection: None })
+    Ok(Requester { who: principal(request)?, host, connection: None })
 }
 
 /// Creates a `PERMISSION_DENIED` status.

@@ -1,4 +1,4 @@
-//! The `unum.v1.Founding` service, and the gRPC server that runs until the cluster is bootstrapped.
+//! The `unum.v1.BootstrapRequest` service, and the gRPC server that runs until the cluster is bootstrapped.
 //!
 //! That server also reports the replica's status, and tells all other callers to wait.
 
@@ -11,39 +11,39 @@ use tower::util::{MapRequestLayer, MapResponseLayer};
 use unum_proto::model::{ClusterId, FeatureLevel, Principal, ROOT};
 use unum_proto::wire;
 use unum_proto::wire::admin_server::{Admin, AdminServer};
-use unum_proto::wire::founding_server::{Founding, FoundingServer};
+use unum_proto::wire::founding_server::{BootstrapRequest, FoundingServer};
 
 use super::authorization::principal;
-use super::limits::{Asks, connections, limited};
-use super::replica::speaks_as;
+use super::limits::{PortRole, connections, limited};
+use super::replica::check_identity;
 use super::status::{from_founding, from_invalid, is_unimplemented};
 use crate::frontend::connections::MemberAddresses;
 use crate::frontend::listener::Listener;
 use crate::frontend::revocations::Revocations;
 use crate::frontend::tls::Caller;
-use crate::service::cluster::init::{Error, Founder};
+use crate::service::cluster::init::{Error, InitialMember};
 
 type Reply<T> = Result<tonic::Response<T>, Status>;
 
 #[derive(Debug)]
-pub(super) struct FoundingApi {
+pub(super) struct BootstrapApi {
     /// Whether this handler serves the client port or the peer port.
-    pub asks: Asks,
+    pub asks: PortRole,
     /// Whether the cluster has been bootstrapped.
-    pub group: Founded,
+    pub group: Bootstrapped,
 }
 
 /// Whether the cluster has been bootstrapped.
 #[derive(Debug)]
-pub(super) enum Founded {
+pub(super) enum Bootstrapped {
     /// The replica is waiting for bootstrap.
-    NotYet(Founder),
+    NotYet(InitialMember),
     /// The cluster exists and cannot be bootstrapped again.
     Already(ClusterId),
 }
 
 #[tonic::async_trait]
-impl Founding for FoundingApi {
+impl BootstrapRequest for BootstrapApi {
     async fn init(&self, request: Request<wire::InitRequest>) -> Reply<wire::InitReply> {
         // There are no grants yet.
         let who = principal(&request)?;
@@ -53,11 +53,11 @@ impl Founding for FoundingApi {
             )));
         }
         match &self.group {
-            Founded::NotYet(founder) => {
+            Bootstrapped::NotYet(founder) => {
                 let done = founder.init().await.map_err(from_founding)?;
                 Ok(tonic::Response::new(wire::InitReply { done }))
             }
-            Founded::Already(cluster_id) => Err(from_founding(Error::Refused(format!(
+            Bootstrapped::Already(cluster_id) => Err(from_founding(Error::Refused(format!(
                 "cluster {cluster_id} is already bootstrapped; check it with `unum status`, or add a replica with \
                  `unumd serve --join`"
             )))),
@@ -65,16 +65,16 @@ impl Founding for FoundingApi {
     }
 
     async fn found(&self, request: Request<wire::FoundRequest>) -> Reply<wire::FoundReply> {
-        if self.asks == Asks::Clients {
+        if self.asks == PortRole::Clients {
             let why = "this is a client port; --initial-cluster must list the --peer-listen addresses";
             return Err(Status::permission_denied(why));
         }
-        speaks_as(&principal(&request)?, request.get_ref().from)?;
+        check_identity(&principal(&request)?, request.get_ref().from)?;
         let founding = request.into_inner().try_into().map_err(from_invalid)?;
         match &self.group {
-            Founded::NotYet(founder) => founder.asked(founding).await.map_err(from_founding)?,
-            Founded::Already(cluster_id) if *cluster_id == founding.cluster_id => {}
-            Founded::Already(cluster_id) => {
+            Bootstrapped::NotYet(founder) => founder.asked(founding).await.map_err(from_founding)?,
+            Bootstrapped::Already(cluster_id) if *cluster_id == founding.cluster_id => {}
+            Bootstrapped::Already(cluster_id) => {
                 let why = format!(
                     "cluster {cluster_id} is already bootstrapped on another initial member; the remaining members \
                      join it automatically"
@@ -88,7 +88,7 @@ impl Founding for FoundingApi {
 
 /// The `unum.v1.Admin` service before bootstrap.
 #[derive(Debug)]
-struct WaitingAdmin(Founder);
+struct WaitingAdmin(InitialMember);
 
 #[tonic::async_trait]
 impl Admin for WaitingAdmin {
@@ -111,8 +111,8 @@ impl Admin for WaitingAdmin {
 /// Serves a replica that waits for its group, until `stop`.
 pub async fn serve_founder(
     listener: Listener,
-    asks: Asks,
-    founder: Founder,
+    asks: PortRole,
+    founder: InitialMember,
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
     let accepted = connections(listener, asks, founder.replica(), MemberAddresses::default(), Revocations::default());
@@ -124,8 +124,8 @@ pub async fn serve_founder(
     };
     limited()
         .layer(MapResponseLayer::new(not_yet))
-        .layer(MapRequestLayer::new(Caller::introduced))
-        .add_service(FoundingServer::new(FoundingApi { asks, group: Founded::NotYet(founder.clone()) }))
+        .layer(MapRequestLayer::new(Caller::attach_caller))
+        .add_service(FoundingServer::new(BootstrapApi { asks, group: Bootstrapped::NotYet(founder.clone()) }))
         .add_service(AdminServer::new(WaitingAdmin(founder)))
         .serve_with_incoming_shutdown(accepted, stop.cancelled_owned())
         .await

@@ -10,9 +10,9 @@ use unum_proto::net::connector::CLUSTER;
 
 /// The cluster ID as a header value.
 #[derive(Debug, Clone)]
-pub(super) struct OfCluster(HeaderValue);
+pub(super) struct ClusterHeader(HeaderValue);
 
-impl OfCluster {
+impl ClusterHeader {
     pub(super) fn new(cluster_id: ClusterId) -> Self {
         Self(HeaderValue::from_str(&cluster_id.to_string()).expect("digits"))
     }
@@ -29,7 +29,7 @@ impl OfCluster {
     }
 }
 
-impl Interceptor for OfCluster {
+impl Interceptor for ClusterHeader {
     fn call(&mut self, request: Request<()>) -> Result<Request<()>, Status> {
         match request.metadata().get(CLUSTER) {
             Some(meant) if meant.as_bytes() != self.0.as_bytes() => {

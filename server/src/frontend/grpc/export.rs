@@ -29,7 +29,7 @@ impl wire::history_export_server::HistoryExport for ExportApi {
         let who = principal(&request)?;
         let blocks = self.history.exportable_blocks(&who).await;
         if let Err(error @ ExportError::Denied(_)) = &blocks {
-            self.admin.note_read(user_name(&who), address(&request), "history export".into(), Some(error.to_string()));
+            self.admin.audit_read(user_name(&who), address(&request), "history export".into(), Some(error.to_string()));
         }
         let blocks = blocks.map_err(to_status)?.into_iter();
         let blocks = blocks.map(|(block, marker)| wire::ExportableBlock { block, marker }).collect();
@@ -43,7 +43,7 @@ impl wire::history_export_server::HistoryExport for ExportApi {
         let (who, block) = (principal(&request)?, request.get_ref().block);
         let pieces = self.history.export(block, &who).await;
         let refused = pieces.as_ref().err().map(ToString::to_string);
-        self.admin.note_read(user_name(&who), address(&request), format!("history export of block {block}"), refused);
+        self.admin.audit_read(user_name(&who), address(&request), format!("history export of block {block}"), refused);
         let pieces = stream::try_unfold(pieces.map_err(to_status)?, |mut pieces| async move {
             let piece = pieces.recv().await.ok_or_else(|| Status::aborted("the replica abandoned the export"))?;
             let piece = piece.map_err(to_status)?;

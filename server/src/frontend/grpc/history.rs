@@ -5,7 +5,7 @@ use unum_proto::wire;
 use unum_raft::Group;
 
 use super::authorization::principal;
-use super::replica::speaks_as;
+use super::replica::check_identity;
 use super::status::from_inbound;
 use crate::service::history::{BLOCKS_PER_LIST_MAX, HistoryService};
 
@@ -18,7 +18,7 @@ pub(super) struct HistoryApi {
 impl HistoryApi {
     /// The files contain every table, so only current members may read them.
     fn authorize<T>(&self, request: &Request<T>, cluster_id: u64, from: u64, to: u64) -> Result<(), Status> {
-        speaks_as(&principal(request)?, from)?;
+        check_identity(&principal(request)?, from)?;
         self.group.inbound().check_cluster(cluster_id).map_err(from_inbound)?;
         self.group.inbound().check_me(to.into()).map_err(from_inbound)?;
         match self.group.has_member(from.into()) {

@@ -18,7 +18,7 @@ use crate::frontend::tls::Secured;
 
 /// The role of a gRPC port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Asks {
+pub enum PortRole {
     /// The client port, where bootstrap is requested.
     Clients,
     /// The peer port, where replicas coordinate bootstrap.
@@ -38,28 +38,28 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The connections that are accepted.
 pub(super) fn connections(
     listener: Listener,
-    asks: Asks,
+    asks: PortRole,
     replica: ReplicaId,
     members: MemberAddresses,
     revocations: Revocations,
 ) -> impl Stream<Item = Result<CoalescingStream<Secured>>> {
     let (callers, bounds) = match asks {
-        Asks::Peers => (Callers::Replicas, connection_limits::of_peers()),
-        Asks::Clients => (Callers::All, connection_limits::of_clients()),
+        PortRole::Peers => (Callers::Replicas, connection_limits::of_peers()),
+        PortRole::Clients => (Callers::All, connection_limits::of_clients()),
     };
     let certificates = listener.certificates();
     let bounds = if certificates.is_some() { bounds.encrypted() } else { bounds };
     let turned = Rejections::new(replica, certificates.clone(), callers);
     let without_place = turned.clone();
     let accepted = connections::taken(listener.connections(bounds, members), move |stream, why| {
-        without_place.has_no_place(stream, &why);
+        without_place.reject_over_limit(stream, &why);
     });
     let secured = move |connection: Result<Connection>| {
         let (certificates, turned, revocations) = (certificates.clone(), turned.clone(), revocations.clone());
         async move {
             let connection = connection.ok()?;
             if certificates.is_some() && !connection.begins_with_tls().await.ok()? {
-                turned.shows_nothing(connection.into_stream());
+                turned.reject_unauthenticated(connection.into_stream());
                 return None;
             }
             Some(Ok(CoalescingStream::new(Secured::new(connection, certificates.as_ref(), callers, &revocations))))

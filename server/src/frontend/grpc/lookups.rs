@@ -25,7 +25,7 @@ use unum_proto::wire::{Failure, FoundRows, LookUpReply, LookUpRequest, SentBack}
 
 use super::arrow_stream::EncodedSchemas;
 use super::{request, status};
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::query::{Answer, Error, Found, QueryService};
 
 /// Maximum concurrent lookups per stream. Further requests stay unread.
@@ -35,16 +35,16 @@ const LOOKUPS_MAX: usize = 256;
 const COLUMNS_MAX: usize = 64;
 
 /// How long a client may leave pending output unread.
-const TAKES_NOTHING_TIMEOUT: Duration = Duration::from_secs(30);
+const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How often to check for a stalled reader.
-const LOOK_INTERVAL: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Answers the statements of a stream until it ends, or the replica stops.
 pub(super) fn replies(
     service: Arc<QueryService>,
     schemas: Arc<EncodedSchemas>,
-    asker: Asker,
+    asker: Requester,
     requests: Streaming<LookUpRequest>,
     stop: CancellationToken,
 ) -> impl Stream<Item = Result<LookUpReply, Status>> + Send {
@@ -52,7 +52,7 @@ pub(super) fn replies(
     let answered = requests
         .take_until(stop.cancelled_owned())
         .map(move |request| {
-            let asked = request.map(|request| Asked::of(request, &asker));
+            let asked = request.map(|request| DecodedRequest::of(request, &asker));
             answer(Arc::clone(&service), Arc::clone(&asker), asked)
         })
         .buffer_unordered(LOOKUPS_MAX);
@@ -74,13 +74,13 @@ pub(super) fn replies(
 }
 
 /// A decoded request. `query` is `None` if it cannot be a lookup.
-struct Asked {
+struct DecodedRequest {
     id: u64,
     query: Option<Result<Query, Status>>,
 }
 
-impl Asked {
-    fn of(request: LookUpRequest, asker: &Asker) -> Self {
+impl DecodedRequest {
+    fn of(request: LookUpRequest, asker: &Requester) -> Self {
         let small = request.query.filter(|query| query.encoded_len() <= LOOKUP_BYTES_MAX);
         let query = small.map(|query| request::query(query, asker));
         Self { id: request.id, query }
@@ -89,10 +89,10 @@ impl Asked {
 
 async fn answer(
     service: Arc<QueryService>,
-    asker: Arc<Asker>,
-    asked: Result<Asked, Status>,
+    asker: Arc<Requester>,
+    asked: Result<DecodedRequest, Status>,
 ) -> Result<(u64, Result<Answer, Status>), Status> {
-    let Asked { id, query } = asked.map_err(status::of_stream)?;
+    let DecodedRequest { id, query } = asked.map_err(status::of_stream)?;
     let answer = match query {
         None => Ok(Answer::Other),
         Some(Err(invalid)) => Err(invalid),
@@ -144,12 +144,12 @@ struct Replies(Arc<Mutex<Watched>>);
 struct Watched {
     /// `None` once the stream has been dropped.
     replies: Option<ReplyStream>,
-    asking: Asking,
+    asking: PollTracker,
 }
 
 /// Tracks polling to detect a stalled reader.
 #[derive(Debug, Default)]
-struct Asking {
+struct PollTracker {
     /// When a reply was yielded that the transport has not yet followed up on.
     waits_since: Option<Instant>,
     /// Whether the stream has since been drained. The transport then sends the replies together, and polls again only
@@ -157,7 +157,7 @@ struct Asking {
     is_collected: bool,
 }
 
-impl Asking {
+impl PollTracker {
     fn polled(&mut self, is_there: bool, now: Instant) {
         if is_there {
             *self = Self { waits_since: Some(now), is_collected: false };
@@ -167,13 +167,13 @@ impl Asking {
     }
 
     fn is_over(&self, now: Instant) -> bool {
-        self.waits_since.is_some_and(|since| now.duration_since(since) >= TAKES_NOTHING_TIMEOUT)
+        self.waits_since.is_some_and(|since| now.duration_since(since) >= WRITE_STALL_TIMEOUT)
     }
 }
 
 impl Replies {
     fn watched(replies: ReplyStream) -> Self {
-        let watched = Arc::new(Mutex::new(Watched { replies: Some(replies), asking: Asking::default() }));
+        let watched = Arc::new(Mutex::new(Watched { replies: Some(replies), asking: PollTracker::default() }));
         tokio::spawn(watch(Arc::downgrade(&watched)));
         Self(watched)
     }
@@ -181,7 +181,7 @@ impl Replies {
 
 async fn watch(watched: Weak<Mutex<Watched>>) {
     loop {
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let Some(watched) = watched.upgrade() else { return };
         let mut watched = watched.lock();
         if watched.asking.is_over(Instant::now()) {
@@ -197,7 +197,7 @@ impl Stream for Replies {
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let mut watched = self.0.lock();
         let Some(replies) = &mut watched.replies else {
-            let why = format!("the client read no reply for {} s", TAKES_NOTHING_TIMEOUT.as_secs());
+            let why = format!("the client read no reply for {} s", WRITE_STALL_TIMEOUT.as_secs());
             return Poll::Ready(Some(Err(Status::deadline_exceeded(why))));
         };
         let polled = replies.poll_next_unpin(context);
@@ -213,16 +213,16 @@ mod tests {
     /// Mimics tonic and hyper, which batch all ready replies and do not poll while the batch is unsent.
     #[test]
     fn stalled_reader_is_detected_when_polling_stops() {
-        let (mut asked, start) = (Asking::default(), Instant::now());
+        let (mut asked, start) = (PollTracker::default(), Instant::now());
         let collected =
-            |asked: &mut Asking| [true, true, false].iter().for_each(|is_there| asked.polled(*is_there, start));
+            |asked: &mut PollTracker| [true, true, false].iter().for_each(|is_there| asked.polled(*is_there, start));
         collected(&mut asked);
-        assert!(!asked.is_over(start + TAKES_NOTHING_TIMEOUT / 2));
-        assert!(asked.is_over(start + TAKES_NOTHING_TIMEOUT));
+        assert!(!asked.is_over(start + WRITE_STALL_TIMEOUT / 2));
+        assert!(asked.is_over(start + WRITE_STALL_TIMEOUT));
         // The batch was sent and no reply is pending.
         asked.polled(false, start);
-        assert!(!asked.is_over(start + TAKES_NOTHING_TIMEOUT));
+        assert!(!asked.is_over(start + WRITE_STALL_TIMEOUT));
         collected(&mut asked);
-        assert!(asked.is_over(start + TAKES_NOTHING_TIMEOUT));
+        assert!(asked.is_over(start + WRITE_STALL_TIMEOUT));
     }
 }

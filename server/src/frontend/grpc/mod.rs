@@ -29,5 +29,9 @@ mod watch;
 mod zero_copy;
 
 pub use bootstrap::serve_founder;
-pub use limits::Asks;
+pub use limits::PortRole;
 pub use server::{Services, serve, serve_peers};
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::PortRole as Asks;

@@ -18,10 +18,10 @@ use unum_proto::model::ReplicaId;
 use unum_proto::pki::tls::{Callers, Certificates};
 
 /// Maximum rejections in progress. Further connections are closed without an error message.
-const TOLD_MAX: usize = 64;
+const REJECTIONS_MAX: usize = 64;
 
 /// Time allowed for a rejected client to send a request and read the error.
-const TOLD_WITHIN: Duration = Duration::from_secs(1);
+const REJECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Tells connections why they are not served.
 #[derive(Debug, Clone)]
@@ -35,31 +35,31 @@ pub(super) struct Rejections {
 
 impl Rejections {
     pub(super) fn new(replica: ReplicaId, certificates: Option<Certificates>, callers: Callers) -> Self {
-        Self { replica, certificates, callers, places: Arc::new(Semaphore::new(TOLD_MAX)) }
+        Self { replica, certificates, callers, places: Arc::new(Semaphore::new(REJECTIONS_MAX)) }
     }
 
     /// Rejects a connection that exceeds the connection limit.
-    pub(super) fn has_no_place(&self, stream: TcpStream, why: &str) {
+    pub(super) fn reject_over_limit(&self, stream: TcpStream, why: &str) {
         let message = format!("replica {} has too many connections: {why}; try another replica", self.replica);
         let status = Status::unavailable(message);
         match &self.certificates {
-            None => self.tell(ready(Ok(stream)), status),
+            None => self.reject(ready(Ok(stream)), status),
             Some(certificates) => {
                 if let Some(shown) = certificates.accept(self.callers, stream) {
-                    self.tell(shown, status);
+                    self.reject(shown, status);
                 }
             }
         }
     }
 
     /// Rejects an unauthenticated connection.
-    pub(super) fn shows_nothing(&self, stream: TcpStream) {
-        const WHY: &str = "authentication required: pass --certs DIR or --profile NAME, or set UNUM_CERTS";
-        self.tell(ready(Ok(stream)), Status::unauthenticated(WHY));
+    pub(super) fn reject_unauthenticated(&self, stream: TcpStream) {
+        const MESSAGE: &str = "authentication required: pass --certs DIR or --profile NAME, or set UNUM_CERTS";
+        self.reject(ready(Ok(stream)), Status::unauthenticated(MESSAGE));
     }
 
     /// Responds to every request with `status`.
-    fn tell<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+    fn reject<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
         &self,
         stream: impl Future<Output = Result<S>> + Send + 'static,
         status: Status,
@@ -77,7 +77,7 @@ impl Rejections {
                     let _ = server.serve_connection(TokioIo::new(stream), answer).await;
                 }
             };
-            let _ = tokio::time::timeout(TOLD_WITHIN, told).await;
+            let _ = tokio::time::timeout(REJECTION_TIMEOUT, told).await;
             drop(place);
         });
     }

@@ -31,7 +31,7 @@ pub(super) struct ReplicaApi {
 type Reply<T> = Result<Response<T>, Status>;
 
 /// Checks that an authenticated peer is the replica that it claims to be.
-pub(super) fn speaks_as(who: &Principal, from: u64) -> Result<(), Status> {
+pub(super) fn check_identity(who: &Principal, from: u64) -> Result<(), Status> {
     match who {
         Principal::Known(who) if *who != Who::Replica(from.into()) => {
             Err(Status::permission_denied(format!("{who} cannot send messages as replica {from}")))
@@ -43,14 +43,14 @@ pub(super) fn speaks_as(who: &Principal, from: u64) -> Result<(), Status> {
 }
 
 /// Verifies a request's sender, and returns its address and message.
-fn heard_from<T>(request: Request<T>, from: impl Fn(&T) -> u64) -> Result<(Option<SocketAddr>, T), Status> {
-    speaks_as(&principal(&request)?, from(request.get_ref()))?;
+fn verify_sender<T>(request: Request<T>, from: impl Fn(&T) -> u64) -> Result<(Option<SocketAddr>, T), Status> {
+    check_identity(&principal(&request)?, from(request.get_ref()))?;
     Ok((request.remote_addr(), request.into_inner()))
 }
 
 impl ReplicaApi {
     /// Converts Raft's response. A sender that Raft accepts is recorded as a member.
-    fn heard(
+    fn convert_response(
         &self,
         from: Option<SocketAddr>,
         answer: Result<wire::RaftMessage, InboundError>,
@@ -66,22 +66,22 @@ impl ReplicaApi {
 #[tonic::async_trait]
 impl wire::replica_server::Replica for ReplicaApi {
     async fn append_entries(&self, request: Request<wire::RaftMessage>) -> Reply<wire::RaftMessage> {
-        let (at, message) = heard_from(request, |message| message.from)?;
-        self.heard(at, self.group.inbound().append_entries(message).await)
+        let (at, message) = verify_sender(request, |message| message.from)?;
+        self.convert_response(at, self.group.inbound().append_entries(message).await)
     }
 
     async fn vote(&self, request: Request<wire::RaftMessage>) -> Reply<wire::RaftMessage> {
-        let (at, message) = heard_from(request, |message| message.from)?;
-        self.heard(at, self.group.inbound().vote(message).await)
+        let (at, message) = verify_sender(request, |message| message.from)?;
+        self.convert_response(at, self.group.inbound().vote(message).await)
     }
 
     async fn pre_vote(&self, request: Request<wire::RaftMessage>) -> Reply<wire::RaftMessage> {
-        let (at, message) = heard_from(request, |message| message.from)?;
-        self.heard(at, self.group.inbound().pre_vote(message).await)
+        let (at, message) = verify_sender(request, |message| message.from)?;
+        self.convert_response(at, self.group.inbound().pre_vote(message).await)
     }
 
     async fn transfer_leader(&self, request: Request<wire::RaftMessage>) -> Reply<wire::RaftMessage> {
-        let (_, message) = heard_from(request, |message| message.from)?;
+        let (_, message) = verify_sender(request, |message| message.from)?;
         self.group.inbound().transfer_leader(message).await.map(Response::new).map_err(from_inbound)
     }
 
@@ -89,21 +89,21 @@ impl wire::replica_server::Replica for ReplicaApi {
         let who = principal(&request)?;
         let pieces = request.into_inner().map(move |piece| {
             let piece = piece?;
-            piece.message.iter().try_for_each(|message| speaks_as(&who, message.from))?;
+            piece.message.iter().try_for_each(|message| check_identity(&who, message.from))?;
             Ok::<_, Status>(piece)
         });
         self.group.inbound().install_snapshot(pieces).await.map(Response::new).map_err(from_inbound)
     }
 
     async fn received(&self, request: Request<wire::ReceivedRequest>) -> Reply<wire::ReceivedReply> {
-        let (_, wire::ReceivedRequest { cluster_id, content, from }) = heard_from(request, |request| request.from)?;
+        let (_, wire::ReceivedRequest { cluster_id, content, from }) = verify_sender(request, |request| request.from)?;
         self.group.inbound().check_cluster(cluster_id).map_err(from_inbound)?;
         let bytes = self.group.inbound().received(from.into(), content).map_err(from_inbound)?;
         Ok(Response::new(wire::ReceivedReply { bytes }))
     }
 
     async fn read_index(&self, request: Request<wire::ReadIndexRequest>) -> Reply<wire::ReadIndexReply> {
-        let (_, request) = heard_from(request, |request| request.from)?;
+        let (_, request) = verify_sender(request, |request| request.from)?;
         let wire::ReadIndexRequest { cluster_id, from, round, term } = request;
         self.group.inbound().check_cluster(cluster_id).map_err(from_inbound)?;
         let read = self.group.read_index_for(from.into(), term).await.map_err(from_propose)?;
@@ -122,7 +122,7 @@ impl wire::replica_server::Replica for ReplicaApi {
     }
 
     async fn report(&self, request: Request<wire::ReportRequest>) -> Reply<wire::ReportReply> {
-        let (_, request) = heard_from(request, |request| request.progress.as_ref().map_or(0, |own| own.replica))?;
+        let (_, request) = verify_sender(request, |request| request.progress.as_ref().map_or(0, |own| own.replica))?;
         let wire::ReportRequest { cluster_id, progress, stores, addr, to, fingerprint } = request;
         self.group.inbound().check_cluster(cluster_id).map_err(from_inbound)?;
         if to != 0 {
@@ -166,7 +166,7 @@ impl wire::replica_server::Replica for ReplicaApi {
     }
 
     async fn relay(&self, request: Request<wire::RelayRequest>) -> Reply<wire::RelayReply> {
-        let (_, wire::RelayRequest { cluster_id, pushes, .. }) = heard_from(request, |request| request.from)?;
+        let (_, wire::RelayRequest { cluster_id, pushes, .. }) = verify_sender(request, |request| request.from)?;
         self.group.inbound().check_cluster(cluster_id).map_err(from_inbound)?;
         let mut schemas = SchemasSeen::default();
         let pushes: Vec<DeltaPush> = pushes

@@ -7,10 +7,10 @@ use unum_proto::model::Query;
 use unum_proto::wire::QueryRequest;
 
 use super::status;
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 
 /// Decodes and normalizes a query, using the authenticated user's name if there is one.
-pub(super) fn query(request: QueryRequest, asker: &Asker) -> Result<Query, Status> {
+pub(super) fn query(request: QueryRequest, asker: &Requester) -> Result<Query, Status> {
     let mut query = Query::try_from(request).map_err(status::from_invalid)?;
     if let Some(user) = asker.who.user() {
         query.user = user.to_string();

@@ -26,13 +26,13 @@ use unum_raft::transport::REPLICA_MESSAGE_BYTES_MAX;
 use super::access::AccessApi;
 use super::admin::AdminApi;
 use super::authorization::Authorization;
-use super::bootstrap::{Founded, FoundingApi};
-use super::cluster::OfCluster;
+use super::bootstrap::{BootstrapApi, Bootstrapped};
+use super::cluster::ClusterHeader;
 use super::config::ConfigApi;
 use super::export::ExportApi;
 use super::history::HistoryApi;
 use super::ingest::IngestApi;
-use super::limits::{Asks, connections, limited};
+use super::limits::{PortRole, connections, limited};
 use super::query::QueryApi;
 use super::replica::ReplicaApi;
 use super::sessions::SessionsApi;
@@ -100,9 +100,9 @@ pub async fn serve_peers(
 ) -> Result<(), tonic::transport::Error> {
     let Services { group, ingest, query, admin, backups, history, revocations, .. } = services;
     let members = MemberAddresses::default();
-    let accepted = connections(listener, Asks::Peers, group.replica(), members.clone(), revocations);
-    let cluster = OfCluster::new(group.cluster_id());
-    let founding = FoundingApi { asks: Asks::Peers, group: Founded::Already(group.cluster_id()) };
+    let accepted = connections(listener, PortRole::Peers, group.replica(), members.clone(), revocations);
+    let cluster = ClusterHeader::new(group.cluster_id());
+    let founding = BootstrapApi { asks: PortRole::Peers, group: Bootstrapped::Already(group.cluster_id()) };
     // Resolve members' addresses, so that they are recognized before their first message.
     let look_up = look_up(group.clone(), members.clone());
     let history = HistoryTransferServer::new(HistoryApi { group: group.clone(), history })
@@ -111,13 +111,13 @@ pub async fn serve_peers(
         .max_decoding_message_size(REPLICA_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(REPLICA_MESSAGE_BYTES_MAX);
     // Peers need `Admin` for forwarded changes, and late initial members need its status.
-    let admin = AdminApi { asks: Asks::Peers, admin, backups };
+    let admin = AdminApi { asks: PortRole::Peers, admin, backups };
     let admin = AdminServer::new(admin).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let uploads = Uploads::default();
     let served = limited()
         .max_frame_size(PEER_FRAME_BYTES_MAX)
         .layer(MapResponseLayer::new(move |answer| cluster.named(status::of_malformed(answer))))
-        .layer(MapRequestLayer::new(move |request| uploads.watched(Caller::introduced(request))))
+        .layer(MapRequestLayer::new(move |request| uploads.watched(Caller::attach_caller(request))))
         .add_service(replica)
         .add_service(history)
         .add_service(admin)
@@ -135,9 +135,9 @@ pub async fn serve(
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let Services { group, ingest, query, admin, upgrades, backups, history, config, log_ins, enrolments, revocations } =
         services;
-    let accepted = connections(listener, Asks::Clients, group.replica(), MemberAddresses::default(), revocations);
+    let accepted = connections(listener, PortRole::Clients, group.replica(), MemberAddresses::default(), revocations);
     let group_cluster = group.cluster_id();
-    let founding = FoundingApi { asks: Asks::Clients, group: Founded::Already(group_cluster) };
+    let founding = BootstrapApi { asks: PortRole::Clients, group: Bootstrapped::Already(group_cluster) };
     let sessions = SessionsServer::new(SessionsApi { service: KillService::new(group.clone()), stop: stop.clone() })
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let publishers = PublisherService::new(group, ingest.limits());
@@ -171,17 +171,17 @@ pub async fn serve(
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let export = HistoryExportServer::new(ExportApi { history, admin: admin.clone() })
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let admin = AdminApi { asks: Asks::Clients, admin, backups };
+    let admin = AdminApi { asks: PortRole::Clients, admin, backups };
     let admin = AdminServer::new(admin).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let uploads = Uploads::default();
-    let cluster = OfCluster::new(group_cluster);
+    let cluster = ClusterHeader::new(group_cluster);
     let access = AccessApi { log_ins: log_ins.clone(), enrolments };
     // Callers may be unauthenticated.
     let access = AccessServer::new(access).max_decoding_message_size(ACCESS_MESSAGE_BYTES_MAX);
     let (of_cluster, permitted) = (cluster.clone(), log_ins.clone());
     limited()
         .layer(MapResponseLayer::new(move |answer| of_cluster.named(status::of_malformed(zero_copy::filled(answer)))))
-        .layer(MapRequestLayer::new(move |request| uploads.watched(Caller::introduced(request))))
+        .layer(MapRequestLayer::new(move |request| uploads.watched(Caller::attach_caller(request))))
         .layer(layer_fn(move |service| Authorization::new(service, permitted.clone())))
         .add_service(cluster.only(ingest))
         .add_service(cluster.only(query))

@@ -25,7 +25,7 @@ const MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 const OPEN_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// The per-address limit, which leaves capacity for other clients.
-const OF_ADDRESS_MAX: usize = OPEN_BYTES_MAX / 4;
+const PER_ADDRESS_MAX: usize = OPEN_BYTES_MAX / 4;
 
 /// The gRPC message prefix: a compression flag and the length.
 const PREFIX_BYTES: usize = 5;
@@ -70,7 +70,7 @@ impl Open {
         if own == 0 {
             all.remove(&self.address);
         }
-        match grows && (own > OF_ADDRESS_MAX || all.values().sum::<usize>() > OPEN_BYTES_MAX) {
+        match grows && (own > PER_ADDRESS_MAX || all.values().sum::<usize>() > OPEN_BYTES_MAX) {
             true => Err(Status::resource_exhausted("too many partially received messages; send fewer at a time")),
             false => Ok(()),
         }
@@ -187,7 +187,7 @@ mod tests {
         let uploads = Uploads::default();
         let open = |address: [u8; 4]| Open { uploads: uploads.clone(), address: Some(address.into()), bytes: 0 };
         let (mut first, mut second) = (open([10, 0, 0, 1]), open([10, 0, 0, 2]));
-        first.set(OF_ADDRESS_MAX).unwrap();
+        first.set(PER_ADDRESS_MAX).unwrap();
         open([10, 0, 0, 1]).set(1).unwrap_err();
         second.set(1).unwrap();
         first.set(0).unwrap();

@@ -71,7 +71,7 @@ impl WatchApi {
             let batch = watch.next().await.map_err(from_watch)?;
             // A revoked or expired certificate closes its connection instead.
             if let Some(token) = session_token {
-                self.log_ins.whose(token).map_err(Status::unauthenticated)?;
+                self.log_ins.verify_token(token).map_err(Status::unauthenticated)?;
             }
             watch.deliver(self.send(batch, outbox)).await.map_err(from_watch)??;
         }

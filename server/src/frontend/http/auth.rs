@@ -143,20 +143,20 @@ impl QueryApi {
         headers: &HeaderMap,
     ) -> Result<(Principal, String), Problem> {
         let claim = Claim::of(headers.get(AUTHORIZATION).map(HeaderValue::as_bytes));
-        let claim = claim.map_err(|error| Problem::not_known(error.to_string()))?;
+        let claim = claim.map_err(|error| Problem::authentication_failed(error.to_string()))?;
         if !self.log_ins.is_needed() {
             return match claim {
                 Claim::Nothing => Ok((Principal::Anybody, String::new())),
                 Claim::Password(user, password) if password.is_empty() => Ok((Principal::Anybody, user)),
                 // Accepting them would suggest that they had been verified.
-                Claim::Password(..) | Claim::Token(_) => {
-                    Err(Problem::not_known("authentication is disabled on this cluster; omit the password or token"))
-                }
+                Claim::Password(..) | Claim::Token(_) => Err(Problem::authentication_failed(
+                    "authentication is disabled on this cluster; omit the password or token",
+                )),
             };
         }
         let principal = match claim {
             Claim::Password(user, password) => self.log_ins.log_in_again(&user, password, &caller.host()).await?,
-            Claim::Token(token) => self.log_ins.whose(&token).map_err(Problem::not_known)?,
+            Claim::Token(token) => self.log_ins.verify_token(&token).map_err(Problem::authentication_failed)?,
             Claim::Nothing => self.ambient_principal(caller, initiator, headers)?,
         };
         let name = principal.user().map_or_else(String::new, ToString::to_string);
@@ -175,14 +175,16 @@ impl QueryApi {
         match (session, certificate) {
             (Some(Ok(session)), _) => Ok(session.principal()),
             (_, Some(user @ Principal::Known(Who::User(_)))) => Ok(user.clone()),
-            (Some(Err(why)), _) => Err(Problem::not_known(why)),
+            (Some(Err(why)), _) => Err(Problem::authentication_failed(why)),
             (None, Some(other)) => {
                 Err(Problem::forbidden(format!("{other} may not run queries; authenticate as a user")))
             }
-            (None, None) if initiator == Initiator::Program => Err(Problem::not_known(
+            (None, None) if initiator == Initiator::Program => Err(Problem::authentication_failed(
                 "authentication required: send a user and password, a bearer token, or a client certificate",
             )),
-            (None, None) => Err(Problem::not_known("authentication required: log in with a user and password")),
+            (None, None) => {
+                Err(Problem::authentication_failed("authentication required: log in with a user and password"))
+            }
         }
     }
 }

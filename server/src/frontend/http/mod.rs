@@ -43,11 +43,11 @@ use self::auth::{Caller, untrusted_host};
 pub use self::probes::Probes;
 use self::problem::Problem;
 pub use self::query::QueryApi;
-use super::connections::{Bounds, Came, Connection, MemberAddresses};
+use super::connections::{Accepted, Bounds, Connection, MemberAddresses};
 use super::listener::Listener;
 use super::revocations::Revocations;
 use super::tls::secure;
-use crate::service::cluster::init::Founder;
+use crate::service::cluster::init::InitialMember;
 use crate::service::ingest::upload::UploadService;
 
 /// The limit on open connections.
@@ -97,7 +97,7 @@ pub(crate) async fn serve_with_uploads(
 /// Serves the HTTP port of a replica that is waiting for `unum init`, until `stop`.
 pub async fn serve_founder(
     listener: Listener,
-    founder: Founder,
+    founder: InitialMember,
     metrics: PrometheusHandle,
     trusted: Trusted,
     stop: CancellationToken,
@@ -125,7 +125,7 @@ async fn serve_routes(listener: Listener, mut server: Server, stop: Cancellation
         tokio::select! {
             came = connections.accept() => {
                 // A rejected connection gets no response, because it is not yet known whether it uses TLS.
-                if let Came::Taken(connection) = came {
+                if let Accepted::Taken(connection) = came {
                     let (certificates, server, stop) = (certificates.clone(), Arc::clone(&server), stop.clone());
                     served.spawn(async move {
                         if let Err(error) = serve_one(connection, certificates.as_ref(), &server, stop).await {

@@ -59,7 +59,7 @@ async fn ready(
     if !(is_verbose && caller.is_trusted) {
         return (status, last);
     }
-    let leader = probes.group.heard_leader();
+    let leader = probes.group.reachable_leader();
     let mut parts = vec![
         match leader {
             Some(leader) => format!("[+]leader: replica {leader}"),
@@ -69,7 +69,7 @@ async fn ready(
             Ok(()) => "[+]barrier: linearizable reads are available".to_owned(),
             Err(error) => format!("[-]barrier: {error}"),
         },
-        match probes.query.runs_nothing() {
+        match probes.query.rejection_reason() {
             None => "[+]admission: accepting queries".to_owned(),
             Some(why) => format!("[-]admission: {why}"),
         },

@@ -43,7 +43,7 @@ impl Problem {
     }
 
     /// An authentication failure.
-    pub(super) fn not_known(why: impl Into<String>) -> Self {
+    pub(super) fn authentication_failed(why: impl Into<String>) -> Self {
         Self::new(StatusCode::UNAUTHORIZED, Failure { code: 1045, state: b"28000", message: why.into() })
     }
 

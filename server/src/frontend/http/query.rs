@@ -23,10 +23,10 @@ use unum_proto::model::ResultFooter;
 
 use super::auth::Caller;
 use super::problem::Problem;
-use super::request::{Asked, drain};
-use super::response::{PIECE_BYTES, Rows, Written};
+use super::request::{ParsedRequest, drain};
+use super::response::{PIECE_BYTES, ResultEncoder, Rows};
 use crate::service::auth::login::LogInService;
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::query::{Head, Part, Parts, QueryService};
 
 /// The OpenAPI description of this port.
@@ -59,7 +59,7 @@ pub struct QueryApi {
 /// Aborts a response body after a failure mid-stream.
 #[derive(Debug, thiserror::Error)]
 #[error("the result is incomplete")]
-struct BrokenOff;
+struct ResponseAborted;
 
 /// Routes for `/v1/query` and its OpenAPI description.
 pub(super) fn routes(api: QueryApi) -> Router {
@@ -83,13 +83,13 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
         }
     };
     let version = head.version;
-    let Asked { query, format, bigint, interval_ms } = Asked::read(&head, body, user).await?;
+    let ParsedRequest { query, format, bigint, interval_ms } = ParsedRequest::read(&head, body, user).await?;
     if interval_ms.is_some() {
         return Err(Problem::wrong("interval_ms applies only to /v1/watch"));
     }
-    let asker = Asker { who, host: caller.host(), connection: None };
+    let asker = Requester { who, host: caller.host(), connection: None };
     let (head, mut parts) = api.queries.execute(query, asker).await?.head().await?;
-    let mut written = Written::begin(format, bigint, &head)?;
+    let mut written = ResultEncoder::begin(format, bigint, &head)?;
     let mut headers = known_first(&head);
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(format.media()));
     // Before HTTP/1.1, clients cannot detect a truncated streaming response.
@@ -180,10 +180,10 @@ fn without_session(mut footer: ResultFooter) -> ResultFooter {
     footer
 }
 
-type Sender = mpsc::Sender<Result<Frame<Bytes>, BrokenOff>>;
+type Sender = mpsc::Sender<Result<Frame<Bytes>, ResponseAborted>>;
 
 /// Streams a result until it ends, times out or the client disconnects.
-async fn send(mut parts: Parts, mut written: Written, sender: Sender) {
+async fn send(mut parts: Parts, mut written: ResultEncoder, sender: Sender) {
     let sent = tokio::select! {
         sent = rest(&mut parts, &mut written, &sender) => sent,
         // Dropping the result cancels the query.
@@ -192,14 +192,14 @@ async fn send(mut parts: Parts, mut written: Written, sender: Sender) {
     // Release the query before waiting on a slow reader.
     drop(parts);
     if let Err(problem) = sent {
-        written.break_off(&problem);
+        written.append_error(&problem);
         // Sending fails only if the client has disconnected.
         let _ = sender.send(Ok(Frame::data(written.take().into()))).await;
-        let _ = sender.send(Err(BrokenOff)).await;
+        let _ = sender.send(Err(ResponseAborted)).await;
     }
 }
 
-async fn rest(parts: &mut Parts, written: &mut Written, sender: &Sender) -> Result<(), Problem> {
+async fn rest(parts: &mut Parts, written: &mut ResultEncoder, sender: &Sender) -> Result<(), Problem> {
     loop {
         let part = match parts.ready() {
             Some(part) => part,
@@ -231,7 +231,7 @@ async fn rest(parts: &mut Parts, written: &mut Written, sender: &Sender) -> Resu
     }
 }
 
-async fn put(parts: &Parts, written: &mut Written, sender: &Sender) -> Result<(), Problem> {
+async fn put(parts: &Parts, written: &mut ResultEncoder, sender: &Sender) -> Result<(), Problem> {
     let piece = written.take();
     if piece.is_empty() {
         return Ok(());

@@ -28,7 +28,7 @@ use super::problem::Problem;
 use super::query::QueryApi;
 use super::request::{drain, json_body};
 use crate::service::analysis::records_of;
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::query::{self, Part, QueryService};
 
 const BODY_BYTES_MAX: usize = 64 * 1024;
@@ -125,7 +125,7 @@ async fn report(
         Problem::wrong(why).with_status(StatusCode::TOO_MANY_REQUESTS)
     })?;
 
-    let sql = LocalSql { queries: api.queries, asker: Asker { who, host: caller.host(), connection: None }, user };
+    let sql = LocalSql { queries: api.queries, asker: Requester { who, host: caller.host(), connection: None }, user };
     let mut ignore_progress = |_| {};
     let report = tokio::time::timeout(TIMEOUT, unum_report::collect(&sql, &request, &mut ignore_progress)).await;
     let report = report.map_err(|_| {
@@ -152,7 +152,7 @@ async fn report(
 /// Runs a report's queries on this replica, as the caller.
 struct LocalSql {
     queries: Arc<QueryService>,
-    asker: Asker,
+    asker: Requester,
     user: String,
 }
 

@@ -53,7 +53,7 @@ struct Said {
 
 /// A parsed query request.
 #[derive(Debug)]
-pub(super) struct Asked {
+pub(super) struct ParsedRequest {
     pub query: Query,
     /// The response format.
     pub format: Format,
@@ -63,7 +63,7 @@ pub(super) struct Asked {
     pub interval_ms: Option<u32>,
 }
 
-impl Asked {
+impl ParsedRequest {
     /// Reads a client's request.
     ///
     /// # Errors

@@ -97,7 +97,7 @@ pub(super) enum BigInt {
 }
 
 /// Encodes a result into a buffer.
-pub(super) struct Written {
+pub(super) struct ResultEncoder {
     format: Format,
     bigint: BigInt,
     rows: RowWriter,
@@ -134,7 +134,7 @@ impl Rows {
     }
 }
 
-impl Written {
+impl ResultEncoder {
     /// Starts a response by writing the result's metadata.
     ///
     /// # Errors
@@ -222,7 +222,7 @@ impl Written {
     }
 
     /// Appends an error, so that a partial result is not mistaken for a complete one.
-    pub(super) fn break_off(&mut self, why: &Problem) {
+    pub(super) fn append_error(&mut self, why: &Problem) {
         match self.format {
             Format::Json => {
                 self.out.extend_from_slice(b"\n],\"error\":");
@@ -307,9 +307,10 @@ mod tests {
     use super::*;
     use crate::frontend::cells::test_batches;
 
-    fn begin(format: Format, bigint: BigInt, batch: &RecordBatch) -> Written {
+    fn begin(format: Format, bigint: BigInt, batch: &RecordBatch) -> ResultEncoder {
         let header = ResultHeader { revision: 1, replica: 1.into(), nodes_up: 1, nodes_total: 1 };
-        Written::begin(format, bigint, &Head { header, schema: batch.schema(), origins: Default::default() }).unwrap()
+        ResultEncoder::begin(format, bigint, &Head { header, schema: batch.schema(), origins: Default::default() })
+            .unwrap()
     }
 
     fn assert_encodings_agree(format: Format, bigint: BigInt, batch: &RecordBatch) {

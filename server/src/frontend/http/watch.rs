@@ -24,10 +24,10 @@ use unum_sql::values::Type;
 use super::auth::Caller;
 use super::problem::Problem;
 use super::query::QueryApi;
-use super::request::{Asked, drain};
-use super::response::{BigInt, Format, Rows, Written};
+use super::request::{ParsedRequest, drain};
+use super::response::{BigInt, Format, ResultEncoder, Rows};
 use crate::frontend::mysql::error::{Failure, TOO_MANY, number_and_state_of_watch};
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::query::{self, Head};
 use crate::service::watch::{self, Batch, Interval, ResumeToken, Watch};
 
@@ -65,7 +65,7 @@ async fn open(
             return Err(refused);
         }
     };
-    let Asked { query, format, bigint, interval_ms } = Asked::read(&head, body, user).await?;
+    let ParsedRequest { query, format, bigint, interval_ms } = ParsedRequest::read(&head, body, user).await?;
     if format != Format::Json {
         return Err(Problem::wrong("/v1/watch sends only JSON events; omit format, and accept text/event-stream"));
     }
@@ -75,7 +75,7 @@ async fn open(
         let message = format!("this replica already serves {STREAMS_MAX} watches over HTTP; use another replica");
         Problem::new(StatusCode::TOO_MANY_REQUESTS, Failure { code: TOO_MANY.0, state: TOO_MANY.1, message })
     })?;
-    let asker = Asker { who, host: caller.host(), connection: None };
+    let asker = Requester { who, host: caller.host(), connection: None };
     let mut watch = Watch::open(Arc::clone(&api.queries), request, asker, stop).await?;
     // A failure of the first run gets an HTTP status.
     let first = watch.next().await?;
@@ -133,7 +133,7 @@ impl EventStream {
     /// Sends an event in pieces, because its JSON repeats the column names in every row.
     async fn send(&self, batch: Batch) -> Result<(), query::Error> {
         let head = Head { header: batch.header, schema: batch.rows.rows().schema(), origins: Origins::default() };
-        let mut written = Written::begin(Format::Ndjson, self.bigint, &head)?;
+        let mut written = ResultEncoder::begin(Format::Ndjson, self.bigint, &head)?;
         let (mut rows, mut counts) = (Rows::of(batch.rows.rows().clone())?, batch.rows.counts().iter());
         let (mut piece, mut separator) = (event_start(&batch).into_bytes(), "");
         loop {

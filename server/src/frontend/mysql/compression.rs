@@ -6,7 +6,7 @@ use bytes::{Buf, BufMut, BytesMut};
 use flate2::Compression;
 use flate2::write::{ZlibDecoder, ZlibEncoder};
 
-use super::packet::{Broken, HEAD_BYTES, PACKET_BYTES_MAX, PAYLOAD_BYTES_MAX, length};
+use super::packet::{ConnectionError, HEAD_BYTES, PACKET_BYTES_MAX, PAYLOAD_BYTES_MAX, length};
 
 /// Header size: compressed length, sequence number and uncompressed length.
 const COMPRESSED_HEAD_BYTES: usize = 7;
@@ -55,20 +55,20 @@ impl Compressed {
     }
 
     /// Decompresses the next packet into `plain`. Returns false if it is incomplete.
-    pub(super) fn unwrap_one(&mut self, plain: &mut BytesMut) -> Result<bool, Broken> {
+    pub(super) fn unwrap_one(&mut self, plain: &mut BytesMut) -> Result<bool, ConnectionError> {
         if self.input.len() < COMPRESSED_HEAD_BYTES {
             return Ok(false);
         }
         let (length, plain_length) = (length(&self.input), length(&self.input[HEAD_BYTES..]));
         let larger = length.max(plain_length);
         if larger > PACKET_BYTES_MAX + HEAD_BYTES {
-            return Err(Broken::TooLarge(larger));
+            return Err(ConnectionError::TooLarge(larger));
         }
         if self.input.len() < COMPRESSED_HEAD_BYTES + length {
             return Ok(false);
         }
         if self.input[3] != self.number {
-            return Err(Broken::OutOfOrder);
+            return Err(ConnectionError::OutOfOrder);
         }
         self.number = self.number.wrapping_add(1);
         self.input.advance(COMPRESSED_HEAD_BYTES);
@@ -81,7 +81,7 @@ impl Compressed {
     }
 
     /// Drains `plain` into compressed packets.
-    pub(super) fn wrapped(&mut self, plain: &mut BytesMut) -> Result<BytesMut, Broken> {
+    pub(super) fn wrapped(&mut self, plain: &mut BytesMut) -> Result<BytesMut, ConnectionError> {
         let mut wrapped = BytesMut::new();
         while !plain.is_empty() {
             let part = plain.split_to(plain.len().min(PAYLOAD_BYTES_MAX));
@@ -116,8 +116,8 @@ impl Method {
     }
 
     /// Decompresses a payload and checks its declared length.
-    fn unpacked(self, body: &[u8], length: usize) -> Result<Vec<u8>, Broken> {
-        let malformed = |why: String| Broken::Malformed(format!("decompression failed: {why}"));
+    fn unpacked(self, body: &[u8], length: usize) -> Result<Vec<u8>, ConnectionError> {
+        let malformed = |why: String| ConnectionError::Malformed(format!("decompression failed: {why}"));
         let plain = match self {
             Self::Zlib => inflated(body, length),
             Self::Zstd => zstd::bulk::decompress(body, length),

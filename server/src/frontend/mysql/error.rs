@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use mysql_common::packets::{ErrPacket, ServerError, SqlState};
 use mysql_common::proto::MySerialize;
 use unum_common::log_throttle::LogThrottle;
-use unum_sql::{Mistake, Named};
+use unum_sql::{ErrorKind, Named};
 
 use super::wire::Broken;
 use crate::service::auth::login::LogInError;
@@ -115,13 +115,13 @@ impl Failure {
     }
 }
 
-impl From<&Broken> for Failure {
-    fn from(broken: &Broken) -> Self {
+impl From<&ConnectionError> for Failure {
+    fn from(broken: &ConnectionError) -> Self {
         let (code, state) = match broken {
-            Broken::TooLarge(_) => (1153, CONNECTION),
-            Broken::OutOfOrder => (1156, CONNECTION),
-            Broken::Malformed(_) => (1835, GENERAL),
-            Broken::Io(_) => (1159, CONNECTION),
+            ConnectionError::TooLarge(_) => (1153, CONNECTION),
+            ConnectionError::OutOfOrder => (1156, CONNECTION),
+            ConnectionError::Malformed(_) => (1835, GENERAL),
+            ConnectionError::Io(_) => (1159, CONNECTION),
         };
         Self::new(code, state, broken.to_string())
     }
@@ -180,21 +180,21 @@ pub(crate) fn number_and_state_of_watch(error: &watch::Error) -> (u16, &'static 
 fn of_statement(error: &unum_sql::Error) -> (u16, &'static [u8; 5]) {
     match error {
         unum_sql::Error::Invalid(_) => (1105, GENERAL),
-        unum_sql::Error::Wrong(Mistake::Ambiguous, _) => (1052, b"23000"),
-        unum_sql::Error::Wrong(Mistake::Ungrouped, _) => (1055, SYNTAX),
-        unum_sql::Error::Wrong(Mistake::Undistinct, _) => (3065, GENERAL),
-        unum_sql::Error::Wrong(Mistake::OutOfRange, _) => (1690, b"22003"),
-        unum_sql::Error::Wrong(Mistake::Value, _) => (1231, SYNTAX),
-        unum_sql::Error::Wrong(Mistake::TimeZone, _) => (1298, GENERAL),
-        unum_sql::Error::Wrong(Mistake::ReadOnly, _) => (1238, GENERAL),
-        unum_sql::Error::Wrong(Mistake::TableExists, _) => (1050, b"42S01"),
-        unum_sql::Error::Wrong(Mistake::UnknownView, _) => (1051, b"42S02"),
-        unum_sql::Error::Wrong(Mistake::NotAView, _) => (1347, GENERAL),
-        unum_sql::Error::Wrong(Mistake::InvalidView, _) => (1356, GENERAL),
-        unum_sql::Error::Wrong(Mistake::ViewCycle, _) => (1462, GENERAL),
-        unum_sql::Error::Wrong(Mistake::ViewVariable, _) => (1351, GENERAL),
-        unum_sql::Error::Wrong(Mistake::ViewColumnCount, _) => (1353, GENERAL),
-        unum_sql::Error::Wrong(Mistake::DuplicateColumn, _) => (1060, b"42S21"),
+        unum_sql::Error::Wrong(ErrorKind::Ambiguous, _) => (1052, b"23000"),
+        unum_sql::Error::Wrong(ErrorKind::Ungrouped, _) => (1055, SYNTAX),
+        unum_sql::Error::Wrong(ErrorKind::Undistinct, _) => (3065, GENERAL),
+        unum_sql::Error::Wrong(ErrorKind::OutOfRange, _) => (1690, b"22003"),
+        unum_sql::Error::Wrong(ErrorKind::Value, _) => (1231, SYNTAX),
+        unum_sql::Error::Wrong(ErrorKind::TimeZone, _) => (1298, GENERAL),
+        unum_sql::Error::Wrong(ErrorKind::ReadOnly, _) => (1238, GENERAL),
+        unum_sql::Error::Wrong(ErrorKind::TableExists, _) => (1050, b"42S01"),
+        unum_sql::Error::Wrong(ErrorKind::UnknownView, _) => (1051, b"42S02"),
+        unum_sql::Error::Wrong(ErrorKind::NotAView, _) => (1347, GENERAL),
+        unum_sql::Error::Wrong(ErrorKind::InvalidView, _) => (1356, GENERAL),
+        unum_sql::Error::Wrong(ErrorKind::ViewCycle, _) => (1462, GENERAL),
+        unum_sql::Error::Wrong(ErrorKind::ViewVariable, _) => (1351, GENERAL),
+        unum_sql::Error::Wrong(ErrorKind::ViewColumnCount, _) => (1353, GENERAL),
+        unum_sql::Error::Wrong(ErrorKind::DuplicateColumn, _) => (1060, b"42S21"),
         unum_sql::Error::Syntax(_) => (1064, SYNTAX),
         unum_sql::Error::Empty => (1065, SYNTAX),
         unum_sql::Error::Unknown(Named::Schema, _) => (1049, SYNTAX),

@@ -16,13 +16,13 @@ use unum_proto::model::{Principal, Who};
 use unum_proto::pki::tls::Certificates;
 
 use super::error::Failure;
-use super::wire::{Broken, Wire};
+use super::wire::{ConnectionError, Wire};
 use crate::frontend::revocations::Revocations;
 use crate::service::auth::login::{LogInError, LogInService, NATIVE, SHA2};
 use crate::service::auth::mysql_scramble::{SALT_BYTES, Scramble};
 
 /// Timeout for the handshake and authentication.
-pub(super) const COMES_IN_WITHIN: Duration = Duration::from_secs(10);
+pub(super) const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The server's capabilities. `CLIENT_QUERY_ATTRIBUTES` is omitted because it breaks MariaDB clients.
 const OWN: CapabilityFlags = CapabilityFlags::CLIENT_LONG_PASSWORD
@@ -46,13 +46,13 @@ const OWN: CapabilityFlags = CapabilityFlags::CLIENT_LONG_PASSWORD
 const CHARACTERS: u8 = 45;
 
 /// The `caching_sha2_password` reply for successful fast authentication.
-const ENOUGH: [u8; 2] = [1, 3];
+const FAST_AUTH_SUCCESS: [u8; 2] = [1, 3];
 /// The `caching_sha2_password` request for full authentication.
-const SAY_IT: [u8; 2] = [1, 4];
+const FULL_AUTH_REQUIRED: [u8; 2] = [1, 4];
 
 /// A client that has completed the handshake.
 #[derive(Debug)]
-pub struct Guest {
+pub struct AuthenticatedClient {
     /// The user name that the client supplied.
     pub user: String,
     /// The authenticated identity.
@@ -66,7 +66,7 @@ pub struct Guest {
 pub enum Refused {
     /// A transport or protocol failure.
     #[error(transparent)]
-    Broken(#[from] Broken),
+    Broken(#[from] ConnectionError),
     /// A rejection to send to the client.
     #[error("refused")]
     Told(Failure),
@@ -96,31 +96,33 @@ struct Claim<'a> {
     answer: &'a [u8],
 }
 
-fn parsed<'a, T: MyDeserialize<'a>>(packet: &'a [u8], context: T::Ctx) -> Result<T, Broken> {
-    ParseBuf(packet).parse(context).map_err(|error| Broken::Malformed(error.to_string()))
+fn parsed<'a, T: MyDeserialize<'a>>(packet: &'a [u8], context: T::Ctx) -> Result<T, ConnectionError> {
+    ParseBuf(packet).parse(context).map_err(|error| ConnectionError::Malformed(error.to_string()))
 }
 
 /// Takes the next bytes of a packet.
-fn take<'a, T: BytesRepr<Ctx = ()>>(packet: &mut &'a [u8]) -> Result<Cow<'a, [u8]>, Broken> {
+fn take<'a, T: BytesRepr<Ctx = ()>>(packet: &mut &'a [u8]) -> Result<Cow<'a, [u8]>, ConnectionError> {
     let mut rest = ParseBuf(packet);
-    let taken = rest.parse::<RawBytes<'a, T>>(()).map_err(|error| Broken::Malformed(error.to_string()))?;
+    let taken = rest.parse::<RawBytes<'a, T>>(()).map_err(|error| ConnectionError::Malformed(error.to_string()))?;
     *packet = rest.0;
     Ok(taken.0)
 }
 
 /// Decodes a user name, with the same length limit as other protocols.
-fn name(bytes: &[u8]) -> Result<String, Broken> {
+fn name(bytes: &[u8]) -> Result<String, ConnectionError> {
     let name = text(bytes)?;
     match name.chars().count() {
         ..=DESCRIPTION_CHARS_MAX => Ok(name),
-        chars => Err(Broken::Malformed(format!(
+        chars => Err(ConnectionError::Malformed(format!(
             "the user name has {chars} characters; the limit is {DESCRIPTION_CHARS_MAX}"
         ))),
     }
 }
 
-fn text(bytes: &[u8]) -> Result<String, Broken> {
-    std::str::from_utf8(bytes).map(str::to_owned).map_err(|_| Broken::Malformed("a name is not valid UTF-8".to_owned()))
+fn text(bytes: &[u8]) -> Result<String, ConnectionError> {
+    std::str::from_utf8(bytes)
+        .map(str::to_owned)
+        .map_err(|_| ConnectionError::Malformed("a name is not valid UTF-8".to_owned()))
 }
 
 fn salt() -> [u8; SALT_BYTES] {
@@ -151,7 +153,7 @@ impl Hello {
 
 impl Authenticator {
     /// Sends the greeting for connection `id` and reads the client's first packet.
-    pub async fn greet(&self, wire: &mut Wire, id: u32) -> Result<Hello, Broken> {
+    pub async fn greet(&self, wire: &mut Wire, id: u32) -> Result<Hello, ConnectionError> {
         let salt = salt();
         let own = if self.certificates.is_some() { OWN | CapabilityFlags::CLIENT_SSL } else { OWN };
         let method = if self.log_ins.is_needed() { SHA2 } else { NATIVE };
@@ -180,18 +182,21 @@ impl Authenticator {
         wire: &mut Wire,
         hello: &Hello,
         (host, shown): (IpAddr, Option<Principal>),
-    ) -> Result<(Guest, CapabilityFlags), Refused> {
+    ) -> Result<(AuthenticatedClient, CapabilityFlags), Refused> {
         let said: HandshakeResponse<'_> = parsed(&hello.packet, ())?;
         let both = said.capabilities() & (OWN | CapabilityFlags::CLIENT_SSL);
         if !both.contains(CapabilityFlags::CLIENT_PROTOCOL_41) {
-            return Err(Broken::Malformed("client protocols older than MySQL 4.1 are not supported".to_owned()).into());
+            return Err(ConnectionError::Malformed(
+                "client protocols older than MySQL 4.1 are not supported".to_owned(),
+            )
+            .into());
         }
         let schema = said.db_name().filter(|name| !name.is_empty()).map(text).transpose()?;
         let user = name(said.user())?;
         let plugin = said.auth_plugin().map_or(NATIVE.as_bytes(), |plugin| plugin.as_bytes());
         let claim = Claim { user: &user, plugin, answer: said.scramble_buf() };
         let who = self.known(wire, &hello.salt, claim, (host, shown)).await?;
-        Ok((Guest { user, who, schema }, both))
+        Ok((AuthenticatedClient { user, who, schema }, both))
     }
 
     /// Authenticates a `COM_CHANGE_USER` request.
@@ -200,14 +205,14 @@ impl Authenticator {
         wire: &mut Wire,
         mut said: &[u8],
         (host, shown): (IpAddr, Option<Principal>),
-    ) -> Result<Guest, Refused> {
+    ) -> Result<AuthenticatedClient, Refused> {
         let user = name(&take::<NullBytes>(&mut said)?)?;
         let answer = take::<U8Bytes>(&mut said)?;
         let schema = text(&take::<NullBytes>(&mut said)?)?;
         // Use a new salt, so that an earlier response cannot be replayed.
         let claim = Claim { user: &user, plugin: b"", answer: &answer };
         let who = self.known(wire, &salt(), claim, (host, shown)).await?;
-        Ok(Guest { user, who, schema: Some(schema).filter(|schema| !schema.is_empty()) })
+        Ok(AuthenticatedClient { user, who, schema: Some(schema).filter(|schema| !schema.is_empty()) })
     }
 
     async fn known(
@@ -244,7 +249,7 @@ impl Authenticator {
                 AuthSwitchRequest::new(method.as_bytes(), [salt.as_slice(), &[0]].concat()).serialize(&mut packet);
                 wire.put(&packet);
                 wire.flush().await?;
-                other = wire.read().await?.ok_or(Broken::OutOfOrder)?;
+                other = wire.read().await?.ok_or(ConnectionError::OutOfOrder)?;
                 &other
             }
         };
@@ -262,16 +267,16 @@ impl Authenticator {
         };
         if let Some(who) = self.log_ins.log_in_scrambled(user, scramble, &address).await.map_err(denied)? {
             if method == SHA2 {
-                wire.put(&ENOUGH);
+                wire.put(&FAST_AUTH_SUCCESS);
             }
             return Ok(who);
         }
         if !wire.is_secured() {
             return Err(Refused::Told(Failure::insecure()));
         }
-        wire.put(&SAY_IT);
+        wire.put(&FULL_AUTH_REQUIRED);
         wire.flush().await?;
-        let said = wire.read().await?.ok_or(Broken::OutOfOrder)?;
+        let said = wire.read().await?.ok_or(ConnectionError::OutOfOrder)?;
         let password = text(said.strip_suffix(&[0]).unwrap_or(&said))?;
         self.log_ins.log_in_here(user, password, &address).await.map_err(denied)
     }

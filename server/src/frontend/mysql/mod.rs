@@ -23,14 +23,14 @@ use tonic::transport::server::Connected;
 
 use self::error::Failure;
 pub use self::handshake::Authenticator;
-use self::handshake::{COMES_IN_WITHIN, Refused};
+use self::handshake::{LOGIN_TIMEOUT, Refused};
 pub use self::session::Services;
 use self::session::Session;
-use self::wire::{Broken, Wire};
+use self::wire::{ConnectionError, Wire};
 use super::connection_limits;
-use super::connections::{Came, Connection, MemberAddresses};
+use super::connections::{Accepted, Connection, MemberAddresses};
 use super::listener::Listener;
-use crate::service::cluster::init::Founder;
+use crate::service::cluster::init::InitialMember;
 
 /// Serves MySQL clients until `stop`, then drains requests in progress.
 pub async fn serve(listener: Listener, services: Services, stop: CancellationToken) {
@@ -44,7 +44,7 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
             () = stop.cancelled() => break,
         };
         match came {
-            Came::Taken(connection) => {
+            Accepted::Taken(connection) => {
                 let (services, stop) = (services.clone(), stop.clone());
                 served.spawn(async move {
                     if let Err(broken) = one(connection, &services, &stop).await {
@@ -52,7 +52,7 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
                     }
                 });
             }
-            Came::Turned(stream, why) => {
+            Accepted::Turned(stream, why) => {
                 let packet = Failure::too_many_connections(&why).packet();
                 let length = u8::try_from(packet.len()).unwrap_or(u8::MAX);
                 // Best effort: send the error only if the write does not block.
@@ -65,14 +65,14 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
 }
 
 /// Rejects clients with a waiting-for-bootstrap error until `stop`.
-pub async fn serve_founder(listener: Listener, founder: Founder, stop: CancellationToken) {
+pub async fn serve_founder(listener: Listener, founder: InitialMember, stop: CancellationToken) {
     let connections = listener.connections(connection_limits::of_mysql(), MemberAddresses::default());
     loop {
         let came = tokio::select! {
             came = connections.accept() => came,
             () = stop.cancelled() => return,
         };
-        if let Came::Taken(connection) = came {
+        if let Accepted::Taken(connection) = came {
             let mut wire = Wire::new(connection);
             wire.put(&Failure::waits(founder.told()).packet());
             // The send buffer is empty, so this cannot block. A disconnected client needs no error.
@@ -82,7 +82,7 @@ pub async fn serve_founder(listener: Listener, founder: Founder, stop: Cancellat
     }
 }
 
-async fn one(connection: Connection, services: &Services, stop: &CancellationToken) -> Result<(), Broken> {
+async fn one(connection: Connection, services: &Services, stop: &CancellationToken) -> Result<(), ConnectionError> {
     let host = connection.connect_info().remote_addr().map_or(IpAddr::from([0, 0, 0, 0]), |from| from.ip());
     let (doorkeeper, open) = (&services.doorkeeper, services.queries.connect());
     let mut wire = Wire::new(connection);
@@ -95,10 +95,10 @@ async fn one(connection: Connection, services: &Services, stop: &CancellationTok
             hello = hello.again(wire.read_greeting().await?);
         }
         let admitted = doorkeeper.admit(&mut wire, &hello, (host, shown.clone())).await;
-        Ok::<_, Broken>((wire, shown, admitted))
+        Ok::<_, ConnectionError>((wire, shown, admitted))
     };
-    let late = |_| Broken::Io(std::io::ErrorKind::TimedOut.into());
-    let comes_in = tokio::time::timeout(COMES_IN_WITHIN, comes_in);
+    let late = |_| ConnectionError::Io(std::io::ErrorKind::TimedOut.into());
+    let comes_in = tokio::time::timeout(LOGIN_TIMEOUT, comes_in);
     let (mut wire, shown, admitted) = tokio::select! {
         admitted = comes_in => admitted.map_err(late)??,
         () = stop.cancelled() => return Ok(()),

@@ -100,7 +100,7 @@ impl Prepared {
     }
 
     /// Handles `COM_STMT_SEND_LONG_DATA`. It has no response, so errors are reported at execution.
-    pub(super) fn take_ahead(&mut self, mut packet: &[u8]) {
+    pub(super) fn append_long_data(&mut self, mut packet: &[u8]) {
         let is_too_much = self.bytes() + packet.len() > BYTES_MAX;
         let Ok(statement) = self.get(&mut packet) else { return };
         let Ok(number) = take(&mut packet, 2).map(|mut number| usize::from(number.get_u16_le())) else { return };

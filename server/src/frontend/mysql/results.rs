@@ -105,12 +105,12 @@ pub(super) fn parameter() -> Vec<u8> {
     described("?", None, (ColumnType::MYSQL_TYPE_VAR_STRING, BINARY, 0, 0, ColumnFlags::empty()))
 }
 
-type Described = (ColumnType, u16, u32, u8, ColumnFlags);
+type ColumnDefinition = (ColumnType, u16, u32, u8, ColumnFlags);
 
 fn described(
     name: &str,
     origin: Option<&Origin>,
-    (column_type, characters, chars, digits, flags): Described,
+    (column_type, characters, chars, digits, flags): ColumnDefinition,
 ) -> Vec<u8> {
     const FIXED_BYTES: u8 = 12;
     let mut packet = Vec::with_capacity(PACKET_BYTES);
@@ -130,7 +130,7 @@ fn described(
 }
 
 /// Returns the MySQL type, collation, display length, scale and flags.
-fn of_type(of: Type) -> Described {
+fn of_type(of: Type) -> ColumnDefinition {
     // Not BINARY_FLAG: Java takes a BOOLEAN for bytes then.
     let number = ColumnFlags::NUM_FLAG;
     let with_digits = |chars: u32, digits: u8| if digits == 0 { chars } else { chars + 1 + u32::from(digits) };
@@ -204,7 +204,7 @@ impl Rows {
     }
 
     /// Whether any rows remain to be encoded.
-    pub(super) fn are_left(&self) -> bool {
+    pub(super) fn has_remaining(&self) -> bool {
         !self.left.is_empty()
     }
 
@@ -360,7 +360,7 @@ mod tests {
         for batch in test_batches() {
             for form in [Form::Text, Form::Binary] {
                 let (mut rows, mut packets) = (Rows::new(batch.clone()).unwrap(), Vec::new());
-                while rows.are_left() {
+                while rows.has_remaining() {
                     let sink = |packet: &[u8]| {
                         packets.push(packet.to_vec());
                         packets.len() % 3 > 0

@@ -13,11 +13,11 @@ use unum_proto::model::{Principal, Query, ResultFooter, SqlSession, Value};
 use super::compression::Method;
 use super::cursor::Cursor;
 use super::error::Failure;
-use super::handshake::{Authenticator, COMES_IN_WITHIN, Guest, Refused};
+use super::handshake::{AuthenticatedClient, Authenticator, LOGIN_TIMEOUT, Refused};
 use super::prepared::{Execution, Prepared};
 use super::results::{self, End, Form, Rows};
-use super::wire::{Broken, Wire};
-use crate::service::auth::principal::Asker;
+use super::wire::{ConnectionError, Wire};
+use crate::service::auth::principal::Requester;
 use crate::service::query::{Error, Part, Parts, QueryService, ResultStream};
 use crate::service::query_log::OpenConnection;
 
@@ -58,7 +58,7 @@ pub(super) struct Session<'a> {
     /// The identity in the client's certificate, if any.
     shown: Option<Principal>,
     both: CapabilityFlags,
-    asker: Asker,
+    asker: Requester,
     user: String,
     /// The session's SQL settings.
     sql: SqlSession,
@@ -68,30 +68,30 @@ pub(super) struct Session<'a> {
 }
 
 /// Why a statement failed: an error for the client, or a broken connection.
-enum Ended {
+enum StatementError {
     Told(Failure),
-    Broken(Broken),
+    Broken(ConnectionError),
 }
 
-impl From<Broken> for Ended {
-    fn from(broken: Broken) -> Self {
+impl From<ConnectionError> for StatementError {
+    fn from(broken: ConnectionError) -> Self {
         Self::Broken(broken)
     }
 }
 
-impl From<Failure> for Ended {
+impl From<Failure> for StatementError {
     fn from(failure: Failure) -> Self {
         Self::Told(failure)
     }
 }
 
-impl From<Error> for Ended {
+impl From<Error> for StatementError {
     fn from(error: Error) -> Self {
         Self::Told(error.into())
     }
 }
 
-impl From<unum_sql::Error> for Ended {
+impl From<unum_sql::Error> for StatementError {
     fn from(error: unum_sql::Error) -> Self {
         Error::from(error).into()
     }
@@ -103,9 +103,9 @@ impl<'a> Session<'a> {
         (services, connection): (&'a Services, &'a OpenConnection),
         mut wire: Wire,
         (host, shown, both): (IpAddr, Option<Principal>, CapabilityFlags),
-        guest: Guest,
+        guest: AuthenticatedClient,
     ) -> Self {
-        let asker = Asker { who: guest.who, host: host.to_string(), connection: Some(connection.id()) };
+        let asker = Requester { who: guest.who, host: host.to_string(), connection: Some(connection.id()) };
         connection.set_user(&guest.user, &asker.host);
         wire.admit();
         Self {
@@ -124,12 +124,12 @@ impl<'a> Session<'a> {
     }
 
     /// Serves commands until either side closes the connection.
-    pub(super) async fn run(mut self, schema: Option<String>, stop: &CancellationToken) -> Result<(), Broken> {
+    pub(super) async fn run(mut self, schema: Option<String>, stop: &CancellationToken) -> Result<(), ConnectionError> {
         if let Some(schema) = schema {
             match self.use_schema(&schema).await {
                 Ok(()) => {}
-                Err(Ended::Told(failure)) => return self.end(&failure).await,
-                Err(Ended::Broken(broken)) => return Err(broken),
+                Err(StatementError::Told(failure)) => return self.end(&failure).await,
+                Err(StatementError::Broken(broken)) => return Err(broken),
             }
         } else {
             self.done(0);
@@ -142,7 +142,7 @@ impl<'a> Session<'a> {
             self.wire.compress(Method::Zstd);
         }
         loop {
-            self.connection.rests(unum_sql::current_schema(&self.sql));
+            self.connection.set_idle(unum_sql::current_schema(&self.sql));
             if !unum_sql::transaction::has_snapshot(&self.sql) {
                 self.connection.release_snapshot();
             }
@@ -158,8 +158,8 @@ impl<'a> Session<'a> {
                 Ok(Some(packet)) => packet,
                 Ok(None) => return Ok(()),
                 Err(broken) => {
-                    if matches!(broken, Broken::TooLarge(_)) {
-                        self.wire.pass_over().await;
+                    if matches!(broken, ConnectionError::TooLarge(_)) {
+                        self.wire.discard_oversized().await;
                     }
                     let failure = Failure::from(&broken);
                     // The client may already have disconnected.
@@ -167,14 +167,14 @@ impl<'a> Session<'a> {
                     return Err(broken);
                 }
             };
-            let Some((&command, packet)) = packet.split_first() else { return Err(Broken::OutOfOrder) };
+            let Some((&command, packet)) = packet.split_first() else { return Err(ConnectionError::OutOfOrder) };
             if command == QUIT {
                 return Ok(());
             }
             match self.answer(command, packet).await {
                 Ok(()) => {}
-                Err(Ended::Told(failure)) => self.wire.put(&failure.packet()),
-                Err(Ended::Broken(broken)) => return Err(broken),
+                Err(StatementError::Told(failure)) => self.wire.put(&failure.packet()),
+                Err(StatementError::Broken(broken)) => return Err(broken),
             }
             tokio::select! {
                 sent = self.wire.flush() => sent?,
@@ -183,7 +183,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    async fn answer(&mut self, command: u8, packet: &[u8]) -> Result<(), Ended> {
+    async fn answer(&mut self, command: u8, packet: &[u8]) -> Result<(), StatementError> {
         match command {
             QUERY => return self.script(packet).await,
             PING => self.done(0),
@@ -193,7 +193,7 @@ impl<'a> Session<'a> {
             PROCESS_INFO => return self.statement("SHOW PROCESSLIST", Vec::new(), Form::Text, false).await,
             PROCESS_KILL => {
                 let id = packet.first_chunk().map(|id| u32::from_le_bytes(*id));
-                let id = id.ok_or_else(|| Broken::Malformed("KILL has no id".to_owned()))?;
+                let id = id.ok_or_else(|| ConnectionError::Malformed("KILL has no id".to_owned()))?;
                 return self.statement(&format!("KILL CONNECTION {id}"), Vec::new(), Form::Text, false).await;
             }
             CHANGE_USER => return self.change_user(packet).await,
@@ -211,7 +211,7 @@ impl<'a> Session<'a> {
                 };
             }
             STMT_FETCH => return self.fetch(packet).await,
-            STMT_SEND_LONG_DATA => self.prepared.take_ahead(packet),
+            STMT_SEND_LONG_DATA => self.prepared.append_long_data(packet),
             STMT_CLOSE => self.prepared.close(packet),
             STMT_RESET => {
                 self.prepared.reset(packet)?;
@@ -229,7 +229,7 @@ impl<'a> Session<'a> {
     }
 
     /// Sends an error and closes the connection.
-    async fn end(mut self, failure: &Failure) -> Result<(), Broken> {
+    async fn end(mut self, failure: &Failure) -> Result<(), ConnectionError> {
         self.wire.put(&failure.packet());
         self.wire.flush().await?;
         self.wire.close().await;
@@ -265,18 +265,18 @@ impl<'a> Session<'a> {
         !self.both.contains(CapabilityFlags::CLIENT_DEPRECATE_EOF)
     }
 
-    async fn change_user(&mut self, packet: &[u8]) -> Result<(), Ended> {
+    async fn change_user(&mut self, packet: &[u8]) -> Result<(), StatementError> {
         let who = (self.host, self.shown.clone());
         let admitted = self.services.doorkeeper.admit_other(&mut self.wire, packet, who);
-        let late = |_| Broken::Io(std::io::ErrorKind::TimedOut.into());
-        let guest = match tokio::time::timeout(COMES_IN_WITHIN, admitted).await.map_err(late)? {
+        let late = |_| ConnectionError::Io(std::io::ErrorKind::TimedOut.into());
+        let guest = match tokio::time::timeout(LOGIN_TIMEOUT, admitted).await.map_err(late)? {
             Ok(guest) => guest,
             Err(Refused::Broken(broken)) => return Err(broken.into()),
             // A failed user change leaves no authenticated user, so close the connection.
             Err(Refused::Told(failure)) => {
                 self.wire.put(&failure.packet());
                 self.wire.flush().await?;
-                return Err(Broken::Io(std::io::ErrorKind::PermissionDenied.into()).into());
+                return Err(ConnectionError::Io(std::io::ErrorKind::PermissionDenied.into()).into());
             }
         };
         let before = (self.asker.who.clone(), self.user.clone(), std::mem::take(&mut self.sql));
@@ -300,12 +300,12 @@ impl<'a> Session<'a> {
         came
     }
 
-    async fn use_schema(&mut self, schema: &str) -> Result<(), Ended> {
+    async fn use_schema(&mut self, schema: &str) -> Result<(), StatementError> {
         self.statement(&format!("USE `{}`", schema.replace('`', "``")), Vec::new(), Form::Text, false).await
     }
 
     /// Handles `COM_FIELD_LIST`, which clients use for name completion.
-    async fn fields(&mut self, packet: &[u8]) -> Result<(), Ended> {
+    async fn fields(&mut self, packet: &[u8]) -> Result<(), StatementError> {
         let mut arguments = packet.split(|byte| *byte == 0);
         let (table, pattern) =
             (text(arguments.next().unwrap_or_default())?, text(arguments.next().unwrap_or_default())?);
@@ -331,7 +331,7 @@ impl<'a> Session<'a> {
     }
 
     /// The result of a query with two columns, as a map.
-    async fn pairs(&mut self, sql: &str, values: Vec<Value>) -> Result<BTreeMap<String, String>, Ended> {
+    async fn pairs(&mut self, sql: &str, values: Vec<Value>) -> Result<BTreeMap<String, String>, StatementError> {
         let (_, mut parts) = self.begun(sql.to_owned(), values).await?.head().await?;
         let mut pairs = BTreeMap::new();
         while let Part::Rows(batch) = parts.next().await? {
@@ -341,7 +341,7 @@ impl<'a> Session<'a> {
     }
 
     /// Handles `COM_STATISTICS`. Clients parse the numbers in its response.
-    async fn statistics(&mut self) -> Result<(), Ended> {
+    async fn statistics(&mut self) -> Result<(), StatementError> {
         const SQL: &str = "SELECT variable_name, variable_value FROM information_schema.session_status";
         let status = self.pairs(SQL, Vec::new()).await?;
         let of = |name: &str| status.get(name).map_or("0", String::as_str);
@@ -357,7 +357,7 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    async fn prepare(&mut self, sql: &str) -> Result<(), Ended> {
+    async fn prepare(&mut self, sql: &str) -> Result<(), StatementError> {
         let sql = &*unum_sql::plain(sql, &self.sql)?.into_owned();
         let integers = unum_sql::integer_parameters(sql)?;
         let parameters = integers.len();
@@ -365,7 +365,7 @@ impl<'a> Session<'a> {
         let described = self.services.queries.describe_prepared(query, parameters, self.asker.clone());
         let columns = tokio::select! {
             columns = described => columns?,
-            gone = self.wire.gone() => return Err(Broken::Io(gone).into()),
+            gone = self.wire.disconnected() => return Err(ConnectionError::Io(gone).into()),
         };
         let id = self.prepared.add(sql.to_owned(), integers)?;
         let end = self.is_old().then(|| self.status(0, false));
@@ -375,7 +375,7 @@ impl<'a> Session<'a> {
     }
 
     /// Executes a query's statements in order, stopping at the first failure.
-    async fn script(&mut self, packet: &[u8]) -> Result<(), Ended> {
+    async fn script(&mut self, packet: &[u8]) -> Result<(), StatementError> {
         // Parse the whole text with the session settings in effect on arrival.
         let text = text(packet)?;
         // Some editors add a byte order mark.
@@ -401,7 +401,7 @@ impl<'a> Session<'a> {
     }
 
     /// Builds a query with this session's settings.
-    fn query(&self, sql: String, values: Vec<Value>) -> Result<Query, Ended> {
+    fn query(&self, sql: String, values: Vec<Value>) -> Result<Query, StatementError> {
         let set =
             self.sql.variables.get(unum_sql::MAX_EXECUTION_TIME).and_then(|ms| ms.parse().ok()).filter(|ms| *ms > 0);
         let timeout_ms = set.unwrap_or(QUERY_TIMEOUT_MS_DEFAULT).min(QUERY_TIMEOUT_MS_MAX);
@@ -414,22 +414,22 @@ impl<'a> Session<'a> {
     }
 
     /// Starts executing a statement.
-    async fn begun(&mut self, sql: String, values: Vec<Value>) -> Result<ResultStream, Ended> {
+    async fn begun(&mut self, sql: String, values: Vec<Value>) -> Result<ResultStream, StatementError> {
         let query = self.query(sql, values)?;
         let begun = self.services.queries.execute(query, self.asker.clone());
         tokio::select! {
             begun = begun => Ok(begun?),
-            gone = self.wire.gone() => Err(Broken::Io(gone).into()),
+            gone = self.wire.disconnected() => Err(ConnectionError::Io(gone).into()),
         }
     }
 
     /// Answers one statement; `more` says that others follow.
-    async fn statement(&mut self, sql: &str, values: Vec<Value>, form: Form, more: bool) -> Result<(), Ended> {
+    async fn statement(&mut self, sql: &str, values: Vec<Value>, form: Form, more: bool) -> Result<(), StatementError> {
         let sent = self.sql.clone();
         let result = self.begun(sql.to_owned(), values).await?;
         let (head, mut parts) = tokio::select! {
             head = result.head() => head?,
-            gone = self.wire.gone() => return Err(Broken::Io(gone).into()),
+            gone = self.wire.disconnected() => return Err(ConnectionError::Io(gone).into()),
         };
         self.seen = self.seen.max(head.header.revision);
         let has_rows = !head.schema.fields().is_empty();
@@ -445,7 +445,7 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    async fn rows(&mut self, parts: &mut Parts, form: Form) -> Result<ResultFooter, Ended> {
+    async fn rows(&mut self, parts: &mut Parts, form: Form) -> Result<ResultFooter, StatementError> {
         // Clients treat column definitions as success, so hold them until the first rows are ready.
         let mut have_begun = false;
         loop {
@@ -458,7 +458,7 @@ impl<'a> Session<'a> {
                     }
                     tokio::select! {
                         part = parts.next() => part?,
-                        gone = self.wire.gone() => return Err(Broken::Io(gone).into()),
+                        gone = self.wire.disconnected() => return Err(ConnectionError::Io(gone).into()),
                     }
                 }
             };
@@ -468,7 +468,7 @@ impl<'a> Session<'a> {
                 Part::End(footer) => return Ok(footer),
             };
             let mut rows = Rows::new(batch)?;
-            while rows.are_left() {
+            while rows.has_remaining() {
                 rows.encode(form, |row| {
                     self.wire.put(row);
                     !self.wire.is_full()
@@ -481,7 +481,7 @@ impl<'a> Session<'a> {
     }
 
     /// Runs a prepared statement to its end, sends only the column definitions, and stores the rows for `fetch`.
-    async fn open_cursor(&mut self, id: u32, sql: String, values: Vec<Value>) -> Result<(), Ended> {
+    async fn open_cursor(&mut self, id: u32, sql: String, values: Vec<Value>) -> Result<(), StatementError> {
         let sent = self.sql.clone();
         let result = self.begun(sql, values).await?;
         let materialize = async {
@@ -490,7 +490,7 @@ impl<'a> Session<'a> {
             loop {
                 let batch = match parts.next().await? {
                     Part::Rows(batch) => batch,
-                    Part::End(footer) => return Ok::<_, Ended>((head, cursor, footer)),
+                    Part::End(footer) => return Ok::<_, StatementError>((head, cursor, footer)),
                 };
                 let mut stored = Ok(());
                 Rows::new(batch)?.encode(Form::Binary, |row| {
@@ -502,7 +502,7 @@ impl<'a> Session<'a> {
         };
         let (head, cursor, footer) = tokio::select! {
             materialized = materialize => materialized?,
-            gone = self.wire.gone() => return Err(Broken::Io(gone).into()),
+            gone = self.wire.disconnected() => return Err(ConnectionError::Io(gone).into()),
         };
         self.seen = self.seen.max(head.header.revision);
         self.sql.apply(&sent, &footer);
@@ -519,7 +519,7 @@ impl<'a> Session<'a> {
     }
 
     /// Sends the next rows of a cursor. As in MySQL, the cursor closes when a fetch runs out of rows.
-    async fn fetch(&mut self, packet: &[u8]) -> Result<(), Ended> {
+    async fn fetch(&mut self, packet: &[u8]) -> Result<(), StatementError> {
         let (id, mut cursor, count) = self.prepared.take_cursor(packet)?;
         let mut end = self.status(0, false);
         for _ in 0..count {
@@ -543,7 +543,7 @@ impl<'a> Session<'a> {
     }
 
     /// Flushes output unless the query is cancelled or times out first.
-    async fn flush(&mut self, parts: &Parts) -> Result<(), Ended> {
+    async fn flush(&mut self, parts: &Parts) -> Result<(), StatementError> {
         tokio::select! {
             sent = self.wire.flush() => Ok(sent?),
             // The error is sent after the buffered output.
@@ -554,7 +554,7 @@ impl<'a> Session<'a> {
 
 /// Decodes SQL text. The single-statement size limit covers all of it, because splitting runs on a thread shared with
 /// other connections.
-fn text(packet: &[u8]) -> Result<&str, Ended> {
+fn text(packet: &[u8]) -> Result<&str, StatementError> {
     if packet.len() > SQL_BYTES_MAX {
         let why = format!(
             "the statement has {} bytes; the limit is {SQL_BYTES_MAX}: bind long values as parameters",

@@ -12,7 +12,7 @@ use unum_proto::model::Principal;
 use unum_proto::pki::tls::Certificates;
 
 use super::compression::{Compressed, Method};
-pub(super) use super::packet::{Broken, PACKET_BYTES_MAX};
+pub(super) use super::packet::{ConnectionError, PACKET_BYTES_MAX};
 use super::packet::{HEAD_BYTES, PAYLOAD_BYTES_MAX, length};
 use crate::frontend::connections::Connection;
 use crate::frontend::revocations::Revocations;
@@ -23,7 +23,7 @@ use crate::frontend::tls::Stream;
 const GREETING_BYTES_MAX: usize = 64 * 1024;
 
 /// Timeout for discarding an oversized packet.
-const PASSED_OVER_WITHIN: Duration = Duration::from_secs(5);
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The minimum buffer space for one read.
 const READ_BYTES: usize = 16 * 1024;
@@ -62,12 +62,12 @@ impl Wire {
     }
 
     /// Reads a handshake packet without reading ahead, since TLS may start right after it.
-    pub async fn read_greeting(&mut self) -> Result<Vec<u8>, Broken> {
+    pub async fn read_greeting(&mut self) -> Result<Vec<u8>, ConnectionError> {
         let mut head = [0; HEAD_BYTES];
         self.stream.read_exact(&mut head).await?;
         let length = length(&head);
         if length > GREETING_BYTES_MAX {
-            return Err(Broken::TooLarge(length));
+            return Err(ConnectionError::TooLarge(length));
         }
         self.take_number(head[3])?;
         let mut packet = vec![0; length];
@@ -80,9 +80,9 @@ impl Wire {
         self,
         certificates: &Certificates,
         revocations: &Revocations,
-    ) -> Result<(Self, Option<Principal>), Broken> {
+    ) -> Result<(Self, Option<Principal>), ConnectionError> {
         let Stream::Left(connection) = self.stream else {
-            return Err(Broken::Malformed("the connection already uses TLS".to_owned()));
+            return Err(ConnectionError::Malformed("the connection already uses TLS".to_owned()));
         };
         let (stream, shown) = tls::secure(connection, certificates, revocations).await?;
         Ok((Self { stream: Stream::Right(Box::new(stream)), ..self }, shown))
@@ -112,7 +112,7 @@ impl Wire {
     }
 
     /// Reads the next packet, or `None` if the client closed the connection. Cancel safe.
-    pub async fn read(&mut self) -> Result<Option<BytesMut>, Broken> {
+    pub async fn read(&mut self) -> Result<Option<BytesMut>, ConnectionError> {
         loop {
             if let Some(packet) = self.take_packet()? {
                 return Ok(Some(packet));
@@ -138,7 +138,7 @@ impl Wire {
     }
 
     /// Waits for the client to disconnect, buffering up to one packet's worth of input.
-    pub async fn gone(&mut self) -> io::Error {
+    pub async fn disconnected(&mut self) -> io::Error {
         loop {
             if self.waiting() >= PACKET_BYTES_MAX {
                 return std::future::pending().await;
@@ -157,13 +157,13 @@ impl Wire {
         self.stream.read_buf(input).await
     }
 
-    fn take_packet(&mut self) -> Result<Option<BytesMut>, Broken> {
+    fn take_packet(&mut self) -> Result<Option<BytesMut>, ConnectionError> {
         if self.input.len() < HEAD_BYTES {
             return Ok(None);
         }
         let length = length(&self.input);
         if length > self.packet_max {
-            return Err(Broken::TooLarge(length));
+            return Err(ConnectionError::TooLarge(length));
         }
         if self.input.len() < HEAD_BYTES + length {
             return Ok(None);
@@ -179,9 +179,9 @@ impl Wire {
         Ok(Some(packet))
     }
 
-    fn take_number(&mut self, number: u8) -> Result<(), Broken> {
+    fn take_number(&mut self, number: u8) -> Result<(), ConnectionError> {
         if number != self.number {
-            return Err(Broken::OutOfOrder);
+            return Err(ConnectionError::OutOfOrder);
         }
         self.number = number.wrapping_add(1);
         Ok(())
@@ -189,14 +189,14 @@ impl Wire {
 
     /// Briefly discards an oversized packet, since clients do not read the error while sending. Does nothing with
     /// compression, where the packet's end is unknown.
-    pub async fn pass_over(&mut self) {
+    pub async fn discard_oversized(&mut self) {
         if self.compressed.is_none() {
             // A client that sends for longer may miss the error.
-            let _ = tokio::time::timeout(PASSED_OVER_WITHIN, self.pass_parts()).await;
+            let _ = tokio::time::timeout(DISCARD_TIMEOUT, self.discard_parts()).await;
         }
     }
 
-    async fn pass_parts(&mut self) -> io::Result<()> {
+    async fn discard_parts(&mut self) -> io::Result<()> {
         loop {
             while self.input.len() < HEAD_BYTES {
                 self.more().await?;
@@ -250,7 +250,7 @@ impl Wire {
     }
 
     /// Sends buffered output. If cancelled, the next call resumes where it stopped.
-    pub async fn flush(&mut self) -> Result<(), Broken> {
+    pub async fn flush(&mut self) -> Result<(), ConnectionError> {
         loop {
             while !self.leaving.is_empty() {
                 if self.stream.write_buf(&mut self.leaving).await? == 0 {

@@ -49,7 +49,7 @@ impl Health {
 
     /// The replica that sends the cluster's alerts to a destination. There is none without a leader.
     pub(super) fn sender(&self, destination: u64) -> Option<ReplicaId> {
-        let leader = self.group.heard_leader()?;
+        let leader = self.group.reachable_leader()?;
         let others = self.peers.others().into_iter().filter(|(id, peer)| peer.is_reachable || *id == leader);
         let mut members: BTreeMap<_, _> = others.filter_map(|(id, peer)| Some((id, peer.destinations?))).collect();
         members.insert(self.group.replica(), self.own());

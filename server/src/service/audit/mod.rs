@@ -25,13 +25,13 @@ use unum_sdk::Table;
 use crate::service::audit::sink::AuditSink;
 
 /// Retention of one replica's entries at feature level 1.
-const KEPT: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: 90 * 24 * 3_600_000 };
+const LEVEL_1_RETENTION: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: 90 * 24 * 3_600_000 };
 
 /// Rejections per second from one address that get their own row immediately. Further ones are counted.
-const OF_ADDRESS_PER_SECOND: u32 = 4;
+const ROWS_PER_ADDRESS_PER_S: u32 = 4;
 
 /// How often aggregated entries are flushed.
-const TOGETHER_INTERVAL: Duration = Duration::from_secs(60);
+const FLUSH_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Maximum number of addresses whose entries are counted separately.
 const ADDRESSES_MAX: usize = 1_000;
@@ -182,7 +182,7 @@ impl Pending<'_> {
     /// Records the change with its outcome.
     pub fn ended(mut self, outcome: Outcome) {
         if let Some(entry) = self.entry.take() {
-            self.log.note(Entry { outcome, ..entry });
+            self.log.record(Entry { outcome, ..entry });
         }
     }
 }
@@ -190,7 +190,7 @@ impl Pending<'_> {
 impl Drop for Pending<'_> {
     fn drop(&mut self) {
         if let Some(entry) = self.entry.take() {
-            self.log.note(entry);
+            self.log.record(entry);
         }
     }
 }
@@ -227,17 +227,17 @@ impl AuditLog {
     }
 
     /// Records an action, subject to the per-address rate limit.
-    pub fn note(&self, entry: Entry) {
-        self.noted(entry, OF_ADDRESS_PER_SECOND);
+    pub fn record(&self, entry: Entry) {
+        self.record_limited(entry, ROWS_PER_ADDRESS_PER_S);
     }
 
     /// Records an action of an unauthenticated client. These are always aggregated by address, because they are cheap
     /// to repeat and must not crowd out other entries.
-    pub fn note_of_stranger(&self, entry: Entry) {
-        self.noted(entry, 0);
+    pub fn record_unauthenticated(&self, entry: Entry) {
+        self.record_limited(entry, 0);
     }
 
-    fn noted(&self, mut entry: Entry, by_itself_per_second: u32) {
+    fn record_limited(&self, mut entry: Entry, by_itself_per_second: u32) {
         let is_refused = matches!(entry.outcome, Outcome::Refused(_));
         let bytes_max = if is_refused { REFUSED_TEXT_BYTES_MAX } else { TEXT_BYTES_MAX };
         let cut = |text: &mut String| text.truncate(text.floor_char_boundary(bytes_max));
@@ -287,8 +287,7 @@ impl AuditLog {
     /// Never in practice: the schema is valid.
     pub fn waiting(&self) -> Result<Option<(TableSnapshot, usize)>, Invalid> {
         let mut waiting = self.0.waiting.lock();
-        if waiting.rows.len() < WAITING_MAX / 2
-            && waiting.since.is_some_and(|since| since.elapsed() >= TOGETHER_INTERVAL)
+        if waiting.rows.len() < WAITING_MAX / 2 && waiting.since.is_some_and(|since| since.elapsed() >= FLUSH_INTERVAL)
         {
             waiting.since = None;
             let together = std::mem::take(&mut waiting.together);
@@ -300,7 +299,7 @@ impl AuditLog {
             return Ok(None);
         }
         let table = waiting.rows.iter().cloned().fold(Table::new(TABLE, COLUMNS)?, Table::row).snapshot();
-        Ok(Some((table.added(KEPT), waiting.rows.len())))
+        Ok(Some((table.added(LEVEL_1_RETENTION), waiting.rows.len())))
     }
 
     /// Removes the oldest `count` entries once they are published.
@@ -324,14 +323,14 @@ mod tests {
     fn audit_flood_is_aggregated_without_displacing_other_clients() {
         let log = AuditLog::new(None);
         for number in 0..1_000 {
-            log.note(entry("mallory", &format!("KILL {number}")));
+            log.record(entry("mallory", &format!("KILL {number}")));
         }
-        log.note(Entry { address: "10.0.0.2".into(), ..entry("alice", "DROP TABLE cluster_t") });
+        log.record(Entry { address: "10.0.0.2".into(), ..entry("alice", "DROP TABLE cluster_t") });
         let (table, count) = log.waiting().unwrap().unwrap();
         assert!(count < 20, "{count}");
         let last = table.rows.last().unwrap();
         assert_eq!(last[1..4], ["alice".into(), "10.0.0.2".into(), Value::from("DROP TABLE cluster_t")]);
-        log.0.waiting.lock().since = Instant::now().checked_sub(TOGETHER_INTERVAL);
+        log.0.waiting.lock().since = Instant::now().checked_sub(FLUSH_INTERVAL);
         let (table, all) = log.waiting().unwrap().unwrap();
         let times = table.rows.iter().map(|row| if let Value::UInt64(times) = row[6] { times } else { 0 });
         assert_eq!((times.sum::<u64>(), all), (1_001, count + DISTINCT_PER_ADDRESS_MAX + 1));
@@ -342,9 +341,9 @@ mod tests {
     #[test]
     fn successful_changes_and_different_rejections_are_never_merged() {
         let log = AuditLog::new(None);
-        (0..80).for_each(|_| log.note(Entry { outcome: Outcome::Done, ..entry("root", "GRANT admin TO u") }));
-        ["a", "b", "a"].into_iter().for_each(|user| log.note_of_stranger(entry(user, "log in")));
-        log.0.waiting.lock().since = Instant::now().checked_sub(TOGETHER_INTERVAL);
+        (0..80).for_each(|_| log.record(Entry { outcome: Outcome::Done, ..entry("root", "GRANT admin TO u") }));
+        ["a", "b", "a"].into_iter().for_each(|user| log.record_unauthenticated(entry(user, "log in")));
+        log.0.waiting.lock().since = Instant::now().checked_sub(FLUSH_INTERVAL);
         let rows = log.waiting().unwrap().unwrap().0.rows;
         let times =
             |user: &str| rows.iter().filter(|row| row[1] == user.into()).map(|row| row[6].clone()).collect::<Vec<_>>();

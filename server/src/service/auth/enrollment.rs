@@ -14,7 +14,7 @@ use unum_common::clock;
 use unum_common::rate_limit::RateLimiter;
 use unum_common::text::hex;
 use unum_proto::model::{Invalid, Principal, Who};
-use unum_proto::pki::enrollment::{CertificateRequest, EnrolmentToken, MadeCertificate, Newcomers};
+use unum_proto::pki::enrollment::{CertificateRequest, EnrollmentScope, EnrolmentToken, IssuedCertificate};
 use unum_proto::pki::tls::Certificates;
 use unum_raft::{Group, ProposeError};
 
@@ -28,7 +28,7 @@ const TTL_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Per-address rate limit against token guessing.
-const OF_ADDRESS_PER_SECOND: u32 = 20;
+const ATTEMPTS_PER_ADDRESS_PER_S: u32 = 20;
 
 /// Issues certificates on one replica.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ impl EnrolmentService {
     pub async fn create_token(
         &self,
         by: &Principal,
-        whom: Newcomers,
+        whom: EnrollmentScope,
         ttl: Duration,
         uses: u32,
     ) -> Result<EnrolmentToken, ProposeError> {
@@ -86,7 +86,7 @@ impl EnrolmentService {
         };
         let proposal = Proposal::change(now_us, key_of("token", hash), change).by(by, &ActiveRoles::All);
         let made = self.decided(&*self.fresh().await?, proposal, [&by.to_string(), "", &statement]).await;
-        self.note(by.to_string(), String::new(), statement, &made);
+        self.record(by.to_string(), String::new(), statement, &made);
         made.map(|_| EnrolmentToken { authority, secret })
     }
 
@@ -96,9 +96,9 @@ impl EnrolmentService {
         secret: &[u8],
         request: &CertificateRequest,
         address: &str,
-    ) -> Result<MadeCertificate, ProposeError> {
+    ) -> Result<IssuedCertificate, ProposeError> {
         let certificates = self.certificates()?;
-        if self.rates.take(&network_of(address), OF_ADDRESS_PER_SECOND, std::time::Instant::now()).is_err() {
+        if self.rates.take(&network_of(address), ATTEMPTS_PER_ADDRESS_PER_S, std::time::Instant::now()).is_err() {
             return Err(ProposeError::Unavailable("too many enrollment requests from this address".to_owned()));
         }
         // Issue before redeeming, so that an invalid key does not consume a use.
@@ -117,8 +117,8 @@ impl EnrolmentService {
         let proposal = Proposal::change(clock::now_us(), format!("enroll {:032x}", rand::random::<u128>()), change);
         let used = self.decided(&*self.fresh().await?, proposal, [&who.to_string(), address, "enroll"]).await;
         match used {
-            Ok(_) => self.note(who.to_string(), address.to_owned(), "enroll".to_owned(), &used),
-            Err(_) => self.audit.note_of_stranger(Entry {
+            Ok(_) => self.record(who.to_string(), address.to_owned(), "enroll".to_owned(), &used),
+            Err(_) => self.audit.record_unauthenticated(Entry {
                 user: String::new(),
                 address: address.to_owned(),
                 statement: "enroll".to_owned(),
@@ -135,7 +135,7 @@ impl EnrolmentService {
         who: &Principal,
         made_at_us: i64,
         public_key: Vec<u8>,
-    ) -> Result<MadeCertificate, ProposeError> {
+    ) -> Result<IssuedCertificate, ProposeError> {
         match who {
             Principal::Known(shown @ Who::Node(_)) => {
                 if self.fresh().await?.is_revoked(shown, made_at_us) {
@@ -157,7 +157,7 @@ impl EnrolmentService {
         certificates: &Certificates,
         request: &CertificateRequest,
         made_at_us: Option<i64>,
-    ) -> Result<MadeCertificate, ProposeError> {
+    ) -> Result<IssuedCertificate, ProposeError> {
         let made = certificates.issue(request, made_at_us).map_err(refused)?;
         made.ok_or_else(|| {
             let replica = self.group.replica();
@@ -197,8 +197,8 @@ impl EnrolmentService {
         }
     }
 
-    fn note(&self, user: String, address: String, statement: String, done: &Result<Outcome, ProposeError>) {
-        self.audit.note(Entry { user, address, statement, outcome: outcome_of(done) });
+    fn record(&self, user: String, address: String, statement: String, done: &Result<Outcome, ProposeError>) {
+        self.audit.record(Entry { user, address, statement, outcome: outcome_of(done) });
     }
 }
 

@@ -22,7 +22,7 @@ use unum_catalog::rbac::{Account, Kind};
 use unum_common::clock;
 use unum_common::rate_limit::RateLimiter;
 use unum_proto::model::{Principal, ROOT, UserName, Who};
-use unum_proto::pki::tls::{Certificates, Shown};
+use unum_proto::pki::tls::{Certificates, PresentedCertificate};
 use unum_raft::{BarrierError, Group};
 
 use self::session::{Logouts, SessionId, session_id};
@@ -35,10 +35,10 @@ use crate::service::auth::mysql_scramble::Scramble;
 const VALID: Duration = Duration::from_secs(15 * 60);
 
 /// Per-address rate limit on password checks. Further attempts wait.
-const OF_ADDRESS_PER_SECOND: u32 = 20;
+const ATTEMPTS_PER_ADDRESS_PER_S: u32 = 20;
 
 /// Maximum concurrent password checks. Each occupies a thread for several milliseconds.
-const AT_ONCE_MAX: usize = 2;
+const CONCURRENT_CHECKS_MAX: usize = 2;
 
 /// How long a login may wait for its password check.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -85,7 +85,7 @@ struct Claims {
 #[derive(Debug, Clone)]
 struct VerifiedToken {
     claims: Claims,
-    signers: Vec<Shown>,
+    signers: Vec<PresentedCertificate>,
     /// Set if the token is the value of a console cookie.
     session: Option<SessionId>,
 }
@@ -106,13 +106,13 @@ struct Inner {
     /// Digests of verified passwords, each with the revision at which it was set.
     remembered: Mutex<HashMap<UserName, (u64, [u8; 32])>>,
     /// Verified passwords of clients that send one with every request, by user and network.
-    before: Mutex<HashMap<(String, String), Said>>,
+    before: Mutex<HashMap<(String, String), VerifiedPassword>>,
     logouts: Logouts,
 }
 
 /// A cached successful password check.
 #[derive(Debug, Clone, Copy)]
-struct Said {
+struct VerifiedPassword {
     /// The revision at which the password was set.
     since: u64,
     /// The password's digest.
@@ -123,7 +123,7 @@ struct Said {
 impl LogInService {
     /// Creates the service. `certificates` is `None` if authentication is disabled.
     pub fn new(group: Group, audit: AuditLog, certificates: Option<Certificates>) -> Self {
-        let (rates, places) = (RateLimiter::default(), Semaphore::new(AT_ONCE_MAX));
+        let (rates, places) = (RateLimiter::default(), Semaphore::new(CONCURRENT_CHECKS_MAX));
         let (known, remembered, before) = (Mutex::default(), Mutex::default(), Mutex::default());
         let logouts = Logouts::default();
         Self(Arc::new(Inner { group, audit, certificates, rates, places, known, remembered, before, logouts }))
@@ -147,14 +147,15 @@ impl LogInService {
             return Err(LogInError::NotNeeded);
         }
         let claims = tokio::time::timeout(TIMEOUT, self.0.claims(user, password, address));
-        self.0.noted(user, address, claims.await.unwrap_or(Err(LogInError::Busy)))
+        self.0.audit_attempt(user, address, claims.await.unwrap_or(Err(LogInError::Busy)))
     }
 
     /// Authenticates a user for the lifetime of a connection.
     pub async fn log_in_here(&self, user: &str, password: String, address: &str) -> Result<Principal, LogInError> {
         let (this, remembered) = (&self.0, mysql_scramble::remembered(&password));
         let claims = tokio::time::timeout(TIMEOUT, this.claims(user, password, address));
-        let Claims { user, since, .. } = this.noted(user, address, claims.await.unwrap_or(Err(LogInError::Busy)))?;
+        let Claims { user, since, .. } =
+            this.audit_attempt(user, address, claims.await.unwrap_or(Err(LogInError::Busy)))?;
         this.remembered.lock().insert(user.clone(), (since, remembered));
         Ok(Principal::LoggedIn { user, since })
     }
@@ -163,7 +164,7 @@ impl LogInService {
     pub async fn log_in_again(&self, user: &str, password: String, address: &str) -> Result<Principal, LogInError> {
         let (this, remembered) = (&self.0, mysql_scramble::remembered(&password));
         let of = (user.to_owned(), network_of(address));
-        if let Some(since) = this.is_as_before(&of, &remembered) {
+        if let Some(since) = this.cached_password_revision(&of, &remembered) {
             let state = this.group.state_reader().newest();
             if let Some((user, _)) = account(&state, user).filter(|(_, account)| account.since == since) {
                 return Ok(Principal::LoggedIn { user, since });
@@ -175,7 +176,7 @@ impl LogInService {
             if before.len() >= KNOWN_MAX {
                 before.clear();
             }
-            before.insert(of, Said { since: *since, remembered, at: Instant::now() });
+            before.insert(of, VerifiedPassword { since: *since, remembered, at: Instant::now() });
         }
         Ok(who)
     }
@@ -188,7 +189,7 @@ impl LogInService {
         address: &str,
     ) -> Result<Option<Principal>, LogInError> {
         let this = &self.0;
-        this.take_turn(address).await;
+        this.wait_for_rate_limit(address).await;
         let (state, no_quorum) = this.accounts().await;
         let Some((user, account)) = account(&state, user) else { return Ok(None) };
         let is_his = match &account.password {
@@ -203,7 +204,7 @@ impl LogInService {
         let since = account.since;
         let who =
             if is_his { Ok(Principal::LoggedIn { user: user.clone(), since }) } else { Err(rejection(no_quorum)) };
-        this.noted(user.as_str(), address, who).map(Some)
+        this.audit_attempt(user.as_str(), address, who).map(Some)
     }
 
     /// Returns the user's MySQL authentication plugin, or the default for an unknown user.
@@ -217,7 +218,7 @@ impl LogInService {
     ///
     /// # Errors
     /// If the token is invalid or has expired.
-    pub fn whose(&self, token: &str) -> Result<Principal, String> {
+    pub fn verify_token(&self, token: &str) -> Result<Principal, String> {
         let this = &self.0;
         let known = this.known.lock().get(token).cloned();
         let VerifiedToken { claims, signers, session } = match (known, &this.certificates) {
@@ -264,7 +265,7 @@ fn rejection(no_quorum: Option<BarrierError>) -> LogInError {
 
 impl Inner {
     /// Checks a correctly signed token for expiry, untrusted signers and password changes.
-    fn check_token(&self, claims: &Claims, signers: &[Shown]) -> Result<(), String> {
+    fn check_token(&self, claims: &Claims, signers: &[PresentedCertificate]) -> Result<(), String> {
         // No correct replica issues a token with a longer lifetime.
         let left_us = claims.until_us.saturating_sub(clock::now_us());
         if left_us < 0 || left_us > 2 * i64::try_from(VALID.as_micros()).unwrap_or(i64::MAX) {
@@ -272,7 +273,8 @@ impl Inner {
         }
         let state = self.group.state_reader().newest();
         // The signer must be a member. The replica that issued its certificate may have left, but must not be revoked.
-        let is_member = |signer: &Shown| matches!(signer.who, Who::Replica(id) if self.group.has_member(id));
+        let is_member =
+            |signer: &PresentedCertificate| matches!(signer.who, Who::Replica(id) if self.group.has_member(id));
         let revoked = signers.iter().find(|signer| state.is_revoked(&signer.who, signer.made_at_us));
         if let Some(signer) = revoked.or_else(|| signers.first().filter(|signer| !is_member(signer))) {
             return Err(format!("the token is signed by {}, which is no longer trusted; log in again", signer.who));
@@ -297,9 +299,9 @@ impl Inner {
 
     /// Returns the password's revision if it matches the cache. A mismatch forces a full check, so the cache cannot be
     /// used for fast guessing.
-    fn is_as_before(&self, of: &(String, String), said: &[u8; 32]) -> Option<u64> {
+    fn cached_password_revision(&self, of: &(String, String), said: &[u8; 32]) -> Option<u64> {
         let mut before = self.before.lock();
-        let Said { since, remembered, at } = *before.get(of)?;
+        let VerifiedPassword { since, remembered, at } = *before.get(of)?;
         if at.elapsed() < VALID && is_same(&remembered, said) {
             return Some(since);
         }
@@ -308,14 +310,16 @@ impl Inner {
     }
 
     /// Waits until the address's rate limit allows another attempt.
-    async fn take_turn(&self, address: &str) {
-        while let Err(wait) = self.rates.take(&network_of(address), OF_ADDRESS_PER_SECOND, std::time::Instant::now()) {
+    async fn wait_for_rate_limit(&self, address: &str) {
+        while let Err(wait) =
+            self.rates.take(&network_of(address), ATTEMPTS_PER_ADDRESS_PER_S, std::time::Instant::now())
+        {
             tokio::time::sleep(wait).await;
         }
     }
 
     /// Records a login attempt in the audit log.
-    fn noted<T>(&self, user: &str, address: &str, tried: Result<T, LogInError>) -> Result<T, LogInError> {
+    fn audit_attempt<T>(&self, user: &str, address: &str, tried: Result<T, LogInError>) -> Result<T, LogInError> {
         let outcome = match &tried {
             Ok(_) => Outcome::Done,
             Err(error) => Outcome::Refused(error.to_string()),
@@ -324,14 +328,14 @@ impl Inner {
         let user = user.parse::<UserName>().map_or_else(|_| String::new(), |name| name.to_string());
         let entry = Entry { user, address: address.to_owned(), statement: "log in".to_owned(), outcome };
         match &tried {
-            Ok(_) => self.audit.note(entry),
-            Err(_) => self.audit.note_of_stranger(entry),
+            Ok(_) => self.audit.record(entry),
+            Err(_) => self.audit.record_unauthenticated(entry),
         }
         tried
     }
 
     async fn claims(&self, user: &str, password: String, address: &str) -> Result<Claims, LogInError> {
-        self.take_turn(address).await;
+        self.wait_for_rate_limit(address).await;
         let (state, no_quorum) = self.accounts().await;
         let known = account(&state, user);
         let verifier = known.as_ref().and_then(|(_, account)| account.password.clone());

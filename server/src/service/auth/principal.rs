@@ -9,11 +9,11 @@ use unum_proto::model::{NodeKey, Principal, QueryId, Who};
 use unum_raft::{BarrierError, Group, ProposeError};
 
 /// Timeout of the read barrier before an authorization check.
-const FRESH_WITHIN: Duration = Duration::from_secs(1);
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The client that made a request.
 #[derive(Debug, Clone)]
-pub struct Asker {
+pub struct Requester {
     /// The authenticated identity.
     pub who: Principal,
     /// The client's address.
@@ -22,7 +22,7 @@ pub struct Asker {
     pub connection: Option<QueryId>,
 }
 
-impl Asker {
+impl Requester {
     /// The client's permissions in `state` with the given active roles.
     ///
     /// # Errors
@@ -34,18 +34,18 @@ impl Asker {
 
 /// Why authorization failed.
 #[derive(Debug)]
-pub enum Ungranted {
+pub enum AuthorizationError {
     /// The principal lacks permission.
     Denied(Denied),
     /// This replica cannot read the current grants.
     Unknown(BarrierError),
 }
 
-impl From<Ungranted> for ProposeError {
-    fn from(ungranted: Ungranted) -> Self {
+impl From<AuthorizationError> for ProposeError {
+    fn from(ungranted: AuthorizationError) -> Self {
         match ungranted {
-            Ungranted::Denied(denied) => denied.into(),
-            Ungranted::Unknown(why) => Self::Unavailable(why.to_string()),
+            AuthorizationError::Denied(denied) => denied.into(),
+            AuthorizationError::Unknown(why) => Self::Unavailable(why.to_string()),
         }
     }
 }
@@ -56,17 +56,19 @@ pub async fn granted<T>(
     group: &Group,
     who: &Principal,
     says: impl Fn(&State) -> Result<T, Denied>,
-) -> Result<T, Ungranted> {
+) -> Result<T, AuthorizationError> {
     let newest = || says(&group.state_reader().newest());
     match who {
         Principal::Known(Who::User(_)) | Principal::LoggedIn { .. } => {
-            match group.read_barrier(Instant::now() + FRESH_WITHIN).await {
-                Ok(fresh) => says(&fresh).map_err(Ungranted::Denied),
-                Err(error) => newest().map_err(|_| Ungranted::Unknown(error)),
+            match group.read_barrier(Instant::now() + BARRIER_TIMEOUT).await {
+                Ok(fresh) => says(&fresh).map_err(AuthorizationError::Denied),
+                Err(error) => newest().map_err(|_| AuthorizationError::Unknown(error)),
             }
         }
         // These principals have no grants, so they need no read barrier.
-        Principal::Anybody | Principal::Known(Who::Replica(_) | Who::Node(_)) => newest().map_err(Ungranted::Denied),
+        Principal::Anybody | Principal::Known(Who::Replica(_) | Who::Node(_)) => {
+            newest().map_err(AuthorizationError::Denied)
+        }
     }
 }
 
@@ -83,3 +85,7 @@ pub async fn speaks_for(group: &Group, who: &Principal, node: &NodeKey) -> Resul
     // Boxed to keep the future of every push small.
     Ok(Box::pin(granted(group, who, says)).await?)
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{AuthorizationError as Ungranted, Requester as Asker};

@@ -54,7 +54,7 @@ impl Published {
 }
 
 /// Tables in which replicas publish a subset of the columns that databases do.
-const OF_REPLICAS: [&str; 3] = ["processlist", "slow_query", "statements_summary"];
+const REPLICA_TABLES: [&str; 3] = ["processlist", "slow_query", "statements_summary"];
 
 /// Table, column and comment as of feature level 1. Pushes are padded with these before their content hash is computed,
 /// so the file is a data format and must not change.
@@ -73,7 +73,7 @@ static TABLES: LazyLock<BTreeMap<&'static str, Published>> = LazyLock::new(|| {
         let stored: Vec<_> = columns.iter().map(released).collect();
         let schema = Arc::new(TableSchema::of(name, &stored).expect("a legal schema"));
         let is_of_databases = schemas::ALL.iter().any(|table| table.name == name);
-        let is_open = is_of_databases && !OF_REPLICAS.contains(&name);
+        let is_open = is_of_databases && !REPLICA_TABLES.contains(&name);
         let later = schemas::current::table(name).map_or(&[][..], |current| &current.columns[columns.len()..]);
         let extended = (!is_open && !later.is_empty())
             .then(|| Arc::new(TableSchema::of(name, &[&stored[..], later].concat()).expect("a legal schema")));
@@ -93,7 +93,7 @@ pub fn comment(table: &str, column: &str) -> Option<&'static str> {
 }
 
 /// Whether a table or column is kept even when unused, because its publishers would recreate it.
-pub fn stays(table: &TableName, column: Option<&ColumnName>) -> bool {
+pub fn is_permanent(table: &TableName, column: Option<&ColumnName>) -> bool {
     let current = schemas::current::table(table.as_str()).map_or(&[][..], |current| current.columns);
     column.is_some_and(|column| current.iter().any(|(name, ..)| *name == column.as_str()))
         || TABLES.get(table.as_str()).is_some_and(|own| match column {
@@ -200,6 +200,10 @@ fn shown(value: &Value) -> String {
     let text: String = format!("{value:?}").chars().take(CHARS_MAX).collect();
     format!("{text} of type {of}")
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::is_permanent as stays;
 
 #[cfg(test)]
 mod tests {

@@ -77,14 +77,14 @@ impl AdminService {
 
 impl AdminService {
     /// Audits a backup request, since a backup exposes all data.
-    pub fn note_backup(&self, user: String, address: String, refused: Option<String>) {
-        self.note_read(user, address, "backup save".to_owned(), refused);
+    pub fn audit_backup(&self, user: String, address: String, refused: Option<String>) {
+        self.audit_read(user, address, "backup save".to_owned(), refused);
     }
 
     /// Audits a request that reads every table.
-    pub(crate) fn note_read(&self, user: String, address: String, statement: String, refused: Option<String>) {
+    pub(crate) fn audit_read(&self, user: String, address: String, statement: String, refused: Option<String>) {
         let outcome = refused.map_or(Outcome::Done, Outcome::Refused);
-        self.audit.note(Entry { user, address, statement, outcome });
+        self.audit.record(Entry { user, address, statement, outcome });
     }
 }
 

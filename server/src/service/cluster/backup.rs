@@ -12,12 +12,12 @@ use unum_proto::model::Principal;
 use unum_raft::{BarrierError, Content, Group};
 use unum_sdk::backup::Header;
 
-use crate::service::auth::principal::{Ungranted, granted};
+use crate::service::auth::principal::{AuthorizationError, granted};
 use crate::service::history::HistoryService;
 use crate::service::history::archive::Archive;
 
 /// Maximum concurrent backups. Each needs a temporary file.
-const AT_ONCE_MAX: usize = 2;
+const CONCURRENT_BACKUPS_MAX: usize = 2;
 
 /// How long the read barrier may take.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,7 +32,7 @@ pub enum BackupError {
     #[error("{0}; use `unum backup save --stale` to back up this replica's local state")]
     Barrier(BarrierError),
     /// Too many backups are running.
-    #[error("{AT_ONCE_MAX} backups are already running on this replica; retry later or try another replica")]
+    #[error("{CONCURRENT_BACKUPS_MAX} backups are already running on this replica; retry later or try another replica")]
     Busy,
     /// The requester lacks permission.
     #[error(transparent)]
@@ -58,7 +58,7 @@ pub struct BackupService {
 impl BackupService {
     /// Creates a service that keeps its temporary files in `scratch`.
     pub fn new(group: Group, scratch: PathBuf) -> Self {
-        Self { group, scratch, places: Arc::new(Semaphore::new(AT_ONCE_MAX)), history: None }
+        Self { group, scratch, places: Arc::new(Semaphore::new(CONCURRENT_BACKUPS_MAX)), history: None }
     }
 
     /// Allows backups that include the history files.
@@ -76,8 +76,8 @@ impl BackupService {
     pub async fn take_with(&self, stale: bool, with_history: bool, by: &Principal) -> Result<Backup, BackupError> {
         let may = |state: &State| state.rights(by, &ActiveRoles::All)?.need(&Privilege::Backup, "back up the catalog");
         granted(&self.group, by, may).await.map_err(|ungranted| match ungranted {
-            Ungranted::Denied(denied) => denied.into(),
-            Ungranted::Unknown(why) => BackupError::Barrier(why),
+            AuthorizationError::Denied(denied) => denied.into(),
+            AuthorizationError::Unknown(why) => BackupError::Barrier(why),
         })?;
         let place = Arc::clone(&self.places).try_acquire_owned().map_err(|_| BackupError::Busy)?;
         let state = match stale {

@@ -19,20 +19,20 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use unum_proto::model::{ClusterId, FeatureLevel, MemberStatus, ReplicaId, ReplicaStatus};
-use unum_raft::transport::{FounderClient, Founding, PeerError, To};
+use unum_raft::transport::{BootstrapClient, BootstrapRequest, Destination, PeerError};
 use unum_raft::{KnownMember, listed};
 
 /// Timeout for a request to another initial member.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(700);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// Lifetime of an unused promise. It must outlast the bootstrap attempt that obtained it.
-const PROMISE_LASTS: Duration = Duration::from_secs(4);
+const PROMISE_LIFETIME: Duration = Duration::from_secs(4);
 
 /// A bootstrap attempt must decide within this time of its first request.
-const DECIDED_WITHIN: Duration = Duration::from_secs(2);
+const DECISION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often to check whether another initial member has joined a cluster.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why bootstrap failed.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -60,13 +60,13 @@ pub struct Group {
 
 /// An initial member waiting for bootstrap.
 #[derive(Debug, Clone)]
-pub struct Founder(Arc<Waiting>);
+pub struct InitialMember(Arc<Waiting>);
 
 #[derive(Debug)]
 struct Waiting {
     me: ReplicaId,
     founders: BTreeMap<ReplicaId, String>,
-    others: FounderClient,
+    others: BootstrapClient,
     /// Serializes this replica's bootstrap attempts.
     founds: tokio::sync::Mutex<()>,
     /// Who has this replica's promise, and since when.
@@ -82,9 +82,9 @@ enum Found {
     Kept(ClusterId),
 }
 
-impl Founder {
+impl InitialMember {
     /// Creates the bootstrap state of `me`, which must be in `founders`.
-    pub fn new(me: ReplicaId, founders: BTreeMap<ReplicaId, String>, others: FounderClient) -> Self {
+    pub fn new(me: ReplicaId, founders: BTreeMap<ReplicaId, String>, others: BootstrapClient) -> Self {
         Self(Arc::new(Waiting {
             me,
             founders,
@@ -140,7 +140,7 @@ impl Founder {
         let cluster_id = ClusterId::from(rand::random::<NonZeroU64>());
         let founding = self.founding(cluster_id, false);
         let asked =
-            self.others().map(async |to| (to.replica, self.0.others.found(to, &founding, ANSWER_TIMEOUT).await));
+            self.others().map(async |to| (to.replica, self.0.others.found(to, &founding, RESPONSE_TIMEOUT).await));
         let (mut there, mut missing) = (BTreeSet::from([self.0.me]), Vec::new());
         let mut level = FeatureLevel::NEWEST;
         for (id, answer) in join_all(asked).await {
@@ -150,7 +150,7 @@ impl Founder {
                     level = level.min(supported);
                 }
                 Err(PeerError::Refused(why)) => {
-                    self.take_back();
+                    self.release_promise();
                     return Err(Error::Refused(why));
                 }
                 Err(PeerError::NotReached(why) | PeerError::NoAnswer(why)) => {
@@ -159,8 +159,8 @@ impl Founder {
             }
         }
         let majority = self.0.founders.len() / 2 + 1;
-        if there.len() < majority || began.elapsed() > DECIDED_WITHIN {
-            self.take_back();
+        if there.len() < majority || began.elapsed() > DECISION_TIMEOUT {
+            self.release_promise();
             let missing = missing.join("; ");
             let (there, all) = (listed(&there), listed(self.0.founders.keys()));
             return Err(Error::NotYet(format!(
@@ -189,7 +189,7 @@ impl Founder {
     ///
     /// # Errors
     /// When it cannot take part.
-    pub async fn asked(&self, founding: Founding) -> Result<(), Error> {
+    pub async fn asked(&self, founding: BootstrapRequest) -> Result<(), Error> {
         let (me, by) = (self.0.me, founding.by);
         if founding.founders != self.0.founders {
             let known = |founders: &BTreeMap<ReplicaId, String>| {
@@ -211,7 +211,7 @@ impl Founder {
             .founders
             .get(&by)
             .ok_or_else(|| Error::Refused(format!("replica {by} is not listed in --initial-cluster")))?;
-        match self.look_at(To { replica: by, addr }).await? {
+        match self.probe_member(Destination { replica: by, addr }).await? {
             Some(group) => self.begin(group),
             None => return Err(Error::NotYet(format!("no bootstrapped cluster at {addr}"))),
         }
@@ -235,7 +235,7 @@ impl Founder {
         tokio::select! {
             biased;
             group = told => group,
-            group = self.look() => group,
+            group = self.poll_members() => group,
         }
     }
 
@@ -245,7 +245,7 @@ impl Founder {
         self.0.found.send_replace(Found::Kept(group.cluster_id));
         if !group.founders.is_empty() {
             let founding = self.founding(group.cluster_id, true);
-            let told = self.others().map(|to| self.0.others.found(to, &founding, ANSWER_TIMEOUT));
+            let told = self.others().map(|to| self.0.others.found(to, &founding, RESPONSE_TIMEOUT));
             for error in join_all(told).await.into_iter().filter_map(Result::err) {
                 tracing::debug!(%error, "cannot notify an initial member; it will discover the cluster itself");
             }
@@ -257,8 +257,8 @@ impl Founder {
     ///
     /// # Errors
     /// When one of them is in another cluster.
-    pub async fn nobody_is_elsewhere(&self, own: ClusterId) -> Result<(), Error> {
-        let asked = self.others().map(|to| self.0.others.status(to.addr, ANSWER_TIMEOUT));
+    pub async fn check_members_can_join(&self, own: ClusterId) -> Result<(), Error> {
+        let asked = self.others().map(|to| self.0.others.status(to.addr, RESPONSE_TIMEOUT));
         for status in join_all(asked).await.into_iter().filter_map(Result::ok) {
             if let Some(other) = status.cluster_id.filter(|other| *other != own) {
                 return Err(Error::Refused(format!(
@@ -272,9 +272,9 @@ impl Founder {
     }
 
     /// Polls until another initial member is in a cluster.
-    async fn look(&self) -> Result<Group, Error> {
+    async fn poll_members(&self) -> Result<Group, Error> {
         loop {
-            let looks = join_all(self.others().map(|to| self.look_at(to))).await;
+            let looks = join_all(self.others().map(|to| self.probe_member(to))).await;
             let groups: Vec<Group> = looks.into_iter().filter_map(Result::transpose).collect::<Result<_, _>>()?;
             if let Some(group) = groups.first() {
                 let clusters: BTreeSet<ClusterId> = groups.iter().map(|group| group.cluster_id).collect();
@@ -289,14 +289,14 @@ impl Founder {
                 }
                 return Ok(group.clone());
             }
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Returns the cluster of the member at `to`, if it is in one that includes this replica.
-    async fn look_at(&self, to: To<'_>) -> Result<Option<Group>, Error> {
+    async fn probe_member(&self, to: Destination<'_>) -> Result<Option<Group>, Error> {
         let addr = to.addr;
-        let Ok(status) = self.0.others.status(addr, ANSWER_TIMEOUT).await else { return Ok(None) };
+        let Ok(status) = self.0.others.status(addr, RESPONSE_TIMEOUT).await else { return Ok(None) };
         // A replica that has just joined has no member list yet.
         let Some(cluster_id) = status.cluster_id.filter(|_| !status.members.is_empty()) else { return Ok(None) };
         let me = self.0.me;
@@ -321,13 +321,13 @@ impl Founder {
         Ok(Some(Group { cluster_id, founders: BTreeMap::new(), members, initial_level: None }))
     }
 
-    fn founding(&self, cluster_id: ClusterId, is_founded: bool) -> Founding {
-        Founding { cluster_id, by: self.0.me, founders: self.0.founders.clone(), is_founded }
+    fn founding(&self, cluster_id: ClusterId, is_founded: bool) -> BootstrapRequest {
+        BootstrapRequest { cluster_id, by: self.0.me, founders: self.0.founders.clone(), is_founded }
     }
 
-    fn others(&self) -> impl Iterator<Item = To<'_>> {
+    fn others(&self) -> impl Iterator<Item = Destination<'_>> {
         let others = self.0.founders.iter().filter(|(id, _)| **id != self.0.me);
-        others.map(|(replica, addr)| To { replica: *replica, addr })
+        others.map(|(replica, addr)| Destination { replica: *replica, addr })
     }
 
     /// Adopts `group` unless a cluster is already known.
@@ -348,7 +348,7 @@ impl Founder {
         }
         let mut promised = self.0.promised.lock();
         match *promised {
-            Some((other, since)) if other != to && since.elapsed() < PROMISE_LASTS => {
+            Some((other, since)) if other != to && since.elapsed() < PROMISE_LIFETIME => {
                 Err(Error::NotYet(format!("replica {me} is taking part in a bootstrap started by replica {other}")))
             }
             _ => {
@@ -359,7 +359,11 @@ impl Founder {
     }
 
     /// Releases the promise after an abandoned bootstrap attempt.
-    fn take_back(&self) {
+    fn release_promise(&self) {
         *self.0.promised.lock() = None;
     }
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::InitialMember as Founder;

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use unum_common::ticker;
 use unum_proto::model::ReplicaId;
 use unum_proto::pki::tls::Certificates;
-use unum_raft::transport::To;
+use unum_raft::transport::Destination;
 use unum_raft::{AlarmKind, Group, Member};
 
 use super::remote_clock::RemoteClock;
@@ -114,7 +114,7 @@ impl PeerMonitor {
 
 async fn probe(group: &Group, member: &Member, mut peer: Peer) -> (ReplicaId, Peer) {
     let started = Instant::now();
-    match group.peer_client().status(To { replica: member.id, addr: &member.addr }, PROBE_TIMEOUT).await {
+    match group.peer_client().status(Destination { replica: member.id, addr: &member.addr }, PROBE_TIMEOUT).await {
         Ok(status) => {
             peer.round_trips.rotate_right(1);
             peer.round_trips[0] = started.elapsed();

@@ -13,7 +13,7 @@ use unum_catalog::{Proposal, State};
 use unum_common::clock;
 use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::{Build, FeatureLevel, MemberVersion, Principal, UpgradeStatus};
-use unum_raft::transport::To;
+use unum_raft::transport::Destination;
 use unum_raft::{Group, Member, ProposeError};
 
 use crate::service::audit::AuditLog;
@@ -117,7 +117,7 @@ impl UpgradeService {
         let build = if member.id == self.group.replica() {
             Ok(Build::new(env!("CARGO_PKG_VERSION").to_owned(), FeatureLevel::NEWEST))
         } else {
-            self.group.peer_client().build(To { replica: member.id, addr: &member.addr }, PROBE_TIMEOUT).await
+            self.group.peer_client().build(Destination { replica: member.id, addr: &member.addr }, PROBE_TIMEOUT).await
         };
         MemberVersion::new(member.id, member.role.as_str().to_owned(), build.map_err(|error| error.to_string()))
     }

@@ -12,7 +12,7 @@ use unum_common::ticker;
 use unum_proto::stored::SampleRange;
 use unum_proto::stored::history_step::Kind as Step;
 use unum_raft::Member;
-use unum_raft::transport::{HistoryFile, Inventory, PeerError, To};
+use unum_raft::transport::{Destination, HistoryFile, Inventory, PeerError};
 
 use super::space::is_recent;
 use super::transfer::{BLOCKS_PER_LIST_MAX, Files};
@@ -112,7 +112,7 @@ fn offers(survey: &Survey, sample: u64) -> Vec<(&Member, &HistoryFile)> {
 }
 
 async fn download(service: &HistoryService, member: &Member, file: &HistoryFile) -> Result<(), Error> {
-    let (to, bytes) = (To { replica: member.id, addr: &member.addr }, file.bytes);
+    let (to, bytes) = (Destination { replica: member.id, addr: &member.addr }, file.bytes);
     let mut download = service.blocking(move |store| store.receive(bytes)).await?;
     let mut offset = 0;
     while offset < bytes {

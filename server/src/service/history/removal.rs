@@ -6,7 +6,7 @@ use futures::future::join_all;
 use tokio::time::timeout;
 use unum_catalog::history::samples_of;
 use unum_proto::model::ReplicaId;
-use unum_raft::transport::To;
+use unum_raft::transport::Destination;
 use unum_raft::{Group, Member};
 
 use super::transfer::{BLOCKS_PER_LIST_MAX, Files};
@@ -24,7 +24,7 @@ pub async fn check_removal(group: &Group, leaving: ReplicaId) -> Result<(), Stri
     let Some(own) = own.first() else { return Ok(()) };
     for blocks in history.blocks().chunks(BLOCKS_PER_LIST_MAX) {
         let list = async |member: &Member| {
-            let to = To { replica: member.id, addr: &member.addr };
+            let to = Destination { replica: member.id, addr: &member.addr };
             timeout(LIST_TIMEOUT, group.peer_client().list_history(to, blocks.to_vec())).await.ok()?.ok()
         };
         let (own, others) = tokio::join!(list(own), join_all(others.iter().map(list)));

@@ -13,7 +13,7 @@ use unum_common::ticker;
 use unum_history::{Store, Unit, UnitInfo};
 use unum_proto::stored::history_step::Kind as Step;
 use unum_raft::Member;
-use unum_raft::transport::To;
+use unum_raft::transport::Destination;
 
 use super::HistoryService;
 use super::transfer::Files;
@@ -166,7 +166,7 @@ impl HistoryService {
 
     /// Whether a voter has a block and the space to keep it. `None` if it is unreachable or has yet to copy the block.
     async fn can_keep(&self, voter: &Member, history: &History, block: u64) -> Option<bool> {
-        let to = To { replica: voter.id, addr: &voter.addr };
+        let to = Destination { replica: voter.id, addr: &voter.addr };
         if voter.id == self.group.replica() || self.group.peer_client().is_low_on_history_space(to).await.ok()? {
             return Some(false);
         }

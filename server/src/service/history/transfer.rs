@@ -8,7 +8,7 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use unum_catalog::history::{BLOCK_SAMPLES, block_of};
 use unum_history::{Unit, UnitInfo};
-use unum_raft::transport::{HistoryFile, Inventory, PeerError, To};
+use unum_raft::transport::{Destination, HistoryFile, Inventory, PeerError};
 use unum_raft::{Member, Role};
 
 use super::upkeep::matches_index;
@@ -59,7 +59,10 @@ impl HistoryService {
         if member.id == self.group.replica() {
             return Ok(self.inventory(blocks));
         }
-        self.group.peer_client().list_history(To { replica: member.id, addr: &member.addr }, blocks.to_vec()).await
+        self.group
+            .peer_client()
+            .list_history(Destination { replica: member.id, addr: &member.addr }, blocks.to_vec())
+            .await
     }
 
     pub(super) fn voters(&self) -> Vec<Member> {

@@ -51,8 +51,8 @@ use self::linger::Linger;
 pub use self::outcome::Outcome;
 use self::outcome::{exhausted, not_written, unknown};
 use self::overload::ShedPushes;
-use self::queue::{BATCH_PUSHES, Entrance, Queue, Ticket, Waiting};
-use self::unchanged::{UnchangedPushes, Written};
+use self::queue::{BATCH_PUSHES, Queue, QueueSender, Ticket, Waiting};
+use self::unchanged::{DeferralWindow, UnchangedPushes};
 use crate::service::auth::principal::speaks_for;
 use crate::service::builtin_tables::conformed;
 use crate::service::ingest::quota::{Limits, Quotas};
@@ -87,8 +87,8 @@ enum Origin {
 #[derive(Debug, Clone)]
 pub struct IngestService {
     group: Group,
-    own: Entrance,
-    relayed: Entrance,
+    own: QueueSender,
+    relayed: QueueSender,
     disk: DiskSpace,
     limits: Tunable<Limits>,
     /// Push rate limits per node and per address.
@@ -186,7 +186,7 @@ impl IngestService {
         if let Some(deferred) = deferred
             && deferred.await.is_ok()
         {
-            self.repeats.wrote_unwritten(&node);
+            self.repeats.clear_deferred(&node);
         }
         if let Ok(PushOutcome::Accepted { notes: taken, .. }) = &mut outcome {
             *taken = notes;
@@ -196,7 +196,7 @@ impl IngestService {
 
     /// Enqueues a local client's push immediately. The future waits for its outcome.
     fn write(&self, push: DeltaPush) -> impl Future<Output = Outcome> {
-        let written = push.deltas.is_empty().then(|| Written::by(&push.push, Instant::now())).flatten();
+        let written = push.deltas.is_empty().then(|| DeferralWindow::by(&push.push, Instant::now())).flatten();
         let ticket = self.admit(push, &self.own);
         async move {
             let outcome = ticket.outcome().await;
@@ -207,7 +207,7 @@ impl IngestService {
         }
     }
 
-    fn admit(&self, push: DeltaPush, entrance: &Entrance) -> Ticket {
+    fn admit(&self, push: DeltaPush, entrance: &QueueSender) -> Ticket {
         let replica = self.group.replica();
         if let Some(why) = self.disk.exhausted() {
             return Ticket::Rejected(Err(exhausted(format!("replica {replica}: {why}"))));
@@ -240,7 +240,7 @@ impl IngestService {
 
     /// Ingests pushes relayed by another replica. Only the leader accepts them, which limits relaying to one hop.
     pub async fn relayed(&self, pushes: Vec<impl Into<DeltaPush>>) -> Result<Vec<Outcome>, ProposeError> {
-        self.group.must_lead()?;
+        self.group.require_leader()?;
         let mut pushes: Vec<DeltaPush> = pushes.into_iter().map(Into::into).collect();
         if planted(Bug::StampRelay) {
             let key = || NodeKey::parse("unum", &self.group.replica().to_string()).expect("a legal key");
@@ -261,7 +261,7 @@ async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue
         let place = tokio::select! {
             biased;
             Ok(place) = Arc::clone(&places).acquire_owned() => place,
-            () = queue.give_back_late() => return,
+            () = queue.reject_expired() => return,
         };
         let Some(batch) = queue.batch(linger.as_mut(), &gather).await else { return };
         let in_flight = if origin == Origin::Here { gather.start(batch.len()) } else { None };
@@ -272,14 +272,14 @@ async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue
         let (group, quotas) = (group.clone(), Arc::clone(&quotas));
         // The task always ends: every path through `decide` is bounded, and dropping Raft ends its waits.
         tokio::spawn(async move {
-            decide(&group, &quotas, origin, batch).await;
+            route_batch(&group, &quotas, origin, batch).await;
             drop((place, in_flight));
         });
     }
 }
 
 /// Routes a batch to the leader, retrying until it may have been written or time runs out. Responds to every push.
-async fn decide(group: &Group, quotas: &Quotas, origin: Origin, batch: Vec<Waiting>) {
+async fn route_batch(group: &Group, quotas: &Quotas, origin: Origin, batch: Vec<Waiting>) {
     let started = Instant::now();
     let (deadline, route_until) = (started + BATCH_TIMEOUT, started + ROUTE_TIMEOUT);
     loop {
@@ -360,7 +360,7 @@ async fn relay(
     let time = deadline.saturating_duration_since(Instant::now());
     let pushes = batch.iter().map(|waiting| &waiting.push);
     let replaced = async {
-        group.another_leads(leader.replica).await;
+        group.wait_for_other_leader(leader.replica).await;
         tokio::time::sleep(RELAY_GRACE).await;
     };
     let relayed = tokio::select! {

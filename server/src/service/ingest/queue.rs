@@ -73,7 +73,7 @@ impl Ticket {
 
 /// The sending side of a queue. Clones feed the same queue.
 #[derive(Debug, Clone)]
-pub(super) struct Entrance {
+pub(super) struct QueueSender {
     replica: ReplicaId,
     pushes: mpsc::Sender<Waiting>,
     room: Arc<Semaphore>,
@@ -90,16 +90,16 @@ pub(super) struct Queue {
 }
 
 /// Creates two queues with a shared byte budget.
-pub(super) fn two(replica: ReplicaId, shed: &ShedPushes) -> [(Entrance, Queue); 2] {
+pub(super) fn two(replica: ReplicaId, shed: &ShedPushes) -> [(QueueSender, Queue); 2] {
     let room = Arc::new(Semaphore::new(QUEUED_BYTES_MAX));
     [(); 2].map(|()| {
         let (sender, pushes) = mpsc::channel(QUEUED_PUSHES_MAX);
-        let entrance = Entrance { replica, pushes: sender, room: Arc::clone(&room), shed: shed.clone() };
+        let entrance = QueueSender { replica, pushes: sender, room: Arc::clone(&room), shed: shed.clone() };
         (entrance, Queue { replica, pushes, held_back: None, shed: shed.clone() })
     })
 }
 
-impl Entrance {
+impl QueueSender {
     /// Queues a push unless the queue is full. `base_bytes` is the size of the rows that its deltas change.
     pub(super) fn enqueue(&self, push: DeltaPush, base_bytes: usize) -> Ticket {
         let replica = self.replica;
@@ -132,7 +132,7 @@ impl Queue {
         };
         let first = loop {
             let next = self.next().await?;
-            if let Some(wanted) = self.still_wanted(next) {
+            if let Some(wanted) = self.unless_expired(next) {
                 break wanted;
             }
         };
@@ -159,7 +159,7 @@ impl Queue {
                 },
             };
             let Some(next) = next else { break };
-            let Some(next) = self.still_wanted(next) else { continue };
+            let Some(next) = self.unless_expired(next) else { continue };
             bytes += grows_by(&next, &mut schemas);
             if bytes > BATCH_BYTES {
                 self.held_back = Some(next);
@@ -172,13 +172,13 @@ impl Queue {
     }
 
     /// Rejects pushes as they time out, until the queue is closed. Cancel safe.
-    pub(super) async fn give_back_late(&mut self) {
+    pub(super) async fn reject_expired(&mut self) {
         while let Some(first) = self.next().await {
             let late = first.since + WAIT_MAX;
             self.held_back = Some(first);
             sleep_until(late).await;
             if let Some(late) = self.held_back.take() {
-                self.give_back(late);
+                self.reject_late(late);
             }
         }
     }
@@ -190,15 +190,15 @@ impl Queue {
         }
     }
 
-    fn still_wanted(&self, waiting: Waiting) -> Option<Waiting> {
+    fn unless_expired(&self, waiting: Waiting) -> Option<Waiting> {
         if waiting.since.elapsed() < WAIT_MAX && !waiting.answer.is_closed() {
             return Some(waiting);
         }
-        self.give_back(waiting);
+        self.reject_late(waiting);
         None
     }
 
-    fn give_back(&self, late: Waiting) {
+    fn reject_late(&self, late: Waiting) {
         metrics::counter!("unum_pushes_late_total").increment(1);
         // A cancelled push is no sign of overload.
         if late.since.elapsed() >= WAIT_MAX {
@@ -336,7 +336,7 @@ mod tests {
         assert!(late.as_mut().now_or_never().is_none());
         let retry = tokio::select! {
             retry = late => retry.unwrap_err(),
-            () = queue.give_back_late() => panic!("more can come"),
+            () = queue.reject_expired() => panic!("more can come"),
         };
         assert_eq!(retry.reason, RetryReason::ResourceExhausted);
     }

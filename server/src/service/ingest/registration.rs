@@ -56,7 +56,7 @@ impl PublisherService {
     pub async fn register(&self, registration: Registration) -> Result<Registered, ProposeError> {
         let now_us = clock::now_us();
         let refused = self.refused(&registration).map(NotRegistered::Held);
-        if let Some(refused) = refused.or_else(|| self.known_already(&registration, now_us)) {
+        if let Some(refused) = refused.or_else(|| self.reject_locally(&registration, now_us)) {
             return Ok(Err(refused));
         }
         let node = registration.node.clone();
@@ -101,7 +101,7 @@ impl PublisherService {
 
     /// Rejects a registration from local state if its epoch is superseded, or if a recent rejection still applies.
     /// Repeated attempts therefore write nothing to the log.
-    fn known_already(&self, registration: &Registration, now_us: i64) -> Option<NotRegistered> {
+    fn reject_locally(&self, registration: &Registration, now_us: i64) -> Option<NotRegistered> {
         let state = self.group.state_reader().newest();
         let last = state.last_epoch(&registration.node);
         if registration.after.is_some_and(|after| after < last) {

@@ -3,7 +3,7 @@
 //! Such a push is acknowledged without its own log entry. This is safe because the publisher has received responses to
 //! all its earlier pushes, and the push is checked against a state that a quorum confirmed after it arrived. The
 //! heartbeat is written later, batched across nodes, so only `received_at`, `collected_at` and the sequence number lag,
-//! by `WRITTEN_AFTER`.
+//! by `FLUSH_DELAY`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,37 +15,37 @@ use unum_proto::model::{NodeKey, Push, PushOutcome};
 use unum_raft::Group;
 
 /// Delay between a node's first deferred push and the log entry that records its liveness.
-const WRITTEN_AFTER: Duration = Duration::from_secs(2);
+const FLUSH_DELAY: Duration = Duration::from_secs(2);
 
 /// Unchanged pushes are not latency sensitive, so those within this interval share a read barrier.
 const BARRIER_INTERVAL: Duration = Duration::from_millis(25);
 
 /// How often to check for deferred pushes that are due.
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Pushes of nodes with a shorter TTL are never deferred, since the node could be marked stale meanwhile.
 const TTL_MIN: Duration = Duration::from_secs(10);
 
-/// Deferral ends `ttl / TTL_PART` after this replica's last write for a node. An acknowledged node thus has much of its
+/// Deferral ends `ttl / TTL_DIVISOR` after this replica's last write for a node. An acknowledged node thus has much of its
 /// TTL left if the replica stops or cannot write.
-const TTL_PART: u32 = 2;
+const TTL_DIVISOR: u32 = 2;
 
 /// Read barrier timeout. After it, the push takes the normal write path, which reports any error.
 const STATE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Tracks unchanged pushes per node, to defer their log writes.
 #[derive(Debug, Default)]
-pub(super) struct UnchangedPushes(Mutex<BTreeMap<NodeKey, Heard>>);
+pub(super) struct UnchangedPushes(Mutex<BTreeMap<NodeKey, NodeActivity>>);
 
 #[derive(Debug)]
-struct Heard {
+struct NodeActivity {
     /// Pushes may be deferred until this time.
     written_until: Instant,
     /// When deferral began, and the latest deferred push.
     unwritten: Option<(Instant, Box<Push>)>,
 }
 
-impl Heard {
+impl NodeActivity {
     /// Whether a push can be deferred. It must list the same tables as the deferred push that it replaces, or neither
     /// would cover them all.
     fn may_wait(&self, push: &Push, now: Instant) -> bool {
@@ -57,17 +57,17 @@ impl Heard {
 
 /// The period after a write during which a node's unchanged pushes may be deferred.
 #[derive(Debug)]
-pub(super) struct Written {
+pub(super) struct DeferralWindow {
     node: NodeKey,
     until: Instant,
 }
 
-impl Written {
+impl DeferralWindow {
     /// Returns the deferral period that writing `push` would start, or `None` if it has new data or a short TTL.
     pub(super) fn by(push: &Push, now: Instant) -> Option<Self> {
         let ttl = Duration::from_millis(push.node.ttl_ms.into());
         let is_like_next = push.tables.is_empty() && ttl >= TTL_MIN;
-        is_like_next.then(|| Self { node: push.node.key.clone(), until: now + ttl / TTL_PART })
+        is_like_next.then(|| Self { node: push.node.key.clone(), until: now + ttl / TTL_DIVISOR })
     }
 }
 
@@ -92,8 +92,8 @@ impl UnchangedPushes {
     }
 
     /// Starts a deferral period after a successful write.
-    pub(super) fn written(&self, Written { node, until }: Written) {
-        self.lock().entry(node).or_insert(Heard { written_until: until, unwritten: None }).written_until = until;
+    pub(super) fn written(&self, DeferralWindow { node, until }: DeferralWindow) {
+        self.lock().entry(node).or_insert(NodeActivity { written_until: until, unwritten: None }).written_until = until;
     }
 
     /// Returns the node's deferred push, which must reach the log before its next one.
@@ -102,7 +102,7 @@ impl UnchangedPushes {
     }
 
     /// Clears the node's deferred push once it is in the log.
-    pub(super) fn wrote_unwritten(&self, node: &NodeKey) {
+    pub(super) fn clear_deferred(&self, node: &NodeKey) {
         if let Some(heard) = self.lock().get_mut(node) {
             heard.unwritten = None;
         }
@@ -110,7 +110,7 @@ impl UnchangedPushes {
 
     /// Waits one tick, then takes the deferred pushes that are due.
     pub(super) async fn due(&self) -> Vec<Push> {
-        ticker::next(LOOK_INTERVAL).await;
+        ticker::next(POLL_INTERVAL).await;
         self.take_due(Instant::now())
     }
 
@@ -130,7 +130,7 @@ impl UnchangedPushes {
     fn take_due(&self, now: Instant) -> Vec<Push> {
         let mut due = Vec::new();
         self.lock().retain(|_, heard| {
-            if let Some((_, push)) = heard.unwritten.take_if(|(since, _)| now.duration_since(*since) >= WRITTEN_AFTER) {
+            if let Some((_, push)) = heard.unwritten.take_if(|(since, _)| now.duration_since(*since) >= FLUSH_DELAY) {
                 due.push(*push);
             }
             heard.unwritten.is_some() || now < heard.written_until
@@ -138,7 +138,7 @@ impl UnchangedPushes {
         due
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeKey, Heard>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeKey, NodeActivity>> {
         self.0.lock()
     }
 }
@@ -159,24 +159,24 @@ mod tests {
     fn latest_deferred_push_is_written_when_the_first_is_due() {
         let (repeats, start) = (UnchangedPushes::default(), Instant::now());
         assert!(!repeats.add(&push("a", 1, "t"), start), "nothing of it was written");
-        ["a", "b"].iter().for_each(|id| repeats.written(Written::by(&push(id, 1, "t"), start).unwrap()));
+        ["a", "b"].iter().for_each(|id| repeats.written(DeferralWindow::by(&push(id, 1, "t"), start).unwrap()));
         assert!(repeats.add(&push("a", 2, "t"), start));
-        assert!(repeats.add(&push("b", 2, "t"), start + WRITTEN_AFTER / 2));
-        assert!(repeats.add(&push("a", 3, "t"), start + WRITTEN_AFTER / 2));
-        assert!(!repeats.add(&push("a", 4, "u"), start + WRITTEN_AFTER / 2), "the last would be lost");
-        assert!(repeats.take_due(start + WRITTEN_AFTER / 2).is_empty());
-        assert_eq!(repeats.take_due(start + WRITTEN_AFTER), [push("a", 3, "t")]);
+        assert!(repeats.add(&push("b", 2, "t"), start + FLUSH_DELAY / 2));
+        assert!(repeats.add(&push("a", 3, "t"), start + FLUSH_DELAY / 2));
+        assert!(!repeats.add(&push("a", 4, "u"), start + FLUSH_DELAY / 2), "the last would be lost");
+        assert!(repeats.take_due(start + FLUSH_DELAY / 2).is_empty());
+        assert_eq!(repeats.take_due(start + FLUSH_DELAY), [push("a", 3, "t")]);
         let b = push("b", 1, "t").node.key;
         assert_eq!(repeats.unwritten(&b), Some(push("b", 2, "t")));
-        repeats.wrote_unwritten(&b);
-        assert!(repeats.take_due(start + 2 * WRITTEN_AFTER).is_empty());
+        repeats.clear_deferred(&b);
+        assert!(repeats.take_due(start + 2 * FLUSH_DELAY).is_empty());
     }
 
     #[test]
     fn deferral_ends_at_half_the_node_ttl() {
         let (repeats, start) = (UnchangedPushes::default(), Instant::now());
         let ttl = Duration::from_millis(push("a", 1, "t").node.ttl_ms.into());
-        repeats.written(Written::by(&push("a", 1, "t"), start).unwrap());
+        repeats.written(DeferralWindow::by(&push("a", 1, "t"), start).unwrap());
         assert!(repeats.add(&push("a", 2, "t"), start + ttl / 3));
         assert!(!repeats.add(&push("a", 3, "t"), start + ttl / 2));
         assert_eq!(repeats.take_due(start + ttl).len(), 1);

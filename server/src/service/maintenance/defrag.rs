@@ -10,13 +10,13 @@ use unum_common::ticker;
 use unum_common::tunable::Tunable;
 use unum_raft::Group;
 
-const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The poll interval when no wasted space is allowed. Tests use it to compact continuously under any load.
 const EAGER_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Even a compact store occupies twice the size of its live data.
-const NEEDED_TIMES: u64 = 2;
+const SPACE_AMPLIFICATION: u64 = 2;
 
 /// Compact only if the current load would not refill the reclaimed space within this many intervals.
 const INTERVALS: u64 = 60;
@@ -25,7 +25,7 @@ const INTERVALS: u64 = 60;
 const FREE_BYTES: u64 = 32 * 1024 * 1024;
 
 /// Delay before retrying an abandoned compaction.
-const GIVEN_UP_PAUSE: Duration = Duration::from_secs(600);
+const RETRY_PAUSE: Duration = Duration::from_secs(600);
 
 /// The result of the last rewrite. Another rewrite of as much live data would not be smaller.
 #[derive(Debug, Default, Clone, Copy)]
@@ -36,7 +36,7 @@ struct Rewrite {
 
 /// The store size above which a rewrite reclaims space.
 fn size_limit(live_bytes: u64, spare_bytes: u64, last: Rewrite) -> u64 {
-    let limit = NEEDED_TIMES * live_bytes + spare_bytes;
+    let limit = SPACE_AMPLIFICATION * live_bytes + spare_bytes;
     // The log is purged in steps, so a rewrite can copy data that is deleted right afterwards.
     let has_shrunk = live_bytes < last.live_bytes / 2;
     if has_shrunk { limit } else { limit.max(last.store_bytes + spare_bytes / 2) }
@@ -47,7 +47,7 @@ pub async fn run(group: Group, disk: DiskSpace, spare_bytes: Tunable<u64>) {
     let (mut last, mut last_rewrite) = (0, Rewrite::default());
     loop {
         let spare = spare_bytes.get();
-        ticker::next(if spare == 0 { EAGER_INTERVAL } else { LOOK_INTERVAL }).await;
+        ticker::next(if spare == 0 { EAGER_INTERVAL } else { POLL_INTERVAL }).await;
         let (logged, end) = group.logged_after(last);
         last = end;
         let Some(needed) = group.needed_bytes() else { continue };
@@ -55,11 +55,11 @@ pub async fn run(group: Group, disk: DiskSpace, spare_bytes: Tunable<u64>) {
         let gain = taken.saturating_sub(size_limit(needed, spare, last_rewrite));
         let is_worth_it = gain > if spare == 0 { 0 } else { INTERVALS * logged };
         // The old and new stores coexist during compaction.
-        if !is_worth_it || disk.free_bytes() < NEEDED_TIMES * needed + FREE_BYTES {
+        if !is_worth_it || disk.free_bytes() < SPACE_AMPLIFICATION * needed + FREE_BYTES {
             continue;
         }
         tracing::info!(taken, needed, "compacting the store to reclaim disk space");
-        match group.write_store_anew().await {
+        match group.defragment_store().await {
             Ok(true) => {
                 metrics::counter!("unum_stores_written_anew_total").increment(1);
                 last_rewrite = Rewrite {
@@ -67,7 +67,7 @@ pub async fn run(group: Group, disk: DiskSpace, spare_bytes: Tunable<u64>) {
                     store_bytes: group.store_bytes().await.unwrap_or(0),
                 };
             }
-            Ok(false) => tokio::time::sleep(GIVEN_UP_PAUSE).await,
+            Ok(false) => tokio::time::sleep(RETRY_PAUSE).await,
             // This error stops the replica.
             Err(_) => return,
         }

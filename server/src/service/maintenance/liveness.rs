@@ -12,17 +12,17 @@ use std::time::Duration;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use tokio::time::Instant;
-use unum_catalog::{Hashed, Node, NodeStatus, Proposal, Silence, State, TTLS_UNTIL_DOWN};
+use unum_catalog::{Hashed, LivenessChange, Node, NodeStatus, Proposal, State, TTLS_UNTIL_DOWN};
 use unum_common::disk::DiskSpace;
 use unum_common::{clock, ticker};
 use unum_proto::model::NodeKey;
 use unum_raft::Group;
 
 /// The poll interval, which bounds the delay of a status change.
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Maximum status changes per command. The rest wait for the next poll.
-const SILENCES_MAX: usize = 1_000;
+const CHANGES_MAX: usize = 1_000;
 
 /// How long one proposal may take.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,7 +31,7 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn run(group: Group, disk: DiskSpace) {
     let mut watch = Watch::default();
     loop {
-        ticker::next(LOOK_INTERVAL).await;
+        ticker::next(POLL_INTERVAL).await;
         if !group.leads_with_majority() || disk.exhausted().is_some() {
             watch = Watch::default();
             continue;
@@ -43,7 +43,7 @@ pub async fn run(group: Group, disk: DiskSpace) {
         // A new leader scans every node, and there may be 100,000.
         let mut looking = std::mem::take(&mut watch);
         let looked = tokio::task::spawn_blocking(move || {
-            let silences = looking.look(&state, Instant::now());
+            let silences = looking.poll(&state, Instant::now());
             (looking, silences)
         });
         let Ok((looked, silences)) = looked.await else { return };
@@ -72,13 +72,13 @@ pub async fn run(group: Group, disk: DiskSpace) {
 struct Watch {
     /// The nodes as of the last poll.
     nodes: OrdMap<NodeKey, Arc<Hashed<Node>>>,
-    seen: BTreeMap<NodeKey, Seen>,
+    seen: BTreeMap<NodeKey, LastPush>,
     /// Each node's next check, no later than its earliest possible status change.
     due: BTreeSet<(Instant, NodeKey)>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Seen {
+struct LastPush {
     push: (u64, u64),
     at: Instant,
     /// Its place in [`Watch::due`].
@@ -92,11 +92,13 @@ impl Watch {
     }
 
     /// Takes note of new pushes; returns the nodes whose status is to change.
-    fn look(&mut self, state: &State, now: Instant) -> Vec<Silence> {
+    fn poll(&mut self, state: &State, now: Instant) -> Vec<LivenessChange> {
         let before = std::mem::replace(&mut self.nodes, state.nodes.clone());
         for change in before.diff(&state.nodes) {
             match change {
-                DiffItem::Add(key, node) | DiffItem::Update { new: (key, node), .. } => self.note(key, node, now),
+                DiffItem::Add(key, node) | DiffItem::Update { new: (key, node), .. } => {
+                    self.record_change(key, node, now)
+                }
                 DiffItem::Remove(key, _) => {
                     if let Some(due) = self.seen.remove(key).and_then(|seen| seen.due) {
                         self.due.remove(&(due, key.clone()));
@@ -105,7 +107,7 @@ impl Watch {
             }
         }
         let mut silences = Vec::new();
-        while silences.len() < SILENCES_MAX
+        while silences.len() < CHANGES_MAX
             && let Some((due, key)) = self.due.pop_first()
         {
             if due > now {
@@ -117,7 +119,7 @@ impl Watch {
             let status = status(node, now - seen.at);
             if status != node.status {
                 // The node is rescheduled once this status change is applied.
-                silences.push(Silence { node: key, epoch: node.epoch, sequence: node.sequence, status });
+                silences.push(LivenessChange { node: key, epoch: node.epoch, sequence: node.sequence, status });
             } else {
                 self.plan(&key, node);
             }
@@ -126,13 +128,13 @@ impl Watch {
     }
 
     /// Records that a node appeared, pushed or changed status.
-    fn note(&mut self, key: &NodeKey, node: &Node, now: Instant) {
+    fn record_change(&mut self, key: &NodeKey, node: &Node, now: Instant) {
         let push = (node.epoch, node.sequence);
         match self.seen.get_mut(key) {
             Some(seen) if seen.push == push => {}
             Some(seen) => (seen.push, seen.at) = (push, now),
             None => {
-                self.seen.insert(key.clone(), Seen { push, at: now, due: None });
+                self.seen.insert(key.clone(), LastPush { push, at: now, due: None });
             }
         }
         self.plan(key, node);
@@ -192,20 +194,20 @@ mod tests {
         let mut watch = Watch::default();
         let start = Instant::now();
         let look = |watch: &mut Watch, state: &mut State, at_ms: u64| {
-            let silences = watch.look(state, start + Duration::from_millis(at_ms));
+            let silences = watch.poll(state, start + Duration::from_millis(at_ms));
             let revision = state.revision + 1;
             state.apply(revision, Command::Silences { at_us: 0, silences });
             state.nodes.values().next().unwrap().status
         };
         push(&mut state, 1);
-        assert_eq!(look(&mut watch, &mut state, 0), NodeStatus::Up);
-        assert_eq!(look(&mut watch, &mut state, 999), NodeStatus::Up);
-        assert_eq!(look(&mut watch, &mut state, 1_000), NodeStatus::Stale);
-        assert_eq!(look(&mut watch, &mut state, 3_000), NodeStatus::Down);
+        assert_eq!(poll(&mut watch, &mut state, 0), NodeStatus::Up);
+        assert_eq!(poll(&mut watch, &mut state, 999), NodeStatus::Up);
+        assert_eq!(poll(&mut watch, &mut state, 1_000), NodeStatus::Stale);
+        assert_eq!(poll(&mut watch, &mut state, 3_000), NodeStatus::Down);
         push(&mut state, 2);
-        assert_eq!(look(&mut watch, &mut state, 3_001), NodeStatus::Up);
+        assert_eq!(poll(&mut watch, &mut state, 3_001), NodeStatus::Up);
         assert_eq!(
-            look(&mut Watch::default(), &mut state, 9_000),
+            poll(&mut Watch::default(), &mut state, 9_000),
             NodeStatus::Up,
             "a new leader has just begun to look"
         );
@@ -214,7 +216,7 @@ mod tests {
         assert!(!watch.is_due(&state, start + Duration::from_millis(3_002)));
 
         // A push that arrives after the check overrides its result.
-        let late = watch.look(&state, start + Duration::from_millis(9_000));
+        let late = watch.poll(&state, start + Duration::from_millis(9_000));
         assert_eq!(late.len(), 1);
         push(&mut state, 3);
         state.apply(state.revision + 1, Command::Silences { at_us: 0, silences: late });
@@ -224,20 +226,20 @@ mod tests {
     #[test]
     fn all_nodes_are_marked_when_many_expire_at_once() {
         let (mut state, mut watch, start) = (State::default(), Watch::default(), Instant::now());
-        let nodes = 2 * SILENCES_MAX + 1;
+        let nodes = 2 * CHANGES_MAX + 1;
         let pushes = (0..nodes).map(|number| {
             let mut node = NodeDescription::new(NodeKey::parse("tikv", &format!("n{number}")).unwrap());
             node.ttl_ms = 1_000 + number as u32 % 7;
             StampedPush::new(Push::new(node, 1, 1, Vec::new()).unwrap())
         });
         state.apply(1, Command::Pushes { received_at_us: 0, pushes: pushes.collect() });
-        watch.look(&state, start);
+        watch.poll(&state, start);
         let mut down = 0;
         for (at_ms, expected) in [(2_000, NodeStatus::Stale), (9_000, NodeStatus::Down)] {
             let mut found = 0;
             while watch.is_due(&state, start + Duration::from_millis(at_ms)) {
-                let silences = watch.look(&state, start + Duration::from_millis(at_ms));
-                assert!(silences.len() <= SILENCES_MAX && silences.iter().all(|silence| silence.status == expected));
+                let silences = watch.poll(&state, start + Duration::from_millis(at_ms));
+                assert!(silences.len() <= CHANGES_MAX && silences.iter().all(|silence| silence.status == expected));
                 found += silences.len();
                 state.apply(state.revision + 1, Command::Silences { at_us: 0, silences });
             }

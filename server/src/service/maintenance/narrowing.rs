@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use unum_catalog::columnar::chunks;
-use unum_catalog::{Place, Proposal, State};
+use unum_catalog::{Proposal, SchemaObject, State};
 use unum_common::disk::DiskSpace;
 use unum_common::{clock, ticker};
 use unum_raft::Group;
@@ -16,7 +16,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Columns per command. The rest waits for the next round.
-const PLACES_MAX: usize = 256;
+const COLUMNS_PER_COMMAND_MAX: usize = 256;
 
 /// Runs as long as the replica, and acts while it is the leader.
 pub async fn run(group: Group, disk: DiskSpace) {
@@ -43,18 +43,18 @@ pub async fn run(group: Group, disk: DiskSpace) {
     }
 }
 
-fn candidates(state: &State) -> Vec<Place> {
+fn candidates(state: &State) -> Vec<SchemaObject> {
     let of_tables = state.tables.iter().flat_map(|(name, table)| {
         // The first check is cached, and spares a scan of the table for as long as it has strings.
         let is_restorable = move |(position, _): &(usize, _)| {
             chunks::nodes_with_strings(state, table, *position).next().is_none()
                 && state.restorable_type(name, *position).is_some()
         };
-        let place = |(position, _): (usize, _)| Place {
+        let place = |(position, _): (usize, _)| SchemaObject {
             table: name.clone(),
             column: Some(table.schema.columns[position].name.clone()),
         };
         table.schema.widened_to_text().filter(is_restorable).map(place)
     });
-    of_tables.take(PLACES_MAX).collect()
+    of_tables.take(COLUMNS_PER_COMMAND_MAX).collect()
 }

@@ -14,7 +14,7 @@ use unum_raft::{Group, ProposeError};
 use crate::service::builtin_tables::replica_named;
 
 /// How often to check for removed replicas.
-const REPLICAS_LOOK_INTERVAL: Duration = Duration::from_secs(5);
+const REPLICAS_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Maximum nodes per command.
 const NODES_MAX: usize = 256;
@@ -38,7 +38,7 @@ pub async fn run(group: Group, after: Tunable<Duration>) {
 /// do not wait for them.
 pub async fn run_for_replicas(group: Group) {
     loop {
-        ticker::next(REPLICAS_LOOK_INTERVAL).await;
+        ticker::next(REPLICAS_POLL_INTERVAL).await;
         if !group.leads_with_majority() {
             continue;
         }

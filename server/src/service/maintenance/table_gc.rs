@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use unum_catalog::{Place, Proposal, State, Table};
+use unum_catalog::{Proposal, SchemaObject, State, Table};
 use unum_common::disk::DiskSpace;
 use unum_common::tunable::Tunable;
 use unum_common::{clock, ticker};
@@ -16,7 +16,7 @@ use unum_raft::Group;
 use crate::service::builtin_tables;
 
 /// Maximum tables and columns per sweep. The rest wait for the next one.
-const PLACES_MAX: usize = 256;
+const OBJECTS_MAX: usize = 256;
 
 /// How long one proposal may take.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -32,7 +32,7 @@ pub async fn run(group: Group, disk: DiskSpace, kept: Tunable<Duration>) {
         let before_us = now_us.saturating_sub(i64::try_from(keep.as_micros()).unwrap_or(i64::MAX));
         let state = group.state_reader().newest();
         // This scans every value of columns that may be empty.
-        let looked = tokio::task::spawn_blocking(move || places(&state, before_us)).await;
+        let looked = tokio::task::spawn_blocking(move || sweep_candidates(&state, before_us)).await;
         let places = match looked {
             Ok(places) if !places.is_empty() => places,
             _ => continue,
@@ -48,26 +48,26 @@ pub async fn run(group: Group, disk: DiskSpace, kept: Tunable<Duration>) {
 }
 
 /// Finds the tables and columns that a sweep would change: newly unused, expired, or back in use.
-fn places(state: &State, before_us: i64) -> Vec<Place> {
+fn sweep_candidates(state: &State, before_us: i64) -> Vec<SchemaObject> {
     let mut places = Vec::new();
     for (name, table) in &state.tables {
         let columns = table.schema.columns.iter().map(|column| Some(&column.name));
         let of_table = std::iter::once(None).chain(columns);
         places.extend(
             of_table
-                .filter(|column| !builtin_tables::stays(name, *column))
-                .filter(|column| is_to_be_swept(state, name, table, *column, before_us))
-                .map(|column| Place { table: name.clone(), column: column.cloned() }),
+                .filter(|column| !builtin_tables::is_permanent(name, *column))
+                .filter(|column| needs_sweep(state, name, table, *column, before_us))
+                .map(|column| SchemaObject { table: name.clone(), column: column.cloned() }),
         );
-        if places.len() >= PLACES_MAX {
+        if places.len() >= OBJECTS_MAX {
             break;
         }
     }
-    places.truncate(PLACES_MAX);
+    places.truncate(OBJECTS_MAX);
     places
 }
 
-fn is_to_be_swept(
+fn needs_sweep(
     state: &State,
     name: &TableName,
     table: &Arc<Table>,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use unum_catalog::{Abandoned, Begun, Proposal, State};
+use unum_catalog::{Abandoned, Proposal, State, UploadProgress};
 use unum_common::{clock, ticker};
 use unum_proto::model::{NodeKey, TableName};
 use unum_raft::Group;
@@ -15,7 +15,7 @@ use unum_raft::Group;
 /// Timeout for the next part of an upload.
 const WAIT: Duration = Duration::from_secs(60);
 
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long one proposal may take.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,12 +24,12 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn run(group: Group) {
     let mut watch = Watch::default();
     loop {
-        ticker::next(LOOK_INTERVAL).await;
+        ticker::next(POLL_INTERVAL).await;
         if !group.leads_with_majority() {
             watch = Watch::default();
             continue;
         }
-        let abandoned = watch.look(&group.state_reader().newest(), Instant::now());
+        let abandoned = watch.poll(&group.state_reader().newest(), Instant::now());
         if abandoned.is_empty() {
             continue;
         }
@@ -47,11 +47,11 @@ pub async fn run(group: Group) {
 
 /// Each unfinished upload's progress, and when this leader last saw it advance.
 #[derive(Debug, Default)]
-struct Watch(BTreeMap<(NodeKey, TableName), (Begun, Instant)>);
+struct Watch(BTreeMap<(NodeKey, TableName), (UploadProgress, Instant)>);
 
 impl Watch {
     /// Takes note of new parts; returns the tables whose next one did not come in time.
-    fn look(&mut self, state: &State, now: Instant) -> Vec<Abandoned> {
+    fn poll(&mut self, state: &State, now: Instant) -> Vec<Abandoned> {
         self.0.retain(|(node, table), _| state.unfinished(node, table).is_some());
         let mut abandoned = Vec::new();
         for (node, table, unfinished) in state.all_unfinished() {
@@ -88,13 +88,13 @@ mod tests {
     fn upload_is_abandoned_when_its_next_part_times_out() {
         let (mut state, mut watch, start) = (State::default(), Watch::default(), Instant::now());
         part(&mut state, 1);
-        assert!(watch.look(&state, start).is_empty());
+        assert!(watch.poll(&state, start).is_empty());
         part(&mut state, 2);
-        assert!(watch.look(&state, start + WAIT).is_empty(), "it went on");
-        assert!(Watch::default().look(&state, start + 9 * WAIT).is_empty(), "a new leader has just begun to look");
-        let abandoned = watch.look(&state, start + 2 * WAIT);
+        assert!(watch.poll(&state, start + WAIT).is_empty(), "it went on");
+        assert!(Watch::default().poll(&state, start + 9 * WAIT).is_empty(), "a new leader has just begun to look");
+        let abandoned = watch.poll(&state, start + 2 * WAIT);
         let outcome = state.apply(state.revision + 1, Command::Abandon { at_us: 0, abandoned }).outcome;
         assert_eq!(outcome, Outcome::Swept { gone: 1 });
-        assert!(watch.look(&state, start + 9 * WAIT).is_empty() && watch.0.is_empty());
+        assert!(watch.poll(&state, start + 9 * WAIT).is_empty() && watch.0.is_empty());
     }
 }

@@ -30,7 +30,7 @@ pub async fn make(
         _ => None,
     };
     let proposal = || Proposal::change(clock::now_us(), change_key.clone(), change.clone());
-    attempts(author, proposal, revoked).await.map_err(|error| author.tries.told(error))
+    attempts(author, proposal, revoked).await.map_err(|error| author.tries.reported_error(error))
 }
 
 /// The starting point of a change of feature level 2.
@@ -51,7 +51,7 @@ pub async fn start(
 ) -> Result<Start, Error> {
     let state = author.group.read_barrier(author.deadline).await?;
     if state.change_keys.revision_of(change_key).is_some() {
-        author.was_made_before(&state);
+        author.mark_already_committed(&state);
         return Ok(Start::Made(state));
     }
     author.asker.rights(&state, &author.roles()).and_then(|rights| permit(&rights)).map_err(unum_sql::Error::from)?;
@@ -62,7 +62,7 @@ pub async fn start(
 /// Commits a change that [`start`] has allowed, exactly once for its change key. Returns a state that contains it.
 pub async fn commit(author: &Author<'_>, change_key: &str, change: &Kind) -> Result<Arc<State>, Error> {
     let proposal = || Proposal::stored_change(clock::now_us(), change_key.to_owned(), change.clone());
-    attempts(author, proposal, None).await.map_err(|error| author.tries.told(error))
+    attempts(author, proposal, None).await.map_err(|error| author.tries.reported_error(error))
 }
 
 /// Rejects dropping data that the cluster itself publishes: it would be lost permanently or reappear at once.
@@ -107,7 +107,7 @@ async fn attempts(
         let proposal = proposal().by(&author.asker.who, &author.roles());
         match state.draft(&proposal).map_err(unum_sql::Error::from)?.1 {
             Ok(Changed::Before) => {
-                author.was_made_before(&state);
+                author.mark_already_committed(&state);
                 return Ok(state);
             }
             Ok(Changed::Nothing) => return Ok(state),

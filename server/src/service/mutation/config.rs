@@ -10,24 +10,24 @@ use std::sync::Arc;
 use arrow::array::{AsArray, RecordBatch};
 use tokio::time::Instant;
 use unum_catalog::config::{
-    Assignment, ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep, ConfigWish, Sealer, config_rows,
+    Assignment, ConfigDone, ConfigIntent, ConfigProposal, ConfigRefusal, ConfigStep, Sealer, config_rows,
 };
 use unum_catalog::rbac::{Privilege, Rights, Scope};
 use unum_catalog::{NodeStatus, Proposal, State};
 use unum_common::clock;
 use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, Principal};
 use unum_raft::Group;
-use unum_sql::configure::{Chosen, Configure, What, settings_read};
+use unum_sql::configure::{ConfigOperation, Configure, NodeSelector, settings_read};
 use unum_sql::{Read, instance, nearest};
 
-use super::replica_settings::Own;
+use super::replica_settings::LocalReplica;
 use super::{Attempt, Author, PAUSE, TRIES_MAX, config_outcome, rollout};
 use crate::service::error::Error;
 
 const MOVES: &str = "node configuration kept changing while the target nodes were being selected";
 
 /// A committed change, or the result of a dry run.
-pub struct Made {
+pub struct CommittedChange {
     /// A state that includes the change.
     pub state: Arc<State>,
     /// The revision to report to the client.
@@ -51,11 +51,19 @@ pub trait ReadState: Sync {
 }
 
 /// Makes the change of a statement, exactly once for its change key.
-pub async fn make(author: &Author<'_>, configure: &Configure, reader: &impl ReadState) -> Result<Made, Error> {
-    attempts(author, configure, reader).await.map_err(|error| author.tries.told(error))
+pub async fn make(
+    author: &Author<'_>,
+    configure: &Configure,
+    reader: &impl ReadState,
+) -> Result<CommittedChange, Error> {
+    attempts(author, configure, reader).await.map_err(|error| author.tries.reported_error(error))
 }
 
-async fn attempts(author: &Author<'_>, configure: &Configure, reader: &impl ReadState) -> Result<Made, Error> {
+async fn attempts(
+    author: &Author<'_>,
+    configure: &Configure,
+    reader: &impl ReadState,
+) -> Result<CommittedChange, Error> {
     let group = author.group;
     let change_key = author.change_key(configure.options.change_key.as_deref());
     let mut last = String::from("no attempt was made");
@@ -63,13 +71,13 @@ async fn attempts(author: &Author<'_>, configure: &Configure, reader: &impl Read
         let state = group.read_barrier(author.deadline).await?;
         if let Some(change) = state.config.by_change_key.get(&change_key) {
             // An earlier attempt committed, but its response was lost.
-            author.was_made_before(&state);
+            author.mark_already_committed(&state);
             let warnings = vec![format!("change {change} was made by an earlier attempt with this change key")];
-            return Ok(Made { revision: state.revision, change: *change, state, warnings });
+            return Ok(CommittedChange { revision: state.revision, change: *change, state, warnings });
         }
         if let Some(change) = rollout::step(author, configure, &change_key, &state).await? {
             let state = group.read_barrier(author.deadline).await?;
-            return Ok(Made { revision: state.revision, state, change, warnings: Vec::new() });
+            return Ok(CommittedChange { revision: state.revision, state, change, warnings: Vec::new() });
         }
         let (proposal, mut warnings) = proposal(author, configure, &change_key, &state, reader).await?;
         let proposal = proposal.by(&author.asker.who, &author.roles());
@@ -84,26 +92,26 @@ async fn attempts(author: &Author<'_>, configure: &Configure, reader: &impl Read
                 continue;
             }
         };
-        if let (What::Resume(change), false) = (&configure.what, configure.options.force) {
+        if let (ConfigOperation::Resume(change), false) = (&configure.what, configure.options.force) {
             config_outcome::check_canaries(&state, *change)?;
         }
         if let Some(clause) = &configure.options.rollout
             && let Some(plan) = rollout::Plan::new(author, clause, &draft, drafted.change, &mut warnings)?
         {
             match plan.start(author, &state, proposal.command(), configure.options.dry_run).await? {
-                Some(made) => return Ok(Made { warnings, ..made }),
+                Some(made) => return Ok(CommittedChange { warnings, ..made }),
                 None => MOVES.clone_into(&mut last),
             }
             continue;
         }
         if configure.options.dry_run {
             let revision = state.revision;
-            return Ok(Made { state: Arc::new(draft), revision, change: drafted.change, warnings });
+            return Ok(CommittedChange { state: Arc::new(draft), revision, change: drafted.change, warnings });
         }
         match author.propose(proposal).await? {
             Attempt::Made(ConfigDone { change, .. }) => {
                 let state = group.read_barrier(author.deadline).await?;
-                return Ok(Made { revision: state.revision, state, change, warnings });
+                return Ok(CommittedChange { revision: state.revision, state, change, warnings });
             }
             Attempt::Refused(ConfigRefusal::Refused(why)) => return Err(refused(why)),
             Attempt::Refused(ConfigRefusal::Moved) => MOVES.clone_into(&mut last),
@@ -115,7 +123,7 @@ async fn attempts(author: &Author<'_>, configure: &Configure, reader: &impl Read
 }
 
 /// Waits until the change has an outcome or `until` passes, updating `made` to the latest state.
-pub async fn wait_for_nodes(author: &Author<'_>, made: &mut Made, until: Instant) {
+pub async fn wait_for_nodes(author: &Author<'_>, made: &mut CommittedChange, until: Instant) {
     while config_outcome::is_awaited(&made.state, made.change) {
         match author.group.wait_for_revision(made.state.revision + 1, until).await {
             Ok(newer) => made.state = newer,
@@ -136,21 +144,21 @@ async fn proposal(
     let at_us = clock::now_us();
     let step = |change, step| Ok((Proposal::step_config(at_us, change, step), Vec::new()));
     let (wish, mut warnings) = match &configure.what {
-        What::Resume(change) => return step(*change, ConfigStep::Resume),
-        What::Pause(change) => {
+        ConfigOperation::Resume(change) => return step(*change, ConfigStep::Resume),
+        ConfigOperation::Pause(change) => {
             return Err(refused(format!("change {change} is not a rollout in progress; see inspection.rollouts")));
         }
-        What::Cancel(change) => return step(*change, ConfigStep::Cancel),
-        What::Rollback(of) => (ConfigWish::Rollback { of: *of }, Vec::new()),
-        What::Set { chosen, assignments } => {
+        ConfigOperation::Cancel(change) => return step(*change, ConfigStep::Cancel),
+        ConfigOperation::Rollback(of) => (ConfigIntent::Rollback { of: *of }, Vec::new()),
+        ConfigOperation::Set { chosen, assignments } => {
             let rights = author.asker.rights(state, &author.roles()).map_err(unum_sql::Error::from)?;
             let (assignments, mut warnings) = chosen_assignments((state, &rights), chosen, assignments)?;
-            if matches!(chosen, Chosen::Node(_)) {
+            if matches!(chosen, NodeSelector::Node(_)) {
                 warnings.extend(inheritance_warning(author.group, state, &assignments));
             }
             (set(configure, assignments, state), warnings)
         }
-        What::Update { condition, value } => {
+        ConfigOperation::Update { condition, value } => {
             let read = Read::from(settings_read(condition.as_deref())?);
             let assignments = settings_by_key(reader.read_all(Arc::clone(state), read).await?, value)?;
             let warnings = Vec::from_iter(inheritance_warning(author.group, state, &assignments));
@@ -162,18 +170,18 @@ async fn proposal(
         value.plain().is_none_or(|value| sealer.is_secret(key, value, nodes))
     };
     // If no setting matches, the value might be a secret.
-    let has_secret = matches!(&wish, ConfigWish::Set { assignments, .. } if assignments.is_empty() || assignments.iter().any(is_secret));
+    let has_secret = matches!(&wish, ConfigIntent::Set { assignments, .. } if assignments.is_empty() || assignments.iter().any(is_secret));
     let statement = if has_secret { configure.masked.clone() } else { configure.shown.clone() };
     author.tries.handle.set_audited(&statement);
     let wish = match wish {
-        ConfigWish::Set { assignments, seen, canaries, if_revision, enforce } => {
+        ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce } => {
             let is_staged = canaries.is_some() || configure.options.rollout.is_some();
             check_replicas(author.own, state, &assignments)?;
             warnings.extend(super::shared_settings::check(state, &assignments, is_staged)?);
             let assignments = sealer.seal(assignments).map_err(refused)?;
-            ConfigWish::Set { assignments, seen, canaries, if_revision, enforce }
+            ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce }
         }
-        rollback @ ConfigWish::Rollback { .. } => rollback,
+        rollback @ ConfigIntent::Rollback { .. } => rollback,
     };
     let proposal = ConfigProposal {
         change_key: change_key.to_owned(),
@@ -187,7 +195,7 @@ async fn proposal(
 
 /// Rejects the whole change if any replica would reject it, since a partly configured cluster is worse than an
 /// unchanged one. Also rejects settings that would leave the cluster without a leader.
-fn check_replicas(own: &Own, state: &State, assignments: &[Assignment]) -> Result<(), Error> {
+fn check_replicas(own: &LocalReplica, state: &State, assignments: &[Assignment]) -> Result<(), Error> {
     let is_assigned = |node: &NodeKey| assignments.iter().any(|assignment| assignment.nodes.contains(node));
     let replicas = state.nodes.iter().filter(|(key, node)| {
         // Ignore replicas that are down, unless the change targets them.
@@ -232,10 +240,10 @@ fn next_settings<'a>(state: &'a State, node: &NodeKey) -> BTreeMap<&'a str, &'a 
     settings
 }
 
-fn set(configure: &Configure, assignments: Vec<Assignment>, state: &State) -> ConfigWish {
+fn set(configure: &Configure, assignments: Vec<Assignment>, state: &State) -> ConfigIntent {
     let options = &configure.options;
     let nodes: BTreeSet<&NodeKey> = assignments.iter().flat_map(|assignment| &assignment.nodes).collect();
-    ConfigWish::Set {
+    ConfigIntent::Set {
         canaries: options.canary.map(|canary| canary.of(nodes.len())),
         if_revision: options.if_revision,
         enforce: options.enforce,
@@ -245,13 +253,13 @@ fn set(configure: &Configure, assignments: Vec<Assignment>, state: &State) -> Co
 }
 
 /// Checks permission to configure the selected nodes.
-fn permit(rights: &Rights, chosen: &Chosen) -> Result<(), Error> {
+fn permit(rights: &Rights, chosen: &NodeSelector) -> Result<(), Error> {
     let scope = match chosen {
-        Chosen::All => Scope::All,
-        Chosen::Type(name) => name.parse().map_or(Scope::All, Scope::Type),
+        NodeSelector::All => Scope::All,
+        NodeSelector::Type(name) => name.parse().map_or(Scope::All, Scope::Type),
         // The name is resolved only among nodes that the user may configure.
-        Chosen::Node(_) if rights.configures_any() => return Ok(()),
-        Chosen::Node(_) => Scope::All,
+        NodeSelector::Node(_) if rights.configures_any() => return Ok(()),
+        NodeSelector::Node(_) => Scope::All,
     };
     let denied = rights.need(&Privilege::Config(scope), "configure these nodes");
     denied.map_err(|denied| unum_sql::Error::from(denied).into())
@@ -260,7 +268,7 @@ fn permit(rights: &Rights, chosen: &Chosen) -> Result<(), Error> {
 /// Builds the assignments of `SET CONFIG`: for each key, the selected nodes that have it.
 fn chosen_assignments(
     (state, rights): (&State, &Rights),
-    chosen: &Chosen,
+    chosen: &NodeSelector,
     wanted: &[(String, String)],
 ) -> Result<(Vec<Assignment>, Vec<String>), Error> {
     // Authorize first: errors and suggestions reveal node and setting names.
@@ -279,7 +287,7 @@ fn chosen_assignments(
             return Err(refused(no_key(state, &nodes, chosen, key)));
         }
         let without = nodes.len() - by_key.values().map(Vec::len).sum::<usize>();
-        if without > 0 && *chosen != Chosen::All {
+        if without > 0 && *chosen != NodeSelector::All {
             warnings.push(format!("{without} of the {} nodes have no key {key} and were skipped", nodes.len()));
         }
         let assignment =
@@ -289,24 +297,24 @@ fn chosen_assignments(
     Ok((assignments, warnings))
 }
 
-fn chosen_nodes<'a>((state, rights): (&'a State, &Rights), chosen: &Chosen) -> Result<Vec<&'a NodeKey>, Error> {
+fn chosen_nodes<'a>((state, rights): (&'a State, &Rights), chosen: &NodeSelector) -> Result<Vec<&'a NodeKey>, Error> {
     // Hide a named node from users who may not configure it. A broader selection that includes such nodes is rejected
     // as a whole.
-    let is_known = |key: &NodeKey| !matches!(chosen, Chosen::Node(_)) || rights.configures(key);
+    let is_known = |key: &NodeKey| !matches!(chosen, NodeSelector::Node(_)) || rights.configures(key);
     let known = || state.nodes.iter().filter(|(key, node)| node.status != NodeStatus::Removed && is_known(key));
     let is_chosen = |key: &NodeKey, node: &unum_catalog::Node| match chosen {
-        Chosen::All => true,
-        Chosen::Type(name) => key.node_type.as_str() == name,
-        Chosen::Node(name) => key.id.as_str() == name || key.to_string() == *name || instance(node) == name,
+        NodeSelector::All => true,
+        NodeSelector::Type(name) => key.node_type.as_str() == name,
+        NodeSelector::Node(name) => key.id.as_str() == name || key.to_string() == *name || instance(node) == name,
     };
     let nodes: Vec<&NodeKey> = known().filter(|(key, node)| is_chosen(key, node)).map(|(key, _)| key).collect();
     if !nodes.is_empty() {
         return Ok(nodes);
     }
     let (what, name, names): (_, _, BTreeSet<&str>) = match chosen {
-        Chosen::All => return Err(refused("no nodes have pushed yet; see SELECT * FROM nodes".into())),
-        Chosen::Type(name) => ("node type", name, known().map(|(key, _)| key.node_type.as_str()).collect()),
-        Chosen::Node(name) => ("node", name, known().map(|(key, _)| key.id.as_str()).collect()),
+        NodeSelector::All => return Err(refused("no nodes have pushed yet; see SELECT * FROM nodes".into())),
+        NodeSelector::Type(name) => ("node type", name, known().map(|(key, _)| key.node_type.as_str()).collect()),
+        NodeSelector::Node(name) => ("node", name, known().map(|(key, _)| key.id.as_str()).collect()),
     };
     let remedy = match nearest(name, names) {
         _ if known().any(|(key, _)| key.id.as_str() == name) => format!("to select one node, quote its ID: '{name}'"),
@@ -316,15 +324,15 @@ fn chosen_nodes<'a>((state, rights): (&'a State, &Rights), chosen: &Chosen) -> R
     Err(refused(format!("unknown {what} {name}; {remedy}")))
 }
 
-fn no_key(state: &State, nodes: &[&NodeKey], chosen: &Chosen, key: &str) -> String {
+fn no_key(state: &State, nodes: &[&NodeKey], chosen: &NodeSelector, key: &str) -> String {
     let known: BTreeMap<&str, ()> = nodes
         .iter()
         .flat_map(|node| config_rows(state, node).unwrap_or_default().into_keys().map(|key| (key, ())))
         .collect();
     let of = match chosen {
-        Chosen::All => "all nodes".to_owned(),
-        Chosen::Type(name) => format!("nodes of type {name}"),
-        Chosen::Node(name) => format!("node {name}"),
+        NodeSelector::All => "all nodes".to_owned(),
+        NodeSelector::Type(name) => format!("nodes of type {name}"),
+        NodeSelector::Node(name) => format!("node {name}"),
     };
     let remedy = match (nearest(key, known.keys().copied()), known.is_empty()) {
         (_, true) => "no configuration has been published: add the database with `unum database add`, or start the \
@@ -356,3 +364,7 @@ fn settings_by_key(rows: Vec<RecordBatch>, value: &str) -> Result<Vec<Assignment
     };
     Ok(by_key.into_iter().map(assignment).collect())
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::CommittedChange as Made;

@@ -58,7 +58,7 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
     let rollout = state.rollout(change);
     if configure.options.dry_run {
         let stages = rollout.into_iter().flat_map(|rollout| &rollout.stages).zip(1..);
-        let stages = stages.map(|(stage, number)| format!("stage {number}: {}", some_of(&stage.nodes)));
+        let stages = stages.map(|(stage, number)| format!("stage {number}: {}", abbreviate_nodes(&stage.nodes)));
         let restarts = by_node(state, change, |setting, target| needs_restart(state, setting, target));
         let privileges = by_node(state, change, |setting, _| missing_privilege(state, setting));
         return stages.chain(restarts).chain(privileges).collect();
@@ -119,12 +119,12 @@ fn by_node(state: &State, change: ChangeId, note: impl Fn(&Setting, &Target) -> 
         (notes.len() > NOTES_MAX).then(|| format!("{} similar warnings are omitted", notes.len() - NOTES_MAX));
     let lines = notes.into_iter().take(NOTES_MAX).map(|(note, mut nodes)| {
         nodes.dedup();
-        format!("{}: {note}", some_of(&nodes))
+        format!("{}: {note}", abbreviate_nodes(&nodes))
     });
     lines.chain(omitted).collect()
 }
 
-fn some_of(nodes: &[String]) -> String {
+fn abbreviate_nodes(nodes: &[String]) -> String {
     match nodes.split_at(nodes.len().min(NODES_NAMED_MAX)) {
         (all, []) => all.join(", "),
         (named, rest) => format!("{} and {} more", named.join(", "), rest.len()),

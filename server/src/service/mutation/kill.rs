@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 use unum_catalog::kills::{self, CLAIM_WITHIN};
-use unum_catalog::rbac::{Rights, Seen};
+use unum_catalog::rbac::{Rights, TableVisibility};
 use unum_catalog::{Proposal, State};
 use unum_common::clock;
 use unum_proto::model::kill::ACT_WITHIN;
@@ -139,7 +139,7 @@ pub fn no_query(state: &State, rights: &Rights, id: QueryId, query_only: bool) -
     let what = if query_only { "KILL QUERY" } else { "KILL" };
     let nodes = state.nodes_with_sessions().filter(has_session).take(SUGGESTIONS_MAX);
     let statements: Vec<String> = nodes.map(|node| format!("{what} {id} ON NODE '{node}'")).collect();
-    if statements.is_empty() || rights.seen(processlist::TABLE.name) != Seen::All {
+    if statements.is_empty() || rights.seen(processlist::TABLE.name) != TableVisibility::All {
         return Error::NoQuery(id);
     }
     no_session(format!(

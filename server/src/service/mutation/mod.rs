@@ -39,7 +39,7 @@ use unum_proto::stored::AuditEntry;
 use unum_raft::{Group, ProposeError};
 
 use crate::service::audit;
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::error::Error;
 use crate::service::query_log::QueryHandle;
 
@@ -56,18 +56,18 @@ pub struct Author<'a> {
     /// The statement, with its client's change key.
     pub query: &'a Query,
     /// The client that sent the statement.
-    pub asker: &'a Asker,
+    pub asker: &'a Requester,
     /// The local replica.
-    pub own: &'a replica_settings::Own,
+    pub own: &'a replica_settings::LocalReplica,
     /// The outcomes of the attempts so far.
-    pub tries: Tries<'a>,
+    pub tries: AttemptLog<'a>,
     /// The deadline for all attempts together.
     pub deadline: Instant,
 }
 
 /// The attempts at a change.
 #[derive(Debug)]
-pub struct Tries<'a> {
+pub struct AttemptLog<'a> {
     handle: &'a QueryHandle,
     /// The error of the first attempt with an unknown outcome. That attempt may still commit.
     unanswered: OnceLock<String>,
@@ -99,7 +99,7 @@ impl Author<'_> {
     }
 
     /// An earlier attempt has made the change, and from feature level 2 on also its audit log entry.
-    fn was_made_before(&self, state: &State) {
+    fn mark_already_committed(&self, state: &State) {
         self.tries.handle.set_audit_committed(state.level() >= FeatureLevel::V2);
     }
 
@@ -149,7 +149,7 @@ fn own_key(key: &str, who: &Principal, query: &Query) -> String {
     format!("{} {}", key.chars().take(SHOWN_CHARS).collect::<String>(), hex(&digest[..DIGEST_BYTES]))
 }
 
-impl<'a> Tries<'a> {
+impl<'a> AttemptLog<'a> {
     /// Starts tracking the attempts of a query.
     pub fn of(handle: &'a QueryHandle) -> Self {
         Self { handle, unanswered: OnceLock::new() }
@@ -163,7 +163,7 @@ impl<'a> Tries<'a> {
 
     /// Reports a rejection as an unknown outcome if an earlier attempt may still commit, because a rejection guarantees
     /// that nothing changed.
-    fn told(&self, error: Error) -> Error {
+    fn reported_error(&self, error: Error) -> Error {
         match (error, self.unanswered.get()) {
             (error @ (Error::ChangeRefused(_) | Error::Sql(unum_sql::Error::Denied(_))), Some(unanswered)) => {
                 let why = format!("one attempt got no response ({unanswered}) and a retry was rejected ({error})");
@@ -177,6 +177,10 @@ impl<'a> Tries<'a> {
 // Names in earlier releases.
 #[doc(hidden)]
 pub use replica_settings as own;
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::AttemptLog as Tries;
 
 #[cfg(test)]
 mod tests {
@@ -221,12 +225,12 @@ mod tests {
         let tracked = log.begin(request).unwrap();
         let told = |unanswered: OnceLock<String>| {
             tracked.query().set_may_have_changed();
-            let tries = Tries { handle: tracked.query(), unanswered };
+            let tries = AttemptLog { handle: tracked.query(), unanswered };
             tries.attempt_was_refused();
-            (tries.told(Error::ChangeRefused("no".into())), tracked.query().may_have_changed())
+            (tries.reported_error(Error::ChangeRefused("no".into())), tracked.query().may_have_changed())
         };
-        assert!(matches!(told(OnceLock::new()), (Error::ChangeRefused(_), false)));
-        let (error, may_have_changed) = told(OnceLock::from("lost".to_owned()));
+        assert!(matches!(reported_error(OnceLock::new()), (Error::ChangeRefused(_), false)));
+        let (error, may_have_changed) = reported_error(OnceLock::from("lost".to_owned()));
         assert!(matches!(&error, Error::ChangeUnknown(why) if why.contains("lost") && why.contains("no")), "{error}");
         assert!(may_have_changed);
     }

@@ -5,18 +5,22 @@ use std::collections::BTreeMap;
 use unum_proto::model::{Invalid, NodeKey};
 
 /// Validates new values, given a replica's current settings.
-type WouldTake = fn(&BTreeMap<&str, &str>, &[(&str, &str)]) -> Result<(), Invalid>;
+type ValueValidator = fn(&BTreeMap<&str, &str>, &[(&str, &str)]) -> Result<(), Invalid>;
 
 /// Validates the settings of all replicas together, given the changed keys.
-type GoTogether = fn(&BTreeMap<&NodeKey, BTreeMap<&str, &str>>, &[&str]) -> Result<(), Invalid>;
+type ClusterValidator = fn(&BTreeMap<&NodeKey, BTreeMap<&str, &str>>, &[&str]) -> Result<(), Invalid>;
 
 /// The local replica's node identity and the validators for replica settings.
 #[derive(Debug)]
-pub struct Own {
+pub struct LocalReplica {
     /// The key under which the replica publishes.
     pub node: NodeKey,
     /// Checks that a replica with the given settings would accept the new values, applied in order.
-    pub would_take: WouldTake,
+    pub would_take: ValueValidator,
     /// Checks that the replicas' settings are compatible with each other.
-    pub go_together: GoTogether,
+    pub go_together: ClusterValidator,
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::LocalReplica as Own;

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use unum_catalog::config::rollout::{OUTDATED, encode_proposal, is_active};
-use unum_catalog::rbac::Seen;
+use unum_catalog::rbac::TableVisibility;
 use unum_catalog::rules::is_visible;
 use unum_catalog::{Command, NodeStatus, Proposal, State};
 use unum_common::clock;
 use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, ValueRef};
 use unum_proto::stored::change::Kind;
 use unum_proto::stored::{RolloutAction, RolloutStage, RolloutState, RolloutStep, StartRollout};
-use unum_sql::configure::{Canary, Configure, RolloutClause, What};
+use unum_sql::configure::{Canary, ConfigOperation, Configure, RolloutClause};
 
-use super::config::Made;
+use super::config::CommittedChange;
 use super::{Author, TRIES_MAX, catalog};
 use crate::service::error::Error;
 use crate::service::pushed_rows::rows;
@@ -82,7 +82,7 @@ impl Plan {
         state: &State,
         drafted: &Command,
         is_dry_run: bool,
-    ) -> Result<Option<Made>, Error> {
+    ) -> Result<Option<CommittedChange>, Error> {
         let command = if let Command::By { command, .. } = drafted { command.as_ref() } else { drafted };
         let Command::ProposeConfig { proposal, .. } = command else { return refused("a rollout must set values") };
         let key = &proposal.change_key;
@@ -97,7 +97,7 @@ impl Plan {
             (state.revision, state)
         };
         match state.config.by_change_key.get(key).copied() {
-            Some(change) => Ok(Some(Made { state, revision, change, warnings: Vec::new() })),
+            Some(change) => Ok(Some(CommittedChange { state, revision, change, warnings: Vec::new() })),
             None => refused("an earlier rollout has used this change key; use another one"),
         }
     }
@@ -124,7 +124,9 @@ fn check_evidence(
     }
     let rights = author.asker.rights(state, &author.roles()).map_err(unum_sql::Error::from)?;
     let is_published = |table: &str| nodes.iter().any(|node| rows(state, node, table, []).next().is_some());
-    if let Some(table) = TABLES.into_iter().find(|table| rights.seen(table) != Seen::All && is_published(table)) {
+    if let Some(table) =
+        TABLES.into_iter().find(|table| rights.seen(table) != TableVisibility::All && is_published(table))
+    {
         return Err(
             unum_sql::Error::from(rights.unseen(table, &format!("cluster_{table} for the rollout's guard"))).into()
         );
@@ -157,9 +159,9 @@ pub(super) async fn step(
     state: &Arc<State>,
 ) -> Result<Option<ChangeId>, Error> {
     let (id, action) = match configure.what {
-        What::Pause(id) => (id, RolloutAction::Pause),
-        What::Resume(id) if configure.options.force => (id, RolloutAction::Force),
-        What::Resume(id) => (id, RolloutAction::Resume),
+        ConfigOperation::Pause(id) => (id, RolloutAction::Pause),
+        ConfigOperation::Resume(id) if configure.options.force => (id, RolloutAction::Force),
+        ConfigOperation::Resume(id) => (id, RolloutAction::Resume),
         _ => return Ok(None),
     };
     let mut state = Arc::clone(state);

@@ -12,7 +12,7 @@ use unum_proto::stored::{RecordEvent, RuleChange, change, rule_change};
 use unum_raft::ProposeError;
 use unum_sql::configure::{Configure, outcome_read};
 use unum_sql::statement::history::{HistoryStatement, sample_read};
-use unum_sql::{Engine, KillSession, Read, View, ViewChange};
+use unum_sql::{Engine, KillSession, Read, ReadContext, ViewChange};
 
 use super::catalog::Start;
 use super::config::ReadState;
@@ -29,7 +29,7 @@ const PASSWORD_NOT_ENFORCED: &str = "authentication is disabled on this cluster,
 /// The query task in which a mutating statement runs.
 pub(in crate::service) trait StatementTask: ReadState {
     /// The client's view of `state`.
-    fn view(&self, state: Arc<State>) -> Result<View, Error>;
+    fn view(&self, state: Arc<State>) -> Result<ReadContext, Error>;
 
     fn extend_time_limit(&self, extra: Duration);
 
@@ -123,7 +123,7 @@ impl<T: StatementTask> Mutation<'_, T> {
         &self,
         feature: &str,
         permit: fn(&Rights) -> Result<(), Denied>,
-        check: impl FnOnce(View) -> F,
+        check: impl FnOnce(ReadContext) -> F,
     ) -> Result<Reply, Error> {
         self.handle().set_stage("changing the catalog");
         let change_key = self.author.change_key(None);

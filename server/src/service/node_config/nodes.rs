@@ -53,7 +53,7 @@ impl ConfigService {
                 (
                     state.revision,
                     state.config.to_be_set(node, first),
-                    cursor.sealing.as_mut().map(|own| own.standing(&state, node)),
+                    cursor.sealing.as_mut().map(|own| own.key_status(&state, node)),
                 )
             };
             if sealing.is_none() {
@@ -64,10 +64,10 @@ impl ConfigService {
                 cursor.values.clone_from(&values);
                 return (revision, values);
             }
-            if let (Some(own), Some(Standing::Lacking)) = (&mut cursor.sealing, sealing) {
+            if let (Some(own), Some(KeyStatus::Lacking)) = (&mut cursor.sealing, sealing) {
                 own.is_told = self.seal_to(&own.by, node, own.key).await;
             }
-            let is_settled = matches!(sealing, None | Some(Standing::Known));
+            let is_settled = matches!(sealing, None | Some(KeyStatus::Known));
             tokio::select! {
                 changed = updates.changed() => if changed.is_err() {
                     // The replica stops, and this stream with it.
@@ -153,7 +153,7 @@ struct Sealing {
 
 /// Whether a sealing key is registered in the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum KeyStatus {
     /// This key or a later one is registered.
     Known,
     /// The node exists, but the key is not registered.
@@ -163,13 +163,13 @@ enum Standing {
 }
 
 impl Sealing {
-    fn standing(&mut self, state: &State, node: &NodeKey) -> Standing {
+    fn key_status(&mut self, state: &State, node: &NodeKey) -> KeyStatus {
         let known = state.config.sealing_keys.get(node);
         self.is_told |= known == Some(&self.key);
         match state.is_named(node) {
-            _ if self.is_told && known.is_some() => Standing::Known,
-            true => Standing::Lacking,
-            false => Standing::Nameless,
+            _ if self.is_told && known.is_some() => KeyStatus::Known,
+            true => KeyStatus::Lacking,
+            false => KeyStatus::Nameless,
         }
     }
 }

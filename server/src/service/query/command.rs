@@ -9,7 +9,7 @@ use unum_catalog::rbac::{Privilege, Rights};
 use unum_proto::model::{QueryId, SqlSession};
 use unum_raft::transport::Kill;
 use unum_sql::statement::NewSession;
-use unum_sql::{Command, Read, Rows, View, transaction};
+use unum_sql::{Command, Read, ReadContext, Rows, transaction};
 
 use super::Error;
 use super::result::Event;
@@ -17,7 +17,7 @@ use super::task::QueryTask;
 use crate::service::auth::principal::granted;
 use crate::service::mutation::config::ReadState;
 use crate::service::mutation::statement::{Mutation, Reply, StatementTask};
-use crate::service::mutation::{Author, Tries, kill};
+use crate::service::mutation::{AttemptLog, Author, kill};
 
 impl QueryTask {
     pub(super) async fn run_command(&self, command: Command) -> Result<(), Error> {
@@ -48,7 +48,7 @@ impl QueryTask {
 
     fn mutation(&self) -> Mutation<'_, Self> {
         let Self { replica, query, asker, limit, handle, .. } = self;
-        let (tries, deadline) = (Tries::of(handle), limit.deadline());
+        let (tries, deadline) = (AttemptLog::of(handle), limit.deadline());
         let author = Author { group: &replica.group, query, asker, tries, own: &replica.own, deadline };
         Mutation { author, engine: &replica.engine, history: &replica.history, task: self }
     }
@@ -61,7 +61,7 @@ impl QueryTask {
                 let state = match evaluated.reads_tables {
                     true => {
                         let state = self.state_for(true).await?;
-                        self.replica.log.let_run(&self.handle)?;
+                        self.replica.log.acquire_slot(&self.handle)?;
                         state
                     }
                     false => self.replica.group.state_reader().newest(),
@@ -116,7 +116,7 @@ impl QueryTask {
 }
 
 impl StatementTask for QueryTask {
-    fn view(&self, state: Arc<State>) -> Result<View, Error> {
+    fn view(&self, state: Arc<State>) -> Result<ReadContext, Error> {
         self.replica.view(state, (&self.query, &self.asker), self.handle.id)
     }
 

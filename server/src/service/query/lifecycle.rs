@@ -11,15 +11,15 @@ use unum_proto::model::Query;
 
 use super::Error;
 use super::replica::Replica;
-use super::result::said_of;
+use super::result::adapt_error;
 use super::time_limit::{TimeLimit, error_of};
 use crate::service::audit::Outcome;
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::query_log::{End, QueryHandle, Tracked};
 
 /// What the caller wants from a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wants {
+pub(super) enum ResultMode {
     /// Run it.
     Rows,
     /// Run it for a watch, if it is a read of current data.
@@ -30,7 +30,7 @@ pub(super) enum Wants {
 
 impl Replica {
     /// Starts a statement's time limit and lists it in `processlist`, unless too many are listed.
-    pub(super) fn admit(&self, query: &Query, asker: &Asker) -> Result<(Tracked, TimeLimit), Error> {
+    pub(super) fn admit(&self, query: &Query, asker: &Requester) -> Result<(Tracked, TimeLimit), Error> {
         let limit = TimeLimit::new(Instant::now(), query);
         Ok((self.log.begin(self.request(query, asker))?, limit))
     }
@@ -44,7 +44,7 @@ impl Replica {
         handle: &QueryHandle,
         limit: &TimeLimit,
     ) -> Result<Arc<State>, Error> {
-        self.log.let_wait(handle)?;
+        self.log.admit_waiting(handle)?;
         let fresh = self.fresh_state(query, handle, limit).await?;
         if !unum_sql::transaction::has_snapshot(&query.session) {
             return Ok(fresh);
@@ -61,22 +61,22 @@ impl Replica {
         &self,
         query: &Query,
         tracked: Tracked,
-        wants: Wants,
+        wants: ResultMode,
         result: Result<T, Error>,
     ) -> Result<T, Error> {
         match (result, wants) {
-            (Ok(value), Wants::Rows | Wants::WatchedRows) => {
+            (Ok(value), ResultMode::Rows | ResultMode::WatchedRows) => {
                 tracked.finish();
                 Ok(value)
             }
             // A described statement is counted when it runs.
-            (Ok(value), Wants::Columns) => {
+            (Ok(value), ResultMode::Columns) => {
                 tracked.withdraw();
                 Ok(value)
             }
             (Err(error), _) => {
                 if error.is_denied() {
-                    self.note(query, tracked.query(), Outcome::Refused(error.to_string()));
+                    self.record(query, tracked.query(), Outcome::Refused(error.to_string()));
                 }
                 Err(fail(tracked, error))
             }
@@ -94,7 +94,7 @@ pub(super) fn fail(tracked: Tracked, error: Error) -> Error {
         }
         _ => error,
     };
-    let error = said_of(handle, error);
+    let error = adapt_error(handle, error);
     handle.set_stage("ending");
     handle.end.set(End::Failed(error.to_string()));
     error

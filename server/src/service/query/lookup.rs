@@ -10,25 +10,25 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use unum_catalog::State;
 use unum_proto::model::{Query, ResultFooter};
-use unum_sql::{Action, KeptLookup, LookedUp, Prepared, Rows};
+use unum_sql::{Action, CachedLookup, LookupOutcome, Prepared, Rows};
 
 use super::Error;
 use super::replica::Replica;
 use super::result::{Head, Part};
 use super::time_limit::{TimeLimit, error_of};
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::query_log::QueryHandle;
 
 /// The result of trying to execute a statement inline.
-pub(super) enum Tried {
+pub(super) enum LookupAttempt {
     /// The result is complete.
     Answered(Head, VecDeque<Part>),
     /// Execution must continue from this stage on a query thread.
-    ToRun(Known),
+    ToRun(QueryStage),
 }
 
 /// How far a statement has progressed before execution.
-pub(super) enum Known {
+pub(super) enum QueryStage {
     /// Not yet prepared.
     Nothing,
     /// Prepared, but without a state to read.
@@ -41,24 +41,26 @@ impl Replica {
     /// Answers a statement if it is a lookup.
     pub(super) async fn look_up(
         &self,
-        (query, asker): (&Query, &Asker),
+        (query, asker): (&Query, &Requester),
         handle: &Arc<QueryHandle>,
         limit: &TimeLimit,
-    ) -> Result<Tried, Error> {
+    ) -> Result<LookupAttempt, Error> {
         let Some(prepared) = self.engine.kept(&query.sql, &query.parameters, &query.session) else {
-            return Ok(Tried::ToRun(Known::Nothing));
+            return Ok(LookupAttempt::ToRun(QueryStage::Nothing));
         };
         handle.set_statement(&prepared);
-        let Action::Read(read) = &prepared.action else { return Ok(Tried::ToRun(Known::Prepared(prepared))) };
+        let Action::Read(read) = &prepared.action else {
+            return Ok(LookupAttempt::ToRun(QueryStage::Prepared(prepared)));
+        };
         // Waiting here also saves other reads a round trip to the thread pool.
         let state = self.wait_inline(query, handle, limit).await?;
         if !read.is_lookup() {
-            return Ok(Tried::ToRun(Known::At(state, prepared)));
+            return Ok(LookupAttempt::ToRun(QueryStage::At(state, prepared)));
         }
         let (revision, planning) = (state.revision, Instant::now());
         let view = self.view(Arc::clone(&state), (query, asker), handle.id)?;
         let Some(execution) = self.engine.look_up(read, &view)? else {
-            return Ok(Tried::ToRun(Known::At(state, prepared)));
+            return Ok(LookupAttempt::ToRun(QueryStage::At(state, prepared)));
         };
         let Rows::Ready(batches) = execution.rows else {
             return Err(Error::internal("a lookup unexpectedly returned a row stream"));
@@ -70,7 +72,7 @@ impl Replica {
         let warnings = execution.head.coverage.warnings;
         let footer = ResultFooter { rows: rows as u64, elapsed: limit.started().elapsed(), warnings, session: None };
         let parts = batches.into_iter().map(Part::Rows).chain([Part::End(footer)]).collect();
-        Ok(Tried::Answered(head, parts))
+        Ok(LookupAttempt::Answered(head, parts))
     }
 
     /// Waits for the state to read, unless the query is killed first. The wait enforces the deadline itself.
@@ -87,17 +89,17 @@ impl Replica {
     /// Finds the few rows of a lookup.
     pub(super) async fn find(
         &self,
-        (query, asker): (&Query, &Asker),
-        lookup: &KeptLookup,
+        (query, asker): (&Query, &Requester),
+        lookup: &CachedLookup,
         handle: &QueryHandle,
         limit: &TimeLimit,
     ) -> Result<Answer, Error> {
         let state = self.wait_inline(query, handle, limit).await?;
         let (revision, planning) = (state.revision, Instant::now());
         let (head, small) = match self.engine.find(lookup, &self.view(state, (query, asker), handle.id)?) {
-            LookedUp::Found(head, small) => (head, small),
-            LookedUp::Outdated => return Ok(Answer::NotNow),
-            LookedUp::TooMuch => return Ok(Answer::Other),
+            LookupOutcome::Found(head, small) => (head, small),
+            LookupOutcome::Outdated => return Ok(Answer::NotNow),
+            LookupOutcome::TooMuch => return Ok(Answer::Other),
         };
         handle.set_plan_time(planning.elapsed());
         handle.add_rows(small.rows);

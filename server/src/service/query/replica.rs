@@ -8,7 +8,7 @@ use unum_catalog::State;
 use unum_common::tunable::Tunable;
 use unum_proto::model::{Consistency, Query, QueryId, ResultHeader};
 use unum_raft::Group;
-use unum_raft::transport::{Kill, PeerError, To};
+use unum_raft::transport::{Destination, Kill, PeerError};
 use unum_sql::Coverage;
 
 use super::Error;
@@ -16,9 +16,9 @@ use super::live::LiveReplica;
 use super::time_limit::TimeLimit;
 use crate::service::analysis::ReportAnalyzer;
 use crate::service::audit::{AuditLog, Entry, Outcome};
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::history::HistoryService;
-use crate::service::mutation::replica_settings::Own;
+use crate::service::mutation::replica_settings::LocalReplica;
 use crate::service::query_log::{QueryHandle, QueryLog, Request};
 
 /// Timeout for a `KILL` forwarded to the replica that runs the query.
@@ -31,7 +31,7 @@ const CATCH_UP: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Replica {
     pub(super) group: Group,
-    pub(super) own: Own,
+    pub(super) own: LocalReplica,
     pub(super) engine: Arc<unum_sql::Engine>,
     pub(super) log: QueryLog,
     pub(super) audit: AuditLog,
@@ -44,7 +44,7 @@ pub(super) struct Replica {
 impl Replica {
     pub(super) fn new(
         group: Group,
-        own: Own,
+        own: LocalReplica,
         limits: Tunable<unum_sql::Limits>,
         log: QueryLog,
         audit: AuditLog,
@@ -76,13 +76,13 @@ impl Replica {
     }
 
     /// Records a statement's outcome in the audit log.
-    pub(super) fn note(&self, query: &Query, handle: &QueryHandle, outcome: Outcome) {
+    pub(super) fn record(&self, query: &Query, handle: &QueryHandle, outcome: Outcome) {
         let (user, address) = (query.user.clone(), handle.address().to_owned());
-        self.audit.note(Entry { user, address, statement: handle.audited(), outcome });
+        self.audit.record(Entry { user, address, statement: handle.audited(), outcome });
     }
 
     /// Builds the query log's description of a request.
-    pub(super) fn request(&self, query: &Query, asker: &Asker) -> Request {
+    pub(super) fn request(&self, query: &Query, asker: &Requester) -> Request {
         Request {
             who: asker.who.clone(),
             user: query.user.clone(),
@@ -103,11 +103,11 @@ impl Replica {
     pub(super) fn view(
         &self,
         state: Arc<State>,
-        (query, asker): (&Query, &Asker),
+        (query, asker): (&Query, &Requester),
         query_id: QueryId,
-    ) -> Result<unum_sql::View, Error> {
+    ) -> Result<unum_sql::ReadContext, Error> {
         let rights = asker.rights(&state, &unum_sql::active_roles(&query.session)).map_err(unum_sql::Error::from)?;
-        Ok(unum_sql::View {
+        Ok(unum_sql::ReadContext {
             system_tables: unum_sql::SYSTEM_TABLES,
             state,
             own: self.own.node.clone(),
@@ -171,7 +171,7 @@ impl Replica {
                 let asked = self
                     .group
                     .peer_client()
-                    .kill(To { replica: member.id, addr: &member.addr }, kill, KILL_TIMEOUT)
+                    .kill(Destination { replica: member.id, addr: &member.addr }, kill, KILL_TIMEOUT)
                     .await;
                 asked.map_err(|error| {
                     let (PeerError::NotReached(why) | PeerError::Refused(why) | PeerError::NoAnswer(why)) = error;

@@ -212,7 +212,7 @@ impl EventSource {
             Ended::Panicked(what) => Error::internal(format!("the query panicked: {what}")),
             Ended::Done => Error::internal("the query ended without a result or an error"),
         };
-        said_of(&self.handle, error)
+        adapt_error(&self.handle, error)
     }
 }
 
@@ -229,12 +229,12 @@ async fn cut_short(handle: &QueryHandle, limit: &TimeLimit) -> Error {
             }
         }
     };
-    said_of(handle, error_of(&end, handle.id))
+    adapt_error(handle, error_of(&end, handle.id))
 }
 
 /// Adapts an error if the query may already have committed a change.
-pub(super) fn said_of(handle: &QueryHandle, error: Error) -> Error {
-    if handle.may_have_changed() { error.of_a_change() } else { error }
+pub(super) fn adapt_error(handle: &QueryHandle, error: Error) -> Error {
+    if handle.may_have_changed() { error.after_possible_commit() } else { error }
 }
 
 impl Drop for EventSource {

@@ -15,7 +15,7 @@ use unum_sql::running::{self, Running};
 use super::cpu_time::{CpuMeter, cpu_wait};
 use super::time_limit::error_of;
 use super::{Error, QueryService, thread_pool};
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::query_log::{End, QueryHandle};
 use crate::service::rules::follows_incidents;
 
@@ -68,7 +68,7 @@ impl QueryService {
         let mut query = Query::new(format!("rule {name}"), limits.wall_time.as_millis() as u32)
             .map_err(|e| Error::internal(e.to_string()))?;
         (query.user, query.memory_bytes_max) = (rule.owner.clone(), limits.memory_bytes);
-        let asker = Asker { who: rules::owner(rule)?, host: query.sql.clone(), connection: None };
+        let asker = Requester { who: rules::owner(rule)?, host: query.sql.clone(), connection: None };
         let tracked = self.replica.log.begin_rule(self.replica.request(&query, &asker));
         let result = self.run_rule(rule, sample, (&query, &asker), tracked.query()).await;
         tracked.withdraw();
@@ -92,7 +92,7 @@ impl QueryService {
         &self,
         rule: &Rule,
         sample: &Arc<State>,
-        request: (&Query, &Asker),
+        request: (&Query, &Requester),
         handle: &Arc<QueryHandle>,
     ) -> Result<RuleResult, Error> {
         handle.set_stage("evaluating a rule");

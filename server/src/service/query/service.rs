@@ -9,20 +9,20 @@ use unum_common::tunable::Tunable;
 use unum_proto::model::{Query, Value};
 use unum_raft::Group;
 use unum_raft::transport::Kill;
-use unum_sql::Asked;
+use unum_sql::LookupEligibility;
 
 use super::error_code::{self, counted};
-use super::lifecycle::Wants;
-use super::lookup::{Answer, Tried};
+use super::lifecycle::ResultMode;
+use super::lookup::{Answer, LookupAttempt};
 use super::replica::Replica;
 use super::result::{Described, EVENTS_AHEAD_MAX, EventSource, ResultStream};
 use super::task::QueryTask;
 use super::thread_pool::Threads;
 use super::{Error, watchdog};
 use crate::service::audit::AuditLog;
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::history::HistoryService;
-use crate::service::mutation::replica_settings::Own;
+use crate::service::mutation::replica_settings::LocalReplica;
 use crate::service::query_log::{OpenConnection, OpenWatch, QueryLog, TooManyWatches};
 
 /// How often snapshots are checked against their age limit.
@@ -43,7 +43,7 @@ impl QueryService {
     /// A service that runs its queries on these threads. `own` is the replica as a node.
     pub fn new(
         group: Group,
-        own: Own,
+        own: LocalReplica,
         limits: Tunable<unum_sql::Limits>,
         logs: (QueryLog, AuditLog),
         threads: Threads,
@@ -76,20 +76,24 @@ impl QueryService {
 
     /// Executes a query at its consistency level. A linearizable result includes every write acknowledged by any
     /// replica before the call.
-    pub async fn execute(&self, query: Query, asker: Asker) -> Result<ResultStream, Error> {
-        let result = self.begin(query, asker, Wants::Rows).await;
+    pub async fn execute(&self, query: Query, asker: Requester) -> Result<ResultStream, Error> {
+        let result = self.begin(query, asker, ResultMode::Rows).await;
         self.count(result.is_ok());
         result.map_err(counted)
     }
 
     /// Lists a watch in the process list.
-    pub(in crate::service) fn open_watch(&self, query: &Query, asker: &Asker) -> Result<OpenWatch, TooManyWatches> {
+    pub(in crate::service) fn open_watch(&self, query: &Query, asker: &Requester) -> Result<OpenWatch, TooManyWatches> {
         self.replica.log.open_watch(self.replica.request(query, asker))
     }
 
     /// Like [`QueryService::execute`], but rejects commands and reads of the history.
-    pub(in crate::service) async fn execute_watched(&self, query: Query, asker: Asker) -> Result<ResultStream, Error> {
-        let result = self.begin(query, asker, Wants::WatchedRows).await;
+    pub(in crate::service) async fn execute_watched(
+        &self,
+        query: Query,
+        asker: Requester,
+    ) -> Result<ResultStream, Error> {
+        let result = self.begin(query, asker, ResultMode::WatchedRows).await;
         self.count(result.is_ok());
         result.map_err(counted)
     }
@@ -99,17 +103,17 @@ impl QueryService {
     }
 
     /// Returns a statement's result columns without executing it. Writes have none.
-    pub async fn describe(&self, query: Query, asker: Asker) -> Result<Described, Error> {
+    pub async fn describe(&self, query: Query, asker: Requester) -> Result<Described, Error> {
         self.columns(query, asker).await.map_err(counted)
     }
 
-    async fn columns(&self, query: Query, asker: Asker) -> Result<Described, Error> {
-        let (head, _) = self.begin(query, asker, Wants::Columns).await?.head().await?;
+    async fn columns(&self, query: Query, asker: Requester) -> Result<Described, Error> {
+        let (head, _) = self.begin(query, asker, ResultMode::Columns).await?.head().await?;
         Ok(Described { schema: head.schema, origins: head.origins })
     }
 
     /// Describes a statement with `values` unbound parameters. Returns no columns if they depend on the values.
-    pub async fn describe_prepared(&self, query: Query, values: usize, asker: Asker) -> Result<Described, Error> {
+    pub async fn describe_prepared(&self, query: Query, values: usize, asker: Requester) -> Result<Described, Error> {
         let with = |value: Value| Query { parameters: vec![value; values], ..query.clone() };
         let described = self.columns(with(Value::Null), asker.clone()).await;
         let Err(error) = described else { return described };
@@ -129,12 +133,12 @@ impl QueryService {
     }
 
     /// Executes a statement only if it is a lookup.
-    pub async fn look_up(&self, query: Query, asker: &Asker) -> Result<Answer, Error> {
+    pub async fn look_up(&self, query: Query, asker: &Requester) -> Result<Answer, Error> {
         let replica = &self.replica;
         let lookup = match replica.engine.lookup(&query.sql, &query.parameters, &query.session) {
-            Asked::Lookup(lookup) => lookup,
-            Asked::Other => return Ok(Answer::Other),
-            Asked::Unknown => return Ok(Answer::NotNow),
+            LookupEligibility::Lookup(lookup) => lookup,
+            LookupEligibility::Other => return Ok(Answer::Other),
+            LookupEligibility::Unknown => return Ok(Answer::NotNow),
         };
         let (tracked, limit) = replica.admit(&query, asker).map_err(counted)?;
         tracked.query().set_lookup(&query.sql, &lookup);
@@ -145,16 +149,16 @@ impl QueryService {
             return answer;
         }
         self.count(answer.is_ok());
-        replica.complete(&query, tracked, Wants::Rows, answer).map_err(counted)
+        replica.complete(&query, tracked, ResultMode::Rows, answer).map_err(counted)
     }
 
-    async fn begin(&self, query: Query, asker: Asker, wants: Wants) -> Result<ResultStream, Error> {
+    async fn begin(&self, query: Query, asker: Requester, wants: ResultMode) -> Result<ResultStream, Error> {
         let replica = &self.replica;
         let (tracked, limit) = replica.admit(&query, &asker)?;
         let (handle, limit) = (Arc::clone(tracked.query()), Arc::new(limit));
         let known = match replica.look_up((&query, &asker), &handle, &limit).await {
-            Ok(Tried::ToRun(known)) => known,
-            Ok(Tried::Answered(head, parts)) => {
+            Ok(LookupAttempt::ToRun(known)) => known,
+            Ok(LookupAttempt::Answered(head, parts)) => {
                 return replica.complete(&query, tracked, wants, Ok(ResultStream::whole(head, parts, limit)));
             }
             Err(error) => return replica.complete(&query, tracked, wants, Err(error)),
@@ -188,8 +192,8 @@ impl QueryService {
     }
 
     /// The reason, if this replica currently rejects queries from all clients.
-    pub fn runs_nothing(&self) -> Option<String> {
-        self.replica.log.runs_nothing().map(|why| why.to_string())
+    pub fn rejection_reason(&self) -> Option<String> {
+        self.replica.log.rejection_reason().map(|why| why.to_string())
     }
 
     /// Whether a linearizable query can be answered within `timeout`.
@@ -197,7 +201,7 @@ impl QueryService {
     /// # Errors
     /// If the replica is not ready.
     pub async fn ready(&self, timeout: Duration) -> Result<(), Error> {
-        if let Some(held) = self.replica.log.runs_nothing() {
+        if let Some(held) = self.replica.log.rejection_reason() {
             return Err(held.into());
         }
         self.replica.group.read_barrier(Instant::now() + timeout).await?;
@@ -225,14 +229,15 @@ mod tests {
         let options = Options { queries_max: 9, memory_bytes_max: 1 << 20, slow_threshold: Duration::ZERO };
         let logs = (QueryLog::new(1.into(), Tunable::new(options)), AuditLog::new(None));
         let limits = unum_sql::Limits { memory_bytes: 1 << 20, rows: 10, bytes: 1 << 20 };
-        let own = Own { node: NodeKey::of_replica(1.into()), would_take: |_, _| Ok(()), go_together: |_, _| Ok(()) };
+        let own =
+            LocalReplica { node: NodeKey::of_replica(1.into()), would_take: |_, _| Ok(()), go_together: |_, _| Ok(()) };
         let (group, dir) = (group_of_one().await, tempfile::tempdir().unwrap());
         let disk = unum_common::disk::DiskSpace::new(dir.path(), Tunable::new(0));
         let history = HistoryService::open(group.clone(), dir.path(), None, Tunable::new(0), disk).await.unwrap();
         let service = QueryService::new(group, own, Tunable::new(limits), logs, threads.clone(), history);
         let mut query = Query::new("SELECT sleep(60)".to_owned(), 60_000).unwrap();
         query.consistency = Consistency::Stale;
-        let asker = Asker { who: Principal::Anybody, host: "h".to_owned(), connection: None };
+        let asker = Requester { who: Principal::Anybody, host: "h".to_owned(), connection: None };
         let (_, mut parts) = service.execute(query, asker).await.unwrap().head().await.unwrap();
 
         threads.reads.close();

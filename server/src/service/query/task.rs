@@ -15,19 +15,19 @@ use unum_proto::model::secrets::is_secret_statement;
 use unum_proto::model::{Query, ResultFooter, SqlSession};
 use unum_sql::{Action, Coverage, Execution, Origins, Prepared, Read, RowStream, Rows};
 
-use super::lifecycle::{Wants, fail};
-use super::lookup::Known;
+use super::lifecycle::{ResultMode, fail};
+use super::lookup::QueryStage;
 use super::replica::Replica;
 use super::result::{Event, Head, Part};
 use super::thread_pool::{Running, Threads};
 use super::time_limit::TimeLimit;
 use super::{Error, thread_pool};
 use crate::service::audit::Outcome;
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::query_log::{End, QueryHandle, SENDS_ROWS, Tracked};
 
 /// How long to wait for a complete result before sending its head separately. Most finish within this time.
-const WHOLE_WAIT: Duration = Duration::from_millis(10);
+const COMPLETE_RESULT_WAIT: Duration = Duration::from_millis(10);
 
 /// Approximate size limit of a result sent as one event.
 const WHOLE_BYTES_MAX: usize = 1024 * 1024;
@@ -36,8 +36,8 @@ const WHOLE_BYTES_MAX: usize = 1024 * 1024;
 pub(super) struct QueryTask {
     pub(super) replica: Arc<Replica>,
     pub(super) query: Query,
-    pub(super) wants: Wants,
-    pub(super) asker: Asker,
+    pub(super) wants: ResultMode,
+    pub(super) asker: Requester,
     pub(super) limit: Arc<TimeLimit>,
     pub(super) handle: Arc<QueryHandle>,
     pub(super) sender: mpsc::Sender<Result<Event, Error>>,
@@ -47,14 +47,15 @@ pub(super) struct QueryTask {
 
 impl QueryTask {
     /// Runs the query from stage `known`: reads on the read pool, everything else on the command pool.
-    pub(super) fn start(self, tracked: Tracked, known: Known, threads: &Threads) -> Running {
+    pub(super) fn start(self, tracked: Tracked, known: QueryStage, threads: &Threads) -> Running {
         let handle = Arc::clone(&self.handle);
         let (reads, commands) = (&threads.reads, &threads.commands);
         match known {
-            Known::Nothing => commands.spawn(handle, self.prepared(tracked, threads.clone())),
-            Known::Prepared(prepared) if !prepared.is_query() => {
+            QueryStage::Nothing => commands.spawn(handle, self.prepared(tracked, threads.clone())),
+            QueryStage::Prepared(prepared) if !prepared.is_query() => {
                 let running = self.running.on(thread_pool::start(commands, &handle));
-                commands.spawn(handle, unum_sql::running::scope(running, self.run(tracked, Known::Prepared(prepared))))
+                commands
+                    .spawn(handle, unum_sql::running::scope(running, self.run(tracked, QueryStage::Prepared(prepared))))
             }
             known => {
                 let running = self.running.on(thread_pool::start(reads, &handle));
@@ -67,7 +68,7 @@ impl QueryTask {
     async fn prepared(self, tracked: Tracked, threads: Threads) {
         match unum_sql::running::scope(self.running.clone(), async { self.prepare() }).await {
             Ok(prepared) => {
-                match self.start(tracked, Known::Prepared(prepared), &threads).ended().await {
+                match self.start(tracked, QueryStage::Prepared(prepared), &threads).ended().await {
                     Ended::Done => {}
                     // Propagate the panic to this task's waiter.
                     Ended::Panicked(what) => std::panic::resume_unwind(Box::new(what)),
@@ -80,13 +81,13 @@ impl QueryTask {
                     // The statement may contain secrets, so show no literals.
                     let digest = unum_sql::Digest::of(&self.query.sql);
                     // The digest and the error still show bare words, and a misplaced password could be one.
-                    if is_about_secrets(&self.query.sql) {
+                    if may_contain_password(&self.query.sql) {
                         let begins: Vec<&str> = digest.text.split(' ').take(2).collect();
                         self.handle.set_audited(&format!("{} …", begins.join(" ")));
-                        self.note(Err(&Error::refused("syntax error")));
+                        self.record(Err(&Error::refused("syntax error")));
                     } else {
                         self.handle.set_audited(&digest.text);
-                        self.note(Err(&error));
+                        self.record(Err(&error));
                     }
                 }
                 self.send_error(fail(tracked, error)).await;
@@ -94,22 +95,25 @@ impl QueryTask {
         }
     }
 
-    async fn run(self, tracked: Tracked, known: Known) {
-        let reads = self.wants == Wants::Columns || !matches!(&known, Known::Prepared(prepared) if prepared.changes());
+    async fn run(self, tracked: Tracked, known: QueryStage) {
+        let reads = self.wants == ResultMode::Columns
+            || !matches!(&known, QueryStage::Prepared(prepared) if prepared.changes());
         let ran = match known {
-            Known::Nothing => Err(Error::internal("cannot run a statement that has not been prepared")),
-            Known::Prepared(prepared) if self.wants == Wants::Columns => self.describe(None, &prepared).await,
-            Known::At(state, prepared) if self.wants == Wants::Columns => self.describe(Some(state), &prepared).await,
-            Known::Prepared(prepared) if prepared.changes() => {
-                let unnoted = Unnoted(Some(&self));
-                let ran = self.act(prepared).await;
-                unnoted.note(&ran);
+            QueryStage::Nothing => Err(Error::internal("cannot run a statement that has not been prepared")),
+            QueryStage::Prepared(prepared) if self.wants == ResultMode::Columns => self.describe(None, &prepared).await,
+            QueryStage::At(state, prepared) if self.wants == ResultMode::Columns => {
+                self.describe(Some(state), &prepared).await
+            }
+            QueryStage::Prepared(prepared) if prepared.changes() => {
+                let audit_guard = AuditGuard(Some(&self));
+                let ran = self.run_action(prepared).await;
+                audit_guard.record(&ran);
                 ran
             }
-            Known::Prepared(prepared) => self.act(prepared).await,
-            Known::At(state, prepared) => match &prepared.action {
+            QueryStage::Prepared(prepared) => self.run_action(prepared).await,
+            QueryStage::At(state, prepared) => match &prepared.action {
                 Action::Read(read) => self.read_at(state, read).await,
-                Action::Command(_) => self.act(prepared).await,
+                Action::Command(_) => self.run_action(prepared).await,
             },
         };
         let result = match reads {
@@ -123,14 +127,14 @@ impl QueryTask {
     }
 
     /// Records the statement's outcome in the audit log.
-    fn note(&self, ran: Result<(), &Error>) {
+    fn record(&self, ran: Result<(), &Error>) {
         let outcome = match ran {
             Ok(()) if self.handle.is_audit_committed() => Outcome::Committed,
             Ok(()) => Outcome::Done,
             Err(error) if self.handle.may_have_changed() => Outcome::Unknown(error.to_string()),
             Err(error) => Outcome::Refused(error.to_string()),
         };
-        self.replica.note(&self.query, &self.handle, outcome);
+        self.replica.record(&self.query, &self.handle, outcome);
     }
 
     async fn send_error(self, error: Error) {
@@ -150,7 +154,7 @@ impl QueryTask {
             query_id: handle.id,
         })?;
         handle.set_statement(&prepared);
-        if self.wants == Wants::WatchedRows && !matches!(prepared.action, Action::Read(_)) {
+        if self.wants == ResultMode::WatchedRows && !matches!(prepared.action, Action::Read(_)) {
             return Err(unum_sql::watch::not_a_select().into());
         }
         if prepared.changes() && query.session.variables.get(unum_sql::READ_ONLY).is_some_and(|set| set == "1") {
@@ -178,7 +182,7 @@ impl QueryTask {
             None => self.state_for(read.is_query()).await?,
         };
         if read.is_query() {
-            self.replica.log.let_run(&self.handle)?;
+            self.replica.log.acquire_slot(&self.handle)?;
         }
         let revision = state.revision;
         let head = self.execute(state, read).await?.head;
@@ -187,7 +191,7 @@ impl QueryTask {
         self.whole(described, VecDeque::new(), footer).await
     }
 
-    async fn act(&self, prepared: Prepared) -> Result<(), Error> {
+    async fn run_action(&self, prepared: Prepared) -> Result<(), Error> {
         match prepared.action {
             Action::Read(read) => {
                 let state = self.state_for(read.is_query()).await?;
@@ -215,7 +219,7 @@ impl QueryTask {
 
     async fn read_at(&self, state: Arc<State>, read: &Read) -> Result<(), Error> {
         if read.is_query() {
-            self.replica.log.let_run(&self.handle)?;
+            self.replica.log.acquire_slot(&self.handle)?;
         }
         let revision = state.revision;
         let execution = self.execute(state, read).await?;
@@ -227,7 +231,7 @@ impl QueryTask {
         let Self { replica, query, asker, handle, .. } = self;
         handle.set_stage("planning");
         let view = Arc::new(replica.view(state, (query, asker), handle.id)?);
-        if self.wants == Wants::WatchedRows && unum_sql::watch::reads_history(read, &view) {
+        if self.wants == ResultMode::WatchedRows && unum_sql::watch::reads_history(read, &view) {
             return Err(Error::refused(
                 "a watch cannot read the history (AS OF, schema history or a history function); watch the current tables",
             ));
@@ -254,7 +258,7 @@ impl QueryTask {
         };
         let mut ready = VecDeque::new();
         let is_whole = match stream.is_cooperative {
-            true => timeout(WHOLE_WAIT, self.gather(&mut stream, &mut ready)).await.unwrap_or(Ok(false)),
+            true => timeout(COMPLETE_RESULT_WAIT, self.gather(&mut stream, &mut ready)).await.unwrap_or(Ok(false)),
             false => Ok(false),
         };
         if is_whole? {
@@ -309,26 +313,26 @@ impl QueryTask {
 }
 
 /// Whether an unparsable statement might contain a password.
-fn is_about_secrets(sql: &str) -> bool {
+fn may_contain_password(sql: &str) -> bool {
     let is_word = |word: &str| ["user", "password", "identified"].iter().any(|other| word.eq_ignore_ascii_case(other));
     is_secret_statement(sql) || sql.split(|c: char| !c.is_alphanumeric()).any(is_word)
 }
 
 /// A guard that audits a change even if its statement is cancelled.
-struct Unnoted<'a>(Option<&'a QueryTask>);
+struct AuditGuard<'a>(Option<&'a QueryTask>);
 
-impl Unnoted<'_> {
-    fn note(mut self, ran: &Result<(), Error>) {
+impl AuditGuard<'_> {
+    fn record(mut self, ran: &Result<(), Error>) {
         if let Some(task) = self.0.take() {
-            task.note(ran.as_ref().copied());
+            task.record(ran.as_ref().copied());
         }
     }
 }
 
-impl Drop for Unnoted<'_> {
+impl Drop for AuditGuard<'_> {
     fn drop(&mut self) {
         if let Some(task) = self.0.take() {
-            task.note(Err(&Error::Gone));
+            task.record(Err(&Error::Gone));
         }
     }
 }

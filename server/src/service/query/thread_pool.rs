@@ -6,7 +6,7 @@ use std::any::Any;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use unum_common::thread_pool::{AtWork, Job, Size, ThreadPool};
+use unum_common::thread_pool::{Job, RunningTask, Size, ThreadPool};
 use unum_sql::running::Start;
 
 use crate::service::query_log::{HELD_MAX, QueryHandle};
@@ -62,7 +62,7 @@ impl Threads {
     }
 
     /// The threads currently executing statements.
-    pub(super) fn at_work(&self) -> Vec<AtWork<Arc<QueryHandle>>> {
+    pub(super) fn at_work(&self) -> Vec<RunningTask<Arc<QueryHandle>>> {
         [&self.reads, &self.rules, &self.commands].into_iter().flat_map(ThreadPool::at_work).collect()
     }
 }

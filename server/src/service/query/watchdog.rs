@@ -25,20 +25,20 @@ const INTERVAL: Duration = Duration::from_millis(25);
 const RIGHTS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long an ended query may occupy a thread before the thread counts as blocked.
-const LETS_GO: Duration = Duration::from_secs(1);
+const THREAD_RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A query is cancelled for memory only if it uses at least `1 / SHARE_OF_LARGE` of the total limit.
-const SHARE_OF_LARGE: u64 = 16;
+/// A query is cancelled for memory only if it uses at least `1 / LARGE_QUERY_DIVISOR` of the total limit.
+const LARGE_QUERY_DIVISOR: u64 = 16;
 
 /// The process's minimum memory use over this window is the baseline, which is not charged to queries.
 const WINDOW: Duration = Duration::from_secs(30);
 
 /// How long the memory of a cancelled query is expected to take to return to the system.
-const GIVES_BACK: Duration = Duration::from_secs(1);
+const MEMORY_RELEASE_DELAY: Duration = Duration::from_secs(1);
 
 /// Supervises running queries. `begun` wakes it when one starts.
 pub(super) async fn run(threads: Threads, (log, states): (QueryLog, StateReader), begun: Arc<Notify>) {
-    let mut overseer = Overseer { log, least: Least::default(), seen: BTreeMap::new(), cancelled: Vec::new() };
+    let mut overseer = Watchdog { log, least: SlidingMinimum::default(), seen: BTreeMap::new(), cancelled: Vec::new() };
     let mut looked = Instant::now();
     loop {
         begun.notified().await;
@@ -49,9 +49,9 @@ pub(super) async fn run(threads: Threads, (log, states): (QueryLog, StateReader)
                 break;
             }
             let at_work = at_work.into_iter().map(|one| (one.job, one.thread)).collect::<Vec<_>>();
-            overseer.look(&at_work);
+            overseer.check_threads(&at_work);
             if looked.elapsed() >= RIGHTS_INTERVAL {
-                overseer.log.end_of_the_gone(&states.newest());
+                overseer.log.kill_invalid_logins(&states.newest());
                 looked = Instant::now();
             }
             tokio::time::sleep(INTERVAL).await;
@@ -59,17 +59,17 @@ pub(super) async fn run(threads: Threads, (log, states): (QueryLog, StateReader)
     }
 }
 
-struct Overseer {
+struct Watchdog {
     log: QueryLog,
-    least: Least,
+    least: SlidingMinimum,
     /// The queries that occupied threads at the last poll.
-    seen: BTreeMap<QueryId, Seen>,
-    /// The time and size of each cancellation within [`GIVES_BACK`].
+    seen: BTreeMap<QueryId, ObservedUsage>,
+    /// The time and size of each cancellation within [`MEMORY_RELEASE_DELAY`].
     cancelled: Vec<(Instant, u64)>,
 }
 
 /// The observed resource use of a query that occupies threads.
-struct Seen {
+struct ObservedUsage {
     query: Arc<QueryHandle>,
     /// Pages that threads were seen to acquire while running this query.
     pages: u64,
@@ -79,16 +79,16 @@ struct Seen {
     is_held: bool,
 }
 
-impl Overseer {
-    fn look(&mut self, at_work: &[(Arc<QueryHandle>, Option<i32>)]) {
+impl Watchdog {
+    fn check_threads(&mut self, at_work: &[(Arc<QueryHandle>, Option<i32>)]) {
         // Successive statements on one connection share an ID.
-        let is_there = |seen: &Seen| at_work.iter().any(|(query, _)| Arc::ptr_eq(query, &seen.query));
-        let is_replaced = |seen: &Seen| {
+        let is_there = |seen: &ObservedUsage| at_work.iter().any(|(query, _)| Arc::ptr_eq(query, &seen.query));
+        let is_replaced = |seen: &ObservedUsage| {
             at_work.iter().any(|(query, _)| query.id == seen.query.id && !Arc::ptr_eq(query, &seen.query))
         };
         self.seen.retain(|_, seen| is_there(seen) || (seen.query.end.get().is_none() && !is_replaced(seen)));
         for (query, thread) in at_work {
-            let seen = self.seen.entry(query.id).or_insert_with(|| Seen::new(query));
+            let seen = self.seen.entry(query.id).or_insert_with(|| ObservedUsage::new(query));
             if let Some((thread, pages)) = thread.and_then(|thread| Some((thread, process::pages_taken_by(thread)?))) {
                 seen.pages += seen.threads.insert(thread, pages).map_or(0, |before| pages.saturating_sub(before));
             }
@@ -101,17 +101,17 @@ impl Overseer {
             }
         }
         self.log.set_held(held);
-        self.look_at_memory();
+        self.check_memory();
     }
 
     /// Cancels the largest queries until their memory covers the growth of the process beyond the limit.
-    fn look_at_memory(&mut self) {
+    fn check_memory(&mut self) {
         let Some(bytes) = process::resident_bytes().or_else(unum_host::memory::resident_bytes) else { return };
         let taken = bytes.saturating_sub(self.least.with(bytes));
         let max = self.log.memory().max() as u64;
         // Tracked memory is already limited. Allow a further quarter for untracked allocations.
         let mut excess = taken.saturating_sub(max.saturating_add(max / 4));
-        self.cancelled.retain(|(at, _)| at.elapsed() < GIVES_BACK);
+        self.cancelled.retain(|(at, _)| at.elapsed() < MEMORY_RELEASE_DELAY);
         excess = excess.saturating_sub(self.cancelled.iter().map(|(_, bytes)| bytes).sum());
         if excess == 0 {
             return;
@@ -119,7 +119,7 @@ impl Overseer {
         // Spare small queries, commands, and rules that are within their own budget.
         let is_candidate = |(bytes, query): &(u64, &Arc<QueryHandle>)| match query.rule_bytes_max() {
             Some(budget) => *bytes > budget as u64,
-            None => query.has_place() && *bytes >= max / SHARE_OF_LARGE,
+            None => query.has_slot() && *bytes >= max / LARGE_QUERY_DIVISOR,
         };
         let running = self.seen.values().filter(|seen| seen.query.end.get().is_none());
         let mut candidates: Vec<_> = running.map(|seen| (seen.bytes(), &seen.query)).filter(is_candidate).collect();
@@ -143,7 +143,7 @@ impl Overseer {
     }
 }
 
-impl Seen {
+impl ObservedUsage {
     fn new(query: &Arc<QueryHandle>) -> Self {
         Self { query: Arc::clone(query), pages: 0, threads: BTreeMap::new(), over_since: None, is_held: false }
     }
@@ -157,7 +157,7 @@ impl Seen {
     fn is_held(&mut self) -> bool {
         let Some(end) = self.query.end.get() else { return false };
         let since = *self.over_since.get_or_insert_with(Instant::now);
-        if !self.is_held && since.elapsed() >= LETS_GO {
+        if !self.is_held && since.elapsed() >= THREAD_RELEASE_TIMEOUT {
             self.is_held = true;
             metrics::counter!("unum_query_threads_held_total").increment(1);
             let (query, statement) = (self.query.id, self.query.text());
@@ -169,13 +169,13 @@ impl Seen {
 
 /// An approximate sliding-window minimum.
 #[derive(Default)]
-struct Least {
+struct SlidingMinimum {
     since: Option<Instant>,
     before: Option<u64>,
     now: Option<u64>,
 }
 
-impl Least {
+impl SlidingMinimum {
     /// Adds a measurement and returns the minimum.
     fn with(&mut self, bytes: u64) -> u64 {
         let age = self.since.map(|since| since.elapsed());

@@ -24,7 +24,7 @@ pub const HELD_MAX: usize = 8;
 
 /// Why admission control rejected a query.
 #[derive(Debug, Clone, thiserror::Error)]
-pub enum TooMany {
+pub enum AdmissionError {
     /// The limit on running queries was reached.
     #[error(
         "replica {replica} is already running {max} queries; try another replica, retry later, or raise sql.queries_max"
@@ -81,10 +81,10 @@ pub(super) struct Statements {
 
 impl Statements {
     /// Checks capacity for another statement. `Ok(false)` admits only a command.
-    pub(super) fn has_room(&self, replica: ReplicaId, client: Client<'_>) -> Result<bool, TooMany> {
+    pub(super) fn has_room(&self, replica: ReplicaId, client: Client<'_>) -> Result<bool, AdmissionError> {
         let there = self.all.len();
         if there >= STATEMENTS_MAX + COMMANDS_MAX {
-            return Err(TooMany::Waiting { replica, max: there });
+            return Err(AdmissionError::Waiting { replica, max: there });
         }
         // Count per client only under high load.
         let is_one = there >= share(STATEMENTS_MAX) && self.of(client, |_| true) >= share(STATEMENTS_MAX);
@@ -92,33 +92,33 @@ impl Statements {
     }
 
     /// The error for a read rejected by the statement limit.
-    pub(super) fn too_many(replica: ReplicaId) -> TooMany {
-        TooMany::Waiting { replica, max: STATEMENTS_MAX }
+    pub(super) fn too_many(replica: ReplicaId) -> AdmissionError {
+        AdmissionError::Waiting { replica, max: STATEMENTS_MAX }
     }
 
     /// Assigns the query one of `max` execution slots.
-    pub(super) fn run(&mut self, replica: ReplicaId, query: &QueryHandle, max: usize) -> Result<(), TooMany> {
-        if query.has_place() {
+    pub(super) fn run(&mut self, replica: ReplicaId, query: &QueryHandle, max: usize) -> Result<(), AdmissionError> {
+        if query.has_slot() {
             return Ok(());
         }
         if self.held >= HELD_MAX {
-            return Err(TooMany::Held { replica, threads: self.held });
+            return Err(AdmissionError::Held { replica, threads: self.held });
         }
         if self.running >= max {
-            return Err(TooMany::Running { replica, max });
+            return Err(AdmissionError::Running { replica, max });
         }
         if self.running >= share(max) {
             let client = query.request.client();
-            let own = self.of(client, QueryHandle::has_place);
+            let own = self.of(client, QueryHandle::has_slot);
             if own >= share(max - (self.running - own)) {
                 let host = match client {
                     Client::User(user) => format!("user {user}"),
                     Client::Address(address) => address.to_owned(),
                 };
-                return Err(TooMany::OfOne { replica, host, max: own });
+                return Err(AdmissionError::OfOne { replica, host, max: own });
             }
         }
-        query.set_place();
+        query.set_slot();
         self.running += 1;
         Ok(())
     }
@@ -129,7 +129,7 @@ impl Statements {
         if self.all.get(&query.id).is_some_and(|there| std::ptr::eq(there.as_ref(), query)) {
             self.all.remove(&query.id);
         }
-        self.running -= usize::from(query.has_place());
+        self.running -= usize::from(query.has_slot());
     }
 
     fn of(&self, client: Client<'_>, counts: impl Fn(&QueryHandle) -> bool) -> usize {

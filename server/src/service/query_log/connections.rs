@@ -21,19 +21,19 @@ pub(super) struct Connections {
 #[derive(Debug, Default)]
 struct Open {
     last: u32,
-    all: BTreeMap<QueryId, Known>,
+    all: BTreeMap<QueryId, ConnectionEntry>,
 }
 
 #[derive(Debug)]
-struct Known {
+struct ConnectionEntry {
     /// The session, once the client has logged in.
-    guest: Option<Guest>,
+    guest: Option<LoggedInUser>,
     end: CancellationToken,
 }
 
 /// The logged-in user of a connection.
 #[derive(Debug, Clone)]
-pub(super) struct Guest {
+pub(super) struct LoggedInUser {
     pub(super) user: String,
     /// The client's address.
     pub(super) host: String,
@@ -43,7 +43,7 @@ pub(super) struct Guest {
     pub(super) since: Instant,
 }
 
-impl Known {
+impl ConnectionEntry {
     fn is_of(&self, user: &str) -> bool {
         self.guest.as_ref().map_or("", |guest| &guest.user) == user
     }
@@ -68,7 +68,7 @@ impl Connections {
                 break id;
             }
         };
-        open.all.insert(id, Known { guest: None, end: end.clone() });
+        open.all.insert(id, ConnectionEntry { guest: None, end: end.clone() });
         OpenConnection { connections: self.clone(), id, end }
     }
 
@@ -87,7 +87,7 @@ impl Connections {
     }
 
     /// The logged-in connections, by ID.
-    pub(super) fn guests(&self) -> Vec<(QueryId, Guest)> {
+    pub(super) fn logged_in(&self) -> Vec<(QueryId, LoggedInUser)> {
         self.open.lock().all.iter().filter_map(|(id, known)| Some((*id, known.guest.clone()?))).collect()
     }
 
@@ -110,14 +110,14 @@ impl OpenConnection {
 
     /// Assigns the connection to a user, who may then kill it.
     pub fn set_user(&self, user: &str, host: &str) {
-        let guest = Guest { user: user.into(), host: host.into(), schema: String::new(), since: Instant::now() };
+        let guest = LoggedInUser { user: user.into(), host: host.into(), schema: String::new(), since: Instant::now() };
         if let Some(known) = self.connections.open.lock().all.get_mut(&self.id) {
             known.guest = Some(guest);
         }
     }
 
     /// Marks the connection idle and records its default schema.
-    pub fn rests(&self, schema: &str) {
+    pub fn set_idle(&self, schema: &str) {
         let mut open = self.connections.open.lock();
         if let Some(guest) = open.all.get_mut(&self.id).and_then(|known| known.guest.as_mut()) {
             guest.since = Instant::now();

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use unum_proto::model::{Principal, QueryId};
-use unum_sql::{Digest, KeptLookup, Prepared, QueryMemory, SharedMemory, StatementText};
+use unum_sql::{CachedLookup, Digest, Prepared, QueryMemory, SharedMemory, StatementText};
 
 use super::end::{End, EndSignal};
 
@@ -153,7 +153,7 @@ impl QueryHandle {
     }
 
     /// [`Self::set_text`] with the digest of a cached lookup.
-    pub fn set_lookup(&self, sql: &str, lookup: &KeptLookup) {
+    pub fn set_lookup(&self, sql: &str, lookup: &CachedLookup) {
         self.set_text(sql, Arc::clone(lookup.digest()));
     }
 
@@ -173,11 +173,11 @@ impl QueryHandle {
     }
 
     /// Whether the query holds an execution slot.
-    pub fn has_place(&self) -> bool {
+    pub fn has_slot(&self) -> bool {
         self.has_place.load(Ordering::Relaxed)
     }
 
-    pub(super) fn set_place(&self) {
+    pub(super) fn set_slot(&self) {
         self.has_place.store(true, Ordering::Relaxed);
     }
 

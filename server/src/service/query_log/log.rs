@@ -17,11 +17,11 @@ use unum_sql::SharedMemory;
 use unum_sql::tables::view::Columns;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::admission::{HELD_MAX, Statements, TooMany};
+use super::admission::{AdmissionError, HELD_MAX, Statements};
 use super::connections::{Connections, OpenConnection};
 use super::end::End;
 use super::handle::{Ended, QueryHandle, Request, SENDS_ROWS};
-use super::processlist::Shown;
+use super::processlist::ProcessRow;
 use super::slow_query::SlowQueries;
 use super::snapshots::{SnapshotError, Snapshots};
 use super::statements_summary::Summaries;
@@ -29,7 +29,7 @@ use super::watches::{OpenWatch, TooManyWatches, Watches};
 use super::{processlist, slow_query, statements_summary};
 
 /// Minimum age of a statement before it is killed because its login is no longer valid.
-const OUTLIVES: Duration = Duration::from_secs(3);
+const INVALID_LOGIN_GRACE: Duration = Duration::from_secs(3);
 
 /// Query limits and the slow query threshold.
 #[derive(Debug, Clone, Copy)]
@@ -93,7 +93,7 @@ impl QueryLog {
     ///
     /// # Errors
     /// When there are too many.
-    pub fn begin(&self, request: Request) -> Result<Tracked, TooMany> {
+    pub fn begin(&self, request: Request) -> Result<Tracked, AdmissionError> {
         let Inner { replica, options, first, count, statements, memory, .. } = self.0.as_ref();
         memory.set_max(options.get().memory_bytes_max);
         let mut statements = statements.lock();
@@ -136,7 +136,7 @@ impl QueryLog {
     ///
     /// # Errors
     /// If too many statements are waiting.
-    pub fn let_wait(&self, query: &QueryHandle) -> Result<(), TooMany> {
+    pub fn admit_waiting(&self, query: &QueryHandle) -> Result<(), AdmissionError> {
         if query.may_read { Ok(()) } else { Err(Statements::too_many(self.0.replica)) }
     }
 
@@ -144,7 +144,7 @@ impl QueryLog {
     ///
     /// # Errors
     /// If no slot is available.
-    pub fn let_run(&self, query: &QueryHandle) -> Result<(), TooMany> {
+    pub fn acquire_slot(&self, query: &QueryHandle) -> Result<(), AdmissionError> {
         self.0.statements.lock().run(self.0.replica, query, self.0.options.get().queries_max)
     }
 
@@ -154,9 +154,9 @@ impl QueryLog {
     }
 
     /// The reason, if this replica currently rejects queries from all clients.
-    pub fn runs_nothing(&self) -> Option<TooMany> {
+    pub fn rejection_reason(&self) -> Option<AdmissionError> {
         let held = self.0.statements.lock().held;
-        (held >= HELD_MAX).then_some(TooMany::Held { replica: self.0.replica, threads: held })
+        (held >= HELD_MAX).then_some(AdmissionError::Held { replica: self.0.replica, threads: held })
     }
 
     /// Whether no statement is in progress.
@@ -200,11 +200,11 @@ impl QueryLog {
     }
 
     /// Kills the statements of users who were dropped or whose password changed.
-    pub fn end_of_the_gone(&self, state: &State) {
+    pub fn kill_invalid_logins(&self, state: &State) {
         // Skip waiting queries: a lagging replica may not know their user yet.
         let is_gone = |query: &&Arc<QueryHandle>| {
             query.stage() == SENDS_ROWS
-                && query.started.elapsed() >= OUTLIVES
+                && query.started.elapsed() >= INVALID_LOGIN_GRACE
                 && state.rights(&query.request.who, &ActiveRoles::All).is_err()
         };
         for query in self.0.statements.lock().all.values().filter(is_gone) {
@@ -215,12 +215,13 @@ impl QueryLog {
 
     /// The [`processlist`] rows for running queries and idle connections.
     pub fn running(&self) -> Vec<Row> {
-        let mut idle: BTreeMap<QueryId, _> = self.0.connections.guests().into_iter().collect();
+        let mut idle: BTreeMap<QueryId, _> = self.0.connections.logged_in().into_iter().collect();
         let running = self.queries();
         running.iter().for_each(|(_, query)| drop(idle.remove(&query.id)));
-        let idle = idle.iter().map(|(id, guest)| Shown::idle(*id, guest));
-        let running =
-            running.iter().map(|(command, query)| Shown::query(command, query, processlist::INFO_BYTES_MAX, false));
+        let idle = idle.iter().map(|(id, guest)| ProcessRow::idle(*id, guest));
+        let running = running
+            .iter()
+            .map(|(command, query)| ProcessRow::query(command, query, processlist::INFO_BYTES_MAX, false));
         running.chain(idle).map(|shown| processlist::row(&shown)).collect()
     }
 
@@ -252,7 +253,7 @@ impl QueryLog {
         let info_bytes_max = processlist::pushed_info_bytes(running.len());
         let rows = running
             .iter()
-            .map(|(command, query)| processlist::row(&Shown::query(command, query, info_bytes_max, redact)));
+            .map(|(command, query)| processlist::row(&ProcessRow::query(command, query, info_bytes_max, redact)));
         table("processlist", processlist::COLUMNS, rows.collect())
     }
 
@@ -365,10 +366,10 @@ mod tests {
         let second = log.begin(request()).unwrap();
         let third = log.begin(request()).unwrap();
         for (query, runs) in [(&first, true), (&second, true), (&third, false), (&second, true)] {
-            let run = log.let_run(query.query());
+            let run = log.acquire_slot(query.query());
             assert_eq!(run.is_ok(), runs, "{run:?}");
         }
-        let error = log.let_run(third.query()).unwrap_err().to_string();
+        let error = log.acquire_slot(third.query()).unwrap_err().to_string();
         assert!(
             error.contains("replica 3 is already running 2 queries") && error.contains("sql.queries_max"),
             "{error}"
@@ -403,7 +404,7 @@ mod tests {
         let run = |user: &str, host: usize| {
             let who = Principal::Known(Who::User(user.parse().unwrap()));
             let query = log.begin(Request { who, user: user.into(), host: format!("10.0.0.{host}:1"), ..request() })?;
-            log.let_run(query.query()).map(|()| query)
+            log.acquire_slot(query.query()).map(|()| query)
         };
         let fill = |user| (0..16).map_while(|_| run(user, 1).ok()).collect::<Vec<_>>();
         let ann = fill("ann");
@@ -443,17 +444,17 @@ mod tests {
         let of = |host: &str| log.begin(Request { host: host.into(), ..request() }).unwrap();
         let mut running: Vec<_> = (0..7).map(|port| of(&format!("10.0.0.1:{port}"))).collect();
         let refused =
-            running.iter().filter_map(|query| log.let_run(query.query()).err()).map(|error| error.to_string());
+            running.iter().filter_map(|query| log.acquire_slot(query.query()).err()).map(|error| error.to_string());
         let refused: Vec<_> = refused.collect();
         assert!(matches!(refused.as_slice(), [why] if why.contains("running 6 queries from 10.0.0.1")), "{refused:?}");
         let other = of("10.0.0.2:1");
-        log.let_run(other.query()).unwrap();
+        log.acquire_slot(other.query()).unwrap();
         // Any client can use a freed slot.
         drop(running.remove(0));
-        log.let_run(running[5].query()).unwrap();
+        log.acquire_slot(running[5].query()).unwrap();
         log.set_held(HELD_MAX);
         let late = of("10.0.0.3:1");
-        assert!(matches!(log.let_run(late.query()), Err(TooMany::Held { .. })));
-        assert!(log.runs_nothing().is_some());
+        assert!(matches!(log.acquire_slot(late.query()), Err(AdmissionError::Held { .. })));
+        assert!(log.rejection_reason().is_some());
     }
 }

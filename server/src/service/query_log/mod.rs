@@ -14,10 +14,14 @@ mod snapshots;
 pub mod statements_summary;
 mod watches;
 
-pub use self::admission::{HELD_MAX, TooMany};
+pub use self::admission::{AdmissionError, HELD_MAX};
 pub use self::connections::OpenConnection;
 pub use self::end::{End, EndSignal};
 pub use self::handle::{QueryHandle, Request, SENDS_ROWS};
 pub use self::log::{HistoryMark, Options, QueryLog, Tracked};
 pub use self::snapshots::{SnapshotError, Snapshots};
 pub use self::watches::{OpenWatch, TooManyWatches};
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::AdmissionError as TooMany;

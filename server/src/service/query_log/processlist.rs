@@ -6,12 +6,12 @@ use unum_proto::model::typed::Null;
 use unum_proto::model::{QueryId, limits};
 use unum_proto::typed_rows;
 
-use super::connections::Guest;
+use super::connections::LoggedInUser;
 use super::handle::QueryHandle;
 
 /// The values of one process list row.
 #[derive(Debug)]
-pub(super) struct Shown<'a> {
+pub(super) struct ProcessRow<'a> {
     id: QueryId,
     user: &'a str,
     host: &'a str,
@@ -25,7 +25,7 @@ pub(super) struct Shown<'a> {
     rows: u64,
 }
 
-impl<'a> Shown<'a> {
+impl<'a> ProcessRow<'a> {
     /// A query or a watch.
     pub(super) fn query(command: &'static str, query: &'a QueryHandle, info_bytes_max: usize, redact: bool) -> Self {
         let request = &query.request;
@@ -45,7 +45,7 @@ impl<'a> Shown<'a> {
     }
 
     /// The row for an idle connection.
-    pub(super) fn idle(id: QueryId, Guest { user, host, schema, since }: &'a Guest) -> Self {
+    pub(super) fn idle(id: QueryId, LoggedInUser { user, host, schema, since }: &'a LoggedInUser) -> Self {
         let (stage, info, digest, memory_bytes, rows) = ("", None, None, 0, 0);
         Self { id, user, host, schema, command: "Sleep", since: *since, stage, info, digest, memory_bytes, rows }
     }
@@ -54,7 +54,7 @@ impl<'a> Shown<'a> {
 typed_rows! {
     /// The table has one row per query, ordered by ID.
     pub const COLUMNS;
-    pub(super) fn row(shown: &Shown<'_>) {}
+    pub(super) fn row(shown: &ProcessRow<'_>) {}
     "id": UInt64, "Query ID, for use with KILL QUERY" => shown.id;
     "user": Text, "User name; client-supplied if authentication is disabled" => shown.user;
     "host": Text, "Client address" => shown.host;

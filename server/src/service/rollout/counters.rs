@@ -14,7 +14,7 @@ use unum_proto::model::{NodeKey, Principal, Query, SqlSession, Who};
 use super::HOST;
 use super::compare::{Load, Statement};
 use super::stage::Stage;
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::pushed_rows;
 use crate::service::query::{Error, Part, QueryService};
 
@@ -203,7 +203,7 @@ impl<'a> Reader<'a> {
         let mut query = Query::new(sql, QUERY_TIMEOUT_MS).map_err(|error| Error::internal(error.to_string()))?;
         (query.user, query.session) =
             (self.who.user().map(ToString::to_string).unwrap_or_default(), self.session.clone());
-        let asker = Asker { who: self.who.clone(), host: HOST.to_owned(), connection: None };
+        let asker = Requester { who: self.who.clone(), host: HOST.to_owned(), connection: None };
         let (_, mut parts) = self.queries.execute(query, asker).await?.head().await?;
         let mut rows = Vec::new();
         while let Part::Rows(batch) = parts.next().await? {

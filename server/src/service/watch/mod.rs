@@ -22,9 +22,9 @@ use unum_sql::watch::{HeldMemory, select_digest};
 
 pub use self::error::Error;
 pub use self::pacing::Interval;
-use self::result::Held;
+use self::result::ClientResult;
 pub use self::token::ResumeToken;
-use crate::service::auth::principal::Asker;
+use crate::service::auth::principal::Requester;
 use crate::service::query::{self, QueryService};
 use crate::service::query_log::OpenWatch;
 
@@ -67,10 +67,10 @@ pub struct Batch {
 pub struct Watch {
     queries: Arc<QueryService>,
     request: Request,
-    asker: Asker,
+    asker: Requester,
     listed: OpenWatch,
     stop: CancellationToken,
-    held: Option<Held>,
+    held: Option<ClientResult>,
     memory: HeldMemory,
     due: Instant,
     /// What the process list shows until then.
@@ -83,7 +83,7 @@ impl Watch {
     pub async fn open(
         queries: Arc<QueryService>,
         mut request: Request,
-        mut asker: Asker,
+        mut asker: Requester,
         stop: CancellationToken,
     ) -> Result<Self, Error> {
         let Request { query, resume, .. } = &mut request;
@@ -159,13 +159,13 @@ impl Watch {
     async fn run(
         &self,
         revision: u64,
-        previous: Option<Held>,
-    ) -> Result<(ResultHeader, ResultFooter, Held, Option<Multiset>), Error> {
+        previous: Option<ClientResult>,
+    ) -> Result<(ResultHeader, ResultFooter, ClientResult, Option<Multiset>), Error> {
         self.listed.handle().set_stage("running");
         let query = Query { min_revision: revision.max(self.request.query.min_revision), ..self.request.query.clone() };
         let (head, parts) = self.queries.execute_watched(query, self.asker.clone()).await?.head().await?;
         let (batches, footer) = result::collect(parts).await?;
-        let (held, changes) = off_runtime(move || Held::compare(previous, &head.schema, &batches)).await?;
+        let (held, changes) = off_runtime(move || ClientResult::compare(previous, &head.schema, &batches)).await?;
         Ok((head.header, footer, held, changes))
     }
 

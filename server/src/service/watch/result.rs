@@ -37,12 +37,12 @@ pub(super) async fn collect(mut parts: Parts) -> Result<(Vec<RecordBatch>, Resul
 
 /// The result that the client holds.
 #[derive(Debug)]
-pub(super) struct Held {
+pub(super) struct ClientResult {
     pub(super) rows: Multiset,
     pub(super) hash: u128,
 }
 
-impl Held {
+impl ClientResult {
     /// Builds the result of a run, and its changes if there is a previous result.
     pub(super) fn compare(
         previous: Option<Self>,

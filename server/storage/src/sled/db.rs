@@ -16,10 +16,10 @@ const CACHE_BYTES: usize = 16 * 1024 * 1024;
 /// The number of accesses between cache evictions: sled evicts from each of its 256 shards once per 64 accesses,
 /// regardless of page size. Large values therefore get extra reads in proportion to their size. Otherwise a Raft
 /// snapshot that was accessed once would stay in memory in full.
-const ASKED_FOR_CACHE: usize = 256 * 64;
+const ACCESSES_PER_EVICTION: usize = 256 * 64;
 
 /// The timeout and poll interval when waiting for sled's file lock.
-const LOCK_PATIENCE: Duration = Duration::from_secs(5);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 const LOCK_POLL: Duration = Duration::from_millis(5);
 
 /// sled's name for its one log file.
@@ -76,10 +76,10 @@ impl SledDb {
         Ok(value)
     }
 
-    /// Rereads large values to trigger cache eviction; see `ASKED_FOR_CACHE`.
+    /// Rereads large values to trigger cache eviction; see `ACCESSES_PER_EVICTION`.
     fn settle<K: AsRef<[u8]>>(&self, tree: Tree, values: impl Iterator<Item = (K, usize)>) -> Result<(), Error> {
         for (key, bytes) in values {
-            for _ in 0..bytes * ASKED_FOR_CACHE / CACHE_BYTES {
+            for _ in 0..bytes * ACCESSES_PER_EVICTION / CACHE_BYTES {
                 self.tree(tree).get(&key).map_err(from_sled)?;
             }
         }
@@ -125,7 +125,7 @@ impl SledDb {
         let Self { dir, trees, db, file } = self;
         drop((trees, db));
         let started = Instant::now();
-        while file.try_lock().is_err() && started.elapsed() < LOCK_PATIENCE {
+        while file.try_lock().is_err() && started.elapsed() < LOCK_TIMEOUT {
             std::thread::sleep(LOCK_POLL);
         }
         std::fs::remove_dir_all(&dir).map_err(|e| io(&dir, &e))
@@ -189,7 +189,7 @@ fn open_db(dir: &Path) -> Result<Trees, Error> {
     let started = Instant::now();
     let db = loop {
         match config.open() {
-            Err(error) if is_locked(&error) && started.elapsed() < LOCK_PATIENCE => std::thread::sleep(LOCK_POLL),
+            Err(error) if is_locked(&error) && started.elapsed() < LOCK_TIMEOUT => std::thread::sleep(LOCK_POLL),
             opened => break opened.map_err(from_sled)?,
         }
     };

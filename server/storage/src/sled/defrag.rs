@@ -41,7 +41,7 @@ impl Defragmenter {
     }
 
     /// Reads the next pairs to copy. Returns `None` once all trees are copied.
-    pub(super) fn wants(&self, from: &SledDb, bytes: usize) -> Result<Option<Pairs>, Error> {
+    pub(super) fn next_pairs(&self, from: &SledDb, bytes: usize) -> Result<Option<Pairs>, Error> {
         let (at, last) = &self.at;
         TREES.get(*at).map(|tree| from.after(*tree, last.as_deref(), bytes)).transpose()
     }

@@ -22,7 +22,7 @@ use unum_common::fault_injection::{Bug, planted};
 
 use self::db::{SledDb, from_sled, sync_dir};
 use self::defrag::Defragmenter;
-use crate::engine::{Anew, Engine, Error, Pairs, Tree, Write};
+use crate::engine::{DefragStep, Engine, Error, Pairs, Tree, Write};
 use crate::high_water::HighWaterFile;
 
 /// How often to check whether a replaced store still has readers.
@@ -74,7 +74,7 @@ impl SledEngine {
 
     /// Copies about `bytes` and returns whether more remains. A failure leaves the active store intact.
     fn copy(&self, new: &mut Defragmenter, bytes: usize) -> Result<bool, Error> {
-        if let Some(pairs) = new.wants(&self.current.load(), bytes)? {
+        if let Some(pairs) = new.next_pairs(&self.current.load(), bytes)? {
             return new.take(pairs).map(|()| true);
         }
         if !planted(Bug::SwapUnsynced) {
@@ -134,34 +134,34 @@ impl Engine for SledEngine {
         self.current.load().sync()
     }
 
-    fn write_anew(&self, bytes: usize) -> Result<Anew, Error> {
+    fn write_anew(&self, bytes: usize) -> Result<DefragStep, Error> {
         let mut next = self.successor();
         let mut new = match std::mem::take(&mut *next) {
-            Next::GivenUp => return Ok(Anew::GivenUp),
+            Next::GivenUp => return Ok(DefragStep::GivenUp),
             Next::Copied(new) => new,
             Next::None => match current::next(&self.dir).and_then(Defragmenter::begin) {
                 Ok(new) => Box::new(new),
                 Err(error) => {
                     give_up(Next::None, &error);
-                    return Ok(Anew::GivenUp);
+                    return Ok(DefragStep::GivenUp);
                 }
             },
         };
         match self.copy(&mut new, bytes) {
             Ok(true) => {
                 *next = Next::Copied(new);
-                Ok(Anew::GoesOn)
+                Ok(DefragStep::GoesOn)
             }
             Ok(false) => {
                 // A failure here is fatal: a restart could pick either store, and the next write would make them
                 // differ.
                 current::take_over(&self.dir)?;
                 remove(self.current.swap(Arc::new(new.opened)));
-                Ok(Anew::Done)
+                Ok(DefragStep::Done)
             }
             Err(error) => {
                 give_up(Next::Copied(new), &error);
-                Ok(Anew::GivenUp)
+                Ok(DefragStep::GivenUp)
             }
         }
     }

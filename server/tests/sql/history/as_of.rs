@@ -1,7 +1,7 @@
 //! `AS OF`.
 
 use unum_catalog::rbac::ActiveRoles;
-use unum_catalog::{Command, NodeStatus, Silence};
+use unum_catalog::{Command, LivenessChange, NodeStatus};
 use unum_proto::model::{FeatureLevel, Kept, NodeKey, Value};
 use unum_proto::stored::history_change::Kind;
 use unum_sql::Error;
@@ -81,7 +81,7 @@ async fn rows_have_the_schema_status_and_provenance_of_their_sample() {
         replica.now_s += 10;
     }
     let node = NodeKey::parse("app", "a").unwrap();
-    let silences = vec![Silence { node, epoch: 1, sequence: 1, status: NodeStatus::Down }];
+    let silences = vec![LivenessChange { node, epoch: 1, sequence: 1, status: NodeStatus::Down }];
     replica.apply(Command::Silences { at_us: replica.now_us(), silences });
     replica.sample();
     replica.push("app/a", "jobs(name text, depth text, owner text)", "mail,deep,ann");

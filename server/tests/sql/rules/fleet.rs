@@ -5,8 +5,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use sqllogictest::DBOutput;
 use tempfile::TempDir;
-use unum_catalog::config::{Assignment, ConfigProposal, ConfigWish};
-use unum_catalog::{Command, NodeStatus, Outcome, Silence, StampedPush, State};
+use unum_catalog::config::{Assignment, ConfigIntent, ConfigProposal};
+use unum_catalog::{Command, LivenessChange, NodeStatus, Outcome, StampedPush, State};
 use unum_client::Table;
 use unum_client::collect::PUBLISHED_TABLES;
 use unum_history::{Store, Writer};
@@ -179,7 +179,7 @@ impl Fleet {
         let sequence = self.state.nodes[&node].sequence;
         self.apply(Command::Silences {
             at_us: self.at_us,
-            silences: vec![Silence { node, epoch: 1, sequence, status }],
+            silences: vec![LivenessChange { node, epoch: 1, sequence, status }],
         });
     }
 
@@ -198,7 +198,7 @@ impl Fleet {
             who: "dba".into(),
             host: "localhost".into(),
             statement: "SET CONFIG".into(),
-            wish: ConfigWish::Set { assignments, seen, canaries: None, if_revision: None, enforce: false },
+            wish: ConfigIntent::Set { assignments, seen, canaries: None, if_revision: None, enforce: false },
         };
         let change = match self.apply(Command::ProposeConfig { at_us: self.at_us, proposal }) {
             Outcome::Config(Ok(done)) => done.change,

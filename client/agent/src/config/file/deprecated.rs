@@ -27,6 +27,6 @@ impl ConfigFile {
         let path = self.file.path();
         let current = shared_file::look(path, FILE_BYTES_MAX);
         let replaced = current.and_then(|current| shared_file::replace(path, &current, &former.before));
-        replaced.map(drop).map_err(|cause| io::Error::other(self.told(cause)))
+        replaced.map(drop).map_err(|cause| io::Error::other(self.path_error(cause)))
     }
 }

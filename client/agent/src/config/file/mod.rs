@@ -297,7 +297,7 @@ impl ConfigFile {
     /// Fails if the file cannot be read or parsed.
     pub async fn read(&mut self) -> Result<Vec<ConfigEntry>, String> {
         let contents = self.contents().await?;
-        self.format.entries(&contents.bytes).map_err(|e| self.told(e))
+        self.format.entries(&contents.bytes).map_err(|e| self.path_error(e))
     }
 
     /// Sets one key.
@@ -333,7 +333,7 @@ impl ConfigFile {
                     set.push((own.clone(), value.clone()));
                 }
                 Err(outcome) => {
-                    refused.insert(key.clone(), outcome.map_why(|why| self.told(why)));
+                    refused.insert(key.clone(), outcome.map_why(|why| self.path_error(why)));
                 }
             }
         }
@@ -363,7 +363,7 @@ impl ConfigFile {
 
     async fn edit(&mut self, edited: impl FnOnce(&[u8]) -> Result<Vec<u8>, String>) -> Result<(), String> {
         let before = self.contents().await?;
-        let bytes = edited(&before.bytes).map_err(|e| self.told(e))?;
+        let bytes = edited(&before.bytes).map_err(|e| self.path_error(e))?;
         if bytes != before.bytes {
             let stamp = self.file.replace(&before, bytes.clone()).await?;
             self.known = Some(Contents { bytes, stamp });
@@ -380,7 +380,7 @@ impl ConfigFile {
         for (key, value) in changed.set.iter().filter(|(key, _)| !keys.contains(&key.as_str())) {
             let with = self.format.replaced(&bytes, key, value);
             bytes = with.map_err(|outcome| {
-                self.told(format!("cannot keep {key} while reverting the other keys: {outcome:?}"))
+                self.path_error(format!("cannot keep {key} while reverting the other keys: {outcome:?}"))
             })?;
         }
         if bytes != changed.after.bytes {
@@ -400,7 +400,7 @@ impl ConfigFile {
         Ok(contents)
     }
 
-    fn told(&self, why: impl std::fmt::Display) -> String {
+    fn path_error(&self, why: impl std::fmt::Display) -> String {
         format!("{}: {why}", self.file.path().display())
     }
 }

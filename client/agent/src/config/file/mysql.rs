@@ -34,11 +34,11 @@ pub(super) fn without_override(text: &str, name: &str) -> Option<String> {
 }
 
 /// Whether `value` may replace a number: a number with an optional size suffix, or a boolean.
-fn is_number_or_truth(value: &str) -> bool {
-    const TRUTHS: [&str; 4] = ["on", "off", "true", "false"];
+fn is_number_or_boolean(value: &str) -> bool {
+    const BOOLEANS: [&str; 4] = ["on", "off", "true", "false"];
     let digits = value.trim_end_matches(|c: char| "kmgtpeKMGTPE".contains(c));
     let is_number = value.len() - digits.len() <= 1 && digits.parse::<f64>().is_ok_and(f64::is_finite);
-    is_number || TRUTHS.contains(&value.to_lowercase().as_str())
+    is_number || BOOLEANS.contains(&value.to_lowercase().as_str())
 }
 
 pub(super) fn parse(text: &str) -> Result<Scalars, String> {
@@ -163,7 +163,7 @@ fn decoded(raw: &str) -> String {
 }
 
 pub(super) fn write(value: &str, style: Style, before: &str) -> Result<String, String> {
-    if style == Style::Plain && before.parse::<f64>().is_ok() && !is_number_or_truth(value) {
+    if style == Style::Plain && before.parse::<f64>().is_ok() && !is_number_or_boolean(value) {
         return Err(format!("the current value is numeric but {value:?} is not; use a value such as 100, 16M or ON"));
     }
     // The server may treat a non-ASCII byte as whitespace.

@@ -37,7 +37,7 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
         let begin = at + line.len() - raw.len();
         let mut finish = begin + raw.trim_end().len();
         let mut value = raw.to_owned();
-        while goes_on(&value) {
+        while is_continued(&value) {
             value.pop();
             let Some((next_at, next)) = lines.next() else { break };
             // Skip comments between continuation lines.
@@ -58,7 +58,7 @@ pub(super) fn parse(text: &str) -> Result<Scalars, String> {
 }
 
 /// Whether the line ends with an unescaped backslash, which continues it.
-fn goes_on(value: &str) -> bool {
+fn is_continued(value: &str) -> bool {
     value.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
 }
 

@@ -10,7 +10,7 @@ use unum_sdk::config::{ConfigOutcome, ConfigUpdate};
 use super::Known;
 use super::option_files::{self, OptionFiles, Placement, Server};
 use crate::config::file::{ConfigFile, Format};
-use crate::sources::{Kind, Lasting, SourceSpec, Updated, is_redis_startup_setting};
+use crate::sources::{Kind, Persistence, SourceSpec, Updated, is_redis_startup_setting};
 
 /// The time limit for reading all option files of a MySQL server.
 const OPTION_FILES_TIMEOUT: Duration = Duration::from_secs(5);
@@ -60,7 +60,7 @@ impl DatabaseFile {
             }
         }
         let mut open: Vec<_> = updates.iter().zip(&mut results).collect();
-        open.retain(|(_, result)| result.settled.lasting != Lasting::Kept && result.is_startup_option);
+        open.retain(|(_, result)| result.settled.lasting != Persistence::Kept && result.is_startup_option);
         if !open.is_empty() {
             self.persist(open, known).await;
         }
@@ -105,16 +105,16 @@ impl DatabaseFile {
             let running = known.get(name).and_then(|(_, entry)| entry.value.as_ref());
             match (is_added, result.settled.lasting) {
                 (Ok(is_added), lasting) => {
-                    let is_applied = lasting == Lasting::Lost || running == Some(&value);
+                    let is_applied = lasting == Persistence::Lost || running == Some(&value);
                     result.settled =
                         if is_applied { ConfigOutcome::Applied } else { ConfigOutcome::NeedsRestart }.into();
                     if is_ignored && !update.removes_override {
-                        result.settled.lasting = Lasting::Lost;
+                        result.settled.lasting = Persistence::Lost;
                     }
                     result.details.added_override = is_added;
                     result.details.warning.take_if(|_| update.removes_override);
                 }
-                (Err(outcome), Lasting::OnlyInFile) => *result = outcome.into(),
+                (Err(outcome), Persistence::OnlyInFile) => *result = outcome.into(),
                 // The value is in effect, and `cluster_sources` reports why a restart loses it.
                 (Err(outcome), _) => {
                     if let ConfigOutcome::Rejected(why) | ConfigOutcome::Failed(why) = outcome {

@@ -15,11 +15,11 @@ use unum_proto::model::secrets::{is_secret, is_secret_value, redacted};
 use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigRequest, ConfigUpdate, ReportDetails, config_table};
 
 use self::file::DatabaseFile;
-use super::feed::{Feeder, News};
+use super::feed::{FeedUpdate, Feeder};
 use super::push_loop::Node;
 use super::source::{Numbered, Shared, read};
 use crate::config::SettableKeys;
-use crate::sources::{Kind, Lasting, Updated, Wanted};
+use crate::sources::{Kind, Persistence, TableSelection, Updated};
 
 /// How long one source may take to set the keys of a change, and the extra time for every four keys.
 const SET_LIMIT: Duration = Duration::from_secs(30);
@@ -181,7 +181,7 @@ impl Setter {
             updates.iter().zip(&mut results)
         {
             match (settled.lasting, &settled.outcome) {
-                (Lasting::Lost, outcome) => {
+                (Persistence::Lost, outcome) => {
                     let is_secret = has_secret(request, known);
                     let cause = details.warning.clone().filter(|_| *outcome == ConfigOutcome::Applied && !is_secret);
                     if *outcome == ConfigOutcome::Applied && !removes_override {
@@ -209,7 +209,7 @@ impl Setter {
 
     /// Republishes the settings, so that a reader who sees "applied" also sees the new value.
     async fn publish(&self, source: &Numbered) -> Result<(), String> {
-        let wanted = Wanted::of(source.spec.kind, Some(&["config".to_owned()]))?;
+        let wanted = TableSelection::of(source.spec.kind, Some(&["config".to_owned()]))?;
         let reading = read(source, &wanted).await?;
         let config = if self.of.is_cluster { reading.cluster.and_then(|of| of.config) } else { reading.config };
         if let Some(entries) = config {
@@ -217,7 +217,10 @@ impl Setter {
             let merged = self.of.shared.config().await.into_values().map(|(_, entry)| entry);
             self.of
                 .feeder
-                .push(News { tables: vec![config_table(merged).map_err(|e| e.to_string())?], ..News::default() })
+                .push(FeedUpdate {
+                    tables: vec![config_table(merged).map_err(|e| e.to_string())?],
+                    ..FeedUpdate::default()
+                })
                 .await;
         }
         Ok(())

@@ -1,8 +1,8 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::*;
-use crate::runtime::feed::{Again, feeds};
-use crate::sources::Settled;
+use crate::runtime::feed::{RefreshTrigger, feeds};
+use crate::sources::SetOutcome;
 use crate::sources::context::Options;
 
 /// Panics at `replication`, and hangs at `status` after its first read.
@@ -11,7 +11,7 @@ struct Faulty(Context, AtomicUsize);
 
 #[async_trait::async_trait]
 impl Source for Faulty {
-    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
         let mut reading = Reading::default();
         for table in wanted.names() {
             self.0.begin(table, &mut reading);
@@ -24,7 +24,7 @@ impl Source for Faulty {
         Ok(reading)
     }
 
-    async fn set(&self, _: &[unum_sdk::config::ConfigRequest]) -> Vec<Settled> {
+    async fn set(&self, _: &[unum_sdk::config::ConfigRequest]) -> Vec<SetOutcome> {
         Vec::new()
     }
 }
@@ -38,7 +38,7 @@ fn faulty(tables: [&str; 3]) -> Numbered {
         node: NodeKey::parse("db", "1").unwrap(),
         name: String::new(),
         source: Arc::new(Faulty(context.clone(), AtomicUsize::new(0))),
-        wanted: Wanted::of(spec.kind, Some(&tables.map(String::from))).unwrap(),
+        wanted: TableSelection::of(spec.kind, Some(&tables.map(String::from))).unwrap(),
         spec,
         context,
         program: Program::at("unused"),
@@ -54,7 +54,7 @@ async fn a_panic_is_a_failed_poll() {
 
 #[tokio::test]
 async fn a_hung_table_costs_only_its_own_rows() {
-    let again = Again::default();
+    let again = RefreshTrigger::default();
     let ((feeder, mut deliveries), (clusters, _)) = (feeds(&again), tokio::sync::mpsc::channel(1));
     tokio::spawn(poll(faulty(["io_stats", "status", "processlist"]), Shared::default(), feeder, clusters));
     for (tables, unread) in [

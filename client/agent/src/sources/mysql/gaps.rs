@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use mysql_async::{Conn, Error};
 
-use super::session::{Flavor, Server, identifier, is_forbidden, is_refusal, rows, told};
+use super::session::{Flavor, Server, error_text, identifier, is_forbidden, is_refusal, rows};
 use crate::sources::rows::{Named, text};
 use crate::sources::source::Missing;
 
@@ -32,7 +32,7 @@ pub(super) fn grant(privilege: &str, server: &Server) -> String {
 
 /// The explanation for an error that the server returned for a query of `table`.
 pub(super) fn refused(table: &'static str, error: &Error, server: &Server) -> Missing {
-    let why = told(error);
+    let why = error_text(error);
     let is_mariadb = server.flavor == Flavor::Mariadb;
     let privilege = match table {
         _ if !is_forbidden(error) => return Missing::new(table, why, ""),

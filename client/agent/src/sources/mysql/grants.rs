@@ -6,7 +6,7 @@ use mysql_async::{Conn, Error};
 
 use super::gaps::{Parts, grant, hidden_databases};
 use super::sequences::sequences;
-use super::session::{Flavor, Server, Session, connect, identifier, is_forbidden, is_refusal, one, rows, told};
+use super::session::{Flavor, Server, Session, connect, error_text, identifier, is_forbidden, is_refusal, one, rows};
 use crate::sources::context::Options;
 use crate::sources::grants::{Accounts, COMPOUND, Script, Statement};
 use crate::sources::matches_pattern;
@@ -83,7 +83,7 @@ impl MysqlAccounts {
     async fn open_primary(&self) -> Result<Session, String> {
         let mut session = self.open().await?;
         if session.server.flavor != Flavor::Tidb
-            && !rows(&mut session.conn, replica_status(&session.server)).await.map_err(|e| told(&e))?.is_empty()
+            && !rows(&mut session.conn, replica_status(&session.server)).await.map_err(|e| error_text(&e))?.is_empty()
         {
             return Err("this server is a replica; create the account on its primary, and omit --admin".into());
         }
@@ -130,7 +130,7 @@ impl MysqlAccounts {
 /// Disconnects in order, so that the server logs no aborted connection.
 async fn finish<T>(session: Session, result: Result<T, Error>) -> Result<T, String> {
     let closed = session.conn.disconnect().await;
-    result.and_then(|value| closed.map(|()| value)).map_err(|error| told(&error))
+    result.and_then(|value| closed.map(|()| value)).map_err(|error| error_text(&error))
 }
 
 async fn create_user(session: &mut Session, account: &str, password: &str) -> Result<(), Error> {

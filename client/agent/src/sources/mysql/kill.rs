@@ -8,7 +8,7 @@ use mysql_async::{Conn, Error};
 use unum_sdk::kill::KillOutcome;
 
 use super::provider::Provider;
-use super::session::{Flavor, account, connect, installation, is_forbidden, rows, told};
+use super::session::{Flavor, account, connect, error_text, installation, is_forbidden, rows};
 use super::{Mysql, defaults};
 use crate::sources::kill::{Database, Found, Handle, ended, uptime_at_least};
 use crate::sources::rows::text;
@@ -26,13 +26,13 @@ struct Target {
 impl Database for Mysql {
     async fn find(&self, id: u64) -> Result<Option<Found>, String> {
         let mut conn = connect(&self.spec).await?;
-        defaults::reset_results(&mut conn).await.map_err(|e| told(&e))?;
+        defaults::reset_results(&mut conn).await.map_err(|e| error_text(&e))?;
         let sql = format!(
             "SELECT USER AS user, HOST AS host, VERSION() AS version FROM information_schema.PROCESSLIST WHERE ID = {id}"
         );
-        let Some(row) = rows(&mut conn, &sql).await.map_err(|e| told(&e))?.pop() else { return Ok(None) };
+        let Some(row) = rows(&mut conn, &sql).await.map_err(|e| error_text(&e))?.pop() else { return Ok(None) };
         // IDs only grow while the server runs.
-        let uptime = rows(&mut conn, "SHOW GLOBAL STATUS LIKE 'Uptime'").await.map_err(|e| told(&e))?;
+        let uptime = rows(&mut conn, "SHOW GLOBAL STATUS LIKE 'Uptime'").await.map_err(|e| error_text(&e))?;
         let id_age = uptime_at_least(uptime.first().and_then(|row| text(row, "value")).as_deref())?;
         let (user, host) = (text(&row, "user").unwrap_or_default(), text(&row, "host").unwrap_or_default());
         let version = text(&row, "version").unwrap_or_default();
@@ -72,16 +72,16 @@ impl Handle for Target {
             // TiDB reports a failure only as a warning.
             Ok(()) if flavor == Flavor::Tidb && conn.get_warnings() > 0 => match rows(conn, "SHOW WARNINGS").await {
                 Ok(warnings) => KillOutcome::Failed(text(&warnings.concat(), "message").unwrap_or_default()),
-                Err(error) => KillOutcome::Unknown(told(&error)),
+                Err(error) => KillOutcome::Unknown(error_text(&error)),
             },
             Ok(()) => KillOutcome::Killed,
             Err(Error::Server(refusal)) if refusal.code == ER_NO_SUCH_THREAD => ended(),
             Err(error) if is_denied(&error) => {
-                let (why, user) = (told(&error), account(conn).await.unwrap_or_else(|_| "unum".into()));
+                let (why, user) = (error_text(&error), account(conn).await.unwrap_or_else(|_| "unum".into()));
                 KillOutcome::Failed(format!("{why}; run on the database: GRANT {privilege} TO {user};{note}"))
             }
-            Err(error @ Error::Server(_)) => KillOutcome::Failed(told(&error)),
-            Err(error) => KillOutcome::Unknown(told(&error)),
+            Err(error @ Error::Server(_)) => KillOutcome::Failed(error_text(&error)),
+            Err(error) => KillOutcome::Unknown(error_text(&error)),
         }
     }
 }

@@ -28,6 +28,7 @@ mod session;
 mod sessions;
 mod settings;
 mod slow;
+pub(super) mod slow_file;
 mod status;
 mod summary;
 mod tables;
@@ -47,7 +48,7 @@ use self::poll::Collectors;
 use self::session::{Session, connect, is_refusal};
 use super::config::{Updated, set_by_update};
 use super::context::Context;
-use super::source::{Reading, Settled, Source, Wanted};
+use super::source::{Reading, SetOutcome, Source, TableSelection};
 use super::spec::SourceSpec;
 
 /// A source that reads MySQL, MariaDB or TiDB over the MySQL protocol.
@@ -74,7 +75,7 @@ impl Mysql {
 
 #[async_trait]
 impl Source for Mysql {
-    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
         // The connection is put back only on success, so one that was interrupted in a response is never reused.
         let (slot, collectors) = &mut *self.state.lock().await;
         let mut open = slot.take();
@@ -106,7 +107,7 @@ impl Source for Mysql {
         }
     }
 
-    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<SetOutcome> {
         set_by_update(self, requests).await
     }
 

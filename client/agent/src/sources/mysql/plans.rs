@@ -11,7 +11,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 
 use super::gaps::{self, Parts};
-use super::session::{Flavor, Server, Session, connect, identifier, is_forbidden, is_refusal, rows, told};
+use super::session::{Flavor, Server, Session, connect, error_text, identifier, is_forbidden, is_refusal, rows};
 use crate::sources::context::Context;
 use crate::sources::digest::Digests;
 use crate::sources::evidence::Plan;
@@ -167,10 +167,10 @@ impl Plans {
                 Err(error) if is_refusal(&error) => {
                     example.refusal = Some(refusal(table, &error, schema.as_deref(), &server))
                 }
-                Err(error) => return Err(told(&error)),
+                Err(error) => return Err(error_text(&error)),
             }
         }
-        conn.disconnect().await.map_err(|e| told(&e))
+        conn.disconnect().await.map_err(|e| error_text(&e))
     }
 }
 

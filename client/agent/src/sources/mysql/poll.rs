@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use mysql_async::Error;
 use unum_host::Program;
-use unum_host::process::FoundBy;
+use unum_host::process::ProcessSelector;
 use unum_proto::model::TableSnapshot;
 use unum_proto::schemas::current;
 
@@ -13,7 +13,7 @@ use super::error_log::ErrorLog;
 use super::errors::Errors;
 use super::gaps::{self, Parts};
 use super::plans::Plans;
-use super::session::{Flavor, Session, is_refusal, told};
+use super::session::{Flavor, Session, error_text, is_refusal};
 use super::sessions::{self, Applications};
 use super::slow::SlowQueries;
 use super::status::Status;
@@ -24,7 +24,7 @@ use crate::sources::digest::Digests;
 use crate::sources::redact::Dialect;
 use crate::sources::rows::{Named, text_ref};
 use crate::sources::samples::Samples;
-use crate::sources::source::{Missing, Reading, Wanted};
+use crate::sources::source::{Missing, Reading, TableSelection};
 use crate::sources::spec::SourceSpec;
 
 /// The tables that are combined in `processlist`.
@@ -78,12 +78,13 @@ impl Collectors {
     }
 
     /// Fails only if the connection fails.
-    pub(super) async fn poll(&mut self, session: &mut Session, wanted: &Wanted) -> Result<Reading, String> {
+    pub(super) async fn poll(&mut self, session: &mut Session, wanted: &TableSelection) -> Result<Reading, String> {
         let server = &session.server.clone();
         let mut reading = Reading { version: Some(server.version.clone()), ..Reading::default() };
         reading.process.started_at_us = server.started_at_us;
         if self.is_local(session) {
-            reading.process.found_by = Some(FoundBy::PidFile(server.pid_file.clone(), session.conn.opts().tcp_port()));
+            reading.process.found_by =
+                Some(ProcessSelector::PidFile(server.pid_file.clone(), session.conn.opts().tcp_port()));
         }
         if self.context.options().scope == Some(Scope::Cluster) {
             // Any server may answer for the cluster, so a change of the process is not a restart.
@@ -98,7 +99,7 @@ impl Collectors {
             match self.read_table(session, table, wanted, &mut reading).await {
                 Ok(()) => {}
                 Err(error) if is_refusal(&error) => reading.missing.push(gaps::refused(table, &error, server)),
-                Err(error) => return Err(told(&error)),
+                Err(error) => return Err(error_text(&error)),
             }
             tracing::trace!(table, took = ?began.elapsed(), "read");
             if matches!(*table, "processlist" | "session_samples") && !server.sees_all {
@@ -135,7 +136,7 @@ impl Collectors {
         &mut self,
         session: &mut Session,
         table: &'static str,
-        wanted: &Wanted,
+        wanted: &TableSelection,
         reading: &mut Reading,
     ) -> Result<(), Error> {
         let (server, is_local) = (&session.server.clone(), self.is_local(session));

@@ -86,7 +86,7 @@ pub(super) async fn connect(spec: &SourceSpec) -> Result<Conn, String> {
         }
         conn => conn,
     };
-    conn.map_err(|e| told(&e))
+    conn.map_err(|e| error_text(&e))
 }
 
 /// The global variables that describe the installation. TiDB has only placeholders for them.
@@ -110,7 +110,7 @@ pub(super) async fn account(conn: &mut Conn) -> Result<String, String> {
 impl Session {
     /// Prepares a new connection. No statement runs longer than `limit`, so one slow table does not fail the others.
     pub(super) async fn open(mut conn: Conn, limit: Duration) -> Result<Self, String> {
-        defaults::reset(&mut conn).await.map_err(|e| told(&e))?;
+        defaults::reset(&mut conn).await.map_err(|e| error_text(&e))?;
         let version: String = one(&mut conn, "SELECT VERSION()").await?.unwrap_or_default();
         let flavor = Flavor::of(&version);
         let (number, patch) = {
@@ -121,21 +121,21 @@ impl Session {
             Some((_, own)) => own.to_owned(),
             None => version,
         };
-        defaults::configure(&mut conn, flavor, number, limit).await.map_err(|e| told(&e))?;
+        defaults::configure(&mut conn, flavor, number, limit).await.map_err(|e| error_text(&e))?;
         if flavor != Flavor::Tidb {
             // The default database marks the agent's statements in the summary, and STATEMENT_DIGEST needs one.
             match conn.query_drop("USE performance_schema").await {
                 Err(error) if is_refusal(&error) => {}
-                result => result.map_err(|e| told(&e))?,
+                result => result.map_err(|e| error_text(&e))?,
             }
         }
-        let variables = installation(&mut conn, flavor).await.map_err(|e| told(&e))?;
+        let variables = installation(&mut conn, flavor).await.map_err(|e| error_text(&e))?;
         let has_performance_schema = variables.get("performance_schema").is_some_and(|value| value == "ON");
         let provider = Provider::detect(&version, &variables);
-        let uptime = rows(&mut conn, "SHOW GLOBAL STATUS LIKE 'Uptime'").await.map_err(|e| told(&e))?;
+        let uptime = rows(&mut conn, "SHOW GLOBAL STATUS LIKE 'Uptime'").await.map_err(|e| error_text(&e))?;
         let started_at_us = uptime.first().and_then(|row| started_at_us(&cells::text(row, "value")?));
         let user = account(&mut conn).await?;
-        let grants = rows(&mut conn, "SHOW GRANTS").await.map_err(|e| told(&e))?;
+        let grants = rows(&mut conn, "SHOW GRANTS").await.map_err(|e| error_text(&e))?;
         let sees_all = grants.iter().flatten().any(|(_, grant)| {
             matches!(grant, Value::Text(grant) if grant.contains(" ON *.* ") && (grant.contains("PROCESS") || grant.contains("ALL PRIVILEGES")))
         });
@@ -187,7 +187,7 @@ pub(super) async fn system_utc_offset_s(conn: &mut Conn) -> Result<i32, mysql_as
 
 /// Runs `sql` and returns the first column of the first row.
 pub(super) async fn one(conn: &mut Conn, sql: &str) -> Result<Option<String>, String> {
-    let row: Option<mysql_async::Row> = conn.query_first(sql).await.map_err(|e| told(&e))?;
+    let row: Option<mysql_async::Row> = conn.query_first(sql).await.map_err(|e| error_text(&e))?;
     Ok(row.and_then(|row| text(row.as_ref(0)?)))
 }
 
@@ -201,7 +201,7 @@ pub(super) fn text(value: &mysql_async::Value) -> Option<String> {
 }
 
 /// The server or I/O error message, without the driver's prefix.
-pub(super) fn told(error: &mysql_async::Error) -> String {
+pub(super) fn error_text(error: &mysql_async::Error) -> String {
     match error {
         mysql_async::Error::Server(error) => format!("{} ({})", error.message, error.code),
         mysql_async::Error::Io(error) => error.to_string(),

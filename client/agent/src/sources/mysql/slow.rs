@@ -15,9 +15,9 @@ use unum_proto::schemas;
 use unum_proto::schemas::PublishedTable;
 
 use super::session::{Flavor, Session, TEXT_CHARS, is_refusal, one, rows};
-use crate::parsers::{Format, Reading};
+use super::slow_file::{Entries, at_end_time};
 use crate::sources::redact::{self, Dialect};
-use crate::sources::rows::{Named, Rows, as_type, text};
+use crate::sources::rows::{Named, Rows, text};
 use crate::sources::source::Missing;
 use crate::sources::spec::SourceSpec;
 
@@ -28,11 +28,8 @@ pub(super) struct SlowQueries {
     kept: VecDeque<Row>,
     /// Entries that were fetched but have no digest yet.
     new: VecDeque<Named>,
-    /// The last `use` line of the file, which MySQL writes only when the database changes.
-    database: Option<String>,
     file: Option<Followed>,
-    /// An incomplete entry at the end of the file.
-    rest: Vec<u8>,
+    entries: Entries,
     /// The number of `mysql.slow_log` rows already read.
     seen: Option<u64>,
     throttle: Throttle,
@@ -49,17 +46,14 @@ impl Throttle {
 
     pub(super) fn rest_after(&mut self, began: Instant, at_most: Duration) {
         let took = began.elapsed();
-        self.0 = (took > TOOK_LONG).then(|| Instant::now() + (took * REST).min(at_most));
+        self.0 = (took > SLOW_READ_THRESHOLD).then(|| Instant::now() + (took * REST).min(at_most));
     }
 }
 
 const SLOW_QUERY: &PublishedTable = &schemas::slow_query::TABLE;
 
-/// Longer log entries are considered malformed and dropped.
-const ENTRY_BYTES_MAX: usize = 64 * 1024 * 1024;
-
 /// After a read that takes longer than this, pause for `REST` times its duration, up to `REST_MAX`.
-const TOOK_LONG: Duration = Duration::from_millis(20);
+const SLOW_READ_THRESHOLD: Duration = Duration::from_millis(20);
 const REST: u32 = 100;
 const REST_MAX: Duration = Duration::from_secs(60);
 
@@ -72,9 +66,8 @@ impl SlowQueries {
             program: program.clone(),
             kept: VecDeque::new(),
             new: VecDeque::new(),
-            database: None,
             file,
-            rest: Vec::new(),
+            entries: Entries::default(),
             seen: None,
             throttle: Throttle::default(),
         }
@@ -106,9 +99,15 @@ impl SlowQueries {
         Ok(fetched.map(|()| self.table()))
     }
 
-    /// The table with the entries read from the file and `more`, for a server that logs its digests.
-    pub(super) fn table_with(&mut self, more: Vec<Named>, spec: &SourceSpec) -> TableSnapshot {
-        std::mem::take(&mut self.new).into_iter().chain(more).for_each(|entry| self.keep(entry, spec));
+    /// Removes the entries that were read from the file, and returns the last `rows_max` of them.
+    pub(super) fn take_new(&mut self, rows_max: usize) -> impl Iterator<Item = Named> {
+        let excess = self.new.len().saturating_sub(rows_max);
+        self.new.drain(..).skip(excess)
+    }
+
+    /// The table after adding `entries`, for a server that logs its digests.
+    pub(super) fn table_with(&mut self, entries: Vec<Named>, spec: &SourceSpec) -> TableSnapshot {
+        entries.into_iter().for_each(|entry| self.keep(entry, spec));
         self.table()
     }
 
@@ -161,7 +160,7 @@ impl SlowQueries {
     pub(super) fn follow(&mut self, path: PathBuf) {
         if self.file.as_ref().is_none_or(|file| file.path() != path) {
             self.file = Some(Followed::new(&self.program, path));
-            self.rest.clear();
+            self.entries = Entries::default();
         }
     }
 
@@ -201,78 +200,10 @@ impl SlowQueries {
                 "give the agent read access to the file, or run SET GLOBAL log_output = 'TABLE';",
             )
         };
-        self.rest.extend(file.news().await.map_err(missing)?);
-        let mut whole: Vec<u8> = self.rest.drain(..whole_entries(&self.rest)).collect();
-        if self.rest.len() > ENTRY_BYTES_MAX {
-            self.rest.clear();
-        }
-        // Skip a partial first entry or the server's startup banner.
-        if !whole.starts_with(b"# ") {
-            let begin = whole.windows(3).position(|three| three == b"\n# ").map_or(whole.len(), |at| at + 1);
-            whole.drain(..begin);
-        }
-        if !whole.is_empty() {
-            let reading = Reading { format: Some(Format::SlowLog), ..Reading::default() };
-            let name = file.path().display().to_string();
-            // Decode lossily, so that invalid UTF-8 in one statement does not lose the others.
-            let whole = String::from_utf8_lossy(&whole);
-            let read =
-                reading.table(SLOW_QUERY.name, None, whole.as_bytes()).map_err(|e| missing(format!("{name}: {e}")))?;
-            let table = read.table.snapshot();
-            let mut names: Vec<&str> =
-                table.schema.columns.iter().map(|column| own_name(column.name.as_str())).collect();
-            // `# Time` is in a zone that the file does not name, `SET timestamp` in none.
-            if let Some(at) = names.iter().position(|name| *name == "timestamp") {
-                names.iter_mut().filter(|name| **name == "time").for_each(|name| *name = "");
-                names[at] = "time";
-            }
-            let named = |row: Row| names.iter().map(|name| (*name).to_owned()).zip(row).collect::<Vec<_>>();
-            // A line of a multi-line literal can look like a header. The rest of the literal would then pass for a statement.
-            let is_entry =
-                |entry: &Named| entry.iter().any(|(name, value)| name == "query_time" && *value != Value::Null);
-            for mut entry in table.rows.into_iter().map(named).filter(is_entry) {
-                // MariaDB names the database in every entry.
-                self.database = text(&entry, "db").or(self.database.take().filter(|_| flavor == Flavor::Mysql));
-                entry.push(("db".to_owned(), self.database.as_deref().into()));
-                self.new.push_back(if flavor == Flavor::Tidb { entry } else { at_end_time(entry) });
-            }
-        }
+        let bytes = file.news().await.map_err(missing)?;
+        let invalid = |error| Missing::new(SLOW_QUERY.name, format!("{}: {error}", file.path().display()), "");
+        self.new.extend(self.entries.feed(&bytes, flavor).map_err(invalid)?);
         Ok(())
-    }
-}
-
-/// Moves `time` from the statement's start to its end. Log files and MariaDB's log table record the start.
-fn at_end_time(mut entry: Named) -> Named {
-    let seconds = |column: &str| match as_type(
-        entry.iter().find(|(name, _)| name == column)?.1.clone(),
-        unum_proto::model::DataType::Float64,
-    ) {
-        Value::Float64(seconds) => Some(seconds),
-        _ => None,
-    };
-    if let Some((start, duration)) = seconds("time").zip(seconds("query_time")) {
-        entry.push(("time".to_owned(), (start + duration).into()));
-    }
-    entry
-}
-
-/// The end offset of the last complete entry: a terminated statement followed by a new entry or EOF.
-fn whole_entries(log: &[u8]) -> usize {
-    let is_end = |at: &usize| {
-        let begin = log[..*at].iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-        let is_before = log[begin..].starts_with(b"SET timestamp=") || log[begin..].starts_with(b"use ");
-        log[*at..].starts_with(b";\n") && matches!(log.get(at + 2), None | Some(b'#' | b'/')) && !is_before
-    };
-    (0..log.len().saturating_sub(1)).rev().find(is_end).map_or(0, |at| at + 2)
-}
-
-/// Maps a log field to our column name.
-fn own_name(name: &str) -> &str {
-    match name {
-        "connection_id" | "thread_id" => "conn_id",
-        "schema" => "db",
-        "rows_sent" => "result_rows",
-        other => other,
     }
 }
 
@@ -282,7 +213,7 @@ fn with_user(mut row: Named) -> Named {
         Value::Text(text) if name == "user_host" => Some(text.clone()),
         _ => None,
     });
-    if let Some((user, host)) = found.as_deref().and_then(|text| text.split_once('@')) {
+    if let Some((user, host)) = found.as_deref().and_then(|text| text.split_once(" @")) {
         let user = user.split('[').next().unwrap_or_default().trim();
         let (name, ip) = host.split_once('[').unwrap_or((host, ""));
         let (name, ip) = (name.trim(), ip.trim().trim_end_matches(']'));
@@ -300,19 +231,11 @@ const FROM_TABLE: &str = "SELECT UNIX_TIMESTAMP(start_time) AS time, user_host, 
 
 #[cfg(test)]
 mod tests {
-    use super::whole_entries;
+    use super::*;
 
     #[test]
-    fn only_complete_entries_are_consumed() {
-        for (log, whole) in [
-            ("", ""),
-            ("# Time: 1\nSELECT 1", ""),
-            ("# Time: 1\nSET timestamp=5;\n", ""),
-            ("# Time: 1\nSELECT 1;\n", "# Time: 1\nSELECT 1;\n"),
-            ("SELECT 1;\n# Time: 2\nSELECT 'a;\nb", "SELECT 1;\n"),
-            ("SELECT 1;\n/usr/sbin/mysqld, Version", "SELECT 1;\n"),
-        ] {
-            assert_eq!(&log[..whole_entries(log.as_bytes())], whole);
-        }
+    fn a_user_name_may_contain_an_at_sign() {
+        let row = with_user(vec![("user_host".to_owned(), "shop@eu[shop@eu] @  [192.0.2.7]".into())]);
+        assert_eq!(["user", "host"].map(|name| text(&row, name).unwrap()), ["shop@eu", "192.0.2.7"]);
     }
 }

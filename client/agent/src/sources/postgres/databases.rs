@@ -1,7 +1,7 @@
 //! Tables with rows from every database. Each other database needs its own short-lived connection.
 //!
-//! A connection costs the server tens of milliseconds, so a round visits only some databases, those that have waited
-//! longest. The others keep their previous rows.
+//! A connection costs the server tens of milliseconds, so visits are rate-limited, and go to the databases that have
+//! waited longest. The others keep their previous rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_postgres::Error;
 
 use super::gaps::{Gap, identifier};
-use super::session::{APPLICATION, OpenError, Server, Session, told};
+use super::session::{APPLICATION, OpenError, Server, Session, error_text};
 use super::{Postgres, queries, workload};
 use crate::sources::metrics::matches;
 use crate::sources::rows::{Named, number, text, text_ref};
@@ -20,8 +20,11 @@ use crate::sources::source::{Missing, Reading};
 const PROVIDER_DATABASES: [&str; 6] =
     ["rdsadmin", "cloudsqladmin", "alloydbadmin", "alloydbmetadata", "azure_maintenance", "azure_sys"];
 
-/// The visits per round, except that first visits are limited only by time.
-const VISITS_MAX: usize = 10;
+/// The sustained rate. A visit costs the server about 20 ms of CPU time, so this is 0.2% of a core.
+const VISITS_PER_MINUTE: usize = 6;
+
+/// The most visits in one round. A server with few databases is complete after the first.
+const VISITS_BURST: usize = 15;
 
 /// A pooler keeps a server connection after each visit. Without a limit, these would exhaust `max_connections`.
 const POOLED_MAX: usize = 12;
@@ -59,6 +62,26 @@ pub(super) struct Databases {
     tables: BTreeMap<&'static str, Table>,
     /// The OIDs of the databases in which the agent has a server connection.
     connected: BTreeSet<String>,
+    limit: VisitLimit,
+}
+
+/// A leaky bucket. It counts time instead of rounds, because every recovery from a failed poll starts a round.
+#[derive(Debug, Default)]
+struct VisitLimit {
+    empty_at: Option<Instant>,
+}
+
+impl VisitLimit {
+    /// Counts a visit if the limit allows it.
+    fn try_acquire(&mut self, now: Instant) -> bool {
+        let spacing = Duration::from_secs(60) / VISITS_PER_MINUTE as u32;
+        let empty_at = self.empty_at.map_or(now, |at| at.max(now)) + spacing;
+        let is_allowed = empty_at <= now + spacing * VISITS_BURST as u32;
+        if is_allowed {
+            self.empty_at = Some(empty_at);
+        }
+        is_allowed
+    }
 }
 
 #[derive(Debug, Default)]
@@ -130,7 +153,6 @@ impl Databases {
         let mut queue: Vec<_> =
             self.others.iter().filter(|(_, database)| database.may_connect && !is_paused(database)).collect();
         queue.sort_by_key(|(_, database)| database.visited_at);
-        queue.truncate(queue.iter().filter(|(_, database)| database.visited_at.is_none()).count().max(VISITS_MAX));
         queue.into_iter().map(|(name, _)| name.clone()).collect()
     }
 
@@ -148,14 +170,16 @@ impl Databases {
             };
             gaps.push(Gap::Unavailable(Missing::new(table, format!("no access to {}", listed(&closed)), remedy)));
         }
-        let rounds_max = OVERDUE_CYCLES * self.others.len().div_ceil(VISITS_MAX);
+        let rounds_max = OVERDUE_CYCLES * self.others.len().div_ceil(VISITS_PER_MINUTE);
         let waiting = self.names(|database| {
             database.is_open() && (database.visited_at.is_none() || database.rounds_since_visit > rounds_max)
         });
         if !waiting.is_empty() {
-            let is_pooled = self.connected.len() >= POOLED_MAX;
-            let remedy =
-                if is_pooled { "connect directly, or wait for the pooler to close idle connections" } else { "" };
+            let remedy = if self.connected.len() >= POOLED_MAX {
+                "connect directly, or wait for the pooler to close idle connections".to_owned()
+            } else {
+                format!("wait while the agent reads {VISITS_PER_MINUTE} databases a minute, or set exclude_databases")
+            };
             gaps.push(Gap::Missing(Missing::new(table, format!("not up to date in {}", listed(&waiting)), remedy)));
         }
         let problems = &self.tables[table].problems;
@@ -242,13 +266,14 @@ impl Postgres {
         reading: &mut Reading,
     ) {
         let databases = &mut *self.databases.lock().await;
-        let last_start = deadline.min(Instant::now() + self.spec.timeout / 5);
+        let began = Instant::now();
+        let last_start = deadline.min(began + self.spec.timeout / 5);
         databases.others.values_mut().for_each(|database| database.rounds_since_visit += 1);
         for name in databases.queue() {
             let Some(database) = databases.others.get_mut(&name) else { continue };
             let is_pool_full = databases.connected.len() >= POOLED_MAX && !databases.connected.contains(&database.oid);
             // Visiting the pooled databases instead would keep their connections from expiring.
-            if Instant::now() >= last_start || is_pool_full {
+            if Instant::now() >= last_start || is_pool_full || !databases.limit.try_acquire(began) {
                 break;
             }
             (database.visited_at, database.rounds_since_visit, database.refusal) = (Some(Instant::now()), 0, None);
@@ -279,14 +304,14 @@ impl Postgres {
         due: &mut BTreeSet<&'static str>,
     ) -> Result<(), OpenError> {
         let session = self.open(Some(name)).await?;
-        databases.connected = connected(&session).await.map_err(|error| OpenError::Failed(told(&error)))?;
+        databases.connected = connected(&session).await.map_err(|error| OpenError::Failed(error_text(&error)))?;
         for table in due.clone() {
             let Some(sql) = query(table, session.server.number, self.spec.rows_max) else { continue };
             let result = match session.rows_within(&sql, self.spec.timeout / 4).await {
                 Ok(rows) => Ok(rows),
                 Err(error) => match Gap::of(table, &error, &session) {
                     Some(Gap::Missing(missing) | Gap::Unavailable(missing)) => Err(missing),
-                    None => return Err(OpenError::Failed(told(&error))),
+                    None => return Err(OpenError::Failed(error_text(&error))),
                 },
             };
             databases.store(table, name, result, &session.server, self.spec.rows_max);
@@ -302,23 +327,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rounds_reach_all_of_300_databases_in_turn() {
+    fn frequent_rounds_and_idle_time_do_not_raise_the_visit_rate() {
+        let (mut limit, start) = (VisitLimit::default(), Instant::now());
+        let mut round = |second| (0..300).filter(|_| limit.try_acquire(start + Duration::from_secs(second))).count();
+        assert_eq!(round(0), 15);
+        assert_eq!((1..=600).map(&mut round).sum::<usize>(), 60);
+        assert_eq!(round(86_400), 15);
+    }
+
+    #[test]
+    fn tables_are_partial_until_all_of_300_databases_were_visited_in_turn() {
         let names: Vec<_> = (0..300).map(|number| format!("d{number:03}")).collect();
         let open = |name: &String| (name.clone(), Database { may_connect: true, ..Database::default() });
         let mut databases = Databases { others: names.iter().map(open).collect(), ..Databases::default() };
         let (mut visited, start) = (Vec::new(), Instant::now());
-        // There is time for 100 visits: three rounds of first visits, then 30 rounds of ten.
-        for round in 0..33 {
-            for name in databases.queue().into_iter().take(100) {
-                databases.others.get_mut(&name).unwrap().visited_at = Some(start + Duration::from_secs(round));
-                visited.push(name);
-            }
-        }
-        assert_eq!(visited, [names.clone(), names].concat());
-
         databases.tables.insert("table_sizes", Table::default());
-        assert!(databases.gaps("table_sizes", &Server::default()).is_empty());
-        databases.others.get_mut("d007").unwrap().rounds_since_visit = 91;
+        for minute in 0..100 {
+            let now = start + Duration::from_secs(60 * minute);
+            for name in databases.queue() {
+                if databases.limit.try_acquire(now) {
+                    databases.others.get_mut(&name).unwrap().visited_at = Some(now);
+                    visited.push(name);
+                }
+            }
+            assert_eq!(databases.gaps("table_sizes", &Server::default()).is_empty(), minute >= 48, "{minute}");
+        }
+        assert_eq!(visited[..600], [names.clone(), names].concat());
+
+        databases.others.get_mut("d007").unwrap().rounds_since_visit = 151;
         let gaps = databases.gaps("table_sizes", &Server::default());
         assert!(matches!(&gaps[..], [Gap::Missing(gap)] if gap.why.ends_with("database d007")), "{gaps:?}");
     }

@@ -3,7 +3,7 @@
 use tokio_postgres::Error;
 use tokio_postgres::error::{Severity, SqlState};
 
-use super::session::{Session, told};
+use super::session::{Session, error_text};
 use crate::sources::source::Missing;
 
 /// Tables in which the server hides rows or values, without an error, from a role that lacks `pg_monitor`.
@@ -32,7 +32,7 @@ impl Gap {
     /// `None` if the error ended the connection.
     pub(super) fn of(table: &'static str, error: &Error, session: &Session) -> Option<Self> {
         let reported = error.as_db_error().filter(|error| error.parsed_severity() == Some(Severity::Error))?;
-        let missing = |remedy: &str| Missing::new(table, told(error), remedy);
+        let missing = |remedy: &str| Missing::new(table, error_text(error), remedy);
         let server = &session.server;
         Some(match *reported.code() {
             SqlState::INSUFFICIENT_PRIVILEGE if !server.sees_all => Self::Missing(missing(&grant_monitor(session))),

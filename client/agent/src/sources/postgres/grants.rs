@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 
 use super::Postgres;
 use super::gaps::identifier;
-use super::session::{OpenError, Session, told};
+use super::session::{OpenError, Session, error_text};
 use crate::sources::grants::{Accounts, Script, Statement, random_bytes};
 use crate::sources::rows::{text, text_ref};
 
@@ -132,7 +132,7 @@ impl Accounts for Postgres {
         let session = self.open(None).await.map_err(|error| error.to_string())?;
         let rows = session.rows(&format!("SELECT 1 FROM pg_roles WHERE rolname = {}", literal(user))).await;
         session.close().await;
-        Ok(!rows.map_err(|error| told(&error))?.is_empty())
+        Ok(!rows.map_err(|error| error_text(&error))?.is_empty())
     }
 
     async fn create(&self, user: &str, password: &str) -> Result<(), String> {
@@ -148,7 +148,7 @@ impl Accounts for Postgres {
         let session = self.open(statement.database.as_deref()).await.map_err(|error| error.to_string())?;
         let result = match session.server.is_standby {
             true => Err("this server is a standby; add its primary first".into()),
-            false => session.execute(&statement.text).await.map_err(|error| told(&error)),
+            false => session.execute(&statement.text).await.map_err(|error| error_text(&error)),
         };
         session.close().await;
         result.map(|()| None)

@@ -7,7 +7,7 @@ use tokio_postgres::error::SqlState;
 use unum_sdk::kill::KillOutcome;
 
 use super::Postgres;
-use super::session::{Session, told};
+use super::session::{Session, error_text};
 use crate::sources::kill::{Database, Found, Handle, ended};
 use crate::sources::rows::text;
 
@@ -29,7 +29,7 @@ impl Database for Postgres {
              (extract(epoch FROM clock_timestamp() - backend_start) * 1000000)::bigint AS age \
              FROM pg_stat_activity WHERE pid = {pid}"
         );
-        let Some(row) = session.rows(&sql).await.map_err(|e| told(&e))?.pop() else {
+        let Some(row) = session.rows(&sql).await.map_err(|e| error_text(&e))?.pop() else {
             session.close().await;
             return Ok(None);
         };
@@ -70,11 +70,11 @@ impl Handle for Target {
                 Some(&SqlState::INSUFFICIENT_PRIVILEGE) => KillOutcome::Failed(format!(
                     "{}; run on the database: GRANT pg_signal_backend TO {}; (only a superuser can kill a \
                      superuser's session)",
-                    told(&error),
+                    error_text(&error),
                     session.server.user
                 )),
                 // The statement may have been interrupted after it sent the signal.
-                _ => KillOutcome::Unknown(told(&error)),
+                _ => KillOutcome::Unknown(error_text(&error)),
             },
         };
         session.close().await;

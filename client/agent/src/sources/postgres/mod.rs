@@ -31,7 +31,7 @@ use tokio::time::Instant;
 use tokio_postgres::Config;
 use tokio_postgres_rustls::MakeRustlsConnect;
 use unum_host::Program;
-use unum_host::process::FoundBy;
+use unum_host::process::ProcessSelector;
 use unum_proto::schemas;
 use unum_sdk::config::{ConfigOutcome, ConfigRequest, ConfigUpdate};
 
@@ -42,7 +42,7 @@ pub(super) use self::grants::connect_command;
 use self::log::LogLocation;
 use self::parts::Parts;
 use self::replication::Standby;
-use self::session::{APPLICATION, MakeTls, OpenError, Server, Session, told};
+use self::session::{APPLICATION, MakeTls, OpenError, Server, Session, error_text};
 use self::slow::SlowQueries;
 use self::status::DatabaseCounters;
 use super::config::{Updated, set_by_update};
@@ -51,7 +51,7 @@ use super::digest::Digests;
 use super::redact::Dialect;
 use super::rows::Named;
 use super::samples::Samples;
-use super::source::{Reading, Settled, Source, Wanted};
+use super::source::{Reading, SetOutcome, Source, TableSelection};
 use super::spec::{SourceSpec, Tls};
 use super::statements::Statements;
 use super::status::{Counters, Names};
@@ -153,7 +153,7 @@ impl Postgres {
     async fn read_with(
         &self,
         session: &Session,
-        wanted: &Wanted,
+        wanted: &TableSelection,
         reading: &mut Reading,
     ) -> Result<Vec<&'static str>, tokio_postgres::Error> {
         let memory = &mut *self.memory.lock().await;
@@ -199,7 +199,7 @@ impl Postgres {
 
 #[async_trait]
 impl Source for Postgres {
-    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
         // Stop visiting databases in time to return the rows that were read.
         let deadline = Instant::now() + self.spec.timeout * 9 / 10;
         // The connection is put back only on success, so one that was interrupted in a response is never reused.
@@ -207,9 +207,10 @@ impl Source for Postgres {
         let session = self.resume(slot.take()).await.map_err(|error| error.to_string())?;
         let server = session.server.clone();
         let mut reading = Reading { version: Some(server.version.clone()), ..Reading::default() };
-        reading.process.found_by = self.is_local(&server).then(|| FoundBy::Child(server.pid, "postgres".into()));
+        reading.process.found_by =
+            self.is_local(&server).then(|| ProcessSelector::Child(server.pid, "postgres".into()));
         reading.process.started_at_us = server.started_at_us;
-        let per_database = self.read_with(&session, wanted, &mut reading).await.map_err(|error| told(&error))?;
+        let per_database = self.read_with(&session, wanted, &mut reading).await.map_err(|error| error_text(&error))?;
         *slot = Some(session);
         drop(slot);
         if let Some(first) = per_database.first() {
@@ -232,7 +233,7 @@ impl Source for Postgres {
         }
     }
 
-    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<SetOutcome> {
         set_by_update(self, requests).await
     }
 

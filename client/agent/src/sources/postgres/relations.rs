@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::{Instant, timeout_at};
 
 use super::Postgres;
-use super::session::told;
+use super::session::error_text;
 use crate::sources::rows::{Named, text, text_ref};
 use crate::sources::source::Missing;
 
@@ -46,7 +46,7 @@ impl Postgres {
             "SELECT oid, relnamespace::regnamespace || '.' || relname AS name FROM pg_class WHERE oid = ANY ('{{{oids}}}')"
         );
         let session = self.open(Some(database)).await.map_err(|error| error.to_string())?;
-        let rows = session.rows(&sql).await.map_err(|error| told(&error))?;
+        let rows = session.rows(&sql).await.map_err(|error| error_text(&error))?;
         session.close().await;
         Ok(rows.iter().filter_map(|row| text_ref(row, "oid")?.parse().ok().zip(text(row, "name"))).collect())
     }

@@ -89,7 +89,7 @@ impl From<tokio_postgres::Error> for OpenError {
             // PgBouncer uses one code for all errors.
             _ => error.message().starts_with("no such database"),
         });
-        if is_refused { Self::Refused(told(&error)) } else { Self::Failed(told(&error)) }
+        if is_refused { Self::Refused(error_text(&error)) } else { Self::Failed(error_text(&error)) }
     }
 }
 
@@ -199,7 +199,7 @@ impl Session {
 }
 
 /// Formats a server or connection error.
-pub(super) fn told(error: &tokio_postgres::Error) -> String {
+pub(super) fn error_text(error: &tokio_postgres::Error) -> String {
     use std::error::Error as _;
     match (error.as_db_error(), error.source()) {
         (Some(error), _) if error.message().ends_with("no encryption") => {

@@ -4,7 +4,7 @@ use ::redis::{RedisError, Value as Reply, cmd};
 use async_trait::async_trait;
 use sha2::{Digest, Sha256};
 
-use super::{MultiplexedConnection, Redis, is_refusal, told};
+use super::{MultiplexedConnection, Redis, error_text, is_refusal};
 use crate::sources::grants::{Accounts, Script, Statement};
 
 /// Each ACL rule, with a command that is denied without it and has no effect.
@@ -38,7 +38,7 @@ impl Accounts for Redis {
         for (rule, probe) in [&READ[..], if allow_kill { &KILL[..] } else { &[] }].concat() {
             match run(&mut connection, probe).await {
                 Err(error) if error.code() == Some("NOPERM") => rules.push(rule),
-                Err(error) if error.code() == Some("NOAUTH") || !is_refusal(&error) => return Err(told(&error)),
+                Err(error) if error.code() == Some("NOAUTH") || !is_refusal(&error) => return Err(error_text(&error)),
                 _ => {}
             }
         }
@@ -52,20 +52,20 @@ impl Accounts for Redis {
 
     async fn exists(&self, user: &str) -> Result<bool, String> {
         let reply = cmd("ACL").arg("GETUSER").arg(user).query_async::<Reply>(&mut self.open().await?).await;
-        Ok(reply.map_err(|error| told(&error))? != Reply::Nil)
+        Ok(reply.map_err(|error| error_text(&error))? != Reply::Nil)
     }
 
     async fn create(&self, user: &str, password: &str) -> Result<(), String> {
         let hash: String = Sha256::digest(password).iter().map(|byte| format!("{byte:02x}")).collect();
         let arguments = ["SETUSER", user, "on", &format!("#{hash}")];
-        cmd("ACL").arg(&arguments).exec_async(&mut self.open().await?).await.map_err(|error| told(&error))
+        cmd("ACL").arg(&arguments).exec_async(&mut self.open().await?).await.map_err(|error| error_text(&error))
     }
 
     async fn execute(&self, statement: &Statement) -> Result<Option<String>, String> {
         let mut connection = self.open().await?;
-        run(&mut connection, &statement.text).await.map_err(|error| told(&error))?;
+        run(&mut connection, &statement.text).await.map_err(|error| error_text(&error))?;
         let has_file = super::settings::get(&mut connection, "aclfile").await.is_ok_and(|path| !path.is_empty());
         let saved = run(&mut connection, if has_file { "ACL SAVE" } else { "CONFIG REWRITE" }).await;
-        Ok(saved.err().map(|error| format!("{TEMPORARY}, which failed: {}", told(&error))))
+        Ok(saved.err().map(|error| format!("{TEMPORARY}, which failed: {}", error_text(&error))))
     }
 }

@@ -5,7 +5,7 @@ use ::redis::cmd;
 use async_trait::async_trait;
 use unum_sdk::kill::KillOutcome;
 
-use super::{Redis, is_refusal, text, told};
+use super::{Redis, error_text, is_refusal, text};
 use crate::sources::kill::{Database, Found, Handle, ended, uptime_at_least};
 
 struct Target {
@@ -25,12 +25,12 @@ impl Database for Redis {
     async fn find(&self, id: u64) -> Result<Option<Found>, String> {
         let mut connection = self.open().await?;
         // Redis 6.0 cannot filter by ID.
-        let clients = text(&mut connection, &["CLIENT", "LIST"]).await.map_err(|e| told(&e))?;
+        let clients = text(&mut connection, &["CLIENT", "LIST"]).await.map_err(|e| error_text(&e))?;
         let Some(client) = clients.lines().find(|client| field(client, "id").parse() == Ok(id)) else {
             return Ok(None);
         };
         // IDs only grow while the server runs.
-        let info = text(&mut connection, &["INFO", "server"]).await.map_err(|e| told(&e))?;
+        let info = text(&mut connection, &["INFO", "server"]).await.map_err(|e| error_text(&e))?;
         let id_age = uptime_at_least(info.lines().find_map(|line| line.strip_prefix("uptime_in_seconds:")))?;
         let user = self.info.redis_settings().username().unwrap_or("default").to_owned();
         let handle = Box::new(Target { connection, id, user });
@@ -51,11 +51,11 @@ impl Handle for Target {
             Ok(_) => KillOutcome::Killed,
             Err(error) if error.code() == Some("NOPERM") => KillOutcome::Failed(format!(
                 "{}; run on the database: ACL SETUSER {} +client|kill +client|unblock",
-                told(&error),
+                error_text(&error),
                 self.user
             )),
-            Err(error) if is_refusal(&error) => KillOutcome::Failed(told(&error)),
-            Err(error) => KillOutcome::Unknown(told(&error)),
+            Err(error) if is_refusal(&error) => KillOutcome::Failed(error_text(&error)),
+            Err(error) => KillOutcome::Unknown(error_text(&error)),
         }
     }
 }

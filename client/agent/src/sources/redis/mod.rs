@@ -23,7 +23,7 @@ use ::redis::{
 use async_trait::async_trait;
 use tokio::sync::Mutex;
 use unum_host::Program;
-use unum_host::process::{FoundBy, ProcessFacts};
+use unum_host::process::{ProcessFacts, ProcessSelector};
 use unum_proto::model::{ConfigOutcome, TableSnapshot, Value};
 use unum_proto::schemas;
 use unum_sdk::config::{ConfigRequest, ConfigUpdate};
@@ -35,7 +35,7 @@ use super::context::Context;
 use super::redact::Dialect;
 use super::rows::{Named, Rows};
 use super::samples::Samples;
-use super::source::{Missing, Reading, Settled, Source, Wanted};
+use super::source::{Missing, Reading, SetOutcome, Source, TableSelection};
 use super::spec::{SourceSpec, Tls};
 use super::statements::Statements;
 use super::status::{Counters, Names, started_at_us};
@@ -106,8 +106,8 @@ impl Redis {
         let config = ::redis::AsyncConnectionConfig::new()
             .set_response_timeout(Some(self.spec.timeout))
             .set_connection_timeout(Some(self.spec.timeout));
-        let client = client.map_err(|e| told(&e))?;
-        client.get_multiplexed_async_connection_with_config(&config).await.map_err(|e| told(&e))
+        let client = client.map_err(|e| error_text(&e))?;
+        client.get_multiplexed_async_connection_with_config(&config).await.map_err(|e| error_text(&e))
     }
 
     /// The ACL command that fixes a permission error. Empty for other errors.
@@ -129,7 +129,7 @@ impl Redis {
             return missing("the log is on the server's host", "run the agent there, or set error_log");
         }
         let file = match settings::get(connection, "logfile").await {
-            Err(error) if is_refusal(&error) => return missing(&told(&error), "set error_log"),
+            Err(error) if is_refusal(&error) => return missing(&error_text(&error), "set error_log"),
             file => file?,
         };
         if file.is_empty() || file.starts_with("/dev/std") {
@@ -145,7 +145,7 @@ impl Redis {
         connection: &mut MultiplexedConnection,
         info: &Info<'_>,
         table: &'static str,
-        wanted: &Wanted,
+        wanted: &TableSelection,
         reading: &mut Reading,
     ) -> Result<(), RedisError> {
         let SourceSpec { rows_max, redact, .. } = self.spec;
@@ -220,7 +220,7 @@ impl Redis {
                         let user = self.info.redis_settings().username().unwrap_or("default");
                         let remedy =
                             (error.code() == Some("NOPERM")).then(|| format!("ACL SETUSER {user} +latency|latest"));
-                        let why = format!("latency events are unavailable: {}", told(&error));
+                        let why = format!("latency events are unavailable: {}", error_text(&error));
                         Some(Missing::new("status", why, remedy.unwrap_or_default()))
                     }
                     events => return events,
@@ -245,7 +245,7 @@ fn certificates(tls: &Tls) -> Result<TlsCertificates, String> {
     Ok(TlsCertificates { client_tls, root_cert: tls.ca.as_ref().map(read).transpose()? })
 }
 
-fn told(error: &RedisError) -> String {
+fn error_text(error: &RedisError) -> String {
     match (error.code(), error.detail()) {
         (Some(code), Some(detail)) => format!("{code} {detail}"),
         (None, Some(detail)) => detail.to_owned(),
@@ -264,7 +264,7 @@ async fn text(connection: &mut MultiplexedConnection, command: &[&str]) -> Resul
 
 #[async_trait]
 impl Source for Redis {
-    async fn read(&self, wanted: &Wanted) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
         let ask = ["INFO", "everything"];
         let mut open = self.connection.lock().await.take();
         let known = match &mut open {
@@ -279,8 +279,8 @@ impl Source for Redis {
                 *self.log_search.lock().await = None;
                 let mut connection = self.open().await?;
                 let info = text(&mut connection, &ask).await.map_err(|e| match self.remedy(&e) {
-                    remedy if remedy.is_empty() => told(&e),
-                    remedy => format!("{}; {remedy}", told(&e)),
+                    remedy if remedy.is_empty() => error_text(&e),
+                    remedy => format!("{}; {remedy}", error_text(&e)),
                 })?;
                 (connection, info)
             }
@@ -290,17 +290,19 @@ impl Source for Redis {
         if self.context.options().is_local(&self.spec) {
             let name = if info.get("valkey_version").is_some() { "valkey" } else { "redis" };
             let pid = info.get("process_id").and_then(|pid| pid.parse().ok());
-            reading.process =
-                ProcessFacts { found_by: pid.map(|pid| FoundBy::Pid(pid, name.into())), ..ProcessFacts::default() };
+            reading.process = ProcessFacts {
+                found_by: pid.map(|pid| ProcessSelector::Pid(pid, name.into())),
+                ..ProcessFacts::default()
+            };
         }
         reading.process.started_at_us = info.get("uptime_in_seconds").and_then(started_at_us);
         for table in wanted.names() {
             self.context.begin(table, &mut reading);
             match self.read_table(&mut connection, &info, table, wanted, &mut reading).await {
                 Err(error) if is_refusal(&error) => {
-                    reading.missing.push(Missing::new(table, told(&error), self.remedy(&error)));
+                    reading.missing.push(Missing::new(table, error_text(&error), self.remedy(&error)));
                 }
-                read => read.map_err(|error| told(&error))?,
+                read => read.map_err(|error| error_text(&error))?,
             }
         }
         *self.connection.lock().await = Some(connection);
@@ -313,11 +315,11 @@ impl Source for Redis {
         if samples.is_running()
             && let Err(error) = sessions::sample(&mut connection, samples, self.spec.rows_max).await
         {
-            tracing::debug!(why = told(&error), "sampling stops until the next poll");
+            tracing::debug!(why = error_text(&error), "sampling stops until the next poll");
         }
     }
 
-    async fn set(&self, requests: &[ConfigRequest]) -> Vec<Settled> {
+    async fn set(&self, requests: &[ConfigRequest]) -> Vec<SetOutcome> {
         set_by_update(self, requests).await
     }
 

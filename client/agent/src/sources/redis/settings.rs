@@ -6,9 +6,9 @@ use unum_proto::model::config::{parse_boolean, parse_size};
 use unum_proto::model::{ConfigOutcome, ConfigType};
 use unum_sdk::config::{ConfigEntry, ConfigRequest, ConfigUpdate};
 
-use super::{Info, is_refusal, text, told};
+use super::{Info, error_text, is_refusal, text};
 use crate::sources::config::{Updated, is_adjusted};
-use crate::sources::source::{Lasting, made_otherwise};
+use crate::sources::source::{Persistence, adjusted_message};
 
 /// Settings that `CONFIG SET` refuses as immutable. No command lists them.
 const IMMUTABLE: [&str; 38] = [
@@ -112,15 +112,15 @@ pub(super) async fn update(connection: &mut MultiplexedConnection, updates: &[Co
     let mut results = Vec::with_capacity(updates.len());
     for ConfigUpdate { request: ConfigRequest { key, value, .. }, .. } in updates {
         results.push(set(connection, key, value).await.unwrap_or_else(|error| match is_refusal(&error) {
-            true => Updated::rejected(told(&error)),
-            false => ConfigOutcome::Failed(told(&error)).into(),
+            true => Updated::rejected(error_text(&error)),
+            false => ConfigOutcome::Failed(error_text(&error)).into(),
         }));
     }
     let applied: Vec<_> =
         results.iter_mut().filter(|result| result.settled.outcome == ConfigOutcome::Applied).collect();
     // This fails without a configuration file or without the permission.
     if !applied.is_empty() && text(connection, &["CONFIG", "REWRITE"]).await.is_err() {
-        applied.into_iter().for_each(|result| result.settled.lasting = Lasting::Lost);
+        applied.into_iter().for_each(|result| result.settled.lasting = Persistence::Lost);
     }
     results
 }
@@ -132,7 +132,7 @@ async fn set(connection: &mut MultiplexedConnection, key: &str, value: &str) -> 
     let before = get(connection, key).await?;
     let mut sent = value.to_owned();
     if let Err(error) = text(connection, &["CONFIG", "SET", key, value]).await {
-        let why = told(&error);
+        let why = error_text(&error);
         // The second message is that of Redis 6.
         if why.contains("immutable") || why.contains("Unsupported CONFIG parameter") {
             return Ok(for_file(&why, value, &before));
@@ -146,9 +146,9 @@ async fn set(connection: &mut MultiplexedConnection, key: &str, value: &str) -> 
     let actual = get(connection, key).await?;
     if is_adjusted(&bytes(&sent).map_or(sent, |bytes| bytes.to_string()), &actual) {
         let is_back = text(connection, &["CONFIG", "SET", key, &before]).await.is_ok();
-        return Ok(Updated::rejected(made_otherwise(&actual, is_back)));
+        return Ok(Updated::rejected(adjusted_message(&actual, is_back)));
     }
-    Ok(Updated::new(ConfigOutcome::Applied, Lasting::Kept, Some(actual)))
+    Ok(Updated::new(ConfigOutcome::Applied, Persistence::Kept, Some(actual)))
 }
 
 /// Prepares the value of an immutable setting for the configuration file.

@@ -55,7 +55,7 @@ impl Bounds {
     }
 
     /// One message per truncated list.
-    pub(super) fn told(&self) -> impl Iterator<Item = String> {
+    pub(super) fn truncation_messages(&self) -> impl Iterator<Item = String> {
         let told = |(what, (published, of)): (&&str, &(usize, usize))| {
             format!("too many {what}: {published} of {of} are published")
         };

@@ -46,8 +46,8 @@ pub(crate) struct BenchArgs {
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = duration)]
     pub(super) warm_up: Duration,
     /// Which of the replicas in --endpoints to send requests to.
-    #[arg(long, value_enum, default_value_t = Which::Any)]
-    pub(super) replica: Which,
+    #[arg(long, value_enum, default_value_t = TargetReplica::Any)]
+    pub(super) replica: TargetReplica,
     /// Read consistency: linearizable, bounded:DURATION (for example bounded:5s) or stale.
     #[arg(long, default_value = "linearizable", value_parser = crate::sql::parse_consistency)]
     pub(super) consistency: Consistency,
@@ -148,7 +148,7 @@ pub(super) enum ReportFormat {
 
 /// Which replica is asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum Which {
+pub(super) enum TargetReplica {
     /// The leader.
     Leader,
     /// The first follower.

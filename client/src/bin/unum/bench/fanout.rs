@@ -21,7 +21,7 @@ use super::load::{Measured, Recorder};
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// File descriptors needed in addition to one per listener and two per connection.
-const DESCRIPTORS_BESIDE: u64 = 128;
+const EXTRA_DESCRIPTORS: u64 = 128;
 
 /// Runs fan-outs repeatedly, counting each as one operation. `hanging` endpoints accept calls but never respond. Their
 /// absence from a result is not an error, because a fan-out cannot do better.
@@ -83,7 +83,7 @@ async fn fan_out(connections: &[Client]) -> u32 {
 }
 
 fn check_descriptors(nodes: u32) -> Result<(), Error> {
-    let needed = 3 * u64::from(nodes) + DESCRIPTORS_BESIDE;
+    let needed = 3 * u64::from(nodes) + EXTRA_DESCRIPTORS;
     match rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
         Some(limit) if limit < needed => Err(Error::Refused(format!(
             "{nodes} endpoints need {needed} open files and the limit is {limit}; raise it (ulimit -n) or reduce --nodes"

@@ -22,13 +22,13 @@ use unum_host::Program;
 use unum_sdk::Error;
 
 pub(crate) use self::args::BenchArgs;
-use self::args::{Which, Work};
+use self::args::{TargetReplica, Work};
 use self::clients::Clients;
 use self::nodes::{Nodes, Pushed};
-use self::protocol::{Asking, Protocol};
+use self::protocol::{Protocol, QueryClient};
 use self::report::Report;
 use self::server_metrics::Usage;
-use self::work::Askers;
+use self::work::QueryClients;
 
 /// Each node's push interval in the mixed workload.
 const PUSH_INTERVAL: Duration = Duration::from_secs(5);
@@ -75,7 +75,10 @@ async fn run_synthetic(args: &BenchArgs, program: &Program) -> Result<Vec<Report
     let nodes = Arc::new(Nodes::new(program, args.nodes, args.row_bytes, pushed).await?);
     let writers = nodes.push_all(&clients).await?;
     let readers = if args.work == Work::Push { 0 } else { count };
-    let askers = Askers { clients: Asking::connect(args.protocol, &clients, readers).await?, timeout: clients.timeout };
+    let askers = QueryClients {
+        clients: QueryClient::connect(args.protocol, &clients, readers).await?,
+        timeout: clients.timeout,
+    };
     let period = args.period();
     let load = async {
         match args.work {
@@ -109,17 +112,17 @@ async fn clients(args: &BenchArgs) -> Result<Clients, Error> {
 /// The endpoints selected by `--replica`.
 async fn chosen(args: &BenchArgs) -> Result<Vec<String>, Error> {
     let all = args.connection.endpoints.clone();
-    if args.replica == Which::Any {
+    if args.replica == TargetReplica::Any {
         return Ok(all);
     }
     let client = args.connection.open().await?;
     let wanted = |status: &unum_sdk::ReplicaStatus| {
-        status.leader.is_some() && (status.leader == Some(status.replica)) == (args.replica == Which::Leader)
+        status.leader.is_some() && (status.leader == Some(status.replica)) == (args.replica == TargetReplica::Leader)
     };
     let statuses = client.statuses().await;
     let found = statuses.iter().find(|(_, status)| status.as_ref().is_ok_and(wanted));
     found.map(|(addr, _)| vec![addr.clone()]).ok_or_else(|| {
-        let role = if args.replica == Which::Leader { "the leader" } else { "a follower" };
+        let role = if args.replica == TargetReplica::Leader { "the leader" } else { "a follower" };
         Error::Refused(format!("none of {} is {role}; list all replicas in --endpoints", all.join(", ")))
     })
 }

@@ -9,7 +9,7 @@ use unum_sdk::Error;
 use super::args::Work;
 use super::load::{Measured, Period, Recorder};
 use super::nodes::{Nodes, Writer};
-use super::protocol::{Asking, Bound};
+use super::protocol::{Bound, QueryClient};
 
 /// The step between the IDs that a client queries. It is prime, so the client visits every ID unless the node count is
 /// a multiple of it.
@@ -48,8 +48,8 @@ fn rows_min(work: Work, nodes: u32) -> usize {
 }
 
 /// The query clients and their timeout.
-pub(super) struct Askers {
-    pub clients: Vec<Asking>,
+pub(super) struct QueryClients {
+    pub clients: Vec<QueryClient>,
     pub timeout: Duration,
 }
 
@@ -63,7 +63,7 @@ struct Selected {
 }
 
 impl Selected {
-    async fn once(self, client: &mut Asking, turn: u32) -> Result<(), Error> {
+    async fn once(self, client: &mut QueryClient, turn: u32) -> Result<(), Error> {
         let Self { work, nodes, within } = self;
         let (sql, bound) = (statement(work), bound(work, nodes, turn));
         let (rows, min) = (client.ask(sql, bound.as_ref(), within).await?, rows_min(work, nodes));
@@ -74,19 +74,19 @@ impl Selected {
     }
 
     /// Runs the query and records its latency from `since`. Returns whether the client is still usable.
-    async fn recorded(self, client: &mut Asking, turn: u32, since: Instant, recorder: &Recorder) -> bool {
+    async fn recorded(self, client: &mut QueryClient, turn: u32, since: Instant, recorder: &Recorder) -> bool {
         let answered = self.once(client, turn).await;
-        let goes_on = answered.is_ok() || client.goes_on();
+        let goes_on = answered.is_ok() || client.survives_errors();
         recorder.add(since, answered);
         goes_on
     }
 }
 
 /// Runs queries in a closed loop on each client.
-pub(super) async fn selects(work: Work, nodes: &Arc<Nodes>, askers: Askers, period: Period) -> Measured {
+pub(super) async fn selects(work: Work, nodes: &Arc<Nodes>, askers: QueryClients, period: Period) -> Measured {
     let selected = Selected { work, nodes: nodes.count(), within: askers.timeout };
     let recorder = Recorder::new(period);
-    let task = |(mut client, first): (Asking, u32)| {
+    let task = |(mut client, first): (QueryClient, u32)| {
         let recorder = recorder.clone();
         tokio::spawn(async move {
             let mut turn = first;
@@ -104,12 +104,12 @@ pub(super) async fn selects(work: Work, nodes: &Arc<Nodes>, askers: Askers, peri
 }
 
 /// Runs point selects on a fixed schedule. Latency includes time spent waiting for a busy client.
-pub(super) async fn paced_selects(nodes: &Arc<Nodes>, askers: Askers, rate: f64, period: Period) -> Measured {
+pub(super) async fn paced_selects(nodes: &Arc<Nodes>, askers: QueryClients, rate: f64, period: Period) -> Measured {
     let selected = Selected { work: Work::PointSelect, nodes: nodes.count(), within: askers.timeout };
     let count = askers.clients.len();
     let recorder = Recorder::new(period);
     let interval = Duration::from_secs_f64(count as f64 / rate);
-    let task = |(mut client, number): (Asking, u32)| {
+    let task = |(mut client, number): (QueryClient, u32)| {
         let recorder = recorder.clone();
         tokio::spawn(async move {
             let mut due = period.start + interval.mul_f64(f64::from(number) / count as f64);

@@ -22,7 +22,7 @@ const CALLS_MAX: usize = 4;
 
 /// Serves one assistant until it closes standard input. An unreachable cluster fails the calls, not the server.
 pub(crate) async fn run(connection: Connection) -> Result<(), Error> {
-    let server = Server { client: connection.lasting()?, slots: Semaphore::new(CALLS_MAX) };
+    let server = Server { client: connection.long_lived()?, slots: Semaphore::new(CALLS_MAX) };
     let transport = (duplicate(std::io::stdin())?, duplicate(std::io::stdout())?);
     let running = server.serve(transport).await.map_err(|error| {
         Error::Refused(format!("the MCP handshake failed: {error}; let an MCP client start this command (docs/MCP.md)"))

@@ -18,7 +18,7 @@ pub(super) fn link(before: u64, entry: &[u8]) -> u64 {
 }
 
 /// Restarts the chain at an entry that this replica received only as part of a snapshot.
-pub(super) fn anew(log_id: &LogId) -> u64 {
+pub(super) fn restart(log_id: &LogId) -> u64 {
     xxh3_64(&codec::encode_purged(log_id, SEED))
 }
 

@@ -447,7 +447,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         // After a snapshot is installed, `log_id` may be an entry that this replica never had.
-        let chain = self.chain_at(log_id.index)?.unwrap_or_else(|| chain::anew(&log_id));
+        let chain = self.chain_at(log_id.index)?.unwrap_or_else(|| chain::restart(&log_id));
         let mut batch = Batch::default();
         batch.remove_range(keys::log_entry(0), keys::log_entry(log_id.index + 1));
         if !planted(Bug::LoseLastPurged) {

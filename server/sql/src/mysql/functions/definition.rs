@@ -140,7 +140,7 @@ impl<'a> Call<'a> {
 
     /// Returns a signed or unsigned 64-bit integer, widened to hold both.
     pub(crate) fn whole(&self, at: usize) -> Result<i128, Stop> {
-        some(self.any(at).to_whole())
+        some(self.any(at).to_integer())
     }
 
     /// Returns the argument as a 64-bit pattern.

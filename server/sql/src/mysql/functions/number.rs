@@ -195,10 +195,10 @@ pub(crate) fn rounded_double(value: f64, digits: i64, cut: bool) -> f64 {
     let to_whole = |scaled: f64| if cut { scaled.trunc() } else { scaled.round_ties_even() };
     let ten: f64 = format!("1e{}", digits.unsigned_abs().min(400)).parse().unwrap_or(f64::INFINITY);
     if digits < 0 {
-        return if ten.is_infinite() { 0.0 } else { to_whole(value / ten) * ten };
+        return if ten.is_infinite() { 0.0 } else { to_integer(value / ten) * ten };
     }
     let scaled = value * ten;
-    if scaled.is_finite() { to_whole(scaled) / ten } else { value }
+    if scaled.is_finite() { to_integer(scaled) / ten } else { value }
 }
 
 fn natural(x: f64) -> Option<f64> {

@@ -83,14 +83,14 @@ fn concat_ws(call: &Call<'_>) -> Outcome {
 }
 
 /// Clamps a negative count to 0.
-fn at_least_none(count: i64) -> usize {
+fn non_negative(count: i64) -> usize {
     usize::try_from(count).unwrap_or(0)
 }
 
 /// Positions start at 1. Negative positions count from the end.
 fn substr(call: &Call<'_>) -> Outcome {
     let (whole, from) = (letters(call, 0)?, call.int(1)?);
-    let length = if call.count() > 2 { at_least_none(call.int(2)?) } else { usize::MAX };
+    let length = if call.count() > 2 { non_negative(call.int(2)?) } else { usize::MAX };
     let characters = || i64::try_from(whole.chars().count()).unwrap_or(i64::MAX);
     let skipped = if from < 0 { characters().saturating_add(from) } else { from - 1 };
     let Ok(skipped) = usize::try_from(skipped) else { return made(call, "") };
@@ -103,7 +103,7 @@ fn substring_index(call: &Call<'_>) -> Outcome {
     if separator.is_empty() || wanted == 0 {
         return made(call, "");
     }
-    let nth = at_least_none(wanted.saturating_abs()) - 1;
+    let nth = non_negative(wanted.saturating_abs()) - 1;
     let found = match wanted > 0 {
         true => whole.match_indices(separator.as_ref()).nth(nth).map(|(at, _)| &whole[..at]),
         false => {
@@ -117,12 +117,12 @@ fn substring_index(call: &Call<'_>) -> Outcome {
 
 fn left(call: &Call<'_>) -> Outcome {
     let (whole, wanted) = (letters(call, 0)?, call.int(1)?);
-    made(call, whole.chars().take(at_least_none(wanted)).collect::<String>())
+    made(call, whole.chars().take(non_negative(wanted)).collect::<String>())
 }
 
 fn right(call: &Call<'_>) -> Outcome {
     let (whole, wanted) = (letters(call, 0)?, call.int(1)?);
-    let skipped = whole.chars().count().saturating_sub(at_least_none(wanted));
+    let skipped = whole.chars().count().saturating_sub(non_negative(wanted));
     made(call, whole.chars().skip(skipped).collect::<String>())
 }
 
@@ -150,13 +150,13 @@ fn pad(call: &Call<'_>, in_front: bool) -> Outcome {
 }
 
 fn space(call: &Call<'_>) -> Outcome {
-    let length = at_least_none(call.int(0)?);
+    let length = non_negative(call.int(0)?);
     call.allow(length)?;
     made(call, " ".repeat(length))
 }
 
 fn repeat(call: &Call<'_>) -> Outcome {
-    let (whole, times) = (letters(call, 0)?, at_least_none(call.int(1)?));
+    let (whole, times) = (letters(call, 0)?, non_negative(call.int(1)?));
     call.allow(whole.len().saturating_mul(times))?;
     match whole.is_empty() {
         true => made(call, ""),

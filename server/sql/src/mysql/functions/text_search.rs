@@ -154,7 +154,7 @@ fn first_part(pattern: &str, escape: Option<char>) -> Option<(Part, &str)> {
 }
 
 /// Backtracking attempts between cancellation checks. Each attempt may scan the whole pattern.
-const WAYS_UNWATCHED: u32 = 1024;
+const ATTEMPTS_PER_CANCEL_CHECK: u32 = 1024;
 
 /// Whether `text` matches a LIKE pattern.
 pub(crate) fn is_like(mut text: &str, mut pattern: &str, escape: Option<char>) -> bool {
@@ -183,7 +183,7 @@ pub(crate) fn is_like(mut text: &str, mut pattern: &str, escape: Option<char>) -
         }
         let Some((from, behind)) = way_back else { return false };
         ways += 1;
-        if ways % WAYS_UNWATCHED == 0 && is_over() {
+        if ways % ATTEMPTS_PER_CANCEL_CHECK == 0 && is_over() {
             return false;
         }
         let mut longer = from.chars();

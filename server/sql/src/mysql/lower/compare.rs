@@ -26,7 +26,7 @@ use crate::optimizer::workarounds::is_enabled;
 /// contradictory (docs/design/sql.md).
 pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) -> Result<Expr> {
     let is_turned = is_enabled("constant_order") && left.column_refs().is_empty() && !right.column_refs().is_empty();
-    let (left, op, right) = if is_turned { (right, op.turned(), left) } else { (left, op, right) };
+    let (left, op, right) = if is_turned { (right, op.swapped(), left) } else { (left, op, right) };
     let (left, right) = (plain(left, schema)?, plain(right, schema)?);
     let (left, right) = known(left, right, schema)?;
     let (type_left, type_right) = (type_of(&left, schema)?, type_of(&right, schema)?);

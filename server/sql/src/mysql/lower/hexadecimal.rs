@@ -87,12 +87,12 @@ pub(super) fn as_numbers(
 /// precedence. Does nothing if another kind of binary argument is present. Invalid UTF-8 stays binary.
 pub(super) fn as_text(callee: Callee, args: Vec<Expr>, hexadecimals: &[bool], schema: &DFSchema) -> Result<Vec<Expr>> {
     let is_hexadecimal = |at: usize| hexadecimals.get(at) == Some(&true);
-    if !hexadecimals.contains(&true) || !is_of_letters(callee) {
+    if !hexadecimals.contains(&true) || !depends_on_charset(callee) {
         return Ok(args);
     }
     let (mut has_own, mut has_bytes) = (false, false);
     for arg in args.iter().zip(hexadecimals).filter_map(|(arg, is_hexadecimal)| (!is_hexadecimal).then_some(arg)) {
-        has_own |= has_own_letters(arg, schema)?;
+        has_own |= has_column_charset(arg, schema)?;
         has_bytes |= type_of(arg, schema)? == Type::Bytes;
     }
     if !has_own || has_bytes {
@@ -109,19 +109,19 @@ pub(super) fn as_text(callee: Callee, args: Vec<Expr>, hexadecimals: &[bool], sc
 }
 
 /// Whether the result depends on the arguments being binary or text.
-fn is_of_letters(callee: Callee) -> bool {
+fn depends_on_charset(callee: Callee) -> bool {
     match callee {
         Callee::Operator(operator) => {
             matches!(operator, Operator::Case | Operator::Coalesce | Operator::Greatest | Operator::Least)
         }
         Callee::Function(definition) => {
-            matches!(definition.name, "instr" | "locate" | "like") || gives_letters(definition)
+            matches!(definition.name, "instr" | "locate" | "like") || preserves_charset(definition)
         }
     }
 }
 
 /// Whether a function returns binary for binary arguments and text for text arguments.
-fn gives_letters(definition: &Definition) -> bool {
+fn preserves_charset(definition: &Definition) -> bool {
     let of = |data_type: Type| {
         let args = vec![Argument { data_type, constant: None }; definition.least.max(1)];
         (definition.returns)(&args)
@@ -130,13 +130,13 @@ fn gives_letters(definition: &Definition) -> bool {
 }
 
 /// Whether `expr` is text from a column, whose character set takes precedence over a literal's.
-fn has_own_letters(expr: &Expr, schema: &DFSchema) -> Result<bool> {
+fn has_column_charset(expr: &Expr, schema: &DFSchema) -> Result<bool> {
     if type_of(expr, schema)? != Type::Text {
         return Ok(false);
     }
     let any = |exprs: &mut dyn Iterator<Item = &Expr>| -> Result<bool> {
         for expr in exprs {
-            if has_own_letters(expr, schema)? {
+            if has_column_charset(expr, schema)? {
                 return Ok(true);
             }
         }
@@ -144,13 +144,15 @@ fn has_own_letters(expr: &Expr, schema: &DFSchema) -> Result<bool> {
     };
     match expr {
         Expr::Column(_) | Expr::OuterReferenceColumn(..) | Expr::ScalarSubquery(_) => Ok(true),
-        Expr::Alias(alias) => has_own_letters(&alias.expr, schema),
+        Expr::Alias(alias) => has_column_charset(&alias.expr, schema),
         Expr::Case(case) => {
             let branches = case.when_then_expr.iter().map(|(_, then)| then.as_ref());
             any(&mut branches.chain(case.else_expr.as_deref()))
         }
         Expr::ScalarFunction(function) => match Evaluated::of(&function.func) {
-            Some(definition) if gives_letters(definition) || [LEAST.name, GREATEST.name].contains(&definition.name) => {
+            Some(definition)
+                if preserves_charset(definition) || [LEAST.name, GREATEST.name].contains(&definition.name) =>
+            {
                 any(&mut function.args.iter())
             }
             _ => Ok(false),

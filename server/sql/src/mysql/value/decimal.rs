@@ -219,7 +219,7 @@ impl Decimal {
     }
 
     /// Integer division. Returns `None` on division by zero.
-    pub fn div_whole(self, other: Self) -> Option<i256> {
+    pub fn div_integer(self, other: Self) -> Option<i256> {
         let (a, b, _) = self.aligned(other)?;
         (b != i256::ZERO).then(|| a.wrapping_div(b))
     }

@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use chrono::{NaiveDate, NaiveDateTime};
 pub(crate) use decimal::{DIGITS_MAX, DIVISION_DIGITS, Decimal, HIDDEN_MAX, SCALE_MAX, quotient_digits};
 pub(crate) use number::Number;
-pub(crate) use numeric_text::{leading_number, leading_whole};
+pub(crate) use numeric_text::{leading_integer, leading_number};
 pub(crate) use temporal::{
     Clock, TIME_MICROS_MAX, date_number, has_clock, is_timestamp, parse_datetime, parse_number as datetime_of_number,
     parse_time, time_of_number, time_text,
@@ -59,9 +59,9 @@ fn number_of(text: &str) -> Number {
 }
 
 /// Parses a leading integer, and warns if it is not the whole string.
-fn whole_of(text: &str) -> i128 {
+fn parse_integer(text: &str) -> i128 {
     let (number, is_all) = leading_number(text);
-    let whole = leading_whole(text);
+    let whole = leading_integer(text);
     let is_whole = matches!(number, Number::Exact(decimal) if decimal.scale() == 0);
     if !is_all || !is_whole {
         warnings::truncated("INTEGER", text);
@@ -160,30 +160,30 @@ impl<'a> Value<'a> {
 
     /// Converts to an integer, clamped to the combined range of BIGINT and BIGINT UNSIGNED. Numbers are rounded, and
     /// strings are truncated. Returns `None` for NULL.
-    pub fn to_whole(&self) -> Option<i128> {
+    pub fn to_integer(&self) -> Option<i128> {
         const LEAST: i128 = i64::MIN as i128;
-        const MOST: i128 = u64::MAX as i128;
+        const UNSIGNED_MAX: i128 = u64::MAX as i128;
         let clamped = |decimal: Decimal| match decimal.rounded().to_i128() {
-            Some(whole) => whole.clamp(LEAST, MOST),
+            Some(whole) => whole.clamp(LEAST, UNSIGNED_MAX),
             None => {
                 if decimal.is_negative() {
                     LEAST
                 } else {
-                    MOST
+                    UNSIGNED_MAX
                 }
             }
         };
         Some(match self {
             Self::Int(value) => i128::from(*value),
             Self::UInt(value) => i128::from(*value),
-            Self::Text(text) | Self::Json(text) => whole_of(text).clamp(LEAST, MOST),
-            Self::Bytes(bytes) => whole_of(&String::from_utf8_lossy(bytes)).clamp(LEAST, MOST),
+            Self::Text(text) | Self::Json(text) => parse_integer(text).clamp(LEAST, UNSIGNED_MAX),
+            Self::Bytes(bytes) => parse_integer(&String::from_utf8_lossy(bytes)).clamp(LEAST, UNSIGNED_MAX),
             // A time is rounded before it becomes a number, so 23:59:59.5 carries into the next day.
             Self::DateTime(time, _) => clamped(date_number(temporal::nearest_second(*time), Some(0))),
             Self::Time(clock, _) => clamped(clock.nearest_second().number(0)),
             other => match other.to_number()? {
                 Number::Exact(decimal) => clamped(decimal),
-                Number::Double(double) => (double.round_ties_even() as i128).clamp(LEAST, MOST),
+                Number::Double(double) => (double.round_ties_even() as i128).clamp(LEAST, UNSIGNED_MAX),
             },
         })
     }
@@ -193,7 +193,7 @@ impl<'a> Value<'a> {
         match self {
             Self::Int(value) => Some(*value),
             other => other
-                .to_whole()
+                .to_integer()
                 .map(|whole| i64::try_from(whole).unwrap_or(if whole < 0 { i64::MIN } else { i64::MAX })),
         }
     }
@@ -204,7 +204,7 @@ impl<'a> Value<'a> {
             // Decimals saturate to the signed range first.
             return self.to_i64().map(i64::cast_unsigned);
         }
-        self.to_whole().map(|whole| match u64::try_from(whole) {
+        self.to_integer().map(|whole| match u64::try_from(whole) {
             Ok(bits) => bits,
             Err(_) if whole < 0 => i64::try_from(whole).unwrap_or(i64::MIN) as u64,
             Err(_) => u64::MAX,

@@ -22,7 +22,7 @@ pub(crate) fn leading_number(text: &str) -> (Number, bool) {
 }
 
 /// Returns the integer prefix of `text`, or 0. Stops at a fraction or exponent, so `1e3` gives 1.
-pub(crate) fn leading_whole(text: &str) -> i128 {
+pub(crate) fn leading_integer(text: &str) -> i128 {
     let text = text.trim_start_matches([' ', '\t', '\n', '\r', '\u{b}', '\u{c}']);
     let (sign, digits) = match text.strip_prefix('-') {
         Some(digits) => (-1, digits),
@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn integer_prefix_ends_at_the_first_non_digit() {
         for (text, expected) in [("1e3", 1), (" -3.9", -3), ("+7x", 7), ("x", 0), ("", 0), ("-", 0)] {
-            assert_eq!(leading_whole(text), expected, "{text:?}");
+            assert_eq!(leading_integer(text), expected, "{text:?}");
         }
     }
 }

@@ -14,7 +14,7 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 
-use super::property_mask::{Forgets, PropertyMask};
+use super::property_mask::{MaskedProperties, PropertyMask};
 
 /// Hides the uniqueness constraints of aggregates. Must run before any rule that uses orderings.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ impl PhysicalOptimizerRule for MaskAggregateConstraints {
         const ORDERS_MIN: usize = 2;
         let mut orders = 0;
         plan.apply(|plan| {
-            orders += usize::from(is_about_order(plan));
+            orders += usize::from(depends_on_order(plan));
             Ok(TreeNodeRecursion::Continue)
         })?;
         if orders < ORDERS_MIN {
@@ -40,7 +40,7 @@ impl PhysicalOptimizerRule for MaskAggregateConstraints {
             let has_constraints = plan.downcast_ref::<AggregateExec>().is_some()
                 && plan.equivalence_properties().constraints().iter().next().is_some();
             match has_constraints {
-                true => Ok(Transformed::yes(Arc::new(PropertyMask::new(plan, Forgets::Constraints)) as _)),
+                true => Ok(Transformed::yes(Arc::new(PropertyMask::new(plan, MaskedProperties::Constraints)) as _)),
                 false => Ok(Transformed::no(plan)),
             }
         });
@@ -52,7 +52,7 @@ impl PhysicalOptimizerRule for MaskAggregateConstraints {
     }
 }
 
-fn is_about_order(plan: &Arc<dyn ExecutionPlan>) -> bool {
+fn depends_on_order(plan: &Arc<dyn ExecutionPlan>) -> bool {
     plan.downcast_ref::<SortExec>().is_some()
         || plan.downcast_ref::<BoundedWindowAggExec>().is_some()
         || plan.downcast_ref::<WindowAggExec>().is_some()

@@ -27,10 +27,11 @@ impl PhysicalOptimizerRule for SplitFilterProjection {
     }
 
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, _: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
-        let whole = plan.transform_up(|plan| match plan.downcast_ref::<FilterExec>().map(parted).transpose()? {
-            Some(Some(parted)) => Ok(Transformed::yes(parted)),
-            _ => Ok(Transformed::no(plan)),
-        });
+        let whole =
+            plan.transform_up(|plan| match plan.downcast_ref::<FilterExec>().map(split_projection).transpose()? {
+                Some(Some(split)) => Ok(Transformed::yes(split)),
+                _ => Ok(Transformed::no(plan)),
+            });
         whole.map(|whole| whole.data)
     }
 
@@ -40,7 +41,7 @@ impl PhysicalOptimizerRule for SplitFilterProjection {
 }
 
 /// Splits `filter` into a plain filter and a projection. Returns `None` if it has no embedded projection.
-fn parted(filter: &FilterExec) -> Result<Option<Arc<dyn ExecutionPlan>>> {
+fn split_projection(filter: &FilterExec) -> Result<Option<Arc<dyn ExecutionPlan>>> {
     let Some(kept) = filter.projection() else { return Ok(None) };
     let input = filter.input();
     let whole = FilterExecBuilder::new(Arc::clone(filter.predicate()), Arc::clone(input)).with_fetch(filter.fetch());

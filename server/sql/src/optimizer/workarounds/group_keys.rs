@@ -87,7 +87,7 @@ pub(crate) fn unmark(plan: LogicalPlan) -> Result<LogicalPlan> {
         };
         let mut keys = aggregate.group_expr;
         let added = keys.split_off(end).split_off(1);
-        if has_mistaken_groups(&aggregate.input) {
+        if has_unreliable_dependencies(&aggregate.input) {
             has_less |= !added.is_empty();
         } else {
             keys.extend(added);
@@ -96,13 +96,13 @@ pub(crate) fn unmark(plan: LogicalPlan) -> Result<LogicalPlan> {
     });
     let plan = unmarked?.data;
     if has_less {
-        asks_for_what_is_there(&plan)?;
+        check_column_references(&plan)?;
     }
     Ok(plan)
 }
 
 /// Fails if the plan references a column that was removed from the group keys.
-fn asks_for_what_is_there(plan: &LogicalPlan) -> Result<()> {
+fn check_column_references(plan: &LogicalPlan) -> Result<()> {
     plan.apply_with_subqueries(|plan| {
         let [input] = plan.inputs()[..] else { return Ok(TreeNodeRecursion::Continue) };
         for column in plan.expressions().iter().flat_map(Expr::column_refs) {
@@ -117,7 +117,7 @@ fn asks_for_what_is_there(plan: &LogicalPlan) -> Result<()> {
 }
 
 /// Whether the plan has a GROUP BY or DISTINCT whose functional dependencies DataFusion may infer incorrectly.
-fn has_mistaken_groups(plan: &LogicalPlan) -> bool {
+fn has_unreliable_dependencies(plan: &LogicalPlan) -> bool {
     let is_mistaken = |plan: &LogicalPlan| match plan {
         LogicalPlan::Aggregate(aggregate) => joins_groups(&aggregate.input),
         LogicalPlan::Distinct(Distinct::All(input)) => joins_groups(input),
@@ -139,7 +139,7 @@ pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
         if !joins_groups(input) {
             return Ok(Transformed::no(plan));
         }
-        let input = as_they_are(&keys, input)?;
+        let input = make_opaque(&keys, input)?;
         let exprs = plan.expressions();
         plan.with_new_exprs(exprs, vec![input]).map(Transformed::yes)
     });
@@ -160,8 +160,8 @@ fn joins_groups(plan: &LogicalPlan) -> bool {
 }
 
 /// Wraps `keys` in an identity function, which hides their properties from the optimizer.
-pub(crate) fn as_they_are(keys: &HashSet<Column>, input: &Arc<LogicalPlan>) -> Result<LogicalPlan> {
-    let as_it_is = Arc::new(ScalarUDF::from(AsItIs(Signature::any(1, Volatility::Immutable))));
+pub(crate) fn make_opaque(keys: &HashSet<Column>, input: &Arc<LogicalPlan>) -> Result<LogicalPlan> {
+    let as_it_is = Arc::new(ScalarUDF::from(OpaqueIdentity(Signature::any(1, Volatility::Immutable))));
     let column = |column: Column| {
         let expr = Expr::Column(column.clone());
         if !keys.contains(&column) {
@@ -176,9 +176,9 @@ pub(crate) fn as_they_are(keys: &HashSet<Column>, input: &Arc<LogicalPlan>) -> R
 
 /// An identity function that is opaque to the optimizer.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct AsItIs(Signature);
+struct OpaqueIdentity(Signature);
 
-impl ScalarUDFImpl for AsItIs {
+impl ScalarUDFImpl for OpaqueIdentity {
     fn name(&self) -> &'static str {
         "as_it_is"
     }

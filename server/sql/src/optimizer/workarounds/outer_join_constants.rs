@@ -13,7 +13,7 @@ use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceC
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec};
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 
-use super::property_mask::{Forgets, PropertyMask};
+use super::property_mask::{MaskedProperties, PropertyMask};
 
 /// Hides constants on the null-padded side of outer joins. Must run before any rule that uses orderings.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ impl PhysicalOptimizerRule for MaskOuterJoinConstants {
                 return Ok(Transformed::no(plan));
             }
             let children = children.into_iter().zip(fills).map(|(side, fills)| match fills && is_known(side) {
-                true => Arc::new(PropertyMask::new(Arc::clone(side), Forgets::All)) as _,
+                true => Arc::new(PropertyMask::new(Arc::clone(side), MaskedProperties::All)) as _,
                 false => Arc::clone(side),
             });
             let children = children.collect();

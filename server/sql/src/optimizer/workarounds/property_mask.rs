@@ -12,7 +12,7 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Exe
 
 /// The plan properties to hide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Forgets {
+pub(crate) enum MaskedProperties {
     /// All equivalence properties.
     All,
     /// Only uniqueness constraints.
@@ -23,16 +23,18 @@ pub(crate) enum Forgets {
 #[derive(Debug)]
 pub(crate) struct PropertyMask {
     input: Arc<dyn ExecutionPlan>,
-    forgets: Forgets,
+    forgets: MaskedProperties,
     properties: Arc<PlanProperties>,
 }
 
 impl PropertyMask {
     /// Wraps `input`, hiding the properties that `forgets` selects.
-    pub(crate) fn new(input: Arc<dyn ExecutionPlan>, forgets: Forgets) -> Self {
+    pub(crate) fn new(input: Arc<dyn ExecutionPlan>, forgets: MaskedProperties) -> Self {
         let known = match forgets {
-            Forgets::All => EquivalenceProperties::new(input.schema()),
-            Forgets::Constraints => input.equivalence_properties().clone().with_constraints(Constraints::default()),
+            MaskedProperties::All => EquivalenceProperties::new(input.schema()),
+            MaskedProperties::Constraints => {
+                input.equivalence_properties().clone().with_constraints(Constraints::default())
+            }
         };
         let properties = Arc::new(PlanProperties::clone(input.properties()).with_eq_properties(known));
         Self { input, forgets, properties }
@@ -59,7 +61,7 @@ impl ExecutionPlan for PropertyMask {
     }
 
     fn maintains_input_order(&self) -> Vec<bool> {
-        vec![self.forgets == Forgets::Constraints]
+        vec![self.forgets == MaskedProperties::Constraints]
     }
 
     fn apply_expressions(

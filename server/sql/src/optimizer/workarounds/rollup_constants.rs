@@ -12,7 +12,7 @@ use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 
-use super::property_mask::{Forgets, PropertyMask};
+use super::property_mask::{MaskedProperties, PropertyMask};
 
 /// The rule. It must run before the rules that add or remove sorts.
 #[derive(Debug)]
@@ -30,8 +30,9 @@ impl PhysicalOptimizerRule for MaskRollupInput {
                     && aggregate.group_expr().has_grouping_set()
             });
             match rolls_up {
-                true => plan
-                    .map_children(|input| Ok(Transformed::yes(Arc::new(PropertyMask::new(input, Forgets::All)) as _))),
+                true => plan.map_children(|input| {
+                    Ok(Transformed::yes(Arc::new(PropertyMask::new(input, MaskedProperties::All)) as _))
+                }),
                 false => Ok(Transformed::no(plan)),
             }
         });

@@ -18,7 +18,7 @@ pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
         LogicalPlan::Window(Window { input, window_expr, .. }) => {
             let mut keys = Keys { named: Vec::new(), made: &mut made };
             let exprs = window_expr.into_iter().map(|expr| keys.of_window(expr)).collect::<Result<Vec<_>>>()?;
-            let input = keys.beside(input)?;
+            let input = keys.append_columns(input)?;
             Ok(Transformed::yes(LogicalPlan::Window(Window::try_new(exprs, input)?)))
         }
         LogicalPlan::Sort(Sort { expr, input, fetch }) => {
@@ -30,7 +30,7 @@ pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
             let sorted = sorted.collect::<Result<Vec<_>>>()?;
             let shown: Vec<Expr> = input.schema().columns().into_iter().map(Expr::Column).collect();
             let has_keys = !keys.named.is_empty();
-            let sort = LogicalPlan::Sort(Sort { expr: sorted, input: keys.beside(input)?, fetch });
+            let sort = LogicalPlan::Sort(Sort { expr: sorted, input: keys.append_columns(input)?, fetch });
             Ok(match has_keys {
                 true => Transformed::yes(LogicalPlan::Projection(Projection::try_new(shown, Arc::new(sort))?)),
                 false => Transformed::no(sort),
@@ -81,7 +81,7 @@ impl Keys<'_> {
     }
 
     /// Appends the generated columns to `input`.
-    fn beside(self, input: Arc<LogicalPlan>) -> Result<Arc<LogicalPlan>> {
+    fn append_columns(self, input: Arc<LogicalPlan>) -> Result<Arc<LogicalPlan>> {
         if self.named.is_empty() {
             return Ok(input);
         }

@@ -9,7 +9,7 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Expr, LogicalPlan, WindowFunctionDefinition};
 
-use super::group_keys::as_they_are;
+use super::group_keys::make_opaque;
 
 /// Hides the inferred ordering of window aggregate results from the optimizer.
 pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
@@ -17,7 +17,7 @@ pub(crate) fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
         LogicalPlan::Window(window) if window.window_expr.iter().any(is_aggregate) => {
             // The window's results follow its input columns.
             let own = window.schema.columns().into_iter().skip(window.input.schema().fields().len()).collect();
-            as_they_are(&own, &Arc::new(LogicalPlan::Window(window))).map(Transformed::yes)
+            make_opaque(&own, &Arc::new(LogicalPlan::Window(window))).map(Transformed::yes)
         }
         other => Ok(Transformed::no(other)),
     });

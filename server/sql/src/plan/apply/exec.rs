@@ -26,7 +26,7 @@ const ANSWERS_MAX: usize = 10_000;
 
 /// A subquery that is evaluated for each outer row.
 #[derive(Debug, Clone)]
-pub(super) struct Asked {
+pub(super) struct RowSubquery {
     /// The subquery's plan, with slots in place of outer references.
     pub plan: Arc<dyn ExecutionPlan>,
     /// How the subquery is used: as a scalar, in EXISTS or in IN.
@@ -43,13 +43,13 @@ pub(super) struct Asked {
 #[derive(Debug)]
 pub(super) struct ApplyExec {
     input: Arc<dyn ExecutionPlan>,
-    asked: Vec<Asked>,
+    asked: Vec<RowSubquery>,
     schema: SchemaRef,
     properties: Arc<PlanProperties>,
 }
 
 impl ApplyExec {
-    pub(super) fn new(input: Arc<dyn ExecutionPlan>, asked: Vec<Asked>, schema: SchemaRef) -> Self {
+    pub(super) fn new(input: Arc<dyn ExecutionPlan>, asked: Vec<RowSubquery>, schema: SchemaRef) -> Self {
         let properties = PlanProperties::new(
             EquivalenceProperties::new(Arc::clone(&schema)),
             // A subquery has one set of slots, so two partitions running it would overwrite each other's values.
@@ -117,7 +117,7 @@ impl ExecutionPlan for ApplyExec {
     fn execute(&self, _: usize, tasks: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let input = execute_stream(Arc::clone(&self.input), Arc::clone(&tasks))?;
         let reservation = MemoryConsumer::new("subqueries").register(tasks.memory_pool());
-        let asking = Asking {
+        let asking = SubqueryRunner {
             subqueries: self.asked.iter().map(|asked| (asked.clone(), HashMap::new())).collect(),
             schema: Arc::clone(&self.schema),
             tasks,
@@ -142,16 +142,16 @@ enum Answer {
 }
 
 /// Cached subquery results, keyed by outer values.
-type Known = HashMap<Vec<ScalarValue>, Answer>;
+type ResultCache = HashMap<Vec<ScalarValue>, Answer>;
 
-struct Asking {
-    subqueries: Vec<(Asked, Known)>,
+struct SubqueryRunner {
+    subqueries: Vec<(RowSubquery, ResultCache)>,
     schema: SchemaRef,
     tasks: Arc<TaskContext>,
     reservation: MemoryReservation,
 }
 
-impl Asking {
+impl SubqueryRunner {
     /// Appends one result column per subquery to `batch`.
     async fn answer(&mut self, batch: &RecordBatch) -> Result<RecordBatch> {
         let mut columns: Vec<ArrayRef> = batch.columns().to_vec();
@@ -221,7 +221,7 @@ fn size_of_answer(answer: &Answer) -> usize {
 }
 
 /// Runs a subquery for a row.
-async fn ask(asked: &Asked, values: Vec<ScalarValue>, tasks: &Arc<TaskContext>) -> Result<Answer> {
+async fn ask(asked: &RowSubquery, values: Vec<ScalarValue>, tasks: &Arc<TaskContext>) -> Result<Answer> {
     asked.slots.set(values);
     let plan = reset_plan_states(Arc::clone(&asked.plan))?;
     let mut rows = execute_stream(plan, Arc::clone(tasks))?;

@@ -10,7 +10,7 @@ use datafusion::logical_expr::{
     Expr, Filter, Join, JoinType, LogicalPlan, LogicalPlanBuilder, Operator, Projection, Subquery,
 };
 
-use super::node::{Apply, Asked, Kind};
+use super::node::{Apply, Kind, RowSubquery};
 use super::outer::Replace;
 use super::slots::Slots;
 
@@ -129,7 +129,7 @@ impl Extraction {
         let shape = Arc::clone(plan.schema());
         let keeps_columns = matches!(plan, LogicalPlan::Sort(_) | LogicalPlan::Limit(_));
         let input = match plan {
-            LogicalPlan::Sort(_) => Arc::new(with_asked_columns((*input).clone(), &plan.expressions())?),
+            LogicalPlan::Sort(_) => Arc::new(with_referenced_columns((*input).clone(), &plan.expressions())?),
             _ => Arc::new((*input).clone()),
         };
         let columns = Arc::clone(input.schema());
@@ -152,7 +152,7 @@ impl Extraction {
     }
 
     /// Replaces the subqueries in `expr` with references to their result columns.
-    fn expr(&mut self, expr: Expr, columns: &DFSchemaRef, subqueries: &mut Vec<Asked>) -> Result<Expr> {
+    fn expr(&mut self, expr: Expr, columns: &DFSchemaRef, subqueries: &mut Vec<RowSubquery>) -> Result<Expr> {
         let replaced = expr.transform_down(|expr| {
             let (subquery, kind) = match expr {
                 Expr::ScalarSubquery(subquery) => (subquery, Kind::Scalar),
@@ -178,20 +178,20 @@ impl Extraction {
         subquery: Subquery,
         kind: Kind,
         columns: &DFSchemaRef,
-        subqueries: &mut Vec<Asked>,
+        subqueries: &mut Vec<RowSubquery>,
     ) -> Result<Expr> {
         let plan = self.plan(Arc::unwrap_or_clone(subquery.subquery))?;
         let slots = Arc::new(Slots::default());
         let plan = Replace { schema: columns, slots: &slots, between: Vec::new() }.plan(plan)?;
         self.count += 1;
         let name = format!("#subquery_{}", self.count);
-        subqueries.push(Asked { plan, kind, name: name.clone(), slots });
+        subqueries.push(RowSubquery { plan, kind, name: name.clone(), slots });
         Ok(Expr::Column(Column::from_name(name)))
     }
 }
 
 /// Stacks one `Apply` per subquery on `input`, so that later subqueries can use earlier results.
-fn over(input: Arc<LogicalPlan>, subqueries: Vec<Asked>) -> Result<LogicalPlan> {
+fn over(input: Arc<LogicalPlan>, subqueries: Vec<RowSubquery>) -> Result<LogicalPlan> {
     let mut plan = Arc::unwrap_or_clone(input);
     for asked in subqueries {
         plan = Apply::new(plan, vec![asked])?.into_plan();
@@ -200,7 +200,7 @@ fn over(input: Arc<LogicalPlan>, subqueries: Vec<Asked>) -> Result<LogicalPlan> 
 }
 
 /// Extends a projection with the columns that ORDER BY subqueries reference.
-fn with_asked_columns(input: LogicalPlan, exprs: &[Expr]) -> Result<LogicalPlan> {
+fn with_referenced_columns(input: LogicalPlan, exprs: &[Expr]) -> Result<LogicalPlan> {
     let LogicalPlan::Projection(projection) = &input else { return Ok(input) };
     let mut wanted: Vec<Column> = Vec::new();
     for expr in exprs {
@@ -258,7 +258,7 @@ fn is_joinable(subquery: &Subquery) -> bool {
     let mut plan = subquery.subquery.as_ref();
     loop {
         match plan {
-            LogicalPlan::Projection(projection) if !projection.expr.iter().any(asks_outside) => {
+            LogicalPlan::Projection(projection) if !projection.expr.iter().any(has_outer_reference) => {
                 plan = &projection.input
             }
             LogicalPlan::SubqueryAlias(alias) => plan = &alias.input,
@@ -268,26 +268,26 @@ fn is_joinable(subquery: &Subquery) -> bool {
                         let column = |expr: &Expr| matches!(expr, Expr::Column(_) | Expr::OuterReferenceColumn(..));
                         column(&binary.left) && column(&binary.right)
                     }
-                    other => !asks_outside(other),
+                    other => !has_outer_reference(other),
                 };
                 let conditions = split_conjunction_owned(filter.predicate.clone());
                 let plain = conditions.iter().all(equal) && !has_subquery(plan).unwrap_or(true);
-                return plain && !asks_outside_in(&filter.input);
+                return plain && !has_outer_reference_in(&filter.input);
             }
-            other => return !asks_outside_in(other),
+            other => return !has_outer_reference_in(other),
         }
     }
 }
 
-fn asks_outside(expr: &Expr) -> bool {
+fn has_outer_reference(expr: &Expr) -> bool {
     expr.exists(|expr| Ok(matches!(expr, Expr::OuterReferenceColumn(..)))).unwrap_or(true)
 }
 
-fn asks_outside_in(plan: &LogicalPlan) -> bool {
+fn has_outer_reference_in(plan: &LogicalPlan) -> bool {
     let mut asks = false;
     let looked = plan.apply_with_subqueries(|node| {
         node.apply_expressions(|expr| {
-            asks |= asks_outside(expr);
+            asks |= has_outer_reference(expr);
             Ok(TreeNodeRecursion::Continue)
         })
     });

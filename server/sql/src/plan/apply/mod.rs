@@ -25,7 +25,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_planner::{DefaultPhysicalPlanner, ExtensionPlanner, PhysicalPlanner};
 pub(super) use extract::{extract, has_any};
 
-use self::exec::{ApplyExec, Asked};
+use self::exec::{ApplyExec, RowSubquery};
 use self::node::{Apply, Kind};
 
 /// Extends DataFusion's physical planner with support for `Apply` nodes.
@@ -76,7 +76,13 @@ impl ExtensionPlanner for PlanApply {
                 .iter()
                 .map(|column| schema.index_of_column(column))
                 .collect::<Result<Vec<_>>>()?;
-            asked.push(Asked { plan, kind: subquery.kind.clone(), value, columns, slots: Arc::clone(&subquery.slots) });
+            asked.push(RowSubquery {
+                plan,
+                kind: subquery.kind.clone(),
+                value,
+                columns,
+                slots: Arc::clone(&subquery.slots),
+            });
         }
         let schema = Arc::new(apply.schema.as_arrow().clone());
         Ok(Some(Arc::new(ApplyExec::new(Arc::clone(input), asked, schema))))

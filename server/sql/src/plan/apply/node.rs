@@ -29,7 +29,7 @@ pub(super) enum Kind {
 
 /// A subquery that is evaluated for each outer row.
 #[derive(Debug, Clone)]
-pub(super) struct Asked {
+pub(super) struct RowSubquery {
     /// The subquery's plan, with slots in place of outer references.
     pub plan: LogicalPlan,
     /// How the subquery is used: as a scalar, in EXISTS or in IN.
@@ -40,7 +40,7 @@ pub(super) struct Asked {
     pub slots: Arc<Slots>,
 }
 
-impl Asked {
+impl RowSubquery {
     /// The field of the result column.
     fn field(&self) -> Field {
         let data_type = match self.kind {
@@ -57,13 +57,13 @@ pub(super) struct Apply {
     /// The outer rows.
     pub input: LogicalPlan,
     /// The subqueries to evaluate for each row.
-    pub subqueries: Vec<Asked>,
+    pub subqueries: Vec<RowSubquery>,
     /// The input columns, followed by one result column per subquery.
     pub schema: DFSchemaRef,
 }
 
 impl Apply {
-    pub(super) fn new(input: LogicalPlan, subqueries: Vec<Asked>) -> Result<Self> {
+    pub(super) fn new(input: LogicalPlan, subqueries: Vec<RowSubquery>) -> Result<Self> {
         let own = input.schema();
         let mut fields: Vec<_> = own.iter().map(|(qualifier, field)| (qualifier.cloned(), Arc::clone(field))).collect();
         fields.extend(subqueries.iter().map(|asked| (None, Arc::new(asked.field()))));
@@ -90,7 +90,7 @@ impl UserDefinedLogicalNodeCore for Apply {
     }
 
     fn expressions(&self) -> Vec<Expr> {
-        let value = |asked: &Asked| match &asked.kind {
+        let value = |asked: &RowSubquery| match &asked.kind {
             Kind::In { value, .. } => Some(value.clone()),
             Kind::Scalar | Kind::Exists => None,
         };
@@ -122,7 +122,7 @@ impl UserDefinedLogicalNodeCore for Apply {
 
 impl PartialEq for Apply {
     fn eq(&self, other: &Self) -> bool {
-        let same = |(a, b): (&Asked, &Asked)| a.kind == b.kind && a.name == b.name && a.plan == b.plan;
+        let same = |(a, b): (&RowSubquery, &RowSubquery)| a.kind == b.kind && a.name == b.name && a.plan == b.plan;
         self.input == other.input
             && self.subqueries.len() == other.subqueries.len()
             && self.subqueries.iter().zip(&other.subqueries).all(same)

@@ -101,7 +101,7 @@ impl Replace<'_> {
     fn expr(&mut self, expr: Expr, schema: &DFSchemaRef) -> Result<Expr> {
         let replaced = expr.transform_up(|expr| {
             Ok(match expr {
-                Expr::OuterReferenceColumn(field, column) if self.is_around(&column) => {
+                Expr::OuterReferenceColumn(field, column) if self.is_outer_column(&column) => {
                     let function = OuterValue {
                         slots: Arc::clone(self.slots),
                         slot: self.slots.slot(&column),
@@ -129,7 +129,7 @@ impl Replace<'_> {
         replaced.map(|replaced| replaced.data)
     }
 
-    fn is_around(&self, column: &Column) -> bool {
+    fn is_outer_column(&self, column: &Column) -> bool {
         let has = |schema: &DFSchemaRef| schema.field_from_column(column).is_ok();
         !self.between.iter().any(has) && has(self.schema)
     }
@@ -140,7 +140,7 @@ impl Replace<'_> {
         self.between.pop();
         let still = |expr: &Expr| match expr {
             Expr::OuterReferenceColumn(_, column) => {
-                !(self.is_around(column) && schema.field_from_column(column).is_err())
+                !(self.is_outer_column(column) && schema.field_from_column(column).is_err())
             }
             _ => true,
         };

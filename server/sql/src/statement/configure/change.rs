@@ -9,7 +9,7 @@ use unum_proto::model::ChangeId;
 #[derive(Debug, Clone)]
 pub struct Configure {
     /// The configuration operation.
-    pub what: What,
+    pub what: ConfigOperation,
     /// Options that control how the change is applied.
     pub options: Options,
     /// The statement text, masked if a key name indicates a secret.
@@ -20,11 +20,11 @@ pub struct Configure {
 
 /// The configuration operation.
 #[derive(Debug, Clone)]
-pub enum What {
+pub enum ConfigOperation {
     /// SET CONFIG: assigns settings on the selected nodes.
     Set {
         /// The target nodes.
-        chosen: Chosen,
+        chosen: NodeSelector,
         /// Key-value pairs.
         assignments: Vec<(String, String)>,
     },
@@ -47,7 +47,7 @@ pub enum What {
 
 /// The target nodes of SET CONFIG.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Chosen {
+pub enum NodeSelector {
     /// All nodes that have the key.
     All,
     /// All nodes of one type.

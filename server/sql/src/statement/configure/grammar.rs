@@ -10,7 +10,7 @@ use unum_proto::model::limits::WAIT_MS_MAX;
 use unum_proto::model::{ChangeId, ConfigType, MASK};
 use unum_proto::pki::sealed_secret::Sealed;
 
-use super::change::{Canary, Chosen, Options, RolloutClause, What};
+use super::change::{Canary, ConfigOperation, NodeSelector, Options, RolloutClause};
 use crate::Error;
 use crate::mysql::{expr, rewrite};
 use crate::statement::change_key;
@@ -48,11 +48,13 @@ impl<'a> ConfigureParser<'a> {
         self.cursor.number("a change ID").map(ChangeId::from)
     }
 
-    pub(super) fn set(&mut self) -> Result<What, Error> {
+    pub(super) fn set(&mut self) -> Result<ConfigOperation, Error> {
         let chosen = match self.cursor.peek().token.clone() {
-            Token::SingleQuotedString(name) | Token::DoubleQuotedString(name) => Chosen::Node(name),
-            Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("all") => Chosen::All,
-            Token::Word(word) => Chosen::Type(word.value),
+            Token::SingleQuotedString(name) | Token::DoubleQuotedString(name) => NodeSelector::Node(name),
+            Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("all") => {
+                NodeSelector::All
+            }
+            Token::Word(word) => NodeSelector::Type(word.value),
             _ => return self.cursor.expected("ALL, a node type, or a quoted node ID"),
         };
         self.cursor.skip(1);
@@ -68,7 +70,7 @@ impl<'a> ConfigureParser<'a> {
             }
             assignments.push((key, value));
             if !self.cursor.take_token(&Token::Comma) {
-                return Ok(What::Set { chosen, assignments });
+                return Ok(ConfigOperation::Set { chosen, assignments });
             }
         }
     }
@@ -108,7 +110,7 @@ impl<'a> ConfigureParser<'a> {
             Token::Number(number, _) => {
                 self.cursor.skip(1);
                 // 10s and 64KiB need no quotes.
-                let unit = self.unit_behind();
+                let unit = self.take_unit_suffix();
                 let value = format!("{sign}{}{unit}", plain(number));
                 self.values.push(token);
                 if !unit.is_empty() {
@@ -133,7 +135,7 @@ impl<'a> ConfigureParser<'a> {
     }
 
     /// Consumes a unit that follows a number without whitespace.
-    fn unit_behind(&mut self) -> String {
+    fn take_unit_suffix(&mut self) -> String {
         let end = self.cursor.last().span.end;
         let next = self.cursor.peek();
         match &next.token {
@@ -147,7 +149,7 @@ impl<'a> ConfigureParser<'a> {
     }
 
     /// Parses an UPDATE. Returns `None` unless the table is `cluster_config`.
-    pub(super) fn update(&mut self, context: &Context<'_>) -> Result<Option<What>, Error> {
+    pub(super) fn update(&mut self, context: &Context<'_>) -> Result<Option<ConfigOperation>, Error> {
         let Ast::Update(update) = self.cursor.statement()? else { return Ok(None) };
         let TableFactor::Table { name, .. } = &update.table.relation else { return Ok(None) };
         let name = name.to_string().replace('`', "").to_lowercase();
@@ -190,7 +192,7 @@ impl<'a> ConfigureParser<'a> {
             expr::to_condition(&mut condition);
             Ok::<_, Error>(Box::new(condition))
         });
-        Ok(Some(What::Update { condition: condition.transpose()?, value }))
+        Ok(Some(ConfigOperation::Update { condition: condition.transpose()?, value }))
     }
 
     pub(super) fn options(&mut self) -> Result<Options, Error> {
@@ -301,7 +303,7 @@ impl<'a> ConfigureParser<'a> {
             }
             Token::Number(number, _) => {
                 self.cursor.skip(1);
-                format!("{number}{}", self.unit_behind())
+                format!("{number}{}", self.take_unit_suffix())
             }
             _ => return self.cursor.expected("a duration, such as 10s"),
         };

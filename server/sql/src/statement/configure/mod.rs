@@ -24,12 +24,12 @@ use sqlparser::tokenizer::TokenWithSpan;
 use unum_proto::model::ChangeId;
 use unum_proto::model::secrets::{is_secret, is_secret_value};
 
-pub use self::change::{Canary, Chosen, Configure, Options, RolloutClause, What};
+pub use self::change::{Canary, ConfigOperation, Configure, NodeSelector, Options, RolloutClause};
 use self::grammar::ConfigureParser;
 use super::select::Select;
 use crate::Error;
 use crate::syntax::complexity;
-use crate::syntax::dialect::Dialected;
+use crate::syntax::dialect::UnumDialect;
 use crate::variables::Context;
 
 /// The kind of configuration statement.
@@ -64,37 +64,44 @@ pub(super) fn parse(
             Some(update) => update,
             None => return Ok(None),
         },
-        Verb::Resume => What::Resume(statement.change()?),
-        Verb::Pause => What::Pause(statement.change()?),
-        Verb::Cancel => What::Cancel(statement.change()?),
-        Verb::Rollback => What::Rollback(statement.change()?),
+        Verb::Resume => ConfigOperation::Resume(statement.change()?),
+        Verb::Pause => ConfigOperation::Pause(statement.change()?),
+        Verb::Cancel => ConfigOperation::Cancel(statement.change()?),
+        Verb::Rollback => ConfigOperation::Rollback(statement.change()?),
     };
     let options = statement.options()?;
     check_options(&what, &options)?;
     let masked = statement.text(true);
     let has_secret = match &what {
-        What::Set { assignments, .. } => {
+        ConfigOperation::Set { assignments, .. } => {
             assignments.iter().any(|(key, value)| is_secret(key) || is_secret_value(value))
         }
-        What::Update { value, .. } => is_secret_value(value),
-        What::Resume(_) | What::Pause(_) | What::Cancel(_) | What::Rollback(_) => false,
+        ConfigOperation::Update { value, .. } => is_secret_value(value),
+        ConfigOperation::Resume(_)
+        | ConfigOperation::Pause(_)
+        | ConfigOperation::Cancel(_)
+        | ConfigOperation::Rollback(_) => false,
     };
     let shown = if has_secret { masked.clone() } else { statement.text(false) };
     Ok(Some(Configure { what, options, shown, masked }))
 }
 
-fn check_options(what: &What, options: &Options) -> Result<(), Error> {
+fn check_options(what: &ConfigOperation, options: &Options) -> Result<(), Error> {
     let Options { dry_run, canary, if_revision, enforce, wait, rollout, force, .. } = options;
-    let sets = matches!(what, What::Set { .. } | What::Update { .. });
+    let sets = matches!(what, ConfigOperation::Set { .. } | ConfigOperation::Update { .. });
     let refused = [
-        ("DRY RUN", *dry_run && matches!(what, What::Resume(_) | What::Pause(_) | What::Cancel(_))),
+        (
+            "DRY RUN",
+            *dry_run
+                && matches!(what, ConfigOperation::Resume(_) | ConfigOperation::Pause(_) | ConfigOperation::Cancel(_)),
+        ),
         ("CANARY", canary.is_some() && !sets),
         ("ROLLOUT", rollout.is_some() && !sets),
         ("ROLLOUT with CANARY", rollout.is_some() && canary.is_some()),
-        ("FORCE", *force && !matches!(what, What::Resume(_))),
+        ("FORCE", *force && !matches!(what, ConfigOperation::Resume(_))),
         ("IF REVISION", if_revision.is_some() && !sets),
         ("ENFORCE", *enforce && !sets),
-        ("WAIT", wait.is_some() && matches!(what, What::Pause(_) | What::Cancel(_))),
+        ("WAIT", wait.is_some() && matches!(what, ConfigOperation::Pause(_) | ConfigOperation::Cancel(_))),
         ("WAIT with DRY RUN", wait.is_some() && *dry_run),
     ];
     match refused.into_iter().find(|(_, refused)| *refused) {
@@ -130,8 +137,12 @@ pub fn outcome_read(change: ChangeId, dry_run: bool) -> Result<Select, Error> {
 }
 
 pub(super) fn parsed(sql: &str) -> Result<Ast, Error> {
-    Ok(Parser::parse_sql(&Dialected, sql)?.remove(0))
+    Ok(Parser::parse_sql(&UnumDialect, sql)?.remove(0))
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{ConfigOperation as What, NodeSelector as Chosen};
 
 #[cfg(test)]
 mod tests {
@@ -150,7 +161,7 @@ mod tests {
         let session = SqlSession::new(String::new(), BTreeMap::new(), Vec::new()).expect("an empty session");
         let limits = Limits { memory_bytes: 0, rows: 0, bytes: 0 };
         let context = Context::new(&session, &limits, "unum/unum_1", "u", 1.into());
-        let tokens = Tokenizer::new(&Dialected, sql).tokenize_with_location().expect("tokens");
+        let tokens = Tokenizer::new(&UnumDialect, sql).tokenize_with_location().expect("tokens");
         match heads::find(&tokens) {
             Some((Head { grammar: Grammar::Configure(verb), .. }, words)) => parse(*verb, &tokens, words, &context),
             _ => Ok(None),
@@ -186,20 +197,20 @@ mod tests {
     #[test]
     fn configuration_statements_are_parsed() {
         let set = |sql: &str| match parsed(sql).expect(sql).expect(sql) {
-            Configure { what: What::Set { chosen, assignments }, options, shown, .. } => {
+            Configure { what: ConfigOperation::Set { chosen, assignments }, options, shown, .. } => {
                 (chosen, assignments, options, shown)
             }
             other => panic!("{other:?}"),
         };
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
         let (chosen, assignments, options, shown) = set("SET CONFIG tikv log.level = 'info';");
-        assert_eq!((chosen, assignments), (Chosen::Type("tikv".into()), vec![pair("log.level", "info")]));
+        assert_eq!((chosen, assignments), (NodeSelector::Type("tikv".into()), vec![pair("log.level", "info")]));
         assert_eq!((options, shown.as_str()), (Options::default(), "SET CONFIG tikv log.level = 'info'"));
         let (chosen, assignments, options, _) = set(
             "set config 'tikv_1' `raftstore.sync-log`=on, raftstore.store-pool-size = -2, a.b=64KiB canary 10% if revision = 7 \
              enforce wait 1m change key 'k'",
         );
-        assert_eq!(chosen, Chosen::Node("tikv_1".into()));
+        assert_eq!(chosen, NodeSelector::Node("tikv_1".into()));
         let expected =
             [pair("raftstore.sync-log", "on"), pair("raftstore.store-pool-size", "-2"), pair("a.b", "64KiB")];
         assert_eq!(assignments, expected);
@@ -213,7 +224,7 @@ mod tests {
             ..Options::default()
         };
         assert_eq!(options, expected);
-        assert_eq!(set("SET CONFIG ALL a = 1 DRY RUN").0, Chosen::All);
+        assert_eq!(set("SET CONFIG ALL a = 1 DRY RUN").0, NodeSelector::All);
         assert_eq!(set("SET CONFIG ALL a = (-2) DRY RUN").1, [pair("a", "-2")], "as a negative number is bound");
         assert_eq!(set("SET CONFIG x tls.password = 'hush'").3, format!("SET CONFIG x tls.password = '{MASK}'"));
         let shown = set("-- hush\n/* hush */ SET CONFIG x tls.password = 12hush /* hush */").3;
@@ -221,13 +232,13 @@ mod tests {
         let update =
             parsed("UPDATE cluster_config SET value = 'info' WHERE node_type = 'tikv' AND `key` = 'log.level' WAIT 2s");
         assert!(
-            matches!(update, Ok(Some(Configure { what: What::Update { condition: Some(_), .. }, .. }))),
+            matches!(update, Ok(Some(Configure { what: ConfigOperation::Update { condition: Some(_), .. }, .. }))),
             "{update:?}"
         );
         for negative in ["-2", "(-2)"] {
             let update = parsed(&format!("UPDATE cluster_config SET value = {negative}")).expect(negative);
             assert!(
-                matches!(&update, Some(Configure { what: What::Update { value, .. }, .. }) if value == "-2"),
+                matches!(&update, Some(Configure { what: ConfigOperation::Update { value, .. }, .. }) if value == "-2"),
                 "{update:?}"
             );
         }

@@ -12,7 +12,7 @@ pub(crate) struct Show {
     pub(super) order: &'static str,
     /// The heading of the column that LIKE filters.
     pub(super) like: &'static str,
-    pub(super) takes: Takes,
+    pub(super) takes: ShowArgument,
     pub(super) kind: ResultKind,
     /// Whether this reports the status of the local replica.
     pub(super) is_status: bool,
@@ -20,7 +20,7 @@ pub(crate) struct Show {
 
 /// The argument that a SHOW statement accepts before LIKE or WHERE.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Takes {
+pub(super) enum ShowArgument {
     Nothing,
     /// `[FROM schema]`, defaulting to the session's schema.
     Schema,
@@ -39,7 +39,7 @@ const METADATA: Show = Show {
     from: "",
     order: "",
     like: "",
-    takes: Takes::Nothing,
+    takes: ShowArgument::Nothing,
     kind: ResultKind::Metadata,
     is_status: false,
 };
@@ -60,7 +60,7 @@ pub(super) const TABLES_LIKE: Show = Show {
     from: "information_schema.tables",
     order: "table_name",
     like: "Tables_in_{named}",
-    takes: Takes::Schema,
+    takes: ShowArgument::Schema,
     ..METADATA
 };
 
@@ -89,11 +89,11 @@ pub(crate) static TABLE_STATUS: Show = Show {
     ..TABLES_LIKE
 };
 
-const OF_A_TABLE: Show = Show {
+const COLUMNS_BASE: Show = Show {
     from: "information_schema.columns",
     order: "ordinal_position",
     like: "Field",
-    takes: Takes::FromTable,
+    takes: ShowArgument::FromTable,
     ..METADATA
 };
 
@@ -106,7 +106,7 @@ pub(crate) static COLUMNS: Show = Show {
         ("Default", "column_default"),
         ("Extra", "extra"),
     ],
-    ..OF_A_TABLE
+    ..COLUMNS_BASE
 };
 
 pub(crate) static FULL_COLUMNS: Show = Show {
@@ -121,7 +121,7 @@ pub(crate) static FULL_COLUMNS: Show = Show {
         ("Privileges", "privileges"),
         ("Comment", "column_comment"),
     ],
-    ..OF_A_TABLE
+    ..COLUMNS_BASE
 };
 
 pub(crate) static CREATE_TABLE: Show = Show {
@@ -129,7 +129,7 @@ pub(crate) static CREATE_TABLE: Show = Show {
     from: "information_schema.create_statements",
     order: "table_name",
     like: "Table",
-    takes: Takes::Table,
+    takes: ShowArgument::Table,
     ..METADATA
 };
 
@@ -146,7 +146,7 @@ pub(super) static CREATE_VIEW: Show = Show {
     ..METADATA
 };
 
-const OF_VARIABLES: Show = Show {
+const VARIABLES_BASE: Show = Show {
     columns: &[("Variable_name", "variable_name"), ("Value", "variable_value")],
     order: "variable_name",
     like: "Variable_name",
@@ -154,16 +154,16 @@ const OF_VARIABLES: Show = Show {
     ..METADATA
 };
 
-pub(crate) static VARIABLES: Show = Show { from: "information_schema.session_variables", ..OF_VARIABLES };
+pub(crate) static VARIABLES: Show = Show { from: "information_schema.session_variables", ..VARIABLES_BASE };
 
-pub(crate) static STATUS: Show = Show { from: "information_schema.session_status", ..OF_VARIABLES };
+pub(crate) static STATUS: Show = Show { from: "information_schema.session_status", ..VARIABLES_BASE };
 
 pub(crate) static GRANTS: Show = Show {
     columns: &[("Grants for {named}", "statement")],
     from: "information_schema.grants",
     order: "concat(is_role, ' ', statement)",
     like: "Grants for {named}",
-    takes: Takes::Account,
+    takes: ShowArgument::Account,
     ..METADATA
 };
 
@@ -180,12 +180,12 @@ pub(crate) static WARNINGS: Show = Show {
     from: "information_schema.session_warnings",
     order: "ordinal_position",
     like: "Level",
-    takes: Takes::Nothing,
+    takes: ShowArgument::Nothing,
     kind: ResultKind::Warnings,
     is_status: true,
 };
 
-const OF_QUERIES: Show =
+const PROCESSLIST_BASE: Show =
     Show { from: "information_schema.processlist", order: "id", like: "Id", is_status: true, ..METADATA };
 
 pub(crate) static PROCESSLIST: Show = Show {
@@ -199,7 +199,7 @@ pub(crate) static PROCESSLIST: Show = Show {
         ("State", "state"),
         ("Info", "left(info, 100)"),
     ],
-    ..OF_QUERIES
+    ..PROCESSLIST_BASE
 };
 
 pub(crate) static FULL_PROCESSLIST: Show = Show {
@@ -213,7 +213,7 @@ pub(crate) static FULL_PROCESSLIST: Show = Show {
         ("State", "state"),
         ("Info", "info"),
     ],
-    ..OF_QUERIES
+    ..PROCESSLIST_BASE
 };
 
 pub(crate) static INDEX: Show = Show {
@@ -237,7 +237,7 @@ pub(crate) static INDEX: Show = Show {
     from: "information_schema.statistics",
     order: "seq_in_index",
     like: "Key_name",
-    ..OF_A_TABLE
+    ..COLUMNS_BASE
 };
 
 pub(crate) static ENGINES: Show = Show {
@@ -270,7 +270,7 @@ pub(crate) static PLUGINS: Show = Show {
 };
 
 /// An always-empty result, because Unum has no MySQL replication.
-const OF_REPLICATION: Show = Show {
+const REPLICATION_BASE: Show = Show {
     from: "information_schema.triggers",
     order: "trigger_name",
     like: "Source_Host",
@@ -289,7 +289,7 @@ pub(crate) static REPLICA_STATUS: Show = Show {
         ("Last_Error", "trigger_name"),
         ("Seconds_Behind_Source", "trigger_name"),
     ],
-    ..OF_REPLICATION
+    ..REPLICATION_BASE
 };
 
 pub(crate) static SLAVE_STATUS: Show = Show {
@@ -304,7 +304,7 @@ pub(crate) static SLAVE_STATUS: Show = Show {
         ("Seconds_Behind_Master", "trigger_name"),
     ],
     like: "Master_Host",
-    ..OF_REPLICATION
+    ..REPLICATION_BASE
 };
 
 pub(crate) static LOG_STATUS: Show = Show {
@@ -316,7 +316,7 @@ pub(crate) static LOG_STATUS: Show = Show {
         ("Executed_Gtid_Set", "trigger_name"),
     ],
     like: "File",
-    ..OF_REPLICATION
+    ..REPLICATION_BASE
 };
 
 pub(crate) static CHARACTER_SETS: Show = Show {
@@ -385,7 +385,7 @@ pub(crate) static TRIGGERS: Show = Show {
     from: "(SELECT *, trigger_schema AS table_schema FROM information_schema.triggers) AS of_schema",
     order: "trigger_name",
     like: "Table",
-    takes: Takes::Schema,
+    takes: ShowArgument::Schema,
     ..METADATA
 };
 
@@ -410,7 +410,7 @@ pub(crate) static EVENTS: Show = Show {
     from: "(SELECT *, event_schema AS table_schema FROM information_schema.events) AS of_schema",
     order: "event_name",
     like: "Name",
-    takes: Takes::Schema,
+    takes: ShowArgument::Schema,
     ..METADATA
 };
 
@@ -419,7 +419,7 @@ pub(crate) static OPEN_TABLES: Show = Show {
     from: "information_schema.tables",
     order: "concat(table_schema, ' ', table_name)",
     like: "Table",
-    takes: Takes::Schema,
+    takes: ShowArgument::Schema,
     ..METADATA
 };
 
@@ -431,7 +431,7 @@ pub(crate) static CREATE_DATABASE: Show = Show {
     from: "(SELECT *, schema_name AS table_schema FROM information_schema.schemata) AS of_schema",
     order: "schema_name",
     like: "Database",
-    takes: Takes::Database,
+    takes: ShowArgument::Database,
     ..METADATA
 };
 
@@ -441,7 +441,7 @@ pub(crate) static CONFIG: Show = Show {
     from: "information_schema.cluster_config",
     order: "concat(type, ' ', instance, ' ', `key`)",
     like: "Name",
-    takes: Takes::Nothing,
+    takes: ShowArgument::Nothing,
     kind: ResultKind::NodeRows,
     is_status: false,
 };

@@ -20,7 +20,7 @@ use super::select::Select;
 use crate::Error;
 use crate::mysql::{expr, rewrite};
 use crate::syntax::cursor::Cursor;
-use crate::syntax::dialect::Dialected;
+use crate::syntax::dialect::UnumDialect;
 use crate::syntax::names::{
     DEFAULT_SCHEMA, NODE_INFO, NODE_INFOS, current_schema, known_schema, last_part, listed_schema, schema_of,
 };
@@ -51,26 +51,26 @@ pub(super) fn parse(
     cursor.skip(words);
     let mut choice = Choice::default();
     match show.takes {
-        Takes::Nothing => {}
-        Takes::Table => choice.table = Some(cursor.name()?),
-        Takes::Schema => {
+        ShowArgument::Nothing => {}
+        ShowArgument::Table => choice.table = Some(cursor.name()?),
+        ShowArgument::Schema => {
             choice.schema = Some(match from(&mut cursor)? {
                 Some(schema) => known_schema(last_part(&schema)?)?,
                 None => current_schema(context.session()).to_owned(),
             });
         }
-        Takes::Database => {
+        ShowArgument::Database => {
             if cursor.take("IF") && !(cursor.take("NOT") && cursor.take("EXISTS")) {
                 return cursor.expected("NOT EXISTS");
             }
             // Dump tools issue this statement first.
             choice.schema = Some(listed_schema(last_part(&cursor.name()?)?)?);
         }
-        Takes::Account => {
+        ShowArgument::Account => {
             let account = if cursor.take("FOR") { Some(account::account(&mut cursor, context)?) } else { None };
             choice.account = Some(account.map_or_else(|| context.user().to_owned(), |name| name.to_string()));
         }
-        Takes::FromTable => {
+        ShowArgument::FromTable => {
             let Some(mut table) = from(&mut cursor)? else { return cursor.expected("FROM and a table") };
             if let Some(schema) = from(&mut cursor)? {
                 table.0.splice(0..table.0.len() - 1, schema.0);
@@ -90,7 +90,7 @@ pub(super) fn parse(
     }
     cursor.end("end of statement, LIKE 'pattern' or WHERE condition")?;
     let if_view = match (show.takes, &choice.table) {
-        (Takes::Table, Some(name)) if schema_of(name, context.session()) == DEFAULT_SCHEMA => {
+        (ShowArgument::Table, Some(name)) if schema_of(name, context.session()) == DEFAULT_SCHEMA => {
             let name = last_part(name)?;
             // It does not read the view, so that it also works for an invalid one.
             let of_view =
@@ -220,7 +220,7 @@ fn like(column: &str, pattern: &str) -> Expr {
 }
 
 fn parse_text(sql: &str) -> Result<Ast, Error> {
-    let mut statements = Parser::parse_sql(&Dialected, sql)
+    let mut statements = Parser::parse_sql(&UnumDialect, sql)
         .map_err(|e| Error::Internal(format!("failed to parse the rewritten statement {sql}: {e}")))?;
     Ok(statements.remove(0))
 }

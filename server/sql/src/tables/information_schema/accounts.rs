@@ -6,7 +6,7 @@ use unum_proto::typed_rows;
 
 use super::grants::shown;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -30,7 +30,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows,
 };
 
-fn rows(view: &View) -> Vec<Row> {
+fn rows(view: &ReadContext) -> Vec<Row> {
     let built_in = BUILT_IN.iter().map(|role| row(role.name, Kind::Role, None, role.about));
     let made = shown(view).map(|(name, account)| row(name.as_str(), account.kind, Some(account), ""));
     built_in.chain(made).collect()

@@ -5,7 +5,7 @@ use unum_proto::schemas::workload::CLIENT_ERRORS;
 
 use super::pushed::{Column, mapped_rows, renamed};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 /// Per error.
 pub static GLOBAL: SystemTable = SystemTable {
@@ -54,7 +54,7 @@ const fn columns(first: &'static str) -> [Column; 7] {
     ]
 }
 
-pub(crate) fn rows<'a>(view: &'a View, scope: &'a str, columns: &[Column]) -> RowIter<'a> {
+pub(crate) fn rows<'a>(view: &'a ReadContext, scope: &'a str, columns: &[Column]) -> RowIter<'a> {
     let rows = mapped_rows(view, CLIENT_ERRORS.name, &[columns, &[column("SCOPE")]].concat(), &[]);
     Box::new(rows.filter_map(move |mut row| matches!(row.pop(), Some(Value::Text(own)) if own == scope).then_some(row)))
 }

@@ -6,7 +6,7 @@ use unum_proto::typed_rows;
 
 use super::pushed;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -38,7 +38,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows: |view| rows(view).collect(),
 };
 
-pub(crate) fn rows(view: &View) -> RowIter<'_> {
+pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     let known = view.state.nodes.values().filter(|node| node.status != NodeStatus::Removed);
     let publisher =
         move |node: &Node| view.state.publishers.get(&node.description.key).map(|publisher| publisher.value());

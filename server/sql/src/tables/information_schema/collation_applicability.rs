@@ -5,7 +5,7 @@ use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -27,6 +27,6 @@ pub static TABLE: SystemTable = SystemTable {
     rows,
 };
 
-fn rows(_: &View) -> Vec<Row> {
+fn rows(_: &ReadContext) -> Vec<Row> {
     vec![row()]
 }

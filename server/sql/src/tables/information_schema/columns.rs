@@ -7,14 +7,14 @@ use unum_proto::model::typed::Null;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA};
-use crate::tables::view::{Listed, Reads, RowIter, SystemTable, View, column_type, shown, type_name};
+use crate::tables::view::{Listed, ReadContext, Reads, RowIter, SystemTable, column_type, shown, type_name};
 
 /// The maximum length that MySQL reports for TEXT and BLOB.
 const TEXT_BYTES_MAX: u64 = 65_535;
 
 typed_rows! {
     const COLUMNS;
-    fn row(view: &View, table: &Listed<'_>, position: usize, field: &Field) {
+    fn row(view: &ReadContext, table: &Listed<'_>, position: usize, field: &Field) {
         let sql_type = type_name(field.data_type());
         let text = |value: &str| (field.data_type() == &ArrowType::Utf8).then(|| value.to_owned());
         let has_length = matches!(field.data_type(), ArrowType::Utf8 | ArrowType::Binary);
@@ -67,7 +67,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows: |view| rows(view).collect(),
 };
 
-pub(crate) fn rows(view: &View) -> RowIter<'_> {
+pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     let columns = view.list().into_iter().flat_map(move |table| {
         let fields = table.arrow_schema();
         let row = |(position, field): (usize, &Arc<Field>)| row(view, &table, position, field);

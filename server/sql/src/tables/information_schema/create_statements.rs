@@ -7,11 +7,11 @@ use unum_proto::{stored, typed_rows};
 
 use crate::statement::view::quoted_name;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Listed, Reads, RowIter, SystemTable, View, column_type, shown};
+use crate::tables::view::{Listed, ReadContext, Reads, RowIter, SystemTable, column_type, shown};
 
 typed_rows! {
     const COLUMNS;
-    fn row(view: &View, table: &Listed<'_>) {}
+    fn row(view: &ReadContext, table: &Listed<'_>) {}
     "TABLE_SCHEMA": Text, "Schema name" => table.schema;
     "TABLE_NAME": Text, "Table name" => &table.name;
     "CREATE_STATEMENT": Text, "CREATE TABLE or CREATE VIEW statement" => statement(view, table);
@@ -27,7 +27,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows: |view| rows(view).collect(),
 };
 
-pub(crate) fn rows(view: &View) -> RowIter<'_> {
+pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     Box::new(view.list().into_iter().map(move |table| row(view, &table)))
 }
 
@@ -42,7 +42,7 @@ fn create_view(name: &str, view: &stored::View) -> String {
     )
 }
 
-fn statement(view: &View, table: &Listed<'_>) -> String {
+fn statement(view: &ReadContext, table: &Listed<'_>) -> String {
     if let Some(definition) = table.definition() {
         return create_view(&table.name, definition);
     }

@@ -5,7 +5,7 @@ use unum_proto::schemas::current::LOCK_WAITS;
 
 use super::pushed::{Column, Mapping, mapped, mapped_rows};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 /// The rows of `lock_waits` that have TiDB's transaction IDs.
 pub static TABLE: SystemTable = SystemTable {
@@ -28,7 +28,7 @@ const MAPPING: [Mapping; 6] = [
 
 const COLUMNS: [Column; 6] = mapped(MAPPING, LOCK_WAITS.columns);
 
-pub(crate) fn rows(view: &View) -> RowIter<'_> {
+pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     const TRX_ID: usize = 2;
     Box::new(mapped_rows(view, LOCK_WAITS.name, &COLUMNS, &MAPPING).filter(|row| row[TRX_ID] != Value::Null))
 }

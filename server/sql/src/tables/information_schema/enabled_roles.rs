@@ -5,7 +5,7 @@ use unum_proto::model::{Row, UserName};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, SystemTable};
 use crate::variables;
 
 typed_rows! {
@@ -27,7 +27,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows,
 };
 
-fn rows(view: &View) -> Vec<Row> {
+fn rows(view: &ReadContext) -> Vec<Row> {
     let active = variables::active_roles(&view.session);
     let own = view.state.accounts.iter().find(|(name, _)| name.as_str() == view.user);
     let is_active = |role: &&UserName| match &active {

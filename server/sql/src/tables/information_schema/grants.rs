@@ -7,7 +7,7 @@ use unum_proto::model::{ROOT, Row, UserName};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -30,7 +30,7 @@ pub static TABLE: SystemTable = SystemTable {
 };
 
 /// The accounts that the reader sees.
-pub(super) fn shown(view: &View) -> impl Iterator<Item = (&UserName, &Account)> {
+pub(super) fn shown(view: &ReadContext) -> impl Iterator<Item = (&UserName, &Account)> {
     let all = view.rights().has(&Privilege::UserAdmin);
     let own = view.state.accounts.iter().find(|(name, _)| name.as_str() == view.user);
     let roles = own.map(|(_, account)| &account.roles);
@@ -41,7 +41,7 @@ pub(super) fn shown(view: &View) -> impl Iterator<Item = (&UserName, &Account)> 
     accounts.map(|(name, account)| (name, account.value()))
 }
 
-fn rows(view: &View) -> Vec<Row> {
+fn rows(view: &ReadContext) -> Vec<Row> {
     let mut rows = Vec::new();
     for role in &BUILT_IN {
         rows.extend((role.privileges)().iter().map(|privilege| of_privilege(role.name, privilege)));

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use unum_catalog::history::{Baseline, History, Policy, Sample};
-use unum_catalog::rbac::Seen;
+use unum_catalog::rbac::TableVisibility;
 use unum_proto::model::{Row, TableName};
 use unum_proto::typed_rows;
 
 use crate::history::HistoryTable;
 use crate::history::samples::{Gap, gaps};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const SAMPLE_COLUMNS;
@@ -31,7 +31,7 @@ pub(super) static SAMPLES: SystemTable = SystemTable {
     rows: |view| sample_rows(view).collect(),
 };
 
-pub(crate) fn sample_rows(view: &View) -> RowIter<'_> {
+pub(crate) fn sample_rows(view: &ReadContext) -> RowIter<'_> {
     Box::new(view.state.history().samples().map(sample_row))
 }
 
@@ -82,8 +82,8 @@ pub(super) static BASELINES: SystemTable = SystemTable {
 
 typed_rows! {
     const POLICY_COLUMNS;
-    fn policy_row(view: &View, policy: &Policy) {
-        let excluded = policy.excluded_tables.iter().filter(|table| view.rights().seen(table) != Seen::Nothing);
+    fn policy_row(view: &ReadContext, policy: &Policy) {
+        let excluded = policy.excluded_tables.iter().filter(|table| view.rights().seen(table) != TableVisibility::Nothing);
         let excluded = excluded.map(String::as_str).collect::<Vec<_>>().join(",");
     }
     "is_enabled": Bool, "Whether samples are taken automatically" => !policy.is_paused;
@@ -150,11 +150,11 @@ pub(super) static USAGE: SystemTable = SystemTable {
     rows: usage_rows,
 };
 
-fn usage_rows(view: &View) -> Vec<Row> {
+fn usage_rows(view: &ReadContext) -> Vec<Row> {
     let mut tables: BTreeMap<TableName, Usage> = BTreeMap::new();
     for part in view.live.history().iter().flat_map(unum_history::Store::usage) {
         // Sizes would reveal something about hidden columns and nodes.
-        if view.rights().seen(part.table.as_str()) == Seen::All {
+        if view.rights().seen(part.table.as_str()) == TableVisibility::All {
             let usage = tables.entry(part.table).or_default();
             usage.bytes += part.bytes;
             usage.rows += part.rows;

@@ -4,7 +4,7 @@ use unum_proto::model::{Row, Value};
 
 use super::cluster_processlist;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, SystemTable};
 
 /// Queries currently running on the serving replica.
 pub static TABLE: SystemTable = SystemTable {
@@ -17,7 +17,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows,
 };
 
-fn rows(view: &View) -> Vec<Row> {
+fn rows(view: &ReadContext) -> Vec<Row> {
     let mut queries = view.live.queries();
     if !view.shows_others() {
         let user = TABLE.columns.iter().position(|(name, ..)| *name == "USER");

@@ -5,7 +5,7 @@ use unum_catalog::rbac::AUDIT_TABLE;
 use unum_proto::model::{DataType, Row, TableName, Value};
 use unum_proto::schemas;
 
-use crate::tables::view::{Columns, RowIter, View};
+use crate::tables::view::{Columns, ReadContext, RowIter};
 
 /// Whether docs/TABLES.md documents this pushed table. Such a table exists only after its first row is pushed.
 pub(crate) fn is_documented(name: &str) -> bool {
@@ -61,12 +61,17 @@ pub(crate) const fn mapped<const N: usize>(mapping: [Mapping; N], pushed: Column
 }
 
 /// Projects all nodes' rows of the pushed table `name` onto `columns`. TYPE and INSTANCE come from the node.
-pub(crate) fn rows(view: &View, name: &str, columns: Columns) -> Vec<Row> {
+pub(crate) fn rows(view: &ReadContext, name: &str, columns: Columns) -> Vec<Row> {
     mapped_rows(view, name, columns, &[]).collect()
 }
 
 /// Like [`rows`], but lazy; `mapping` names the pushed columns.
-pub(crate) fn mapped_rows<'a>(view: &'a View, name: &str, columns: &[Column], mapping: &[Mapping]) -> RowIter<'a> {
+pub(crate) fn mapped_rows<'a>(
+    view: &'a ReadContext,
+    name: &str,
+    columns: &[Column],
+    mapping: &[Mapping],
+) -> RowIter<'a> {
     let table = name.parse::<TableName>().ok().and_then(|name| view.table(&name));
     let Some(table) = table else { return Box::new(std::iter::empty()) };
     let position = |(name, ..): &Column| {

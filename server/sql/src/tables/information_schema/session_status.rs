@@ -4,7 +4,7 @@ use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -23,6 +23,6 @@ pub static TABLE: SystemTable = SystemTable {
     rows,
 };
 
-fn rows(view: &View) -> Vec<Row> {
+fn rows(view: &ReadContext) -> Vec<Row> {
     view.live.status().into_iter().map(|(name, value)| row(name, value)).collect()
 }

@@ -5,7 +5,7 @@ use unum_proto::typed_rows;
 
 use crate::mysql::warnings;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -26,6 +26,6 @@ pub static TABLE: SystemTable = SystemTable {
     rows,
 };
 
-fn rows(view: &View) -> Vec<Row> {
+fn rows(view: &ReadContext) -> Vec<Row> {
     view.session.warnings.iter().enumerate().map(|(position, message)| row(position, message)).collect()
 }

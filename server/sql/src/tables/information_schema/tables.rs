@@ -5,7 +5,7 @@ use unum_proto::model::{NodeKey, Row};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA};
-use crate::tables::view::{Listed, Reads, SystemTable, View};
+use crate::tables::view::{Listed, ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -52,6 +52,6 @@ fn average(bytes: Option<u64>, rows: Option<u64>) -> Option<u64> {
     bytes?.checked_div(rows?)
 }
 
-fn rows(view: &View) -> Vec<Row> {
+fn rows(view: &ReadContext) -> Vec<Row> {
     view.list().iter().map(|table| row(&view.own, table)).collect()
 }

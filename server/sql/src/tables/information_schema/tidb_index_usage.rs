@@ -4,7 +4,7 @@ use unum_proto::schemas::workload::INDEX_USAGE;
 
 use super::pushed::{Column, Mapping, mapped, mapped_rows};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 /// With the node of each row.
 pub static CLUSTER: SystemTable = SystemTable {
@@ -25,7 +25,7 @@ pub static TABLE: SystemTable = SystemTable {
     ..CLUSTER
 };
 
-pub(crate) fn rows<'a>(view: &'a View, columns: &[Column]) -> RowIter<'a> {
+pub(crate) fn rows<'a>(view: &'a ReadContext, columns: &[Column]) -> RowIter<'a> {
     mapped_rows(view, INDEX_USAGE.name, columns, &MAPPING)
 }
 

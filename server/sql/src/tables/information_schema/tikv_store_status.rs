@@ -7,7 +7,7 @@ use unum_proto::schemas::current::PD_STORES;
 use super::cluster_info::uptime;
 use super::pushed::{Column, Mapping, mapped, mapped_rows};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 /// The rows of `pd_stores`.
 pub static TABLE: SystemTable = SystemTable {
@@ -55,7 +55,7 @@ const COLUMNS: [Column; 19] = {
     columns
 };
 
-pub(crate) fn rows(view: &View) -> RowIter<'_> {
+pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     let converted = |(value, (name, ..)): (Value, &Column)| match (*name, value) {
         ("LABEL", Value::Text(labels)) => label_list(&labels).into(),
         ("CAPACITY" | "AVAILABLE", Value::UInt64(bytes)) => size(bytes).into(),

@@ -5,7 +5,7 @@ use unum_proto::model::{NodeKey, Row};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -37,7 +37,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows: |view| rows(view).collect(),
 };
 
-pub(crate) fn rows(view: &View) -> RowIter<'_> {
+pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     let refused = view.state.nodes.values().flat_map(|node| refused_tables(&view.state, node.value()));
     let rivals = view.state.publishers.iter().filter_map(|(key, publisher)| rival(key, publisher.value()));
     Box::new(refused.chain(rivals))

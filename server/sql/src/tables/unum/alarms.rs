@@ -4,7 +4,7 @@ use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{AlarmRow, Reads, SystemTable, View};
+use crate::tables::view::{AlarmRow, ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -25,6 +25,6 @@ pub static TABLE: SystemTable = SystemTable {
     rows,
 };
 
-fn rows(view: &View) -> Vec<Row> {
+fn rows(view: &ReadContext) -> Vec<Row> {
     view.live.alarms().iter().map(row).collect()
 }

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use unum_catalog::{Held, NodeStatus};
+use unum_catalog::{NodeStatus, QuotaUsage};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
-    fn row(holder: &str, name: &str, nodes: u64, held: Held) {}
+    fn row(holder: &str, name: &str, nodes: u64, held: QuotaUsage) {}
     "holder": Text, "Scope: catalog (total, including schemas and internal records), address (all nodes at one address) or node" => holder;
     "name": Text, "Address or node name" => name;
     "nodes": UInt64, "Number of nodes, excluding removed ones" => nodes;
@@ -29,12 +29,12 @@ pub static TABLE: SystemTable = SystemTable {
     rows: |view| rows(view).collect(),
 };
 
-pub(crate) fn rows(view: &View) -> RowIter<'_> {
+pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     let state = &view.state;
     let held = state.held();
     let nodes = state.nodes.iter().filter(|(_, node)| node.status != NodeStatus::Removed);
-    let (mut all, mut of_nodes) = ((0, Held::default()), Vec::new());
-    let mut of_addresses = BTreeMap::<&str, (u64, Held)>::new();
+    let (mut all, mut of_nodes) = ((0, QuotaUsage::default()), Vec::new());
+    let mut of_addresses = BTreeMap::<&str, (u64, QuotaUsage)>::new();
     for (key, node) in nodes {
         let own = held.get(key).copied().unwrap_or_default();
         for (nodes, held) in [&mut all, of_addresses.entry(node.description.ip.as_str()).or_default()] {

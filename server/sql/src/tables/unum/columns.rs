@@ -5,11 +5,11 @@ use unum_proto::model::{Column, TableName};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
-    fn row(view: &View, table: &TableName, column: &Column, facts: &ColumnFacts, unused_since_us: Option<i64>) {
+    fn row(view: &ReadContext, table: &TableName, column: &Column, facts: &ColumnFacts, unused_since_us: Option<i64>) {
         let widened = facts.widening(column.data_type);
     }
     "table_name": Text, "Table name; query cluster_<name> for the rows of all nodes" => table.as_str();
@@ -33,7 +33,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows: |view| rows(view).collect(),
 };
 
-pub(crate) fn rows(view: &View) -> RowIter<'_> {
+pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     let of_table = move |(name, table): (&TableName, &Table)| {
         let unused = |column: &Column| view.state.unused_since_us(name, Some(&column.name));
         let columns = table.schema.columns_and_facts();

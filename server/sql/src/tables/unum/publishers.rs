@@ -5,7 +5,7 @@ use unum_proto::model::NodeKey;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -42,7 +42,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows: |view| rows(view).collect(),
 };
 
-pub(crate) fn rows(view: &View) -> RowIter<'_> {
+pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     let state = &view.state;
     Box::new(state.publishers.iter().map(move |(node, publisher)| row(node, publisher, status(state, node, publisher))))
 }

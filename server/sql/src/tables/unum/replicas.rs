@@ -4,11 +4,11 @@ use unum_proto::model::{NodeKey, Row};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, ReplicaRow, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, ReplicaRow, SystemTable};
 
 typed_rows! {
     const COLUMNS;
-    fn row(view: &View, replica: &ReplicaRow) {
+    fn row(view: &ReadContext, replica: &ReplicaRow) {
         let node = view.state.nodes.get(&NodeKey::of_replica(replica.id));
     }
     "id": UInt64, "Replica ID" => replica.id;
@@ -33,6 +33,6 @@ pub static TABLE: SystemTable = SystemTable {
     rows,
 };
 
-fn rows(view: &View) -> Vec<Row> {
+fn rows(view: &ReadContext) -> Vec<Row> {
     view.live.replicas().iter().map(|replica| row(view, replica)).collect()
 }

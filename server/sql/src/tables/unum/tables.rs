@@ -5,7 +5,7 @@ use unum_proto::model::{Row, TableName};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -28,7 +28,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows,
 };
 
-fn rows(view: &View) -> Vec<Row> {
+fn rows(view: &ReadContext) -> Vec<Row> {
     let unused = |name: &TableName| view.state.unused_since_us(name, None);
     view.tables().map(|(name, table)| row(name, table, unused(name))).collect()
 }

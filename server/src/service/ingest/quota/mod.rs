@@ -20,8 +20,8 @@ use unum_proto::model::{
 };
 use unum_raft::{Group, StateReader};
 
-use self::nodes::Coming;
-pub use self::nodes::OnTheirWay;
+pub use self::nodes::NodeReservation;
+use self::nodes::PendingNodes;
 use crate::service::builtin_tables::replica_named;
 
 /// Quotas and rate limits set by the operator.
@@ -50,20 +50,20 @@ pub struct Limits {
 }
 
 /// How long per-address usage is cached. Every push needs it when the catalog is nearly full.
-const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+const USAGE_CACHE_TTL: Duration = Duration::from_secs(2);
 
 /// The limits and the usage tracked against them.
 #[derive(Debug)]
 pub struct Quotas {
     limits: Tunable<Limits>,
-    of_addresses: OfAddresses,
-    coming: Coming,
+    of_addresses: AddressUsage,
+    coming: PendingNodes,
 }
 
 impl Quotas {
     /// Creates quotas with no usage tracked yet.
     pub fn new(limits: Tunable<Limits>) -> Self {
-        Self { limits, of_addresses: OfAddresses::default(), coming: Coming::default() }
+        Self { limits, of_addresses: AddressUsage::default(), coming: PendingNodes::default() }
     }
 
     /// Checks each push against the node limit and returns any rejection reasons. Admitted new nodes count toward the
@@ -72,7 +72,7 @@ impl Quotas {
         &self,
         pushes: impl Iterator<Item = &'a Push>,
         state: &StateReader,
-    ) -> (Vec<Option<String>>, OnTheirWay<'_>) {
+    ) -> (Vec<Option<String>>, NodeReservation<'_>) {
         self.coming.admit(self.limits.get().nodes, || state.newest(), pushes)
     }
 
@@ -86,21 +86,22 @@ impl Quotas {
             return state.stamp(push);
         }
         let limits = self.limits.get();
-        let limits = Limits { catalog_bytes: group.voters_hold(limits.catalog_bytes), ..limits };
+        let limits = Limits { catalog_bytes: group.cluster_capacity(limits.catalog_bytes), ..limits };
         limits.stamped(push, state, &self.of_addresses)
     }
 
     /// Like [`Quotas::stamped`], and tells `apply` how much the deltas may add.
     pub fn stamped_with_deltas(&self, push: DeltaPush, state: &State, group: &Group) -> (StampedPush, Deltas) {
         let stamped = self.stamped(push.push, state, group);
-        let room = if push.deltas.is_empty() { 0 } else { self.room(&stamped.push, &push.deltas, state, group) };
+        let room =
+            if push.deltas.is_empty() { 0 } else { self.available_bytes(&stamped.push, &push.deltas, state, group) };
         stamped.with_deltas(push.deltas, room)
     }
 
     /// The bytes that a node may add besides the full snapshots of this push.
-    fn room(&self, push: &Push, deltas: &[TableDelta], state: &State, group: &Group) -> u64 {
+    fn available_bytes(&self, push: &Push, deltas: &[TableDelta], state: &State, group: &Group) -> u64 {
         let (limits, key) = (self.limits.get(), &push.node.key);
-        let catalog_bytes = group.voters_hold(limits.catalog_bytes);
+        let catalog_bytes = group.cluster_capacity(limits.catalog_bytes);
         let of_node = limits.node_bytes.saturating_sub(state.held_by(key).bytes + state.unfinished_bytes(key));
         let mut room = of_node.min(catalog_bytes.saturating_sub(state.bytes()));
         let share = share_of_bytes(catalog_bytes);
@@ -118,13 +119,13 @@ impl Quotas {
 
 /// Cached byte usage per address.
 #[derive(Debug, Default)]
-struct OfAddresses(Mutex<Option<(Instant, BTreeMap<String, u64>)>>);
+struct AddressUsage(Mutex<Option<(Instant, BTreeMap<String, u64>)>>);
 
-impl OfAddresses {
+impl AddressUsage {
     fn bytes(&self, state: &State, ip: &str) -> u64 {
         let mut seen = self.0.lock();
         let (_, bytes) = match &mut *seen {
-            Some(fresh) if fresh.0.elapsed() < LOOK_INTERVAL => fresh,
+            Some(fresh) if fresh.0.elapsed() < USAGE_CACHE_TTL => fresh,
             old => {
                 let mut bytes = BTreeMap::<_, u64>::new();
                 for (key, held) in state.held() {
@@ -181,7 +182,7 @@ impl Limits {
 
     /// Stamps the push before removing over-quota tables, so that a retry after a limit is raised is still the same
     /// push.
-    fn stamped(&self, push: Push, state: &State, of_addresses: &OfAddresses) -> StampedPush {
+    fn stamped(&self, push: Push, state: &State, of_addresses: &AddressUsage) -> StampedPush {
         let mut stamped = state.stamp(push);
         let push = &mut stamped.push;
         // Tables in which no node has rows do not count toward the limit.
@@ -261,7 +262,7 @@ impl Limits {
         node: &NodeDescription,
         table: &TableSnapshot,
         (held, grows): (&OnceCell<u64>, &mut u64),
-        (state, of_addresses): (&State, &OfAddresses),
+        (state, of_addresses): (&State, &AddressUsage),
     ) -> Option<String> {
         let (name, key) = (&table.schema.name, &node.key);
         let before = if table.placement == Default::default() { state.held_of(name, key).bytes } else { 0 };
@@ -336,3 +337,7 @@ fn bytes(table: &TableSnapshot) -> u64 {
     let values = table.rows.iter().flatten().map(|value| value.bytes() as u64).sum::<u64>();
     values + ROW_BYTES * table.rows.len() as u64
 }
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::NodeReservation as OnTheirWay;

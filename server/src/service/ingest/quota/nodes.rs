@@ -11,16 +11,16 @@ use unum_proto::model::{NodeDescription, NodeKey, Push};
 /// New nodes whose first push is proposed but not yet applied, with their addresses. Counting them keeps concurrent
 /// arrivals from exceeding the limit.
 #[derive(Debug, Default)]
-pub(super) struct Coming(Mutex<BTreeMap<NodeKey, String>>);
+pub(super) struct PendingNodes(Mutex<BTreeMap<NodeKey, String>>);
 
 /// A guard that reserves quota for new nodes while their pushes are in flight.
 #[derive(Debug)]
-pub struct OnTheirWay<'a> {
-    coming: &'a Coming,
+pub struct NodeReservation<'a> {
+    coming: &'a PendingNodes,
     nodes: Vec<NodeKey>,
 }
 
-impl Coming {
+impl PendingNodes {
     /// Checks each push against the node limit and returns any rejection reasons. Admitted new nodes count toward the
     /// limit until the guard is dropped.
     pub(super) fn admit<'a>(
@@ -28,7 +28,7 @@ impl Coming {
         nodes_max: usize,
         state: impl FnOnce() -> Arc<State>,
         pushes: impl Iterator<Item = &'a Push>,
-    ) -> (Vec<Option<String>>, OnTheirWay<'_>) {
+    ) -> (Vec<Option<String>>, NodeReservation<'_>) {
         let mut coming = self.lock();
         // Read under the lock, so that a committed node is either reserved or in the state.
         let state = state();
@@ -45,7 +45,7 @@ impl Coming {
             }
             why
         };
-        (pushes.map(why).collect(), OnTheirWay { coming: self, nodes })
+        (pushes.map(why).collect(), NodeReservation { coming: self, nodes })
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeKey, String>> {
@@ -53,7 +53,7 @@ impl Coming {
     }
 }
 
-impl Drop for OnTheirWay<'_> {
+impl Drop for NodeReservation<'_> {
     fn drop(&mut self) {
         if self.nodes.is_empty() {
             return;
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn in_flight_nodes_count_toward_the_node_limit() {
-        let (coming, mut state) = (Coming::default(), Arc::new(State::default()));
+        let (coming, mut state) = (PendingNodes::default(), Arc::new(State::default()));
         let admit = |state: &Arc<State>, pushes: &[Push]| {
             let (whys, on_their_way) = coming.admit(OF_FOUR, || Arc::clone(state), pushes.iter());
             (whys.iter().filter(|why| why.is_none()).count(), on_their_way)
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn one_address_cannot_use_the_whole_node_quota() {
-        let (coming, state) = (Coming::default(), Arc::new(State::default()));
+        let (coming, state) = (PendingNodes::default(), Arc::new(State::default()));
         let pushes: Vec<_> = (1..=4).map(|number| push(number, "a")).chain([push(5, "b")]).collect();
         let (whys, _on_their_way) = coming.admit(OF_FOUR, || state, pushes.iter());
         assert!(whys[3].as_ref().is_some_and(|why| why.contains(r#"of address "a""#)), "{whys:?}");

@@ -8,10 +8,10 @@ use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use super::{is_valid_name, startup, variables};
 use crate::sources::config::{Updated, is_adjusted};
-use crate::sources::mysql::session::{Flavor, Server, Session, is_refusal, rows, told};
+use crate::sources::mysql::session::{Flavor, Server, Session, error_text, is_refusal, rows};
 use crate::sources::mysql::tidb;
 use crate::sources::rows::text;
-use crate::sources::source::{Lasting, made_otherwise};
+use crate::sources::source::{Persistence, adjusted_message};
 
 /// The error codes for a read-only variable, a missing privilege, and a wrong value, type or storage engine.
 const READ_ONLY: u16 = 1238;
@@ -63,28 +63,30 @@ async fn set(
         && old.parse::<i128>().is_ok()
         && ConfigType::Integer.same(&old, &value)
     {
-        return Ok(Updated { is_startup_option, ..Updated::new(ConfigOutcome::Applied, Lasting::Lost, Some(old)) });
+        return Ok(Updated { is_startup_option, ..Updated::new(ConfigOutcome::Applied, Persistence::Lost, Some(old)) });
     }
     let literal = match set_global(conn, &name, &value).await {
         // MariaDB uses the same code for session variables, which need not be startup options.
-        Err(error) if told(&error).contains("SESSION") && text(&before, "argument").is_none() => return Err(error),
+        Err(error) if error_text(&error).contains("SESSION") && text(&before, "argument").is_none() => {
+            return Err(error);
+        }
         Err(error) if server.provider.is_some() => return Err(error),
         Err(error) if code(&error) == Some(READ_ONLY) && has_file && !update.removes_override => {
             if server.flavor == Flavor::Mysql && is_persisted(conn, key).await == Some(true) {
                 let why = format!("mysqld-auto.cnf overrides config_file; run on the database: RESET PERSIST {name};");
                 return Ok(Updated::rejected(why));
             }
-            return Ok(startup::prepare(server, key, &value, &before, &told(&error)).await);
+            return Ok(startup::prepare(server, key, &value, &before, &error_text(&error)).await);
         }
-        Err(error) if code(&error) == Some(READ_ONLY) => return Ok(Updated::only_in_file(&told(&error), value)),
+        Err(error) if code(&error) == Some(READ_ONLY) => return Ok(Updated::only_in_file(&error_text(&error), value)),
         literal => literal?,
     };
     let actual = current(conn, server, key).await?;
     if let Some(actual) = actual.as_deref().filter(|actual| is_adjusted(&value, actual)) {
         let is_back = set_global(conn, &name, &old).await.is_ok() && current(conn, server, key).await? == Some(old);
-        return Ok(Updated::rejected(made_otherwise(actual, is_back)));
+        return Ok(Updated::rejected(adjusted_message(actual, is_back)));
     }
-    let lasting = if server.flavor == Flavor::Mariadb { Lasting::Lost } else { Lasting::Kept };
+    let lasting = if server.flavor == Flavor::Mariadb { Persistence::Lost } else { Persistence::Kept };
     let mut updated = Updated { is_startup_option, ..Updated::new(ConfigOutcome::Applied, lasting, actual) };
     if server.flavor == Flavor::Mysql && update.removes_override {
         conn.query_drop(format!("RESET PERSIST IF EXISTS {name}")).await?;
@@ -93,11 +95,11 @@ async fn set(
         let is_new = is_persisted(conn, key).await == Some(false);
         match conn.query_drop(format!("SET PERSIST {name} = {literal}")).await {
             Ok(()) => updated.details.added_override = is_new,
-            Err(error) if is_refusal(&error) => updated.settled.lasting = Lasting::Lost,
+            Err(error) if is_refusal(&error) => updated.settled.lasting = Persistence::Lost,
             Err(error) => return Err(error),
         }
         if !rows(conn, "SELECT 1 FROM DUAL WHERE NOT @@GLOBAL.persisted_globals_load").await?.is_empty() {
-            (updated.settled.lasting, updated.is_startup_option) = (Lasting::Lost, false);
+            (updated.settled.lasting, updated.is_startup_option) = (Persistence::Lost, false);
         }
     }
     if let Some(rule) = rule {
@@ -154,7 +156,7 @@ fn code(error: &mysql_async::Error) -> Option<u16> {
 }
 
 fn refused(error: &mysql_async::Error, server: &Server) -> ConfigOutcome {
-    let why = told(error);
+    let why = error_text(error);
     if let Some(provider) = &server.provider
         && code(error).is_some_and(|code| code == READ_ONLY || NOT_PERMITTED.contains(&code))
     {

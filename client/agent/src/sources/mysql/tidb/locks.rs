@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use mysql_async::{Conn, Error};
 use regex::Regex;
 
-use crate::sources::mysql::session::{TEXT_CHARS, is_forbidden, is_refusal, rows, told};
+use crate::sources::mysql::session::{TEXT_CHARS, error_text, is_forbidden, is_refusal, rows};
 use crate::sources::rows::{Named, number, text, text_ref};
 use crate::sources::samples::{SESSIONS_MAX, STATEMENT_CHARS};
 use crate::sources::source::Missing;
@@ -85,7 +85,11 @@ impl Locks {
                 let grants = METADATA_TABLES.map(|table| format!("GRANT SELECT ON mysql.{table} TO {user};"));
                 let is_view_error = matches!(&error, Error::Server(error) if error.code == ER_VIEW_INVALID);
                 let remedy = if is_forbidden(&error) || is_view_error { grants.join(" ") } else { String::new() };
-                missing.push(Missing::new(TABLE, format!("metadata locks are not visible: {}", told(&error)), remedy));
+                missing.push(Missing::new(
+                    TABLE,
+                    format!("metadata locks are not visible: {}", error_text(&error)),
+                    remedy,
+                ));
             }
             Err(error) => return Err(error),
         }
@@ -183,7 +187,7 @@ async fn add_holders(
         );
         match holders(conn, &sql).await {
             Err(error) if is_refusal(&error) => {
-                missing.push(Missing::new(TABLE, format!("cannot find the lock holders: {}", told(&error)), ""));
+                missing.push(Missing::new(TABLE, format!("cannot find the lock holders: {}", error_text(&error)), ""));
             }
             holders => join(waits, &holders?, column),
         }

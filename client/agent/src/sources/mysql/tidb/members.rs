@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use mysql_async::Conn;
 use url::Host;
 
-use crate::sources::mysql::session::{connect, rows, told};
+use crate::sources::mysql::session::{connect, error_text, rows};
 use crate::sources::rows::{Named, text_ref};
 use crate::sources::spec::{Kind, SourceSpec};
 
@@ -34,7 +34,7 @@ pub(super) async fn list(conn: &mut Conn, spec: &SourceSpec) -> Result<Vec<Membe
         "SELECT `TYPE`, INSTANCE, STATUS_ADDRESS FROM information_schema.CLUSTER_INFO LIMIT {}",
         MEMBERS_MAX + 1
     );
-    let found = rows(conn, &sql).await.map_err(|error| told(&error))?;
+    let found = rows(conn, &sql).await.map_err(|error| error_text(&error))?;
     let is_local = spec.is_local();
     let members: Vec<_> = found.iter().filter_map(|row| member(row, is_local)).collect();
     if found.len() > MEMBERS_MAX {

@@ -26,7 +26,7 @@ pub(super) use self::settings::check_change;
 use self::slow::SlowLog;
 use self::summary::Summary;
 use self::views::Views;
-use super::session::{Session, is_refusal, rows, told};
+use super::session::{Session, error_text, is_refusal, rows};
 use crate::sources::context::{Context, Scope};
 use crate::sources::rows::{Named, text, text_ref};
 use crate::sources::source::{Missing, Reading};
@@ -167,7 +167,7 @@ impl Tidb {
             let found = match rows(conn, "SELECT @@hostname AS host, @@tidb_config AS config").await {
                 // Security enhanced mode hides both variables.
                 Err(error) if is_refusal(&error) => {
-                    tracing::debug!(why = told(&error), "cannot find TiDB's log files");
+                    tracing::debug!(why = error_text(&error), "cannot find TiDB's log files");
                     Vec::new()
                 }
                 found => found?,

@@ -10,7 +10,7 @@ use crate::sources::config::Updated;
 use crate::sources::context::Scope;
 use crate::sources::mysql::session::{Server, rows};
 use crate::sources::rows::{Named, text, text_ref};
-use crate::sources::source::Lasting;
+use crate::sources::source::Persistence;
 
 /// The values in this table are those of the agent's session, so they are not read.
 const VARIABLES: &str = "SELECT LOWER(VARIABLE_NAME) AS name, DEFAULT_VALUE AS standard, VARIABLE_SCOPE AS scope, IS_NOOP \
@@ -45,7 +45,7 @@ impl Effect {
 
     /// Adds the lifetime of an applied change to its result.
     pub(in crate::sources::mysql) fn describe(self, updated: &mut Updated) {
-        let lasting = if self == Self::Instance { Lasting::Lost } else { Lasting::Kept };
+        let lasting = if self == Self::Instance { Persistence::Lost } else { Persistence::Kept };
         // TiDB does not read MySQL option files.
         (updated.settled.lasting, updated.is_startup_option) = (lasting, false);
     }

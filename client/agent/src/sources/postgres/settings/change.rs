@@ -12,9 +12,9 @@ use super::published;
 use super::values::{elements, number, shown, shown_list};
 use crate::sources::config::{Updated, is_adjusted};
 use crate::sources::postgres::Postgres;
-use crate::sources::postgres::session::{Server, Session, told};
+use crate::sources::postgres::session::{Server, Session, error_text};
 use crate::sources::rows::{Named, text};
-use crate::sources::source::{Lasting, made_otherwise};
+use crate::sources::source::{Persistence, adjusted_message};
 
 /// How long to wait for a reload, and the pause between checks.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -206,14 +206,14 @@ async fn set(source: &Postgres, session: &Session, update: &ConfigUpdate) -> Res
         let is_back = restore(session, &before).await?;
         return Ok(Updated::rejected(match before.needs_reset(&native) && is_back {
             true => "ALTER SYSTEM cannot set an empty list; remove the setting from postgresql.conf".to_owned(),
-            false => made_otherwise(&now.get("value"), is_back),
+            false => adjusted_message(&now.get("value"), is_back),
         }));
     }
     let (outcome, value) = match is_pending {
         true => (ConfigOutcome::NeedsRestart, now.after_restart(&native)),
         false => (ConfigOutcome::Applied, now.get("value")),
     };
-    let mut updated = Updated::new(outcome, Lasting::Kept, Some(published(&now.0, value)));
+    let mut updated = Updated::new(outcome, Persistence::Kept, Some(published(&now.0, value)));
     updated.details.added_override =
         !update.removes_override && !before.may_have_override() && !before.needs_reset(&native);
     Ok(match is_pending && !is_validated && !update.removes_override {
@@ -297,7 +297,7 @@ fn grants(key: &str, session: &Session) -> String {
 }
 
 fn refused(error: &Error, session: &Session, key: &str) -> ConfigOutcome {
-    let why = told(error);
+    let why = error_text(error);
     match error.code() {
         Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => {
             ConfigOutcome::Rejected(format!("{why}; {}", grants(key, session)))

@@ -24,13 +24,13 @@ struct Answer {
 
 /// One connection.
 #[derive(Debug)]
-pub(crate) struct Asking {
+pub(crate) struct QueryClient {
     sender: SendRequest<Full<Bytes>>,
     host: String,
     consistency: Consistency,
 }
 
-impl Asking {
+impl QueryClient {
     pub(super) async fn connect((host, port): (&str, u16), consistency: Consistency) -> Result<Self, Error> {
         let refused =
             |why: &dyn std::fmt::Display| Error::Refused(format!("cannot connect to {host}:{port} over HTTP: {why}"));

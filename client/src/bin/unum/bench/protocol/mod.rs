@@ -43,16 +43,16 @@ pub(super) struct Bound {
 
 /// A client for one of the protocols. Runs one statement at a time.
 #[derive(Debug)]
-pub(super) enum Asking {
+pub(super) enum QueryClient {
     Grpc(Client),
-    Mysql(mysql::Asking),
+    Mysql(mysql::QueryClient),
     Flight(Box<FlightClient>),
-    Http(http::Asking),
+    Http(http::QueryClient),
     /// Reads the key of the bound value, or all keys, whatever the statement.
     Etcd(Box<Etcd>),
 }
 
-impl Asking {
+impl QueryClient {
     /// Connects `count` clients, assigning endpoints round-robin. Clients of multiplexed protocols share connections.
     pub(super) async fn connect(protocol: Protocol, clients: &Clients, count: usize) -> Result<Vec<Self>, Error> {
         if let Some(all) = clients.shared_etcd(count, clients.per_connection)? {
@@ -67,8 +67,8 @@ impl Asking {
             }
             Protocol::Mysql => {
                 for number in 0..count {
-                    let addr = beside(endpoint(number), MYSQL_PORT)?;
-                    all.push(Self::Mysql(mysql::Asking::connect(addr, consistency).await?));
+                    let addr = with_port_offset(endpoint(number), MYSQL_PORT)?;
+                    all.push(Self::Mysql(mysql::QueryClient::connect(addr, consistency).await?));
                 }
             }
             Protocol::Flight => {
@@ -80,8 +80,8 @@ impl Asking {
             }
             Protocol::Http => {
                 for number in 0..count {
-                    let addr = beside(endpoint(number), HTTP_PORT)?;
-                    all.push(Self::Http(http::Asking::connect(addr, consistency).await?));
+                    let addr = with_port_offset(endpoint(number), HTTP_PORT)?;
+                    all.push(Self::Http(http::QueryClient::connect(addr, consistency).await?));
                 }
             }
         }
@@ -89,7 +89,7 @@ impl Asking {
     }
 
     /// Whether the client is usable after an error. Other protocols may leave a partial response on the connection.
-    pub(super) fn goes_on(&self) -> bool {
+    pub(super) fn survives_errors(&self) -> bool {
         matches!(self, Self::Grpc(_) | Self::Etcd(_))
     }
 
@@ -117,7 +117,7 @@ impl Asking {
 }
 
 /// The endpoint's host, and its port plus `by`.
-fn beside(endpoint: &str, by: u16) -> Result<(&str, u16), Error> {
+fn with_port_offset(endpoint: &str, by: u16) -> Result<(&str, u16), Error> {
     let split = endpoint.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));
     split.and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.checked_add(by)?))).ok_or_else(|| {
         Error::Refused(format!("cannot add {by} to the port of {endpoint}; use host:port with a lower port"))

@@ -6,9 +6,9 @@ use unum_sdk::{Consistency, Error};
 
 /// One connection.
 #[derive(Debug)]
-pub(crate) struct Asking(Conn);
+pub(crate) struct QueryClient(Conn);
 
-impl Asking {
+impl QueryClient {
     pub(super) async fn connect((host, port): (&str, u16), consistency: Consistency) -> Result<Self, Error> {
         let opts = OptsBuilder::default().ip_or_hostname(host).tcp_port(port).user(Some("bench"));
         let opts = opts.setup(vec![format!("SET consistency = '{consistency}'")]);

@@ -31,7 +31,7 @@ pub(super) fn single_path(call: &Call<'_>, at: usize) -> Result<Path, Stop> {
 }
 
 /// Parses a `one` or `all` argument, and returns true for `all`.
-pub(super) fn says_all(call: &Call<'_>, at: usize) -> Result<bool, Stop> {
+pub(super) fn parse_one_or_all(call: &Call<'_>, at: usize) -> Result<bool, Stop> {
     let text = call.text(at)?;
     match text.to_ascii_lowercase().as_str() {
         "one" => Ok(false),

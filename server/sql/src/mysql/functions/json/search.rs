@@ -1,7 +1,7 @@
 //! JSON containment and search functions.
 
 use crate::mysql::functions::definition::{ANY, Call, Definition, Outcome, Stop, some};
-use crate::mysql::functions::json::args::{document, path, says_all, shown, single_path};
+use crate::mysql::functions::json::args::{document, parse_one_or_all, path, shown, single_path};
 use crate::mysql::functions::json::path::key_text;
 use crate::mysql::functions::json::value::Json;
 use crate::mysql::functions::returns;
@@ -58,7 +58,7 @@ fn has_item(items: &[Json], one: &Json) -> bool {
 }
 
 fn contains_path(call: &Call<'_>) -> Outcome {
-    let (document, all) = (document(call, 0)?, says_all(call, 1)?);
+    let (document, all) = (document(call, 0)?, parse_one_or_all(call, 1)?);
     for at in 2..call.count() {
         let found = !path(call, at)?.select(&document).is_empty();
         if found != all {
@@ -83,7 +83,7 @@ fn overlap(a: &Json, b: &Json) -> bool {
 
 /// Returns the paths of the strings that match a LIKE pattern.
 fn search(call: &Call<'_>) -> Outcome {
-    let (document, all, pattern) = (document(call, 0)?, says_all(call, 1)?, call.text(2)?);
+    let (document, all, pattern) = (document(call, 0)?, parse_one_or_all(call, 1)?, call.text(2)?);
     let escape = call.any(3).to_text().and_then(|text| text.chars().next()).unwrap_or('\\');
     let paths: Result<Vec<_>, Stop> = (4..call.count()).map(|at| path(call, at)).collect();
     let paths = paths?;

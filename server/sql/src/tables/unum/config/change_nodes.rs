@@ -7,7 +7,7 @@ use unum_proto::typed_rows;
 
 use super::{shown, wanted};
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -39,7 +39,7 @@ pub static TABLE: SystemTable = SystemTable {
     rows: |view| rows(view).collect(),
 };
 
-pub(crate) fn rows(view: &View) -> RowIter<'_> {
+pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     Box::new(view.state.config.targets.iter().flat_map(move |(id, targets)| {
         let shown = targets.iter().filter(move |(setting, _)| view.shows_settings_of(&TABLE, &setting.node));
         shown.map(move |(setting, target)| row(&view.state, *id, setting, target))

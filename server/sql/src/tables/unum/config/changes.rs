@@ -7,7 +7,7 @@ use unum_proto::stored::RolloutState;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -73,12 +73,12 @@ fn is_applied(state: &TargetState) -> bool {
 }
 
 /// A change reveals its values, so the reader needs access to all of its target nodes.
-pub(crate) fn is_shown(view: &View, id: ChangeId) -> bool {
+pub(crate) fn is_shown(view: &ReadContext, id: ChangeId) -> bool {
     let mut targets = view.state.config.targets.get(&id).into_iter().flatten();
     targets.all(|(setting, _)| view.shows_settings_of(&TABLE, &setting.node))
 }
 
-pub(crate) fn rows(view: &View) -> RowIter<'_> {
+pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     let state: &State = &view.state;
     let changes = state.config.changes.iter().filter(move |(id, _)| is_shown(view, **id));
     Box::new(changes.map(move |(id, change)| row(state, *id, change)))

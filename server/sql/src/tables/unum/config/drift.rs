@@ -12,7 +12,7 @@ use unum_proto::typed_rows;
 use super::per_node::is_comparable;
 use super::{shown, wanted};
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -46,7 +46,7 @@ const VALUE_BYTES: usize = 48;
 
 /// Counts the values of all nodes within `memory`, then builds the rows one node at a time.
 pub(crate) fn rows<'a>(
-    view: &'a View,
+    view: &'a ReadContext,
     equalities: &[(usize, String)],
     memory: &mut Reservation,
 ) -> Result<RowIter<'a>, Refused> {
@@ -69,7 +69,7 @@ pub(crate) fn rows<'a>(
 }
 
 /// Each visible node's settings that should equal those of its peers.
-fn comparable(view: &View) -> impl Iterator<Item = (&NodeKey, BTreeMap<&str, ConfigRow<'_>>)> {
+fn comparable(view: &ReadContext) -> impl Iterator<Item = (&NodeKey, BTreeMap<&str, ConfigRow<'_>>)> {
     let state: &State = &view.state;
     state.config.since.keys().filter(move |node| view.shows_settings_of(&TABLE, node)).filter_map(move |node| {
         let mut settings = config_rows(state, node)?;
@@ -88,7 +88,7 @@ struct Drift<'a> {
     state: Option<&'static str>,
 }
 
-fn from_desired(view: &View) -> impl Iterator<Item = Row> {
+fn from_desired(view: &ReadContext) -> impl Iterator<Item = Row> {
     let state: &State = &view.state;
     let nodes = state.config.desired.iter().filter(move |(node, _)| view.shows_settings_of(&TABLE, node));
     nodes.flat_map(move |(node, desired)| {
@@ -97,7 +97,7 @@ fn from_desired(view: &View) -> impl Iterator<Item = Row> {
             let actual = state.config.since.get(node).and_then(|_| config_row(state, node, key));
             let actual = actual.as_ref();
             let has = actual.map_or(Some(false), |actual| actual.has(&desired.value));
-            let Some(of_change) = heard_of(state, node, key, desired) else { continue };
+            let Some(of_change) = rollout_state(state, node, key, desired) else { continue };
             if has == Some(false) {
                 let secret = is_secret(key) || actual.is_some_and(|actual| actual.secret);
                 let drift = Drift {
@@ -116,7 +116,7 @@ fn from_desired(view: &View) -> impl Iterator<Item = Row> {
 
 /// The rollout state of a desired value. Returns `None` if the node has not pushed since it reported applying the
 /// value, because its published settings cannot reflect it yet.
-fn heard_of(state: &State, node: &NodeKey, key: &str, desired: &Desired) -> Option<&'static str> {
+fn rollout_state(state: &State, node: &NodeKey, key: &str, desired: &Desired) -> Option<&'static str> {
     let target = state.config.targets.get(&desired.change).and_then(|t| t.get(&Setting::new(node, key)));
     let Some(target) = target else { return Some("applied") };
     let applied = target.state == TargetState::Decided(ConfigOutcome::Applied);

@@ -10,7 +10,7 @@ use unum_proto::typed_rows;
 use super::per_node::is_per_node;
 use super::shown;
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{Reads, RowIter, SystemTable, View};
+use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -47,7 +47,7 @@ struct Span<'a> {
     by: Option<ChangeId>,
 }
 
-pub(crate) fn rows(view: &View) -> RowIter<'_> {
+pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     let config = &view.state.config;
     let nodes = config.since.iter().filter(move |(node, _)| view.shows_settings_of(&TABLE, node));
     Box::new(nodes.flat_map(move |(node, since)| {

@@ -1,5 +1,7 @@
 //! Module paths of earlier releases.
 
+mod methods;
+
 pub use unum_catalog as catalog;
 pub use unum_raft as consensus;
 pub use unum_sql as sql;
