@@ -3,8 +3,11 @@
 //! No literal may survive. Databases truncate long statements, so an unterminated string extends to the end of the
 //! input. `server/fuzz` includes this file by its path, so it must use only the standard library.
 
-/// TiDB appends the arguments of a prepared statement after this marker.
+/// TiDB appends the arguments of a prepared statement after this text.
 const TIDB_ARGUMENTS: &str = "[arguments:";
+
+/// With `tidb_redact_log = MARKER`, these enclose either a whole statement, or each literal in place of its quotes.
+const TIDB_MARKERS: [char; 2] = ['‹', '›'];
 
 /// The openings of comments whose content MySQL, MariaDB or TiDB may execute.
 const EXECUTABLE_COMMENTS: [&str; 3] = ["/*!", "/*M!", "/*T!"];
@@ -37,6 +40,8 @@ struct Syntax {
     has_dollar_quotes: bool,
     /// Whether an executable comment is code, in which a string can contain `*/`.
     executes_comments: bool,
+    /// Whether [`TIDB_MARKERS`] enclose literals, or are part of identifiers.
+    has_markers: bool,
 }
 
 /// The start and end of a part to hide, and its replacement.
@@ -44,12 +49,7 @@ type Span = (usize, usize, &'static str);
 
 /// The statement with `?` for everything that is a literal under any syntax that it may have been written in.
 pub(crate) fn without_literals(sql: &str, dialect: Dialect) -> String {
-    // TiDB does not escape the arguments, so they cannot be tokenized. Cutting at the first marker is safe even if that
-    // one is in a literal or a comment, which then extends to the end.
-    let sql = match sql.split_once(TIDB_ARGUMENTS) {
-        Some((statement, _)) if dialect == Dialect::MySql => statement.trim_end(),
-        _ => sql,
-    };
+    let sql = if dialect == Dialect::MySql { without_tidb_additions(sql) } else { sql };
     let mut spans: Vec<Span> = syntaxes(sql, dialect).into_iter().flat_map(|syntax| hidden(sql, syntax)).collect();
     spans.sort_by_key(|(begin, ..)| *begin);
     let (mut redacted, mut at) = (String::with_capacity(sql.len()), 0);
@@ -64,10 +64,25 @@ pub(crate) fn without_literals(sql: &str, dialect: Dialect) -> String {
     redacted
 }
 
+/// Removes the arguments that TiDB appends to a statement, and the markers around either.
+fn without_tidb_additions(sql: &str) -> &str {
+    // TiDB does not escape the arguments, so they cannot be tokenized. Cutting is safe even within a literal or a
+    // comment, which then extends to the end.
+    let sql = sql.split_once(TIDB_ARGUMENTS).map_or(sql, |(statement, _)| statement.trim_end());
+    let sql = sql.strip_prefix(TIDB_MARKERS[0]).map_or(sql, |statement| statement.trim_end_matches(';'));
+    sql.trim_end_matches(TIDB_MARKERS)
+}
+
 /// The syntaxes that can tokenize this statement differently. Most statements need only one.
 fn syntaxes(sql: &str, dialect: Dialect) -> Vec<Syntax> {
     let is_mysql = dialect == Dialect::MySql;
-    let mut all = vec![Syntax { dialect, escapes: Escapes::All, has_dollar_quotes: true, executes_comments: false }];
+    let mut all = vec![Syntax {
+        dialect,
+        escapes: Escapes::All,
+        has_dollar_quotes: true,
+        executes_comments: false,
+        has_markers: false,
+    }];
     let variants = |all: &[Syntax], vary: fn(Syntax) -> Syntax| all.iter().copied().map(vary).collect::<Vec<_>>();
     if sql.contains("\\'") || sql.contains("\\\"") {
         all.extend([Escapes::SingleQuotes, Escapes::None].map(|escapes| Syntax { escapes, ..all[0] }));
@@ -77,6 +92,9 @@ fn syntaxes(sql: &str, dialect: Dialect) -> Vec<Syntax> {
     }
     if is_mysql && EXECUTABLE_COMMENTS.iter().any(|opening| sql.contains(opening)) {
         all.extend(variants(&all, |syntax| Syntax { executes_comments: true, ..syntax }));
+    }
+    if is_mysql && sql.contains(TIDB_MARKERS[0]) {
+        all.push(Syntax { has_markers: true, ..all[0] });
     }
     all
 }
@@ -94,6 +112,7 @@ fn hidden(sql: &str, syntax: Syntax) -> Vec<Span> {
             '"' if is_mysql => (Some("?"), quoted(rest, c, syntax.escapes == Escapes::All)),
             '"' => (None, quoted(rest, c, false)),
             '`' if is_mysql => (None, quoted(rest, c, false)),
+            c if c == TIDB_MARKERS[0] && syntax.has_markers => (Some("?"), quoted(rest, TIDB_MARKERS[1], false)),
             '$' if syntax.has_dollar_quotes && dollar_quoted(rest).is_some() => {
                 (Some("?"), dollar_quoted(rest).unwrap_or(rest.len()))
             }
@@ -142,7 +161,7 @@ fn quoted(text: &str, quote: char, escapes: bool) -> usize {
         if c == '\\' && escapes {
             chars.next();
         } else if c == quote && chars.next_if(|(_, next)| *next == quote).is_none() {
-            return at + 1;
+            return at + quote.len_utf8();
         }
     }
     text.len()

@@ -58,6 +58,24 @@ fn tidb_arguments_are_dropped() {
     }
 }
 
+/// The forms are those of `parser.Normalize` and `redact.String` in TiDB 8.5.
+#[test]
+fn values_between_tidb_markers_are_removed() {
+    for (sql, expected) in [
+        ("insert into `t` values ( ‹1› , ‹new york› )", "insert into `t` values ( ? , ? )"),
+        ("select ‹a ›› b ‹‹ c› , ‹d›", "select ? , ?"),
+        ("select ‹it's› , ‹o'clock› from `t`", "select ? from `t`"),
+        ("select ‹new yo(len:5000)", "select ?"),
+        ("select ‹a› , ?‹ [arguments: b]›", "select ? , ?"),
+        ("‹SELECT 'a ›› b' FROM t›;", "SELECT ? FROM t"),
+        ("‹SELECT ? [arguments: b]›;", "SELECT ?"),
+        // MySQL allows the characters in identifiers.
+        ("SELECT ‹a, 'b › secret'", "SELECT ?"),
+    ] {
+        assert_eq!(without_literals(sql, MySql), expected, "{sql}");
+    }
+}
+
 #[test]
 fn replication_errors_keep_names_but_no_values() {
     // The formats are those of the servers' message files.
