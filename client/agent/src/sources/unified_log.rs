@@ -125,7 +125,9 @@ impl LogParser for Parser {
         let fields = if line.starts_with('{') { json_fields(line) } else { text_fields(line) };
         let Some(fields) = fields else { return };
         let Some(Ok(time)) = fields.get("time").map(|time| DateTime::parse_from_str(time, TIME_FORMAT)) else { return };
-        let Some(entry) = entry(fields, LogTime::Utc(time.timestamp_micros())) else { return out.push(Record::Routine) };
+        let Some(entry) = entry(fields, LogTime::Utc(time.timestamp_micros())) else {
+            return out.push(Record::Routine);
+        };
         let is_fatal = entry.severity == Severity::Fatal;
         out.push(Record::Log(entry));
         if is_fatal {
@@ -293,7 +295,10 @@ mod tests {
             ),
             (r#"["command dispatched failed"] [sql="DO 1"] [err="[tikv:10000]a"]"#, "10000||a||||DO 1"),
             (r#"["command dispatched failed"] [sql="DO 1"] [err="cannot parse"]"#, "a.go:1||cannot parse||||"),
-            (r#"[panic] [conn=9] [lastSQL="DO 1"] [err="runtime error: a"] []"#, "a.go:1||panic: runtime error: a|9|||DO 1"),
+            (
+                r#"[panic] [conn=9] [lastSQL="DO 1"] [err="runtime error: a"] []"#,
+                "a.go:1||panic: runtime error: a|9|||DO 1",
+            ),
             (
                 r#"[expensive_query] [conn_id=9] [user=shop] [database=app] [table_ids="[1,2]"] [sql="DO 1"]"#,
                 "a.go:1||expensive_query|9|shop|app|DO 1",

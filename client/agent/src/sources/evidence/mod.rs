@@ -208,6 +208,7 @@ impl Evidence {
             }
             Record::Event(event) => self.add_event(event),
             Record::Plan(plan) => self.add_plan(plan),
+            Record::Routine => {}
         }
     }
 

@@ -17,6 +17,8 @@ pub(crate) enum Record {
     Log(LogEntry),
     Event(Event),
     Plan(Plan),
+    /// A valid entry that is not published. It shows that the file has the expected format.
+    Routine,
 }
 
 /// Converts lines to records. A new parser may start within an entry, and must ignore the rest of it.

@@ -52,7 +52,7 @@ impl Entry {
     pub(super) fn emit(self, out: &mut Vec<Record>) {
         let Some(severity) = self.severity().filter(|_| !self.message.is_empty()) else { return };
         if severity == Severity::Info && ROUTINE.iter().any(|start| self.message.starts_with(start)) {
-            return out.extend(self.plan().map(Record::Plan));
+            return out.push(self.plan().map_or(Record::Routine, Record::Plan));
         }
         let code = present(&self.state_code).filter(|code| is_sqlstate(code) && code != SUCCESS);
         let mut entry = LogEntry {

@@ -22,6 +22,12 @@ fn entries(format: &LogFormat, log: &str) -> Vec<LogEntry> {
 }
 
 #[test]
+fn statement_logging_is_recognized_but_not_published() {
+    let line = "2026-12-27 12:58:25.486 UTC [9756] LOG:  statement: SELECT 1";
+    assert_eq!(parse(&STDERR, line), [Record::Routine]);
+}
+
+#[test]
 fn every_format_has_the_recorded_errors_and_crash() {
     for format in FORMATS {
         let entries = entries(format, &(format.example)("x"));
