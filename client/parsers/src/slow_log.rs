@@ -10,8 +10,8 @@ use super::error::at;
 use super::sheet::{Cell, Kind, Sheet};
 
 /// Fields whose values extend to the end of the line.
-const WHOLE_LINE: [&str; 8] =
-    ["Time", "User@Host", "Plan", "Binary_plan", "Warnings", "Stats", "Index_names", "Prev_stmt"];
+const WHOLE_LINE: [&str; 9] =
+    ["Time", "User@Host", "Plan", "Binary_plan", "Warnings", "Stats", "Index_names", "Prev_stmt", "Session_alias"];
 
 /// A logged statement with its header fields.
 #[derive(Default)]
@@ -19,6 +19,8 @@ struct Entry {
     line: u64,
     members: Vec<(String, String)>,
     statement: String,
+    /// TiDB's `Cop_backoff_` lines, which its own table joins in one column.
+    backoffs: String,
 }
 
 impl Entry {
@@ -42,6 +44,9 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
         if let Some(head) = text.strip_prefix("# ").filter(begins) {
             if !entry.statement.is_empty() {
                 finish(std::mem::take(&mut entry), &time, &database, sheet)?;
+            } else if head.starts_with("Time: ") {
+                // An entry whose statement is `USE` has no row, and must not pass its fields to the next one.
+                entry = Entry::default();
             }
             if entry.line == 0 {
                 entry.line = line;
@@ -49,6 +54,9 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
             if let Some(command) = head.strip_prefix("administrator command: ") {
                 entry.statement.extend(["# administrator command: ", command, "\n"]);
                 continue;
+            }
+            if head.starts_with("Cop_backoff_") {
+                entry.backoffs.extend([head, " "]);
             }
             for (name, value) in pairs(head) {
                 match name {
@@ -96,8 +104,17 @@ fn is_preamble(line: &str) -> bool {
         || line.split_whitespace().eq(["Time", "Id", "Command", "Argument"])
 }
 
-fn finish(entry: Entry, time: &Option<String>, database: &Option<String>, sheet: &mut Sheet) -> Result<(), Invalid> {
-    let Entry { line, members, statement } = entry;
+fn finish(
+    mut entry: Entry,
+    time: &Option<String>,
+    database: &Option<String>,
+    sheet: &mut Sheet,
+) -> Result<(), Invalid> {
+    let backoffs = std::mem::take(&mut entry.backoffs);
+    if !backoffs.is_empty() {
+        entry.set("Backoff_Detail", &backoffs);
+    }
+    let Entry { line, members, statement, .. } = entry;
     let mut named: Vec<(String, Option<Cell<'_>>)> = Vec::new();
     named.push(("time".to_owned(), time.as_deref().and_then(Cell::untyped)));
     for (name, value) in members {
@@ -128,14 +145,18 @@ fn pairs(head: &str) -> Vec<(&str, &str)> {
     }
     let mut pairs = Vec::new();
     let mut names: Vec<(usize, usize)> = Vec::new();
-    let mut start = 0;
+    let (mut start, mut depth) = (0, 0_usize);
     for word in head.split_inclusive(' ') {
         let bare = word.trim_end();
         let is_name = bare.len() > 1 && bare.ends_with(':') && bare.starts_with(|c: char| c.is_ascii_alphabetic());
-        if is_name {
+        if is_name && depth == 0 {
             names.push((start, start + bare.len()));
         }
         start += word.len();
+        // TiDB nests the details of a commit in braces.
+        if depth > 0 || word.starts_with('{') {
+            depth = (depth + word.matches('{').count()).saturating_sub(word.matches('}').count());
+        }
     }
     for (number, (from, to)) in names.iter().enumerate() {
         let end = names.get(number + 1).map_or(head.len(), |(next, _)| *next);

@@ -189,14 +189,15 @@ fn common_tool_outputs_parse_without_preprocessing() {
         case(
             "tidb-slow.log",
             Format::SlowLog,
-            "time TIMESTAMP, txn_start_ts BIGINT, user_host TEXT, conn_id BIGINT, exec_retry_time DOUBLE, exec_retry_count BIGINT, query_time DOUBLE, parse_time DOUBLE, compile_time DOUBLE, process_time DOUBLE, request_count BIGINT, total_keys BIGINT, process_keys BIGINT, prewrite_time DOUBLE, commit_time DOUBLE, db TEXT, is_internal BOOLEAN, digest TEXT, stats TEXT, cop_proc_avg DOUBLE, cop_proc_p90 DOUBLE, cop_proc_max DOUBLE, cop_proc_addr TEXT, mem_max BIGINT, succ BOOLEAN, plan TEXT, query TEXT",
-            2,
+            "time TIMESTAMP, txn_start_ts BIGINT, user_host TEXT, conn_id BIGINT, query_time DOUBLE, parse_time DOUBLE, compile_time DOUBLE, rewrite_time DOUBLE, optimize_time DOUBLE, wait_ts DOUBLE, lockkeys_time DOUBLE, db TEXT, is_internal BOOLEAN, digest TEXT, stats TEXT, num_cop_tasks BIGINT, mem_max BIGINT, prepared BOOLEAN, plan_from_cache BOOLEAN, plan_from_binding BOOLEAN, has_more_results BOOLEAN, kv_total BIGINT, pd_total DOUBLE, backoff_total BIGINT, write_sql_response_total DOUBLE, result_rows BIGINT, succ BOOLEAN, isexplicittxn BOOLEAN, issyncstatsfailed BOOLEAN, plan_digest TEXT, binary_plan TEXT, resource_group TEXT, request_unit_write DOUBLE, query TEXT, warnings TEXT, cop_time DOUBLE, request_count BIGINT, index_names TEXT, cop_proc_avg BIGINT, cop_proc_addr TEXT, cop_wait_avg BIGINT, cop_wait_addr TEXT, request_unit_read DOUBLE",
+            3,
+            // The values are those of the recorded SLOW_QUERY table, from which the file was made.
             &[
-                (0, "time", "2019-08-14 01:26:59.487776"),
-                (0, "cop_proc_addr", "172.16.5.87:20171"),
-                (0, "query", "insert into t select * from t;"),
-                (1, "succ", "0"),
-                (1, "total_keys", "NULL"),
+                (0, "time", "2026-12-26 13:35:40.437635"),
+                (0, "query", "UPDATE invoices SET paid=8 WHERE id=3;"),
+                (1, "prepared", "1"),
+                (1, "request_count", "NULL"),
+                (2, "cop_proc_addr", "store1"),
             ],
         ),
         case(

@@ -95,8 +95,7 @@ async fn one_address_monitors_the_cluster_and_the_report_names_causes_on_other_n
     let (Some(a), Some(b)) = tokio::try_join!(Server::mock(), Server::mock())? else { return Ok(()) };
     form_cluster(&a, &b).await?;
     a.stage_window("1-before").await?;
-    let slow = "# Time: 2026-12-26T21:35:42.364725123+08:00\n# User@Host: shop[shop] @ 127.0.0.1 [127.0.0.1]\n\
-        # Query_time: 0.4\n# DB: app\n# Digest: 5729\n# Succ: true\nuse app;\nSELECT ? AS local [arguments: \"ann\"];\n";
+    let slow = include_str!("../../../../client/tests/outputs/tidb-slow.log");
     std::fs::write(b.dir.path().join("tidb-slow.log"), slow)?;
     let monitor =
         Monitor::start(&format!("type = 'tidb_cluster'\nid = 'shop'\ndiscover = true\n{}", sql_source(&a, ""))).await?;
@@ -112,13 +111,14 @@ async fn one_address_monitors_the_cluster_and_the_report_names_causes_on_other_n
             &format!("{on_a}|METADATA|127.0.0.1:{0}\n{on_a}|X|127.0.0.1:{0}", b.port),
         ),
         (
-            &format!("`time`, `user`, succ, query FROM cluster_slow_query WHERE node_id = '{on_b}'"),
-            "2026-12-26 13:35:42.364725|shop|true|SELECT ? AS local",
+            &format!("`time`, `user`, succ, query FROM cluster_slow_query WHERE node_id = '{on_b}' AND prepared"),
+            "2026-12-26 13:35:41.488791|shop|true|SELECT SLEEP(?), ? AS document",
         ),
     ] {
         monitor.expect(&format!("SELECT {sql}"), expected).await;
     }
-    assert!(!b.process.log().contains("SLOW_QUERY"));
+    assert_slow_file_equals_table(&monitor, &on_b, &on_a).await?;
+    assert!(!b.process.log().contains("`SLOW_QUERY`"));
     let held = "update `invoices` set `paid` = ? where `id` = ?";
     for (rule, expected) in [
         ("lock_wait", format!("tidb|{on_a}|session 2097160|blocks 2 for up to 354 s on app.invoices: {held}|< 10 s")),
@@ -165,6 +165,18 @@ async fn one_address_monitors_the_cluster_and_the_report_names_causes_on_other_n
     monitor.expect(&format!("SELECT DISTINCT state FROM cluster_sources WHERE node_id = '{on_a}'"), "failing").await;
     b.run("DELETE FROM CLUSTER_INFO").await?;
     monitor.expect("SELECT node_id FROM cluster_sources WHERE message LIKE '%cannot list the cluster%'", "shop").await;
+    Ok(())
+}
+
+/// The file has three of the recorded rows, in the layout of TiDB's `SlowLogFormat`. The mock shifts the table's times.
+async fn assert_slow_file_equals_table(monitor: &Monitor, file_node: &str, table_node: &str) -> anyhow::Result<()> {
+    let recorded: Json = serde_json::from_slice(&std::fs::read(file("recorded/tables/slow_query.json"))?)?;
+    let columns: Vec<_> = recorded["columns"].as_array().unwrap().iter().skip(1).filter_map(Json::as_str).collect();
+    let select = format!("SELECT `{}` FROM cluster_slow_query WHERE node_id =", columns.join("`, `"));
+    let from_file = monitor.text(&format!("{select} '{file_node}'")).await;
+    assert_eq!(from_file.lines().count(), 3, "{from_file}");
+    let same = format!("query_time IN (SELECT query_time FROM cluster_slow_query WHERE node_id = '{file_node}')");
+    monitor.expect(&format!("{select} '{table_node}' AND {same}"), &from_file).await;
     Ok(())
 }
 

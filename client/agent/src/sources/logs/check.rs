@@ -35,7 +35,8 @@ fn publish(kind: Kind, format: &LogFormat, records: Vec<Record>) -> String {
     format!("{:?}", tables.map(|table| table.rows).collect::<Vec<_>>())
 }
 
-/// Reads `input` as an InnoDB deadlock report, and in every format as a log and as an application's value within a log.
+/// Reads `input` as an InnoDB deadlock report. In every log format, including the slow query log, also reads it as a
+/// log and as an application's value within one.
 ///
 /// # Panics
 /// If the records depend on how the input is split, or if the value is published.
@@ -45,6 +46,10 @@ pub fn check_logs(input: &[u8]) {
     publish(Kind::Mysql, &mysql::error_log::FORMAT, Vec::from_iter(deadlock));
 
     let value = format!("{MARKER}{text}{MARKER}");
+    let statements = mysql::slow_file::check(input, &value).concat();
+    // The format has no escapes, so a value can imitate a whole entry.
+    let is_imitation = text.to_lowercase().contains("query");
+    assert!(is_imitation || !statements.contains(MARKER), "the slow log published {value:?}: {statements}");
     for (kind, format) in FORMATS {
         let records = parse(format, input, usize::MAX);
         assert_eq!(format!("{records:?}"), format!("{:?}", parse(format, input, 7)), "{}", format.name);
@@ -83,7 +88,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 100, rng_seed: prop::test_runner::RngSeed::Fixed(75), failure_persistence: None, ..Default::default() })]
 
         #[test]
-        fn no_value_is_published(value in r#"[ a1é'"`\\\n\r\t,:;=$%#(){}\[\]*/-]{0,12}"#) {
+        fn no_value_is_published(value in r#"[ a1é‹›\x1b'"`\\\n\r\t,:;=$%#(){}\[\]*/-]{0,12}"#) {
             check_logs(value.as_bytes());
         }
 

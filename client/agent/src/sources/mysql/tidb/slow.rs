@@ -5,13 +5,13 @@ use std::time::Instant;
 
 use mysql_async::{Conn, Error};
 use unum_host::Program;
-use unum_proto::model::TableSnapshot;
+use unum_proto::model::{DataType, TableSnapshot, Value};
 use unum_proto::schemas::slow_query::TABLE;
 
 use super::views::Views;
 use crate::sources::mysql::session::{Flavor, rows};
 use crate::sources::mysql::slow::{SlowQueries, Throttle};
-use crate::sources::rows::{now_us, number};
+use crate::sources::rows::{Named, now_us, number};
 use crate::sources::source::Missing;
 use crate::sources::spec::SourceSpec;
 
@@ -49,7 +49,10 @@ impl SlowLog {
             self.queries.follow(path);
             let read = self.queries.read_file(Flavor::Tidb).await;
             if *self.reads_file.get_or_insert(read.is_ok()) {
-                return Ok(read.map(|()| self.queries.table_with(Vec::new(), spec)));
+                let columns = views.columns(conn, "SLOW_QUERY").await?;
+                let entries = self.queries.take_new(spec.rows_max).map(|entry| with_defaults(entry, columns)).collect();
+                let table = self.queries.table_with(entries, spec);
+                return Ok(read.map(|()| table));
             }
         }
         self.reads_file = Some(false);
@@ -72,4 +75,16 @@ impl SlowLog {
         found.reverse();
         Ok(Ok(self.queries.table_with(found, spec)))
     }
+}
+
+/// The file omits fields that are zero or empty. Adds them for the server's `columns`, as its own table does.
+fn with_defaults(mut entry: Named, columns: &[String]) -> Named {
+    entry.retain(|(_, value)| *value != Value::Null);
+    for (name, data_type, _) in TABLE.columns {
+        if columns.iter().any(|column| column == name) && !entry.iter().any(|(own, _)| own == name) {
+            let zero = if *data_type == DataType::Text { "" } else { "0" };
+            entry.push(((*name).to_owned(), zero.into()));
+        }
+    }
+    entry
 }

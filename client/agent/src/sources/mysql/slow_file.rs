@@ -1,0 +1,177 @@
+//! Splits a growing slow log file into entries, in bounded memory.
+
+use unum_proto::model::{Invalid, Row, Value};
+
+use super::session::Flavor;
+use crate::parsers::{Format, Reading};
+use crate::sources::redact::{self, Dialect};
+use crate::sources::rows::{Named, as_type, text};
+
+/// Longer entries are skipped.
+const ENTRY_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+#[derive(Debug, Default)]
+pub(super) struct Entries {
+    /// The last `use` line of the file, which MySQL writes only when the database changes.
+    database: Option<String>,
+    /// An incomplete entry at the end of the file.
+    rest: Vec<u8>,
+}
+
+impl Entries {
+    /// The entries that `bytes` complete. After an error, reading continues with the next entry.
+    pub(super) fn feed(&mut self, bytes: &[u8], flavor: Flavor) -> Result<Vec<Named>, Invalid> {
+        self.rest.extend_from_slice(bytes);
+        let whole: Vec<u8> = self.rest.drain(..whole_entries(&self.rest)).collect();
+        if self.rest.len() > ENTRY_BYTES_MAX {
+            self.rest = Vec::new();
+            let why = format!("an entry of over {} MiB was skipped", ENTRY_BYTES_MAX >> 20);
+            return Err(Invalid::new(why, "check that the file is a slow query log"));
+        }
+        // Binary values must not lose the other statements. The parser would remove an escape sequence with its quotes.
+        let whole = String::from_utf8_lossy(&whole).replace('\u{1b}', "\u{fffd}");
+        // Skip a partial first entry or the server's startup banner. Only TiDB logs the time in every entry.
+        let is_first =
+            |line: &str| line.starts_with("# Time: ") || (flavor != Flavor::Tidb && line.starts_with("# User@Host: "));
+        let start: usize = whole.split_inclusive('\n').take_while(|line| !is_first(line)).map(str::len).sum();
+        if start == whole.len() { Ok(Vec::new()) } else { self.parse(&whole[start..], flavor) }
+    }
+
+    fn parse(&mut self, log: &str, flavor: Flavor) -> Result<Vec<Named>, Invalid> {
+        let reading = Reading { format: Some(Format::SlowLog), ..Reading::default() };
+        let read = reading.table("slow_query", None, log.as_bytes())?;
+        let table = read.table.snapshot();
+        let mut names: Vec<&str> = table.schema.columns.iter().map(|column| own_name(column.name.as_str())).collect();
+        // `# Time` is in a zone that the file does not name, `SET timestamp` in none.
+        if let Some(at) = names.iter().position(|name| *name == "timestamp") {
+            names.iter_mut().filter(|name| **name == "time").for_each(|name| *name = "");
+            names[at] = "time";
+        }
+        let named = |row: Row| names.iter().map(|name| (*name).to_owned()).zip(row).collect::<Vec<_>>();
+        // A line of a multi-line literal can look like a header. The rest of the literal would then pass for a statement.
+        let is_entry = |entry: &Named| entry.iter().any(|(name, value)| name == "query_time" && *value != Value::Null);
+        let mut entries = Vec::new();
+        for mut entry in table.rows.into_iter().map(named).filter(is_entry) {
+            // MariaDB names the database in every entry.
+            self.database = text(&entry, "db").or(self.database.take().filter(|_| flavor == Flavor::Mysql));
+            entry.push(("db".to_owned(), self.database.as_deref().into()));
+            entries.push(if flavor == Flavor::Tidb { entry } else { at_end_time(entry) });
+        }
+        Ok(entries)
+    }
+}
+
+/// Moves `time` from the statement's start to its end. Log files and MariaDB's log table record the start.
+pub(super) fn at_end_time(mut entry: Named) -> Named {
+    let seconds = |column: &str| match as_type(
+        entry.iter().find(|(name, _)| name == column)?.1.clone(),
+        unum_proto::model::DataType::Float64,
+    ) {
+        Value::Float64(seconds) => Some(seconds),
+        _ => None,
+    };
+    if let Some((start, duration)) = seconds("time").zip(seconds("query_time")) {
+        entry.push(("time".to_owned(), (start + duration).into()));
+    }
+    entry
+}
+
+/// The end offset of the last complete entry: a terminated statement followed by a new entry or EOF.
+fn whole_entries(log: &[u8]) -> usize {
+    let mut end = log.len();
+    for line in log.split_inclusive(|byte| *byte == b'\n').rev() {
+        let starts_with = |start: &str| {
+            line.trim_ascii_start().get(..start.len()).is_some_and(|own| own.eq_ignore_ascii_case(start.as_bytes()))
+        };
+        let is_header =
+            ["SET timestamp=", "use ", "# "].into_iter().any(starts_with) && !starts_with("# administrator command: ");
+        if line.ends_with(b";\n") && matches!(log.get(end), None | Some(b'#' | b'/')) && !is_header {
+            break;
+        }
+        end -= line.len();
+    }
+    end
+}
+
+/// Maps a log field to our column name.
+fn own_name(name: &str) -> &str {
+    match name {
+        "connection_id" | "thread_id" => "conn_id",
+        "schema" => "db",
+        "rows_sent" => "result_rows",
+        other => other,
+    }
+}
+
+/// Reads `input` as a log, and `value` as a literal in one. Returns the redacted statements with that literal.
+pub(in crate::sources) fn check(input: &[u8], value: &str) -> Vec<String> {
+    let literal = value.replace('\\', "\\\\").replace('\'', "\\'");
+    let log = format!("# Time: 2026-12-26T13:35:42Z\n# Query_time: 1\nSELECT '{literal}', '{literal}';\n");
+    let mut statements = Vec::new();
+    for flavor in [Flavor::Mysql, Flavor::Tidb] {
+        // Arbitrary input may be rejected, but must not cause a panic.
+        let _ = Entries::default().feed(input, flavor);
+        let mut entries = Entries::default();
+        let read = log.as_bytes().chunks(61).flat_map(|chunk| entries.feed(chunk, flavor)).flatten();
+        statements.extend(read.filter_map(|entry| text(&redact::row(entry, Dialect::MySql, true), "query")));
+    }
+    statements
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HEADER: &str =
+        "# Time: 2026-12-26T13:35:42Z\n# Txn_start_ts: 0\n# User@Host: a[a] @ b [b]\n# Query_time: 1\n";
+
+    #[test]
+    fn only_complete_entries_are_consumed() {
+        for (log, whole) in [
+            ("", ""),
+            ("# Time: 1\nSELECT 1", ""),
+            ("# Time: 1\nSET timestamp=5;\n", ""),
+            ("# Time: 1\nSELECT 1;\n", "# Time: 1\nSELECT 1;\n"),
+            ("SELECT 1;\n# Time: 2\nSELECT 'a;\nb", "SELECT 1;\n"),
+            ("SELECT 1;\n/usr/sbin/mysqld, Version", "SELECT 1;\n"),
+            ("SELECT 1;\n# Time: 2\nUSE app;\n", "SELECT 1;\n"),
+            ("SELECT 1;\n# Time: 2\n# Prev_stmt: DO 1;\n", "SELECT 1;\n"),
+            ("# administrator command: Ping;\n", "# administrator command: Ping;\n"),
+        ] {
+            assert_eq!(&log[..whole_entries(log.as_bytes())], whole);
+        }
+    }
+
+    #[test]
+    fn an_oversized_entry_is_reported_and_the_next_one_is_read() {
+        let mut entries = Entries::default();
+        let error = entries.feed(&vec![b'a'; ENTRY_BYTES_MAX + 1], Flavor::Mysql).unwrap_err();
+        assert!(error.to_string().contains("over 16 MiB") && entries.rest.is_empty(), "{error}");
+        assert_eq!(entries.feed(format!("a';\n{HEADER}DO 1;\n").as_bytes(), Flavor::Mysql).unwrap().len(), 1);
+    }
+
+    #[test]
+    fn an_escape_sequence_in_a_value_does_not_end_its_literal() {
+        assert_eq!(check(b"", "\u{1b}['secret"), ["SELECT ?", "SELECT ?"]);
+    }
+
+    /// The layout is that of `SlowLogFormat` in TiDB 8.5, and the expected values follow its `parseLog`.
+    #[test]
+    fn tidb_entries_have_only_their_own_fields() {
+        let backoffs = ["Cop_backoff_regionMiss_total_times: 2", "Cop_backoff_tikvRPC_total_times: 1"];
+        let detail = "{total:0.002s, region_id: 7, scan_detail: {rocksdb: {block: {}}}, store: a:20160}";
+        let log = format!(
+            "# User@Host: a[a] @ b [b]\n# Query_time: 1\nDO partial;\n{HEADER}# DB: other\nuse other;\n\
+             {HEADER}# Session_alias: job: 5\n# Slowest_prewrite_rpc_detail: {detail} Write_keys: 3\n# {}\nCOMMIT;\n",
+            backoffs.join("\n# ")
+        );
+        let entries = Entries::default().feed(log.as_bytes(), Flavor::Tidb).unwrap();
+        let [entry] = &entries[..] else { panic!("{entries:?}") };
+        let fields = ["db", "session_alias", "slowest_prewrite_rpc_detail", "backoff_detail"];
+        assert_eq!(
+            fields.map(|name| text(entry, name).unwrap_or_default()),
+            ["", "job: 5", detail, &backoffs.join(" ")]
+        );
+        assert!(entry.contains(&("write_keys".to_owned(), Value::Int64(3))));
+    }
+}
