@@ -73,7 +73,7 @@ impl FromStr for Keep {
 }
 
 impl AppendArgs {
-    /// None if rows are to be replaced.
+    /// The retention of appended rows, or `None` if each push replaces the table.
     pub fn retention(&self) -> Option<Kept> {
         let bound = |kept: Kept, keep: &Keep| match *keep {
             Keep::Rows(rows) => Kept { rows: kept.rows.min(rows), ..kept },

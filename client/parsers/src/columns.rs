@@ -209,7 +209,7 @@ fn ruled(rule: &str, header: &str, body: &[Line<'_>]) -> Option<Vec<Column>> {
     Some(columns)
 }
 
-/// `Total nodes: 5` below a table.
+/// Whether a line is a summary below a table, such as `Total nodes: 5`.
 fn is_total(line: &str) -> bool {
     line.starts_with("Total ")
 }

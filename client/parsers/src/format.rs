@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-/// How rows are written.
+/// An input format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
     /// Separated by `,`, `;`, tabs or `|`, with a header; also the ASCII tables of `mysql -t` and `psql`.

@@ -32,7 +32,7 @@ enum Separators {
     Irrelevant,
     Point,
     Comma,
-    /// Both, with different results, as in `1.234`.
+    /// Either separator is possible, with different results, as in `1.234`.
     Ambiguous,
 }
 

@@ -65,7 +65,7 @@ pub struct Reading {
     pub pattern: Option<LinePattern>,
     /// Strings that mean NULL, in addition to the empty string.
     pub nulls: Vec<String>,
-    /// The columns and their types; inferred if they are not named.
+    /// The columns and their types. They are inferred by default.
     pub columns: Option<Columns>,
 }
 

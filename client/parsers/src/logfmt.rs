@@ -44,7 +44,7 @@ pub(super) fn is_logfmt(line: &str) -> bool {
     valued > 0 && valued * 2 > pairs.len() && pairs.iter().all(|(name, _)| is_name(name))
 }
 
-/// The names of a line, and their values; none if quotes are not closed.
+/// Parses a line into key-value pairs. Returns `None` if a quote is unterminated.
 fn pairs(line: &str) -> Option<Vec<(String, Option<String>)>> {
     let mut pairs = Vec::new();
     let mut rest = line.trim_start();

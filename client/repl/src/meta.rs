@@ -105,7 +105,7 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     COMMANDS.iter().map(first_word).chain(SPELLINGS.iter().map(|(name, _)| *name))
 }
 
-/// The command that a line stands for.
+/// Parses a line as a shell command.
 pub(crate) fn parse(line: &str) -> Result<Meta, Error> {
     let (typed, argument) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
     let argument = argument.trim();
@@ -277,7 +277,7 @@ fn unknown(typed: &str) -> Error {
     }
 }
 
-/// What `\?` shows.
+/// The help text for `\?`.
 pub(crate) fn help() -> String {
     let lines = COMMANDS.iter().map(|(written, what)| format!("  {written:<18} {what}"));
     let head = "End a statement with ; or \\g, or with \\G for expanded display. Tab completes, Ctrl-R searches the \

@@ -12,7 +12,7 @@ pub(crate) enum Pager {
     Command(String),
 }
 
-/// Quits at once if it fits, shows colours, does not wrap, and leaves the text on the terminal.
+/// Pager options: exit if the text fits, show colors, do not wrap, and leave the text on the terminal.
 const DEFAULT: &str = "less -SRFX";
 
 impl Pager {

@@ -72,7 +72,7 @@ impl<'a> Runner<'a> {
         Self { interactive: true, pager: pager::Pager::from_environment(), ..Self::of_script(client, format, out) }
     }
 
-    /// Results go to this file from now on.
+    /// Redirects all further results to a file.
     pub(crate) fn write_to(&mut self, path: &str) -> Result<(), Error> {
         self.file =
             Some(File::create(path).map_err(|e| Error::Refused(format!("the file {path} cannot be written: {e}")))?);

@@ -39,7 +39,7 @@ enum LexerState {
     Sql,
     Quote(char),
     LineComment,
-    /// With the offset of its start.
+    /// Inside a block comment that starts at this offset.
     BlockComment(usize),
 }
 

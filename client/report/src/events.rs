@@ -178,7 +178,7 @@ GROUP BY seen_at, old_version, version, restarted_at IS NULL ORDER BY seen_at DE
     )
 }
 
-/// Only for the changes before a finding.
+/// Used only to list the changes that precede a finding.
 pub(crate) const NEW_STATEMENTS: Layout =
     Layout { id: "new_statements", title: "New statements", note: "", columns: &[] };
 

@@ -328,7 +328,7 @@ pub struct Change {
     pub other_nodes: u64,
     /// When it happened or, unless `is_time_exact`, the time of the first sample that shows it.
     pub time: Timestamp,
-    /// See `time`.
+    /// Whether `time` is exact.
     pub is_time_exact: bool,
     /// What changed.
     pub text: String,

@@ -32,7 +32,7 @@ pub(crate) const TRUNCATED: &str = "too many statements qualify, so only the mos
 
 #[derive(Debug, Clone)]
 pub(crate) struct Scope {
-    /// Only its sample IDs are narrowed.
+    /// The report's range, with narrowed sample IDs but the original times.
     pub(crate) range: Range,
     /// A condition on the node.
     pub(crate) nodes: String,

@@ -1,15 +1,15 @@
 //! Limits on external input, with their rationale.
 
-/// Characters in a node type or node id: fits a hostname label, and keys stay short.
+/// Maximum characters in a node type or node id. It fits a hostname label and keeps keys short.
 pub const NODE_NAME_CHARS_MAX: usize = 64;
 
-/// Characters in a user's name: MySQL's own limit.
+/// Maximum characters in a user name, as in MySQL.
 pub const USER_NAME_CHARS_MAX: usize = 32;
 
-/// Characters in a table or column name: MySQL's own limit.
+/// Maximum characters in a table or column name, as in MySQL.
 pub const IDENTIFIER_CHARS_MAX: usize = 64;
 
-/// Columns in one table. The widest table known (TiDB's slow query) has fewer than 100.
+/// Maximum columns per table. The widest known table, TiDB's slow query log, has fewer than 100.
 pub const COLUMNS_MAX: usize = 512;
 
 /// Rows in one table snapshot: many times the size of a very busy database's process list.
@@ -25,7 +25,7 @@ pub const TABLE_BYTES_MAX: u64 = 1 << 30;
 /// Stored size of one row in bytes.
 pub const ROW_BYTES_MAX: usize = 64 * 1024;
 
-/// Table snapshots in one push.
+/// Maximum table snapshots per push.
 pub const PUSH_TABLES_MAX: usize = 64;
 
 /// Bytes in the message that explains why a table was omitted from a push.
@@ -35,10 +35,10 @@ pub const REFUSAL_BYTES_MAX: usize = 1024;
 /// the largest entry.
 pub const PUSH_BYTES_MAX: usize = 512 * 1024;
 
-/// Labels of one node.
+/// Maximum labels per node.
 pub const LABELS_MAX: usize = 64;
 
-/// Characters in a label's name or value, in an ip or in a version.
+/// Maximum characters in a label name or value, an IP address or a version.
 pub const DESCRIPTION_CHARS_MAX: usize = 256;
 
 /// Characters in a publisher's instance ID: several times the length of a UUID.
@@ -47,14 +47,14 @@ pub const INSTANCE_ID_CHARS_MAX: usize = 128;
 /// The largest epoch of a push, chosen so that incrementing it cannot overflow.
 pub const EPOCH_MAX: u64 = i64::MAX as u64;
 
-/// Bytes of one message between a client and a replica, in either direction.
+/// Maximum size of a message between a client and a replica, in either direction.
 pub const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 
 /// Bytes of a lookup request, including its statement, session and user. It is small because many lookups can be
 /// queued.
 pub const LOOKUP_BYTES_MAX: usize = 8 * 1024;
 
-/// Bytes of one SQL statement.
+/// Maximum size of a SQL statement.
 pub const SQL_BYTES_MAX: usize = 256 * 1024;
 
 /// The default query timeout, which covers both queueing and execution.
@@ -72,19 +72,19 @@ pub const TTL_MS_MIN: u32 = 500;
 /// The longest TTL: one day.
 pub const TTL_MS_MAX: u32 = 86_400_000;
 
-/// Variables that one session sets.
+/// Maximum variables per session.
 pub const SESSION_VARIABLES_MAX: usize = 64;
 
-/// Warnings of one statement. More are counted, not listed.
+/// Maximum warnings listed per statement. Further ones are only counted.
 pub const SESSION_WARNINGS_MAX: usize = 64;
 
-/// Bytes of one warning.
+/// Maximum size of a warning.
 pub const WARNING_BYTES_MAX: usize = 1024;
 
-/// Bytes of a config key. The longest known ones (TiKV's) have fewer than 100.
+/// Maximum size of a configuration key. The longest known ones, TiKV's, are under 100 bytes.
 pub const CONFIG_KEY_BYTES_MAX: usize = 256;
 
-/// Bytes of a config value.
+/// Maximum size of a configuration value.
 pub const CONFIG_VALUE_BYTES_MAX: usize = 4096;
 
 /// Bytes in the error message of a configuration report.
@@ -93,7 +93,7 @@ pub const CONFIG_ERROR_BYTES_MAX: usize = 1024;
 /// Configuration reports in one request from a node.
 pub const CONFIG_REPORTS_MAX: usize = 256;
 
-/// Characters of a change key.
+/// Maximum characters in a change key.
 pub const CHANGE_KEY_CHARS_MAX: usize = 64;
 
 /// Bytes of a replica's address: the longest host name plus a port.
@@ -105,7 +105,7 @@ pub const MEMBERS_MAX: usize = 32;
 /// The range of valid timestamps, in microseconds since the Unix epoch: the years 1970 to 9999.
 pub const TIMES_US: std::ops::RangeInclusive<i64> = 0..=253_402_300_799_999_999;
 
-/// Values that are bound to the parameters of one statement.
+/// Maximum parameters per statement.
 pub const PARAMETERS_MAX: usize = 10_000;
 
 /// The longest that a statement may wait for nodes: `WAIT 1h`.

@@ -324,7 +324,7 @@ pub enum PushOutcome {
         /// Adjustments made to the data, such as out-of-range timestamps stored as NULL.
         notes: Vec<String>,
     },
-    /// Nothing of the push was applied, and nothing will be.
+    /// The push was not applied, and never will be.
     Refused {
         /// The cause and the remedy.
         message: String,

@@ -84,7 +84,7 @@ const NOT_SECRET: [&str; 29] = [
     "tls-auth-clients",
 ];
 
-/// Which lists apply.
+/// The version of the secret detection rules to apply.
 #[derive(Clone, Copy)]
 enum Rules {
     Level1,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
-/// With the length and the variant, this makes three words.
+/// Together with the length and the enum tag, the value fills three machine words.
 const INLINE_BYTES: usize = 22;
 
 /// Compares, hashes, prints and serializes like a `str`. Each string has exactly one representation.

@@ -30,7 +30,7 @@ pub struct Provenance {
     pub collected_at_us: i64,
     /// The leader's wall clock when it received them.
     pub received_at_us: i64,
-    /// The revision since which they are visible.
+    /// The revision at which the rows became visible.
     pub revision: u64,
 }
 
@@ -78,7 +78,7 @@ pub struct Unfinished {
 pub struct PackedRun<'a> {
     /// As in [`Snapshot`].
     pub rows: &'a StoredRows,
-    /// Their times and revision.
+    /// When the rows were collected and received, and their revision.
     pub came: Provenance,
 }
 
@@ -87,7 +87,7 @@ pub struct PackedRun<'a> {
 pub struct Run<'a> {
     /// The rows, laid out as in [`Snapshot`].
     pub rows: &'a [Row],
-    /// Their times and revision.
+    /// When the rows were collected and received, and their revision.
     pub came: Provenance,
 }
 

@@ -149,7 +149,7 @@ impl Node {
 pub struct Repeated {
     /// The table.
     pub table: TableName,
-    /// The node's wall clock when it read them again, microseconds since the epoch.
+    /// When the node last read the unchanged rows, by its own clock, in microseconds since the epoch.
     pub collected_at_us: i64,
     /// The leader's wall clock when it received the confirmation.
     pub received_at_us: i64,
@@ -178,7 +178,7 @@ pub struct Snapshot {
     pub collected_at_us: i64,
     /// The leader's wall clock when it received them.
     pub received_at_us: i64,
-    /// The revision since which they are visible.
+    /// The revision at which the rows became visible.
     pub revision: u64,
 }
 

@@ -10,7 +10,7 @@ use unum_proto::model::{ColumnName, TableName, ValueRef};
 
 use crate::{State, Table};
 
-/// Since when a table, or some of its columns, are unused: the leader's wall clock, microseconds since the epoch.
+/// When a table or its columns became unused, by the leader's clock, in microseconds since the epoch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unused {
     /// When the table was first found to have no publishing node.

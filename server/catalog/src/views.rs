@@ -21,7 +21,7 @@ pub const FEATURE: &str = "creating or dropping a view";
 /// The schema that contains all views.
 pub const SCHEMA: &str = "unum";
 
-/// Views in one catalog.
+/// Maximum number of views in a catalog.
 pub const VIEWS_MAX: usize = 1_000;
 
 /// The length of a view's SELECT statement.

@@ -21,7 +21,7 @@ const TIME_SLICE: Duration = Duration::from_millis(250);
 /// The CPU priority of a job.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Priority {
-    /// That of the serving threads.
+    /// The same priority as the threads that serve requests.
     #[default]
     Normal,
     /// About a tenth of a serving thread's share of a contended core. Only Linux has priorities per thread.

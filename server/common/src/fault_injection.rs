@@ -24,7 +24,7 @@ pub enum Bug {
     PurgeAhead,
     /// A push that was applied is applied again.
     DropDedup,
-    /// A push of an older epoch is taken.
+    /// A push from an older epoch is accepted.
     AcceptOldEpoch,
     /// A forwarded push is attributed to the leader instead of its node.
     StampRelay,

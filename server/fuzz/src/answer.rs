@@ -112,7 +112,7 @@ pub fn run(input: &[u8]) {
     result.batches();
     for row in result.rows() {
         for field in result.schema.fields() {
-            // A column may have another type than is asked for.
+            // Reading a column as the wrong type must not panic.
             let _ = (row.get::<Option<String>>(field.name()), row.get::<Option<i64>>(field.name()));
         }
     }

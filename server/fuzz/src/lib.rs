@@ -64,10 +64,10 @@ impl Target {
         ALL.iter().find(|target| target.name == name)
     }
 
-    /// Tries an input.
+    /// Runs the target on one input.
     ///
     /// # Panics
-    /// When something does not hold, or any thread panicked over it.
+    /// If an invariant is violated, or if any thread panics.
     pub fn run(&self, input: &[u8]) {
         let before = panics::count();
         (self.run)(input);

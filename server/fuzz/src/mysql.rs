@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use crate::pieces::{joined, pieces};
 use crate::served::{self, Served};
 
-/// How long all answers of a connection are waited for: a statement may sleep.
+/// The timeout for all replies on a connection, needed because a statement may sleep.
 const TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Client capability flags.

@@ -23,7 +23,7 @@ pub fn run(input: &[u8]) {
         for piece in pieces(input) {
             let [kind, body @ ..] = piece else { continue };
             let from = OTHERS[usize::from(kind >> 7)];
-            // What it answers does not matter.
+            // Any reply is acceptable.
             let _ =
                 tokio::time::timeout(TIMEOUT, deliver(&replica, (kind & 0x7f) % 5, message(from, body.to_vec()))).await;
         }

@@ -20,7 +20,7 @@ pub fn run(input: &[u8]) {
     block_on(async {
         let replica = Replica::start().await;
         let inbound = replica.group.inbound();
-        // It votes for replica 2, and follows it.
+        // Make the replica vote for replica 2 and follow it.
         let candidacy = ((2u64, Some(2u64), false), Some((1u64, 1u64)), false);
         inbound.vote(message(2, encoded(&candidacy))).await.expect("a vote");
         let nodes: Vec<_> = (1..=3u64).map(|id| (id, "127.0.0.1:1")).collect();
@@ -41,7 +41,7 @@ pub fn run(input: &[u8]) {
     });
 }
 
-/// The bytes of a raft snapshot with these records, and the right hash if they are a state.
+/// Encodes the input's records as a Raft snapshot, with the correct hash if they form a valid state.
 fn content(input: &[u8]) -> Vec<u8> {
     let records: Vec<&[u8]> = pieces(input).collect();
     let read = records.chunks_exact(2).map(|pair| Record::read(pair[0], pair[1]));

@@ -46,7 +46,7 @@ impl Replica {
             kept_bytes: 1 << 20,
         };
         let options = Options {
-            // Nobody listens there.
+            // These addresses are deliberately unreachable.
             founders: [ME, 2, 3].into_iter().map(|id| (id.into(), format!("127.0.0.1:{id}"))).collect(),
             timing: Timing {
                 heartbeat_interval: NEVER,

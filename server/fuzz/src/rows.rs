@@ -52,7 +52,7 @@ pub fn run(input: &[u8]) {
     let Ok(rows) = reading.parse("t", None, text, &options) else { return };
     let node = NodeDescription::new(NodeKey::parse("a", "b").expect("a legal name"));
     let snapshot = rows.table.snapshot();
-    // A row may be too large for a push, and a table for one message; anything else is wrong here.
+    // Only size limits may reject a parsed table. Any other error is a bug.
     if let Err(error) = Push::new(node, 1, 1, vec![snapshot]) {
         assert!(error.to_string().contains("limit"), "{error}");
     }

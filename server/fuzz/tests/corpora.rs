@@ -11,7 +11,7 @@ fn whatever_comes_is_read_or_refused() {
             target.run(&seed);
         }
         let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target.name);
-        // Most have found nothing.
+        // Most targets have found no failure, and so have no corpus directory.
         for file in std::fs::read_dir(corpus).into_iter().flatten() {
             let file = file.expect("a readable directory").path();
             target.run(&std::fs::read(&file).expect("a readable file"));

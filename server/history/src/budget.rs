@@ -25,7 +25,7 @@ pub enum Refused {
     Exhausted {
         /// The bytes that all readers hold.
         used: usize,
-        /// Their limit.
+        /// The limit for all readers together.
         max: usize,
         /// The current limit of this reader's user.
         share: usize,

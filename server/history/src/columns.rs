@@ -50,7 +50,7 @@ pub(crate) trait Encode: Sized {
     fn columns(items: &[Self], schema: &TableSchema) -> Result<Vec<ArrayRef>>;
 }
 
-/// The state of one node's table at one sample. It tells an empty table from an absent node.
+/// The state of one node's table at one sample. It distinguishes an empty table from an absent node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reading {
     /// The sample's ID.

@@ -17,7 +17,7 @@ use crate::file::UnitFile;
 use crate::manifest::Section;
 use crate::{Error, Result};
 
-/// Records in one chunk.
+/// Maximum number of records in a chunk.
 pub(crate) const CHUNK_ROWS_MAX: usize = 8192;
 
 /// The size of an encoded chunk. Writers stay far below it.

@@ -581,7 +581,7 @@ async fn initialize(raft: &Raft, members: &BTreeMap<ReplicaId, String>) -> Resul
         members.iter().map(|(id, addr)| (*id, BasicNode { addr: addr.clone() })).collect();
     match raft.initialize(nodes).await {
         Ok(()) => Ok(()),
-        // Another replica's vote or log came first: the group exists.
+        // Another replica's vote or log entry arrived first, so the group is already initialized.
         Err(RaftError::APIError(openraft::errors::InitializeError::NotAllowed(_))) => Ok(()),
         Err(error) => Err(StartError::Raft(error.to_string())),
     }

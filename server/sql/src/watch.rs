@@ -97,7 +97,7 @@ impl Visitor for NamedTables<'_> {
 pub struct HeldMemory(MemoryReservation);
 
 impl HeldMemory {
-    /// Holds nothing yet.
+    /// Creates an empty reservation.
     pub fn new(memory: &Arc<QueryMemory>) -> Self {
         let pool: Arc<dyn MemoryPool> = Arc::clone(memory) as _;
         Self(MemoryConsumer::new("watched result").register(&pool))

@@ -65,7 +65,7 @@ fn parse_id(text: &str) -> Result<Id, &'static str> {
     if text == AUTO { Ok(Id::Auto) } else { text.parse().map(Id::Fixed).or(Err("use a positive integer, or auto")) }
 }
 
-/// An address is a network of one.
+/// Parses a network in CIDR notation, or a single IP address.
 fn network(text: &str) -> Result<IpNet, String> {
     let address = || text.parse::<IpAddr>().map(IpNet::from);
     text.parse().or_else(|_| address()).map_err(|_| {

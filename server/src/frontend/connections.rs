@@ -299,7 +299,7 @@ impl Connections {
     }
 
     fn assign_slot(&self, stream: TcpStream, from: SocketAddr) -> Accepted {
-        // Every small reply would wait 40 ms for a delayed acknowledgement.
+        // Otherwise every small reply would wait 40 ms for a delayed ACK.
         let _ = stream.set_nodelay(true);
         match self.places.take(from.ip()) {
             Ok(place) => Accepted::Taken(Connection::new(stream, place)),

@@ -52,7 +52,7 @@ impl Listener {
     /// Duplicates the socket. Both handles share one backlog, so no connection is lost when another server takes over.
     ///
     /// # Errors
-    /// When no further file can be opened.
+    /// If the process has run out of file descriptors.
     pub fn again(&self) -> std::io::Result<Self> {
         let socket = std::net::TcpListener::from(self.socket.as_fd().try_clone_to_owned()?);
         Ok(Self { socket: TcpListener::from_std(socket)?, addr: self.addr, certificates: self.certificates.clone() })

@@ -179,7 +179,7 @@ impl Caller {
         // Do not short-circuit: each certificate must be tracked for later revocation.
         let is_believed = !shown.iter().map(believes).collect::<Vec<_>>().contains(&false);
         if is_believed {
-            // It is set once.
+            // This is set only once, so it cannot fail.
             let _ = self.made_at.set(IssuedAt(made_at_us));
             self.is(Principal::Known(who));
         } else if self.callers == Callers::Replicas {
@@ -197,7 +197,7 @@ impl Caller {
     }
 
     fn is(&self, who: Principal) {
-        // It is set once.
+        // This is set only once, so it cannot fail.
         let _ = self.shown.set(who);
     }
 

@@ -20,7 +20,7 @@ use crate::{Batch, record};
 /// slow, and callers then wait.
 const QUEUED_WRITES_MAX: usize = 256;
 
-/// Writes that share one sync.
+/// Maximum writes per group commit.
 const WRITES_PER_SYNC_MAX: usize = 64;
 
 /// Unsynced bytes after which a round syncs although no write asked for it: half of a sled segment. sled reuses a segment without

@@ -22,7 +22,7 @@ use unum_sql::{
 
 use super::harness;
 
-/// As generous as the server's own.
+/// The same limits as the server's defaults.
 pub(crate) const LIMITS: Limits = Limits { memory_bytes: 256 << 20, rows: 1_000_000, bytes: 256 << 20 };
 
 #[derive(Debug)]
@@ -334,9 +334,9 @@ impl Fixture {
 /// A statement's result.
 #[derive(Clone)]
 pub(crate) struct Answer {
-    /// Its rows, in one batch at least.
+    /// The result rows. There is always at least one batch.
     pub batches: Vec<RecordBatch>,
-    /// Nodes that are up, of how many.
+    /// The number of nodes that are up, and the total.
     pub nodes: (u32, u32),
     /// Whether the plan came from the cache.
     pub was_kept: bool,

@@ -33,7 +33,7 @@ const STATEMENTS: &[&str] = &[
     "SHOW CREATE TABLE information_schema.schemata",
     "SELECT USER(), CONNECTION_ID(), DATABASE(), VERSION(), @@hostname",
     "SELECT id, role, term, applied FROM replicas ORDER BY id",
-    // Plans.
+    // EXPLAIN statements.
     "EXPLAIN SELECT id FROM nodes WHERE status = 'up'",
     "EXPLAIN SELECT 7 / 2, CAST(id AS SIGNED) FROM nodes WHERE id REGEXP '^t'",
     // SHOW WARNINGS reports the previous statement's warnings without clearing them.
@@ -160,7 +160,7 @@ const OTHER_VALUES: &[(&str, &str, bool)] = &[
     ("SELECT count(*) FROM nodes WHERE id LIKE 'p%'", "SELECT count(*) FROM nodes WHERE id LIKE 't%'", false),
     ("SELECT id FROM nodes WHERE id IN ('pd_1')", "SELECT id FROM nodes WHERE id IN ('tikv_1')", false),
     ("SELECT 1", "SELECT 2", false),
-    // A value of another kind.
+    // A literal of a different type.
     (
         "SELECT id FROM cluster_node_infos WHERE memory_total = 1",
         "SELECT id FROM cluster_node_infos WHERE memory_total = 1.0",

@@ -123,7 +123,7 @@ fn the_reference_of_tables_is_up_to_date() {
     assert!(written == document, "docs/TABLES.md is out of date; rerun with UNUM_DOCS_UPDATE=1");
 }
 
-/// docs/SQL.md has the table of statements between these.
+/// The headings that enclose the table of statements in docs/SQL.md.
 const STATEMENTS: [&str; 2] = ["## Statements\n\n", "\n## Parameters"];
 
 #[test]

@@ -60,7 +60,7 @@ impl ConfigArgs {
     }
 }
 
-/// Where keys come from.
+/// A source of configuration entries.
 #[derive(Debug, Clone)]
 enum Source {
     File(Arc<Mutex<ConfigFile>>),
@@ -271,7 +271,7 @@ async fn take_back(
 /// Output limit for the `--config-from` command.
 const LISTED_BYTES_MAX: usize = 1024 * 1024;
 
-/// The keys that a command prints.
+/// Runs a command and parses its output as configuration entries.
 async fn list(commands: &Commands, command: &str, timeout: Duration) -> Result<Vec<ConfigEntry>, String> {
     let told = |why: String| format!("--config-from: {}", redacted(&why, []));
     let ended = commands.run(command, &[], Vec::new(), LISTED_BYTES_MAX, timeout).await.map_err(told)?;
@@ -281,7 +281,7 @@ async fn list(commands: &Commands, command: &str, timeout: Duration) -> Result<V
     }
     let text = String::from_utf8(output).map_err(|e| told(format!("output is not UTF-8: {e}")))?;
     let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
-    // The line itself may be a secret.
+    // Report only the line number, because the line may contain a secret.
     lines.map(|(at, line)| parse(line.trim()).map_err(|e| told(format!("line {}: {e}", at + 1)))).collect()
 }
 

@@ -53,7 +53,7 @@ pub(super) fn validate(node: &NodeSpec) -> Result<(), &'static str> {
     }
 }
 
-/// What is known about one cluster.
+/// The discovery state of one cluster.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Membership {
     /// The members, and when each was last listed.

@@ -269,7 +269,7 @@ impl Name {
 struct Refused {
     tables: BTreeMap<String, String>,
     unread: Vec<String>,
-    /// By source number.
+    /// The outages of each source, keyed by its number.
     outages: BTreeMap<usize, Vec<Outage>>,
 }
 

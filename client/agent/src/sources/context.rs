@@ -79,7 +79,7 @@ struct State {
     unavailable: BTreeMap<&'static str, Vec<Missing>>,
 }
 
-/// The side of the source.
+/// The methods that a source calls.
 impl Context {
     pub(crate) fn new(spec: &SourceSpec, options: Options) -> Self {
         let state = Mutex::new(State {

@@ -26,7 +26,7 @@ const SYNONYMS: [(&str, &str); 7] = [
 #[derive(Debug)]
 pub(super) struct Digests {
     dialect: Dialect,
-    /// By database and normalized text; none if that is ambiguous.
+    /// Digests, keyed by database and normalized text. `None` marks an ambiguous key.
     digests: HashMap<(String, String), Option<String>>,
     /// Normalized texts that were used since the last update, and before it. Normalizing is slow.
     cache: [HashMap<String, String>; 2],

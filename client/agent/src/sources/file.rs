@@ -37,7 +37,7 @@ enum From {
     File(Box<Mutex<File>>),
 }
 
-/// A file, and the table that it had when it was read last.
+/// A file source, with the table from its last read.
 #[derive(Debug)]
 struct File {
     shared: SharedFile,

@@ -123,7 +123,7 @@ impl Page {
         Ok(Self { samples: table.rows.into_iter().filter_map(sample).collect(), over })
     }
 
-    /// The value of a metric, the sum over its labels; none if the page has none.
+    /// The sum of a metric over all its labels, or `None` if the scrape lacks it.
     pub(super) fn value(&self, name: &str) -> Option<f64> {
         let mut values =
             self.samples.iter().filter(|sample| sample.name == name).filter_map(|sample| sample.value).peekable();

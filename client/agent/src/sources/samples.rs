@@ -63,7 +63,7 @@ impl Key {
 
 #[derive(Debug, Clone)]
 struct Counts {
-    /// Without literals.
+    /// The statement text, without literals.
     statement: Option<String>,
     /// Whether the agent computed the digest, because the server reported none.
     has_own_digest: bool,

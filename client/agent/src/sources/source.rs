@@ -19,9 +19,9 @@ use super::config::Updated;
 /// The result of reading a source once.
 #[derive(Debug, Default)]
 pub struct Reading {
-    /// The tables that it could read.
+    /// The tables that were read successfully.
     pub tables: Vec<TableSnapshot>,
-    /// Its settings, if they were asked for: the node's table `config`.
+    /// The source's settings, if requested. They are published as the node's `config` table.
     pub config: Option<Vec<ConfigEntry>>,
     /// Tables that are missing or incomplete.
     pub missing: Vec<Missing>,
@@ -196,7 +196,7 @@ pub(super) fn adjusted_message(made: &str, is_back: bool) -> String {
     }
 }
 
-/// Which tables are wanted of a source.
+/// The tables to read from a source.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TableSelection(Vec<&'static str>);
 

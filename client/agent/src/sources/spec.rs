@@ -195,7 +195,7 @@ pub struct SourceSpec {
     pub pattern: Option<LinePattern>,
 }
 
-/// TLS of a source. Certificates and keys are PEM files.
+/// The TLS options of a source. Certificates and keys are PEM files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tls {

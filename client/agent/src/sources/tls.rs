@@ -23,7 +23,7 @@ pub(super) enum Verify {
     Nothing,
     /// The issuer and the validity period.
     Issuer,
-    /// Also the host name, against the subject alternative names.
+    /// Verifies the chain, and the host name against the subject alternative names.
     Full,
     /// Like `Full`, but a certificate without alternative names is matched by its common name, as libpq does.
     FullOrCommonName,

@@ -59,7 +59,7 @@ fn bounds(own: &str, mounted: &Path) -> Bounds {
 struct Group {
     dir: PathBuf,
     is_v1: bool,
-    /// Where version 1 counts the CPU time of the same processes.
+    /// The cgroup v1 directory that accounts for the CPU time of these processes.
     accounted: Option<PathBuf>,
 }
 

@@ -56,7 +56,7 @@ pub struct Collected {
     pub unread: Vec<String>,
 }
 
-/// A table that hardly changes.
+/// A table that rarely changes.
 #[derive(Debug)]
 struct Static {
     table: PublishedTable,

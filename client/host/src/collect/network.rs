@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::proc::{self, NetDevice};
 use super::{files, platform};
 
-/// Where each network device has a directory.
+/// The directory with one subdirectory per network device.
 const DEVICES: &str = "/sys/class/net";
 
 /// Virtual device types whose traffic also passes through another device.

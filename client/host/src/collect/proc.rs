@@ -43,12 +43,12 @@ pub(super) struct NetDevice {
 }
 
 impl NetDevice {
-    /// In bytes.
+    /// Bytes received.
     pub(super) fn received(&self) -> u64 {
         self.counters[1].1
     }
 
-    /// In bytes.
+    /// Bytes sent.
     pub(super) fn sent(&self) -> u64 {
         self.counters[0].1
     }

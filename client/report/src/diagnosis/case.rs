@@ -131,7 +131,7 @@ impl<'a> Case<'a> {
         Self { range, ..self }
     }
 
-    /// The same node in the reference.
+    /// The same node during the reference period.
     pub(super) fn usual(self) -> Self {
         self.during(self.history.reference)
     }

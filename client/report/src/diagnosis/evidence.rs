@@ -17,7 +17,7 @@ pub(super) const DATABASE_KINDS: &str = "'mysql', 'postgres', 'redis', 'tidb', '
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Engine {
-    /// Also MariaDB.
+    /// MySQL or MariaDB.
     Mysql,
     Postgres,
     Redis,
@@ -28,7 +28,7 @@ pub(super) enum Engine {
 /// The database time of a range, by statement, client and wait.
 pub(super) struct Activity<'a> {
     pub(super) evidence: &'a Evidence,
-    /// Each row with its seconds above what the reference predicts.
+    /// Each row, with the seconds by which it exceeds the prediction from the reference period.
     pub(super) extra: Vec<(&'a Record, f64)>,
 }
 

@@ -100,7 +100,7 @@ async fn top(context: &Context<'_>) -> Result<Table, Error> {
     });
     let rates =
         "SUM(exec_count / interval_s) AS per_second, SUM(sum_latency / 1e9) / NULLIF(SUM(exec_count), 0) AS latency_s";
-    // Only the leaders' text and nodes are held in memory.
+    // Text and nodes are aggregated only for the top statements, to save memory.
     let current = format!(
         "SELECT l.digest, MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement,
     MIN({NODE}) AS node, COUNT(DISTINCT {NODE}) AS nodes,

@@ -49,7 +49,7 @@ struct Pool {
     runtime: Handle,
     /// The addresses that the caller specified. They are never removed.
     configured: Vec<Address>,
-    /// Each set, with a token that each of its publishers holds.
+    /// The connection sets, each with a token whose clones its publishers hold.
     sets: Mutex<Vec<(Connections, Arc<()>)>>,
 }
 

@@ -92,7 +92,7 @@ pub(crate) enum NodeCommand {
     },
 }
 
-/// What nodes have to be for all of them to be removed at once.
+/// The node status that a bulk removal selects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum RemovableStatus {
     /// No push received for three times the node's TTL.

@@ -169,7 +169,7 @@ impl Connection {
         self.builder_with(certificates)
     }
 
-    /// A client that goes on for long: it reloads its certificates and follows membership changes.
+    /// Creates a long-lived client, which reloads its certificates and follows membership changes.
     pub(crate) fn long_lived(&self) -> Result<Client, Error> {
         let certificates = self.certificates()?;
         if let Some(certificates) = certificates.clone() {

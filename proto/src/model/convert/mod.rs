@@ -19,7 +19,7 @@ use super::{
 };
 use crate::wire;
 
-// Data.
+// Conversions of the data model's types.
 
 impl TryFrom<wire::NodeKey> for NodeKey {
     type Error = Invalid;

@@ -13,7 +13,7 @@ const BAD_VALUE: PatchError = Malformed("a value is missing or invalid");
 /// Yields the next rows of the result.
 #[derive(Debug)]
 pub enum Operation<'a> {
-    /// Base rows as they are.
+    /// Copies this range of base rows unchanged.
     Copy(Range<usize>),
     /// One row with new values.
     Update {

@@ -368,7 +368,7 @@ mod tests {
         assert_eq!(rows, [vec![Value::Int64(1)], vec![Value::Int64(2), "x".into()]]);
     }
 
-    /// The types of `load`, and what its rows are read as, node by node.
+    /// The column types of `load`, and each node's rows formatted as text.
     fn shown(state: &State) -> (Vec<DataType>, String) {
         let table = state.tables.values().next().unwrap();
         let types = table.schema.columns.iter().map(|column| column.data_type).collect();

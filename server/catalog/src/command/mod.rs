@@ -24,7 +24,7 @@ pub enum Command {
     Pushes {
         /// The leader's wall clock when it proposed the batch, microseconds since the epoch.
         received_at_us: i64,
-        /// In the order of arrival.
+        /// The pushes, in order of arrival.
         pushes: Vec<StampedPush>,
     },
     /// Marks nodes as stale or down, based on the leader's monotonic clock.
@@ -133,7 +133,7 @@ pub enum Command {
     DeltaPushes {
         /// The leader's wall clock when it proposed the batch, microseconds since the epoch.
         received_at_us: i64,
-        /// In the order of arrival.
+        /// The pushes, in order of arrival.
         pushes: Vec<(StampedPush, Deltas)>,
     },
     /// Raises the feature level.
@@ -147,9 +147,9 @@ pub enum Command {
     /// A command that adds its own audit log entry if it succeeds.
     #[serde(skip)]
     Audited {
-        /// Who requested what.
+        /// The audit entry, with the user and the request.
         entry: stored::AuditEntry,
-        /// Any other command.
+        /// The audited command, which can be of any other kind.
         command: Box<Command>,
     },
     /// [`Command::ReportConfig`] with details.
@@ -279,9 +279,9 @@ pub enum Outcome {
 /// A push and the hash of its content, computed once by the leader.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct StampedPush {
-    /// What a node sent.
+    /// The push as the node sent it.
     pub push: Push,
-    /// XXH3-64 of the encoded tables and description: tells a retry from another push under the same sequence.
+    /// XXH3-64 of the encoded tables and description. Distinguishes a retry from another push with the same sequence.
     pub content_hash: u64,
 }
 

@@ -18,7 +18,7 @@ use crate::{NodeStatus, State};
 /// A request to change node configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigProposal {
-    /// Tells a retry from another change.
+    /// The idempotency key, which distinguishes a retry from a new change.
     pub change_key: String,
     /// The requesting user, as reported by the client.
     pub who: String,
@@ -78,7 +78,7 @@ pub enum ConfigStep {
 pub struct ConfigDone {
     /// The change's id.
     pub change: ChangeId,
-    /// Whether an earlier attempt had done it.
+    /// Whether an earlier attempt already committed the change.
     pub duplicate: bool,
 }
 
@@ -272,7 +272,7 @@ impl Transition<'_> {
             if matches!(target.state, TargetState::Cancelled(_)) && target.attempts == 0 {
                 continue;
             }
-            // A node or a key that is gone has nothing to be rolled back.
+            // Skip nodes and keys that no longer exist.
             let Some(row) = config_row(self.state, &setting.node, &setting.key) else { continue };
             if let Some(wanted) = self.state.config.desired_of(setting)
                 && wanted.change > of

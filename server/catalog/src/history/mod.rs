@@ -63,7 +63,7 @@ pub struct History {
     /// Absent until it is first changed.
     policy: Option<Arc<Policy>>,
     samples: OrdMap<u64, Sample>,
-    /// By table and first sample.
+    /// Schema versions, keyed by table and by the first sample that uses them.
     schemas: OrdMap<TableName, OrdMap<u64, Version>>,
     /// The last purged sample of each table.
     purges: OrdMap<TableName, u64>,

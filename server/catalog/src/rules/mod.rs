@@ -31,7 +31,7 @@ use crate::rbac::{Denied, Privilege, Rights, TableVisibility};
 /// The name of the feature in errors.
 pub const FEATURE: &str = "using rules";
 
-/// Rules in one catalog.
+/// Maximum number of rules in a catalog.
 pub const RULES_MAX: usize = 200;
 
 /// The rows of one evaluation.
@@ -114,7 +114,7 @@ pub struct Rules {
     resolved: OrdMap<u64, u64>,
     /// The resolutions of each rule that has any.
     resolved_by_rule: OrdMap<String, OrdSet<u64>>,
-    /// By destination.
+    /// The delivery progress of each alert destination.
     deliveries: OrdMap<u64, Arc<Delivery>>,
 }
 

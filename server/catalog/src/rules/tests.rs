@@ -131,7 +131,7 @@ fn findings_follow_their_life_cycle() {
         (120, "xxxx..", "ppfffr"),
         // A finding that never fired leaves no trace, and its time starts again.
         (120, "xx.xxx", "pp_ppf"),
-        // Only two consecutive clean evaluations resolve.
+        // A finding resolves only after two consecutive clean evaluations.
         (0, "xeee", "fuuu"),
         (0, "x.e.t.s..", "ffufufufr"),
         // Time counts only between two evaluations that returned the row.

@@ -71,7 +71,7 @@ impl Header {
 /// Locates each node's records. All records of one node and series are in one chunk.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Index {
-    /// Ascending.
+    /// The nodes, in ascending order.
     pub(super) nodes: Vec<NodeKey>,
     /// Each series, with the size of the decoded strings in its largest chunk.
     pub(super) series: Vec<(Series, usize)>,

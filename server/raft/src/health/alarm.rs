@@ -66,7 +66,7 @@ pub enum AlarmKind {
 }
 
 impl AlarmKind {
-    /// All of them.
+    /// Every kind of alarm.
     pub const ALL: [Self; 26] = [
         Self::DiskFull,
         Self::SlowDisk,

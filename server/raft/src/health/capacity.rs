@@ -18,7 +18,7 @@ pub(crate) struct Capacity {
 }
 
 impl Capacity {
-    /// Bytes that this replica can hold; 0 before it knows.
+    /// This replica's catalog capacity in bytes, or 0 until it is known.
     pub(crate) fn own(&self) -> u64 {
         self.own.load(Ordering::Relaxed)
     }

@@ -345,7 +345,7 @@ mod tests {
         for length in 0..whole.len() {
             assert!(read(&whole[..length]).is_err(), "{length} of {} bytes", whole.len());
         }
-        // A whole stream that lacks the last record.
+        // A well-formed stream that lacks the last record.
         let plain = zstd::stream::decode_all(&whole[1..]).unwrap();
         let state = state();
         let (key, record) = state.records().last().unwrap();

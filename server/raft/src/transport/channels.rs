@@ -67,7 +67,7 @@ pub struct Channels {
 #[derive(Debug, Default)]
 struct Shared {
     places: BTreeMap<ReplicaId, CandidateAddresses>,
-    /// Each with the address that it was made for.
+    /// The open channels, each with the address that it connects to.
     channels: HashMap<(ReplicaId, Purpose), (String, Channel)>,
 }
 

@@ -34,7 +34,7 @@ use crate::types::{TypeConfig, Vote};
 
 type RpcError = RPCError<TypeConfig>;
 
-/// How long a follower may take to write one message's entries: some disk stalls of 100 ms in a row.
+/// How long a follower may take to write one message's entries. Allows for several consecutive 100 ms disk stalls.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a snapshot transfer or its installation may go without progress. There is no overall timeout.
@@ -208,7 +208,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        // openraft offers a heartbeat interval for everything; a disk that stalls is not a dead replica.
+        // openraft suggests the heartbeat interval as the timeout of every RPC, which would treat a disk stall as a
+        // dead replica.
         let timeout = match self.purpose {
             Purpose::Heartbeat => option.hard_ttl(),
             _ => APPEND_TIMEOUT,

@@ -378,7 +378,7 @@ impl Peers {
     pub async fn stopped(&self) -> Stop {
         let mut stop = self.stop.subscribe();
         let stop = stop.wait_for(Option::is_some).await.ok().and_then(|stop| stop.clone());
-        // The sender lives as long as this does.
+        // `self` owns the sender, so the wait cannot fail.
         let Some(stop) = stop else { return std::future::pending().await };
         if let StopReason::Superseded(successor) = &stop.reason {
             // The successor may be unreachable at the next start.

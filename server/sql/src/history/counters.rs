@@ -13,7 +13,7 @@ pub(super) struct Counters {
     pub(super) counters: Vec<usize>,
     /// The columns that describe a series in `totals()` and in derived files.
     pub(super) labels: Vec<usize>,
-    /// Those that `node_totals()` keeps.
+    /// The labels that `node_totals()` keeps.
     pub(super) node_labels: Vec<usize>,
     /// The counter whose peaks are kept, and the one that counts its events if it is a time.
     pub(super) main: Option<usize>,

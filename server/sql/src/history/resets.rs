@@ -33,7 +33,7 @@ pub(super) enum Cause {
     PartialReset,
 }
 
-/// One such event.
+/// An event that reset a server's counters.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reset {
     /// Its estimated time, by the node's clock.

@@ -31,7 +31,7 @@ pub(crate) struct Request {
     pub(crate) table: Arc<HistoryTable>,
     /// The positions of the columns to return.
     pub(crate) columns: Arc<[usize]>,
-    /// Their fields.
+    /// The schema of the requested columns.
     pub(crate) schema: SchemaRef,
     /// A condition on them, for pruning. The result can include rows that do not match.
     pub(crate) predicate: Option<Arc<dyn PhysicalExpr>>,

@@ -25,7 +25,7 @@ pub(super) enum Origin {
     New(usize),
     /// A position in [`Counters::counters`].
     Increase(usize),
-    /// The same per second.
+    /// Like `Increase`, but per second.
     Rate(usize),
     NodeType,
     NodeId,

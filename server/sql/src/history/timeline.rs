@@ -41,7 +41,7 @@ pub(super) struct Carry {
     /// Its position among the samples of the scan.
     pub(super) position: usize,
     reading: Option<Reading>,
-    /// By row: its own provenance.
+    /// The provenance of each row that has its own.
     came: Vec<Option<Provenance>>,
     columns: Vec<Option<ArrayRef>>,
     pub(super) bytes: usize,
@@ -71,9 +71,9 @@ pub(super) struct Timeline {
     with_values: Vec<usize>,
     /// By row: its own provenance, which only rows of append-only tables have.
     pub(super) came: Vec<Option<Provenance>>,
-    /// By step: the rows that start there.
+    /// For each step, the rows that first appear in it.
     starts: Vec<Vec<RowId>>,
-    /// By row: its last step.
+    /// For each row, the last step that contains it.
     ends: Vec<usize>,
     /// By step: whether a row starts there, or ends just before.
     has_changes: Vec<bool>,

@@ -36,7 +36,7 @@ pub(super) struct Scanner {
     pruning: Pruning,
     /// The samples of the result. Those without the table count as empty.
     samples: Vec<Sample>,
-    /// Those that have the table.
+    /// The samples that contain the table.
     stored: Vec<SampleRef>,
     /// The stored columns to read.
     inputs: Vec<usize>,

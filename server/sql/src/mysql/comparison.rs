@@ -12,15 +12,15 @@ use super::value::{Number, Value};
 /// The common representation to which both operands of a comparison are converted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
-    /// Values of this type.
+    /// Both operands are converted to this type.
     Typed(Type),
     /// An exact number and a string. Both become canonical strings, which are equal if the numbers are equal.
     ExactOrText,
-    /// JSON values.
+    /// The operands are compared as JSON values.
     Json,
 }
 
-/// The form in which two types compare.
+/// Chooses the representation in which values of two types are compared.
 pub(super) fn form(a: Type, b: Type) -> Form {
     use Type::{Bytes, Double, Json, Null, Text};
     match (a, b) {

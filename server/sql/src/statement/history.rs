@@ -78,7 +78,7 @@ impl SampleBound {
 
 pub(super) type Grammar = fn(&mut Cursor<'_>, &Context<'_>) -> Result<HistoryAction, Error>;
 
-/// Parses what follows the head.
+/// Parses the rest of a history statement, after its leading keywords.
 pub(super) fn parse(
     grammar: Grammar,
     statement: &mut Cursor<'_>,

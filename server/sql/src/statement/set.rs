@@ -36,7 +36,7 @@ pub struct NewSession {
     pub evaluated: Option<Evaluated>,
 }
 
-/// Variables, and the SELECT that has a column for each.
+/// The variables that SET assigns from expressions, and a SELECT that evaluates one column for each.
 #[derive(Debug)]
 pub struct Evaluated {
     names: Vec<String>,

@@ -67,7 +67,7 @@ const LISTS: [&[Entry]; 4] =
 
 const COUNT: usize = LISTS[0].len() + LISTS[1].len() + LISTS[2].len() + LISTS[3].len();
 
-/// All of them.
+/// All system tables.
 pub static SYSTEM_TABLES: &[&SystemTable] = &tables::<COUNT>(&LISTS);
 
 /// The tables of lists that have `N` entries in total.
@@ -99,7 +99,8 @@ mod tests {
         let own = SYSTEM_TABLES.iter().filter(|table| table.schema == DEFAULT_SCHEMA).map(|table| table.name);
         // `cluster_t` would hide the view of a pushed table `t`.
         let own: BTreeSet<&str> = own.map(|name| name.strip_prefix(CLUSTER_PREFIX).unwrap_or(name)).collect();
-        // The founding idea's name for `cluster_node_info` would be taken for the view of it.
+        // `node_infos` is reserved without being a system table: `cluster_node_infos` is an alias of
+        // `cluster_node_info`.
         let reserved: BTreeSet<&str> = RESERVED_TABLES.into_iter().filter(|name| *name != "node_infos").collect();
         assert_eq!(own, reserved, "RESERVED_TABLES of proto::model and the registry differ");
         for table in SYSTEM_TABLES.iter().filter(|table| table.schema == DEFAULT_SCHEMA) {

@@ -23,7 +23,7 @@ pub(super) struct SystemScan {
     pub(super) table: &'static SystemTable,
     /// The positions of the columns to return.
     pub(super) columns: Arc<[usize]>,
-    /// Their fields.
+    /// The schema of the requested columns.
     pub(super) schema: SchemaRef,
     pub(super) account: Arc<Account>,
     /// The strings that columns must equal, by position. A table may use them to skip rows.

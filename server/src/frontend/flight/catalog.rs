@@ -126,7 +126,7 @@ impl Browser<'_> {
             Command::CommandGetXdbcTypeInfo(asked) => {
                 sql_info::of_types().record_batch(asked.data_type).map_err(of_flight)
             }
-            // There are no keys.
+            // Tables have no primary or foreign keys, so the remaining commands return no rows.
             other => Ok(RecordBatch::new_empty(columns(&other).unwrap_or_else(|| Arc::new(Schema::empty())))),
         }
     }

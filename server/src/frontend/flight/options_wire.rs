@@ -36,7 +36,7 @@ pub(super) struct Texts {
 /// The `SetSessionOptions` request and `GetSessionOptions` response.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SessionOptions {
-    /// By name.
+    /// The option values, keyed by name.
     #[prost(btree_map = "string, message", tag = "1")]
     pub options: BTreeMap<String, OptionValue>,
 }
@@ -71,7 +71,7 @@ pub enum Why {
 /// The `CloseSession` response.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct CloseResult {
-    /// 1: it is closed.
+    /// 1 means that the session is closed.
     #[prost(int32, tag = "1")]
     pub status: i32,
 }

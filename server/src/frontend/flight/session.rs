@@ -94,7 +94,7 @@ impl Options {
         Ok(())
     }
 
-    /// All that are set.
+    /// All options that are set, by name.
     pub(super) fn all(&self) -> &BTreeMap<String, String> {
         &self.0
     }

@@ -45,7 +45,7 @@ pub(super) enum Bootstrapped {
 #[tonic::async_trait]
 impl BootstrapRequest for BootstrapApi {
     async fn init(&self, request: Request<wire::InitRequest>) -> Reply<wire::InitReply> {
-        // There are no grants yet.
+        // No grants exist before bootstrap, so only root is authorized.
         let who = principal(&request)?;
         if who != Principal::Anybody && who.user().is_none_or(|user| user.as_str() != ROOT) {
             return Err(Status::permission_denied(format!(

@@ -28,7 +28,7 @@ pub enum PortRole {
 /// Maximum concurrent requests per connection.
 const STREAMS_PER_CONNECTION_MAX: u32 = 256;
 
-/// Streams that a peer may reset before it is cut off: a client that cancels in bulk costs more than it asks.
+/// Maximum streams that a peer may reset before it is disconnected. Bulk resets are cheap for it and costly for us.
 const PENDING_RESETS_MAX: usize = 256;
 
 /// A dead peer is detected after the interval plus the timeout.

@@ -23,7 +23,7 @@ const REJECTIONS_MAX: usize = 64;
 /// Time allowed for a rejected client to send a request and read the error.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Tells connections why they are not served.
+/// Sends rejected connections the reason for their rejection.
 #[derive(Debug, Clone)]
 pub(super) struct Rejections {
     replica: ReplicaId,

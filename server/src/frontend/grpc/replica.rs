@@ -20,7 +20,7 @@ use crate::service::query::QueryService;
 #[derive(Debug)]
 pub(super) struct ReplicaApi {
     pub group: Group,
-    /// For relayed pushes.
+    /// Handles pushes that other replicas forward.
     pub ingest: IngestService,
     /// For `KILL` requests forwarded by other replicas.
     pub query: Arc<QueryService>,

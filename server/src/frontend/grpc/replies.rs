@@ -9,7 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::mpsc;
 use tonic::Status;
 
-/// Messages that wait for a slow client.
+/// Maximum messages buffered for a slow client.
 const AHEAD_MAX: usize = 4;
 
 type Reply<T> = Result<T, Status>;

@@ -65,24 +65,24 @@ const PEER_FRAME_BYTES_MAX: u32 = 256 * 1024;
 /// Timeout for one DNS lookup.
 const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What is served over gRPC.
+/// The services behind the gRPC API.
 #[derive(Debug, Clone)]
 pub struct Services {
-    /// Raft.
+    /// The replica's Raft handle.
     pub group: Group,
-    /// Pushes.
+    /// Handles pushes.
     pub ingest: IngestService,
-    /// Queries.
+    /// Executes SQL statements.
     pub query: Arc<QueryService>,
-    /// Administration.
+    /// Handles administrative requests.
     pub admin: AdminService,
     /// Rolling upgrades.
     pub upgrades: UpgradeService,
-    /// Backups.
+    /// Creates backups.
     pub backups: BackupService,
     /// History files, for other replicas and for exports.
     pub history: HistoryService,
-    /// Configuration of nodes.
+    /// Handles node configuration.
     pub config: ConfigService,
     /// Password authentication.
     pub log_ins: LogInService,

@@ -14,7 +14,7 @@ use crate::service::node_config::KillService;
 
 #[derive(Debug)]
 pub(super) struct SessionsApi {
-    /// The application logic.
+    /// Handles the kill requests.
     pub service: KillService,
     /// Ends the streams at shutdown.
     pub stop: CancellationToken,

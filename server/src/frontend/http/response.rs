@@ -89,7 +89,7 @@ impl Format {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum BigInt {
-    /// As numbers.
+    /// Write them as JSON numbers.
     #[default]
     Number,
     /// All BIGINT and DECIMAL values as strings.

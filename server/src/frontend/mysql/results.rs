@@ -17,7 +17,7 @@ use unum_sql::values::{Type, Value};
 use super::wire::Wire;
 use crate::frontend::cells::{BatchCells, Cell, CellReader, TIMESTAMP_DIGITS};
 
-/// `utf8mb4_bin`: texts are equal if their bytes are.
+/// `utf8mb4_bin`: strings are compared bytewise.
 const TEXT: u16 = 46;
 /// The `binary` collation, for non-text columns.
 const BINARY: u16 = 63;
@@ -131,7 +131,7 @@ fn described(
 
 /// Returns the MySQL type, collation, display length, scale and flags.
 fn of_type(of: Type) -> ColumnDefinition {
-    // Not BINARY_FLAG: Java takes a BOOLEAN for bytes then.
+    // Omit BINARY_FLAG, with which the Java driver would read a BOOLEAN as bytes.
     let number = ColumnFlags::NUM_FLAG;
     let with_digits = |chars: u32, digits: u8| if digits == 0 { chars } else { chars + 1 + u32::from(digits) };
     match of {

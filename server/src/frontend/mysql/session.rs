@@ -42,7 +42,7 @@ const RESET_CONNECTION: u8 = Command::COM_RESET_CONNECTION as u8;
 /// The services that a MySQL connection uses.
 #[derive(Debug, Clone)]
 pub struct Services {
-    /// Queries.
+    /// Executes SQL statements.
     pub queries: Arc<QueryService>,
     /// Authenticates MySQL clients.
     pub doorkeeper: Authenticator,

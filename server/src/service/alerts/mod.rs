@@ -45,7 +45,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How often heartbeats and Alertmanager's active alerts are repeated.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Alerts in one request.
+/// Maximum number of alerts in a request.
 const BATCH_ALERTS: usize = 500;
 
 /// Where this replica serves the console.

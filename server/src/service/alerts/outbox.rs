@@ -51,7 +51,7 @@ pub(super) struct Outbox {
     min_severity: Severity,
     /// The findings that the destination knows as firing.
     findings: BTreeMap<u64, Arc<Finding>>,
-    /// The same for alarms, with their start times.
+    /// The alarms that the destination knows as firing, with their start times.
     alarms: BTreeMap<AlarmKey, i64>,
     resolved_through: u64,
     /// A version of the findings that has been delivered completely. It makes an idle poll cheap.

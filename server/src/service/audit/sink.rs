@@ -8,7 +8,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 
 use unum_common::log_throttle::LogThrottle;
 
-/// Where the system's log listens.
+/// The path of the syslog socket.
 const SYSLOG: &str = "/dev/log";
 
 /// Facility "log audit", severity "notice", as RFC 3164 has them.

@@ -138,10 +138,10 @@ impl Backup {
         &self.header
     }
 
-    /// The next of its bytes; none at the end. The first ones come when all is written to a file.
+    /// Returns the next chunk, or `None` at the end. The first call waits until the backup is written to a file.
     ///
     /// # Errors
-    /// When they cannot be written or read.
+    /// If that file cannot be written or read.
     pub async fn next(&mut self) -> std::io::Result<Option<Vec<u8>>> {
         if let Source::State(state, scratch) = &self.source {
             let (state, scratch, place) = (Arc::clone(state), scratch.clone(), Arc::clone(&self.place));

@@ -69,7 +69,7 @@ struct Waiting {
     others: BootstrapClient,
     /// Serializes this replica's bootstrap attempts.
     founds: tokio::sync::Mutex<()>,
-    /// Who has this replica's promise, and since when.
+    /// The member whose bootstrap this replica has promised to accept, and when it promised.
     promised: Mutex<Option<(ReplicaId, Instant)>>,
     found: watch::Sender<Found>,
 }
@@ -228,7 +228,7 @@ impl InitialMember {
             let told = found.wait_for(|found| matches!(found, Found::Group(_))).await.ok().map(|found| found.clone());
             match told {
                 Some(Found::Group(group)) => Ok(group),
-                // The sender lives as long as this does.
+                // `self` owns the sender, so the wait cannot fail.
                 _ => std::future::pending().await,
             }
         };

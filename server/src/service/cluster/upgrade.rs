@@ -28,7 +28,7 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a new cluster's first replica delays serving clients until the level is set.
 const INITIAL_LEVEL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Between attempts to set a new cluster's level.
+/// The delay between attempts to set a new cluster's feature level.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Serves the upgrade commands on one replica.

@@ -23,7 +23,7 @@ const PIECE_BYTES: usize = 256 * 1024;
 #[derive(Debug)]
 pub struct Archive {
     files: VecDeque<PinnedUnit>,
-    /// In the first file.
+    /// The read position in the first file.
     offset: u64,
 }
 
@@ -53,7 +53,7 @@ impl HistoryService {
 }
 
 impl Archive {
-    /// What precedes a catalog of this size.
+    /// The archive header that precedes a catalog of this size.
     pub fn prefix(catalog_bytes: u64) -> Vec<u8> {
         [*HISTORY_MAGIC, catalog_bytes.to_le_bytes()].concat()
     }

@@ -43,7 +43,7 @@ pub(super) struct Waiting {
     bytes: usize,
     since: Instant,
     answer: oneshot::Sender<Outcome>,
-    /// Its share of [`QUEUED_BYTES_MAX`], until it is decided.
+    /// The push's share of [`QUEUED_BYTES_MAX`], held until its outcome is known.
     #[expect(dead_code, reason = "dropping it gives the room back")]
     room: OwnedSemaphorePermit,
 }
@@ -211,7 +211,7 @@ impl Queue {
     }
 }
 
-/// How much larger a push makes a batch that has these schemas already.
+/// The bytes that a push adds to a batch that already contains `schemas`.
 fn grows_by(waiting: &Waiting, schemas: &mut Vec<Arc<TableSchema>>) -> usize {
     let mut bytes = waiting.bytes;
     for table in &waiting.push.push.tables {

@@ -62,7 +62,7 @@ pub async fn run_for_replicas(group: Group) {
 /// members are kept.
 ///
 /// # Errors
-/// When this replica does not lead, or cannot write; some may be gone then.
+/// If this replica is not the leader or cannot commit. Some nodes may already have been removed.
 pub async fn reap(
     group: &Group,
     by: &Principal,

@@ -46,7 +46,7 @@ type ConfigCommand = Proposal<Result<ConfigDone, ConfigRefusal>>;
 
 /// Runs queries against a state, so that `UPDATE` can select settings by a condition.
 pub trait ReadState: Sync {
-    /// All rows of a read.
+    /// Runs a query and collects all its rows.
     fn read_all(&self, state: Arc<State>, read: Read) -> impl Future<Output = Result<Vec<RecordBatch>, Error>> + Send;
 }
 

@@ -31,7 +31,7 @@ pub struct Executed {
     pub state: Arc<State>,
     /// The sample that `CREATE SAMPLE` took.
     pub sample: Option<u64>,
-    /// For the user.
+    /// Warnings to return to the client.
     pub warnings: Vec<String>,
 }
 

@@ -65,7 +65,7 @@ pub struct Author<'a> {
     pub deadline: Instant,
 }
 
-/// The attempts at a change.
+/// The retry state of a change.
 #[derive(Debug)]
 pub struct AttemptLog<'a> {
     handle: &'a QueryHandle,

@@ -50,7 +50,7 @@ pub struct Described {
 }
 
 impl Described {
-    /// No columns.
+    /// Describes a result without columns.
     pub(super) fn nothing() -> Self {
         Self { schema: Arc::new(Schema::empty()), origins: Origins::default() }
     }

@@ -35,7 +35,7 @@ pub(super) type Statements = ThreadPool<Arc<QueryHandle>>;
 pub struct Threads {
     /// Executes reads.
     pub(super) reads: Statements,
-    /// For rule evaluations.
+    /// Executes rule evaluations.
     pub(super) rules: Statements,
     /// Parses statements and executes commands.
     pub(super) commands: Statements,

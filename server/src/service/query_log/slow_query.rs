@@ -33,10 +33,10 @@ typed_rows! {
     "error": Text, "Error message, if the query failed" => failed.map(|why| cut(why, TEXT_BYTES_MAX));
 }
 
-/// Queries that are kept: a busy hour's worth, and a small part of one push.
+/// Maximum slow queries retained: a busy hour's worth, yet a small part of one push.
 const QUERIES_MAX: usize = 100;
 
-/// Bytes of a statement and of an error.
+/// Maximum size of a recorded statement or error.
 const TEXT_BYTES_MAX: usize = 2048;
 
 /// A ring buffer of recent slow queries.
@@ -60,7 +60,7 @@ impl SlowQueries {
         self.rows.iter().map(|(plain, redacted)| if redact { redacted } else { plain }).cloned().collect()
     }
 
-    /// Grows with every change.
+    /// Incremented on every change.
     pub(super) fn changes(&self) -> u64 {
         self.changes
     }

@@ -55,13 +55,13 @@ const WINDOW_US: i64 = 30 * 60 * 1_000_000;
 /// Maximum digests per window.
 const DIGESTS_MAX: usize = 100;
 
-/// Bytes of a sample and of a normalised text.
+/// Maximum size of a sample statement or normalized text.
 const TEXT_BYTES_MAX: usize = 512;
 
 #[derive(Debug, Default)]
 struct Window {
     begin_us: i64,
-    /// By schema and digest.
+    /// The summaries, keyed by schema and digest.
     summaries: BTreeMap<(String, String), Summary>,
     evicted: u64,
 }
@@ -123,7 +123,7 @@ impl Summaries {
         self.before.rows(redact).chain(self.current.rows(redact)).collect()
     }
 
-    /// Grows with every change.
+    /// Incremented on every change.
     pub(super) fn changes(&self) -> u64 {
         self.changes
     }

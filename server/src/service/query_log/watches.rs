@@ -10,7 +10,7 @@ use unum_proto::model::{QueryId, ReplicaId};
 
 use super::handle::QueryHandle;
 
-/// Watches on one replica.
+/// Maximum number of watches on a replica.
 const WATCHES_MAX: usize = 256;
 
 /// Watches of one user on one replica.

@@ -29,9 +29,9 @@ pub(super) struct Load {
     pub(super) requests: f64,
     pub(super) db_time_s: f64,
     pub(super) has_statements: bool,
-    /// By digest.
+    /// The load of each statement, keyed by digest.
     pub(super) statements: BTreeMap<String, Statement>,
-    /// By table and counter.
+    /// Failure counts, keyed by table and counter.
     pub(super) failures: BTreeMap<(&'static str, &'static str), f64>,
 }
 
@@ -64,7 +64,7 @@ impl Measure<'_> {
             Self::Work(_) => 1000.0 * load.seconds,
             Self::Latency(_) | Self::MeanLatency => 0.05 * load.seconds,
             Self::DatabaseTime => load.seconds.max(10.0),
-            // 25 missing requests.
+            // The time in which 25 requests would be expected.
             Self::TimeBetweenRequests => 25.0 * expected,
         }
     }
@@ -105,7 +105,7 @@ pub(super) struct Comparison<'a> {
     pub(super) measure: Measure<'a>,
     /// The cost before and after.
     pub(super) own: (f64, f64),
-    /// The same for the median comparison node.
+    /// The median comparison node's cost before and after.
     pub(super) others: Option<(f64, f64)>,
     /// The excess cost as a multiple of the smallest harmful one; 0 below the factor.
     impact: f64,

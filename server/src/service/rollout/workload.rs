@@ -66,7 +66,7 @@ pub(super) async fn observe(stage: &Stage<'_>, reader: &Reader<'_>, first_sample
 /// The latest samples of a range that cover the bake time.
 struct Window {
     samples: Range<u64>,
-    /// By node ID.
+    /// The load in each half of the window, keyed by node ID.
     halves: [BTreeMap<String, Load>; 2],
 }
 

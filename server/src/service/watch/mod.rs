@@ -73,7 +73,7 @@ pub struct Watch {
     held: Option<ClientResult>,
     memory: HeldMemory,
     due: Instant,
-    /// What the process list shows until then.
+    /// The stage that the process list shows until the next run.
     idle_stage: &'static str,
 }
 

@@ -34,7 +34,7 @@ struct Server<'a> {
 impl Sql for Server<'_> {
     async fn select(&self, sql: &str) -> Result<Rows, Failure> {
         if !self.has_totals && (sql.contains("totals(") || sql.contains("rates(")) {
-            // The message of 0.2.0.
+            // The error message that release 0.2.0 returns.
             return Err(Failure::Missing("unknown table unum.totals; see SHOW TABLES".into()));
         }
         let mut replica = self.replica.lock().await;

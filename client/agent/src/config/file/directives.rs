@@ -11,9 +11,9 @@ use super::scalar::{Repeated, Scalar, Scalars, Style, joined, line_end, line_num
 /// The tokenization rules to follow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// `sdssplitargs` of Redis.
+    /// The quoting rules of Redis's `sdssplitargs`.
     Redis,
-    /// `argv_split` of OpenSSH.
+    /// The quoting rules of OpenSSH's `argv_split`.
     Ssh,
 }
 
@@ -130,13 +130,13 @@ fn template(comment: &str) -> Option<(&str, &str)> {
     (is_name && has_few_words && !value.trim().is_empty()).then(|| (name, value.trim()))
 }
 
-/// The words of a line; none if quotes are not closed.
+/// Splits a line into words. Returns `None` if a quote is unterminated.
 fn split(line: &str, kind: Kind) -> Option<Vec<Word>> {
     let mut words = Vec::new();
     let mut rest = line.char_indices().peekable();
     loop {
         while rest.next_if(|(_, c)| c.is_ascii_whitespace()).is_some() {}
-        // OpenSSH takes one = between a name and its value.
+        // OpenSSH accepts one `=` between a name and its value.
         if kind == Kind::Ssh && words.len() == 1 && rest.next_if(|(_, c)| *c == '=').is_some() {
             while rest.next_if(|(_, c)| c.is_ascii_whitespace()).is_some() {}
         }

@@ -47,7 +47,7 @@ pub enum Format {
     MySql,
     /// `postgresql.conf`.
     PostgreSql,
-    /// Units of systemd.
+    /// systemd unit files.
     Systemd,
     /// `redis.conf`.
     Redis,

@@ -25,7 +25,7 @@ pub(super) struct Scalar {
 pub(super) enum Style {
     /// Unquoted.
     Plain,
-    /// In quotes of this kind.
+    /// Enclosed in this quote character.
     Quoted(char),
     /// Several words, written verbatim.
     Words,

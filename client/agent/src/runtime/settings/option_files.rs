@@ -102,7 +102,7 @@ enum Origin {
     Own(String),
     /// In another file that is read before `config_file` ends.
     Earlier,
-    /// In this place, which no line of `config_file` can override.
+    /// In the named location, which no line of `config_file` can override.
     Later(String),
 }
 

@@ -63,7 +63,7 @@ impl Key {
 struct Observed {
     failures: u64,
     counters: BTreeMap<Key, Named>,
-    /// By thread and event.
+    /// Recent errors, keyed by thread ID and event ID.
     recent: BTreeMap<(u64, u64), Named>,
 }
 

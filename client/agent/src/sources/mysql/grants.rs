@@ -57,7 +57,7 @@ fn probes(server: &Server) -> Vec<(String, String)> {
     probes
 }
 
-/// For an account that cannot list MariaDB's sequences yet.
+/// The grant for all sequences, used when the account cannot list MariaDB's sequences yet.
 fn grant_all_sequences(server: &Server) -> String {
     format!(
         "{COMPOUND} FOR s IN (SELECT REPLACE(TABLE_SCHEMA, '`', '``') AS db, REPLACE(TABLE_NAME, '`', '``') AS name \

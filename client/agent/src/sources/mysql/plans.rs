@@ -76,7 +76,7 @@ const RETRY: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
 pub(super) struct Plans {
-    /// By schema and digest.
+    /// Example statements, keyed by schema and digest.
     examples: BTreeMap<(Option<String>, String), Example>,
     next_round: Option<Instant>,
     /// Why the last round failed.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Provider {
     Rds,
-    /// With the name of the instance.
+    /// Amazon Aurora, with the instance name.
     Aurora(String),
     CloudSql,
 }

@@ -63,7 +63,7 @@ pub(super) async fn read(parts: &mut Parts<'_>, redact: bool) -> Result<TableSna
             ("is_running", is_running.into()),
         ]);
         let mut error = text(&["last_sql_error"]).or_else(|| text(&["last_error"]));
-        // With parallel replication, the cause is with the worker.
+        // With parallel replication, the actual error is in the worker's status row.
         if error.as_ref().is_some_and(|error| error.contains("replication_applier_status_by_worker")) {
             let channel = mysql_async::Value::from(text(&["channel_name"]).unwrap_or_default()).as_sql(false);
             let sql = format!(

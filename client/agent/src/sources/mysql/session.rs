@@ -53,7 +53,7 @@ pub(super) struct Server {
     pub(super) flavor: Flavor,
     /// The reported version, such as `10.11.6-MariaDB` or `v8.5.6`.
     pub(super) version: String,
-    /// 10.11 as 1011, 8.0 as 800.
+    /// The version as a number: 10.11 is 1011, and 8.0 is 800.
     pub(super) number: u32,
     pub(super) patch: u32,
     pub(super) provider: Option<Provider>,

@@ -49,7 +49,7 @@ impl Variables {
     }
 }
 
-/// What is kept between polls.
+/// The state that is kept between polls of one server.
 #[derive(Debug)]
 pub(super) struct Status {
     pub(super) counters: Counters,

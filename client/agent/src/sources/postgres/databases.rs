@@ -100,7 +100,7 @@ struct Database {
 struct Table {
     /// The rank, database and row, the highest rank first.
     rows: Vec<(f64, String, Named)>,
-    /// By database.
+    /// The reason why rows are missing, keyed by database.
     problems: BTreeMap<String, Missing>,
 }
 

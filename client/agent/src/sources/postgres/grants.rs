@@ -43,7 +43,7 @@ fn literal(text: &str) -> String {
     format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
-/// For a database whose schemas the role cannot list yet.
+/// The grant for all sequences, used when the role cannot list a database's schemas yet.
 fn grant_all_sequences(user: &str) -> String {
     format!(
         "DO $unum$ DECLARE s pg_catalog.text; BEGIN SET LOCAL search_path = pg_catalog, pg_temp; \

@@ -241,7 +241,7 @@ impl Source for Postgres {
         match self.open(None).await {
             Ok(session) => {
                 let settled = settings::update(self, &session, updates).await;
-                // A session that is open may have the old ones.
+                // Reconnect, because the open session may still have the old settings.
                 *self.session.lock().await = None;
                 settled
             }

@@ -10,7 +10,7 @@ pub(super) fn relation_name(oid: &str) -> String {
 }
 
 pub(super) fn processlist(version: u32, most: usize) -> String {
-    // Of a session that does nothing `query` is the statement before.
+    // For an idle session, `query` holds the previous statement.
     let info = lossy("CASE WHEN state = 'active' THEN query END", "info");
     let digest = if version >= 140_000 { ", query_id::text AS digest" } else { "" };
     format!(

@@ -97,7 +97,7 @@ pub(super) fn topology_queries(server: &Server) -> Vec<String> {
     all
 }
 
-/// What a standby's views do not retain.
+/// Standby state that the agent remembers because PostgreSQL's views do not retain it.
 #[derive(Debug, Default)]
 pub(super) struct Standby {
     caught_up_at: Option<Instant>,

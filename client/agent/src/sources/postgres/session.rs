@@ -18,7 +18,7 @@ use crate::sources::rows::{Named, text_ref};
 
 pub(super) const APPLICATION: &str = "unum agent";
 
-/// How long a lock is waited for.
+/// The timeout for acquiring a lock.
 const LOCK_LIMIT: Duration = Duration::from_millis(500);
 
 /// A serializable transaction fails on a standby, and a deferrable one waits for the application's transactions.
@@ -53,7 +53,7 @@ pub(super) struct Server {
     pub(super) pid: u32,
     pub(super) started_at_us: Option<i64>,
     pub(super) database: String,
-    /// Quoted if necessary.
+    /// The role name, quoted if necessary.
     pub(super) user: String,
     /// Whether the account can see other users' sessions.
     pub(super) sees_all: bool,

@@ -100,7 +100,7 @@ pub(in crate::sources) enum Names {
     Redis,
 }
 
-/// What a number means.
+/// How to interpret a numeric status variable.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Meaning {
     pub(super) kind: Option<&'static str>,

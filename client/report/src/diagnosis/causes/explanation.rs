@@ -5,7 +5,7 @@ use crate::diagnosis::case::Case;
 use crate::model::{Action, Link, Step};
 use crate::sql::quote;
 
-/// How far an explanation goes. A deeper one for a simultaneous symptom continues it.
+/// How close an explanation is to the root cause. A deeper explanation of a simultaneous symptom extends its chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::diagnosis) enum Depth {
     /// It is usually the result of another problem, as a timeout is.

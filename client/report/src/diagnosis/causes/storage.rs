@@ -118,7 +118,7 @@ pub(super) const DISK_FULL: Cause = Cause {
             report.map(|link| Link { text: format!("The server ran out of disk space. {}", link.text), ..link });
         let disk = optional(filled_disk(case, report.is_some() || matches!(symptom.class, Crash | Down | Archiving)))?;
         if report.is_none() {
-            // Without the host's disks, it cannot be ruled out.
+            // Without the host's disk metrics, this cause cannot be ruled out.
             case.host()?;
         }
         let mut explanation = super::errors::either(report, disk)?;

@@ -36,9 +36,9 @@ pub(super) struct Episode {
     pub(super) mean: f64,
     pub(super) peak: f64,
     pub(super) total: f64,
-    /// The reference's mean.
+    /// The mean during the reference period.
     pub(super) usual: f64,
-    /// The total above what the reference predicts.
+    /// The amount by which `total` exceeds the prediction from the reference period.
     pub(super) excess: f64,
 }
 

@@ -1,4 +1,4 @@
-//! Symptoms: what a node's users felt, and when.
+//! Symptoms: the problems that a node's clients experienced, and when.
 
 mod availability;
 mod episodes;

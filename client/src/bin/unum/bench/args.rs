@@ -146,7 +146,7 @@ pub(super) enum ReportFormat {
     Json,
 }
 
-/// Which replica is asked.
+/// The replica that receives the requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum TargetReplica {
     /// The leader.

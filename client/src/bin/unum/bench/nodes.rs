@@ -19,7 +19,7 @@ const FILLING: usize = 64;
 /// Rows in each node's process list.
 const PROCESSES: i64 = 2;
 
-/// Rows of the third table.
+/// Rows in each node's labels table.
 const LABELS: i64 = 5;
 
 /// Simulated nodes. Each publishes this host's `node_info` under its own name.

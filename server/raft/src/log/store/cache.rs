@@ -59,7 +59,7 @@ impl Shared {
         Self { vote, purged, last: purged, ..Self::default() }
     }
 
-    /// Whether nothing was ever written.
+    /// Whether the log has never been written to.
     pub(super) fn is_new(&self) -> bool {
         self.vote.is_none() && self.last.is_none()
     }
@@ -142,7 +142,7 @@ impl Shared {
         self.forget(..=purged.0.index);
         self.sizes = self.sizes.split_off(&(purged.0.index + 1));
         self.hashes = self.hashes.split_off(&(purged.0.index + 1));
-        // The term of the first entry that stays may have begun before it.
+        // The term of the first retained entry may have started among the purged entries.
         if let Some(first) = self.terms.range(..=purged.0.index + 1).next_back().map(|(first, _)| *first) {
             self.terms = self.terms.split_off(&first);
         }

@@ -160,7 +160,7 @@ impl LogStore {
         LoggedTerms(Arc::clone(&self.shared))
     }
 
-    /// Whether nothing was ever written.
+    /// Whether the log has never been written to.
     pub(crate) fn is_new(&self) -> bool {
         self.shared().is_new()
     }
@@ -415,7 +415,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         };
         let shared = Arc::clone(&self.shared);
         let done = Box::new(move |result: Result<(), Error>| {
-            // Only what is in the store may leave the cache.
+            // Only entries that are already stored may be evicted from the cache.
             if result.is_ok() {
                 shared.lock().evict(end);
             }

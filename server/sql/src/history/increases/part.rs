@@ -37,9 +37,9 @@ pub(super) struct Selection {
     pub(super) rules: Arc<Counters>,
     pub(super) samples: Vec<Sample>,
     pub(super) grain: Grain,
-    /// Positions in `stored`.
+    /// The positions of the label columns in `stored`.
     pub(super) labels: Vec<usize>,
-    /// Positions in `stored`.
+    /// The positions of the counter columns in `stored`.
     pub(super) counters: Vec<usize>,
     /// Whether totals need their peaks.
     pub(super) has_peaks: bool,
@@ -152,7 +152,7 @@ pub(super) struct SeriesList {
 pub(super) struct SeriesBuilder {
     numbers: HashMap<u64, u64>,
     list: SeriesList,
-    /// By series: a row that has its labels.
+    /// For each series, a row from which to read its labels.
     rows: Vec<u64>,
 }
 

@@ -86,7 +86,7 @@ pub(super) struct Source {
     access: Access,
     selection: Arc<Selection>,
     pieces: Arc<[Piece]>,
-    /// Ascending.
+    /// The nodes, in ascending order.
     nodes: Vec<NodeKey>,
     /// The current piece, and its next node if it is stored.
     piece: usize,

@@ -20,7 +20,7 @@ use crate::history::files;
 /// Increment it when the layout, the labels or any counter rule changes. Replicas then rebuild their files.
 pub(super) const VERSION: u32 = 2;
 
-// The series of a file.
+// The indexes of the record series in a derived file.
 const READINGS: usize = 0;
 const LABELS: usize = 1;
 const INCREASES: usize = 2;

@@ -138,7 +138,7 @@ impl Lowering {
         let argument = |arg| match name {
             "count" | "grouping" => Ok(arg),
             "min" | "max" | "first_value" | "last_value" | "nth_value" | "lag" | "lead" => Ok(arg),
-            // Its value is already text, so an instant is a sort key.
+            // The concatenated value is already text, so any instant among the arguments is a sort key.
             GROUP_CONCAT => utc(arg, schema),
             _ => self.local(arg, schema),
         };

@@ -6,7 +6,7 @@ use super::pushed::{Column, Mapping, mapped, mapped_rows};
 use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
 
-/// With the node of each row.
+/// Index usage, with the node of each row.
 pub static CLUSTER: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_tidb_index_usage",
@@ -16,7 +16,7 @@ pub static CLUSTER: SystemTable = SystemTable {
     rows: |view| rows(view, CLUSTER.columns).collect(),
 };
 
-/// Without the node.
+/// Index usage, without the node column.
 pub static TABLE: SystemTable = SystemTable {
     name: "tidb_index_usage",
     comment: "The rows of cluster_tidb_index_usage, without INSTANCE",

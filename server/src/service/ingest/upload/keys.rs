@@ -9,7 +9,7 @@ use unum_catalog::Node;
 /// The label's name. Its value is `SINCE KEY@REVISION ...` in hexadecimal, oldest key first.
 pub(crate) const KEYS_LABEL: &str = "unum.push_keys";
 
-/// As many as always fit in a label.
+/// The number of keys that always fits in a label.
 const KEYS_MAX: usize = 8;
 
 /// A 48-bit hash of a request and its idempotency key.
@@ -26,7 +26,7 @@ impl From<u64> for Key {
 pub(super) struct RecentKeys {
     /// `keys` has every upload that started at this revision or later.
     pub(super) complete_since: u64,
-    /// Each with the revision at which its upload started.
+    /// The recent keys, each with the revision at which its upload started.
     keys: Vec<(Key, u64)>,
 }
 

@@ -46,7 +46,7 @@ pub(super) fn is_option(flavor: Flavor, key: &str, variable: &Named) -> bool {
 }
 
 enum Verdict {
-    /// With the value as the server will show it, except for case.
+    /// The value is valid. Holds it as the server will show it, except for case.
     Valid(String),
     Invalid(String),
     Unknown(&'static str),

@@ -56,7 +56,7 @@ impl Locks {
         Ok(sessions)
     }
 
-    /// Adds to `missing` what the server refused to tell about the waits.
+    /// Reads the lock waits, and adds any details that the server denies to `missing`.
     pub(super) async fn waits(
         &mut self,
         conn: &mut Conn,

@@ -37,7 +37,7 @@ use crate::sources::unified_log;
 /// Start times are computed from uptimes, so they vary this much without a restart.
 const START_JITTER_US: u64 = 5_000_000;
 
-/// What is kept between the polls of one server.
+/// The state that is kept between polls of one server.
 #[derive(Debug)]
 pub(super) struct Tidb {
     spec: SourceSpec,

@@ -65,7 +65,7 @@ impl Summary {
         }
         self.unread_since = None;
         for row in &mut details {
-            // The schema tells the agent from an application that shares its account.
+            // The schema distinguishes the agent from an application that shares its account.
             let user = text_ref(row, "sample_user").unwrap_or_default().replace('`', "``");
             let is_monitoring = account.starts_with(&format!("`{user}`@"))
                 && text_ref(row, "schema_name").unwrap_or_default() == conn.opts().db_name().unwrap_or_default();

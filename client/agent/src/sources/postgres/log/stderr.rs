@@ -78,7 +78,7 @@ fn split(line: &str) -> Option<(&str, &'static str, &str)> {
     SEVERITIES.into_iter().chain(PARTS).find_map(|label| Some((head.strip_suffix(label)?, label, text)))
 }
 
-/// `[%p]` or `[%p-%l]`.
+/// Extracts the process ID from a log line prefix that contains `[%p]` or `[%p-%l]`.
 fn process_id(prefix: &str) -> Option<u64> {
     prefix.split('[').skip(1).find_map(|rest| rest.split([']', '-']).next()?.parse().ok())
 }

@@ -20,7 +20,7 @@ const SESSION_SOURCES: [&str; 6] = ["user", "database", "database user", "global
 /// Properties of the current transaction, which no configuration file can set.
 const PER_TRANSACTION: [&str; 3] = ["transaction_deferrable", "transaction_isolation", "transaction_read_only"];
 
-/// All settings, as `SHOW` has them.
+/// All settings, formatted as by `SHOW`.
 pub(super) async fn read(session: &Session) -> Result<Vec<ConfigEntry>, tokio_postgres::Error> {
     let mut rows = session.settings(SETTINGS).await?;
     PER_TRANSACTION.into_iter().for_each(|name| follow_default(&mut rows, name));

@@ -8,7 +8,7 @@ use unum_sdk::{Error, Publisher};
 use super::delta::DeltaTemplate;
 use super::replay::{Replay, Turn};
 
-/// By step and table.
+/// Delta templates, indexed by step and table.
 pub(super) type Templates = Vec<Vec<DeltaTemplate>>;
 
 pub(super) fn templates(replay: &Replay) -> Result<Templates, Error> {

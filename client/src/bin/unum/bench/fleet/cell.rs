@@ -94,7 +94,7 @@ impl Cell {
     }
 
     pub(super) fn value(&self, Variant { node, lap }: Variant) -> Cow<'_, Value> {
-        // From 1 to 1024.
+        // A pseudorandom factor from 1 to 1024, fixed for each node.
         let share = i64::from(node.wrapping_mul(2_654_435_761) >> 22) + 1;
         Cow::Owned(match *self {
             Self::Fixed(ref value) => return Cow::Borrowed(value),

@@ -20,7 +20,7 @@ type Parameter = Box<dyn ToSql + Send + Sync>;
 
 pub(super) struct Postgres {
     writers: Vec<Mutex<Writer>>,
-    /// By recording, step and table.
+    /// The row changes, indexed by recording, step and table.
     changes: Vec<Vec<Vec<Changes>>>,
 }
 

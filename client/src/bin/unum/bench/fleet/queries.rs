@@ -35,7 +35,7 @@ pub(super) const QUERIES: [Query; 3] = [
 
 pub(super) struct Queries {
     pub(super) queries: Vec<Query>,
-    /// Per second, for all queries together.
+    /// Queries per second, summed over all kinds.
     pub(super) rate: f64,
     pub(super) nodes: u32,
     pub(super) clients: Clients,

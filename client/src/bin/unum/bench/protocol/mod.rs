@@ -19,7 +19,7 @@ const HTTP_PORT: u16 = 1;
 /// Default offset of the MySQL port from the gRPC port.
 const MYSQL_PORT: u16 = 6;
 
-/// What is spoken with the replicas.
+/// The client protocol to benchmark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub(super) enum Protocol {
     /// Unum's native gRPC protocol, as used by the SDK.
