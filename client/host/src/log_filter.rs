@@ -41,7 +41,7 @@ mod tests {
     use tracing_subscriber::filter::Targets;
 
     #[test]
-    fn former_targets_keep_their_meaning() {
+    fn filters_with_old_module_paths_match_the_current_crates() {
         for (filter, target, enabled) in [
             ("info,unum_server=debug", "unum_raft::group", true),
             ("info,unum_server=debug", "unum_sdk::retry", false),

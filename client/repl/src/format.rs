@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn raw_tsv_has_the_bytes_of_99fde63() {
+    fn raw_tsv_output_matches_release_99fde63() {
         const PIECES: [&str; 21] = [
             "", " ", "\u{a0}", "\t", "\n", "\r", "\0", "\u{1b}", "\u{7f}", "\u{9b}", "\u{202e}", "\\", "u{", "\"", ",",
             "|", "NULL", "C:", "(1", " row)", "é",

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn every_row_needs_a_count() {
+    fn mismatched_row_and_count_lengths_are_rejected() {
         let one = multiset(&[(None, None)]);
         for counts in [&[][..], &[1, 1]] {
             Multiset::new(one.rows().schema_ref(), std::slice::from_ref(one.rows()), counts).unwrap_err();

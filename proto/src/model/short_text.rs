@@ -103,7 +103,7 @@ mod tests {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
-        fn behaves_like_str(prefix in "[a-z]{0,24}", a in "[\0aü]{0,4}", b in "[\0aü]{0,4}") {
+        fn short_text_behaves_like_str(prefix in "[a-z]{0,24}", a in "[\0aü]{0,4}", b in "[\0aü]{0,4}") {
             let (a, b) = (format!("{prefix}{a}"), format!("{prefix}{b}"));
             let (short_a, short_b, hasher) = (ShortText::from(&*a), ShortText::from(&*b), RandomState::new());
             prop_assert_eq!(&*short_a, &*a);

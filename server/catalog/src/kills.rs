@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_displaced_request_is_not_created_again() {
+    fn retry_does_not_recreate_an_evicted_kill_request() {
         let mut state = requested();
         for number in 0..KILLS_MAX {
             state.apply(state.revision + 1, request(&number.to_string()));

@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn the_type_returns_with_the_push_that_replaces_the_last_string() {
+    fn column_narrows_when_a_push_replaces_its_last_string() {
         let mut db = Catalog::at(FeatureLevel::V2);
         assert_eq!([db.push("a", 9), db.push("b", "N/A"), db.push("c", "N/A")], [Int64, Text, Text]);
         assert_eq!([db.push("b", 5), db.sweep(), db.push("c", 6)], [Text, Text, Int64]);

@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn tasks_have_a_budget() {
+    async fn endless_task_yields_when_its_tokio_budget_runs_out() {
         let crew = ThreadPool::new("test", Size { threads: 1, threads_max: 1, ..SIZE }).unwrap();
         let mut endless = crew.spawn((), async {
             loop {

@@ -5,7 +5,7 @@ use std::path::Path;
 use unum_fuzz::TARGETS;
 
 #[test]
-fn whatever_comes_is_read_or_refused() {
+fn fuzz_targets_pass_on_their_seeds_and_corpora() {
     for target in &TARGETS {
         for seed in (target.seeds)() {
             target.run(&seed);

@@ -521,7 +521,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_options_are_refused_with_the_value_and_the_remedy() {
+    fn invalid_option_error_includes_the_value_and_remedy() {
         for (id, cluster, expected) in [
             (1, "1=a:1,1=b:2", "\"1=b:2\" has a duplicate id"),
             (1, "1=a", "\"a\" is not a valid replica address: the port is missing; use HOST:PORT"),

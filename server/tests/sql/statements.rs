@@ -70,7 +70,7 @@ async fn parts_of_a_union_that_differ_by_a_constant_keep_their_rows() {
 
 /// docs/design/sql.md: they come to another column of that name.
 #[tokio::test]
-async fn no_operator_pushes_a_filter_that_it_finds_while_it_runs() {
+async fn plans_contain_no_dynamic_filters() {
     let mut fixture = Fixture::new(LIMITS);
     for sql in [
         "SELECT COUNT(*) OVER (ORDER BY b.node_id) FROM cluster_slow_query AS a CROSS JOIN cluster_slow_query AS b \

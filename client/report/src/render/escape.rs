@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn text_cannot_end_its_code() {
+    fn text_cannot_break_out_of_markdown_code() {
         assert_eq!(code_span("SELECT\n\n*"), "`SELECT *`");
         assert_eq!(code_span("`a`` <b>"), "``` `a`` <b> ```");
         assert_eq!(code_span("a \\| <b>"), r"a \\\| \<b\>");

@@ -76,7 +76,7 @@ async fn a_report_without_findings_or_caveats_says_so() {
 }
 
 #[tokio::test]
-async fn text_from_nodes_stays_text() {
+async fn text_from_nodes_is_escaped() {
     let text = || HOSTILE.to_owned();
     let mut report = report(Failure::Failed(text())).await.unwrap();
     for section in &mut report.sections {

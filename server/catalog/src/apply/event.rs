@@ -98,7 +98,7 @@ mod tests {
     use crate::{Command, Proposal};
 
     #[test]
-    fn an_audited_event_is_a_command_of_level_3() {
+    fn audited_event_requires_feature_level_3() {
         let proposal = Proposal::stored_change(0, "k".into(), Kind::RecordEvent(RecordEvent::default()));
         let entry = proposal.audited(Some(Default::default())).command().encode().unwrap();
         assert_eq!(Command::level_of(&entry), FeatureLevel::V3);

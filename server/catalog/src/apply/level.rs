@@ -27,7 +27,7 @@ mod tests {
     use crate::{Command, Outcome, RecordKey, State};
 
     #[test]
-    fn the_level_is_raised_once_with_frozen_bytes() {
+    fn set_level_is_idempotent_and_its_encoding_is_stable() {
         let entry = Command::SetLevel { at_us: 9, level: FeatureLevel::V2 }.encode().unwrap();
         assert_eq!(entry, [7, 0, 0x08, 9, 0x10, 2]);
         let mut state = State::default();

@@ -434,7 +434,7 @@ fn the_canonical_value_is_enforced_and_its_override_is_rolled_back() {
 }
 
 #[test]
-fn a_restart_reveals_the_case_of_a_keyword_and_secrets_are_not_replaced() {
+fn desired_value_adopts_the_servers_spelling_unless_it_is_secret() {
     let mut cluster = Cluster::database(FeatureLevel::V2);
     let change = cluster.set("TimeZone", "cet", &[1]).unwrap();
     cluster.report(1, change, "TimeZone", ConfigOutcome::NeedsRestart, 1);

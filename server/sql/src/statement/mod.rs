@@ -407,7 +407,7 @@ mod tests {
     use crate::Limits;
 
     #[test]
-    fn a_condition_behind_show_or_update_reads_no_more_tables_than_a_select() {
+    fn table_limit_applies_to_show_and_update_conditions() {
         let session = SqlSession::new(String::new(), BTreeMap::new(), Vec::new()).expect("an empty session");
         let limits = Limits { memory_bytes: 0, rows: 0, bytes: 0 };
         let next = |level: usize| format!(", c{} AS (SELECT 1 FROM c{level} a, c{level} b)", level + 1);

@@ -110,7 +110,7 @@ mod tests {
 
     /// Each member's destination works (`+`), fails (`!`), is absent (`-`) or is unknown (`?`). Replica 2 leads.
     #[test]
-    fn a_follower_sends_only_if_the_leader_cannot() {
+    fn follower_sends_alerts_only_if_the_leader_cannot() {
         for (states, expected) in [("+++", 2), ("+-+", 1), ("-!+", 3), ("!!!", 2), ("!-!", 1), ("+?+", 2)] {
             let known = (1..).map(ReplicaId::from).zip(states.chars()).filter(|(_, state)| *state != '?');
             let members =

@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn pushes_gather_only_behind_a_large_batch_and_not_forever() {
+    async fn batching_delay_is_bounded_and_applies_only_after_a_large_batch() {
         let [(entrance, mut queue), _] = two(1.into(), &ShedPushes::default());
         let (mut gather, mut tickets) = (Gather::default(), Vec::new());
         let mut enqueue = || tickets.push(entrance.enqueue(push(1, 0), 0));

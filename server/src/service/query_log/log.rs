@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn queries_are_bounded_killed_and_remembered() {
+    fn query_log_limits_kills_and_records_queries() {
         let log = QueryLog::new(3.into(), Tunable::new(options(2)));
         let first = log.begin(request()).unwrap();
         let second = log.begin(request()).unwrap();

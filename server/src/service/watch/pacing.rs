@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_most_expensive_watches_are_stretched() {
+    fn only_the_most_expensive_watches_get_longer_intervals() {
         let second = Interval::from_ms(None).unwrap();
         for (costs_ms, expected_ms) in [
             (vec![0, 500], vec![1000, 1000]),

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_round_trip_and_damaged_ones_are_not_mistaken_for_them() {
+    fn tokens_round_trip_and_corrupt_ones_never_match_the_original() {
         let mut random = SmallRng::seed_from_u64(60);
         for _ in 0..2000 {
             let cluster = ClusterId::from_u64(random.random_range(1..=u64::MAX)).unwrap();

@@ -37,7 +37,7 @@ async fn every_way_to_name_a_sample_reads_it() {
 }
 
 #[tokio::test]
-async fn cached_plans_and_lookups_never_answer_for_the_past() {
+async fn as_of_queries_bypass_cached_plans_and_lookups() {
     let mut replica = three_samples();
     let lookup =
         |clause: &str| format!("SELECT depth FROM cluster_jobs {clause} WHERE node_id = 'a' AND name = 'mail'");

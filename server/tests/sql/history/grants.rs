@@ -36,7 +36,7 @@ fn grant(replica: &mut Replica, sql: &str) {
 }
 
 #[tokio::test]
-async fn the_past_needs_the_current_privilege_even_after_a_drop() {
+async fn reading_history_requires_a_current_grant_even_after_a_drop() {
     let mut replica = sampled(&["pay", "transactions", "gone"]);
     replica.fixture.change("DROP TABLE cluster_gone");
     for (change, readable) in [

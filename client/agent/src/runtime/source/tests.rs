@@ -53,7 +53,7 @@ async fn a_panic_is_a_failed_poll() {
 }
 
 #[tokio::test]
-async fn a_hung_table_costs_only_its_own_rows() {
+async fn hung_table_does_not_block_other_tables() {
     let again = RefreshTrigger::default();
     let ((feeder, mut deliveries), (clusters, _)) = (feeds(&again), tokio::sync::mpsc::channel(1));
     tokio::spawn(poll(faulty(["io_stats", "status", "processlist"]), Shared::default(), feeder, clusters));

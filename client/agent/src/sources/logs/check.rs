@@ -88,7 +88,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 100, rng_seed: prop::test_runner::RngSeed::Fixed(75), failure_persistence: None, ..Default::default() })]
 
         #[test]
-        fn no_value_is_published(value in r#"[ a1é‹›\x1b'"`\\\n\r\t,:;=$%#(){}\[\]*/-]{0,12}"#) {
+        fn literals_in_logs_are_never_published(value in r#"[ a1é‹›\x1b'"`\\\n\r\t,:;=$%#(){}\[\]*/-]{0,12}"#) {
             check_logs(value.as_bytes());
         }
 

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn name_follows_exec() {
+    fn process_name_is_updated_after_exec() {
         let mut shell = Command::new("sh");
         let mut child =
             shell.args(["-c", "read a; exec cat"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();

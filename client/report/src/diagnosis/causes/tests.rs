@@ -112,7 +112,7 @@ fn each_cause_is_the_first_to_explain_its_examples() {
 }
 
 #[test]
-fn nothing_is_supported_without_evidence_or_ruled_out_without_access() {
+fn causes_are_not_confirmed_without_evidence_or_ruled_out_without_access() {
     for engine in ["mysql", "postgres", "redis", "tidb"] {
         for (cause, class) in CAUSES.iter().flat_map(|cause| cause.symptoms.iter().map(move |class| (cause, *class))) {
             assert!(!matches!(trial(cause, engine, class, &[], Status::Ok), Trial::Supported(_)), "{}", cause.id);

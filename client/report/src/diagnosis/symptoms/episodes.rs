@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn bursts_and_standing_waits_of_the_reference_are_normal() {
+    fn load_that_matches_the_reference_period_is_not_an_episode() {
         assert_eq!(episodes(&[0.0, 5.0, 0.0, 0.0], &[0.0, 6.0, 0.0, 0.0, 3.0, 3.0]), []);
         assert_eq!(episodes(&[1.0, 1.0], &[1.0, 1.1]), []);
     }

@@ -260,7 +260,7 @@ mod tests {
     /// Each case lists the first label of every check: quorum, versions, clocks, peer latency, disk, certificates and
     /// other alarms.
     #[test]
-    fn verdicts_follow_the_facts() {
+    fn checks_warn_on_faults_and_report_unknown_without_data() {
         type Case = (fn(&mut Survey), &'static str);
         let cases: [Case; 10] = [
             (|_| {}, "ok ok ok ok ok skipped ok"),

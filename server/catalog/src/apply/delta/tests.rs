@@ -131,7 +131,7 @@ fn a_retried_delta_is_applied_once() {
 }
 
 #[test]
-fn nothing_of_a_push_is_applied_without_its_base() {
+fn missing_delta_base_rejects_the_whole_push() {
     let base = [row("a", 1)];
     let table = || TABLE.parse().unwrap();
     for change in [
@@ -187,7 +187,7 @@ fn a_delta_cannot_attribute_a_row_to_another_node() {
 }
 
 #[test]
-fn a_table_that_arrived_in_parts_is_a_base() {
+fn delta_applies_to_a_table_from_a_multipart_upload() {
     let (mut state, base, rows) = (level_2(), [row("a", 1), row("b", 2)], [row("b", 3), row("a", 1)]);
     for (number, row) in (1..).zip(&base) {
         let placement = Placement { part: Some(Part { number, is_last: number == 2 }), added: None };

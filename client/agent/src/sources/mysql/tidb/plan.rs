@@ -56,7 +56,7 @@ mod tests {
         #![proptest_config(ProptestConfig { rng_seed: prop::test_runner::RngSeed::Fixed(75), failure_persistence: None, ..Default::default() })]
 
         #[test]
-        fn values_do_not_survive(value in "(table:|, index:|\n|\t|Secret|Secret_1|root|\n\tSecretScan_1\troot\t1\ttable:Secret){1,6}") {
+        fn literals_are_redacted(value in "(table:|, index:|\n|\t|Secret|Secret_1|root|\n\tSecretScan_1\troot\t1\ttable:Secret){1,6}") {
             // The details are those of recorded plans.
             let plan = format!(
                 "\tid\ttask\testRows\toperator info\tactRows\texecution info\tmemory\tdisk\n\
