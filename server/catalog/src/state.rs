@@ -16,13 +16,13 @@ use crate::addresses::Addresses;
 use crate::change::ChangeKeys;
 use crate::columnar::chunks::Chunks;
 use crate::config::{Config, Setting};
+use crate::encoding::state_hash::{Hashed, Part};
 use crate::history::History;
 use crate::publisher::Publisher;
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
 use crate::rules::Rules;
 use crate::schema::KnownSchema;
 use crate::segments::{Pieces, Unfinished};
-use crate::state_hash::{Hashed, Part};
 use crate::stored::StoredRows;
 use crate::unused::Unused;
 

@@ -36,7 +36,7 @@ use std::sync::Arc;
 use unum_proto::model::{NodeKey, TableName, UserName};
 
 pub(super) use self::alter_table::ResendScope;
-use crate::state_hash::Part;
+use crate::encoding::state_hash::Part;
 use crate::{Command, DecodeError, Deltas, Hashed, Node, Outcome, State, Table};
 
 /// The result of applying one command.

@@ -8,9 +8,10 @@ use unum_proto::model::{FeatureLevel, Invalid, Push, UserName, limits};
 use unum_proto::stored;
 
 use super::{Command, Outcome, StampedPush};
-use crate::push_encoding::{AllUnchanged, Packed, PackedPush, PackedPushV2, Placements};
+use crate::Deltas;
+use crate::encoding::push_encoding::{AllUnchanged, Packed, PackedPush, PackedPushV2, Placements};
+use crate::encoding::{compression, push_encoding};
 use crate::rbac::ActiveRoles;
-use crate::{Deltas, compression, push_encoding};
 
 /// A command in plain postcard.
 const VERSION: u8 = 1;

@@ -14,8 +14,9 @@ use xxhash_rust::xxh3::xxh3_64;
 pub use self::encoding::{DecodeError, TooLarge};
 use crate::change::{CatalogChange, Changed};
 use crate::config::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
+use crate::encoding::push_encoding;
 use crate::rbac::ActiveRoles;
-use crate::{Abandoned, Deltas, NodeStatus, SchemaObject, push_encoding};
+use crate::{Abandoned, Deltas, NodeStatus, SchemaObject};
 
 /// A change to the catalog.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -22,7 +22,8 @@ use unum_common::fixtures::{released, unhex};
 use unum_proto::{model, stored};
 
 use self::recorder::{Workload, record};
-use crate::{Command, Outcome, State, compression};
+use crate::encoding::compression;
+use crate::{Command, Outcome, State};
 
 /// A command's version and body. The compressed bytes depend on the zstd version and are not part of the format.
 fn uncompressed(entry: &[u8]) -> (u8, Vec<u8>) {

@@ -48,8 +48,8 @@ use unum_proto::model::{ChangeId, NodeKey};
 use unum_proto::pki::sealed_secret::SealingKey;
 
 use crate::apply::Transition;
-use crate::state_hash;
-use crate::state_hash::Part;
+use crate::encoding::state_hash;
+use crate::encoding::state_hash::Part;
 
 /// The maximum number of retained changes, including finished ones.
 pub const CHANGES_MAX: usize = 1_000;

@@ -7,7 +7,7 @@ use unum_proto::model::TableName;
 use unum_proto::stored;
 
 use super::{Baseline, History, Policy, Sample, Version};
-use crate::state_hash::{Part, part_of};
+use crate::encoding::state_hash::{Part, part_of};
 use crate::{Hashed, KnownSchema};
 
 const POLICY: u8 = b'c';
@@ -119,7 +119,7 @@ impl HistoryRecord {
 
     /// Its contribution to the state hash.
     pub(crate) fn part(&self, key: &HistoryKey) -> Part {
-        part_of(crate::record::HISTORY, &(key.name(), self.body()))
+        part_of(crate::encoding::record::HISTORY, &(key.name(), self.body()))
     }
 
     pub(crate) fn belongs_to(&self, key: &HistoryKey) -> bool {

@@ -7,7 +7,7 @@ use unum_proto::stored::{Delivery, Finding, Rule, RuleCounters};
 
 use super::Rules;
 use crate::apply::Transition;
-use crate::state_hash::{Part, part_of};
+use crate::encoding::state_hash::{Part, part_of};
 
 const COUNTERS: u8 = b'c';
 const RULE: u8 = b'r';
@@ -87,7 +87,7 @@ impl RuleRecord {
 
     /// Its contribution to the state hash.
     pub(crate) fn part(&self, key: &RuleKey) -> Part {
-        part_of(crate::record::RULES, &(key.name(), self.body()))
+        part_of(crate::encoding::record::RULES, &(key.name(), self.body()))
     }
 
     pub(crate) fn belongs_to(&self, key: &RuleKey) -> bool {

@@ -12,14 +12,14 @@ use unum_proto::model::{
 
 /// An encoded batch of pushes, whose tables refer to `schemas` by index.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Packed<P> {
+pub(crate) struct Packed<P> {
     received_at_us: i64,
-    pub(super) schemas: Vec<Arc<TableSchema>>,
+    pub(crate) schemas: Vec<Arc<TableSchema>>,
     pushes: Vec<P>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct PackedPush<'a> {
+pub(crate) struct PackedPush<'a> {
     node: Cow<'a, NodeDescription>,
     epoch: u64,
     sequence: u64,
@@ -31,7 +31,7 @@ pub(super) struct PackedPush<'a> {
 
 /// The layout of command version 2, in which one refused table rejected the whole push.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct PackedPushV2<'a> {
+pub(crate) struct PackedPushV2<'a> {
     node: Cow<'a, NodeDescription>,
     epoch: u64,
     sequence: u64,
@@ -54,7 +54,7 @@ impl<'a> From<PackedPushV2<'a>> for PackedPush<'a> {
 }
 
 impl<'a> Packed<PackedPush<'a>> {
-    pub(super) fn of(received_at_us: i64, pushes: impl Iterator<Item = (&'a Push, u64)>) -> Self {
+    pub(crate) fn of(received_at_us: i64, pushes: impl Iterator<Item = (&'a Push, u64)>) -> Self {
         let mut schemas: Vec<Arc<TableSchema>> = Vec::new();
         let mut number_of = |schema: &Arc<TableSchema>| {
             let known = schemas.iter().position(|known| Arc::ptr_eq(known, schema) || known == schema);
@@ -84,7 +84,7 @@ impl<'a> Packed<PackedPush<'a>> {
 
 impl<'a, P: Into<PackedPush<'a>>> Packed<P> {
     /// Returns the time of receipt and each push with its content hash. Fails on an invalid schema index.
-    pub(super) fn unpack(self) -> Result<(i64, Vec<(Push, u64)>), String> {
+    pub(crate) fn unpack(self) -> Result<(i64, Vec<(Push, u64)>), String> {
         let Self { received_at_us, schemas, pushes } = self;
         let table = |table: PackedTable<'_>| {
             let schema = schemas.get(table.schema as usize).cloned();
@@ -103,10 +103,10 @@ impl<'a, P: Into<PackedPush<'a>>> Packed<P> {
 }
 
 /// The placements of multipart and append tables: (push index, table index, placement).
-pub(super) type Placements = Vec<(u32, u32, Placement)>;
+pub(crate) type Placements = Vec<(u32, u32, Placement)>;
 
 /// Collects the placements of a batch, omitting full replacements.
-pub(super) fn placements<'a>(pushes: impl Iterator<Item = &'a Push>) -> Placements {
+pub(crate) fn placements<'a>(pushes: impl Iterator<Item = &'a Push>) -> Placements {
     let of_push = |(number, push): (usize, &'a Push)| {
         let tables = push.tables.iter().enumerate().filter(|(_, table)| table.placement != Placement::WHOLE);
         tables.map(move |(table, of)| (number as u32, table as u32, of.placement))
@@ -115,16 +115,16 @@ pub(super) fn placements<'a>(pushes: impl Iterator<Item = &'a Push>) -> Placemen
 }
 
 /// The tables declared unchanged, by push index.
-pub(super) type AllUnchanged = Vec<(u32, Vec<UnchangedTable>)>;
+pub(crate) type AllUnchanged = Vec<(u32, Vec<UnchangedTable>)>;
 
 /// Collects the unchanged tables of a batch.
-pub(super) fn all_unchanged<'a>(pushes: impl Iterator<Item = &'a Push>) -> AllUnchanged {
+pub(crate) fn all_unchanged<'a>(pushes: impl Iterator<Item = &'a Push>) -> AllUnchanged {
     let has_some = pushes.enumerate().filter(|(_, push)| !push.unchanged.is_empty());
     has_some.map(|(number, push)| (number as u32, push.unchanged.clone())).collect()
 }
 
 /// Restores the unchanged tables of decoded pushes. Fails on an invalid index.
-pub(super) fn put_unchanged(pushes: &mut [(Push, u64)], all: AllUnchanged) -> Result<(), String> {
+pub(crate) fn put_unchanged(pushes: &mut [(Push, u64)], all: AllUnchanged) -> Result<(), String> {
     for (number, unchanged) in all {
         let push = pushes.get_mut(number as usize).ok_or_else(|| format!("push {number} is missing"))?;
         push.0.unchanged = unchanged;
@@ -133,7 +133,7 @@ pub(super) fn put_unchanged(pushes: &mut [(Push, u64)], all: AllUnchanged) -> Re
 }
 
 /// Restores the placements of decoded pushes. Fails on an invalid index.
-pub(super) fn place(pushes: &mut [(Push, u64)], placements: Placements) -> Result<(), String> {
+pub(crate) fn place(pushes: &mut [(Push, u64)], placements: Placements) -> Result<(), String> {
     for (push, table, placement) in placements {
         let found = pushes.get_mut(push as usize).and_then(|(push, _)| push.tables.get_mut(table as usize));
         found.ok_or_else(|| format!("table {table} of push {push} is missing"))?.placement = placement;

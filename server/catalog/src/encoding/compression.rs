@@ -18,7 +18,7 @@ thread_local! {
 }
 
 /// Compresses into one frame that declares its uncompressed size.
-pub(super) fn compress(bytes: &[u8]) -> Vec<u8> {
+pub(crate) fn compress(bytes: &[u8]) -> Vec<u8> {
     COMPRESSOR.with_borrow_mut(|zstd| zstd.compress(bytes)).expect("compression in memory does not fail")
 }
 
@@ -27,7 +27,7 @@ pub(super) fn compress(bytes: &[u8]) -> Vec<u8> {
 /// # Errors
 ///
 /// If the frame is invalid or its content exceeds `bytes_max`.
-pub(super) fn decompress(frame: &[u8], bytes_max: usize) -> io::Result<Vec<u8>> {
+pub(crate) fn decompress(frame: &[u8], bytes_max: usize) -> io::Result<Vec<u8>> {
     let bytes = get_frame_content_size(frame).ok().flatten().and_then(|bytes| usize::try_from(bytes).ok());
     let bytes = bytes.ok_or_else(|| io::Error::other("not a zstd frame with a declared content size"))?;
     if bytes > bytes_max {

@@ -12,10 +12,10 @@ use unum_proto::model::{ChangeId, NodeDescription, NodeKey, PackedRows, TableNam
 use unum_proto::stored::{Kill, Level, Refusals, Rollout, TargetDetails, View};
 
 use crate::config::{ConfigRecord, ConfigRecordKey, Setting};
+use crate::encoding::state_hash::Hashed;
 use crate::history::{HistoryKey, HistoryRecord};
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
 use crate::rules::{RuleKey, RuleRecord};
-use crate::state_hash::Hashed;
 use crate::{
     KnownSchema, Node, NodeStatus, Piece, Provenance, Publisher, Snapshot, StoredRows, Unused, UploadProgress,
 };

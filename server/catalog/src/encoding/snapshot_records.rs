@@ -9,9 +9,9 @@ use imbl::OrdMap;
 use unum_proto::model::TableName;
 
 use crate::columnar::chunks::Chunks;
+use crate::encoding::state_hash::Part;
 use crate::rbac::AUDIT_TABLE;
 use crate::segments::RestoredPieces;
-use crate::state_hash::Part;
 use crate::{Hashed, Record, RecordKey, RecordRef, State, Table, config, invariants};
 
 /// Inserts a record and returns its contribution to the state hash and size.

@@ -46,13 +46,13 @@ pub struct Hashed<T> {
 
 impl<T: Serialize> Hashed<T> {
     /// Hashes a record whose value contains its own key.
-    pub(super) fn new(kind: u8, value: T) -> Self {
+    pub(crate) fn new(kind: u8, value: T) -> Self {
         Self { part: part_of(kind, &value), value }
     }
 
     /// A named record that starts with rows, followed by `rest`. If they are packed, it has the hash
     /// that [`Hashed::named`] would give it, without encoding them again.
-    pub(super) fn with_rows(
+    pub(crate) fn with_rows(
         (kind, name): (u8, impl Serialize),
         value: T,
         rows: impl Fn(&T) -> &StoredRows,
@@ -71,14 +71,14 @@ impl<T: Serialize> Hashed<T> {
     }
 
     /// Hashes a record together with its separate key.
-    pub(super) fn named(kind: u8, name: impl Serialize, value: T) -> Self {
+    pub(crate) fn named(kind: u8, name: impl Serialize, value: T) -> Self {
         Self { part: part_of(kind, &(name, &value)), value }
     }
 }
 
 impl<T: prost::Message> Hashed<T> {
     /// A record of feature level 2 or later, hashed over its name and its protobuf encoding.
-    pub(super) fn message(kind: u8, name: impl Serialize, value: T) -> Self {
+    pub(crate) fn message(kind: u8, name: impl Serialize, value: T) -> Self {
         Self { part: part_of(kind, &(name, value.encode_to_vec())), value }
     }
 }
@@ -104,7 +104,7 @@ impl<T> Deref for Hashed<T> {
 }
 
 /// Computes a record's hash and size from its kind and postcard encoding.
-pub(super) fn part_of<T: Serialize>(kind: u8, record: &T) -> Part {
+pub(crate) fn part_of<T: Serialize>(kind: u8, record: &T) -> Part {
     let bytes = postcard::to_extend(record, buffer(kind)).expect("model types always encode");
     Part { hash: xxh3_64(&bytes), bytes: bytes.len() as u64 }
 }

@@ -1,0 +1,8 @@
+//! The stored formats of the state and of pushes, and the state hash. Released formats must not change.
+
+pub(crate) mod compression;
+pub mod format_1;
+pub(crate) mod push_encoding;
+pub(crate) mod record;
+mod snapshot_records;
+pub(crate) mod state_hash;
