@@ -5,7 +5,8 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Options, Scenario};
+use super::run::Options;
+use super::scenario::Scenario;
 use crate::checker::INVALID;
 use crate::harness::cluster::binary;
 use crate::violation::BROKEN;

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 
 use futures::stream::{self, StreamExt, TryStreamExt};
 
+use super::campaign::judge_all;
 use super::compare::Verdict;
 use super::differences;
 use super::generate::functions::{Class, FUNCTIONS};
@@ -79,7 +80,7 @@ pub async fn run(runner: &Runner, seed: u64) -> anyhow::Result<Matrix> {
     // Append a detailed report of the mismatched cells.
     let is_same = |sign: &char| matches!(sign, '=' | '2');
     let failing = judged.into_iter().filter(|(sign, _)| !is_same(sign)).map(|(_, cell)| vec![cell.case]).collect();
-    let report = super::judge_all(runner, failing).await?;
+    let report = judge_all(runner, failing).await?;
     let _ = writeln!(text, "\nof the cells that are not the same: {}", report.text());
     let _ = writeln!(text, "not judged:");
     for function in FUNCTIONS {

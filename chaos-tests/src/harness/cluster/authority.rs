@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use unum_client::Certificates;
 
-use super::{binary, run};
+use super::binaries::binary;
+use super::process::run;
 
 /// The identity of the harness's clients.
 const OPERATOR: &str = "user/root";

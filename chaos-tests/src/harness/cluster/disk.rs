@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
-use super::Process;
+use super::process::Process;
 use crate::harness::host::{Mount, make_ext4, sh};
 
 /// A watchdog thaws a frozen file system after this time, in case the run hangs.
