@@ -39,7 +39,7 @@ use crate::service::maintenance::{defrag, health, liveness, narrowing, node_gc, 
 use crate::service::mutation::replica_settings::LocalReplica;
 use crate::service::node_config::ConfigService;
 use crate::service::query::{QueryService, Threads};
-use crate::service::query_log::QueryLog;
+use crate::service::query_registry::QueryRegistry;
 use crate::service::{alerts, rules};
 use crate::telemetry::Telemetry;
 
@@ -201,7 +201,7 @@ impl Replica {
         history.start(&tasks);
         let (ingest, run_ingest) = IngestService::new(group.clone(), disk.clone(), options.tunables.limits.clone());
         tasks.spawn("ingest", run_ingest);
-        let queries = QueryLog::new(identity.replica, options.tunables.query_log.clone());
+        let queries = QueryRegistry::new(identity.replica, options.tunables.query_log.clone());
         let own = LocalReplica { node: options.own_node(), would_take, go_together };
         let threads = query_threads.0.clone();
         let copy = options.audit_copy.as_deref().map(|target| {

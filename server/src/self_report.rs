@@ -15,7 +15,7 @@ use crate::config::Options;
 use crate::config::settings::Settings;
 use crate::service::audit::AuditLog;
 use crate::service::builtin_tables::raft_status;
-use crate::service::query_log::{HistoryMark, QueryLog};
+use crate::service::query_registry::{HistoryMark, QueryRegistry};
 
 /// How long one push may take.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,13 +29,18 @@ pub(crate) struct OwnTables {
     group: Group,
     /// Identifies the publisher across restarts with the same data directory.
     store: StoreId,
-    log: QueryLog,
+    log: QueryRegistry,
     audit: AuditLog,
     settings: Settings,
 }
 
 impl OwnTables {
-    pub(crate) fn new(group: Group, store: StoreId, (log, audit): (QueryLog, AuditLog), settings: Settings) -> Self {
+    pub(crate) fn new(
+        group: Group,
+        store: StoreId,
+        (log, audit): (QueryRegistry, AuditLog),
+        settings: Settings,
+    ) -> Self {
         Self { group, store, log, audit, settings }
     }
 }

@@ -30,7 +30,7 @@ use unum_server::service::ingest::IngestService;
 use unum_server::service::mutation::replica_settings::LocalReplica;
 use unum_server::service::node_config::ConfigService;
 use unum_server::service::query::{QueryService, Threads};
-use unum_server::service::query_log::QueryLog;
+use unum_server::service::query_registry::QueryRegistry;
 use unum_storage::{Identity, MemoryEngine, Store, StoreId};
 
 pub const CLUSTER: u64 = 7;
@@ -72,7 +72,7 @@ impl Served {
         tokio::spawn(run);
         let threads = Threads::new().expect("threads");
         let audit = AuditLog::new(None);
-        let logs = (QueryLog::new(1.into(), options.tunables.query_log.clone()), audit.clone());
+        let logs = (QueryRegistry::new(1.into(), options.tunables.query_log.clone()), audit.clone());
         let own = LocalReplica { node: options.own_node(), would_take, go_together };
         let query =
             QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads.clone(), history.clone());

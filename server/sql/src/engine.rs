@@ -26,7 +26,7 @@ use crate::syntax::modes::has_no_escapes;
 use crate::syntax::names::current_schema;
 use crate::syntax::{Digest, Tokens};
 use crate::tables::lookup::SmallRows;
-use crate::tables::view::ReadContext;
+use crate::tables::read_context::ReadContext;
 use crate::variables::Context;
 use crate::{Error, Limits, statement, variables};
 

@@ -70,9 +70,9 @@ pub use syntax::names::{self, current_schema};
 pub use syntax::script::{Bound, parameters, statements, with_literals};
 pub use tables::information_schema::pushed::instance;
 pub use tables::lookup::SmallRows;
+pub use tables::read_context::{AlarmRow, Coverage, Live, ReadContext, ReplicaRow};
 pub use tables::reader::Reader;
 pub use tables::registry::SYSTEM_TABLES;
-pub use tables::view::{AlarmRow, Coverage, Live, ReadContext, ReplicaRow};
 pub use variables::{
     ACTIVE_ROLES, AUTOCOMMIT, CONSISTENCY, IN_TRANSACTION, MAX_EXECUTION_TIME, READ_ONLY, SNAPSHOT_REVISION, WAIT_S,
     WAIT_TIMEOUT, active_roles, version,

@@ -17,7 +17,7 @@ use unum_raft::CompactionBounds;
 
 use super::file::File;
 use crate::service::ingest::quota;
-use crate::service::query_log;
+use crate::service::query_registry;
 
 /// The validated startup options of a replica.
 #[derive(Debug, Clone)]
@@ -282,7 +282,7 @@ pub struct Tunables {
     /// The per-query resource limits.
     pub sql: Tunable<unum_sql::Limits>,
     /// The slow query threshold and the limits across all queries.
-    pub query_log: Tunable<query_log::Options>,
+    pub query_log: Tunable<query_registry::Options>,
     /// The interval at which the replica pushes its own tables.
     pub publish_interval: Tunable<Duration>,
     /// When to build a Raft snapshot, and how much log to retain.
@@ -298,7 +298,7 @@ impl Tunables {
             unused_kept: Tunable::new(Duration::from_millis(file.limits.unused_kept_ms)),
             reap_after: Tunable::new(Duration::from_millis(file.nodes.reap_after_ms)),
             sql: Tunable::new(sql_limits(file)),
-            query_log: Tunable::new(query_log_options(file)),
+            query_log: Tunable::new(query_registry_options(file)),
             publish_interval: Tunable::new(Duration::from_millis(file.publish.interval_ms)),
             compaction: Tunable::new(compaction(file)),
         }
@@ -311,7 +311,7 @@ impl Tunables {
         self.unused_kept.set(Duration::from_millis(file.limits.unused_kept_ms));
         self.reap_after.set(Duration::from_millis(file.nodes.reap_after_ms));
         self.sql.set(sql_limits(file));
-        self.query_log.set(query_log_options(file));
+        self.query_log.set(query_registry_options(file));
         self.publish_interval.set(Duration::from_millis(file.publish.interval_ms));
         self.compaction.set(compaction(file));
     }
@@ -348,12 +348,12 @@ fn sql_limits(file: &File) -> unum_sql::Limits {
 /// replicas may share a machine.
 const SHARE_OF_MEMORY: u64 = 8;
 
-fn query_log_options(file: &File) -> query_log::Options {
+fn query_registry_options(file: &File) -> query_registry::Options {
     let memory_bytes_max = match file.sql.queries_memory_bytes_max {
         0 => usize::try_from(memory::limit_bytes() / SHARE_OF_MEMORY).unwrap_or(usize::MAX),
         set => set,
     };
-    query_log::Options {
+    query_registry::Options {
         queries_max: file.sql.queries_max,
         memory_bytes_max,
         slow_threshold: Duration::from_millis(file.sql.slow_query_threshold_ms),

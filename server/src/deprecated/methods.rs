@@ -10,7 +10,7 @@ use crate::service::auth::login::LogInService;
 use crate::service::cluster::admin::AdminService;
 use crate::service::cluster::init::{self, InitialMember};
 use crate::service::query::QueryService;
-use crate::service::query_log::{AdmissionError, OpenConnection, QueryHandle, QueryLog};
+use crate::service::query_registry::{AdmissionError, OpenConnection, QueryHandle, QueryRegistry};
 
 impl AdminService {
     #[doc(hidden)]
@@ -66,7 +66,7 @@ impl QueryHandle {
     }
 }
 
-impl QueryLog {
+impl QueryRegistry {
     #[doc(hidden)]
     pub fn let_wait(&self, query: &QueryHandle) -> Result<(), AdmissionError> {
         self.admit_waiting(query)

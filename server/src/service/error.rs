@@ -6,7 +6,7 @@ use unum_proto::model::{QueryId, ReplicaId};
 use unum_raft::BarrierError;
 
 use crate::service::auth::principal::AuthorizationError;
-use crate::service::query_log::AdmissionError;
+use crate::service::query_registry::AdmissionError;
 
 /// Why a query failed.
 #[derive(Debug, thiserror::Error)]

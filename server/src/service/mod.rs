@@ -1,7 +1,7 @@
 //! The service layer: application logic that combines Raft and the SQL engine, independent of gRPC.
 //!
 //! - [`query`]: waits for the read barrier, then runs SQL on a snapshot of the state.
-//! - [`query_log`]: query admission control, running queries and query history.
+//! - [`query_registry`]: query admission control, running queries and query history.
 //! - [`ingest`]: push batching, quotas, rate limits and publisher registration.
 //! - [`builtin_tables`]: schemas of the tables that Unum itself publishes.
 //! - [`mutation`]: statements that change replicated state.
@@ -31,7 +31,7 @@ pub mod node_config;
 mod proposal;
 mod pushed_rows;
 pub mod query;
-pub mod query_log;
+pub mod query_registry;
 pub(crate) mod rollout;
 pub mod rules;
 pub mod watch;
@@ -46,5 +46,5 @@ pub use self::{
     maintenance::{
         defrag as disk_use, health, liveness, node_gc as reaper, table_gc as sweep, upload_gc as unfinished,
     },
-    mutation as change, node_config as configure,
+    mutation as change, node_config as configure, query_registry as query_log,
 };

@@ -8,7 +8,7 @@ use std::path::Path;
 use unum_client::collect::PUBLISHED_TABLES;
 use unum_client::{DataType, sources};
 use unum_server::service::builtin_tables::raft_status;
-use unum_server::service::query_log::{processlist, slow_query, statements_summary};
+use unum_server::service::query_registry::{processlist, slow_query, statements_summary};
 use unum_sql::names::{DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL};
 use unum_sql::{SYSTEM_TABLES, heads};
 

@@ -13,7 +13,7 @@ use crate::history::samples::{self, Point};
 use crate::history::{functions, time};
 use crate::mysql::value::Value;
 use crate::mysql::warnings;
-use crate::tables::view::{ReadContext, SystemTable};
+use crate::tables::read_context::{ReadContext, SystemTable};
 use crate::{Error, QueryMemory};
 
 const DIAGNOSE: &str = "diagnose";

@@ -18,7 +18,7 @@ use unum_proto::stored::RuleStatus;
 pub(crate) use self::call::{CURRENT_INCIDENTS, Call, exists};
 pub use self::nested::Caller;
 use crate::Error;
-use crate::tables::view::SystemTable;
+use crate::tables::read_context::SystemTable;
 
 /// Finds incidents in history.
 pub trait Analyzer: Send + Sync {

@@ -16,7 +16,7 @@ use crate::rules::Inputs;
 use crate::statement::{self, Statement};
 use crate::syntax::Tokens;
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::ReadContext;
+use crate::tables::read_context::ReadContext;
 use crate::{Engine, Error, Execution, QueryMemory, Rows};
 
 /// The rows of a query, and its own warnings.

@@ -10,7 +10,7 @@ use futures::StreamExt;
 use crate::plan::Plan;
 use crate::plan::origins::Origins;
 use crate::tables::lookup::Columns;
-use crate::tables::view::{Coverage, ReadContext};
+use crate::tables::read_context::{Coverage, ReadContext};
 use crate::{Error, Limits};
 
 /// A statement that is being executed. Dropping it ends the query.

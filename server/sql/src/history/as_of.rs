@@ -19,9 +19,9 @@ use super::{Past, files};
 use crate::exec::shared_memory::Account;
 use crate::mysql::warnings;
 use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
+use crate::tables::read_context::{ReadContext, Reads};
 use crate::tables::stored_views::has_as_of;
 use crate::tables::unum::nodes;
-use crate::tables::view::{ReadContext, Reads};
 use crate::{Error, Named};
 
 /// How much larger rows are in memory than in their stored size, estimated.

@@ -10,7 +10,7 @@ use unum_proto::model::{NodeKey, TableName};
 
 use crate::Error;
 use crate::exec::shared_memory::Account;
-use crate::tables::view::ReadContext;
+use crate::tables::read_context::ReadContext;
 
 impl From<unum_history::Error> for Error {
     fn from(error: unum_history::Error) -> Self {

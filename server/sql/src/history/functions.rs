@@ -17,7 +17,7 @@ use super::{keys, samples, time};
 use crate::mysql::value::Value;
 use crate::mysql::warnings;
 use crate::syntax::names::cluster_table;
-use crate::tables::view::ReadContext;
+use crate::tables::read_context::ReadContext;
 use crate::{Error, Named, suggest};
 
 /// Each function's name, the argument counts that it accepts, and its usage.

@@ -19,7 +19,7 @@ use super::{files, increases, versions};
 use crate::Error;
 use crate::exec::shared_memory::Account;
 use crate::mysql::warnings;
-use crate::tables::view::ReadContext;
+use crate::tables::read_context::ReadContext;
 
 /// Nodes that the warnings of one scan name.
 const NODE_WARNINGS_MAX: usize = 8;

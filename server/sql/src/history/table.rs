@@ -13,8 +13,8 @@ use super::counters::Counters;
 use super::increases::totals::Summing;
 use super::types::{self, ALL_IDS, Ids, Stored};
 use crate::syntax::names::cluster_table;
+use crate::tables::read_context::ReadContext;
 use crate::tables::unum::nodes;
-use crate::tables::view::ReadContext;
 
 /// Where the values of a result column come from. Numbers are positions in [`HistoryTable::stored`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use super::samples::Point;
 use crate::mysql::functions::zone::Zone;
 use crate::mysql::value::Value;
 use crate::statement::history::timestamp;
-use crate::tables::view::ReadContext;
+use crate::tables::read_context::ReadContext;
 use crate::{Error, variables};
 
 /// A value as a time. Without an offset, it is in the session's zone.

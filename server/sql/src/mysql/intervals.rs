@@ -2,7 +2,7 @@
 
 use sqlparser::ast::{self, Expr, WindowFrameBound, WindowFrameUnits, WindowSpec};
 
-use super::calls::plain_args;
+use super::call_rewrites::plain_args;
 use super::expr::{call, number, object_name, text};
 use super::functions::definition::{Call, Definition, Stop};
 use super::functions::interval::{DAY, Interval, SECOND, Unit};

@@ -4,7 +4,7 @@
 //! 2. DataFusion plans the AST. Each call derives MySQL's result type from its argument types (`logical_functions`,
 //!    `operator`, `types`).
 //! 3. `lower` replaces the calls with native DataFusion expressions where the semantics match, and otherwise with
-//!    Unum's implementations (`call`, `arithmetic`, `comparison`, `conversion`, `functions`).
+//!    Unum's implementations (`scalar_udf`, `arithmetic`, `comparison`, `conversion`, `functions`).
 //!
 //! `value` converts values between types, and `columns` maps them to and from Arrow. Where MySQL returns NULL with a
 //! warning, so does this module (`warnings`).
@@ -13,8 +13,7 @@ mod arithmetic;
 mod assignment;
 pub(crate) mod binary;
 mod bounded_aggregates;
-mod call;
-pub(crate) mod calls;
+pub(crate) mod call_rewrites;
 pub(crate) mod columns;
 mod comparison;
 mod conversion;
@@ -30,6 +29,7 @@ pub(crate) mod query_rewrites;
 pub(crate) mod registry;
 pub(crate) mod rewrite;
 pub mod running;
+mod scalar_udf;
 mod sleep;
 pub(crate) mod types;
 pub(crate) mod value;

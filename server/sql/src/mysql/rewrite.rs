@@ -14,7 +14,7 @@ use sqlparser::ast::{
 use super::binary::{binary, in_list, nested};
 use super::expr::{call, condition, constraint, null, number, operands, operate, operator, text, to_condition};
 use super::operator::{Binary, Operator};
-use super::{assignment, calls, intervals, query_rewrites};
+use super::{assignment, call_rewrites, intervals, query_rewrites};
 use crate::syntax::names::variable_name;
 use crate::variables::{Context, Setting};
 use crate::{Error, variables};
@@ -124,7 +124,7 @@ impl VisitorMut for Rewriter<'_> {
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
         if let Expr::Function(function) = &expr
-            && let Some(query) = calls::as_query(function)
+            && let Some(query) = call_rewrites::as_query(function)
         {
             *expr = query;
         }
@@ -168,7 +168,7 @@ fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
         Expr::Value(ValueWithSpan { value: Value::Placeholder(name), .. }) if name.starts_with('@') => {
             variable(&name, context)?
         }
-        Expr::Identifier(name) if name.quote_style.is_none() && calls::is_bare(&name.value) => {
+        Expr::Identifier(name) if name.quote_style.is_none() && call_rewrites::is_bare(&name.value) => {
             call_bare(&name.value, context)?
         }
         Expr::CompoundIdentifier(parts) if parts[0].value.starts_with("@@") => {
@@ -179,7 +179,7 @@ fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
             operator(Operator::Double, vec![text(&digits)])
         }
         Expr::Prefixed { value, .. } => *value,
-        Expr::Function(function) => calls::rewrite(function, context)?,
+        Expr::Function(function) => call_rewrites::rewrite(function, context)?,
         Expr::BinaryOp { left, op, right } => binary(*left, op, *right)?,
         Expr::UnaryOp { op, expr } => unary(op, *expr)?,
         Expr::IsTrue(expr) => Expr::IsTrue(Box::new(condition(*expr))),
@@ -253,7 +253,7 @@ fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
 
 fn call_bare(name: &str, context: &Context<'_>) -> Result<Expr, Error> {
     match call(name, Vec::new()) {
-        Expr::Function(function) => calls::rewrite(function, context),
+        Expr::Function(function) => call_rewrites::rewrite(function, context),
         other => Ok(other),
     }
 }

@@ -12,7 +12,7 @@ use sqlparser::ast::{Expr, Ident, Query, SelectItem, Statement as Ast, Visit, Vi
 use sqlparser::tokenizer::Location;
 
 use crate::error_messages::{RENAMED, SORT_KEY_NOT_SELECTED, ungrouped};
-use crate::mysql::calls;
+use crate::mysql::call_rewrites;
 use crate::syntax::dialect::INTERVAL;
 use crate::{Error, ErrorKind, Named, hints, suggest};
 
@@ -116,7 +116,7 @@ fn no_function(name: &str, session: &SessionState, place: &str) -> Error {
         let uses = "date arithmetic, a RANGE frame, DATE_BIN or the step of a history function";
         return Error::Invalid(format!("INTERVAL is not a value; use it in {uses}"));
     }
-    if let Some(usage) = calls::usage(&name) {
+    if let Some(usage) = call_rewrites::usage(&name) {
         return Error::Invalid(format!("invalid arguments for {name}; usage: {usage}"));
     }
     if session.window_functions().contains_key(&name) {
@@ -127,8 +127,8 @@ fn no_function(name: &str, session: &SessionState, place: &str) -> Error {
     }
     let scalar = session.scalar_functions().keys();
     let own = scalar.chain(session.aggregate_functions().keys()).chain(session.window_functions().keys());
-    let mut known: Vec<&str> = own.map(String::as_str).filter(|name| !calls::is_inner(name)).collect();
-    calls::names().for_each(|name| known.push(name));
+    let mut known: Vec<&str> = own.map(String::as_str).filter(|name| !call_rewrites::is_inner(name)).collect();
+    call_rewrites::names().for_each(|name| known.push(name));
     let near = suggest::nearest(&name, known);
     suggest::unknown(Named::Function, &format!("{name}{place}"), near, "docs/SQL.md")
 }

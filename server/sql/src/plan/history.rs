@@ -33,7 +33,7 @@ use crate::syntax::cursor::Cursor;
 use crate::syntax::names::HISTORY;
 use crate::tables::past::{Call, TableAsOf};
 use crate::tables::provider::ViewCatalog;
-use crate::tables::view::ReadContext;
+use crate::tables::read_context::ReadContext;
 use crate::{Error, analysis};
 
 /// The history function that a table factor calls.

@@ -7,7 +7,7 @@ use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 
 use crate::error_messages::RENAMED;
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::shown;
+use crate::tables::read_context::shown;
 
 /// The source of a result column. All fields are empty for computed columns.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

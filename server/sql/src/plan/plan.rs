@@ -13,8 +13,8 @@ use crate::statement::ResultKind;
 use crate::syntax::Fingerprint;
 use crate::tables::lookup::Lookup;
 use crate::tables::parameter::Parameter;
+use crate::tables::read_context::{Coverage, ReadContext};
 use crate::tables::scan::TableScan;
-use crate::tables::view::{Coverage, ReadContext};
 use crate::tables::{parameter, past};
 
 /// A plan shared by all statements with the same fingerprint and the same non-parameterized literals.

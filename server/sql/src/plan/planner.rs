@@ -47,8 +47,8 @@ use crate::syntax::names::{ALL_SCHEMAS, CATALOG, DEFAULT_SCHEMA, HISTORY, curren
 use crate::tables::lookup::Lookup;
 use crate::tables::parameter::Parameter;
 use crate::tables::provider::ViewCatalog;
+use crate::tables::read_context::{ReadContext, SHOWN_AS};
 use crate::tables::scan::ViewTable;
-use crate::tables::view::{ReadContext, SHOWN_AS};
 use crate::{Error, hints, history, variables};
 
 /// Builds plans and their execution contexts.

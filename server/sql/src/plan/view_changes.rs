@@ -13,8 +13,8 @@ use crate::exec::memory::QueryMemory;
 use crate::statement::NewView;
 use crate::syntax::Tokens;
 use crate::syntax::names::{DEFAULT_SCHEMA, current_schema};
+use crate::tables::read_context::ReadContext;
 use crate::tables::stored_views::stored_type;
-use crate::tables::view::ReadContext;
 use crate::{Error, ErrorKind};
 
 /// MySQL's limit for a column name.

@@ -28,7 +28,7 @@ use crate::syntax::modes::SQL_MODE;
 use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA};
 use crate::syntax::{Tokens, complexity};
 use crate::tables::provider::ViewCatalog;
-use crate::tables::view::{ReadContext, SHOWN_AS};
+use crate::tables::read_context::{ReadContext, SHOWN_AS};
 use crate::variables::Context;
 use crate::{Error, ErrorKind};
 

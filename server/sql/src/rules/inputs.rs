@@ -15,9 +15,9 @@ use crate::plan::{first_analysis, named_tables};
 use crate::statement::Select;
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema};
 use crate::tables::inspection;
+use crate::tables::read_context::{ReadContext, Reads};
 use crate::tables::stored_views::has_as_of;
 use crate::tables::unum::nodes;
-use crate::tables::view::{ReadContext, Reads};
 
 /// System tables that need no privilege and are the same for every reader.
 const PUBLIC_TABLES: [&str; 4] = ["history_policy", "history_samples", "history_gaps", "history_baselines"];

@@ -9,7 +9,7 @@ use unum_catalog::rules::Rules;
 use super::evaluation::Collected;
 use crate::plan::Plan;
 use crate::statement::Select;
-use crate::tables::view::ReadContext;
+use crate::tables::read_context::ReadContext;
 
 #[derive(Debug, Default)]
 pub(crate) struct LastResults {

@@ -4,7 +4,7 @@ use std::hash::{Hash, Hasher};
 
 use unum_catalog::columnar;
 
-use super::view::{ReadContext, Source};
+use super::read_context::{ReadContext, Source};
 use super::warnings::reads;
 use crate::plan::Plan;
 

@@ -9,7 +9,7 @@
 //! - For each sampled table `T`: `history.T`, which `past` resolves.
 //! - Stored views, which `plan::views` expands.
 //!
-//! All of them read from a [`view::View`], which `visibility` filters by the user's privileges. Names are compared in
+//! All of them read from a [`crate::ReadContext`], which `visibility` filters by the user's privileges. Names are compared in
 //! lowercase; each table defines the case in which its columns are displayed.
 
 pub mod information_schema;
@@ -20,6 +20,7 @@ pub mod mysql_user;
 pub mod parameter;
 pub(crate) mod past;
 pub mod provider;
+pub mod read_context;
 pub mod reader;
 pub mod registry;
 pub mod rollouts;
@@ -27,6 +28,9 @@ pub mod scan;
 pub(crate) mod stored_views;
 mod system_scan;
 pub mod unum;
-pub mod view;
 mod visibility;
 mod warnings;
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use self::read_context as view;

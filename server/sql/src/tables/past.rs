@@ -7,8 +7,8 @@ use unum_catalog::{NodeStatus, State};
 use unum_proto::model::SqlSession;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 
+use super::read_context::{Coverage, ReadContext, Source};
 use super::reader::Reader;
-use super::view::{Coverage, ReadContext, Source};
 use crate::analysis;
 use crate::history::{HistoryTable, Past};
 

@@ -13,8 +13,8 @@ use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlanBuilder;
 use parking_lot::Mutex;
 
+use super::read_context::ReadContext;
 use super::scan::ViewTable;
-use super::view::ReadContext;
 use crate::syntax::names::{ALL_SCHEMAS, CATALOG, DEFAULT_SCHEMA};
 
 /// A view as DataFusion's catalog.

@@ -3,7 +3,7 @@
 use unum_history::{Refused, Reservation};
 
 use super::information_schema::pushed;
-use super::view::{ReadContext, Reads, RowIter, SystemTable};
+use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
 use super::{information_schema, inspection, mysql_user, unum};
 
 type Rows = for<'a> fn(&'a ReadContext) -> RowIter<'a>;

@@ -6,8 +6,8 @@ use unum_proto::model::ChangeId;
 use unum_proto::stored::{EvidenceVerdict, Rollout, RolloutEvidence, RolloutState};
 use unum_proto::typed_rows;
 
+use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
 use super::unum::config::changes;
-use super::view::{ReadContext, Reads, RowIter, SystemTable};
 use crate::syntax::names::INSPECTION;
 
 /// The `state` of `inspection.rollouts`.

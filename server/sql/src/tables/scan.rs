@@ -34,8 +34,8 @@ use unum_catalog::columnar::chunks;
 use unum_catalog::{State, Table, columnar};
 
 use super::parameter;
+use super::read_context::{ReadContext, SHOWN_AS, Source, select_columns};
 use super::system_scan::SystemScan;
-use super::view::{ReadContext, SHOWN_AS, Source, select_columns};
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT, compact, rows_per_batch};
 use crate::exec::execution::result_bytes;
 use crate::exec::memory::{account_of, exhausted, memory_of};

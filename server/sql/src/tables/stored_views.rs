@@ -10,8 +10,8 @@ use unum_catalog::Hashed;
 use unum_catalog::rbac::Denied;
 use unum_proto::stored;
 
+use super::read_context::{ReadContext, SHOWN_AS, Source, column_type, select_columns};
 use super::reader::Reader;
-use super::view::{ReadContext, SHOWN_AS, Source, column_type, select_columns};
 use crate::mysql::types::Type;
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 use crate::syntax::{Tokens, as_of};

@@ -11,8 +11,8 @@ use unum_catalog::columnar;
 use unum_history::Refused;
 use unum_proto::model::{Row, Value, ValueRef};
 
+use super::read_context::{ReadContext, SystemTable};
 use super::registry;
-use super::view::{ReadContext, SystemTable};
 use crate::Error;
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT};
 use crate::exec::shared_memory::Account;

@@ -7,10 +7,10 @@ use unum_catalog::rbac::{Denied, Privilege, Rights, TableVisibility};
 use unum_catalog::{Table, columnar};
 use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, NodeKey, TableName};
 
+use super::read_context::{ReadContext, Reads, Source, SystemTable};
 use super::reader::Reader;
 use super::rollouts;
 use super::unum::config::changes;
-use super::view::{ReadContext, Reads, Source, SystemTable};
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 
 impl SystemTable {

@@ -10,8 +10,8 @@ use unum_catalog::{Node, NodeStatus, Table};
 use unum_proto::model::limits::{SESSION_WARNINGS_MAX, WARNING_BYTES_MAX};
 use unum_proto::model::{CLUSTER_PREFIX, DataType};
 
+use super::read_context::{ReadContext, Reads, Source};
 use super::scan::TableScan;
-use super::view::{ReadContext, Reads, Source};
 use crate::syntax::names::cluster_table;
 
 /// Leaves room for the warnings about nodes.

@@ -19,7 +19,7 @@ use super::results::{self, End, Form, Rows};
 use super::wire::{ConnectionError, Wire};
 use crate::service::auth::principal::Requester;
 use crate::service::query::{Error, Part, Parts, QueryService, ResultStream};
-use crate::service::query_log::OpenConnection;
+use crate::service::query_registry::OpenConnection;
 
 const QUIT: u8 = Command::COM_QUIT as u8;
 const INIT_DB: u8 = Command::COM_INIT_DB as u8;

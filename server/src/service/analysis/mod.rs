@@ -16,7 +16,7 @@ use futures::future::BoxFuture;
 use unum_common::clock;
 use unum_report::{Nodes, Reference, Request, Timestamp};
 use unum_sql::analysis::{Analysis, Analyzer, Caller, Subject};
-use unum_sql::tables::view::SystemTable;
+use unum_sql::tables::read_context::SystemTable;
 use unum_sql::{Engine, Error};
 
 use self::periods::Timeline;

@@ -7,7 +7,7 @@ use unum_proto::typed_rows;
 use unum_report::model::{Cause, Caveat, Finding, Status};
 use unum_sql::Error;
 use unum_sql::analysis::{Analysis, Gaps};
-use unum_sql::tables::view::{Reads, SystemTable};
+use unum_sql::tables::read_context::{Reads, SystemTable};
 
 /// An incident as it affects one node.
 #[derive(Debug, Clone)]

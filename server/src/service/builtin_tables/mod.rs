@@ -210,7 +210,7 @@ mod tests {
     use unum_proto::model::{NodeDescription, NodeKey};
 
     use super::*;
-    use crate::service::query_log::{processlist, slow_query, statements_summary};
+    use crate::service::query_registry::{processlist, slow_query, statements_summary};
 
     #[test]
     fn replica_query_tables_use_a_subset_of_database_columns() {

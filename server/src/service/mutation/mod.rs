@@ -41,7 +41,7 @@ use unum_raft::{Group, ProposeError};
 use crate::service::audit;
 use crate::service::auth::principal::Requester;
 use crate::service::error::Error;
-use crate::service::query_log::QueryHandle;
+use crate::service::query_registry::QueryHandle;
 
 /// Maximum attempts when a change conflicts with others or there is no leader.
 const TRIES_MAX: u32 = 20;
@@ -189,7 +189,7 @@ mod tests {
     use unum_common::tunable::Tunable;
 
     use super::*;
-    use crate::service::query_log::{Options, QueryLog, Request};
+    use crate::service::query_registry::{Options, QueryRegistry, Request};
 
     #[test]
     fn change_key_is_scoped_to_user_and_statement() {
@@ -213,7 +213,7 @@ mod tests {
     #[test]
     fn rejection_after_an_unanswered_attempt_reports_an_unknown_outcome() {
         let options = Options { queries_max: 9, memory_bytes_max: 9, slow_threshold: Duration::ZERO };
-        let log = QueryLog::new(3.into(), Tunable::new(options));
+        let log = QueryRegistry::new(3.into(), Tunable::new(options));
         let request = Request {
             who: Principal::Anybody,
             user: String::new(),

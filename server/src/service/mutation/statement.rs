@@ -20,7 +20,7 @@ use super::{Author, catalog, config, config_outcome, event, history, kill};
 use crate::service::cluster::admin;
 use crate::service::error::Error;
 use crate::service::history::HistoryService;
-use crate::service::query_log::QueryHandle;
+use crate::service::query_registry::QueryHandle;
 
 /// The warning for a password that is set while authentication is disabled.
 const PASSWORD_NOT_ENFORCED: &str = "authentication is disabled on this cluster, so the password has no effect and \

@@ -15,7 +15,7 @@ use super::result::adapt_error;
 use super::time_limit::{TimeLimit, error_of};
 use crate::service::audit::Outcome;
 use crate::service::auth::principal::Requester;
-use crate::service::query_log::{End, QueryHandle, Tracked};
+use crate::service::query_registry::{End, QueryHandle, Tracked};
 
 /// What the caller wants from a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use unum_sql::{AlarmRow, Live, ReplicaRow};
 use crate::service::analysis::ReportAnalyzer;
 use crate::service::builtin_tables;
 use crate::service::history::HistoryService;
-use crate::service::query_log::QueryLog;
+use crate::service::query_registry::QueryRegistry;
 
 /// How long a query waits for a sample that is still being written.
 const SAMPLE_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -23,7 +23,7 @@ const SAMPLE_WAIT_MAX: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub(super) struct LiveReplica {
     pub(super) group: Group,
-    pub(super) log: QueryLog,
+    pub(super) log: QueryRegistry,
     pub(super) history: Arc<HistoryService>,
     pub(super) analyzer: ReportAnalyzer,
 }

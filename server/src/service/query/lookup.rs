@@ -17,7 +17,7 @@ use super::replica::Replica;
 use super::result::{Head, Part};
 use super::time_limit::{TimeLimit, error_of};
 use crate::service::auth::principal::Requester;
-use crate::service::query_log::QueryHandle;
+use crate::service::query_registry::QueryHandle;
 
 /// The result of trying to execute a statement inline.
 pub(super) enum LookupAttempt {

@@ -19,7 +19,7 @@ use crate::service::audit::{AuditLog, Entry, Outcome};
 use crate::service::auth::principal::Requester;
 use crate::service::history::HistoryService;
 use crate::service::mutation::replica_settings::LocalReplica;
-use crate::service::query_log::{QueryHandle, QueryLog, Request};
+use crate::service::query_registry::{QueryHandle, QueryRegistry, Request};
 
 /// Timeout for a `KILL` forwarded to the replica that runs the query.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,7 +33,7 @@ pub(super) struct Replica {
     pub(super) group: Group,
     pub(super) own: LocalReplica,
     pub(super) engine: Arc<unum_sql::Engine>,
-    pub(super) log: QueryLog,
+    pub(super) log: QueryRegistry,
     pub(super) audit: AuditLog,
     pub(super) history: Arc<HistoryService>,
     live: Arc<dyn unum_sql::Live>,
@@ -46,7 +46,7 @@ impl Replica {
         group: Group,
         own: LocalReplica,
         limits: Tunable<unum_sql::Limits>,
-        log: QueryLog,
+        log: QueryRegistry,
         audit: AuditLog,
         history: HistoryService,
     ) -> Self {

@@ -15,7 +15,7 @@ use super::Error;
 use super::error_code::counted;
 use super::thread_pool::Running;
 use super::time_limit::{TimeLimit, error_of};
-use crate::service::query_log::{End, QueryHandle};
+use crate::service::query_registry::{End, QueryHandle};
 
 /// Events buffered for a slow reader. Kept small because no memory limit accounts for them.
 pub(super) const EVENTS_AHEAD_MAX: usize = 2;
@@ -253,13 +253,13 @@ mod tests {
 
     use super::*;
     use crate::service::query::thread_pool::Threads;
-    use crate::service::query_log::{Options, QueryHandle, QueryLog, Request};
+    use crate::service::query_registry::{Options, QueryHandle, QueryRegistry, Request};
 
     #[tokio::test]
     async fn shutdown_is_not_reported_as_an_internal_error() {
         let threads = Threads::new().unwrap();
         let options = Options { queries_max: 9, memory_bytes_max: 1000, slow_threshold: Duration::ZERO };
-        let log = QueryLog::new(3.into(), Tunable::new(options));
+        let log = QueryRegistry::new(3.into(), Tunable::new(options));
         let asked = || Request {
             who: Principal::Anybody,
             user: "u".to_owned(),

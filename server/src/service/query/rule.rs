@@ -16,7 +16,7 @@ use super::cpu_time::{CpuMeter, cpu_wait};
 use super::time_limit::error_of;
 use super::{Error, QueryService, thread_pool};
 use crate::service::auth::principal::Requester;
-use crate::service::query_log::{End, QueryHandle};
+use crate::service::query_registry::{End, QueryHandle};
 use crate::service::rules::follows_incidents;
 
 /// The limits of one evaluation.

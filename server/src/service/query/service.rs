@@ -23,7 +23,7 @@ use crate::service::audit::AuditLog;
 use crate::service::auth::principal::Requester;
 use crate::service::history::HistoryService;
 use crate::service::mutation::replica_settings::LocalReplica;
-use crate::service::query_log::{OpenConnection, OpenWatch, QueryLog, TooManyWatches};
+use crate::service::query_registry::{OpenConnection, OpenWatch, QueryRegistry, TooManyWatches};
 
 /// How often snapshots are checked against their age limit.
 const SNAPSHOT_EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -45,7 +45,7 @@ impl QueryService {
         group: Group,
         own: LocalReplica,
         limits: Tunable<unum_sql::Limits>,
-        logs: (QueryLog, AuditLog),
+        logs: (QueryRegistry, AuditLog),
         threads: Threads,
         history: HistoryService,
     ) -> Arc<Self> {
@@ -221,13 +221,13 @@ mod tests {
     use unum_raft::test_util::group_of_one;
 
     use super::*;
-    use crate::service::query_log::Options;
+    use crate::service::query_registry::Options;
 
     #[tokio::test]
     async fn query_interrupted_by_shutdown_reports_the_shutdown() {
         let threads = Threads::new().unwrap();
         let options = Options { queries_max: 9, memory_bytes_max: 1 << 20, slow_threshold: Duration::ZERO };
-        let logs = (QueryLog::new(1.into(), Tunable::new(options)), AuditLog::new(None));
+        let logs = (QueryRegistry::new(1.into(), Tunable::new(options)), AuditLog::new(None));
         let limits = unum_sql::Limits { memory_bytes: 1 << 20, rows: 10, bytes: 1 << 20 };
         let own =
             LocalReplica { node: NodeKey::of_replica(1.into()), would_take: |_, _| Ok(()), go_together: |_, _| Ok(()) };

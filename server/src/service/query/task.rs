@@ -24,7 +24,7 @@ use super::time_limit::TimeLimit;
 use super::{Error, thread_pool};
 use crate::service::audit::Outcome;
 use crate::service::auth::principal::Requester;
-use crate::service::query_log::{End, QueryHandle, SENDS_ROWS, Tracked};
+use crate::service::query_registry::{End, QueryHandle, SENDS_ROWS, Tracked};
 
 /// How long to wait for a complete result before sending its head separately. Most finish within this time.
 const COMPLETE_RESULT_WAIT: Duration = Duration::from_millis(10);

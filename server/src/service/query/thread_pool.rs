@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use unum_common::thread_pool::{Job, RunningTask, Size, ThreadPool};
 use unum_sql::running::Start;
 
-use crate::service::query_log::{HELD_MAX, QueryHandle};
+use crate::service::query_registry::{HELD_MAX, QueryHandle};
 
 /// Must fit the deepest allowed syntax tree with a debug build's large frames. Unused stack costs no memory.
 const STACK_BYTES: usize = 128 * 1024 * 1024;

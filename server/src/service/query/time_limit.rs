@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use unum_proto::model::{Query, QueryId};
 
 use super::Error;
-use crate::service::query_log::End;
+use crate::service::query_registry::End;
 
 /// Lets inner waits with the same deadline expire first, because their errors are more specific.
 const DEADLINE_GRACE: Duration = Duration::from_millis(50);

@@ -16,7 +16,7 @@ use unum_proto::model::QueryId;
 use unum_raft::StateReader;
 
 use super::thread_pool::Threads;
-use crate::service::query_log::{End, QueryHandle, QueryLog};
+use crate::service::query_registry::{End, QueryHandle, QueryRegistry};
 
 /// The poll interval while queries run. A thread can fill about 50 MB in this time.
 const INTERVAL: Duration = Duration::from_millis(25);
@@ -37,7 +37,7 @@ const WINDOW: Duration = Duration::from_secs(30);
 const MEMORY_RELEASE_DELAY: Duration = Duration::from_secs(1);
 
 /// Supervises running queries. `begun` wakes it when one starts.
-pub(super) async fn run(threads: Threads, (log, states): (QueryLog, StateReader), begun: Arc<Notify>) {
+pub(super) async fn run(threads: Threads, (log, states): (QueryRegistry, StateReader), begun: Arc<Notify>) {
     let mut overseer = Watchdog { log, least: SlidingMinimum::default(), seen: BTreeMap::new(), cancelled: Vec::new() };
     let mut looked = Instant::now();
     loop {
@@ -60,7 +60,7 @@ pub(super) async fn run(threads: Threads, (log, states): (QueryLog, StateReader)
 }
 
 struct Watchdog {
-    log: QueryLog,
+    log: QueryRegistry,
     least: SlidingMinimum,
     /// The queries that occupied threads at the last poll.
     seen: BTreeMap<QueryId, ObservedUsage>,

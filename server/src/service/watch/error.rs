@@ -5,7 +5,7 @@ use std::time::Duration;
 use unum_proto::model::Invalid;
 
 use crate::service::query;
-use crate::service::query_log::TooManyWatches;
+use crate::service::query_registry::TooManyWatches;
 
 /// Why a watch did not start, or ended.
 #[derive(Debug, thiserror::Error)]

@@ -26,7 +26,7 @@ use self::result::ClientResult;
 pub use self::token::ResumeToken;
 use crate::service::auth::principal::Requester;
 use crate::service::query::{self, QueryService};
-use crate::service::query_log::OpenWatch;
+use crate::service::query_registry::OpenWatch;
 
 /// How long a run waits for a quorum. It outlasts an election, and lets the client leave an isolated replica soon.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -12,7 +12,6 @@ use super::hexadecimal::{self, is_number_of};
 use super::json::{holds_json, is_value, json_condition};
 use super::types::{literal, null_of, type_of};
 use crate::mysql::arithmetic::Arithmetic;
-use crate::mysql::call::Evaluated;
 use crate::mysql::columns;
 use crate::mysql::comparison::{GREATEST, LEAST};
 use crate::mysql::conversion::{
@@ -22,6 +21,7 @@ use crate::mysql::functions::definition::Argument;
 use crate::mysql::functions::zone::Zone;
 use crate::mysql::logical_functions::Callee;
 use crate::mysql::operator::{Binary, Operator, Target, rounded_up};
+use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::Type;
 use crate::mysql::value::{Clock, Value};
 

@@ -10,7 +10,6 @@ use datafusion::logical_expr::{Expr, LogicalPlan, Operator as Native, Projection
 use super::convert::{convert, literal_value, plain};
 use super::instants;
 use super::types::{literal, null_of, type_of};
-use crate::mysql::call::Evaluated;
 use crate::mysql::columns;
 use crate::mysql::comparison::{
     EQUAL, Form, GREATER, GREATER_OR_EQUAL, JSON_KEY, JSON_SCALAR, LESS, LESS_OR_EQUAL, MOMENT, NOT_EQUAL, NUMERIC_KEY,
@@ -18,6 +17,7 @@ use crate::mysql::comparison::{
 };
 use crate::mysql::conversion::SIGNED;
 use crate::mysql::operator::Binary;
+use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::Type;
 use crate::mysql::value::{Number, Value, leading_number};
 use crate::optimizer::workarounds::is_enabled;

@@ -5,10 +5,10 @@ use datafusion::logical_expr::expr::Cast;
 use datafusion::logical_expr::{Expr, Operator as Native};
 
 use super::types::{null_of, type_of};
-use crate::mysql::call::Evaluated;
 use crate::mysql::columns;
 use crate::mysql::columns::value_of;
 use crate::mysql::conversion::{CONVERT, TRUTH};
+use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::Type;
 use crate::mysql::value::Value;
 

@@ -6,13 +6,13 @@ use datafusion::logical_expr::Expr;
 use super::compare::is_number;
 use super::convert::literal_value;
 use super::types::type_of;
-use crate::mysql::call::Evaluated;
 use crate::mysql::columns;
 use crate::mysql::comparison::{GREATEST, LEAST};
 use crate::mysql::functions::all::takes_numbers;
 use crate::mysql::functions::definition::{Argument, Definition};
 use crate::mysql::logical_functions::Callee;
 use crate::mysql::operator::{Binary, Operator};
+use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::Type;
 use crate::mysql::value::Value;
 

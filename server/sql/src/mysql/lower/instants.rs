@@ -20,7 +20,6 @@ use datafusion::logical_expr::{
 use super::convert::convert;
 use super::types::{literal, type_of};
 use super::{Lowering, UTC};
-use crate::mysql::call::Evaluated;
 use crate::mysql::columns;
 use crate::mysql::evaluation::{folded, invoked};
 use crate::mysql::functions::all;
@@ -30,6 +29,7 @@ use crate::mysql::functions::zone::Zone;
 use crate::mysql::list_aggregates::GROUP_CONCAT;
 use crate::mysql::logical_functions::Callee;
 use crate::mysql::operator::{Binary, Operator};
+use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::{COLUMN_DIGITS, Type};
 use crate::mysql::value::Value;
 

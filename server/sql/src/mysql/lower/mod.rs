@@ -29,10 +29,10 @@ use datafusion::logical_expr::{
 pub(crate) use instants::KEEP_INSTANT;
 pub(crate) use json::BOOLEAN_COLUMN;
 
-use super::call::Evaluated;
 use super::conversion::DISPLAYED_FLOAT;
 use super::functions::zone::Zone;
 use super::logical_functions::Planned;
+use super::scalar_udf::Evaluated;
 use super::types::Type;
 
 /// The time zone of timestamps in the catalog.

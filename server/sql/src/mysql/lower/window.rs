@@ -9,9 +9,9 @@ use datafusion::logical_expr::{Expr, ExprSchemable, WindowFrame, WindowFrameBoun
 use super::convert::{convert, plain};
 use super::types::type_of;
 use super::{Lowering, instants};
-use crate::mysql::call::Evaluated;
 use crate::mysql::functions::all;
 use crate::mysql::functions::interval::DAY;
+use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::{COLUMN_DIGITS, Type};
 use crate::mysql::window_aggregates;
 

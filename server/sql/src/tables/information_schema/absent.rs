@@ -3,7 +3,7 @@
 use unum_proto::model::DataType::{self, Int64, Text, Timestamp, UInt64};
 
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable};
+use crate::tables::read_context::{Reads, SystemTable};
 
 const fn absent(name: &'static str, comment: &'static str, columns: &'static [Column]) -> SystemTable {
     SystemTable { schema: INFORMATION_SCHEMA, name, comment, columns, reads: Reads::Nothing, rows: |_| Vec::new() }

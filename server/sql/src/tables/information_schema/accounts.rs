@@ -6,7 +6,7 @@ use unum_proto::typed_rows;
 
 use super::grants::shown;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{ReadContext, Reads, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;

@@ -5,7 +5,7 @@ use unum_proto::schemas::workload::CLIENT_ERRORS;
 
 use super::pushed::{Column, mapped_rows, renamed};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 /// Per error.
 pub static GLOBAL: SystemTable = SystemTable {

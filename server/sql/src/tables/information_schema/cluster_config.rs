@@ -4,7 +4,7 @@ use unum_proto::model::{CONFIG_TABLE, DataType};
 
 use super::pushed;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable};
+use crate::tables::read_context::{Reads, SystemTable};
 
 /// Configuration of each node.
 pub static TABLE: SystemTable = SystemTable {

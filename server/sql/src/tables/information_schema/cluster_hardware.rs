@@ -4,7 +4,7 @@ use unum_proto::model::DataType;
 
 use super::pushed;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Columns, Reads, SystemTable};
+use crate::tables::read_context::{Columns, Reads, SystemTable};
 
 /// TiDB's columns for per-device tables.
 pub(super) const COLUMNS: Columns = &[

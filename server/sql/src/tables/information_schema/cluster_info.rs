@@ -6,7 +6,7 @@ use unum_proto::typed_rows;
 
 use super::pushed;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;

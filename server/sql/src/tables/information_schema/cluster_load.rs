@@ -2,7 +2,7 @@
 
 use super::{cluster_hardware, pushed};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable};
+use crate::tables::read_context::{Reads, SystemTable};
 
 /// Host load of each node.
 pub static TABLE: SystemTable = SystemTable {

@@ -6,7 +6,7 @@ use unum_proto::schemas;
 
 use super::pushed::{self, Column, tidbs};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable};
+use crate::tables::read_context::{Reads, SystemTable};
 
 /// The statements of every node by digest.
 pub static TABLE: SystemTable = SystemTable {

@@ -4,7 +4,7 @@ use unum_proto::model::DataType;
 
 use super::pushed;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable};
+use crate::tables::read_context::{Reads, SystemTable};
 
 /// Operating system settings of each node.
 pub static TABLE: SystemTable = SystemTable {

@@ -7,7 +7,7 @@ use unum_proto::model::typed::Null;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA};
-use crate::tables::view::{Listed, ReadContext, Reads, RowIter, SystemTable, column_type, shown, type_name};
+use crate::tables::read_context::{Listed, ReadContext, Reads, RowIter, SystemTable, column_type, shown, type_name};
 
 /// The maximum length that MySQL reports for TEXT and BLOB.
 const TEXT_BYTES_MAX: u64 = 65_535;

@@ -7,7 +7,7 @@ use unum_proto::{stored, typed_rows};
 
 use crate::statement::view::quoted_name;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Listed, ReadContext, Reads, RowIter, SystemTable, column_type, shown};
+use crate::tables::read_context::{Listed, ReadContext, Reads, RowIter, SystemTable, column_type, shown};
 
 typed_rows! {
     const COLUMNS;

@@ -5,7 +5,7 @@ use unum_proto::schemas::current::LOCK_WAITS;
 
 use super::pushed::{Column, Mapping, mapped, mapped_rows};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 /// The rows of `lock_waits` that have TiDB's transaction IDs.
 pub static TABLE: SystemTable = SystemTable {

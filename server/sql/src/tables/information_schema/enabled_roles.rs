@@ -5,7 +5,7 @@ use unum_proto::model::{Row, UserName};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{ReadContext, Reads, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 use crate::variables;
 
 typed_rows! {

@@ -7,7 +7,7 @@ use unum_proto::model::{ROOT, Row, UserName};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{ReadContext, Reads, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;

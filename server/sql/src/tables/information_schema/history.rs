@@ -10,7 +10,7 @@ use unum_proto::typed_rows;
 use crate::history::HistoryTable;
 use crate::history::samples::{Gap, gaps};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const SAMPLE_COLUMNS;

@@ -43,8 +43,8 @@ pub mod tikv_store_status;
 pub mod unprefixed;
 pub mod views;
 
+use super::read_context::SystemTable;
 use super::registry::{self, Entry};
-use super::view::SystemTable;
 
 /// The tables of this module.
 pub const TABLES: &[&SystemTable] = &registry::tables::<{ ENTRIES.len() }>(&[ENTRIES]);

@@ -4,7 +4,7 @@ use unum_proto::model::{Row, Value};
 
 use super::cluster_processlist;
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{ReadContext, Reads, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 /// Queries currently running on the serving replica.
 pub static TABLE: SystemTable = SystemTable {

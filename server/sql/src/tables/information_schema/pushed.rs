@@ -5,7 +5,7 @@ use unum_catalog::rbac::AUDIT_TABLE;
 use unum_proto::model::{DataType, Row, TableName, Value};
 use unum_proto::schemas;
 
-use crate::tables::view::{Columns, ReadContext, RowIter};
+use crate::tables::read_context::{Columns, ReadContext, RowIter};
 
 /// Whether docs/TABLES.md documents this pushed table. Such a table exists only after its first row is pushed.
 pub(crate) fn is_documented(name: &str) -> bool {

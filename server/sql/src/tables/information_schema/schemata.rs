@@ -5,7 +5,7 @@ use unum_proto::model::typed::Null;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA, SHOWN_SCHEMAS};
-use crate::tables::view::{ReadContext, Reads, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;

@@ -4,7 +4,7 @@ use unum_proto::typed_rows;
 
 use crate::statement::heads::{self, Topic};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable};
+use crate::tables::read_context::{Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;

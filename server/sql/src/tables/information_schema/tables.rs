@@ -5,7 +5,7 @@ use unum_proto::model::{NodeKey, Row};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA};
-use crate::tables::view::{Listed, ReadContext, Reads, SystemTable};
+use crate::tables::read_context::{Listed, ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;

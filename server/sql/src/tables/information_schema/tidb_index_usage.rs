@@ -4,7 +4,7 @@ use unum_proto::schemas::workload::INDEX_USAGE;
 
 use super::pushed::{Column, Mapping, mapped, mapped_rows};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 /// Index usage, with the node of each row.
 pub static CLUSTER: SystemTable = SystemTable {

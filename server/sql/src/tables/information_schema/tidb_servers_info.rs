@@ -4,7 +4,7 @@ use unum_proto::schemas::workload::TIDB_SERVER;
 
 use super::pushed::{self, Column, tidbs};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{Reads, SystemTable};
+use crate::tables::read_context::{Reads, SystemTable};
 
 /// One row per source of kind `tidb`.
 pub static TABLE: SystemTable = SystemTable {

@@ -7,7 +7,7 @@ use unum_proto::schemas::current::PD_STORES;
 use super::cluster_info::uptime;
 use super::pushed::{Column, Mapping, mapped, mapped_rows};
 use crate::syntax::names::INFORMATION_SCHEMA;
-use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 /// The rows of `pd_stores`.
 pub static TABLE: SystemTable = SystemTable {

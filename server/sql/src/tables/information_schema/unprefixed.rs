@@ -5,7 +5,7 @@
 use super::{
     cluster_deadlocks, cluster_memory_usage, cluster_slow_query, cluster_statements_summary, cluster_tidb_trx, pushed,
 };
-use crate::tables::view::SystemTable;
+use crate::tables::read_context::SystemTable;
 
 macro_rules! unprefixed {
     ($($table:ident: $name:literal of $cluster:expr;)+) => {$(

@@ -3,7 +3,7 @@
 use unum_proto::{stored, typed_rows};
 
 use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA};
-use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;

@@ -4,7 +4,7 @@ use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{AlarmRow, ReadContext, Reads, SystemTable};
+use crate::tables::read_context::{AlarmRow, ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;

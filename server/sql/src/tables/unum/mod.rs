@@ -12,8 +12,8 @@ pub mod replicas;
 #[allow(clippy::module_inception)]
 pub mod tables;
 
+use super::read_context::SystemTable;
 use super::registry::{self, Entry};
-use super::view::SystemTable;
 
 /// The tables of this module.
 pub const TABLES: &[&SystemTable] = &registry::tables::<{ ENTRIES.len() }>(&[ENTRIES]);

@@ -4,7 +4,7 @@ use unum_proto::model::{NodeKey, Row};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{ReadContext, Reads, ReplicaRow, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, ReplicaRow, SystemTable};
 
 typed_rows! {
     const COLUMNS;

@@ -5,7 +5,7 @@ use unum_proto::model::{Row, TableName};
 use unum_proto::typed_rows;
 
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{ReadContext, Reads, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;

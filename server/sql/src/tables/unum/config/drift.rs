@@ -12,7 +12,7 @@ use unum_proto::typed_rows;
 use super::per_node::is_comparable;
 use super::{shown, wanted};
 use crate::syntax::names::DEFAULT_SCHEMA;
-use crate::tables::view::{ReadContext, Reads, RowIter, SystemTable};
+use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;

@@ -1,14 +1,14 @@
 //! The query log: this replica's running queries, slow queries and per-digest statistics.
 //!
 //! It also assigns query ids, implements `KILL` and limits concurrency. Its data is held in memory and reaches the
-//! catalog when the replica publishes it as tables ([`QueryLog::running_table`], [`QueryLog::history_tables`]).
+//! catalog when the replica publishes it as tables ([`QueryRegistry::running_table`], [`QueryRegistry::history_tables`]).
 
 mod admission;
 mod connections;
 mod end;
 mod handle;
-mod log;
 pub mod processlist;
+mod registry;
 pub mod slow_query;
 mod snapshots;
 pub mod statements_summary;
@@ -18,10 +18,10 @@ pub use self::admission::{AdmissionError, HELD_MAX};
 pub use self::connections::OpenConnection;
 pub use self::end::{End, EndSignal};
 pub use self::handle::{QueryHandle, Request, SENDS_ROWS};
-pub use self::log::{HistoryMark, Options, QueryLog, Tracked};
+pub use self::registry::{HistoryMark, Options, QueryRegistry, Tracked};
 pub use self::snapshots::{SnapshotError, Snapshots};
 pub use self::watches::{OpenWatch, TooManyWatches};
 
 // Names of earlier releases.
 #[doc(hidden)]
-pub use self::AdmissionError as TooMany;
+pub use self::{AdmissionError as TooMany, QueryRegistry as QueryLog};

@@ -1,4 +1,4 @@
-//! The `QueryLog` type: running queries, the history of finished ones, and the tables built from both.
+//! The `QueryRegistry` type: running queries, the history of finished ones, and the tables built from both.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use unum_proto::model::{Invalid, QueryId, ReplicaId, Row, TableSnapshot};
 use unum_raft::transport::Kill;
 use unum_sdk::Table;
 use unum_sql::SharedMemory;
-use unum_sql::tables::view::Columns;
+use unum_sql::tables::read_context::Columns;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::admission::{AdmissionError, HELD_MAX, Statements};
@@ -44,7 +44,7 @@ pub struct Options {
 
 /// The replica's queries. Clones share them.
 #[derive(Debug, Clone)]
-pub struct QueryLog(Arc<Inner>);
+pub struct QueryRegistry(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -68,7 +68,7 @@ fn table(name: &str, columns: Columns, rows: Vec<Row>) -> Result<TableSnapshot, 
     Ok(rows.into_iter().fold(Table::new(name, columns)?, Table::row).snapshot())
 }
 
-impl QueryLog {
+impl QueryRegistry {
     /// Creates an empty log.
     pub fn new(replica: ReplicaId, options: Tunable<Options>) -> Self {
         let memory = Arc::new(SharedMemory::new(options.get().memory_bytes_max));
@@ -303,7 +303,7 @@ pub struct HistoryMark {
 /// Keeps a query registered until dropped.
 #[derive(Debug)]
 pub struct Tracked {
-    log: QueryLog,
+    log: QueryRegistry,
     query: Arc<QueryHandle>,
     is_withdrawn: bool,
 }
@@ -361,7 +361,7 @@ mod tests {
 
     #[test]
     fn query_log_limits_kills_and_records_queries() {
-        let log = QueryLog::new(3.into(), Tunable::new(options(2)));
+        let log = QueryRegistry::new(3.into(), Tunable::new(options(2)));
         let first = log.begin(request()).unwrap();
         let second = log.begin(request()).unwrap();
         let third = log.begin(request()).unwrap();
@@ -400,7 +400,7 @@ mod tests {
 
     #[test]
     fn each_user_leaves_slots_to_other_users_at_any_address() {
-        let log = QueryLog::new(3.into(), Tunable::new(options(16)));
+        let log = QueryRegistry::new(3.into(), Tunable::new(options(16)));
         let run = |user: &str, host: usize| {
             let who = Principal::Known(Who::User(user.parse().unwrap()));
             let query = log.begin(Request { who, user: user.into(), host: format!("10.0.0.{host}:1"), ..request() })?;
@@ -415,7 +415,7 @@ mod tests {
 
     #[test]
     fn redaction_covers_running_and_earlier_statements_and_their_errors() {
-        let log = QueryLog::new(3.into(), Tunable::new(options(8)));
+        let log = QueryRegistry::new(3.into(), Tunable::new(options(8)));
         let sql = "SELECT 1 FROM t WHERE info LIKE '%ann@example.org%' -- ann@example.org";
         let [failed, _running] = [(); 2].map(|()| {
             let tracked = log.begin(request()).unwrap();
@@ -440,7 +440,7 @@ mod tests {
 
     #[test]
     fn one_address_cannot_use_all_query_slots() {
-        let log = QueryLog::new(3.into(), Tunable::new(options(8)));
+        let log = QueryRegistry::new(3.into(), Tunable::new(options(8)));
         let of = |host: &str| log.begin(Request { host: host.into(), ..request() }).unwrap();
         let mut running: Vec<_> = (0..7).map(|port| of(&format!("10.0.0.1:{port}"))).collect();
         let refused =

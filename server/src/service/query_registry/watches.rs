@@ -103,12 +103,12 @@ mod tests {
     use unum_common::tunable::Tunable;
     use unum_proto::model::{Principal, Who};
 
-    use crate::service::query_log::{Options, QueryLog, Request};
+    use crate::service::query_registry::{Options, QueryRegistry, Request};
 
     #[test]
     fn watches_are_limited_per_user_and_per_replica() {
         let options = Options { queries_max: 1, memory_bytes_max: 1000, slow_threshold: Duration::ZERO };
-        let log = QueryLog::new(3.into(), Tunable::new(options));
+        let log = QueryRegistry::new(3.into(), Tunable::new(options));
         let open = |user: usize| {
             let user = format!("u{user}");
             let who = Principal::Known(Who::User(user.parse().unwrap()));
