@@ -8,6 +8,7 @@ pub mod hung_mount;
 pub mod manual;
 pub mod markers;
 pub mod namespace;
+pub mod proxy;
 pub mod release;
 pub mod rollouts;
 pub mod sandbox;

@@ -4,8 +4,6 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -13,6 +11,7 @@ use super::trial::{Trial, case};
 use crate::counter::{counter, publisher, read_counter};
 use crate::harness::cluster::{Cluster, Setup, until};
 use crate::harness::host::print_line;
+use crate::harness::proxy::{self, Pipe};
 
 pub(super) const TRIAL: Trial = Trial {
     name: "wan",
@@ -58,32 +57,20 @@ async fn start(config: &str, delay: Duration) -> anyhow::Result<(Cluster, watch:
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(3, config) })?;
     let (control, mut proxies) = (watch::Sender::new(delay), Vec::new());
     for peer in cluster.peers() {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        proxies.push(listener.local_addr()?.to_string());
-        tokio::spawn(proxy(listener, peer, control.subscribe()));
+        let delay = control.subscribe();
+        let handle = move |requests, replies| {
+            tokio::spawn(forward(requests, delay.clone()));
+            tokio::spawn(forward(replies, delay.clone()));
+        };
+        proxies.push(proxy::start(peer, handle).await?);
     }
     cluster.route_peers_through(&proxies);
     cluster.start_all().await?;
     Ok((cluster, control))
 }
 
-async fn proxy(listener: TcpListener, to: String, delay: watch::Receiver<Duration>) -> std::io::Result<()> {
-    loop {
-        let (client, _) = listener.accept().await?;
-        // The replica is down; closing the connection reports that.
-        let Ok(server) = TcpStream::connect(&to).await else { continue };
-        let ((requests, to_client), (replies, to_server)) = (client.into_split(), server.into_split());
-        tokio::spawn(forward(requests, to_server, delay.clone()));
-        tokio::spawn(forward(replies, to_client, delay.clone()));
-    }
-}
-
 /// Delays each chunk without limiting throughput.
-async fn forward(
-    mut from: OwnedReadHalf,
-    mut to: OwnedWriteHalf,
-    delay: watch::Receiver<Duration>,
-) -> std::io::Result<()> {
+async fn forward(Pipe { mut from, mut to }: Pipe, delay: watch::Receiver<Duration>) -> std::io::Result<()> {
     to.as_ref().set_nodelay(true)?;
     let (sender, mut chunks) = mpsc::channel(1024);
     tokio::spawn(async move {

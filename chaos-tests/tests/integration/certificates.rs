@@ -5,12 +5,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Authority, Cluster, Process, Setup, WAIT_TIMEOUT, binary, run, until};
+use unum_chaos_tests::harness::proxy::{self, Pipe};
 use unum_client::{Certificates, Client, Error};
 use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire::replica_client::ReplicaClient;
@@ -161,7 +161,7 @@ async fn agent_authenticates_with_a_node_certificate() -> anyhow::Result<()> {
 
 /// Starts a TCP proxy that records all traffic.
 async fn recorded(to: String) -> anyhow::Result<(String, Arc<Mutex<Vec<u8>>>)> {
-    async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, seen: Arc<Mutex<Vec<u8>>>) -> std::io::Result<()> {
+    async fn pass(Pipe { mut from, mut to }: Pipe, seen: Arc<Mutex<Vec<u8>>>) -> std::io::Result<()> {
         let mut part = vec![0; 64 * 1024];
         loop {
             let read = from.read(&mut part).await?;
@@ -172,18 +172,13 @@ async fn recorded(to: String) -> anyhow::Result<(String, Arc<Mutex<Vec<u8>>>)> {
             to.write_all(&part[..read]).await?;
         }
     }
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let (address, seen) = (listener.local_addr()?.to_string(), Arc::<Mutex<Vec<u8>>>::default());
+    let seen = Arc::<Mutex<Vec<u8>>>::default();
     let all = Arc::clone(&seen);
-    tokio::spawn(async move {
-        while let Ok((caller, _)) = listener.accept().await {
-            let Ok(answerer) = TcpStream::connect(&to).await else { continue };
-            let ((from, back), (answers, on)) = (caller.into_split(), answerer.into_split());
-            tokio::spawn(pass(from, on, Arc::clone(&all)));
-            tokio::spawn(pass(answers, back, Arc::clone(&all)));
-        }
-    });
-    Ok((address, seen))
+    let handle = move |requests, replies| {
+        tokio::spawn(pass(requests, Arc::clone(&all)));
+        tokio::spawn(pass(replies, Arc::clone(&all)));
+    };
+    Ok((proxy::start(to, handle).await?, seen))
 }
 
 /// Whether any file under `dir` contains `bytes`.

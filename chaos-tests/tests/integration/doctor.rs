@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Setup, binary, run, until};
 use unum_chaos_tests::harness::host::{skip, skip_unless};
+use unum_chaos_tests::harness::proxy;
 use unum_chaos_tests::harness::release::{Fixture, connection_flags};
 
 const CHECKS: [&str; 7] = ["quorum", "versions", "clocks", "peer latency", "disk", "certificates", "other alarms"];
@@ -161,24 +161,18 @@ async fn detects_expiring_certificates() -> anyhow::Result<()> {
 
 /// Starts a TCP proxy that delays everything sent to `to`, and returns its address.
 async fn slow_proxy(to: String, delay: Duration) -> anyhow::Result<String> {
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let addr = listener.local_addr()?.to_string();
-    tokio::spawn(async move {
-        while let Ok((near, _)) = listener.accept().await {
-            let Ok(far) = TcpStream::connect(&to).await else { continue };
-            let ((mut from_near, mut to_near), (mut from_far, mut to_far)) = (near.into_split(), far.into_split());
-            tokio::spawn(async move { tokio::io::copy(&mut from_far, &mut to_near).await });
-            tokio::spawn(async move {
-                let mut buffer = vec![0; 1 << 20];
-                while let read @ 1.. = from_near.read(&mut buffer).await? {
-                    tokio::time::sleep(delay).await;
-                    to_far.write_all(&buffer[..read]).await?;
-                }
-                std::io::Result::Ok(())
-            });
-        }
-    });
-    Ok(addr)
+    proxy::start(to, move |mut requests, replies| {
+        tokio::spawn(replies.copy());
+        tokio::spawn(async move {
+            let mut buffer = vec![0; 1 << 20];
+            while let read @ 1.. = requests.from.read(&mut buffer).await? {
+                tokio::time::sleep(delay).await;
+                requests.to.write_all(&buffer[..read]).await?;
+            }
+            std::io::Result::Ok(())
+        });
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]

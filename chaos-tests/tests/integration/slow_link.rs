@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 use unum_chaos_tests::counter::{counter_with, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Cluster, Process, Setup, binary, free_address, run, until};
+use unum_chaos_tests::harness::proxy;
 
 /// The link carries `TURN_BYTES` per `TURN`, so it breaks after at least 3 s. The sender keeps its snapshot for a resumption
 /// only if the transfer lasted 2 s; a shorter one may start again.
@@ -21,39 +21,33 @@ const NODE_BYTES: usize = 60 * 1024;
 
 /// Starts a TCP proxy that breaks one connection after `breaks_at` bytes.
 async fn link(to: String, breaks_at: Arc<AtomicU64>, carried: Arc<AtomicU64>) -> anyhow::Result<String> {
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let addr = listener.local_addr()?.to_string();
-    tokio::spawn(async move {
-        while let Ok((near, _)) = listener.accept().await {
-            let (to, breaks_at, carried) = (to.clone(), Arc::clone(&breaks_at), Arc::clone(&carried));
-            tokio::spawn(async move {
-                let Ok(far) = TcpStream::connect(to).await else { return };
-                let ((mut from_near, mut to_near), (mut from_far, mut to_far)) = (near.into_split(), far.into_split());
-                let there = async {
-                    let (mut buffer, mut own) = (vec![0; TURN_BYTES], 0);
-                    while let Ok(read @ 1..) = from_near.read(&mut buffer).await {
-                        tokio::time::sleep(TURN.mul_f64(read as f64 / TURN_BYTES as f64)).await;
-                        own += read as u64;
-                        carried.fetch_add(read as u64, Ordering::Relaxed);
-                        // Break only the first connection that reaches the limit.
-                        let limit = breaks_at.load(Ordering::Relaxed);
-                        if own > limit && breaks_at.swap(u64::MAX, Ordering::Relaxed) == limit {
-                            return;
-                        }
-                        if to_far.write_all(&buffer[..read]).await.is_err() {
-                            return;
-                        }
+    proxy::start(to, move |mut requests, replies| {
+        let (breaks_at, carried) = (Arc::clone(&breaks_at), Arc::clone(&carried));
+        tokio::spawn(async move {
+            let throttled = async {
+                let (mut buffer, mut own) = (vec![0; TURN_BYTES], 0);
+                while let Ok(read @ 1..) = requests.from.read(&mut buffer).await {
+                    tokio::time::sleep(TURN.mul_f64(read as f64 / TURN_BYTES as f64)).await;
+                    own += read as u64;
+                    carried.fetch_add(read as u64, Ordering::Relaxed);
+                    // Break only the first connection that reaches the limit.
+                    let limit = breaks_at.load(Ordering::Relaxed);
+                    if own > limit && breaks_at.swap(u64::MAX, Ordering::Relaxed) == limit {
+                        return;
                     }
-                };
-                // Close both connections when either direction ends.
-                tokio::select! {
-                    () = there => {}
-                    _ = tokio::io::copy(&mut from_far, &mut to_near) => {}
+                    if requests.to.write_all(&buffer[..read]).await.is_err() {
+                        return;
+                    }
                 }
-            });
-        }
-    });
-    Ok(addr)
+            };
+            // Close both connections when either direction ends.
+            tokio::select! {
+                () = throttled => {}
+                _ = replies.copy() => {}
+            }
+        });
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]

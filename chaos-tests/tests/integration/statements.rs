@@ -4,9 +4,9 @@
 use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use unum_chaos_tests::harness::cluster::{Cluster, WAIT_TIMEOUT, until};
+use unum_chaos_tests::harness::proxy;
 use unum_client::config::{ConfigEntry, ConfigType, config_table};
 use unum_client::rows::{self, Format};
 use unum_client::{Client, Error, NodeDescription, NodeKey};
@@ -25,7 +25,7 @@ async fn number(client: &Client, sql: &str) -> Option<i64> {
     result.rows().next()?.get("n").ok()
 }
 
-/// How [`proxy`] treats the replica's replies.
+/// How [`lossy_proxy`] treats the replica's replies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Replies {
     Pass,
@@ -36,34 +36,27 @@ enum Replies {
 }
 
 /// Starts a TCP proxy that can drop replies.
-async fn proxy(to: String, replies: watch::Receiver<Replies>) -> anyhow::Result<String> {
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let addr = listener.local_addr()?.to_string();
-    tokio::spawn(async move {
-        while let Ok((client, _)) = listener.accept().await {
-            let Ok(replica) = TcpStream::connect(&to).await else { return };
-            let (mut from_client, mut to_client) = client.into_split();
-            let (mut from_replica, mut to_replica) = replica.into_split();
-            tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_replica).await });
-            let mut replies = replies.clone();
-            tokio::spawn(async move {
-                let mut buffer = vec![0; 64 * 1024];
-                loop {
-                    let read = tokio::select! {
-                        read = from_replica.read(&mut buffer) => read.unwrap_or(0),
-                        _ = replies.wait_for(|replies| *replies == Replies::Broken) => 0,
-                    };
-                    if read == 0 {
-                        return;
-                    }
-                    if *replies.borrow() == Replies::Pass && to_client.write_all(&buffer[..read]).await.is_err() {
-                        return;
-                    }
+async fn lossy_proxy(to: String, replies: watch::Receiver<Replies>) -> anyhow::Result<String> {
+    proxy::start(to, move |requests, mut pipe| {
+        tokio::spawn(requests.copy());
+        let mut replies = replies.clone();
+        tokio::spawn(async move {
+            let mut buffer = vec![0; 64 * 1024];
+            loop {
+                let read = tokio::select! {
+                    read = pipe.from.read(&mut buffer) => read.unwrap_or(0),
+                    _ = replies.wait_for(|replies| *replies == Replies::Broken) => 0,
+                };
+                if read == 0 {
+                    return;
                 }
-            });
-        }
-    });
-    Ok(addr)
+                if *replies.borrow() == Replies::Pass && pipe.to.write_all(&buffer[..read]).await.is_err() {
+                    return;
+                }
+            }
+        });
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -97,7 +90,7 @@ async fn retried_change_applies_once_regardless_of_its_prefix() -> anyhow::Resul
     .enumerate()
     {
         let (switch, replies) = watch::channel(Replies::Pass);
-        let through = proxy(cluster.member(1).addr.clone(), replies).await?;
+        let through = lossy_proxy(cluster.member(1).addr.clone(), replies).await?;
         // The client retries on the direct endpoint after the proxy loses the reply.
         let client =
             Client::builder([through, cluster.member(1).addr.clone()]).timeout(Duration::from_secs(60)).build()?;
@@ -171,7 +164,7 @@ async fn retried_drop_table_applies_only_once() -> anyhow::Result<()> {
     publisher.push_whole(vec![table("a\n1\n2\n")?]).await?;
     let count = "SELECT count(*) AS n FROM cluster_metrics";
     let (switch, replies) = watch::channel(Replies::Pass);
-    let through = proxy(cluster.member(1).addr.clone(), replies).await?;
+    let through = lossy_proxy(cluster.member(1).addr.clone(), replies).await?;
     let client = Client::builder([through, cluster.member(1).addr.clone()]).timeout(Duration::from_secs(60)).build()?;
     client.query("SELECT 1").await?;
     switch.send(Replies::Lost)?;
