@@ -1,113 +1,32 @@
 //! The view that a statement reads: a snapshot of the catalog state plus replica-local information.
 
+mod display;
+mod live;
+mod system_table;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::{DataType as ArrowType, Field, Schema, SchemaRef};
-use futures::FutureExt;
-use futures::future::BoxFuture;
+use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use unum_catalog::columnar::chunks;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Hashed, NodeStatus, State, Table, columnar};
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
-use unum_proto::model::{CLUSTER_PREFIX, DataType, NodeKey, QueryId, ReplicaId, Row, SqlSession, TableName};
+use unum_proto::model::{CLUSTER_PREFIX, NodeKey, QueryId, SqlSession, TableName};
 use unum_proto::stored;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+pub(crate) use self::display::shown;
+pub use self::display::{SHOWN_AS, column_type, type_name};
+pub use self::live::{AlarmRow, Live, ReplicaRow};
+pub(crate) use self::system_table::RowIter;
+pub use self::system_table::{Columns, Reads, SystemTable};
 use super::reader::Reader;
 use super::stored_views;
 use crate::Limits;
-use crate::analysis::Analyzer;
 use crate::history::HistoryTable;
 use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, NODE_INFO, NODE_INFOS, cluster_table};
 use crate::variables::Context;
-
-/// The name, type and description of each column.
-pub type Columns = &'static [(&'static str, DataType, &'static str)];
-
-/// The rows of a system table, built on demand.
-pub(crate) type RowIter<'a> = Box<dyn Iterator<Item = Row> + Send + 'a>;
-
-/// A table whose rows the server generates.
-#[derive(Debug)]
-pub struct SystemTable {
-    /// The SQL schema that contains the table.
-    pub schema: &'static str,
-    /// The unqualified table name.
-    pub name: &'static str,
-    /// The description shown in table listings.
-    pub comment: &'static str,
-    /// The name, type and description of each column.
-    pub columns: Columns,
-    /// The nodes that the rows come from.
-    pub reads: Reads,
-    /// Builds all rows. Scans call this only for tables that are registered as small.
-    pub rows: fn(&ReadContext) -> Vec<Row>,
-}
-
-/// The nodes that a system table's rows come from, for reporting how many are up.
-#[derive(Debug, Clone, Copy)]
-pub enum Reads {
-    /// The rows do not depend on nodes.
-    Nothing,
-    /// All nodes.
-    Nodes,
-    /// The nodes that pushed the named table.
-    Pushed(&'static str),
-}
-
-/// The field metadata key for a column's display name, if it differs from the lowercase name.
-pub const SHOWN_AS: &str = "shown_as";
-
-/// The SQL name of an Arrow type.
-pub fn type_name(arrow: &ArrowType) -> String {
-    let model = match arrow {
-        ArrowType::Boolean => DataType::Bool,
-        ArrowType::Int64 => DataType::Int64,
-        ArrowType::UInt64 => DataType::UInt64,
-        ArrowType::Float64 => DataType::Float64,
-        ArrowType::Utf8 => DataType::Text,
-        ArrowType::Binary => DataType::Bytes,
-        ArrowType::Timestamp(..) => DataType::Timestamp,
-        ArrowType::Date32 => return "DATE".to_owned(),
-        ArrowType::Decimal128(precision, scale) | ArrowType::Decimal256(precision, scale) => {
-            return format!("DECIMAL({precision},{scale})");
-        }
-        other => return other.to_string().to_uppercase(),
-    };
-    model.to_string()
-}
-
-/// A column's type as written in CREATE TABLE.
-pub fn column_type(arrow: &ArrowType) -> String {
-    let name = type_name(arrow).to_lowercase();
-    match arrow {
-        // In MySQL, BOOLEAN is an alias for TINYINT(1).
-        ArrowType::Boolean => "tinyint(1)".to_owned(),
-        ArrowType::Timestamp(..) => format!("{name}(6)"),
-        _ => name,
-    }
-}
-
-/// A column's display name.
-pub(crate) fn shown(field: &Field) -> &str {
-    field.metadata().get(SHOWN_AS).unwrap_or(field.name())
-}
-
-impl SystemTable {
-    pub(crate) fn schema(&self) -> SchemaRef {
-        let field = |(name, data_type, comment): &(&str, DataType, &str)| {
-            let plain = columnar::field(&name.to_lowercase(), *data_type, comment);
-            if plain.name() == name {
-                return plain;
-            }
-            let mut metadata = plain.metadata().clone();
-            metadata.insert(SHOWN_AS.to_owned(), (*name).to_owned());
-            plain.with_metadata(metadata)
-        };
-        Arc::new(Schema::new(self.columns.iter().map(field).collect::<Vec<_>>()))
-    }
-}
 
 /// The data that a statement reads: one catalog revision, plus the serving replica's local state.
 #[derive(Debug)]
@@ -130,73 +49,6 @@ pub struct ReadContext {
     pub limits: Limits,
     /// Determines which tables and columns the user can see.
     pub reader: Reader,
-}
-
-/// The replication status of a cluster member.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReplicaRow {
-    /// The member's replica id.
-    pub id: ReplicaId,
-    /// Its gRPC address.
-    pub addr: String,
-    /// leader, follower or learner.
-    pub role: &'static str,
-    /// The serving replica's Raft term.
-    pub term: u64,
-    /// The last entry of its log.
-    pub last_log: Option<u64>,
-    /// The last entry it applied.
-    pub applied: Option<u64>,
-    /// The number of log entries by which it lags the leader.
-    pub lag: Option<u64>,
-    /// The hash of its state at `applied`.
-    pub state_hash: Option<u64>,
-}
-
-/// An active alarm of a cluster member.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AlarmRow {
-    /// The replica that raised the alarm.
-    pub replica: ReplicaId,
-    /// The kind of alarm.
-    pub name: &'static str,
-    /// The measurement that raised the alarm.
-    pub value: u64,
-    /// A human-readable description.
-    pub message: String,
-}
-
-/// A replica's current view of itself and the cluster, which is not part of any revision.
-pub trait Live: std::fmt::Debug + Send + Sync {
-    /// The members of the Raft group.
-    fn replicas(&self) -> Vec<ReplicaRow>;
-    /// The current description of a built-in table's column. The catalog stores the one of feature level 1.
-    fn built_in_comment(&self, _table: &str, _column: &str) -> Option<&'static str> {
-        None
-    }
-    /// Whether Unum defines a pushed table of this name, even if no node has pushed it yet.
-    fn is_built_in(&self, _table: &str) -> bool {
-        false
-    }
-    /// The active alarms of all members.
-    fn alarms(&self) -> Vec<AlarmRow>;
-    /// The replica's running queries, as rows of `processlist`.
-    fn queries(&self) -> Vec<Row>;
-    /// The names and values for SHOW STATUS.
-    fn status(&self) -> Vec<(&'static str, String)>;
-    /// The replica's history files.
-    fn history(&self) -> Option<unum_history::Store> {
-        None
-    }
-    /// The implementation of the analysis functions.
-    #[doc(hidden)]
-    fn analyzer(&self) -> Option<&dyn Analyzer> {
-        None
-    }
-    /// Waits, for a limited time, until the replica has written the samples up to a revision.
-    fn wait_for_history(&self, _revision: u64) -> BoxFuture<'_, ()> {
-        std::future::ready(()).boxed()
-    }
 }
 
 /// The status of the nodes that a result's rows come from.
