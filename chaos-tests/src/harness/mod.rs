@@ -4,6 +4,7 @@ pub mod alertmanager;
 pub mod cluster;
 pub mod databases;
 pub mod host;
+pub mod http;
 pub mod hung_mount;
 pub mod manual;
 pub mod markers;

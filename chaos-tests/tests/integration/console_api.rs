@@ -1,7 +1,5 @@
 //! Tests of the HTTP routes behind the web console: its files, sessions, origin checks and reports.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::Path;
 use std::time::Duration;
 
@@ -9,6 +7,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value as Json, json};
 use unum_chaos_tests::harness::cluster::{Authority, Cluster, Process, binary, run, until, until_in};
 use unum_chaos_tests::harness::host::{missing, skip};
+use unum_chaos_tests::harness::http::{Http, Response};
 use unum_chaos_tests::harness::namespace::Namespace;
 use unum_client::Certificates;
 
@@ -17,91 +16,14 @@ const LOGIN: &str = r#"{"user": "ann", "password": "correct horse"}"#;
 const WHO: &str = "SELECT CURRENT_USER() AS who";
 const MINUTE_US: i64 = 60_000_000;
 
-/// A plaintext HTTP client that sends the same headers with each request.
-#[derive(Clone)]
-pub(crate) struct Http {
-    address: String,
-    headers: Vec<(&'static str, String)>,
+/// A client that sends the headers of the console's requests.
+fn console_client(address: &str) -> Http {
+    let origin = format!("http://{address}");
+    Http::new(address).with("Unum-Console", "1").with("Sec-Fetch-Site", "same-origin").with("Origin", &origin)
 }
 
-#[derive(Debug)]
-pub(crate) struct Response {
-    pub status: u16,
-    head: String,
-    body: Vec<u8>,
-}
-
-impl Http {
-    pub(crate) fn new(address: &str) -> Self {
-        Self { address: address.to_owned(), headers: vec![("Host", address.to_owned())] }
-    }
-
-    /// Sends the headers of the console's requests.
-    fn console(address: &str) -> Self {
-        let origin = format!("http://{address}");
-        Self::new(address).with("Unum-Console", "1").with("Sec-Fetch-Site", "same-origin").with("Origin", &origin)
-    }
-
-    /// Sets a header, or removes it if the value is empty.
-    fn with(&self, name: &'static str, value: &str) -> Self {
-        let mut http = self.clone();
-        http.headers.retain(|(other, _)| *other != name);
-        http.headers.extend((!value.is_empty()).then(|| (name, value.to_owned())));
-        http
-    }
-
-    fn start(&self, method_and_path: &str, body: &str) -> Result<TcpStream> {
-        let mut stream = TcpStream::connect(&self.address)?;
-        stream.set_read_timeout(Some(Duration::from_secs(180)))?;
-        let headers: String = self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
-        let request = format!("{method_and_path} HTTP/1.0\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len());
-        stream.write_all(request.as_bytes())?;
-        Ok(stream)
-    }
-
-    pub(crate) fn send(&self, method_and_path: &str, body: &str) -> Result<Response> {
-        let mut bytes = Vec::new();
-        self.start(method_and_path, body)?.read_to_end(&mut bytes)?;
-        Response::parse(&bytes)
-    }
-
-    fn log_in(&self) -> Result<Self> {
-        Ok(self.with("Cookie", &self.send("POST /v1/session", LOGIN)?.cookie()?))
-    }
-
-    fn status(&self, sql: &str) -> Result<u16> {
-        Ok(self.send("POST /v1/query", sql)?.status)
-    }
-}
-
-impl Response {
-    fn parse(bytes: &[u8]) -> Result<Self> {
-        let end = memchr::memmem::find(bytes, b"\r\n\r\n").context("incomplete HTTP response")?;
-        let head = String::from_utf8(bytes[..end].to_vec())?;
-        Ok(Self {
-            status: head.split(' ').nth(1).context("no status")?.parse()?,
-            head,
-            body: bytes[end + 4..].to_vec(),
-        })
-    }
-
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        self.head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
-    }
-
-    pub(crate) fn json(&self) -> Result<Json> {
-        serde_json::from_slice(&self.body).with_context(|| self.text())
-    }
-
-    fn text(&self) -> String {
-        String::from_utf8_lossy(&self.body).into_owned()
-    }
-
-    /// The name and value of the cookie that the response sets.
-    fn cookie(&self) -> Result<String> {
-        let cookie = self.header("set-cookie").with_context(|| format!("no cookie: {} {}", self.head, self.text()))?;
-        Ok(cookie.split(';').next().unwrap_or_default().to_owned())
-    }
+fn log_in(console: &Http) -> Result<Http> {
+    Ok(console.with("Cookie", &console.send("POST /v1/session", LOGIN)?.cookie()?))
 }
 
 async fn cluster_with_reader(size: u64) -> Result<(Cluster, Authority)> {
@@ -157,7 +79,7 @@ async fn files_are_served_with_a_policy_and_revalidated_by_content() -> Result<(
 async fn without_authentication_only_the_console_and_programs_are_served() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let address = &cluster.member(1).http_addr;
-    let (program, console) = (Http::new(address), Http::console(address));
+    let (program, console) = (Http::new(address), console_client(address));
     let session = json!({"authentication": false, "user": null, "replica": 1});
     assert_eq!(console.send("GET /v1/session", "")?.json()?, session);
     assert_eq!(console.send("POST /v1/session", LOGIN)?.status, 401);
@@ -186,7 +108,7 @@ async fn without_authentication_only_the_console_and_programs_are_served() -> Re
             "POST /v1/session",
             "DELETE /v1/session",
         ] {
-            assert_eq!(refused.send(route, "CREATE ROLE r")?.status, 403, "{route} with {:?}", refused.headers);
+            assert_eq!(refused.send(route, "CREATE ROLE r")?.status, 403, "{route} with {refused:?}");
         }
     }
     let preflight = program.with("Origin", "http://127.0.0.1:1").with("Access-Control-Request-Method", "POST");
@@ -206,7 +128,7 @@ async fn without_authentication_only_the_console_and_programs_are_served() -> Re
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_has_its_users_grants_until_logout_or_a_change_of_the_account() -> Result<()> {
     let ((cluster, _), (other_cluster, _)) = tokio::try_join!(cluster_with_reader(3), cluster_with_reader(1))?;
-    let console = Http::console(&cluster.member(1).http_addr);
+    let console = console_client(&cluster.member(1).http_addr);
     let user = |http: &Http| Ok::<_, anyhow::Error>(http.send("GET /v1/session", "")?.json()?["user"].clone());
     assert_eq!(
         console.send("GET /v1/session", "")?.json()?,
@@ -236,13 +158,13 @@ async fn a_session_has_its_users_grants_until_logout_or_a_change_of_the_account(
     assert_eq!(console.with("Cookie", &cookie[..cookie.len() - 8]).status(WHO)?, 401);
 
     // The browser sends the cookies of both clusters to every port.
-    let other = Http::console(&other_cluster.member(1).http_addr);
+    let other = console_client(&other_cluster.member(1).http_addr);
     assert_eq!(other.with("Cookie", &cookie).status(WHO)?, 401);
     let both = format!("{}; {cookie}", other.send("POST /v1/session", LOGIN)?.cookie()?);
-    let second = Http::console(&cluster.member(2).http_addr).with("Cookie", &both);
+    let second = console_client(&cluster.member(2).http_addr).with("Cookie", &both);
     assert_eq!([user(&other.with("Cookie", &both))?, user(&second)?], ["ann", "ann"]);
 
-    let other_browser = console.log_in()?;
+    let other_browser = log_in(&console)?;
     let bearer = program.with("Authorization", &format!("Bearer {}", cookie.split_once('=').unwrap().1));
     assert_eq!(bearer.status(WHO)?, 200);
     let logout = ann.send("DELETE /v1/session", "")?;
@@ -255,7 +177,7 @@ async fn a_session_has_its_users_grants_until_logout_or_a_change_of_the_account(
         until("the session ends", async || (session.status(WHO).ok()? == 401).then_some(())).await?;
         assert_eq!(user(session)?, Json::Null);
     }
-    let ann = console.log_in()?;
+    let ann = log_in(&console)?;
     assert_eq!(ann.status(WHO)?, 200);
     root.query("DROP USER ann").await?;
     until("the session ends", async || (ann.status(WHO).ok()? == 401).then_some(())).await
@@ -266,7 +188,7 @@ async fn a_session_expires_unless_its_own_replica_renews_it() -> Result<()> {
     /// The user, two revisions, the token's expiry and the session's end.
     type Payload = (String, u64, u64, i64, i64);
     let (cluster, authority) = cluster_with_reader(3).await?;
-    let console = Http::console(&cluster.member(1).http_addr);
+    let console = console_client(&cluster.member(1).http_addr);
     let signer = Certificates::read(&authority.dir_of("replica/1"))?;
     let payload = |cookie: &str| -> Result<Payload> {
         Ok(signer.vouched(cookie.split_once('=').context(cookie.to_owned())?.1)?.0)
@@ -282,7 +204,7 @@ async fn a_session_expires_unless_its_own_replica_renews_it() -> Result<()> {
         let name = cookie.split('=').next().unwrap_or_default();
         http.with("Cookie", &format!("{name}={}", token.unwrap_or_default()))
     };
-    let second = Http::console(&cluster.member(2).http_addr);
+    let second = console_client(&cluster.member(2).http_addr);
     for (http, token_min, session_min, status, renewed_min) in [
         (&console, 14, 600, 200, None),
         (&console, 5, 600, 200, Some(15)),
@@ -393,9 +315,9 @@ fn report_request(changes: Json) -> String {
 #[ignore = "slow tier"]
 async fn a_report_equals_that_of_the_command_with_the_same_grants() -> Result<()> {
     let (cluster, authority) = cluster_with_reader(1).await?;
-    let (root, console) = (cluster.client(1)?, Http::console(&cluster.member(1).http_addr));
+    let (root, console) = (cluster.client(1)?, console_client(&cluster.member(1).http_addr));
     assert_eq!(console.send("POST /v1/report", &report_request(json!({})))?.status, 401);
-    let ann = console.log_in()?;
+    let ann = log_in(&console)?;
     let has_pushed = async || root.query("SELECT 1 FROM cluster_config").await.ok().filter(|it| it.row_count() > 0);
     until("the replica has pushed", has_pushed).await?;
     root.query("ALTER HISTORY OFF").await?;

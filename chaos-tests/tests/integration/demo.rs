@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use unum_chaos_tests::harness::cluster::{Process, binary, signal, until, until_in};
+use unum_chaos_tests::harness::http::Http;
 use unum_client::Client;
-
-use crate::console_api::Http;
 
 #[test]
 #[ignore = "slow tier"]

@@ -1,9 +1,8 @@
 //! Tests of files, scripts and output formats through `unum push`, `unum sql` and HTTP.
 
-use std::io::{Read, Write};
-
 use anyhow::ensure;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, binary, run, until};
+use unum_chaos_tests::harness::http::Http;
 
 fn unum(cluster: &Cluster, args: &[&str], stdin: &str) -> anyhow::Result<Finished> {
     run(&binary("unum")?, &[args, &["--endpoints", &cluster.member(1).addr]].concat(), stdin)
@@ -26,13 +25,9 @@ fn sql(cluster: &Cluster, format: &str, sql: &str) -> anyhow::Result<Finished> {
 
 /// Returns the head and the body of the response.
 fn http(cluster: &Cluster, query: &str, accept: &str, sql: &str) -> anyhow::Result<(String, String)> {
-    let mut stream = std::net::TcpStream::connect(&cluster.member(1).http_addr)?;
-    let headers = format!("Host: localhost\r\nAccept: {accept}\r\nContent-Length: {}", sql.len());
-    write!(stream, "POST /v1/query?{query} HTTP/1.0\r\n{headers}\r\n\r\n{sql}")?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response)?;
-    let (head, body) = response.split_once("\r\n\r\n").unwrap_or((&response, ""));
-    Ok((head.to_owned(), body.to_owned()))
+    let client = Http::new(&cluster.member(1).http_addr).with("Host", "localhost").with("Accept", accept);
+    let response = client.send(&format!("POST /v1/query?{query}"), sql)?;
+    Ok((response.head, String::from_utf8(response.body)?))
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,7 +2,6 @@
 //!
 //! Set `UNUM_MEASURED_UNUMD` to the absolute path of a `unumd` to run these tests against another build.
 
-use std::io::{Read, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -13,6 +12,7 @@ use unum_chaos_tests::counter::publisher;
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, Setup, until};
 use unum_chaos_tests::harness::host::skip;
+use unum_chaos_tests::harness::http::Http;
 use unum_client::{Client, DataType, Table};
 
 const LIMIT_MIB: u64 = 128;
@@ -264,10 +264,7 @@ async fn query_errors_are_counted_once_for_every_protocol() -> anyhow::Result<()
         mysql_async::Conn::from_url(format!("mysql://root@{}/?prefer_socket=false", member.mysql_addr)).await?;
     assert_fails(mysql.query_drop(WRONG).await, "unknown table");
     assert_fails(mysql.prep(format!("{WRONG} WHERE id = ?")).await, "unknown table");
-    let (mut http, mut response) = (std::net::TcpStream::connect(&member.http_addr)?, String::new());
-    let headers = format!("Host: {}\r\nConnection: close\r\nContent-Length: {}", member.http_addr, WRONG.len());
-    write!(http, "POST /v1/query HTTP/1.1\r\n{headers}\r\n\r\n{WRONG}")?;
-    http.read_to_string(&mut response)?;
+    let response = Http::new(&member.http_addr).send("POST /v1/query", WRONG)?.text();
     assert!(response.contains("unknown table"), "{response}");
     assert_eq!(errors("InvalidArgument")? - before, 4);
 

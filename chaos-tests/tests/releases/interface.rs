@@ -17,14 +17,13 @@
 //! If `UNUM_FREEZE_DIR` is set, the test first records the current items there, unless the file exists.
 
 use std::collections::BTreeSet;
-use std::io::{ErrorKind, Read, Write};
-use std::net::TcpStream;
+use std::io::{ErrorKind, Write};
 use std::path::Path;
-use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use serde_json::Value as Json;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, binary, run, until};
+use unum_chaos_tests::harness::http::Http;
 
 type Items = BTreeSet<String>;
 
@@ -240,11 +239,6 @@ fn add_routes(address: &str, items: &mut Items) -> anyhow::Result<()> {
 
 /// Sends an empty request and returns the status code and body.
 fn request(address: &str, method: &str, path: &str) -> anyhow::Result<(u16, String)> {
-    let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(Duration::from_secs(20)))?;
-    stream.write_all(format!("{method} {path} HTTP/1.0\r\nHost: {address}\r\nContent-Length: 0\r\n\r\n").as_bytes())?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response)?;
-    let (head, body) = response.split_once("\r\n\r\n").context("incomplete HTTP response")?;
-    Ok((head.split(' ').nth(1).context("no HTTP status")?.parse()?, body.to_owned()))
+    let response = Http::new(address).send(&format!("{method} {path}"), "")?;
+    Ok((response.status, String::from_utf8(response.body)?))
 }
