@@ -4,7 +4,7 @@ use unum_client::Client;
 use unum_client::result::shown;
 
 use crate::harness::cluster::{Cluster, until};
-use crate::sample_model::number;
+use crate::harness::query::first;
 
 /// A rule that fires for each node whose counter exceeds 10. Append it to `CREATE RULE name SEVERITY …`.
 pub const HIGH_COUNTER: &str = "HINT 'Lower it.' AS SELECT node_type, node_id, 'counter' AS item, value, 10 AS reference \
@@ -39,7 +39,7 @@ pub async fn without_builtin_rules(cluster: &Cluster) -> anyhow::Result<Client> 
 
 /// Takes a sample and waits until all enabled rules have run on it. Returns its ID.
 pub async fn evaluate(client: &Client) -> anyhow::Result<u64> {
-    let sample = number(client, "CREATE SAMPLE", "sample_id").await?;
+    let sample = first::<u64>(client, "CREATE SAMPLE", "sample_id").await?;
     let behind = format!("SELECT name FROM inspection.rules WHERE enabled AND COALESCE(last_sample_id, 0) < {sample}");
     until("the rules have run", async || rows(client, &behind).await.ok().filter(Vec::is_empty)).await?;
     Ok(sample)

@@ -10,6 +10,7 @@ use unum_client::{Client, DataType, Error, Publisher, Table};
 
 use crate::counter::publisher;
 use crate::harness::cluster::{Cluster, until};
+use crate::harness::query::first;
 use crate::violation::Violation;
 
 const NODES: [&str; 3] = ["a", "b", "c"];
@@ -54,7 +55,7 @@ impl Model {
                 self.current.iter().flat_map(|(node, values)| values.iter().map(|value| (node.to_string(), *value)));
             let mut rows: Rows = rows.collect();
             rows.sort();
-            let id = number(&self.client, "CREATE SAMPLE", "sample_id").await?;
+            let id = first::<u64>(&self.client, "CREATE SAMPLE", "sample_id").await?;
             ensure!(id == self.samples.last_key_value().map_or(1, |(last, _)| last + 1), "sample {id} is out of order");
             self.samples.insert(id, rows);
         }
@@ -86,11 +87,6 @@ impl Model {
 pub async fn as_of(client: &Client, id: u64) -> Result<Rows, Error> {
     let sql = format!("SELECT node_id, value FROM cluster_items AS OF SAMPLE {id} ORDER BY node_id, value");
     client.query(&sql).await?.rows().map(|row| Ok((row.get("node_id")?, row.get("value")?))).collect()
-}
-
-/// A column of a statement's first row.
-pub async fn number(client: &Client, sql: &str, column: &str) -> anyhow::Result<u64> {
-    Ok(client.query(sql).await?.rows().next().context("no row")?.get(column)?)
 }
 
 /// The IDs of the samples that meet a condition on `history_samples`.

@@ -10,6 +10,7 @@ pub mod manual;
 pub mod markers;
 pub mod namespace;
 pub mod proxy;
+pub mod query;
 pub mod release;
 pub mod rollouts;
 pub mod sandbox;
@@ -41,4 +42,10 @@ pub fn assert_unanswered<T>(result: Result<T, Error>) {
     let is_unanswered =
         matches!(error, Some(Error::Deadline { .. } | Error::OutcomeUnknown { .. } | Error::Unreachable { .. }));
     assert!(is_unanswered, "expected no answer, but the error is {error:?}");
+}
+
+/// Asserts that a request was denied for lack of a privilege. `what` identifies the request in the failure message.
+#[track_caller]
+pub fn assert_denied<T: std::fmt::Debug>(what: &str, result: Result<T, Error>) {
+    assert!(matches!(result, Err(Error::NotPermitted(_))), "{what}: {result:?}");
 }

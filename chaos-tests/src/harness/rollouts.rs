@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
-use unum_client::{Client, FromValue};
+use unum_client::Client;
 
 use super::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until, until_in};
+use super::query::first;
 
 /// Faster polling would take more CPU time than the guard.
 const POLL_PAUSE: Duration = Duration::from_millis(250);
@@ -21,11 +22,6 @@ const LIST: &str =
 /// A guard that the value `harms_n2` trips on node `n2`.
 const CREATE_GUARD: &str = "CREATE RULE harmed SEVERITY INFO AS SELECT node_type, node_id, `key` AS item, value, \
     NULL AS reference FROM cluster_config WHERE `key` = 'mode' AND value = CONCAT('harms_', node_id)";
-
-/// One column of a query's first row.
-pub async fn first<T: FromValue>(client: &Client, sql: &str, column: &str) -> anyhow::Result<T> {
-    Ok(client.query(sql).await?.rows().next().with_context(|| format!("no rows: {sql}"))?.get(column)?)
-}
 
 /// Waits until a query has exactly `count` rows.
 pub async fn until_rows(client: &Client, sql: &str, count: usize) -> anyhow::Result<()> {

@@ -13,6 +13,7 @@ use super::trial::{Trial, case};
 use crate::counter::{counter, publisher, read_counter};
 use crate::harness::cluster::{Cluster, until};
 use crate::harness::host::print_line;
+use crate::harness::query::term;
 use crate::load::Load;
 
 pub(super) const TRIAL: Trial = Trial {
@@ -28,11 +29,6 @@ pub(super) const TRIAL: Trial = Trial {
         case!(long 900 no_false_election_in_ten_minutes_of_full_load),
     ],
 };
-
-async fn term(client: &Client) -> anyhow::Result<u64> {
-    let result = client.query("SELECT max(term) AS term FROM replicas").await?;
-    Ok(result.rows().next().expect("one row").get("term")?)
-}
 
 fn percentile(sorted: &[u128], percent: usize) -> u128 {
     sorted[(sorted.len() * percent).div_ceil(100).max(1) - 1]

@@ -14,8 +14,8 @@ use super::trial::{Trial, cannot_run, case};
 use crate::harness::cluster::{Cluster, Process, binary, run, until, until_in};
 use crate::harness::databases::{self, Database, Kind};
 use crate::harness::host::print_line;
+use crate::harness::query::first;
 use crate::harness::third_party::export_history;
-use crate::sample_model::number;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "history-cost",
@@ -92,7 +92,7 @@ fn start_bench(cluster: &Cluster, mut args: Vec<String>) -> anyhow::Result<Proce
 
 async fn until_nodes(client: &Client, nodes: u64) -> anyhow::Result<()> {
     let count = "SELECT COUNT(*) AS n FROM cluster_node_info WHERE node_type <> 'unum'";
-    let has_all = async || (number(client, count, "n").await.ok()? == nodes).then_some(());
+    let has_all = async || (first::<u64>(client, count, "n").await.ok()? == nodes).then_some(());
     until_in(Duration::from_secs(300), "all nodes have pushed", has_all).await
 }
 

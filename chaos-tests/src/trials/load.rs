@@ -2,12 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use unum_client::{Client, Error};
+use unum_client::Error;
 
 use super::trial::{Trial, case};
 use crate::counter::{counter, publisher, read_counter};
 use crate::harness::cluster::{Cluster, binary, run};
 use crate::harness::host::print_line;
+use crate::harness::query::number;
 use crate::violation::Violation;
 
 pub(super) const TRIAL: Trial = Trial {
@@ -22,11 +23,6 @@ pub(super) const TRIAL: Trial = Trial {
 /// A join that runs practically forever with little memory.
 const HOSTILE: &str = "WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 3000) \
                        SELECT count(*) FROM n a CROSS JOIN n b CROSS JOIN n c WHERE a.i + b.i * c.i = -1";
-
-async fn number(client: &Client, sql: &str) -> Option<i64> {
-    let result = client.query(sql).await.ok()?;
-    result.rows().next()?.get("n").ok()
-}
 
 async fn expensive_queries_cause_no_election(_: u64) -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;

@@ -9,7 +9,8 @@ use rand::prelude::*;
 use super::trial::{Trial, cannot_run, case};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::host::print_line;
-use crate::harness::rollouts::{Applied, JournaledFleet, first, until_rows, until_state};
+use crate::harness::query::first;
+use crate::harness::rollouts::{Applied, JournaledFleet, until_rows, until_state};
 use crate::scenarios::planted::VARIABLE;
 use crate::violation::Violation;
 

@@ -14,7 +14,8 @@ use super::trial::{Trial, cannot_run, case};
 use crate::harness::cluster::{Cluster, Process, binary, signal, until};
 use crate::harness::databases::{self, Database, Kind, Running};
 use crate::harness::host::print_line;
-use crate::harness::rollouts::{first, sample_quickly, until_rows, until_sampled, until_state};
+use crate::harness::query::first;
+use crate::harness::rollouts::{sample_quickly, until_rows, until_sampled, until_state};
 
 pub(super) const TRIAL: Trial = Trial {
     name: "rollouts",

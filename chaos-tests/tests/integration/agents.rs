@@ -7,7 +7,7 @@ use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary,
 use unum_chaos_tests::harness::host::{print_line, skip};
 use unum_chaos_tests::harness::hung_mount;
 use unum_chaos_tests::harness::hung_mount::HungMount;
-use unum_client::Client;
+use unum_chaos_tests::harness::query::number;
 
 /// The environment variable that extends the hang, for example to ten minutes.
 const HANG_SECONDS: &str = "UNUM_HANG_SECONDS";
@@ -49,10 +49,6 @@ fn children(of: u32) -> (usize, u64) {
     (count, bytes)
 }
 
-async fn count(client: &Client, sql: &str) -> Option<i64> {
-    client.query(sql).await.ok()?.rows().next()?.get::<i64>("n").ok()
-}
-
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs root"]
 async fn agent_keeps_pushing_while_a_mount_hangs() -> anyhow::Result<()> {
@@ -75,13 +71,13 @@ async fn agent_keeps_pushing_while_a_mount_hangs() -> anyhow::Result<()> {
 
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE node_id = '1' AND problem = 'not read' \
                 AND message LIKE 'disk hung on %/hung (fuse): no response since %'";
-    until("the mount is told", async || count(&client, told).await.filter(|rows| *rows == 1)).await?;
+    until("the mount is told", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE table_name = 'config' AND message LIKE '%a.toml: no response since %'";
-    until("the file is told", async || count(&client, told).await.filter(|rows| *rows == 1)).await?;
+    until("the file is told", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
     let known = "SELECT COUNT(*) AS n FROM cluster_node_infos WHERE id = '1' AND memory > 0 AND disk > 0";
-    until("the rest of the host is known", async || count(&client, known).await.filter(|rows| *rows == 1)).await?;
+    until("the rest of the host is known", async || number(&client, known).await.filter(|rows| *rows == 1)).await?;
     let null = "SELECT COUNT(*) AS n FROM cluster_hardware WHERE node_id = '1' AND device_name = 'hung' AND name = 'total' AND value IS NULL";
-    until("its space is NULL", async || count(&client, null).await.filter(|rows| *rows == 1)).await?;
+    until("its space is NULL", async || number(&client, null).await.filter(|rows| *rows == 1)).await?;
 
     // A command blocked in the mount survives the kill, and no second instance may start.
     let mut listing = args[..args.len() - 2].to_vec();
@@ -94,10 +90,10 @@ async fn agent_keeps_pushing_while_a_mount_hangs() -> anyhow::Result<()> {
     lists = Some(listing);
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE node_id = '2' AND table_name = 'config' \
                 AND message LIKE '%has not exited; it will not run again until it exits'";
-    until("the command is told", async || count(&client, told).await.filter(|rows| *rows == 1)).await?;
+    until("the command is told", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
 
     let sequence = "SELECT CAST(sequence AS SIGNED) AS n FROM nodes WHERE id = '1'";
-    let (before, (processes, bytes)) = (count(&client, sequence).await.unwrap_or(0), children(agent));
+    let (before, (processes, bytes)) = (number(&client, sequence).await.unwrap_or(0), children(agent));
     let seconds = std::env::var(HANG_SECONDS).ok().and_then(|text| text.parse().ok()).unwrap_or(HANG_DEFAULT);
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(seconds) {
@@ -106,11 +102,11 @@ async fn agent_keeps_pushing_while_a_mount_hangs() -> anyhow::Result<()> {
         assert!(now <= processes + 1, "{now} processes, and {processes} at first");
     }
     // Require only continued pushes, because the rate depends on the machine's load.
-    until("it pushes", async || count(&client, sequence).await.filter(|now| *now > before + 5)).await?;
+    until("it pushes", async || number(&client, sequence).await.filter(|now| *now > before + 5)).await?;
     let (now, bytes_now) = children(agent);
     print_line(&format!(
         "{seconds} s: {} pushes, {processes} to {now} processes, {} to {} MiB",
-        count(&client, sequence).await.unwrap_or(0) - before,
+        number(&client, sequence).await.unwrap_or(0) - before,
         bytes >> 20,
         bytes_now >> 20,
     ));
@@ -125,8 +121,8 @@ async fn agent_keeps_pushing_while_a_mount_hangs() -> anyhow::Result<()> {
     assert!(began.elapsed() < EXIT_TIMEOUT + BUSY, "it took {:?} to end", began.elapsed());
     // Leftover blocked children must not keep the next agent from acquiring the lease.
     running = Some(spawn()?);
-    let epoch = count(&client, sequence).await;
-    until("the next agent pushes", async || count(&client, sequence).await.filter(|now| Some(*now) != epoch)).await?;
+    let epoch = number(&client, sequence).await;
+    until("the next agent pushes", async || number(&client, sequence).await.filter(|now| Some(*now) != epoch)).await?;
     assert_eq!(running.take().expect("it runs").terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }
@@ -144,7 +140,7 @@ async fn a_replica_starts_and_serves_while_a_mount_hangs() -> anyhow::Result<()>
     cluster.wait_until_answers(1).await?;
     let client = cluster.client(1)?;
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE node_type = 'unum' AND message LIKE 'disk hung %'";
-    until("the mount is told", async || count(&client, told).await.filter(|rows| *rows == 1)).await?;
+    until("the mount is told", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
     let began = Instant::now();
     assert_eq!(cluster.stop(1)?, Some(0));
     assert!(began.elapsed() < EXIT_TIMEOUT + BUSY, "it took {:?} to end", began.elapsed());
@@ -170,12 +166,12 @@ async fn sighup_reloads_the_agents_files() -> anyhow::Result<()> {
     args.push(cluster.endpoints().join(","));
     let agent = Process::spawn(&binary("unum")?, &args, &dir.path().join("agent.log"))?;
     let level = "SELECT CAST(value AS SIGNED) AS n FROM cluster_config WHERE node_id = '1' AND `key` = 'level'";
-    until("the first value is there", async || count(&client, level).await.filter(|level| *level == 1)).await?;
+    until("the first value is there", async || number(&client, level).await.filter(|level| *level == 1)).await?;
     let info = "SELECT COUNT(*) AS n FROM cluster_node_infos WHERE id = '1'";
-    until("the first round is over", async || count(&client, info).await.filter(|rows| *rows == 1)).await?;
+    until("the first round is over", async || number(&client, info).await.filter(|rows| *rows == 1)).await?;
     std::fs::write(&file, "level = 2\n")?;
     agent.signal("HUP")?;
-    until("the second value is there", async || count(&client, level).await.filter(|level| *level == 2)).await?;
+    until("the second value is there", async || number(&client, level).await.filter(|level| *level == 2)).await?;
     assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }
@@ -211,20 +207,20 @@ async fn command_output_is_published_as_tables() -> anyhow::Result<()> {
     args.extend(["--endpoints".to_owned(), cluster.endpoints().join(",")]);
     let agent = Process::spawn(&binary("unum")?, &args, &dir.path().join("agent.log"))?;
     let mounts = "SELECT COUNT(*) AS n FROM cluster_mounts WHERE node_id = '1' AND mounted_on = '/'";
-    until("df is a table", async || count(&client, mounts).await.filter(|rows| *rows == 1)).await?;
+    until("df is a table", async || number(&client, mounts).await.filter(|rows| *rows == 1)).await?;
     let pods = "SELECT COUNT(*) AS n FROM cluster_pods WHERE name IN ('a', 'b')";
-    until("the list in an object is a table", async || count(&client, pods).await.filter(|rows| *rows == 2)).await?;
+    until("the list in an object is a table", async || number(&client, pods).await.filter(|rows| *rows == 2)).await?;
     for (table, why) in [("odd", "%command failed with exit status: 3: broken"), ("hangs", "%timed out after 500ms%")] {
         let told = format!(
             "SELECT COUNT(*) AS n FROM cluster_agents WHERE problem = 'table refused' AND table_name = '{table}' AND message LIKE '{why}'"
         );
-        until("it is told", async || count(&client, &told).await.filter(|rows| *rows == 1)).await?;
+        until("it is told", async || number(&client, &told).await.filter(|rows| *rows == 1)).await?;
     }
     std::fs::write(&switch, "")?;
     let odd = "SELECT CAST(b AS SIGNED) AS n FROM cluster_odd WHERE a = 1";
-    until("what is mended is a table", async || count(&client, odd).await.filter(|b| *b == 2)).await?;
+    until("what is mended is a table", async || number(&client, odd).await.filter(|b| *b == 2)).await?;
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE table_name = 'odd'";
-    until("and is told no more", async || count(&client, told).await.filter(|rows| *rows == 0)).await?;
+    until("and is told no more", async || number(&client, told).await.filter(|rows| *rows == 0)).await?;
     assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }

@@ -6,10 +6,6 @@ use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::assert_unanswered;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, Setup, binary, run, until};
 
-fn unum(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Finished> {
-    run(&binary("unum")?, &[args, &["--endpoints", &cluster.endpoints().join(",")]].concat(), "")
-}
-
 fn unumd(args: &[&str]) -> anyhow::Result<Finished> {
     run(&binary("unumd")?, args, "")
 }
@@ -50,7 +46,7 @@ async fn new_cluster_is_restored_from_a_backup() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
     let file = cluster.dir().join("backup").display().to_string();
-    let saved = unum(&cluster, &["backup", "save", &file])?;
+    let saved = cluster.unum(&["backup", "save", &file])?;
     assert_eq!(saved.code, Some(0), "{saved:?}");
     let inspected = run(&binary("unum")?, &["backup", "inspect", &file], "")?;
     assert_eq!((inspected.code, &inspected.stdout), (Some(0), &saved.stdout), "{inspected:?}");
@@ -115,7 +111,7 @@ async fn damaged_backup_is_rejected_without_restoring() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let file = cluster.dir().join("backup");
     let name = file.display().to_string();
-    assert_eq!(unum(&cluster, &["backup", "save", &name])?.code, Some(0));
+    assert_eq!(cluster.unum(&["backup", "save", &name])?.code, Some(0));
     let whole = std::fs::read(&file)?;
     let mut flipped = whole.clone();
     // Corrupt the header.
@@ -206,7 +202,7 @@ async fn replicas_that_rejoin_a_restored_cluster_get_their_settings() -> anyhow:
 async fn restore_accepts_a_fresh_volume() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let file = cluster.dir().join("backup").display().to_string();
-    let saved = unum(&cluster, &["backup", "save", &file])?;
+    let saved = cluster.unum(&["backup", "save", &file])?;
     let volume = cluster.dir().join("volume");
     // The second is left by an interrupted restore.
     for name in ["lost+found", ".unfinished/sled"] {

@@ -5,12 +5,8 @@ use std::time::Duration;
 
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::faults::membership;
-use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, Setup, binary, run, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, Setup, binary, until};
 use unum_client::Error;
-
-fn unum(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Finished> {
-    run(&binary("unum")?, &[args, &["--endpoints", &cluster.endpoints().join(",")]].concat(), "")
-}
 
 /// Waits until a replica is running and awaiting bootstrap.
 async fn until_waits(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
@@ -27,18 +23,18 @@ async fn cluster_bootstraps_once_and_late_initial_members_join() -> anyhow::Resu
     cluster.spawn(1)?;
     until_waits(&cluster, 1).await?;
     assert!(cluster.http_get(1, "/livez")?.starts_with("HTTP/1.1 200"));
-    let alone = unum(&cluster, &["init", "--timeout", "3s"])?;
+    let alone = cluster.unum(&["init", "--timeout", "3s"])?;
     assert!(alone.code == Some(5) && alone.stderr.contains("but reached only replica 1 ("), "{alone:?}");
-    let asked = unum(&cluster, &["sql", "--timeout", "3s", "-e", "SELECT 1"])?;
+    let asked = cluster.unum(&["sql", "--timeout", "3s", "-e", "SELECT 1"])?;
     assert!(asked.code == Some(5) && asked.stderr.contains("run `unum init` once"), "{asked:?}");
     let mut of_mysql = Vec::new();
     std::net::TcpStream::connect(&cluster.member(1).mysql_addr)?.read_to_end(&mut of_mysql)?;
     assert!(String::from_utf8_lossy(&of_mysql).contains("run `unum init` once"), "{of_mysql:?}");
 
     cluster.spawn(2)?;
-    let founded = unum(&cluster, &["init"])?;
+    let founded = cluster.unum(&["init"])?;
     assert!(founded.code == Some(0) && founded.stdout.contains("bootstrapped with replicas 1, 2, 3"), "{founded:?}");
-    let again = unum(&cluster, &["init"])?;
+    let again = cluster.unum(&["init"])?;
     assert!(again.code == Some(1) && again.stderr.contains("is already bootstrapped"), "{again:?}");
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
 
@@ -101,7 +97,7 @@ async fn initial_members_must_agree_on_the_membership() -> anyhow::Result<()> {
     for id in [1, 2] {
         until_waits(&cluster, id).await?;
     }
-    let refused = unum(&cluster, &["init"])?;
+    let refused = cluster.unum(&["init"])?;
     assert!(refused.code == Some(1) && refused.stderr.contains("start both with the same"), "{refused:?}");
     assert!(refused.stderr.contains(&other), "{refused:?}");
     Ok(())

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use unum_chaos_tests::counter::{counter, no_quorum_error, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, run, until};
+use unum_chaos_tests::harness::query::term;
 use unum_client::{Client, Error};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -176,11 +177,6 @@ async fn restarted_leader_needs_an_election_before_serving_reads() -> anyhow::Re
     assert_eq!(read_counter(&client, "a").await?, 50);
     assert!(term(&client).await? > before, "no replica leads a term on after a restart");
     Ok(())
-}
-
-async fn term(client: &Client) -> anyhow::Result<u64> {
-    let result = client.query("SELECT max(term) AS term FROM replicas").await?;
-    Ok(result.rows().next().expect("one row").get("term")?)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,6 +7,7 @@ use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Process, binary, free_address, until};
 use unum_chaos_tests::harness::host::skip;
 use unum_chaos_tests::harness::namespace::Namespace;
+use unum_chaos_tests::harness::query::term;
 use unum_client::Client;
 
 /// Long timeouts prevent spurious elections on a busy machine.
@@ -14,10 +15,6 @@ const LONG_ELECTION_TIMEOUTS: &str = "[raft]\nelection_timeout_min_ms = 2000\nel
 
 /// An idle period longer than any election timeout.
 const IDLE: Duration = Duration::from_secs(7);
-
-async fn term(client: &Client) -> Option<u64> {
-    client.query("SELECT max(term) AS term FROM replicas").await.ok()?.rows().next()?.get("term").ok()
-}
 
 /// Connections survive the loss of DNS records, and a leader failure then causes only one election.
 #[tokio::test(flavor = "multi_thread")]
@@ -64,12 +61,12 @@ async fn lost_dns_records_cause_no_disconnect_or_election() -> anyhow::Result<()
     let client = Client::builder(places.clone()).timeout(Duration::from_secs(30)).build()?;
     client.init().await?;
     publisher(&client, "a").push(counter(1)).await?;
-    let before = until("there is a term", async || term(&client).await).await?;
+    let before = until("there is a term", async || term(&client).await.ok()).await?;
 
     // Overwrite in place, because the file is bind-mounted.
     std::fs::write(&hosts, "127.0.0.1 localhost\n")?;
     tokio::time::sleep(IDLE).await;
-    assert_eq!(until("there is a term", async || term(&client).await).await?, before, "no election");
+    assert_eq!(until("there is a term", async || term(&client).await.ok()).await?, before, "no election");
 
     let leader = until("somebody leads", async || {
         let leader = client.query("SELECT id FROM replicas WHERE role = 'leader'").await.ok()?;
@@ -77,11 +74,11 @@ async fn lost_dns_records_cause_no_disconnect_or_election() -> anyhow::Result<()
     });
     drop(replicas[leader.await? as usize - 1].take());
     until("the others go on", async || publisher(&client, "a").push(counter(2)).await.ok()).await?;
-    let elected = until("there is a term", async || term(&client).await).await?;
+    let elected = until("there is a term", async || term(&client).await.ok()).await?;
     let since = Instant::now();
     while since.elapsed() < IDLE {
         assert_eq!(read_counter(&client, "a").await?, 2);
     }
-    assert_eq!(until("there is a term", async || term(&client).await).await?, elected, "one election");
+    assert_eq!(until("there is a term", async || term(&client).await.ok()).await?, elected, "one election");
     Ok(())
 }

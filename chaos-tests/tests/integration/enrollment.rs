@@ -4,16 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
+use unum_chaos_tests::harness::assert_denied;
 use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, free_address, run, until};
 use unum_client::{CertificateRequest, Certificates, Client, EnrolmentToken, Error, NodeKey};
 use unum_proto::model::Who;
 use unum_proto::pki::tls::Callers;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-
-fn is_denied<T: std::fmt::Debug>(what: &str, answer: Result<T, Error>) {
-    assert!(matches!(answer, Err(Error::NotPermitted(_))), "{what}: {answer:?}");
-}
 
 fn token(args: &[&str]) -> anyhow::Result<String> {
     let made = run(&binary("unum")?, &[&["token", "create"], args].concat(), "")?;
@@ -156,11 +153,11 @@ async fn agent_enrollment_respects_the_token_use_limit() -> anyhow::Result<()> {
     let certificates = Certificates::read(&dir.join("certs-a"))?;
     let agent =
         Client::builder(cluster.endpoints()).timeout(REQUEST_TIMEOUT).certificates(Some(certificates)).build()?;
-    is_denied("another node", publisher(&agent, "a").push(counter(1)).await.map(drop));
-    is_denied("a query", agent.query("SELECT 1").await);
+    assert_denied("another node", publisher(&agent, "a").push(counter(1)).await.map(drop));
+    assert_denied("a query", agent.query("SELECT 1").await);
     let point = [vec![4], vec![7; 64]].concat();
     assert!(agent.renew(&point).await?.certificates.matches("BEGIN CERTIFICATE").count() == 2);
-    is_denied("a user's certificate by a replica", client.renew(&point).await);
+    assert_denied("a user's certificate by a replica", client.renew(&point).await);
     Ok(())
 }
 
@@ -194,9 +191,9 @@ async fn a_host_token_covers_only_the_nodes_of_its_host() -> anyhow::Result<()> 
     let host = client(Certificates::read(&state.join("certs"))?)?;
     push(&host, "host", "db1").await?;
     for (node_type, id) in [("host", "db2"), ("db", "db2__a"), ("db", "db10__a"), ("db", "db1_a"), ("unum", "unum_1")] {
-        is_denied(id, push(&host, node_type, id).await);
+        assert_denied(id, push(&host, node_type, id).await);
     }
-    is_denied("a node certificate", push(&client(authority.certificates("node/host/db1")?)?, "db", "db1__b").await);
+    assert_denied("a node certificate", push(&client(authority.certificates("node/host/db1")?)?, "db", "db1__b").await);
 
     // A user gets the statement that grants the access.
     admin.query("CREATE USER ann").await?;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
+use unum_chaos_tests::harness::query::texts;
 use unum_client::{Client, Error, FromValue, QueryResult};
 
 const TOML: &str = "# how a store works\n[log]\nlevel = \"warn\" # quiet\n\n[raftstore]\nstore-pool-size = 2\n\n[security]\nkey-password = \"hush\"\n";
@@ -68,12 +69,6 @@ const FAILS: &str = "echo the disk is full >&2; exit 1";
 
 fn column<T: FromValue>(result: &QueryResult, name: &str) -> Result<Vec<T>, Error> {
     result.rows().map(|row| row.get(name)).collect()
-}
-
-async fn texts(client: &Client, sql: &str) -> Result<Vec<String>, Error> {
-    let result = client.query(sql).await?;
-    let name = result.schema.field(0).name().clone();
-    column(&result, &name)
 }
 
 async fn published(client: &Client, nodes: usize) -> anyhow::Result<()> {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use unum_chaos_tests::counter::{counter, publisher};
-use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Authority, Cluster, until};
+use unum_chaos_tests::harness::{assert_denied, assert_fails};
 use unum_client::{Change, Client, DataType, Error, NodeKey, Table};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,10 +23,6 @@ async fn all(client: &Client, statements: &[&str]) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn is_denied<T: std::fmt::Debug>(what: &str, answer: Result<T, Error>) {
-    assert!(matches!(answer, Err(Error::NotPermitted(_))), "{what}: {answer:?}");
-}
-
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn grants_and_revocations_apply_at_every_replica() -> anyhow::Result<()> {
@@ -40,9 +36,9 @@ async fn grants_and_revocations_apply_at_every_replica() -> anyhow::Result<()> {
     for replica in 1..=3 {
         let ann = user(&cluster, &authority, "ann", replica)?;
         for sql in ["SELECT 1", read, "SHOW TABLES", "KILL 1", "SET CONFIG ALL log.level = 'info'"] {
-            is_denied(sql, ann.query(sql).await);
+            assert_denied(sql, ann.query(sql).await);
         }
-        is_denied("a backup", ann.backup(false, Vec::new()).await.map(drop));
+        assert_denied("a backup", ann.backup(false, Vec::new()).await.map(drop));
     }
     all(&root, &["CREATE USER ann", "GRANT reader TO ann"]).await?;
     for replica in 1..=3 {
@@ -69,11 +65,11 @@ async fn grants_and_revocations_apply_at_every_replica() -> anyhow::Result<()> {
             let answer = ann.query(sql).await;
             assert!(matches!(answer, Err(Error::NotPermitted(_) | Error::Refused(_))), "{sql}: {answer:?}");
         }
-        is_denied("a member", ann.change(Change::RemoveMember { id: 3.into(), force: true }).await);
-        is_denied("the leader", ann.change(Change::TransferLeader { to: None }).await);
-        is_denied("a node", ann.change(Change::RemoveNode { node: node.clone() }).await);
-        is_denied("a backup", ann.backup(true, Vec::new()).await.map(drop));
-        is_denied("a push", publisher(&ann, "a").push(counter(8)).await.map(drop));
+        assert_denied("a member", ann.change(Change::RemoveMember { id: 3.into(), force: true }).await);
+        assert_denied("the leader", ann.change(Change::TransferLeader { to: None }).await);
+        assert_denied("a node", ann.change(Change::RemoveNode { node: node.clone() }).await);
+        assert_denied("a backup", ann.backup(true, Vec::new()).await.map(drop));
+        assert_denied("a push", publisher(&ann, "a").push(counter(8)).await.map(drop));
     }
 
     all(&root, &["GRANT CONFIG ON TYPE unum, PUSH AS TYPE test, NODE_ADMIN TO ann"]).await?;
@@ -85,19 +81,19 @@ async fn grants_and_revocations_apply_at_every_replica() -> anyhow::Result<()> {
     // Once REVOKE returns, it is effective on every replica.
     for replica in 1..=3 {
         all(&root, &["REVOKE reader FROM ann"]).await?;
-        is_denied(read, user(&cluster, &authority, "ann", replica)?.query(read).await);
+        assert_denied(read, user(&cluster, &authority, "ann", replica)?.query(read).await);
         all(&root, &["GRANT reader TO ann"]).await?;
         all(&user(&cluster, &authority, "ann", replica)?, &[read]).await?;
     }
     all(&root, &["DROP USER ann"]).await?;
-    is_denied("whoever was a user", ann.query("SELECT 1").await);
+    assert_denied("whoever was a user", ann.query("SELECT 1").await);
 
     // Inactive roles grant nothing, and settings cannot be probed without access.
     all(&root, &["CREATE USER op", "GRANT operator TO op", "CREATE USER powerless"]).await?;
     let op = user(&cluster, &authority, "op", 2)?;
     all(&op, &["SET ROLE NONE"]).await?;
-    is_denied("by no role", op.query("DROP NODE IF EXISTS 'test/x'").await);
-    is_denied("by no role", op.query("DROP REPLICA 9").await);
+    assert_denied("by no role", op.query("DROP NODE IF EXISTS 'test/x'").await);
+    assert_denied("by no role", op.query("DROP REPLICA 9").await);
     all(&op, &["SET ROLE operator", "DROP NODE IF EXISTS 'test/x'"]).await?;
     let powerless = user(&cluster, &authority, "powerless", 3)?;
     for guess in ["SET CONFIG unum sql.result_rows_may = 1", "SET CONFIG unun a = 1", "SET CONFIG 'unum_9' a = 1"] {
@@ -156,12 +152,12 @@ async fn password_works_at_every_replica_and_is_never_stored_or_logged() -> anyh
         // The session token is also valid at the next replica.
         carl.rotate();
     }
-    is_denied("settings", carl.query("SELECT * FROM cluster_config").await);
-    is_denied("another password", client("x")?.query("SELECT 1").await);
+    assert_denied("settings", carl.query("SELECT * FROM cluster_config").await);
+    assert_denied("another password", client("x")?.query("SELECT 1").await);
     let nobody =
         Client::builder(cluster.endpoints()).timeout(REQUEST_TIMEOUT).certificates(Some(trusted_ca.clone())).build()?;
-    is_denied("no password", nobody.query("SELECT 1").await);
-    is_denied("no password", nobody.status().await);
+    assert_denied("no password", nobody.query("SELECT 1").await);
+    assert_denied("no password", nobody.status().await);
 
     let altered = root.query("ALTER USER carl IDENTIFIED BY 'another-1'").await?;
     assert!(altered.warnings.is_empty(), "{:?}", altered.warnings);
@@ -223,7 +219,7 @@ async fn revoked_client_loses_access_until_it_has_new_certificates() -> anyhow::
         until("the agent is cut off", is_cut_off).await?;
     }
     println!("cut off after {:?}", began.elapsed());
-    is_denied("a new connection", agent(1)?.status().await);
+    assert_denied("a new connection", agent(1)?.status().await);
     all(&root, &["SELECT 1"]).await?;
 
     // Issue times have one-second resolution, so certificates from the same second are revoked too.
@@ -294,6 +290,6 @@ async fn column_grants_hide_other_columns() -> anyhow::Result<()> {
     };
     assert_eq!((roles(&ann).await?, roles(&root).await?), ("watcher".to_owned(), "NONE".to_owned()));
     all(&root, &["REVOKE SELECT (took_ms) ON cluster_ran FROM watcher"]).await?;
-    is_denied("what was taken away", ann.query(of_all).await);
+    assert_denied("what was taken away", ann.query(of_all).await);
     Ok(())
 }

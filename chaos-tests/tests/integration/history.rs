@@ -7,8 +7,9 @@ use anyhow::Context;
 use futures::future::try_join_all;
 use unum_chaos_tests::counter::{counter, counter_with, publisher};
 use unum_chaos_tests::harness::cluster::{Cluster, Setup, binary, run, until};
+use unum_chaos_tests::harness::query::first;
 use unum_chaos_tests::harness::release::Fixture;
-use unum_chaos_tests::sample_model::{Model, as_of, number, samples_where};
+use unum_chaos_tests::sample_model::{Model, as_of, samples_where};
 use unum_client::{Change, Client, Error};
 
 fn files(cluster: &Cluster, replica: u64) -> Vec<PathBuf> {
@@ -82,7 +83,7 @@ async fn automatic_sampling_continues_after_failover() -> anyhow::Result<()> {
 async fn concurrent_statements_lose_no_samples() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = Model::new(&cluster).await?.client;
-    let mut ids = try_join_all((0..24).map(|_| number(&client, "CREATE SAMPLE", "sample_id"))).await?;
+    let mut ids = try_join_all((0..24).map(|_| first::<u64>(&client, "CREATE SAMPLE", "sample_id"))).await?;
     ids.sort_unstable();
     assert_eq!(ids, (1..=24).collect::<Vec<_>>());
     assert_eq!(samples_where(&client, "NOT is_lost").await?, ids);
@@ -281,7 +282,7 @@ async fn statements_need_node_admin_and_reads_need_current_grants() -> anyhow::R
         root.query("REVOKE NODE_ADMIN FROM ann").await?;
     }
     let once = "CREATE SAMPLE CHANGE KEY 'deploy'";
-    assert_eq!([number(&root, once, "sample_id").await?, number(&root, once, "sample_id").await?], [4, 4]);
+    assert_eq!([first::<u64>(&root, once, "sample_id").await?, first::<u64>(&root, once, "sample_id").await?], [4, 4]);
     Ok(())
 }
 
@@ -295,6 +296,6 @@ async fn level_1_has_no_history_until_it_is_finalized() -> anyhow::Result<()> {
         assert!(refused.contains("feature level 2") && refused.contains("unum upgrade finalize"), "{sql}: {refused}");
     }
     client.finalize_upgrade().await?;
-    assert_eq!(number(&client, "CREATE SAMPLE", "sample_id").await?, 1);
+    assert_eq!(first::<u64>(&client, "CREATE SAMPLE", "sample_id").await?, 1);
     Ok(())
 }

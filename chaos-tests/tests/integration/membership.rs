@@ -5,13 +5,8 @@ use std::time::Duration;
 use anyhow::Context;
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::assert_unanswered;
-use unum_chaos_tests::harness::cluster::{Cluster, Finished, binary, free_address, run, until, until_in};
+use unum_chaos_tests::harness::cluster::{Cluster, Finished, free_address, until, until_in};
 use unum_client::{Change, Client, Error};
-
-fn unum(cluster: &Cluster, args: &[&str]) -> anyhow::Result<Finished> {
-    let endpoints = cluster.endpoints().join(",");
-    run(&binary("unum")?, &[args, &["--endpoints", &endpoints]].concat(), "")
-}
 
 /// The role of replica `id`, or `None` if it is not a member or the query fails.
 async fn role(cluster: &Cluster, id: u64) -> Option<String> {
@@ -40,7 +35,7 @@ async fn new_replica_catches_up_is_promoted_and_outlives_the_removed_leader() ->
     assert_eq!(read_counter(&cluster.client(4)?, "a").await?, 8);
 
     until("the learner may vote", async || {
-        let promoted = unum(&cluster, &["member", "promote", "4"]).ok()?;
+        let promoted = cluster.unum(&["member", "promote", "4"]).ok()?;
         (promoted.code == Some(0)).then_some(())
     })
     .await?;
@@ -48,7 +43,7 @@ async fn new_replica_catches_up_is_promoted_and_outlives_the_removed_leader() ->
 
     // Removing the leader moves leadership, and the removed process exits.
     let leader = cluster.leader(2).await?;
-    let removed = unum(&cluster, &["member", "remove", &leader.to_string()])?;
+    let removed = cluster.unum(&["member", "remove", &leader.to_string()])?;
     assert_eq!(removed.code, Some(0), "{removed:?}");
     let (code, log) = cluster.wait_until_ended(leader).await?;
     assert_eq!(code, Some(78), "{log}");
@@ -84,7 +79,7 @@ async fn wiped_replica_cannot_rejoin_under_its_old_id() -> anyhow::Result<()> {
     assert!(log.contains("with --join and an unused id"), "{log}");
 
     // The remedy in the error message works.
-    let removed = unum(&cluster, &["member", "remove", &wiped.to_string()])?;
+    let removed = cluster.unum(&["member", "remove", &wiped.to_string()])?;
     assert_eq!(removed.code, Some(0), "{removed:?}");
     cluster.members.rotate_left(usize::from(wiped == 1));
     cluster.join(4)?;
@@ -125,18 +120,18 @@ async fn leadership_transfers_to_the_requested_replica() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
     let to = 1 + leader % 3;
-    let moved = unum(&cluster, &["leader", "transfer", "--to", &to.to_string()])?;
+    let moved = cluster.unum(&["leader", "transfer", "--to", &to.to_string()])?;
     assert_eq!(
         (moved.code, moved.stdout.as_str()),
         (Some(0), format!("replica {to} is the leader\n").as_str()),
         "{moved:?}"
     );
     assert_eq!(cluster.leader(leader).await?, to);
-    let wrong = unum(&cluster, &["leader", "transfer", "--to", "9"])?;
+    let wrong = cluster.unum(&["leader", "transfer", "--to", "9"])?;
     assert_eq!(wrong.code, Some(1));
     assert!(wrong.stderr.contains("replica 9 is not a voter"), "{wrong:?}");
 
-    let status = unum(&cluster, &["status"])?;
+    let status = cluster.unum(&["status"])?;
     assert_eq!(
         status.stdout.lines().filter(|line| line.contains(&format!("leader {to}, term"))).count(),
         3,
@@ -158,7 +153,7 @@ async fn membership_change_that_would_lose_quorum_is_rejected() -> anyhow::Resul
     };
     for healthy in [alive, leader] {
         let why = format!("and the leader cannot reach replica {dead}");
-        refused(unum(&cluster, &["member", "remove", &healthy.to_string()])?, &why);
+        refused(cluster.unum(&["member", "remove", &healthy.to_string()])?, &why);
     }
     // The rejected change left the cluster working.
     publisher(&cluster.client(alive)?, "a").push(counter(7)).await?;
@@ -167,22 +162,22 @@ async fn membership_change_that_would_lose_quorum_is_rejected() -> anyhow::Resul
     cluster.join(4)?;
     cluster.wait_until_answers(4).await?;
     cluster.kill(4)?;
-    refused(unum(&cluster, &["member", "promote", "4"])?, "the leader cannot reach replica 4");
+    refused(cluster.unum(&["member", "promote", "4"])?, "the leader cannot reach replica 4");
     cluster.spawn(4)?;
     cluster.wait_until_answers(4).await?;
     until("the learner may vote", async || {
-        let promoted = unum(&cluster, &["member", "promote", "4"]).ok()?;
+        let promoted = cluster.unum(&["member", "promote", "4"]).ok()?;
         (promoted.code == Some(0)).then_some(())
     })
     .await?;
     until("the dead one is out", async || {
-        let removed = unum(&cluster, &["member", "remove", &dead.to_string()]).ok()?;
+        let removed = cluster.unum(&["member", "remove", &dead.to_string()]).ok()?;
         (removed.code == Some(0)).then_some(())
     })
     .await?;
     // Two healthy voters remain after this removal.
     until("the leader may leave", async || {
-        let removed = unum(&cluster, &["member", "remove", &leader.to_string()]).ok()?;
+        let removed = cluster.unum(&["member", "remove", &leader.to_string()]).ok()?;
         (removed.code == Some(0)).then_some(())
     })
     .await?;
@@ -242,7 +237,7 @@ async fn invalid_membership_changes_are_rejected() -> anyhow::Result<()> {
         (&["node", "remove", "tikv"], "use NODE_TYPE/ID"),
         (&["node", "remove", "tikv/nobody"], "unknown node tikv/nobody"),
     ] {
-        let finished = unum(&cluster, args)?;
+        let finished = cluster.unum(args)?;
         assert_eq!(finished.code, Some(1), "{args:?}: {finished:?}");
         assert!(finished.stderr.contains(expected), "{args:?}: {finished:?}");
     }
@@ -303,7 +298,7 @@ async fn one_command_replaces_a_dead_replica() -> anyhow::Result<()> {
     cluster.choose_join_target().await?;
     cluster.join(4)?;
     let new = format!("4={}", cluster.member(4).peer_addr);
-    let replaced = unum(&cluster, &["member", "replace", &dead.to_string(), &new])?;
+    let replaced = cluster.unum(&["member", "replace", &dead.to_string(), &new])?;
     assert_eq!(replaced.code, Some(0), "{replaced:?}");
     assert!(replaced.stdout.contains(&format!("replica 4 replaced replica {dead} as a voter")), "{replaced:?}");
     assert_eq!(role(&cluster, dead).await, None);
@@ -354,7 +349,7 @@ async fn cluster_recovers_after_peer_addresses_change() -> anyhow::Result<()> {
     let old = cluster.member(moved).peer_addr.clone();
     cluster.kill(moved)?;
     let new = cluster.move_one(moved)?;
-    let updated = unum(&cluster, &["member", "update", &moved.to_string(), "--addr", &new])?;
+    let updated = cluster.unum(&["member", "update", &moved.to_string(), "--addr", &new])?;
     assert_eq!(
         (updated.code, updated.stdout),
         (Some(0), format!("replica {moved} is at {new}\n")),

@@ -4,16 +4,12 @@
 use std::time::Duration;
 
 use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, until};
+use unum_chaos_tests::harness::query::number;
 use unum_client::{Client, Error};
 
 /// A join that runs practically forever with little memory.
 const HOSTILE: &str = "WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 3000) \
                        SELECT count(*) FROM n a CROSS JOIN n b CROSS JOIN n c WHERE a.i + b.i * c.i = -1";
-
-async fn number(client: &Client, sql: &str) -> Option<i64> {
-    let result = client.query(sql).await.ok()?;
-    result.rows().next()?.get("n").ok()
-}
 
 /// The ID of the hostile query in the replica's local process list.
 async fn hostile_id(client: &Client) -> Option<i64> {

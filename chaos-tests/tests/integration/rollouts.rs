@@ -6,9 +6,8 @@ use tokio::sync::watch;
 use unum_chaos_tests::findings::rows;
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, binary, run};
-use unum_chaos_tests::harness::rollouts::{
-    JournaledFleet, first, sample_quickly, until_rows, until_sampled, until_state,
-};
+use unum_chaos_tests::harness::query::first;
+use unum_chaos_tests::harness::rollouts::{JournaledFleet, sample_quickly, until_rows, until_sampled, until_state};
 use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType, config_table};
 use unum_client::{Client, NodeDescription, NodeKey};
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
-use unum_client::Client;
+use unum_chaos_tests::harness::query::number;
 
 /// The time limit for exiting on SIGTERM. `BUSY` adds slack for a loaded machine.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -13,10 +13,6 @@ const BUSY: Duration = Duration::from_secs(4);
 
 /// A shell wrapper that sends all output to an open pipe that is never read.
 const BLOCK_OUTPUT: &str = r#"mkfifo "$0" && exec 3<>"$0" && exec "$@" >"$0" 2>&1"#;
-
-async fn number(client: &Client, sql: &str) -> Option<i64> {
-    client.query(sql).await.ok()?.rows().next()?.get::<i64>("n").ok()
-}
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]

@@ -7,6 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use unum_chaos_tests::harness::cluster::{Cluster, WAIT_TIMEOUT, until};
 use unum_chaos_tests::harness::proxy;
+use unum_chaos_tests::harness::query::number;
 use unum_client::config::{ConfigEntry, ConfigType, config_table};
 use unum_client::rows::{self, Format};
 use unum_client::{Client, Error, NodeDescription, NodeKey};
@@ -18,11 +19,6 @@ async fn silent_node(client: &Client) -> anyhow::Result<()> {
         .map(|(key, value)| ConfigEntry::new(key, value, ConfigType::Text));
     publisher.push_whole(vec![config_table(entries)?]).await?;
     Ok(())
-}
-
-async fn number(client: &Client, sql: &str) -> Option<i64> {
-    let result = client.query(sql).await.ok()?;
-    result.rows().next()?.get("n").ok()
 }
 
 /// How [`lossy_proxy`] treats the replica's replies.

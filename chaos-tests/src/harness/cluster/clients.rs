@@ -9,7 +9,10 @@ use unum_client::{Change, Client};
 
 use super::Cluster;
 use super::authority::Authority;
+use super::binaries::binary;
+use super::process::{Finished, run};
 use super::wait::{POLL_MIN, WAIT_TIMEOUT, until};
+use crate::harness::query;
 
 /// Timeout for requests that are expected to succeed.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -34,6 +37,11 @@ impl Cluster {
     fn client_at(&self, endpoints: impl IntoIterator<Item = String>) -> anyhow::Result<Client> {
         let certificates = self.authority.as_ref().map(Authority::operator).transpose()?;
         Ok(Client::builder(endpoints).timeout(CLIENT_TIMEOUT).certificates(certificates).build()?)
+    }
+
+    /// Runs `unum` with the endpoints of all replicas, and without credentials.
+    pub fn unum(&self, args: &[&str]) -> anyhow::Result<Finished> {
+        run(&binary("unum")?, &[args, &["--endpoints", &self.endpoints().join(",")]].concat(), "")
     }
 
     /// Whether a replica answers a linearizable query.
@@ -90,9 +98,7 @@ impl Cluster {
 
     /// The current Raft term.
     pub async fn term(&self) -> anyhow::Result<u64> {
-        let result =
-            self.client_of_all()?.with_timeout(POLL_TIMEOUT).query("SELECT max(term) AS term FROM replicas").await?;
-        Ok(result.rows().next().context("one row")?.get("term")?)
+        query::term(&self.client_of_all()?.with_timeout(POLL_TIMEOUT)).await
     }
 
     /// Waits until replica `of` knows a leader, and returns its ID.

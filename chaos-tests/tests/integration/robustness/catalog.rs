@@ -1,20 +1,12 @@
 //! Tests that pushed data and settings are limited by quotas, attributed to their origin and removable.
 
+use unum_chaos_tests::counter::publisher;
 use unum_chaos_tests::harness::cluster::{Cluster, until};
-use unum_client::{Client, DataType, Error, NodeDescription, NodeKey, Publisher, Table, TableSnapshot, Value};
-
-fn publisher(client: &Client, id: &str) -> Publisher {
-    client.publisher(NodeDescription::new(NodeKey::parse("test", id).expect("a legal name")))
-}
+use unum_chaos_tests::harness::query::texts;
+use unum_client::{DataType, Error, Table, TableSnapshot, Value};
 
 fn table(name: &str, columns: &[(&str, DataType, &str)], rows: Vec<Vec<Value>>) -> anyhow::Result<TableSnapshot> {
     Ok(rows.into_iter().fold(Table::new(name, columns)?, Table::row).snapshot())
-}
-
-async fn texts(client: &Client, sql: &str) -> anyhow::Result<Vec<String>> {
-    let result = client.query(sql).await?;
-    let column = result.schema.field(0).name();
-    Ok(result.rows().map(|row| row.get(column)).collect::<Result<_, _>>()?)
 }
 
 #[tokio::test(flavor = "multi_thread")]
