@@ -17,7 +17,13 @@ use crate::harness::host::print_line;
 pub(super) const TRIAL: Trial = Trial {
     name: "fleet",
     about: "the cost of real database nodes",
-    cases: &[case!(long 400 record), case!(long 1800 cost_per_reading)],
+    cases: &[
+        case!(long 400 record),
+        case!(long 1800 cost_per_reading),
+        case!(long 1800 throughput),
+        case!(long 1800 queries),
+        case!(long 1800 sustained),
+    ],
 };
 
 const RECORDED_SECONDS: &str = "90";
@@ -126,5 +132,26 @@ async fn cost_per_reading(_: u64) -> anyhow::Result<()> {
         let args = format!("--nodes 200 --seconds 60 --select-rate 0 --endpoints {endpoints} --metrics {metrics}");
         print_line(&format!("{node}: {}", unum(replay_args(&[node], &args)?).await?.trim()));
     }
+    Ok(())
+}
+
+async fn throughput(_: u64) -> anyhow::Result<()> {
+    bench_script("fleet-throughput").await
+}
+
+async fn queries(_: u64) -> anyhow::Result<()> {
+    bench_script("fleet-queries").await
+}
+
+async fn sustained(_: u64) -> anyhow::Result<()> {
+    bench_script("fleet").await
+}
+
+/// Runs a benchmark of `.ci/bench` with the binaries of this build.
+async fn bench_script(name: &str) -> anyhow::Result<()> {
+    let mut command = std::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci/bench"));
+    command.args([name, "--binaries"]).arg(binary("unum")?.with_file_name(""));
+    let status = tokio::task::spawn_blocking(move || command.status()).await??;
+    ensure!(status.success(), ".ci/bench {name}: {status}");
     Ok(())
 }
