@@ -27,7 +27,7 @@ const BEFORE_BYTES: u64 = 1024 * 1024;
 /// The bytes before the read position that must be unchanged. A truncated file may have regrown to any length.
 const FINGERPRINT_BYTES: u64 = 1024;
 
-/// The most files that one request reads, and whose positions are remembered.
+/// The maximum number of files that one request reads, and whose positions are remembered.
 const FILES_MAX: usize = 64;
 
 /// Follows a file across rotation, like `tail -F`, or the newest file of a directory.

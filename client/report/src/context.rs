@@ -12,16 +12,16 @@ use crate::{Failure, Nodes, Record, Reference, Request, Rows, Sql, Timestamp};
 /// The length of the default reference.
 const REFERENCE_S: f64 = 3600.0;
 
-/// The most rows in a table of the report.
+/// The maximum number of rows in a table of the report.
 pub(crate) const ROWS_MAX: usize = 20;
 
-/// The most characters of a statement.
+/// The maximum number of characters of a statement.
 pub(crate) const STATEMENT_CHARS_MAX: usize = 600;
 
-/// The most gaps that charts show.
+/// The maximum number of gaps that charts show.
 const GAPS_MAX: usize = 100;
 
-/// The most warnings of one query.
+/// The maximum number of warnings of one query.
 const WARNINGS_MAX: usize = 3;
 
 /// The last warning of a query that has more.
@@ -235,7 +235,7 @@ impl<'a> Context<'a> {
             Ok(rows) => (Status::Ok, None, rows),
             Err(Failure::Denied(message)) => (Status::Withheld, Some(message), Rows::default()),
             Err(Failure::Missing(message)) => {
-                // The server's remedy is for a typing error.
+                // Drop the server's remedy, which assumes a misspelled name.
                 let cause = message.split(';').next().unwrap_or_default();
                 (Status::NoData, Some(format!("{cause}; no node published it in these samples")), Rows::default())
             }

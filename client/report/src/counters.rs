@@ -51,7 +51,7 @@ impl Counters {
     pub(crate) async fn detect(sql: &dyn Sql, range: &Range) -> Result<Self, Error> {
         match sql.select(&format!("SELECT 1 FROM {} LIMIT 0", range.call("totals", STATUS.name))).await {
             Err(Failure::Fatal(error)) => Err(error),
-            // 0.2.0 takes an unknown function for a table.
+            // Release 0.2.0 reports an unknown function as an unknown table.
             Err(Failure::Missing(message) | Failure::Denied(message)) if message.contains("totals") => {
                 Ok(Self::Emulated)
             }

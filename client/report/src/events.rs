@@ -17,7 +17,7 @@ use crate::{Nodes, Record, database_events};
 const POSITIONS: &str = "'gtid_binlog_pos', 'gtid_binlog_state', 'gtid_current_pos', 'gtid_executed', 'gtid_owned',
       'gtid_purged', 'gtid_slave_pos', 'wsrep_start_position'";
 
-/// The most characters of a setting's value.
+/// The maximum number of characters of a setting's value.
 pub(crate) const SETTING_CHARS_MAX: usize = 200;
 
 /// A `TRUNCATE` that ran this often is part of a job, not a change.

@@ -11,7 +11,7 @@ use crate::sections::regressions::REGRESSIONS;
 use crate::sections::{ERRORS, SOURCES, TOTALS};
 use crate::units::{counted, percent};
 
-/// The most distinct lists of unavailable data.
+/// The maximum number of distinct lists of unavailable data.
 const BLIND_SPOTS_MAX: usize = 6;
 
 /// A warning is given if less of a node's statement time has a digest, and that time is at least this long.

@@ -40,7 +40,7 @@ pub use self::render::{Format, RenderError, render};
 pub use self::sql::{Cell, Failure, Record, Rows, Sql};
 pub use self::time::{TimeError, Timestamp, When};
 
-/// The most findings and changes on the first page.
+/// The maximum number of findings and changes on the first page.
 const FINDINGS_MAX: usize = 12;
 const CHANGES_MAX: usize = 8;
 
@@ -136,7 +136,7 @@ pub async fn diagnose(sql: &dyn Sql, request: &Request) -> Result<Diagnosis, Err
     let context = Context::open(sql, request).await?;
     let mut diagnosis = diagnosis::run(&context, usize::MAX).await?;
     diagnosis.caveats.extend(gaps::caveats(&context, &[]).await?);
-    // Without these, a database that cannot show a symptom would look healthy.
+    // Report blind spots, or a database that cannot show a symptom would look healthy.
     if diagnosis.findings.is_empty() {
         for spot in gaps::blind_spots(&context, &[]).await? {
             let others = if spot.other_nodes > 0 { format!(" and {} more", spot.other_nodes) } else { String::new() };

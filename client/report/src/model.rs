@@ -152,7 +152,7 @@ pub struct Finding {
     pub nodes: Vec<String>,
     /// The main symptom, in one sentence.
     pub summary: String,
-    /// The statement that it is about.
+    /// The database statement concerned, if any.
     pub statement: Option<String>,
     /// The digest of that statement.
     pub digest: Option<String>,
@@ -204,7 +204,7 @@ pub struct Cause {
     pub node: String,
     /// The culprit, in a sentence or two.
     pub summary: String,
-    /// The statement that it is about.
+    /// The database statement concerned, if any.
     pub statement: Option<String>,
 }
 
@@ -215,11 +215,11 @@ pub struct Link {
     pub node: String,
     /// The claim.
     pub text: String,
-    /// The statement that it is about.
+    /// The database statement concerned, if any.
     pub statement: Option<String>,
     /// When it happened, if that is known.
     pub time: Option<Timestamp>,
-    /// The query that shows it.
+    /// The query that returns the evidence.
     pub sql: String,
 }
 
@@ -232,13 +232,13 @@ pub struct Effect {
     pub node: String,
     /// One sentence.
     pub summary: String,
-    /// The statement that it is about.
+    /// The database statement concerned, if any.
     pub statement: Option<String>,
     /// Its start, or the last sample before it.
     pub from: Timestamp,
     /// The last sample that shows it.
     pub to: Timestamp,
-    /// The query that shows it.
+    /// The query that returns the evidence.
     pub sql: String,
 }
 
@@ -269,7 +269,7 @@ pub struct Unchecked {
 pub struct Step {
     /// What to do.
     pub text: String,
-    /// A statement that does it.
+    /// The SQL statement that performs the step.
     pub sql: Option<String>,
     /// The node whose database runs the statement; none if Unum does.
     pub run_on: Option<String>,
@@ -313,7 +313,7 @@ pub struct Detail {
     pub text: String,
     /// A statement that the text introduces.
     pub statement: Option<String>,
-    /// The query that shows it.
+    /// The query that returns the evidence.
     pub sql: String,
 }
 
@@ -334,7 +334,7 @@ pub struct Change {
     pub text: String,
     /// A statement that the text introduces.
     pub statement: Option<String>,
-    /// The query that shows it.
+    /// The query that returns the evidence.
     pub sql: String,
 }
 

@@ -3,10 +3,10 @@
 use crate::Timestamp;
 use crate::model::Range;
 
-/// The most intervals that a query reads without preselection: four blocks of history.
+/// The maximum number of intervals that a query reads without preselection: four blocks of history.
 pub(crate) const SLICE_INTERVALS: u64 = 240;
 
-/// The most samples for which the server stores one total.
+/// The maximum number of samples for which the server stores one total.
 const COARSE_STEP: u64 = 720;
 
 /// A readable history sample.

@@ -14,16 +14,16 @@ use crate::range::SLICE_INTERVALS;
 use crate::sql::quote_all;
 use crate::{Nodes, Record};
 
-/// The most candidates, each a statement on one node.
+/// The maximum number of candidates, each a statement on one node.
 const CANDIDATES_MAX: usize = 20_000;
 
-/// The most statements. Their digests must fit into one query several times.
+/// The maximum number of statements. Their digests must fit into one query several times.
 const DIGESTS_MAX: usize = 200;
 
-/// The most nodes that a query lists. With more, it reads all selected nodes.
+/// The maximum number of nodes that a query lists. With more, it reads all selected nodes.
 const NODES_MAX: usize = 500;
 
-/// The most increases that one query reads, unless a single statement has more.
+/// The maximum number of increases that one query reads, unless a single statement has more.
 const INCREASES_MAX: u64 = 25_000_000;
 
 /// The warning of a table whose scope omits candidates.

@@ -20,7 +20,7 @@ use crate::{Error, Result, SampleRef, Unit};
 /// Enough for the maximum number of tables, each with a new schema in every sample of a block.
 const MANIFEST_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// The most that is read at once when a file is copied or verified.
+/// The maximum size of one read when a file is copied or verified.
 pub(crate) const COPY_BYTES_MAX: u64 = 16 * FRAME_BYTES as u64;
 
 const LENGTH_BYTES: u64 = 4;

@@ -94,7 +94,7 @@ impl Store {
         let superseding: BTreeSet<Unit> = samples.map(|sample| Unit::Block(sample.unit.block())).collect();
         for candidate in candidates {
             match self.adopt(&candidate, &|_| true, superseding.contains(&candidate.unit)) {
-                // The first rescan logs it.
+                // A corrupt file is logged by the first rescan.
                 Ok(_) | Err(Error::Corrupt { .. }) => {}
                 Err(error) => return Err(error),
             }

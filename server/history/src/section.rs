@@ -91,7 +91,7 @@ impl<'f, R: Encode> SectionWriter<'f, R> {
 struct SeriesWriter<T> {
     fields: Fields,
     series: Series,
-    /// Includes the pending ones.
+    /// The number of rows, including those that are still buffered.
     rows: u64,
     pending: Vec<T>,
     pending_rows: usize,

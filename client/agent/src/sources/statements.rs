@@ -13,7 +13,7 @@ use unum_proto::schemas::current::STATEMENTS_SUMMARY;
 use super::redact::{self, Dialect};
 use super::rows::{Named, Rows, rounded, text_ref};
 
-/// The most statements whose totals are read. MySQL's and PostgreSQL's defaults are 10,000 and 5,000.
+/// The maximum number of statements whose totals are read. MySQL's and PostgreSQL's defaults are 10,000 and 5,000.
 pub(super) const TOTALS_MAX: usize = 100_000;
 
 /// Above this many digests, reading all rows is cheaper than filtering them.

@@ -21,7 +21,7 @@ const EDGE_SAMPLES: u64 = 15;
 #[derive(Debug)]
 pub(super) enum Stop {
     Pending(Query),
-    /// The evidence does not support it.
+    /// The evidence does not support the cause being tested.
     Unsupported,
     /// The evidence is not collected, for this reason.
     Unavailable(String),
@@ -190,7 +190,7 @@ impl<'a> Reader<'a> {
         Self { context, caveats: Vec::new(), history }
     }
 
-    /// A missing table is no caveat, because few fleets have all.
+    /// Runs a query. A missing table is not reported as a caveat, because few fleets have every table.
     pub(super) async fn run(&mut self, subject: &str, sql: String) -> Result<(Source, Vec<Record>), Error> {
         let (source, rows) = self.context.run(sql).await?;
         if source.status != Status::NoData && self.caveats.iter().all(|caveat| caveat.subject != subject) {

@@ -12,7 +12,7 @@ use crate::{database_events, events};
 /// How long before a symptom a change is listed with it.
 const LOOKBACK_S: f64 = 15.0 * 60.0;
 
-/// The most changes per finding, and the most new statements among them.
+/// The maximum number of changes per finding, and of new statements among them.
 const CHANGES_MAX: usize = 5;
 const NEW_STATEMENTS_MAX: usize = 2;
 

@@ -202,7 +202,7 @@ WHERE {} AND metric IN ({}) GROUP BY metric ORDER BY metric",
         self.arrivals("Slow queries", "slow_query", "query_time DESC")
     }
 
-    /// The first log message with one of the lowercase parts.
+    /// The first log message that contains one of the lowercase substrings.
     pub(super) fn logged(self, parts: &[&str]) -> Outcome<Option<Link>> {
         let log = self.arrivals("Log", "database_log", "time, message")?;
         Ok(log.find(|row| mentions(row.string("message"), parts)).map(|row| {
@@ -211,7 +211,7 @@ WHERE {} AND metric IN ({}) GROUP BY metric ORDER BY metric",
         }))
     }
 
-    /// The first reason for a failed poll that has one of the lowercase parts.
+    /// The first poll error that contains one of the lowercase substrings.
     pub(super) fn poll_error(self, parts: &[&str]) -> Outcome<Option<Link>> {
         let matches = |row: &Record| mentions(row.string("message"), parts);
         let (events, failures) = (self.events()?, self.failures()?);

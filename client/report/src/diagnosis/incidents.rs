@@ -8,7 +8,7 @@ use super::text::shape;
 use crate::model::{self, Detail, Effect, Finding, Link, Range, Step};
 use crate::range::Samples;
 
-/// The most effects that a finding lists.
+/// The maximum number of effects that a finding lists.
 const EFFECTS_MAX: usize = 8;
 
 /// A symptom, and the result of testing its causes.

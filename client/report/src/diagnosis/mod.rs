@@ -61,11 +61,11 @@ pub const TABLES: &[&str] = &[
     "transactions",
 ];
 
-/// The most suspects that are examined, and the most intervals of all of them.
+/// The maximum number of suspects that are examined, and of intervals of all of them.
 const SUSPECTS_MAX: usize = 100;
 const INTERVALS_MAX: u64 = 50_000;
 
-/// The most suspects with a symptom whose causes are tested.
+/// The maximum number of suspects with a symptom whose causes are tested.
 const INVESTIGATIONS_MAX: usize = 20;
 
 /// Once this many nodes have the same symptom with the same statement, further ones join them untested.

@@ -5,7 +5,7 @@ use crate::context::NODE;
 use crate::sql::quote;
 use crate::{Nodes, Record};
 
-/// The most peers that a cause examines.
+/// The maximum number of peers that a cause examines.
 const PEERS_MAX: usize = 8;
 
 /// An expression for a label of a row of `nodes`.

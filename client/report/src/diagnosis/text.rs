@@ -5,7 +5,7 @@ use crate::model::Link;
 use crate::units::number;
 use crate::{Record, Timestamp};
 
-/// Whether the text has one of the lowercase parts, in any case.
+/// Whether the text contains one of the lowercase substrings, ignoring case.
 pub(super) fn mentions(text: &str, parts: &[&str]) -> bool {
     let text = text.to_lowercase();
     parts.iter().any(|part| text.contains(part))

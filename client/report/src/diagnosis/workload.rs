@@ -45,7 +45,7 @@ impl Totals<'_> {
 
 #[derive(Default)]
 pub(super) struct Statement<'a> {
-    /// The shortest of its texts, and the digest of that.
+    /// The statement's shortest text. `digest` belongs to this text.
     pub(super) text: &'a str,
     pub(super) digest: &'a str,
     pub(super) shape: String,

@@ -11,10 +11,10 @@ use crate::model::Unit::{Node, Number, Seconds, Statement, Text};
 use crate::model::{Column, Table};
 use crate::scope::{Scope, candidate_columns};
 
-/// The least extra database time per second of an interval.
+/// The minimum extra database time per second of an interval.
 const EXTRA_SESSIONS_MIN: f64 = 0.1;
 
-/// The least extra database time in the range.
+/// The minimum extra database time in the range.
 const EXTRA_MIN_S: f64 = 1.0;
 
 /// How many times longer than in the reference an execution must take.

@@ -14,7 +14,7 @@ use crate::slices::{self, Leaders, Ranking, descending};
 const DISTINCT_ENTRIES: &str = "COUNT(DISTINCT CONCAT_WS(' ', node_type, node_id, conn_id,
     ROUND(UNIX_TIMESTAMP(time) - query_time, IF(conn_id IS NULL, 6, 2))))";
 
-/// The most slow queries that the server holds in memory for that.
+/// The maximum number of slow queries that the server holds in memory to evaluate `DISTINCT_ENTRIES`.
 const DISTINCT_ENTRIES_MAX: u64 = 500_000;
 
 const TOP: Layout = Layout {

@@ -17,7 +17,7 @@ pub(super) const DELTAS_BYTES_MAX: usize = PUSH_BYTES_MAX * 5 / 8;
 /// The size of a table that is kept as a base. Stored rows can be larger, because they have other nodes' columns.
 const BASE_BYTES_MAX: usize = DELTA_TABLE_BYTES_MAX * 2 / 3;
 
-/// The most pushes that go without deltas after the catalog has repeatedly asked for full snapshots.
+/// The maximum number of pushes that go without deltas after the catalog has repeatedly asked for full snapshots.
 const PAUSE_MAX: u32 = 15;
 
 /// The last acknowledged snapshot of each table.

@@ -7,7 +7,8 @@ use arrow::datatypes::{DataType, Schema};
 use arrow::error::ArrowError;
 use arrow::ipc::{self, DateUnit, Precision, TimeUnit, Type};
 
-/// The most rows that a replica sends in one batch. The message size is no bound, because a NULL column takes no bytes.
+/// The maximum number of rows that a replica sends in one batch. The message size is no bound, because a NULL column
+/// takes no bytes.
 const ROWS_MAX: i64 = 1 << 16;
 
 fn refused(what: &str) -> ArrowError {

@@ -30,7 +30,7 @@ pub(crate) struct Call {
     pub(crate) generated: String,
     pub(crate) result: &'static SystemTable,
     subject: Subject,
-    /// A correlated subquery scans repeatedly.
+    /// The cached result, because a correlated subquery scans it repeatedly.
     rows: OnceCell<Vec<Row>>,
 }
 

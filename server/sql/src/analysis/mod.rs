@@ -72,7 +72,7 @@ pub struct Gaps {
 #[derive(Debug)]
 pub(crate) struct RuleContext {
     name: String,
-    /// Newer than those of the sample, which can lack the previous evaluation.
+    /// The current findings. Those in the sample may lack the results of the previous evaluation.
     findings: Rules,
     gaps: Mutex<Gaps>,
 }

@@ -6,7 +6,7 @@ use unum_common::text::timestamp_text;
 use crate::Error;
 use crate::mysql::warnings;
 
-/// A sample stands for the time after it for this many sampling intervals.
+/// The number of sampling intervals for which a sample remains valid.
 const INTERVALS_MAX: i64 = 2;
 
 /// Gaps that the warnings of one scan name individually.
@@ -38,7 +38,7 @@ pub(crate) struct Gap {
     pub reason: &'static str,
 }
 
-/// How long a sample stands for the time after it.
+/// How long a sample remains valid after it was taken.
 pub(super) fn validity_us(sample: &Sample) -> i64 {
     i64::try_from(sample.interval_s).unwrap_or(i64::MAX).saturating_mul(INTERVALS_MAX * 1_000_000)
 }
@@ -122,7 +122,7 @@ fn with_nearest(history: &History, cause: &str, is_after: impl Fn(&Sample) -> bo
     format!("{cause}; {remedy}")
 }
 
-/// The sample that stands for a point.
+/// The sample that is valid at a point in history.
 pub(crate) fn at(history: &History, point: Point) -> Result<Sample, Error> {
     let cause = |found: Option<&Sample>, otherwise: String| match found {
         Some(lost) if lost.is_lost => format!("{} is lost", describe(lost)),

@@ -21,7 +21,7 @@ use crate::exec::shared_memory::Account;
 use crate::mysql::warnings;
 use crate::tables::read_context::ReadContext;
 
-/// Nodes that the warnings of one scan name.
+/// The maximum number of nodes listed in one scan's warnings.
 const NODE_WARNINGS_MAX: usize = 8;
 
 /// What a query needs from a history table.

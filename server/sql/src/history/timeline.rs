@@ -35,7 +35,7 @@ impl Step {
     }
 }
 
-/// The last step of a timeline.
+/// The last step of a timeline, carried over as the first step of the node's next timeline.
 #[derive(Debug)]
 pub(super) struct Carry {
     /// Its position among the samples of the scan.
@@ -62,7 +62,7 @@ pub(super) struct Timeline {
     /// The position of the first step among the samples of the scan.
     pub(super) offset: usize,
     pub(super) steps: Vec<Step>,
-    /// Whether the first step is a carry.
+    /// Whether the first step was carried over from the previous timeline.
     pub(super) is_continued: bool,
     /// By stored column; `None` if the query does not need it.
     pub(super) columns: Vec<Option<ArrayRef>>,

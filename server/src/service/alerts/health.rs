@@ -41,7 +41,8 @@ impl Health {
     }
 
     pub(super) fn record(&self, destination: &Destination, has_failed: bool, clock: Option<RemoteClock>) {
-        // Only regular requests can also show that an offset has ended.
+        // Track the clock only for periodic requests, because only they can show that a clock offset has been
+        // corrected.
         let is_regular = matches!(destination.kind, Kind::Alertmanager { .. } | Kind::Webhook(Format::Heartbeat));
         let attempt = Attempt { at: Instant::now(), has_failed, clock: clock.filter(|_| is_regular && !has_failed) };
         self.attempts.lock().insert(destination.id, Some(attempt));

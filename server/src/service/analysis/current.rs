@@ -18,7 +18,7 @@ use super::queries::Queries;
 use super::rows::{Incident, Outcome};
 use crate::service::pushed_rows;
 
-/// Outside a rule, the findings of this one apply.
+/// The rule whose findings apply when the analysis is not called from a rule.
 const BUILTIN_RULE: &str = "incident";
 
 /// A node that has pushed one of these is a database.

@@ -11,7 +11,7 @@ use unum_report::{Nodes, Reference, Request, Timestamp};
 /// The intervals in which new incidents are sought. Evaluations can skip samples.
 const RECENT_INTERVALS: usize = 10;
 
-/// The most intervals that are analyzed to follow an open finding.
+/// The maximum number of intervals that are analyzed to follow an open finding.
 const FOLLOWED_INTERVALS_MAX: usize = 60;
 
 const REFERENCE_INTERVALS_MIN: usize = 4;

@@ -24,7 +24,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a failed transfer, which may have read a whole file.
 const RETRY_AFTER: Duration = Duration::from_secs(3);
 
-/// Leaves the network and the disks to Raft.
+/// Limits the transfer rate, so that Raft keeps enough network and disk bandwidth.
 const BYTES_PER_S_MAX: f64 = 32.0 * 1024.0 * 1024.0;
 
 type Survey = [(Member, Result<Inventory, PeerError>)];

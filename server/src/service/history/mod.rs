@@ -154,7 +154,7 @@ impl HistoryService {
 
     /// The last sample up to which this replica has applied every marker and has no write pending.
     fn settled_through(&self) -> u64 {
-        // In this order, because a sample is queued before its state is published.
+        // Read the state before the queue, because a sample is queued before its state is published.
         let latest = self.group.state_reader().newest().history().latest_id();
         self.group.pending_samples().oldest().map_or(latest, |pending| latest.min(pending - 1))
     }

@@ -31,7 +31,7 @@ fn nodes_with_sources(state: &State) -> usize {
 
 pub(super) async fn run(service: HistoryService) {
     let group = &service.group;
-    // Any other interval was chosen by the operator, and is kept exactly.
+    // Only the default interval is adjusted. Any other was chosen by the operator, and is kept exactly.
     let default_interval_s = History::default().policy().interval_s;
     let (mut scheduled_for, mut due) = (None, Instant::now());
     let (mut most_nodes, mut early_through_id) = (nodes_with_sources(&group.state_reader().newest()), 0);

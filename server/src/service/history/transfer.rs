@@ -20,7 +20,7 @@ pub const BLOCKS_PER_LIST_MAX: usize = 64;
 /// Bytes of a file in one reply.
 const PART_BYTES_MAX: usize = 1024 * 1024;
 
-/// Between two requests to a voter that has not written a sample yet.
+/// The polling interval for a voter that has not written a sample yet.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl HistoryService {
@@ -29,7 +29,7 @@ impl HistoryService {
         // Before the files are listed: a settled sample that is not among them will not be written here.
         let settled_through = self.settled_through();
         let mut files = self.store.list();
-        // After the files, so that the index is not older than they are.
+        // Read the state after listing the files, so that the index is not older than they are.
         let state = self.group.state_reader().newest();
         files.retain(|info| {
             blocks.contains(&info.unit.block()) && !info.is_corrupt && matches_index(info, state.history())

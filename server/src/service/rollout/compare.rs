@@ -41,7 +41,7 @@ pub(super) enum Measure<'a> {
     Failures(&'static str, &'static str),
     Work(&'a str),
     Latency(&'a str),
-    /// It depends on the mix of statements, so it is reported but not judged.
+    /// Depends on the mix of statements, so it is reported but never counts as harm.
     MeanLatency,
     /// Includes statements that do not finish, and commits.
     DatabaseTime,

@@ -17,7 +17,7 @@ const VALUE: &[u8] = b"\0gap";
 /// Larger values need spacers. Directories of formats 4 and 5 have none, so released binaries never see a spacer.
 const BYTES_PER_KEY_MAX: usize = PartSize::Small.stored_bytes();
 
-/// The most spacers on one side of a key. sled splits a leaf with this many keys.
+/// The maximum number of spacers on one side of a key. sled splits a leaf with this many keys.
 const SPLIT_KEYS: u8 = 17;
 
 pub(super) fn is_spacer(value: &[u8]) -> bool {

@@ -25,7 +25,7 @@ use super::spec::{Kind, SourceSpec};
 /// Length limit for a message or a statement.
 const TEXT_BYTES_MAX: usize = 2_048;
 
-/// The most log rows of one severity, and the most events of one kind.
+/// The maximum number of log rows of one severity, and of events of one kind.
 const LOG_ROWS_MAX: usize = 100;
 const EVENTS_MAX: usize = 50;
 

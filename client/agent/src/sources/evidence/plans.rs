@@ -7,7 +7,7 @@ use super::{Event, EventKind};
 use crate::sources::redact::hash;
 use crate::sources::rows::{Rows, TEXT_BYTES_MAX, now_us, short_name, shortened};
 
-/// The most plans of one source.
+/// The maximum number of plans of one source.
 const PLANS_MAX: usize = 200;
 
 /// A plan counts as in use for this many polls after it was seen.

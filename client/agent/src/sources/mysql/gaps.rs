@@ -8,7 +8,7 @@ use super::session::{Flavor, Server, error_text, identifier, is_forbidden, is_re
 use crate::sources::rows::{Named, text};
 use crate::sources::source::Missing;
 
-/// The most grants or causes that one message names.
+/// The maximum number of grants or causes that one message names.
 pub(super) const NAMES_MAX: usize = 5;
 
 pub(super) fn needs_performance_schema(table: &str, server: &Server) -> bool {

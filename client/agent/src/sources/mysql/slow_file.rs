@@ -42,7 +42,7 @@ impl Entries {
         let read = reading.table("slow_query", None, log.as_bytes())?;
         let table = read.table.snapshot();
         let mut names: Vec<&str> = table.schema.columns.iter().map(|column| own_name(column.name.as_str())).collect();
-        // `# Time` is in a zone that the file does not name, `SET timestamp` in none.
+        // Prefer `SET timestamp`, which is Unix time. The file does not specify the time zone of `# Time`.
         if let Some(at) = names.iter().position(|name| *name == "timestamp") {
             names.iter_mut().filter(|name| **name == "time").for_each(|name| *name = "");
             names[at] = "time";

@@ -7,7 +7,7 @@ use mysql_async::Conn;
 use super::session::rows;
 use crate::sources::rows::{Named, text, text_ref};
 
-/// The most tables or indexes that one query of the catalog returns.
+/// The maximum number of tables or indexes that one query of the catalog returns.
 pub(super) const OBJECTS_MAX: usize = 200_000;
 
 pub(super) const SYSTEM_SCHEMAS: &str = "('mysql', 'sys', 'performance_schema', 'information_schema')";

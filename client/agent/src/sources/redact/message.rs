@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 /// Longer names and numbers do not match a template.
 const NAME_BYTES_MAX: usize = 200;
 
-/// The most ways in which one template is tried. This bounds the time for repetitive text.
+/// The maximum number of ways in which one template is tried. This bounds the time for repetitive text.
 const ATTEMPTS_MAX: u32 = 1_000;
 
 /// How much of an unknown message is read.

@@ -10,7 +10,7 @@ use crate::events::{SETTING_CHARS_MAX, describe_setting};
 use crate::model::{Action, Step};
 use crate::sql::quote;
 
-/// The most settings that one explanation names.
+/// The maximum number of settings that one explanation names.
 const SETTINGS_MAX: usize = 3;
 
 /// How long a lowered limit or a disabled process can take to show its effect.

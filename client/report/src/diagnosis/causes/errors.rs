@@ -11,7 +11,7 @@ use crate::events::is_account_change;
 use crate::model::Link;
 use crate::units::{counted, number};
 
-/// The least part of the new errors that a cause must account for.
+/// The minimum share of the new errors that a cause must account for.
 const SHARE_MIN: f64 = 0.3;
 
 const ERRORS: Cause = Cause { symptoms: &[Errors], engines: SQL_ENGINES, needs: &["database_errors"], ..DEFAULTS };
@@ -57,7 +57,7 @@ pub(super) fn counter_rise(case: Case<'_>, names: &[&str], what: &str) -> Outcom
         .then(|| counters.claim(format!("The server counted {} {what}.", number(total)))))
 }
 
-/// An explanation from an effect and its reason, of which one suffices.
+/// Builds an explanation from an effect, its reason, or both.
 pub(super) fn either(effect: Option<Link>, reason: Option<Link>) -> Outcome<Explanation> {
     Ok(match reason {
         Some(reason) => Explanation::new(reason).through(effect),
@@ -292,7 +292,7 @@ pub(super) const TIMEOUT: Cause = Cause {
     ..ERRORS
 };
 
-/// Such changes do not show in the server's settings.
+/// Finds an ALTER of a user or database, whose defaults do not appear in the server's settings.
 pub(super) fn role_default(case: Case<'_>) -> Outcome<Option<Link>> {
     case.onset().ran("A user or database was altered.", |text| {
         is_account_change(text) || starts_with(text, &["alter database"])

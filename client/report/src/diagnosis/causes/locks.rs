@@ -19,7 +19,7 @@ const HOLD_MIN_S: f64 = 2.0;
 /// The same limit if holder and waiter run the same statement, so that the holder has probably queued too.
 const TURN_MAX_S: f64 = 10.0;
 
-/// The most samples in which the holder of a contended lock is looked up.
+/// The maximum number of samples in which the holder of a contended lock is looked up.
 const HOLDERS_MAX: usize = 7;
 
 const LOCKS: Cause =

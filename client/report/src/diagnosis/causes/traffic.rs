@@ -77,7 +77,7 @@ pub(super) const LONG_STATEMENT: Cause = Cause {
     test: |case, symptom| {
         let own = case.activity()?.of(symptom.statement(), symptom.digest.as_deref());
         require(own.share(in_class(&["cpu", "io", "ipc", "sleep"])) >= 0.5)?;
-        // A routine statement that suddenly hangs is a victim.
+        // A routine statement that suddenly hangs is an effect of the problem, not its cause.
         require(optional(plans::statement(case, symptom))?.is_none_or(|one| one.usual.rate() < 0.1))?;
         let (sessions, wanted) = (case.sessions()?, shape(symptom.statement()));
         let is_own = |row: &Record| {

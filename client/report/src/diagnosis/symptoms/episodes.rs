@@ -1,6 +1,6 @@
 //! Finds the stretches of a series that are unlike anything in the reference.
 
-/// The most episodes of one series, besides the latest, which shows whether a problem persists.
+/// The maximum number of episodes of one series, besides the latest, which shows whether a problem persists.
 const EPISODES_MAX: usize = 3;
 
 /// The value of the interval that a sample ends.
@@ -12,13 +12,13 @@ pub(super) struct Point {
     pub(super) weight: f64,
 }
 
-/// How far a value must exceed the reference's worst.
+/// How far a value must exceed the worst value of the reference period.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Threshold {
-    /// 0 ignores the reference.
+    /// The multiple of the reference value to exceed. With 0, the reference is ignored.
     pub(super) factor: f64,
     pub(super) margin: f64,
-    /// The least weighted excess of an episode.
+    /// The minimum weighted excess of an episode.
     pub(super) total: f64,
 }
 

@@ -19,10 +19,10 @@ use super::workload::Statement;
 use crate::Timestamp;
 use crate::model::{Link, Range};
 
-/// The most symptoms of one suspect.
+/// The maximum number of symptoms of one suspect.
 const SYMPTOMS_MAX: usize = 12;
 
-/// The kinds of symptom. An incident is named after its first.
+/// The kinds of symptom. An incident is named after its first symptom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Class {
     Crash,

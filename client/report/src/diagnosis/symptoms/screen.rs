@@ -21,10 +21,10 @@ use crate::{Nodes, Record};
 /// The intervals of the reference that are read for every busy node.
 const GLANCE_INTERVALS: u64 = 3;
 
-/// The most samples of a range whose status values are read for every node.
+/// The maximum number of samples of a range whose status values are read for every node.
 const GAUGE_SAMPLES_MAX: u64 = 60;
 
-/// The most nodes that a query lists. With more, it reads all selected nodes.
+/// The maximum number of nodes that a query lists. With more, it reads all selected nodes.
 const LISTED_NODES_MAX: usize = 300;
 
 /// A node and a part of the range that deserve a closer look.
@@ -172,7 +172,7 @@ async fn with_regressed_statement(reader: &mut Reader<'_>, nodes: &BTreeSet<Stri
             format!("{} AS first_sample, {}", range.first_sample, range.last_sample),
         ),
     };
-    // Reading a long range twice would cost more than the glance saves.
+    // Check a short prefix of the reference first, unless the range is so long that reading it twice costs more.
     let glance = (range.intervals().max(GLANCE_INTERVALS) < reference.intervals())
         .then_some(Range { last_sample: reference.first_sample + GLANCE_INTERVALS, ..reference });
     for part in glance.into_iter().chain([reference]) {

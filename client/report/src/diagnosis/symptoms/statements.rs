@@ -16,7 +16,7 @@ use crate::units::{number, seconds};
 /// In its worst interval, a statement must add this part of its node's usual load.
 pub(super) const LOAD_SHARE_MIN: f64 = 0.1;
 
-/// The least extra active sessions of a slowdown that counts without a cause.
+/// The minimum extra active sessions of a slowdown that counts without a cause.
 pub(super) const SLOWER_SESSIONS_MIN: f64 = 0.05;
 
 /// A slowdown counts without a cause if it reaches one of these factors with these extra active sessions. Ordinary
@@ -26,10 +26,10 @@ const CLEAR_SLOWDOWNS: [(f64, f64); 2] = [(3.0, SLOWER_SESSIONS_MIN), (2.0, 1.0)
 const SLOWER: Threshold = Threshold { factor: 1.5, margin: 1e-5, total: 0.3 };
 const HEAVIER: Threshold = Threshold { factor: 3.0, margin: 0.15, total: 5.0 };
 
-/// Redis runs one command at a time, so much less delays every client.
+/// A lower threshold for Redis, which runs one command at a time, so that even a small load delays every client.
 const HEAVIER_COMMAND: Threshold = Threshold { factor: 3.0, margin: 0.02, total: 1.0 };
 
-/// The most statements that are examined interval by interval, and the most digests of one.
+/// The maximum number of statements that are examined interval by interval, and of digests of one.
 const CANDIDATES_MAX: usize = 6;
 const DIGESTS_MAX: usize = 500;
 

@@ -19,7 +19,7 @@ use crate::history::functions::is_stored;
 use crate::history::timeline::arrow_failed;
 use crate::history::{column, files};
 
-/// The nodes of one step, unless they need too much memory.
+/// The number of nodes merged per step, unless they need too much memory.
 const GROUP_NODES: usize = 8;
 
 /// The limit for the parts of one step, and for one node's row versions in a block.

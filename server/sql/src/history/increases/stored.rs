@@ -128,7 +128,7 @@ fn keep_node_labels(selection: &Selection, part: &mut Part) -> Result<(), Error>
 #[derive(Debug, Clone)]
 pub(super) struct Stretch {
     pub(super) file: Arc<DerivedFile>,
-    /// Among the selection's samples.
+    /// The range of positions in the selection's samples.
     pub(super) positions: RangeInclusive<usize>,
     /// The file's step at the first position.
     pub(super) first_step: usize,

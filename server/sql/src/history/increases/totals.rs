@@ -68,7 +68,7 @@ struct Share {
     covered_s: Option<f64>,
     /// Pairs of record and series.
     pairs: Vec<(usize, usize)>,
-    /// One bit for each of its steps, and the series that exist at any of them.
+    /// A bitmask of the steps in this share. `present` lists the series that exist at any of them.
     steps: u64,
     present: Vec<usize>,
 }

@@ -17,7 +17,7 @@ use crate::sources::evidence::{Event, LogTime};
 use crate::sources::rows::text_ref;
 use crate::sources::source::Missing;
 
-/// The most entries that one poll reads from the table.
+/// The maximum number of entries that one poll reads from the table.
 const ENTRIES_MAX: usize = 2_000;
 
 #[derive(Debug, Default)]

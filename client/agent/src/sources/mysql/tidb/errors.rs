@@ -7,7 +7,7 @@ use crate::sources::evidence::{Event, EventKind};
 use crate::sources::mysql::session::rows;
 use crate::sources::rows::{Named, number, text, text_ref};
 
-/// The most transactions of the latest deadlocks that are read. TiDB keeps 10 deadlocks by default.
+/// The maximum number of transactions of the latest deadlocks that are read. TiDB keeps 10 deadlocks by default.
 const PARTICIPANTS_MAX: usize = 100;
 
 /// Errors by code and user. TiDB's messages are templates without values.

@@ -10,7 +10,7 @@ use crate::sources::mysql::session::rows;
 use crate::sources::mysql::{queries, sequences, workload};
 use crate::sources::rows::{Named, text};
 
-/// The most index definitions that are read.
+/// The maximum number of index definitions that are read.
 const INDEXES_MAX: usize = 200_000;
 
 /// TiDB compares these names case-sensitively, and spells some in upper case.

@@ -11,7 +11,7 @@ use unum_sdk::{DataType, NodeKey, TableSchema, TableSnapshot, Value};
 use super::cell::{Cell, Variant};
 use super::recording::Recording;
 
-/// The most leading text columns that identify a row. Rows that are equal in these are paired in order.
+/// The maximum number of leading text columns that identify a row. Rows that are equal in these are paired in order.
 const KEY_COLUMNS_MAX: usize = 4;
 
 pub(super) struct Replay {
