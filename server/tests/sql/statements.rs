@@ -45,7 +45,7 @@ const STATEMENTS: &[&str] = &[
 ];
 
 #[tokio::test]
-async fn statements_have_their_answers() {
+async fn statements_return_the_expected_results() {
     let mut fixture = Fixture::new(LIMITS);
     fixture.silence("tikv", "tikv_2");
     let mut golden = String::new();
