@@ -32,6 +32,7 @@ mod short_text;
 pub mod typed;
 mod upgrade;
 mod value;
+mod value_codec;
 mod widen;
 
 pub use address::Address;

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::hash::Hash;
 
 use super::{ADD_INT64, ADD_TIMESTAMP, ADD_UINT64, COPY, INSERT, TableDelta, UPDATE};
-use crate::model::packed::{write_value, write_varint, zigzag};
+use crate::model::value_codec::{write_value, write_varint, zigzag};
 use crate::model::{PackedRows, RowRef, TableSchema, ValueRef};
 
 /// The leading strings of a row that are taken as its key, such as schema, table and index name.

@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::PatchError::{self, Malformed, Mismatch};
 use super::{ADD_INT64, ADD_TIMESTAMP, ADD_UINT64, COPY, INSERT, TableDelta, UPDATE};
 use crate::model::ValueRef;
-use crate::model::packed::{read_value, read_varint, unzigzag};
+use crate::model::value_codec::{read_value, read_varint, unzigzag};
 
 const TRUNCATED: PatchError = Malformed("an operation is truncated");
 const BAD_VALUE: PatchError = Malformed("a value is missing or invalid");

@@ -3,7 +3,7 @@
 use super::operations::{Operation, Operations, read_change};
 use super::{DELTA_ROWS_MAX, DELTA_TABLE_BYTES_MAX, TableDelta};
 use crate::model::limits::ROW_BYTES_MAX;
-use crate::model::packed::{NULL, read_value, write_value};
+use crate::model::value_codec::{NULL, read_value, write_value};
 use crate::model::{ColumnName, PackedRows, PackedRowsBuilder, RowRef, ValueRef};
 
 /// The table that a delta is applied to.
