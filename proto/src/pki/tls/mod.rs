@@ -5,9 +5,11 @@
 //! agent's certificate can never pass as a replica's.
 //!
 //! `verifier` enforces this, `certificate` parses certificates, `identity_map` maps those of an external CA to
-//! identities, and `expiry` checks and renews them.
+//! identities, and `expiry` checks and renews them. `directory` loads the files, and `config` configures rustls.
 
 mod certificate;
+mod config;
+mod directory;
 mod expiry;
 mod identity_map;
 mod verifier;
@@ -15,54 +17,33 @@ mod verifier;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
-use rustls::server::WebPkiClientVerifier;
-use rustls::sign::SigningKey;
-use rustls::version::TLS13;
-use rustls::{CipherSuite, ClientConfig, Error, RootCertStore, ServerConfig};
+use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
+use rustls::{Error, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{Accept, TlsAcceptor, TlsConnector, client};
 
 pub use self::certificate::{Validity, certificates_in, fingerprint, holds, hosts_of, identity_of};
+use self::config::client_config;
+pub use self::config::provider;
+pub use self::directory::{CERTIFICATE_FILE, CLIENTS_AUTHORITY_FILE, KEY_FILE, REPLICAS_AUTHORITY_FILE};
+use self::directory::{Chain, Loaded, changed_at};
 pub use self::identity_map::{IDENTITIES_FILE, IdentityMap, PresentedCertificate};
-use self::verifier::{ClientVerifier, ServerVerifier, TrustStore, refused};
-use crate::model::{AuthorityId, Identity, Invalid, ReplicaId, Who};
+use self::verifier::{ServerVerifier, TrustStore, refused};
+use crate::model::{Identity, Invalid, ReplicaId, Who};
 use crate::pki::enrollment::{CertificateRequest, IssuedCertificate};
 pub use crate::pki::issuer::BACKDATE;
 use crate::pki::issuer::{IssuerKind, Signer};
 use crate::pki::sealed_secret::OpeningKey;
-
-/// The file with the owner's certificate chain, in a certificate directory.
-pub const CERTIFICATE_FILE: &str = "certificate.pem";
-/// The file with the private key, which only its owner may read.
-pub const KEY_FILE: &str = "key.pem";
-/// The file with the CA certificate for verifying replicas.
-pub const REPLICAS_AUTHORITY_FILE: &str = "replicas-authority.pem";
-/// The file with the CA certificate for verifying nodes and users. Only replicas need it.
-pub const CLIENTS_AUTHORITY_FILE: &str = "clients-authority.pem";
-
-/// The ALPN protocol ID of HTTP/2.
-const HTTP2: &[u8] = b"h2";
 
 /// How often the certificate files are polled for changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How often an outbound connection rechecks the server's certificates for revocation.
 const REVOKED_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Returns the cryptography provider for all of Unum's TLS connections.
-pub fn provider() -> Arc<CryptoProvider> {
-    #[expect(deprecated, reason = "ring is the one provider here: a second one would be a second stack")]
-    let mut provider = rustls::crypto::ring::default_provider();
-    // Prefer AES-128: brute force is infeasible for either key size, and it costs a fifth less than AES-256.
-    provider.cipher_suites.sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
-    Arc::new(provider)
-}
 
 /// The peers that a TLS listener admits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,63 +71,6 @@ struct Revoked(Box<dyn Fn(&PresentedCertificate) -> bool + Send + Sync>);
 impl std::fmt::Debug for Revoked {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Revoked")
-    }
-}
-
-/// A certificate followed by its intermediate CA certificates.
-type Chain = Arc<[CertificateDer<'static>]>;
-
-#[derive(Debug, Clone)]
-struct Loaded {
-    /// The owner's identity, or `None` for a client without a certificate, such as one that uses a password.
-    own: Option<Arc<Identity>>,
-    calls: Arc<ClientConfig>,
-    /// Replicas only: the server configurations for [`Callers::Replicas`] and [`Callers::All`].
-    answers: Option<(Arc<ServerConfig>, Arc<ServerConfig>)>,
-    /// Replicas only: the certificate chain and private key for signing tokens.
-    signs: Option<(Chain, Arc<dyn SigningKey>)>,
-    /// Replicas only: the credentials for issuing certificates, if any.
-    issuers: Arc<[Issuer]>,
-    /// The replica CA's certificate (PEM), which is returned with every issued certificate.
-    replicas_authority: Arc<str>,
-    /// Replicas only: the client CA's certificate (PEM).
-    clients_authority: Option<Arc<str>>,
-    verifier: Arc<ServerVerifier>,
-    /// The modification times of the files when they were loaded.
-    as_of: [Option<SystemTime>; 4],
-    /// The validity period of the owner's earliest-expiring certificate, as time since the Unix epoch.
-    holds: Option<(Duration, Duration)>,
-    /// The validity period of the owner's certificate chain.
-    validity: Option<Validity>,
-}
-
-/// A replica's signing certificate and its private key, both PEM-encoded.
-struct Issuer {
-    signs_for: IssuerKind,
-    certificate: String,
-    key: String,
-    /// The validity period, as time since the Unix epoch.
-    from: Duration,
-    until: Duration,
-}
-
-/// Omits the private key.
-impl std::fmt::Debug for Issuer {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Issuer").field("signs_for", &self.signs_for).finish_non_exhaustive()
-    }
-}
-
-impl Issuer {
-    /// Loads the certificate and key from `dir`. Returns `None` unless both files are readable.
-    fn read(dir: &Path, signs_for: IssuerKind) -> Result<Option<Self>, String> {
-        let [file, key_file] = signs_for.issuer_files();
-        let read = |name: &str| std::fs::read_to_string(dir.join(name)).ok();
-        let (Some(certificate), Some(key)) = (read(file), read(key_file)) else { return Ok(None) };
-        let told = |why: String| format!("{}: {why}", dir.join(file).display());
-        let parsed = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|e| told(e.to_string()))?;
-        let (from, until) = holds(&parsed).map_err(|e| told(e.to_string()))?;
-        Ok(Some(Self { signs_for, certificate, key, from, until }))
     }
 }
 
@@ -461,127 +385,6 @@ impl PeerTrust {
     }
 }
 
-/// Returns the modification times of the files whose changes trigger a reload.
-fn changed_at(dir: &Path) -> [Option<SystemTime>; 4] {
-    let files = [CERTIFICATE_FILE, IDENTITIES_FILE, REPLICAS_AUTHORITY_FILE, CLIENTS_AUTHORITY_FILE];
-    files.map(|file| std::fs::metadata(dir.join(file)).and_then(|file| file.modified()).ok())
-}
-
-impl Loaded {
-    fn read(dir: &Path, are_shown: bool) -> Result<Self, Invalid> {
-        let told = |why: String| Invalid::new(why, "create a certificate directory with `unum cert issue`");
-        let path = dir.join(CERTIFICATE_FILE);
-        // Record the times before reading, so that the next poll detects a concurrent change.
-        let as_of = changed_at(dir);
-        // If either the certificate or the key exists, require both, so that a lost file is reported.
-        let is_shown = are_shown && (path.exists() || dir.join(KEY_FILE).exists());
-        let chain = if is_shown { certificates_in(&path).map_err(told)? } else { Vec::new() };
-        let key = || {
-            let path = dir.join(KEY_FILE);
-            PrivateKeyDer::from_pem_file(&path).map_err(|e| told(format!("{}: {e}", path.display())))
-        };
-        let authority = |name: &str| -> Result<Arc<RootCertStore>, Invalid> {
-            let path = dir.join(name);
-            let mut roots = RootCertStore::empty();
-            for certificate in certificates_in(&path).map_err(told)? {
-                roots.add(certificate).map_err(|e| told(format!("{}: {e}", path.display())))?;
-            }
-            Ok(Arc::new(roots))
-        };
-        let wrong = |e: Error| told(format!("the certificates and keys in {} do not match: {e}", dir.display()));
-        let replicas = authority(REPLICAS_AUTHORITY_FILE)?;
-        let replicas_authority = certificates_in(&dir.join(REPLICAS_AUTHORITY_FILE)).map_err(told)?;
-        let naming = Arc::new(IdentityMap::in_dir(dir, &replicas_authority[0])?);
-        let own = chain.first().map(|own| naming.identity_of(own)).transpose()?;
-        let text = |name: &str| -> Result<Arc<str>, Invalid> {
-            let path = dir.join(name);
-            std::fs::read_to_string(&path).map(Arc::from).map_err(|e| told(format!("{}: {e}", path.display())))
-        };
-        let (mut answers, mut signs, mut issuers, mut clients_authority) = (None, None, Vec::new(), None);
-        if let Some(Identity { authority: id, who: Who::Replica(_) }) = &own {
-            let clients = authority(CLIENTS_AUTHORITY_FILE)?;
-            clients_authority = Some(text(CLIENTS_AUTHORITY_FILE)?);
-            // Send the CA certificate too, because an enrolling client knows only its fingerprint.
-            let mut shown = chain.clone();
-            shown.extend(replicas_authority.into_iter().take(1));
-            let of = |others| (Arc::clone(&naming), *id, &replicas, others);
-            let server = |others| server_config(of(others), shown.clone(), key()?).map_err(wrong);
-            answers = Some((server(None)?, server(Some(&clients))?));
-            signs = Some((chain.clone().into(), provider().key_provider.load_private_key(key()?).map_err(wrong)?));
-            for signs_for in [IssuerKind::Replicas, IssuerKind::Clients] {
-                issuers.extend(Issuer::read(dir, signs_for).map_err(told)?);
-            }
-        }
-        let validity = naming.validity(&chain)?;
-        let held = chain.iter().map(holds).collect::<Result<Vec<_>, _>>()?;
-        let all = held.into_iter().chain(issuers.iter().map(|issuer| (issuer.from, issuer.until)));
-        let holds = all.min_by_key(|(_, until)| *until);
-        let authority = own.as_ref().map(|own| own.authority);
-        let verifier =
-            ServerVerifier { naming, authority, believed: TrustStore::Roots(replicas), provider: provider() };
-        let verifier = Arc::new(verifier);
-        let shown = if own.is_some() { Some((chain, key()?)) } else { None };
-        let calls = client_config(&verifier, shown).map_err(wrong)?;
-        Ok(Self {
-            own: own.map(Arc::new),
-            calls: Arc::new(calls),
-            answers,
-            signs,
-            issuers: issuers.into(),
-            replicas_authority: text(REPLICAS_AUTHORITY_FILE)?,
-            clients_authority,
-            verifier,
-            as_of,
-            holds,
-            validity,
-        })
-    }
-}
-
-/// Builds the TLS client configuration, with `shown` as the optional client certificate chain and key.
-fn client_config(
-    verifier: &Arc<ServerVerifier>,
-    shown: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
-) -> Result<ClientConfig, Error> {
-    let calls = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
-    let calls = calls.dangerous().with_custom_certificate_verifier(Arc::clone(verifier) as _);
-    let mut calls = match shown {
-        Some((chain, key)) => calls.with_client_auth_cert(chain, key)?,
-        None => calls.with_no_client_auth(),
-    };
-    calls.alpn_protocols = vec![HTTP2.to_vec()];
-    calls.enable_sni = false;
-    Ok(calls)
-}
-
-fn server_config(
-    (naming, authority, replicas, others): (
-        Arc<IdentityMap>,
-        AuthorityId,
-        &Arc<RootCertStore>,
-        Option<&Arc<RootCertStore>>,
-    ),
-    chain: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
-) -> Result<Arc<ServerConfig>, Error> {
-    let signed_by = |roots: &Arc<RootCertStore>| {
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), provider()).build();
-        verifier.map_err(|e| Error::General(e.to_string()))
-    };
-    let (replicas, others) = (signed_by(replicas)?, others.map(signed_by).transpose()?);
-    let caller = ClientVerifier { naming, authority, replicas, others };
-    let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
-    let mut config = config.with_client_cert_verifier(Arc::new(caller)).with_single_cert(chain, key)?;
-    config.alpn_protocols = vec![HTTP2.to_vec()];
-    // Disable session resumption, so that every connection is fully authenticated.
-    config.send_tls13_tickets = 0;
-    Ok(Arc::new(config))
-}
-
-// Names in earlier releases.
-#[doc(hidden)]
-pub use IdentityMap as Naming;
-
 // Names of earlier releases.
 #[doc(hidden)]
-pub use self::{BACKDATE as HOLDS_BEFORE, PresentedCertificate as Shown};
+pub use self::{BACKDATE as HOLDS_BEFORE, IdentityMap as Naming, PresentedCertificate as Shown};

@@ -1,0 +1,163 @@
+//! Loads and validates the files of a certificate directory.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::SigningKey;
+use rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
+
+use super::certificate::{Validity, certificates_in, holds};
+use super::config::{client_config, provider, server_config};
+use super::identity_map::{IDENTITIES_FILE, IdentityMap};
+use super::verifier::{ServerVerifier, TrustStore};
+use crate::model::{Identity, Invalid, Who};
+use crate::pki::issuer::IssuerKind;
+
+/// The file with the owner's certificate chain, in a certificate directory.
+pub const CERTIFICATE_FILE: &str = "certificate.pem";
+
+/// The file with the private key, which only its owner may read.
+pub const KEY_FILE: &str = "key.pem";
+
+/// The file with the CA certificate for verifying replicas.
+pub const REPLICAS_AUTHORITY_FILE: &str = "replicas-authority.pem";
+
+/// The file with the CA certificate for verifying nodes and users. Only replicas need it.
+pub const CLIENTS_AUTHORITY_FILE: &str = "clients-authority.pem";
+
+/// A certificate followed by its intermediate CA certificates.
+pub(super) type Chain = Arc<[CertificateDer<'static>]>;
+
+#[derive(Debug, Clone)]
+pub(super) struct Loaded {
+    /// The owner's identity, or `None` for a client without a certificate, such as one that uses a password.
+    pub own: Option<Arc<Identity>>,
+    pub calls: Arc<ClientConfig>,
+    /// Replicas only: the server configurations for `Callers::Replicas` and `Callers::All`.
+    pub answers: Option<(Arc<ServerConfig>, Arc<ServerConfig>)>,
+    /// Replicas only: the certificate chain and private key for signing tokens.
+    pub signs: Option<(Chain, Arc<dyn SigningKey>)>,
+    /// Replicas only: the credentials for issuing certificates, if any.
+    pub issuers: Arc<[Issuer]>,
+    /// The replica CA's certificate (PEM), which is returned with every issued certificate.
+    pub replicas_authority: Arc<str>,
+    /// Replicas only: the client CA's certificate (PEM).
+    pub clients_authority: Option<Arc<str>>,
+    pub verifier: Arc<ServerVerifier>,
+    /// The modification times of the files when they were loaded.
+    pub as_of: [Option<SystemTime>; 4],
+    /// The validity period of the owner's earliest-expiring certificate, as time since the Unix epoch.
+    pub holds: Option<(Duration, Duration)>,
+    /// The validity period of the owner's certificate chain.
+    pub validity: Option<Validity>,
+}
+
+impl Loaded {
+    pub(super) fn read(dir: &Path, are_shown: bool) -> Result<Self, Invalid> {
+        let told = |why: String| Invalid::new(why, "create a certificate directory with `unum cert issue`");
+        let path = dir.join(CERTIFICATE_FILE);
+        // Record the times before reading, so that the next poll detects a concurrent change.
+        let as_of = changed_at(dir);
+        // If either the certificate or the key exists, require both, so that a lost file is reported.
+        let is_shown = are_shown && (path.exists() || dir.join(KEY_FILE).exists());
+        let chain = if is_shown { certificates_in(&path).map_err(told)? } else { Vec::new() };
+        let key = || {
+            let path = dir.join(KEY_FILE);
+            PrivateKeyDer::from_pem_file(&path).map_err(|e| told(format!("{}: {e}", path.display())))
+        };
+        let authority = |name: &str| -> Result<Arc<RootCertStore>, Invalid> {
+            let path = dir.join(name);
+            let mut roots = RootCertStore::empty();
+            for certificate in certificates_in(&path).map_err(told)? {
+                roots.add(certificate).map_err(|e| told(format!("{}: {e}", path.display())))?;
+            }
+            Ok(Arc::new(roots))
+        };
+        let wrong = |e: Error| told(format!("the certificates and keys in {} do not match: {e}", dir.display()));
+        let replicas = authority(REPLICAS_AUTHORITY_FILE)?;
+        let replicas_authority = certificates_in(&dir.join(REPLICAS_AUTHORITY_FILE)).map_err(told)?;
+        let naming = Arc::new(IdentityMap::in_dir(dir, &replicas_authority[0])?);
+        let own = chain.first().map(|own| naming.identity_of(own)).transpose()?;
+        let text = |name: &str| -> Result<Arc<str>, Invalid> {
+            let path = dir.join(name);
+            std::fs::read_to_string(&path).map(Arc::from).map_err(|e| told(format!("{}: {e}", path.display())))
+        };
+        let (mut answers, mut signs, mut issuers, mut clients_authority) = (None, None, Vec::new(), None);
+        if let Some(Identity { authority: id, who: Who::Replica(_) }) = &own {
+            let clients = authority(CLIENTS_AUTHORITY_FILE)?;
+            clients_authority = Some(text(CLIENTS_AUTHORITY_FILE)?);
+            // Send the CA certificate too, because an enrolling client knows only its fingerprint.
+            let mut shown = chain.clone();
+            shown.extend(replicas_authority.into_iter().take(1));
+            let of = |others| (Arc::clone(&naming), *id, &replicas, others);
+            let server = |others| server_config(of(others), shown.clone(), key()?).map_err(wrong);
+            answers = Some((server(None)?, server(Some(&clients))?));
+            signs = Some((chain.clone().into(), provider().key_provider.load_private_key(key()?).map_err(wrong)?));
+            for signs_for in [IssuerKind::Replicas, IssuerKind::Clients] {
+                issuers.extend(Issuer::read(dir, signs_for).map_err(told)?);
+            }
+        }
+        let validity = naming.validity(&chain)?;
+        let held = chain.iter().map(holds).collect::<Result<Vec<_>, _>>()?;
+        let all = held.into_iter().chain(issuers.iter().map(|issuer| (issuer.from, issuer.until)));
+        let holds = all.min_by_key(|(_, until)| *until);
+        let authority = own.as_ref().map(|own| own.authority);
+        let verifier =
+            ServerVerifier { naming, authority, believed: TrustStore::Roots(replicas), provider: provider() };
+        let verifier = Arc::new(verifier);
+        let shown = if own.is_some() { Some((chain, key()?)) } else { None };
+        let calls = client_config(&verifier, shown).map_err(wrong)?;
+        Ok(Self {
+            own: own.map(Arc::new),
+            calls: Arc::new(calls),
+            answers,
+            signs,
+            issuers: issuers.into(),
+            replicas_authority: text(REPLICAS_AUTHORITY_FILE)?,
+            clients_authority,
+            verifier,
+            as_of,
+            holds,
+            validity,
+        })
+    }
+}
+
+/// A replica's signing certificate and its private key, both PEM-encoded.
+pub(super) struct Issuer {
+    pub signs_for: IssuerKind,
+    pub certificate: String,
+    pub key: String,
+    /// The validity period, as time since the Unix epoch.
+    from: Duration,
+    pub until: Duration,
+}
+
+/// Omits the private key.
+impl std::fmt::Debug for Issuer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Issuer").field("signs_for", &self.signs_for).finish_non_exhaustive()
+    }
+}
+
+impl Issuer {
+    /// Loads the certificate and key from `dir`. Returns `None` unless both files are readable.
+    fn read(dir: &Path, signs_for: IssuerKind) -> Result<Option<Self>, String> {
+        let [file, key_file] = signs_for.issuer_files();
+        let read = |name: &str| std::fs::read_to_string(dir.join(name)).ok();
+        let (Some(certificate), Some(key)) = (read(file), read(key_file)) else { return Ok(None) };
+        let told = |why: String| format!("{}: {why}", dir.join(file).display());
+        let parsed = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|e| told(e.to_string()))?;
+        let (from, until) = holds(&parsed).map_err(|e| told(e.to_string()))?;
+        Ok(Some(Self { signs_for, certificate, key, from, until }))
+    }
+}
+
+/// Returns the modification times of the files whose changes trigger a reload.
+pub(super) fn changed_at(dir: &Path) -> [Option<SystemTime>; 4] {
+    let files = [CERTIFICATE_FILE, IDENTITIES_FILE, REPLICAS_AUTHORITY_FILE, CLIENTS_AUTHORITY_FILE];
+    files.map(|file| std::fs::metadata(dir.join(file)).and_then(|file| file.modified()).ok())
+}
