@@ -23,7 +23,7 @@ use crate::mysql::value::{Number, Value, leading_number};
 use crate::optimizer::workarounds::is_enabled;
 
 /// Lowers `left op right`. A constant operand is moved to the right, because DataFusion treats `2 = v` and `v = 2` as
-/// contradictory (docs/design/sql.md).
+/// contradictory.
 pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) -> Result<Expr> {
     let is_turned = is_enabled("constant_order") && left.column_refs().is_empty() && !right.column_refs().is_empty();
     let (left, op, right) = if is_turned { (right, op.swapped(), left) } else { (left, op, right) };
@@ -61,7 +61,7 @@ pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) ->
 }
 
 /// Lowers `left <=> right`. Between columns it becomes two equalities of non-null values, because DataFusion confuses
-/// `=` with `IS NOT DISTINCT FROM` when it merges joins (docs/design/sql.md).
+/// `=` with `IS NOT DISTINCT FROM` when it merges joins.
 fn same(left: Expr, right: Expr, common: Type) -> Result<Expr> {
     if !is_enabled("null_safe_join") || left.column_refs().is_empty() || right.column_refs().is_empty() {
         return Ok(binary_expr(left, Native::IsNotDistinctFrom, right));

@@ -1,7 +1,7 @@
 //! Hides an aggregate's uniqueness constraints from the operators above it.
 //!
 //! DataFusion marks group keys as unique but does not remap their indices when a projection reorders columns. For
-//! `SELECT c, k` over `GROUP BY k` it considers `c` unique and drops the sort keys after `c` (docs/design/sql.md).
+//! `SELECT c, k` over `GROUP BY k` it considers `c` unique and drops the sort keys after `c`.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Splits a filter with an embedded projection into a filter and a projection, before projection pushdown.
 //!
 //! DataFusion's `ProjectionPushdown` assumes that a filter outputs all of its input columns. It treats output indices
-//! as input indices, so the predicate may end up reading another column of the same name (docs/design/sql.md).
+//! as input indices, so the predicate may end up reading another column of the same name.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Inserts `LIMIT 1` between a filter and an aggregate without GROUP BY, to block filter pushdown.
 //!
 //! DataFusion pushes a predicate that references no column below any aggregate, even one that returns a row for empty
-//! input. `1 = 2` then removes the counted rows instead of the count (docs/design/sql.md).
+//! input. `1 = 2` then removes the counted rows instead of the count.
 
 use std::sync::Arc;
 

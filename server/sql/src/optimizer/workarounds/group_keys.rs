@@ -3,7 +3,7 @@
 //! If a column determines some columns of an aggregate's input, DataFusion assumes that it determines all output
 //! columns, even those from the other side of a join. With `q` grouped by `k`,
 //! `SELECT DISTINCT q.k, r.v … ORDER BY q.k, r.v` would be sorted by `k` alone, and an enclosing `GROUP BY k` would
-//! also group by `v` (docs/design/sql.md).
+//! also group by `v`.
 //!
 //! The workaround has two parts:
 //!

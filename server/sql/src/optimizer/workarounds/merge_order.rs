@@ -2,7 +2,7 @@
 //!
 //! DataFusion drops sort keys that are constant within each partition, such as `'a' o` in a UNION ALL branch, and
 //! leaves them to the merge. With a limit, however, the partitions share a top-k threshold. A threshold without `o`
-//! lets one partition discard rows of another that belong in the result (docs/design/sql.md).
+//! lets one partition discard rows of another that belong in the result.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! Workarounds for defects in DataFusion's optimizer, one per file.
 //!
-//! `docs/design/sql.md` describes the defects. `server/tests/sql/workarounds.tsv` has a query for each one that goes wrong
+//! Each file describes its defect. `server/tests/sql/workarounds.tsv` has a query for each one that goes wrong
 //! without its workaround, so a test fails once DataFusion no longer needs it.
 
 pub(crate) mod aggregate_constraints;

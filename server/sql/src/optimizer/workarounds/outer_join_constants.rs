@@ -1,7 +1,7 @@
 //! Hides the constants and equivalences of an outer join's NULL-padded inputs.
 //!
 //! DataFusion propagates them to the join's output. For `… LEFT JOIN (SELECT 0 AS c …) d` it would drop a sort on `d.c`
-//! and return NULL and 0 in arbitrary order (docs/design/sql.md).
+//! and return NULL and 0 in arbitrary order.
 
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 //!
 //! DataFusion computes an expression's value range to check an ordering. This fails for a comparison with an operand
 //! whose range is untyped, such as a function call or CASE. The ordering is then never satisfied, and the final sanity
-//! check rejects the plan (docs/design/sql.md). Sorting by a plain column avoids this.
+//! check rejects the plan. Sorting by a plain column avoids this.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Hides the monotonicity of window aggregates by passing them through an opaque identity function.
 //!
 //! DataFusion considers `MIN(x) OVER (ORDER BY y)` descending, although it is NULL until the first non-NULL `x`, and
-//! removes sorts on it (docs/design/sql.md).
+//! removes sorts on it.
 
 use std::sync::Arc;
 
