@@ -76,42 +76,42 @@ const JOIN: Requirement = Requirement::InjectFault("join, promote, leave");
 pub const ALL: &[Scenario] = &[
     scenario(
         "calm",
-        "no fault but agents that die, pushes that arrive twice or late, nodes that are removed, changes that race",
+        "no replica faults; agent crashes, duplicate and late pushes, node removals and racing changes",
         PLAIN,
         &[],
         &[Requirement::RefuseOldEpochs, Requirement::RaceChanges, Requirement::RemoveNodes, Requirement::CopyPushes],
     ),
     scenario(
         "kill-leader",
-        "the leader dies, and is back at once or after others were elected",
+        "the leader is killed, and restarts immediately or after an election",
         PLAIN,
         &[step(Fault::Kill(Leader), 0), step(Fault::Kill(Leader), 2000)],
         &[READ, MOVE],
     ),
     scenario(
         "kill-follower",
-        "a follower or the learner dies and comes back",
+        "a follower or the learner is killed and restarts",
         WITH_LEARNER,
         &[step(Fault::Kill(Follower), 0), step(Fault::Kill(Follower), 2000), step(Fault::Kill(Learner), 1000)],
         &[READ],
     ),
     scenario(
         "kill-many",
-        "all replicas die at one moment, or so many that no majority is left",
+        "all replicas, or enough to lose quorum, are killed at once",
         PLAIN,
         &[quorum_loss(Fault::Kill(All), 100), quorum_loss(Fault::Kill(Majority), 2500)],
         &[MOVE],
     ),
     scenario(
         "pause-leader",
-        "the leader stands still beyond the election timeout while reads are in flight, and wakes up",
+        "the leader is paused beyond the election timeout with reads in flight",
         PLAIN,
         &[step(Fault::Pause(Leader), 2000), step(Fault::Pause(Leader), 500)],
         &[READ, MOVE],
     ),
     scenario(
         "pause-follower",
-        "a follower, or a majority, stands still and wakes up",
+        "a follower or a majority is paused",
         PLAIN,
         &[
             step(Fault::Pause(Follower), 2000),
@@ -122,7 +122,7 @@ pub const ALL: &[Scenario] = &[
     ),
     scenario(
         "restart",
-        "replicas are restarted in order, one or all; the lead is handed over",
+        "graceful and rolling restarts, and leadership transfers",
         PLAIN,
         &[
             step(Fault::Restart(Leader), 0),
@@ -134,7 +134,7 @@ pub const ALL: &[Scenario] = &[
     ),
     scenario(
         "partition",
-        "the leader or a follower is cut off, whole or one way, and clients ask it all the while",
+        "full and one-way partitions of the leader or a follower, which clients keep querying",
         HOSTS,
         &[
             step(Fault::Cut(Link::LeaderAlone), 2500),
@@ -148,7 +148,7 @@ pub const ALL: &[Scenario] = &[
     ),
     scenario(
         "partition-of-five",
-        "five replicas: the leader with one other, a ring in which each sees a majority, the leader alone",
+        "five replicas: a minority with the leader, a ring of overlapping majorities, an isolated leader",
         FIVE_HOSTS,
         &[
             step(Fault::Cut(Link::LeaderWithOne), 2500),
@@ -159,7 +159,7 @@ pub const ALL: &[Scenario] = &[
     ),
     scenario(
         "flapping",
-        "links that come and go every 50 to 500 ms",
+        "partitions that start and heal every 50 to 500 ms",
         HOSTS,
         &[
             step(Fault::Flap(Link::LeaderAlone), 4000),
@@ -171,14 +171,14 @@ pub const ALL: &[Scenario] = &[
     ),
     scenario(
         "blackhole",
-        "a follower is away until what it missed is not in the log any more",
+        "a follower is isolated until it needs a Raft snapshot",
         HOSTS,
         &[step(Fault::Cut(Link::FollowerAlone), 8000)],
         &[READ, INSTALL],
     ),
     scenario(
         "bad-network",
-        "packets are lost, late, overtaken, or queue up behind a narrow link",
+        "packet loss, delay, reordering and bandwidth limits",
         QUEUES,
         &[
             step(Fault::Loss(Leader, 10), 3000),
@@ -191,7 +191,7 @@ pub const ALL: &[Scenario] = &[
     ),
     scenario(
         "power-cut",
-        "the power goes for one or all, and what no sync brought to the disk is gone",
+        "one or all replicas lose power, and with it their unsynced writes",
         DISKS,
         &[
             quorum_loss(Fault::PowerCut(All), 100),
@@ -202,7 +202,7 @@ pub const ALL: &[Scenario] = &[
     ),
     scenario(
         "rollback",
-        "the leader's or a follower's machine goes back to a snapshot of seconds before, and another replica dies a moment later",
+        "a replica's disk reverts to a recent snapshot, and the leader is killed",
         DISKS,
         &[
             step(Fault::RollBack(Leader), 3000),
@@ -214,28 +214,28 @@ pub const ALL: &[Scenario] = &[
     ),
     scenario(
         "full-leader",
-        "the leader's disk reaches its reserve: another one leads, and pushes go on",
+        "the leader's disk reaches its reserve; leadership moves and pushes continue",
         DISKS,
         &[step(Fault::ScarceDisk(Leader), 12_000)],
         &[READ, MOVE, Requirement::InjectFault("scarce disk")],
     ),
     scenario(
         "narrow-snapshot",
-        "a replica misses more than the log has, and gets a raft snapshot over a narrow link of the leader",
+        "a replica catches up from a Raft snapshot while the leader's bandwidth is limited",
         QUEUES,
         &[step(Fault::CatchUp(Follower, 4000), 0)],
         &[READ, INSTALL],
     ),
     scenario(
         "founders-return",
-        "replicas come back as themselves without their directories: they found nothing, and are replaced",
+        "wiped replicas restart with their old IDs, fail to bootstrap and are replaced",
         PLAIN,
         &[step(Fault::ReturnEmpty(Follower), 0), step(Fault::ReturnEmpty(Leader), 0)],
         &[MOVE, Requirement::InjectFault("return without its directory")],
     ),
     scenario(
         "recover",
-        "all die, one loses its directory, and a new group begins with what is left",
+        "all replicas are killed, one is wiped, and a new cluster is recovered from the others",
         PLAIN,
         &[step(Fault::Recover, 0)],
         &[Requirement::InjectFault(RECOVERY)],
@@ -258,7 +258,7 @@ pub const ALL: &[Scenario] = &[
         at_once: 2,
         ..scenario(
             "replacements",
-            "of five, replicas give their vote to new ones in one step, while another dies or stands still",
+            "five replicas: voters are replaced atomically while another is killed or paused",
             FIVE,
             &[
                 step(Fault::ReplaceVoter(Follower), 0),
@@ -271,7 +271,7 @@ pub const ALL: &[Scenario] = &[
     },
     scenario(
         "bad-disk",
-        "a disk is full, or frozen, or bits of a store are flipped",
+        "full disks, frozen disks and bit flips",
         DISKS,
         &[
             step(Fault::FullDisk(Leader), 2000),
@@ -284,7 +284,7 @@ pub const ALL: &[Scenario] = &[
     ),
     scenario(
         "bad-sync",
-        "a sync fails, or each takes 200 ms more",
+        "syncs fail or take an extra 200 ms",
         TRACED,
         &[
             step(Fault::SyncFails(Leader), 200),
@@ -311,7 +311,7 @@ pub const ALL: &[Scenario] = &[
         at_once: 2,
         ..scenario(
             "liar",
-            "a fifth voter lies to all others, as itself and in their names, alone or while one of them dies or stands still",
+            "a fifth voter forges messages and impersonates others, also while one is killed or paused",
             FOUR,
             &[
                 step(Fault::Byzantine, 4000),
@@ -326,8 +326,7 @@ pub const ALL: &[Scenario] = &[
         at_once: 2,
         ..scenario(
             "members",
-            "of five, replicas join, are promoted, leave and are replaced, while another dies, stands still, is cut off or \
-             has a bad network",
+            "five replicas: membership changes during kills, pauses, partitions and other network faults",
             FIVE_QUEUES,
             &[
                 step(Fault::JoinAndLeave, 0),
@@ -351,8 +350,7 @@ pub const ALL: &[Scenario] = &[
         at_once: 2,
         ..scenario(
             "members-bad-disk",
-            "of five, replicas join, leave and are replaced, while another's disk is full, slow, frozen or fails, its power \
-             goes, or its clock jumps",
+            "five replicas: membership changes during disk faults, power cuts and clock jumps",
             FIVE_DISKS,
             &[
                 step(Fault::JoinAndLeave, 0),
@@ -373,7 +371,7 @@ pub const ALL: &[Scenario] = &[
         at_once: 3,
         ..scenario(
             "storm",
-            "several faults at once: of processes, disks, clocks and the network, and members that come and go",
+            "concurrent process, disk, clock and network faults, and leadership transfers",
             EVERYTHING,
             &[
                 step(Fault::Kill(Leader), 1000),

@@ -9,7 +9,7 @@ use crate::violation::BROKEN;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "chaos",
-    about: "short runs of faults that need nothing but processes",
+    about: "short chaos runs that kill, pause and restart replicas",
     cases: &[
         case!(slice 90 kill_leader),
         case!(slice 90 pause_leader),

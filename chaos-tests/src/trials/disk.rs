@@ -15,7 +15,7 @@ use crate::violation::Violation;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "disk",
-    about: "the disk fails or is full (strace, root)",
+    about: "failing, slow and full disks (strace, root)",
     cases: &[
         case!(slice 120 replica_exits_on_sync_failure_without_data_loss),
         case!(slice 120 leader_with_a_slow_disk_is_replaced),

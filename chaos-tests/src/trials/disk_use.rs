@@ -16,7 +16,7 @@ use crate::harness::host::print_line;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "disk-use",
-    about: "the disk that a replica uses is bounded",
+    about: "a replica's disk usage stays bounded",
     cases: &[
         case!(long 1800 the_directory_does_not_grow_with_the_number_of_pushes),
         case!(long 1800 removing_data_reclaims_disk_and_memory),

@@ -18,7 +18,7 @@ use crate::load::Load;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "failover",
-    about: "the leader goes, by force or as planned, under load",
+    about: "leader crashes and graceful stops under load",
     cases: &[
         case!(slice 120 killed_leaders_are_replaced_and_nothing_fails_or_is_lost),
         case!(slice 120 graceful_stop_transfers_leadership_without_errors),

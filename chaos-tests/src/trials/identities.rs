@@ -13,7 +13,7 @@ use crate::load::Load;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "identities",
-    about: "certificates change hands while leaders die under load",
+    about: "certificate enrollment, renewal and revocation during failovers under load",
     cases: &[
         case!(slice 180 certificate_rotation_during_failover_fails_no_push),
         case!(long 1200 certificate_rotation_survives_40_failovers),

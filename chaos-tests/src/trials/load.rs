@@ -13,7 +13,7 @@ use crate::violation::Violation;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "load",
-    about: "hostile queries cost nobody the leader; a fan-out waits for the endpoint that hangs",
+    about: "expensive queries cause no election; a fan-out waits for a hung endpoint",
     cases: &[
         case!(slice 60 expensive_queries_cause_no_election),
         case!(slice 60 a_fan_out_waits_for_the_endpoint_that_hangs),

@@ -13,7 +13,7 @@ use crate::violation::Violation;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "mysql",
-    about: "SQL answers as a MariaDB does (mariadbd)",
+    about: "SQL results match MariaDB's (mariadbd)",
     cases: &[
         case!(slice 280 expressions_on_one_node),
         case!(slice 280 selects_on_three_nodes),

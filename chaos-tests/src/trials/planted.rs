@@ -7,7 +7,7 @@ use crate::scenarios::planted::{Planted, control};
 
 pub(super) const TRIAL: Trial = Trial {
     name: "planted",
-    about: "bugs that are planted in a build of the server are found",
+    about: "chaos scenarios detect bugs planted in the server",
     cases: &[
         case!(long 60 control_run_passes_without_a_bug),
         case!(long 90 skip_barrier),

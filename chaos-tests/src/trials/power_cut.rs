@@ -16,7 +16,7 @@ use crate::violation::Violation;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "power-cut",
-    about: "the power goes, and what was acknowledged is there when it comes back (root)",
+    about: "acknowledged writes survive power loss (root)",
     cases: &[
         case!(slice 120 three_cuts_of_one_voter),
         case!(long 900 one_voter_loses_power),

@@ -8,7 +8,7 @@ use crate::harness::sandbox;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "sandbox",
-    about: "a chaos run that is ended from outside leaves no process (root)",
+    about: "an interrupted chaos run leaves no processes (root)",
     cases: &[case!(slice 120 sigkill_leaves_no_processes), case!(slice 120 sigterm_leaves_no_processes)],
 };
 
