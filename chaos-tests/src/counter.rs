@@ -50,7 +50,7 @@ pub async fn read_counter(client: &Client, id: &str) -> Result<i64, Error> {
 /// # Errors
 /// Fails if the statement succeeds or returns a different error.
 pub async fn no_quorum_error(client: &Client, sql: &str) -> anyhow::Result<String> {
-    let result = until("a replica tells that there is no majority", async || match client.query(sql).await {
+    let result = until("a replica reports that it has no quorum", async || match client.query(sql).await {
         Err(Error::OutcomeUnknown { .. }) => None,
         other => Some(other),
     });

@@ -61,7 +61,8 @@ impl Member {
     /// Joins the cluster as a voter or a learner.
     pub async fn join(cluster: &mut Cluster, votes: bool) -> anyhow::Result<Self> {
         let id = cluster.new_id();
-        let cluster_id = cluster.client_of_all()?.status().await?.cluster_id.context("the group is founded")?.get();
+        let cluster_id =
+            cluster.client_of_all()?.status().await?.cluster_id.context("the cluster is not bootstrapped")?.get();
         let socket = TcpListener::bind("127.0.0.1:0").await?;
         let addr = socket.local_addr()?.to_string();
         let peer = PeerService { id, cluster_id, observed: Arc::default() };
@@ -70,23 +71,32 @@ impl Member {
         let server = tokio::spawn(async move { drop(server.await) });
         let member = Self { id, cluster_id, peer, server };
         let add = Change::add_member(id.into(), &addr)?;
-        change_membership(cluster, "the liar is taken in", add).await?;
-        until("the leader speaks to the liar", async || member.peer.observed().leader).await?;
+        change_membership(cluster, "the Byzantine member is added", add).await?;
+        until("the leader contacts the Byzantine member", async || member.peer.observed().leader).await?;
         if votes {
-            change_membership(cluster, "the liar may vote", Change::PromoteMember { id: id.into(), force: false })
-                .await?;
+            change_membership(
+                cluster,
+                "the Byzantine member is promoted",
+                Change::PromoteMember { id: id.into(), force: false },
+            )
+            .await?;
         }
         Ok(member)
     }
 
     /// Removes this member from the cluster.
     pub async fn leave(self, cluster: &Cluster) -> anyhow::Result<()> {
-        change_membership(cluster, "the liar is out", Change::RemoveMember { id: self.id.into(), force: false }).await
+        change_membership(
+            cluster,
+            "the Byzantine member is removed",
+            Change::RemoveMember { id: self.id.into(), force: false },
+        )
+        .await
     }
 
     /// Connects to replica `to` as `from`, using the data directory IDs learned from the leader.
     pub async fn connect_as(&self, cluster: &Cluster, from: u64, to: u64) -> anyhow::Result<Forger> {
-        let leader = self.leader().context("a leader has spoken")?;
+        let leader = self.leader().context("no leader has contacted the member")?;
         let at =
             |id: u64| cluster.members.iter().find(|member| member.id == id).map(|member| member.peer_addr.as_str());
         let mut asking =

@@ -220,7 +220,7 @@ pub async fn flip_bits(cluster: &mut Cluster, id: u64, random: &mut SmallRng) ->
     drop(file);
     cluster.spawn(id)?;
     // Wait until the replica responds or exits.
-    let came_up = until_in(EXIT_TIMEOUT, "it answers or ends", async || match cluster.ended(id) {
+    let came_up = until_in(EXIT_TIMEOUT, "the replica answers or exits", async || match cluster.ended(id) {
         Ok(Some((code, log))) => Some(Err((code, log))),
         _ => cluster.answers(id).await.then_some(Ok(())),
     })

@@ -178,7 +178,7 @@ pub async fn delay(cluster: &Cluster, targets: &[u64], max_ms: u16, seed: u64) -
         let program = Process::spawn(command[0].as_ref(), &command[1..], &cluster.dir().join("delay.log"))?;
         // Wait for the queue, because `--queue-bypass` passes all packets until it is bound.
         let is_bound = || host.sh(&["grep", "-q", ".", "/proc/self/net/netfilter/nfnetlink_queue"]).is_ok();
-        until("a program holds the packets", async || is_bound().then_some(())).await?;
+        until("the packet queue is bound", async || is_bound().then_some(())).await?;
         let rule = ["OUTPUT", "-o", "eth0", "-j", "NFQUEUE", "--queue-num", "0", "--queue-bypass"];
         host.sh(&[&["iptables", "-A"], &rule[..]].concat())?;
         settings.push(Impairment::Queued { host, rule: rule.map(str::to_owned).to_vec(), program });

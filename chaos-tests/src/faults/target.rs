@@ -39,7 +39,7 @@ impl Target {
             let roles = tokio::time::timeout(LEADER_TIMEOUT, cluster.roles()).await.ok()?.ok()?;
             Some(self.of(&running, &roles, random)).filter(|some| !some.is_empty())
         };
-        until_in(LEADER_TIMEOUT, "somebody can be hit", look).await.ok()
+        until_in(LEADER_TIMEOUT, "a replica has the target role", look).await.ok()
     }
 
     /// Selects among the running replicas by role.

@@ -87,7 +87,7 @@ pub async fn verify_failover(
     let log = tempfile::NamedTempFile::new()?;
     let mut program = Process::spawn(Path::new(&command[0]), &args, log.path())?;
     let mut has_begun = || program.log().contains("asks\n") || !matches!(program.ended(), Ok(None));
-    until_in(SLOW_START, "the program asks", async || has_begun().then_some(())).await?;
+    until_in(SLOW_START, "the client program is querying", async || has_begun().then_some(())).await?;
     cluster.kill(leader)?;
     let (code, result) = until_in(SLOW_START, "the program is done", async || program.ended().ok().flatten()).await?;
     ensure!(code == Some(0) && result.contains("went on"), "{command:?}: {result}");

@@ -39,7 +39,7 @@ async fn replica_exits_on_sync_failure_without_data_loss(_: u64) -> anyhow::Resu
     assert!(log.contains("error: raft has stopped"), "{log}");
 
     let acked = load.acked();
-    until("the others go on", async || (load.acked() > acked + 20).then_some(())).await?;
+    until("the other replicas accept pushes", async || (load.acked() > acked + 20).then_some(())).await?;
     cluster.spawn(victim)?;
     cluster.wait_until_answers(victim).await?;
     load.stop().await?.check(&cluster.client(victim)?).await
@@ -64,10 +64,10 @@ async fn leader_with_a_slow_disk_is_replaced(_: u64) -> anyhow::Result<()> {
     let load = Load::start(&client, 2, 1).await?;
     let alarm = format!("SELECT value FROM alarms WHERE alarm = 'slow_disk' AND replica = {slow}");
     let is_raised = async || client.query(&alarm).await.ok().filter(|alarms| alarms.row_count() == 1).map(drop);
-    until("the others hear that its disk is slow", is_raised).await?;
+    until("slow_disk is raised", is_raised).await?;
     tracers.into_iter().try_for_each(|tracer| tracer.end(&cluster))?;
     let is_over = async || client.query(&alarm).await.ok().filter(|alarms| alarms.row_count() == 0).map(drop);
-    until("its disk is well again", is_over).await?;
+    until("slow_disk is cleared", is_over).await?;
     load.stop().await?.check(&client).await?;
     assert_eq!(cluster.stop(slow)?, Some(0));
     Ok(())
@@ -131,7 +131,7 @@ async fn full_disk_rejects_pushes_but_serves_reads(_: u64) -> anyhow::Result<()>
     assert_eq!(alarm.row_count(), 1);
 
     std::fs::remove_file(&ballast)?;
-    until("a push is taken again", async || pushing.push(counter(3)).await.ok()).await?;
+    until("pushes are accepted again", async || pushing.push(counter(3)).await.ok()).await?;
     assert_eq!(read_counter(&client, "a").await?, 3);
     assert_eq!(cluster.stop(1)?, Some(0));
     disk.unmount()

@@ -111,7 +111,7 @@ async fn removing_data_reclaims_disk_and_memory(_: u64) -> anyhow::Result<()> {
     cluster.join(joins)?;
     // The new replica must also apply the entries after the snapshot.
     let answers = async || cluster.answers(joins).await.then_some(());
-    until_in(RECLAIM_TIMEOUT, "the new replica has all", answers).await?;
+    until_in(RECLAIM_TIMEOUT, "the new replica has caught up", answers).await?;
     print_line(&format!(
         "replica {joins} got a raft snapshot: the leader had {} KiB at the most instead of {serving}, and it had {} at the most, then {}",
         peak_kib(&cluster, leader)?,
@@ -141,7 +141,7 @@ async fn removing_data_reclaims_disk_and_memory(_: u64) -> anyhow::Result<()> {
         };
         ids.into_iter().map(is_small).collect::<Option<Vec<()>>>().map(drop)
     };
-    let reclaimed = until_in(RECLAIM_TIMEOUT, "disk and memory are given back", is_reclaimed).await;
+    let reclaimed = until_in(RECLAIM_TIMEOUT, "disk and memory are reclaimed", is_reclaimed).await;
     let seconds = started.elapsed().as_secs();
     print_line(&format!(
         "{seconds} s after it was emptied: {:?} KiB of memory, {:?} bytes of disk",

@@ -110,7 +110,7 @@ async fn planned_stops(times: usize) -> anyhow::Result<Vec<(Duration, Duration)>
         let term_before = term(&cluster.client(1 + leader % 3)?).await?;
         assert_eq!(cluster.stop(leader)?, Some(0));
         let after = load.acked();
-        until("the load goes on", async || (load.acked() > after + 20).then_some(())).await?;
+        until("the load continues", async || (load.acked() > after + 20).then_some(())).await?;
         assert_eq!(term(&cluster.client(1 + leader % 3)?).await?, term_before + 1, "one transfer, no election");
         let tally = load.stop().await?;
         assert!(tally.failures.is_empty(), "{:?}", tally.failures);
@@ -164,7 +164,7 @@ async fn leadership_transfers_do_not_stall_pushes(_: u64) -> anyhow::Result<()> 
     for _ in 0..MOVES {
         let before = term(&client).await?;
         client.change(Change::TransferLeader { to: None }).await?;
-        until("another one leads", async || (term(&client).await.ok()? > before).then_some(())).await?;
+        until("another replica leads", async || (term(&client).await.ok()? > before).then_some(())).await?;
     }
     stop.store(true, Ordering::SeqCst);
     let mut longest = Duration::ZERO;
@@ -184,7 +184,7 @@ async fn a_rolling_restart_under_load_fails_no_read_and_loses_no_push(_: u64) ->
     for id in 1..=3 {
         let before = load.acked();
         assert_eq!(cluster.stop(id)?, Some(0), "exit code of replica {id}");
-        until("the load goes on", async || (load.acked() > before + 20).then_some(())).await?;
+        until("the load continues", async || (load.acked() > before + 20).then_some(())).await?;
         cluster.spawn(id)?;
         cluster.wait_until_answers(id).await?;
     }

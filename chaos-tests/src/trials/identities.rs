@@ -52,7 +52,7 @@ async fn rotate_certificates(rounds: u64) -> anyhow::Result<()> {
     let setup = Setup { certificates: true, encrypted: true, ..Setup::plain(3, "") };
     let mut cluster = Cluster::prepare_with(setup)?;
     cluster.start_all().await?;
-    let authority = cluster.authority.clone().context("it has certificates")?;
+    let authority = cluster.authority.clone().context("the cluster has no CA")?;
     let root = cluster.client_of_all()?;
     let load = Load::start(&root, 8, 8).await?;
     let mut longest = Duration::ZERO;
@@ -134,7 +134,7 @@ impl Changes<'_> {
         let revoked = Instant::now();
         let mut publisher = publisher(victim, &name);
         let cut_off = async || matches!(publisher.push(counter(2)).await, Err(Error::NotPermitted(_))).then_some(());
-        until("who was revoked is cut off", cut_off).await?;
+        until("the revoked client loses access", cut_off).await?;
         Ok(revoked.elapsed())
     }
 }

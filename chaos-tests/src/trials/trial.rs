@@ -125,7 +125,7 @@ impl Case {
         let threads = std::thread::spawn(move || {
             let ended =
                 tokio::runtime::Runtime::new()?.block_on(async { tokio::time::timeout(limit, run(seed)).await });
-            ended.unwrap_or_else(|_| anyhow::bail!("it is not over within its {} s", limit.as_secs()))
+            ended.unwrap_or_else(|_| anyhow::bail!("timed out after {} s", limit.as_secs()))
         });
         threads.join().unwrap_or_else(|panic| {
             let text = panic.downcast_ref::<String>().cloned();

@@ -35,7 +35,7 @@ impl ReplicaSession {
     /// Starts a new session.
     fn reset(&mut self) {
         let client = client_of(vec![self.addr.clone()], self.user.as_ref());
-        self.client = client.expect("an address that was one before");
+        self.client = client.expect("the address was validated in `new`");
     }
 }
 

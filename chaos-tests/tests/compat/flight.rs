@@ -49,7 +49,7 @@ async fn flight_clients_authenticate_with_a_password() -> anyhow::Result<()> {
     let root = cluster.client_of_all()?;
     root.query("CREATE USER ann IDENTIFIED BY 'correct: horses'").await?;
     root.query("GRANT reader TO ann").await?;
-    let dir = cluster.authority.clone().expect("it has one").issue("user/root")?;
+    let dir = cluster.authority.clone().expect("the cluster has a CA").issue("user/root")?;
     let authority = dir.join("replicas-authority.pem");
     let authority = authority.to_string_lossy();
     third_party::python(SCRIPT, &["users", &format!("grpc+tls://{}", cluster.endpoints()[0]), &authority])?;

@@ -25,7 +25,7 @@ async fn curl_authenticates_over_tls_by_password_and_certificate() -> anyhow::Re
     let root = cluster.client_of_all()?;
     root.query("CREATE USER ann IDENTIFIED BY 'correct: horse'").await?;
     root.query("GRANT reader TO ann").await?;
-    let authority = cluster.authority.clone().expect("it has one");
+    let authority = cluster.authority.clone().expect("the cluster has a CA");
     let dir = authority.issue("user/root")?;
     let file = |name: &str| dir.join(name).to_string_lossy().into_owned();
     let (ca, certificate, key) = (file("replicas-authority.pem"), file("certificate.pem"), file("key.pem"));

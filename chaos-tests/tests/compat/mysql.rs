@@ -209,7 +209,7 @@ async fn sessions_follow_mysql_semantics() -> anyhow::Result<()> {
     let idle = format!(
         "SELECT count(*) FROM information_schema.processlist WHERE id = {id} AND command = 'Sleep' AND db = 'unum' AND info IS NULL"
     );
-    until("who asks nothing is shown all the same", async || {
+    until("the idle connection is listed", async || {
         let mut beside = Conn::new(at(&cluster.member(1).mysql_addr).ok()?).await.ok()?;
         beside.query_first::<u64, _>(&idle).await.ok()?.filter(|found| *found == 1)
     })
@@ -291,7 +291,7 @@ async fn hundreds_of_connections_are_served_and_fail_over() -> anyhow::Result<()
     assert!(asked(&mut all).await.unwrap_err().is_fatal(), "the connections must be closed");
     // Like a connection pool, reconnect to the next replica.
     let opts = patient(&cluster.member(leader % 3 + 1).mysql_addr)?;
-    until("another one answers", async || {
+    until("another replica answers", async || {
         Conn::new(opts.clone()).await.ok()?.query_first::<u32, _>("SELECT 1").await.ok()?
     })
     .await?;

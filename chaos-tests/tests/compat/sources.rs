@@ -323,28 +323,28 @@ async fn source_failures_are_isolated_and_the_agent_config_reloads() -> anyhow::
     let (file, path) = (site.file(""), site.path("agent.toml"));
     let agent = site.agent(&file)?;
     let states = "SELECT node_id, state FROM cluster_sources ORDER BY node_id";
-    site.until_rows("all are well", states, &["maria ok", "pg ok", "redis ok"]).await?;
+    site.until_rows("all are healthy", states, &["maria ok", "pg ok", "redis ok"]).await?;
     let count = "SELECT COUNT(*) > 100 AS n FROM cluster_status WHERE node_id = 'maria'";
     site.until_rows("its counters are there", count, &["1"]).await?;
 
     site.maria.kill()?;
-    site.until_rows("it is told", states, &["maria failing", "pg ok", "redis ok"]).await?;
+    site.until_rows("it is reported", states, &["maria failing", "pg ok", "redis ok"]).await?;
     assert_eq!(site.rows(count).await, ["1"], "its last rows stay");
     let up = "SELECT id, status FROM nodes WHERE type <> 'unum' ORDER BY id";
     let up = up.replace("type", "node_type");
     site.until_rows("its node is stale", &up, &["maria stale", "pg up", "redis up"]).await?;
     site.maria.serve(&[]).await?;
-    site.until_rows("it is well again", states, &["maria ok", "pg ok", "redis ok"]).await?;
+    site.until_rows("it is healthy again", states, &["maria ok", "pg ok", "redis ok"]).await?;
 
     // An invalid file is logged and ignored. A node removed from the file releases its lease.
     std::fs::write(&path, file.replace("kind = \"redis\"", "kind = \"reddish\""))?;
-    until("the mistake is told", async || agent.log().contains("unknown variant `reddish`").then_some(())).await?;
+    until("the error is reported", async || agent.log().contains("unknown variant `reddish`").then_some(())).await?;
     site.until_rows("all go on", &up, &["maria up", "pg up", "redis up"]).await?;
     let without = file[..file.rfind("[[node]]").expect("the last node")].replace("id = \"pg\"", "id = \"other\"");
     std::fs::write(&path, without)?;
     agent.signal("HUP")?;
     let released = "SELECT node_id, status FROM publishers WHERE node_type <> 'unum' ORDER BY node_id";
-    site.until_rows("the file counts", released, &["maria live", "other live", "pg released", "redis released"])
+    site.until_rows("the file takes effect", released, &["maria live", "other live", "pg released", "redis released"])
         .await?;
 
     // `--check` lists the available and missing tables.

@@ -71,9 +71,9 @@ async fn agent_keeps_pushing_while_a_mount_hangs() -> anyhow::Result<()> {
 
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE node_id = '1' AND problem = 'not read' \
                 AND message LIKE 'disk hung on %/hung (fuse): no response since %'";
-    until("the mount is told", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
+    until("the hung mount is reported", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE table_name = 'config' AND message LIKE '%a.toml: no response since %'";
-    until("the file is told", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
+    until("the file's problem is reported", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
     let known = "SELECT COUNT(*) AS n FROM cluster_node_infos WHERE id = '1' AND memory > 0 AND disk > 0";
     until("the rest of the host is known", async || number(&client, known).await.filter(|rows| *rows == 1)).await?;
     let null = "SELECT COUNT(*) AS n FROM cluster_hardware WHERE node_id = '1' AND device_name = 'hung' AND name = 'total' AND value IS NULL";
@@ -90,7 +90,7 @@ async fn agent_keeps_pushing_while_a_mount_hangs() -> anyhow::Result<()> {
     lists = Some(listing);
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE node_id = '2' AND table_name = 'config' \
                 AND message LIKE '%has not exited; it will not run again until it exits'";
-    until("the command is told", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
+    until("the command's problem is reported", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
 
     let sequence = "SELECT CAST(sequence AS SIGNED) AS n FROM nodes WHERE id = '1'";
     let (before, (processes, bytes)) = (number(&client, sequence).await.unwrap_or(0), children(agent));
@@ -140,7 +140,7 @@ async fn a_replica_starts_and_serves_while_a_mount_hangs() -> anyhow::Result<()>
     cluster.wait_until_answers(1).await?;
     let client = cluster.client(1)?;
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE node_type = 'unum' AND message LIKE 'disk hung %'";
-    until("the mount is told", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
+    until("the hung mount is reported", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
     let began = Instant::now();
     assert_eq!(cluster.stop(1)?, Some(0));
     assert!(began.elapsed() < EXIT_TIMEOUT + BUSY, "it took {:?} to end", began.elapsed());
@@ -214,13 +214,13 @@ async fn command_output_is_published_as_tables() -> anyhow::Result<()> {
         let told = format!(
             "SELECT COUNT(*) AS n FROM cluster_agents WHERE problem = 'table refused' AND table_name = '{table}' AND message LIKE '{why}'"
         );
-        until("it is told", async || number(&client, &told).await.filter(|rows| *rows == 1)).await?;
+        until("it is reported", async || number(&client, &told).await.filter(|rows| *rows == 1)).await?;
     }
     std::fs::write(&switch, "")?;
     let odd = "SELECT CAST(b AS SIGNED) AS n FROM cluster_odd WHERE a = 1";
-    until("what is mended is a table", async || number(&client, odd).await.filter(|b| *b == 2)).await?;
+    until("the repaired command's table is published", async || number(&client, odd).await.filter(|b| *b == 2)).await?;
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE table_name = 'odd'";
-    until("and is told no more", async || number(&client, told).await.filter(|rows| *rows == 0)).await?;
+    until("the problem is cleared", async || number(&client, told).await.filter(|rows| *rows == 0)).await?;
     assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }

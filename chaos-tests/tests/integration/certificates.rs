@@ -65,7 +65,7 @@ async fn mtls_cluster_supports_failover_joins_and_renewal() -> anyhow::Result<()
     assert_eq!(told().await, None);
     authority.issue_for(&format!("replica/{other}"), 9)?;
     cluster.signal(other, "HUP")?;
-    let message = until("it is told that it ends", told).await?;
+    let message = until("the expiry is reported", told).await?;
     assert!(message.contains("expires in 215 hours") && message.contains("unum cert issue"), "{message}");
     Ok(())
 }
@@ -138,7 +138,7 @@ fn peer(cluster: &Cluster, certificates: Certificates) -> tonic::transport::Chan
 
 async fn cluster_id(cluster: &Cluster) -> u64 {
     let status = cluster.client(1).expect("an address").status().await.expect("it answers");
-    status.cluster_id.expect("it is founded").get()
+    status.cluster_id.expect("the cluster is bootstrapped").get()
 }
 
 /// Uses the commands from docs/SECURITY.md.
@@ -168,7 +168,7 @@ async fn recorded(to: String) -> anyhow::Result<(String, Arc<Mutex<Vec<u8>>>)> {
             if read == 0 {
                 return to.shutdown().await;
             }
-            seen.lock().expect("nobody panics with it").extend_from_slice(&part[..read]);
+            seen.lock().expect("the lock is not poisoned").extend_from_slice(&part[..read]);
             to.write_all(&part[..read]).await?;
         }
     }
@@ -231,7 +231,7 @@ async fn password_leaks(certificates: bool) -> anyhow::Result<Vec<&'static str>>
     };
     let first = agent()?;
     // The statement is rejected until the agent has published its key.
-    until("a password is taken", async || set(PASSWORDS[0], "").await.ok()).await?;
+    until("the password change is accepted", async || set(PASSWORDS[0], "").await.ok()).await?;
     until("it is set", async || is_applied(PASSWORDS[0]).await).await?;
     anyhow::ensure!(first.terminate(WAIT_TIMEOUT)? == Some(0), "the agent ends");
     set(PASSWORDS[1], "").await?;
@@ -242,7 +242,7 @@ async fn password_leaks(certificates: bool) -> anyhow::Result<Vec<&'static str>>
     client.backup(false, std::fs::File::create(&backup)?).await?;
     let mut seen = Vec::new();
     for password in PASSWORDS.map(str::as_bytes) {
-        let wire = wire.lock().expect("nobody panics with it");
+        let wire = wire.lock().expect("the lock is not poisoned");
         // Search the data directories, the logs and the backup.
         seen.extend(any_file_contains(cluster.dir(), password)?.then_some("a file"));
         seen.extend(memchr::memmem::find(&wire, password).map(|_| "the wire"));

@@ -29,7 +29,7 @@ async fn removing_data_reclaims_disk_space() -> anyhow::Result<()> {
         stays.push(counter(value)).await.ok()?;
         (used(&cluster) < all / 4).then_some(())
     };
-    until("the disk is given back", is_given_back).await?;
+    until("disk space is reclaimed", is_given_back).await?;
 
     cluster.kill(1)?;
     cluster.spawn(1)?;

@@ -68,12 +68,12 @@ async fn lost_dns_records_cause_no_disconnect_or_election() -> anyhow::Result<()
     tokio::time::sleep(IDLE).await;
     assert_eq!(until("there is a term", async || term(&client).await.ok()).await?, before, "no election");
 
-    let leader = until("somebody leads", async || {
+    let leader = until("a leader is elected", async || {
         let leader = client.query("SELECT id FROM replicas WHERE role = 'leader'").await.ok()?;
         leader.rows().next()?.get::<u64>("id").ok()
     });
     drop(replicas[leader.await? as usize - 1].take());
-    until("the others go on", async || publisher(&client, "a").push(counter(2)).await.ok()).await?;
+    until("the other replicas accept pushes", async || publisher(&client, "a").push(counter(2)).await.ok()).await?;
     let elected = until("there is a term", async || term(&client).await.ok()).await?;
     let since = Instant::now();
     while since.elapsed() < IDLE {

@@ -95,7 +95,7 @@ async fn replica_enrolls_and_joins_with_only_a_token() -> anyhow::Result<()> {
     as_new.status().await?;
     all.query(&format!("REVOKE CERTIFICATES OF 'replica/{signer}'")).await?;
     let is_out = async || matches!(as_new.status().await, Err(Error::NotPermitted(_))).then_some(());
-    until("whom a revoked replica has let in is out", is_out).await
+    until("credentials from the revoked replica are rejected", is_out).await
 }
 
 /// Uses the commands from docs/SECURITY.md, and kills the leader between two enrollments.

@@ -92,7 +92,7 @@ async fn external_ca_certificates_map_to_identities() -> anyhow::Result<()> {
         return Ok(());
     }
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(3, "") })?;
-    let authority = cluster.authority.clone().expect("it has one");
+    let authority = cluster.authority.clone().expect("the cluster has a CA");
     let company = ExternalCa::make(cluster.dir().join("company"))?;
     for id in 1..=3 {
         let dir = authority.dir_of(&format!("replica/{id}"));
@@ -153,5 +153,5 @@ async fn external_ca_certificates_map_to_identities() -> anyhow::Result<()> {
     root.query("REVOKE CERTIFICATES OF 'node/test/a'").await?;
     let mut revoked = publisher(&agent, "a");
     let is_out = async || matches!(revoked.push(counter(8)).await, Err(Error::NotPermitted(_))).then_some(());
-    until("who was revoked is out", is_out).await
+    until("the revoked client loses access", is_out).await
 }

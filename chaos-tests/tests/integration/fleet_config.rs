@@ -202,7 +202,7 @@ async fn drift_is_shown_and_repaired_only_where_it_is_enforced() -> anyhow::Resu
     std::fs::write(agents.file("tikv_1"), size(TOML, 9))?;
     let expected =
         ["tikv_1 log.level desired info warn", "tikv_1 log.level peers - warn", "tikv_2 log.level peers - info"];
-    until("what is enforced is set again, and the rest is shown", async || {
+    until("the enforced setting is restored and other drift is reported", async || {
         let drift = texts(&client, drift).await.ok()?;
         (drift == expected && agents.text("tikv_1").ok()? == size(TOML, 3)).then_some(())
     })
@@ -293,7 +293,7 @@ async fn secret_settings_are_delivered_only_to_their_node() -> anyhow::Result<()
     // Raise the threshold, so that polling does not evict the rows under test.
     client.query("SET CONFIG unum sql.slow_query_threshold_ms = 100000 WAIT 30s").await?;
     let slow = "SELECT count(*) AS n FROM slow_query WHERE query LIKE 'SET CONFIG tikv%'";
-    until("it is among the slow ones", async || {
+    until("the statement is in the slow query log", async || {
         let result = client.query(slow).await.ok()?;
         (column::<i64>(&result, "n").ok()? == [1]).then_some(())
     })
@@ -390,7 +390,7 @@ async fn agent_survives_an_unpublishable_configuration() -> anyhow::Result<()> {
         let sql = "SELECT message FROM cluster_agents WHERE node_id = 'pd_1' AND table_name = 'config'";
         texts(&client, sql).await.ok().filter(|told| told.len() == 1 && told[0].contains(part))
     };
-    until("the row tells why", async || told("broken").await).await?;
+    until("the row reports the cause", async || told("broken").await).await?;
     let pushed = async || -> Option<u64> {
         let result = client.query("SELECT sequence FROM nodes WHERE id = 'pd_1'").await.ok()?;
         result.rows().next()?.get("sequence").ok()
@@ -400,7 +400,7 @@ async fn agent_survives_an_unpublishable_configuration() -> anyhow::Result<()> {
     says(
         "i=0; while [ $i -lt 9000 ]; do echo key$i=0123456789012345678901234567890123456789012345678901234; i=$((i+1)); done",
     )?;
-    until("the row tells of the limit", async || told("publish fewer keys").await).await?;
+    until("the row reports the limit", async || told("publish fewer keys").await).await?;
     until("the host's facts go on", async || pushed().await.filter(|sequence| *sequence > now)).await?;
     // A background process keeps the command's stdout open.
     says("sleep 600 & echo a=1")?;

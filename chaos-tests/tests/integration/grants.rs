@@ -162,7 +162,7 @@ async fn password_works_at_every_replica_and_is_never_stored_or_logged() -> anyh
     let altered = root.query("ALTER USER carl IDENTIFIED BY 'another-1'").await?;
     assert!(altered.warnings.is_empty(), "{:?}", altered.warnings);
     let is_over = async || matches!(carl.query("SELECT 1").await, Err(Error::NotPermitted(_))).then_some(());
-    until("the token of the password before is over", is_over).await?;
+    until("the old password's token is rejected", is_over).await?;
     // An unquoted password is a syntax error, which must be logged without the password.
     assert_fails(root.query("CREATE USER x IDENTIFIED BY unquoted9secret").await, "Expected: a password in quotes");
     all(&client("another-1")?, &["SELECT 1", "ALTER USER CURRENT_USER() IDENTIFIED BY 'his-own-2'"]).await?;
@@ -223,7 +223,7 @@ async fn revoked_client_loses_access_until_it_has_new_certificates() -> anyhow::
     all(&root, &["SELECT 1"]).await?;
 
     // Issue times have one-second resolution, so certificates from the same second are revoked too.
-    until("new certificates count", async || {
+    until("new certificates are accepted", async || {
         authority.issue("node/test/a").ok()?;
         publisher(&agent(3).ok()?, "a").push(counter(3)).await.ok()
     })

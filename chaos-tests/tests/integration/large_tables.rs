@@ -13,7 +13,7 @@ use unum_client::{Client, DataType, Error, Kept, NodeDescription, NodeKey, Table
 fn csv(rows: usize, generation: &str) -> String {
     let mut text = "number,generation,filling\n".to_owned();
     for number in 0..rows {
-        writeln!(text, "{number},{generation},{number:050}").expect("a string takes all");
+        writeln!(text, "{number},{generation},{number:050}").expect("writing to a String cannot fail");
     }
     text
 }

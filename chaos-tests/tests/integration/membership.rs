@@ -34,7 +34,7 @@ async fn new_replica_catches_up_is_promoted_and_outlives_the_removed_leader() ->
     publisher(&cluster.client(2)?, "a").push(counter(8)).await?;
     assert_eq!(read_counter(&cluster.client(4)?, "a").await?, 8);
 
-    until("the learner may vote", async || {
+    until("the learner is promoted", async || {
         let promoted = cluster.unum(&["member", "promote", "4"]).ok()?;
         (promoted.code == Some(0)).then_some(())
     })
@@ -165,12 +165,12 @@ async fn membership_change_that_would_lose_quorum_is_rejected() -> anyhow::Resul
     refused(cluster.unum(&["member", "promote", "4"])?, "the leader cannot reach replica 4");
     cluster.spawn(4)?;
     cluster.wait_until_answers(4).await?;
-    until("the learner may vote", async || {
+    until("the learner is promoted", async || {
         let promoted = cluster.unum(&["member", "promote", "4"]).ok()?;
         (promoted.code == Some(0)).then_some(())
     })
     .await?;
-    until("the dead one is out", async || {
+    until("the dead replica is removed", async || {
         let removed = cluster.unum(&["member", "remove", &dead.to_string()]).ok()?;
         (removed.code == Some(0)).then_some(())
     })
@@ -326,7 +326,7 @@ async fn cluster_recovers_after_peer_addresses_change() -> anyhow::Result<()> {
         rows.rows().map(|row| row.get("addr").ok()).collect()
     };
     let all = async || places(&cluster).await.filter(|places| *places == cluster.peers()).map(drop);
-    until("the group knows where they are", all).await?;
+    until("the membership has the current addresses", all).await?;
 
     // Rotate the addresses among the replicas.
     for id in 1..=3 {
@@ -339,7 +339,7 @@ async fn cluster_recovers_after_peer_addresses_change() -> anyhow::Result<()> {
     cluster.members[2].peer_addr = first;
     cluster.advertise_peer_addresses();
     cluster.start_all().await?;
-    until("the group knows their new places", async || {
+    until("the membership has the new addresses", async || {
         places(&cluster).await.filter(|places| *places == cluster.peers()).map(drop)
     })
     .await?;

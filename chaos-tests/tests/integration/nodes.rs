@@ -62,7 +62,7 @@ async fn unchanged_pushes_keep_rows_fresh_with_few_log_entries() -> anyhow::Resu
     // Kill the leader that received the heartbeats.
     cluster.kill(cluster.leader(1).await?)?;
     publisher.push(counter(7)).await?;
-    until("the row shows that it was heard of", async || heard_of().await.ok().filter(|at| *at > first)).await?;
+    until("the row shows the heartbeat", async || heard_of().await.ok().filter(|at| *at > first)).await?;
 
     // An unchanged push recreates a dropped table.
     client.query("DROP TABLE cluster_counter").await?;

@@ -40,7 +40,7 @@ async fn query_is_killed_from_any_replica_and_on_disconnect() -> anyhow::Result<
     let hostile = run(&at_1);
     until("the query runs", async || hostile_id(&at_1).await).await?;
     hostile.abort();
-    until("the query of a caller that has gone ends", async || hostile_id(&at_1).await.is_none().then_some(())).await?;
+    until("the disconnected client's query ends", async || hostile_id(&at_1).await.is_none().then_some(())).await?;
     Ok(())
 }
 
@@ -74,7 +74,8 @@ async fn query_statistics_are_visible_from_every_replica() -> anyhow::Result<()>
     until("three executions under one digest", async || number(&at_2, summary).await.filter(|n| *n == 3)).await?;
     let failed = "SELECT count(*) AS n FROM information_schema.cluster_slow_query WHERE instance = 'unum_1' \
                   AND user = 'dba' AND NOT succ AND query LIKE 'SELECT nonsense%'";
-    until("the failed one among the slow", async || number(&at_2, failed).await.filter(|n| *n == 1)).await?;
+    until("the failed statement is in the slow query log", async || number(&at_2, failed).await.filter(|n| *n == 1))
+        .await?;
     // Without the `cluster_` prefix, a table has only the local replica's rows.
     assert_eq!(number(&at_2, "SELECT count(*) AS n FROM slow_query WHERE user = 'dba'").await, Some(0));
     let roles = at_2.query("SELECT role, count(*) AS n FROM cluster_raft_status GROUP BY role ORDER BY role").await?;
@@ -200,7 +201,7 @@ async fn replica_publishes_a_process_list_of_many_long_statements() -> anyhow::R
     let published = "SELECT count(*) AS n FROM cluster_processlist WHERE info LIKE 'WITH RECURSIVE%'";
     until("all of them are published", async || number(&client, published).await.filter(|n| *n == MANY)).await?;
     let up = "SELECT count(*) AS n FROM nodes WHERE status = 'up'";
-    until("it is up, as its nodes say", async || number(&client, up).await.filter(|n| *n == 1)).await?;
+    until("the replica's node is up", async || number(&client, up).await.filter(|n| *n == 1)).await?;
     many.iter().for_each(tokio::task::JoinHandle::abort);
     let left = "SELECT count(*) AS n FROM information_schema.processlist";
     until("they have ended", async || number(&client, left).await.filter(|n| *n == 1)).await?;

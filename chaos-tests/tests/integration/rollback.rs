@@ -55,7 +55,7 @@ async fn rolled_back_replica_recovers_its_lost_entries() -> anyhow::Result<()> {
     assert_eq!(read_counter(&cluster.client(past)?, "a").await?, 22);
     let log = cluster.log(past);
     assert!(log.contains("the data directory was rolled back: this replica"), "{log}");
-    until("it has all again", async || {
+    until("the replica has caught up", async || {
         cluster.log(past).contains("caught up to its last known log position").then_some(())
     })
     .await?;

@@ -80,7 +80,7 @@ async fn signals_reload_the_config_and_log_the_status() -> anyhow::Result<()> {
     let named = "at_start=\"raft.heartbeat_interval_ms\"";
     until("what holds later is named", async || cluster.log(1).contains(named).then_some(())).await?;
     cluster.signal(1, "USR1")?;
-    until("it says how it is", async || {
+    until("it logs its status", async || {
         let log = cluster.log(1);
         ["replica 1 leads 1 replicas, term", ": leader, last entry", "catalog: revision", "disk: "]
             .iter()

@@ -34,8 +34,9 @@ async fn cluster_starts_from_the_files_of_unum_setup() -> anyhow::Result<()> {
         let words = ["-C", &at, &program, "serve", "--config", "unumd.toml", "--data-dir", "data"].map(str::to_owned);
         replicas.push(Process::spawn(&PathBuf::from("env"), &words, &folder.join("log"))?);
     }
-    let founded =
-        until("the group is founded", async || unum(&home, &["init"]).ok().filter(|done| done.code == Some(0)));
+    let founded = until("the cluster is not bootstrapped", async || {
+        unum(&home, &["init"]).ok().filter(|done| done.code == Some(0))
+    });
     assert!(founded.await?.stdout.contains("bootstrapped with replicas 1, 2, 3"));
     let asked = |user: &str| unum(&home, &["sql", "--format", "csv", "--user", user, "-e", "SELECT current_user()"]);
     let made =

@@ -57,7 +57,7 @@ async fn an_interrupted_snapshot_transfer_resumes() -> anyhow::Result<()> {
     // Use TLS, which buffers data that a slow link cannot take immediately.
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, &config) })?;
     cluster.start_all().await?;
-    let authority = cluster.authority.clone().expect("it has one");
+    let authority = cluster.authority.clone().expect("the cluster has a CA");
     let certs = authority.issue("replica/2")?.display().to_string();
     let client = cluster.client(1)?;
     for node in 0..NODES {
@@ -113,7 +113,7 @@ async fn an_interrupted_snapshot_transfer_resumes() -> anyhow::Result<()> {
     let client = client.certificates(Some(authority.operator()?)).build()?;
     let last = format!("n{}", NODES - 1);
     let has_all = async || read_counter(&client, &last).await.ok().filter(|value| *value == NODES as i64 - 1);
-    until("the replica behind the link has all", has_all).await?;
+    until("the replica behind the proxy has caught up", has_all).await?;
     assert_eq!(joiner.ended()?, None, "a transfer that breaks ends nobody");
     assert_eq!(breaks_at.load(Ordering::Relaxed), u64::MAX, "the link never broke");
     let carried = carried.load(Ordering::Relaxed);

@@ -136,8 +136,10 @@ async fn unparsable_statements_are_fully_redacted() -> anyhow::Result<()> {
     // Raise the threshold, so that polling does not evict the rows under test.
     client.query("SET CONFIG unum sql.slow_query_threshold_ms = 100000 WAIT 30s").await?;
     let slow = "SELECT count(*) AS n FROM slow_query WHERE NOT succ";
-    until("they are among the slow ones", async || number(&client, slow).await.filter(|n| *n == hidden.len() as i64))
-        .await?;
+    until("the statements are in the slow query log", async || {
+        number(&client, slow).await.filter(|n| *n == hidden.len() as i64)
+    })
+    .await?;
     // The successful statement is shown redacted. It ran last, so it may be published later.
     let shown = "SELECT count(*) AS n FROM slow_query WHERE query LIKE 'SET CONFIG tikv security.password = %'";
     until("so is the one that was done", async || number(&client, shown).await.filter(|n| *n == 1)).await?;

@@ -94,7 +94,7 @@ fn member(name: &str) -> Json {
 
 /// A PD member's response. Like real PD, it silently forwards most requests to the leader.
 fn pd(pds: &Mutex<Pds>, own: &str, method: &str, path: &str, body: &str) -> Answer {
-    let mut pds = pds.lock().expect("nobody panics");
+    let mut pds = pds.lock().expect("the lock is not poisoned");
     let all = || ["pd_1", "pd_2"].map(member);
     let redirected = || Some((500, "[PD:apiutil:ErrRedirect]redirect failed\n".to_owned()));
     let is_known = path.starts_with("/pd/api/v1/");
@@ -226,16 +226,16 @@ async fn pd_member_rows_stay_local_and_cluster_rows_follow_the_leader() -> anyho
     // A cluster-wide setting is applied once, at the leader.
     let set = agent.rows(&format!("SET CONFIG 'pd/{CLUSTER}' schedule.leader-schedule-limit = 8 WAIT 20s")).await;
     assert!(set.len() == 1 && set[0].contains("applied"), "{set:?}");
-    assert_eq!(pds.lock().expect("nobody panics").limit, 8);
+    assert_eq!(pds.lock().expect("the lock is not poisoned").limit, 8);
 
     // Without a leader, member data is still published and the cluster's rows stay unchanged.
-    pds.lock().expect("nobody panics").leader = None;
+    pds.lock().expect("the lock is not poisoned").leader = None;
     let told = "SELECT node_id, state, message LIKE '%available again once PD has a leader%' AS why FROM cluster_sources ORDER BY node_id";
     agent.until(told, &["pd_1 partial 1", "pd_2 partial 1"]).await?;
     assert_eq!(agent.rows(stores).await, [row("pd_1")]);
     agent.until("SELECT id, status FROM nodes WHERE id LIKE 'pd%' ORDER BY id", &["pd_1 up", "pd_2 up"]).await?;
 
-    pds.lock().expect("nobody panics").leader = Some("pd_2");
+    pds.lock().expect("the lock is not poisoned").leader = Some("pd_2");
     agent.until(stores, &[&row("pd_2")]).await?;
     agent.until("SELECT role, name FROM cluster_pd_members ORDER BY name", &["follower pd_1", "leader pd_2"]).await?;
     for agent in running {
@@ -250,7 +250,7 @@ async fn tikv_changes_are_read_back_and_bad_endpoints_are_isolated() -> anyhow::
     let level = Arc::new(Mutex::new(BTreeMap::from([("log.level".to_owned(), json!("info"))])));
     let known = Arc::clone(&level);
     let tikv = Stub::start(move |method, path, body| {
-        let mut known = known.lock().expect("nobody panics");
+        let mut known = known.lock().expect("the lock is not poisoned");
         Some(match (method, path) {
             (_, "/status") => (200, String::new()),
             (_, "/metrics") => (200, "# TYPE process_cpu_seconds_total counter\nprocess_cpu_seconds_total 5\nprocess_resident_memory_bytes 6442450944\n\
@@ -292,7 +292,7 @@ async fn tikv_changes_are_read_back_and_bad_endpoints_are_isolated() -> anyhow::
     ];
     let running = agent.start("all", &nodes.concat())?;
     let states = "SELECT node_id, state, message FROM cluster_sources ORDER BY node_id";
-    until("each is told", async || {
+    until("each problem is reported", async || {
         let rows = agent.rows(states).await;
         let expected = [
             "hangs failing GET /status: no response within 333ms",
@@ -319,7 +319,7 @@ async fn tikv_changes_are_read_back_and_bad_endpoints_are_isolated() -> anyhow::
 
     let set = async |what: &str| agent.rows(&format!("SET CONFIG {what} WAIT 20s")).await.join("\n");
     assert!(set("'tikv/tikv_1' log.level = 'warn'").await.contains("applied"));
-    assert_eq!(level.lock().expect("nobody panics")["log.level"], json!("warn"));
+    assert_eq!(level.lock().expect("the lock is not poisoned")["log.level"], json!("warn"));
     let refused = set("'tikv/tikv_1' server.addr = '0.0.0.0:1'").await;
     assert!(refused.contains("rejected") && refused.contains("can not be changed online"), "{refused}");
     let refused = set("'tidb/tidb_1' port = 4001").await;

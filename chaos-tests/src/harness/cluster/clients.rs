@@ -60,7 +60,7 @@ impl Cluster {
                 Ok(_) => return Ok(()),
                 Err(error) => error,
             };
-            let process = self.members[position].process.as_mut().context("the replica runs")?;
+            let process = self.members[position].process.as_mut().context("the replica is not running")?;
             if let Some((code, log)) = process.ended()? {
                 bail!("replica {id} has ended with {code:?}:\n{log}");
             }

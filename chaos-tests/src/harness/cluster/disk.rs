@@ -40,7 +40,7 @@ impl Disk {
 
     /// Remounts the disk from `copy`. The disk must not be in use.
     pub fn replace_by(&mut self, copy: PathBuf) -> anyhow::Result<()> {
-        self.mount.take().context("the disk is mounted")?.unmount()?;
+        self.mount.take().context("the disk is not mounted")?.unmount()?;
         std::fs::rename(copy, &self.image)?;
         self.mount = Some(Mount::image(&self.image, &self.dir)?);
         Ok(())

@@ -29,7 +29,7 @@ impl Cluster {
     pub async fn start_secured(size: u64) -> anyhow::Result<(Self, Authority)> {
         let mut cluster = Self::prepare_with(Setup { certificates: true, ..Setup::plain(size, "") })?;
         cluster.start_all().await?;
-        let authority = cluster.authority.clone().context("it has one")?;
+        let authority = cluster.authority.clone().context("the cluster has no CA")?;
         Ok((cluster, authority))
     }
 
@@ -135,30 +135,30 @@ impl Cluster {
 
     /// The process of a running replica.
     pub fn process(&self, id: u64) -> anyhow::Result<&Process> {
-        self.members[self.position(id)].process.as_ref().context("the replica runs")
+        self.members[self.position(id)].process.as_ref().context("the replica is not running")
     }
 
     /// Sends the named signal, such as `HUP`, to a replica.
     pub fn signal(&self, id: u64, name: &str) -> anyhow::Result<()> {
-        self.member(id).process.as_ref().context("the replica runs")?.signal(name)
+        self.member(id).process.as_ref().context("the replica is not running")?.signal(name)
     }
 
     /// Kills a replica with SIGKILL.
     pub fn kill(&mut self, id: u64) -> anyhow::Result<()> {
         let position = self.position(id);
-        self.members[position].process.take().context("the replica runs")?.kill()
+        self.members[position].process.take().context("the replica is not running")?.kill()
     }
 
     /// Stops a replica with SIGTERM and waits for its exit code.
     pub fn stop(&mut self, id: u64) -> anyhow::Result<Option<i32>> {
         let position = self.position(id);
-        self.members[position].process.take().context("the replica runs")?.terminate(WAIT_TIMEOUT)
+        self.members[position].process.take().context("the replica is not running")?.terminate(WAIT_TIMEOUT)
     }
 
     /// The replica's exit code and log, or `None` if it is still running.
     pub fn ended(&mut self, id: u64) -> anyhow::Result<Option<(Option<i32>, String)>> {
         let position = self.position(id);
-        self.members[position].process.as_mut().context("the replica was started")?.ended()
+        self.members[position].process.as_mut().context("the replica was not started")?.ended()
     }
 
     /// Waits for a replica to exit, and returns its exit code and log.
@@ -173,7 +173,7 @@ impl Cluster {
         timeout: Duration,
     ) -> anyhow::Result<(Option<i32>, String)> {
         let position = self.position(id);
-        let process = self.members[position].process.as_mut().context("the replica runs")?;
+        let process = self.members[position].process.as_mut().context("the replica is not running")?;
         let ended = until_in(timeout, &format!("replica {id} ends"), async || process.ended().ok().flatten()).await;
         ended.with_context(|| process.log())
     }

@@ -20,7 +20,7 @@ impl Cluster {
             }
             (linked(&seen).len() == self.members.len()).then_some(())
         };
-        until("the replicas were seen at entries that link them all", compared).await?;
+        until("all replicas report comparable log indexes", compared).await?;
         for (applied, at) in &seen {
             let hashes: BTreeSet<&String> = at.values().collect();
             anyhow::ensure!(hashes.len() == 1, "the states differ at entry {applied}: {at:?}");

@@ -24,7 +24,7 @@ pub async fn until_in<T>(timeout: Duration, what: &str, mut poll: impl AsyncFnMu
             return Ok(found);
         }
         if started.elapsed() > timeout {
-            bail!("waited {} s in vain until {what}", timeout.as_secs());
+            bail!("timed out after {} s waiting until {what}", timeout.as_secs());
         }
         // A check often runs a query or a program, so a long wait at the shortest pause would occupy half a core.
         tokio::time::sleep((started.elapsed() / 8).clamp(POLL_MIN, POLL_MAX)).await;

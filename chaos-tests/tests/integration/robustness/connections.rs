@@ -236,7 +236,7 @@ async fn malformed_protobuf_is_an_invalid_argument() -> anyhow::Result<()> {
     send_malformed_messages(&Cluster::start(1).await?, None).await?;
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;
-    let authority = cluster.authority.clone().expect("it has one");
+    let authority = cluster.authority.clone().expect("the cluster has a CA");
     cluster.client(1)?.query("CREATE USER ann").await?;
     cluster.client(1)?.query("GRANT reader TO ann").await?;
     for who in ["user/root", "user/ann", "node/test/a"] {

@@ -101,7 +101,7 @@ fn expired(authority: &Authority) -> anyhow::Result<Option<Certificates>> {
 async fn missing_foreign_and_expired_credentials_are_denied() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;
-    let authority = cluster.authority.clone().expect("it has one");
+    let authority = cluster.authority.clone().expect("the cluster has a CA");
     let root = cluster.client(1)?;
     publisher(&root, "a").push(counter(7)).await?;
 
@@ -110,7 +110,7 @@ async fn missing_foreign_and_expired_credentials_are_denied() -> anyhow::Result<
     root.query("REVOKE CERTIFICATES OF 'node/test/gone'").await?;
     let gone = Client::builder(cluster.endpoints()).certificates(Some(revoked.clone())).build()?;
     let is_cut_off = async || matches!(gone.status().await, Err(Error::NotPermitted(_))).then_some(());
-    until("what was revoked counts no more", is_cut_off).await?;
+    until("the revoked credential is rejected", is_cut_off).await?;
     // Each client, with the methods that it may call if its connection is accepted.
     let mut strangers = vec![
         ("nobody", Some(authority.trust_only()?), Some(OPEN)),
@@ -155,7 +155,7 @@ async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
     publisher(&root, "a").push(counter(7)).await?;
     root.query("CREATE USER ann").await?;
     root.query("GRANT reader TO ann").await?;
-    let certificates = cluster.authority.as_ref().expect("it has one").certificates("user/ann")?;
+    let certificates = cluster.authority.as_ref().expect("the cluster has a CA").certificates("user/ann")?;
     let ann = Client::builder([&addr]).certificates(Some(certificates.clone())).build()?;
     assert_eq!(read_counter(&ann, "a").await?, 7);
 
