@@ -1,7 +1,7 @@
 //! Robustness tests: no input may crash or stall a replica, or leave state that cannot be removed.
 //!
 //! Each test sends hostile input to real processes, then checks that the cluster serves as before. Tests that need
-//! minutes or gigabytes are ignored by default, and `docs/RELIABILITY.md` has their results. Run them with
+//! minutes or gigabytes are ignored by default, and `docs/design/testing.md` has their results. Run them with
 //! `cargo test --workspace --test integration robustness -- --ignored`.
 
 mod catalog;
