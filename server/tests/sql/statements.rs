@@ -55,7 +55,7 @@ async fn statements_return_the_expected_results() {
     insta::assert_snapshot!(golden);
 }
 
-/// docs/design/sql.md: the parts of a union lose no rows to each other. In about half of the runs they did.
+/// Regression test: one branch of a sorted UNION with a LIMIT discarded rows of the other, in about half of the runs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn parts_of_a_union_that_differ_by_a_constant_keep_their_rows() {
     const RUNS: usize = 60;
@@ -68,7 +68,7 @@ async fn parts_of_a_union_that_differ_by_a_constant_keep_their_rows() {
     }
 }
 
-/// docs/design/sql.md: they come to another column of that name.
+/// DataFusion can apply a dynamic filter to a different column with the same name.
 #[tokio::test]
 async fn plans_contain_no_dynamic_filters() {
     let mut fixture = Fixture::new(LIMITS);
@@ -84,7 +84,7 @@ async fn plans_contain_no_dynamic_filters() {
     }
 }
 
-/// docs/design/sql.md: NULL and the constant came as they were found.
+/// Regression test: DataFusion dropped the sort, so NULLs and the constant were returned in arbitrary order.
 #[tokio::test]
 async fn outer_join_nulls_in_a_constant_column_are_sorted() {
     let mut fixture = Fixture::new(LIMITS);

@@ -32,7 +32,7 @@ pub(crate) struct Plan {
     pub past_tables: Vec<(Arc<ReadContext>, String, String)>,
     /// Determines which node counts and warnings accompany the result.
     pub kind: ResultKind,
-    /// Whether it gives other queries their turn within moments ([`crate::optimizer::cooperative_joins`]).
+    /// Whether it yields to other queries frequently ([`crate::optimizer::cooperative_joins`]).
     pub is_cooperative: bool,
     /// Whether its result depends only on the statement and the rows that its scans return.
     pub is_deterministic: bool,

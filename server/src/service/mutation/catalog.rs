@@ -15,8 +15,8 @@ use crate::service::audit;
 use crate::service::builtin_tables::replica_named;
 use crate::service::error::Error;
 
-/// Makes the change of a statement, exactly once for its change key; gives a state that has it. `force` skips the quorum
-/// check of a revocation.
+/// Commits a statement's change, exactly once per change key, and returns a state that includes it. `force` skips the
+/// quorum check of a revocation.
 pub async fn make(
     author: &Author<'_>,
     change: &CatalogChange,
