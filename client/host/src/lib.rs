@@ -18,6 +18,7 @@ pub mod signal;
 mod subprocess;
 pub mod tail;
 pub mod terminal;
+pub mod usage;
 mod user_path;
 
 pub use dispatch::this_program;

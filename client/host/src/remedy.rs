@@ -1,29 +1,73 @@
-//! General remedies for errors of the operating system and of libraries that end a command.
+//! General remedies for errors of the operating system, of libraries and of the cluster.
 
 use std::io::ErrorKind;
+
+/// Fragments of messages, and the remedy for them. The first match applies.
+pub(crate) type Remedies = &'static [(&'static [&'static str], &'static str)];
+
+#[rustfmt::skip]
+const GENERAL: Remedies = &[
+    (&["not a regular file"], "specify one file, not a directory, pipe or device"),
+    (&["valid UTF-8"], "use uncompressed UTF-8 text, converted with iconv if necessary"),
+    (&["no certificate found", "contains no certificate"], "use a PEM file that has a BEGIN CERTIFICATE line"),
+    (&["failed to lookup address"], "check the host name"),
+    (&["exit status: 127"], "use a shell command that is installed, with its full path"),
+    (&["exit status: 126"], "make the file executable with chmod +x, or read it with cat"),
+    (&["command failed with", "command timed out"], "test the command in /bin/sh as the agent's user"),
+    (&[" may not call unum."], "use a user's certificate, from `unum cert issue user/NAME`"),
+    (&["is a built-in role"], "define your own with CREATE ROLE, or grant to the user directly"),
+    (&["without holding it", "has privileges that"], "run it as a user with the admin role"),
+    (&["has nothing to roll back"], "choose an applied change from SELECT * FROM config_changes"),
+    (&["no other voter can take over"], "start or add another voter, and check it with `unum member list`"),
+    (&["failed or were rejected"], "correct the value or the cause, and repeat the statement"),
+];
+
+/// For a path that does not exist.
+const PATHS: Remedies = &[
+    (&["://"], "use a local path, not a URL: download or upload the file separately, for example with curl"),
+    (&["~/", "$"], "~ and variables are not expanded here, so use an absolute path"),
+    (&["*"], "wildcards are not expanded, so specify one file"),
+    (&["SELECT ", "select "], "specify a path here, or run a statement with `unum sql -e`"),
+];
+
+#[rustfmt::skip]
+const HTTP: Remedies = &[
+    (&["status 401", "status 403"], "check the credentials, and any token in the URL"),
+    (&["status 404", "status 405", "status 410"], "check the URL's path and port"),
+    (&["status 400", "status 415", "status 422"], "check that the server expects this URL scheme and format"),
+    (&["status 30"], "use the URL that it redirects to"),
+    (&["status 429", "status 50"], "check that server's log, and try again"),
+    (&["InvalidContentType"], "this port does not use TLS, so use http://"),
+    (&["invalid peer certificate"], "configure the server's CA certificate, and use a host name that its certificate lists"),
+    (&["invalid HTTP", "connection closed", "reset by peer"], "check the port, and whether it needs http:// or https://"),
+    (&["valid Prometheus sample"], "check that the URL has the metrics path, usually /metrics"),
+    (&["timed out", "no answer within"], "check the address and the firewall"),
+];
 
 /// Appends a remedy to a message that has none. By convention, a remedy follows a semicolon.
 pub fn add(message: String) -> String {
     match find(&message) {
+        _ if message.starts_with("not permitted")
+            && message.contains("; this requires ")
+            && !message.contains("GRANT") =>
+        {
+            format!("{message}; ask an administrator to GRANT it")
+        }
         Some(remedy) if !message.contains([';', '\n']) => format!("{message}; {remedy}"),
         _ => message,
     }
 }
 
-/// The remedy for a rejected command line whose message gives only the cause.
-pub fn for_usage(message: &str) -> Option<&'static str> {
-    const REMEDIES: [(&[&str], &str); 6] = [
-        (&["invalid socket address"], "use IP:PORT, such as 127.0.0.1:7400, or 0.0.0.0:7400 for all interfaces"),
-        (&["invalid digit found", "invalid float literal"], "use a plain number, without a unit or a name"),
-        (&["expected number at", "invalid character at"], "use a duration such as 30s, 5m or 7d"),
-        (&["not a valid replica address"], "separate several addresses with commas, without spaces"),
-        (&["'--daemon", "'--detach'", "'--background'"], "run it in the background with systemd (see docs/INSTALL.md)"),
-        (&["cannot be used with", "cannot be used multiple times"], "remove one of them"),
-    ];
-    REMEDIES
-        .into_iter()
-        .find(|(causes, _)| causes.iter().any(|cause| message.contains(cause)))
-        .map(|(_, remedy)| remedy)
+/// Appends a remedy to the error of an HTTP request, which may quote the response.
+pub fn add_for_http(message: String) -> String {
+    match first_match(HTTP, &message) {
+        Some(remedy) => format!("{message}; {remedy}"),
+        None => add(message),
+    }
+}
+
+pub(crate) fn first_match(remedies: Remedies, message: &str) -> Option<&'static str> {
+    remedies.iter().find(|(causes, _)| causes.iter().any(|cause| message.contains(cause))).map(|(_, remedy)| *remedy)
 }
 
 fn find(message: &str) -> Option<&'static str> {
@@ -33,12 +77,16 @@ fn find(message: &str) -> Option<&'static str> {
     if message.starts_with("no answer within") {
         return Some("check that --endpoints has Unum's client port (7400 by default), and run `unum doctor`");
     }
-    if message.ends_with("not a regular file") {
-        return Some("specify one file, not a directory, pipe or device");
+    if (message.starts_with("user ") || message.starts_with("role ")) && message.ends_with(" already exists") {
+        return Some("choose another name, add IF NOT EXISTS, or change a password with ALTER USER");
     }
+    first_match(GENERAL, message).or_else(|| for_os_error(message))
+}
+
+fn for_os_error(message: &str) -> Option<&'static str> {
     let (code, _) = message.rsplit_once("(os error ")?.1.split_once(')')?;
     Some(match std::io::Error::from_raw_os_error(code.parse().ok()?).kind() {
-        ErrorKind::NotFound => "check the path, and that its directory exists",
+        ErrorKind::NotFound => first_match(PATHS, message).unwrap_or("check the path, and that its directory exists"),
         ErrorKind::PermissionDenied => "run the command as a user who has access, or change the permissions",
         ErrorKind::IsADirectory => "specify a file",
         ErrorKind::NotADirectory => "specify a directory",
@@ -48,6 +96,9 @@ fn find(message: &str) -> Option<&'static str> {
         ErrorKind::AddrInUse => "stop the process that uses the port, or choose another port",
         ErrorKind::AddrNotAvailable => "use an IP address of this host",
         ErrorKind::ConnectionRefused => "check the address, and that the server is running",
+        ErrorKind::TimedOut | ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => {
+            "check the address and the firewall"
+        }
         _ => return None,
     })
 }

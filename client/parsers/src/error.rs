@@ -29,9 +29,10 @@ impl From<ParseError> for Invalid {
     fn from(error: ParseError) -> Self {
         match error {
             ParseError::Invalid(invalid) | ParseError::TooLarge(invalid) => invalid,
-            ParseError::NoColumns | ParseError::EmptyList => {
-                Self::new("the input has no rows to infer the columns from", "pass --schema to publish an empty table")
-            }
+            ParseError::NoColumns | ParseError::EmptyList => Self::new(
+                "the input has no rows to infer the columns from",
+                "pass --schema to publish an empty table, or correct a --pattern that matches no line",
+            ),
         }
     }
 }

@@ -91,7 +91,9 @@ pub(crate) async fn inspect(path: &Path, key_file: Option<&Path>) -> anyhow::Res
         Some(copy) => DataDir::open_copy_of_format_1(path, copy.path()).await?,
         None => DataDir::open_to_read(path, key_file).await?,
     };
-    let identity = dir.identity().with_context(|| format!("{} contains no replica data", path.display()))?;
+    let identity = dir
+        .identity()
+        .with_context(|| format!("{} contains no replica data; use the --data-dir of `unumd serve`", path.display()))?;
     let (is_secured, is_left_behind) = (dir.is_secured()?, dir.store.contains(Tree::Meta, keys::CONTRADICTED)?);
     let history = HistorySource::Directory(path.to_owned(), dir.store_key().cloned());
     let inspected = if copy.is_some() {

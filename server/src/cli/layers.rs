@@ -8,9 +8,10 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::path::Path;
 
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory, FromArgMatches};
+use unum_host::usage;
 use unum_server::config::File;
 
 use super::{AUTO, Cli};
@@ -28,12 +29,11 @@ pub(in super::super) fn parse() -> Result<Cli, clap::Error> {
                 "For one replica, run `unumd serve --single --data-dir DIR`. For a cluster, start with `unum setup`.";
             let _ = writeln!(std::io::stderr(), "{hint}");
         }
-        if let Some(remedy) = unum_host::remedy::for_usage(&error.to_string()).filter(|_| error.use_stderr()) {
+        if let Some(remedy) = tip(error).filter(|_| error.use_stderr()) {
             let _ = writeln!(std::io::stderr(), "tip: {remedy}");
         }
         let is_unknown = matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
-        if is_unknown && std::env::args_os().all(|word| word == SERVE || Cli::command().find_subcommand(word).is_none())
-        {
+        if is_unknown && subcommand().is_none() {
             let hint = "Start a replica with `unumd serve --single --data-dir DIR [--listen HOST:PORT]`. \
                         The SQL shell, the agent and administration are commands of `unum`.";
             let _ = writeln!(std::io::stderr(), "{hint}");
@@ -42,6 +42,22 @@ pub(in super::super) fn parse() -> Result<Cli, clap::Error> {
             let _ = writeln!(std::io::stderr(), "Flags were also read from {}.", variables.join(", "));
         }
     })
+}
+
+fn subcommand() -> Option<Command> {
+    std::env::args_os().skip(1).find_map(|word| Cli::command().find_subcommand(word).cloned())
+}
+
+fn tip(error: &clap::Error) -> Option<String> {
+    if error.kind() != ErrorKind::UnknownArgument {
+        return usage::remedy(&error.to_string()).map(str::to_owned);
+    }
+    let (command, typed) = (subcommand()?, error.get(ContextKind::InvalidArg)?.to_string());
+    let flags: Vec<_> = command.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(Arg::get_long).collect();
+    let general = || {
+        error.get(ContextKind::SuggestedArg).is_none().then(|| usage::unexpected(&typed, &usage::arguments(), &flags))
+    };
+    usage::equivalent(&typed, &flags).map(str::to_owned).or_else(general)
 }
 
 /// Records the names of the environment variables that it uses in `variables`.

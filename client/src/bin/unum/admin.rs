@@ -155,7 +155,9 @@ pub(crate) async fn status(connection: Connection) -> Result<(), Error> {
     match answered {
         0 => Err(Error::Unreachable {
             endpoints: asked,
-            last: "all status requests failed; check --endpoints and that the replicas are running".into(),
+            last:
+                "all status requests failed; check --endpoints, --certs or --profile, and that the replicas are running"
+                    .into(),
         }),
         // Scripts wait for this before they run `unum init`.
         _ if clusters.is_empty() => Ok(()),

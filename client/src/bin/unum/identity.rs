@@ -60,7 +60,7 @@ impl Identity {
 
     pub(crate) fn node(&self) -> Result<NodeKey, Error> {
         let (Some(node_type), Some(id)) = (&self.node_type, &self.id) else {
-            let why = "--node-type and --id are required\n\nFor more information, try '--help'.\n";
+            let why = "--node-type and --id are required; name the node, as in --node-type app --id web_1\n\nFor more information, try '--help'.\n";
             clap::Error::raw(ErrorKind::MissingRequiredArgument, why).exit();
         };
         Ok(NodeKey::parse(node_type, id)?)

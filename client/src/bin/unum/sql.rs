@@ -52,7 +52,7 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
     if !args.positional.is_empty() {
         // The argument is not echoed: a statement can contain a password.
         let why = "unexpected positional argument; use -e 'SQL' (in quotes) to run a statement, -f FILE to run a \
-                   script, or --endpoints HOST:PORT to choose a server\n";
+                   script, or --endpoints HOST:PORT,HOST:PORT (without spaces) to choose servers\n";
         clap::Error::raw(ErrorKind::UnknownArgument, why).exit();
     }
     let user = args.connection.user.clone().or_else(|| std::env::var("USER").ok()).unwrap_or_default();

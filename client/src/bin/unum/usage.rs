@@ -1,7 +1,8 @@
 //! Tips for unknown commands and flags, including those of other databases' clients.
 
-use clap::Command;
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
+use clap::{Arg, Command};
+use unum_host::usage::{self, lists};
 
 /// Commands, and other words for them.
 const COMMANDS: &[(&str, &str)] = &[
@@ -25,26 +26,6 @@ const COMMANDS: &[(&str, &str)] = &[
     ("unum sql -e 'SELECT * FROM inspection.findings'", "alert alerts findings rules"),
 ];
 
-/// A flag that the command must have, other names, and the tip for them.
-const FLAGS: &[(&str, &str, &str)] = &[
-    ("execute", "-c -q --command --query --sql", "use -e 'SQL'"),
-    ("execute", "-d -D --database --dbname", "omit it, and choose a database with WHERE node_id = '…'"),
-    (
-        "admin",
-        "--host --port -P -u -U --username --database --dbname",
-        "put it in the URL: postgres://USER@HOST:PORT/DB",
-    ),
-    ("admin", "-p -W --password", "enter the password at the prompt, or use --password-file or UNUM_DB_PASSWORD"),
-    ("endpoints", "-H -P --host --port --server --url --addr --address", "use --endpoints HOST:PORT"),
-    ("user", "-u -U --username", "use --user NAME"),
-    ("user", "-W --password", "with --user, enter the password at the prompt or set UNUM_PASSWORD"),
-    ("user", "-p", "use --endpoints HOST:PORT for a port, or --user NAME to be prompted for a password"),
-    ("certs", "--tls --ssl --sslmode --ssl-ca --cacert --ca --key", "use --certs DIR"),
-    ("format", "--json --csv --tsv --html --markdown --batch -B", "use --format FORMAT"),
-    ("from", "--since --start --last --begin", "use --from TIME, such as --from -1h"),
-    ("to", "--until --end", "use --to TIME"),
-];
-
 /// Adds a tip to an error about a command, a flag or its value.
 pub(crate) fn explain(mut error: Error, root: &Command) -> Error {
     let mut command = root;
@@ -52,30 +33,27 @@ pub(crate) fn explain(mut error: Error, root: &Command) -> Error {
         let Some(subcommand) = command.find_subcommand(word) else { break };
         command = subcommand;
     }
+    let flags: Vec<_> = command.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(Arg::get_long).collect();
     let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
     let tip = match error.kind() {
         ErrorKind::InvalidSubcommand => command_tip(command, &context(ContextKind::InvalidSubcommand).to_lowercase()),
+        ErrorKind::DisplayHelp if flags.contains(&"endpoints") && has_host_flag() => {
+            let tip = usage::equivalent("--host", &flags).unwrap_or_default();
+            return Error::raw(ErrorKind::UnknownArgument, format!("-h prints the help and takes no host; {tip}\n"));
+        }
         ErrorKind::UnknownArgument => {
             let typed = context(ContextKind::InvalidArg);
-            let has = |flag: &str| command.get_arguments().any(|known| known.get_long() == Some(flag));
-            match FLAGS.iter().find(|(flag, others, _)| has(flag) && lists(others, &typed)) {
-                Some((.., tip)) => {
+            match usage::equivalent(&typed, &flags) {
+                Some(tip) => {
                     error.remove(ContextKind::SuggestedArg);
-                    (*tip).to_owned()
+                    tip.to_owned()
                 }
-                None if let Some(remedy) = unum_host::remedy::for_usage(&error.to_string()) => remedy.to_owned(),
                 None if command.has_subcommands() => format!("flags follow the command: {}", subcommands(command)),
                 None if error.get(ContextKind::SuggestedArg).is_some() => return error,
-                None => {
-                    let flags = command.get_arguments().filter(|flag| !flag.is_hide_set());
-                    let flags: Vec<_> = flags.filter_map(|flag| flag.get_long()).chain(["help"]).collect();
-                    let rule =
-                        if typed.starts_with('-') { "" } else { "put a value after its flag, and quote spaces; " };
-                    format!("{rule}the flags are --{}", flags.join(", --"))
-                }
+                None => usage::unexpected(&typed, &usage::arguments(), &flags),
             }
         }
-        _ => match unum_host::remedy::for_usage(&error.to_string()) {
+        _ => match usage::remedy(&error.to_string()) {
             Some(remedy) => remedy.to_owned(),
             None => return error,
         },
@@ -89,6 +67,9 @@ fn command_tip(command: &Command, typed: &str) -> String {
     let is_root = command.get_name() == "unum";
     match COMMANDS.iter().find(|(_, others)| lists(others, word)) {
         Some((own, _)) if is_root || own.ends_with(&format!("unumd {word}")) => format!("use `{own}`"),
+        _ if lists("stop restart reload shutdown logs", word) => {
+            "manage the process with its service manager, such as systemctl and journalctl".to_owned()
+        }
         _ if lists("console ui web dashboard", word) => {
             "open a replica's --http-listen address in a browser (default: http://127.0.0.1:7401)".to_owned()
         }
@@ -100,6 +81,7 @@ fn subcommands(command: &Command) -> String {
     command.get_subcommands().map(Command::get_name).collect::<Vec<_>>().join(", ")
 }
 
-fn lists(words: &str, word: &str) -> bool {
-    words.split(' ').any(|listed| listed == word)
+/// Whether `-h` has a value, as it does in psql, mysql and redis-cli.
+fn has_host_flag() -> bool {
+    usage::arguments().windows(2).any(|pair| pair[0] == "-h" && !pair[1].starts_with('-'))
 }

@@ -1,0 +1,147 @@
+//! Tips for command lines that `unum` or `unumd` rejects.
+
+use crate::remedy::{Remedies, first_match};
+
+/// A flag that the command must have, other names, and the tip for them.
+#[rustfmt::skip]
+const FLAGS: &[(&str, &str, &str)] = &[
+    ("execute", "-c -q --command --query --sql", "use -e 'SQL'"),
+    ("execute", "-d -D --database --dbname", "omit it, and choose a database with WHERE node_id = '…'"),
+    (
+        "password-file",
+        "--host --port -P -u -U --username --database --dbname",
+        "put it in the URL: postgres://USER@HOST:PORT/DB",
+    ),
+    ("password-file", "-p -W --password", "enter the password at the prompt, or use --password-file or UNUM_DB_PASSWORD"),
+    ("tls-ca", "--tls --ssl --sslmode --ssl-mode --ssl-ca --cacert", "use --tls-ca FILE, or end the URL with ?sslmode=require (MySQL: ?ssl-mode=REQUIRED)"),
+    ("endpoints", "-H -P --host --port --server --url --addr --address", "use --endpoints HOST:PORT"),
+    ("user", "-u -U --username", "use --user NAME"),
+    ("user", "-W --password", "with --user, enter the password at the prompt or set UNUM_PASSWORD"),
+    ("user", "-p", "use --endpoints HOST:PORT for a port, or --user NAME to be prompted for a password"),
+    ("certs", "--tls --ssl --sslmode --ssl-ca --cacert --ca --key", "use --certs DIR"),
+    ("format", "--json --csv --tsv --html --markdown --batch -B", "use --format FORMAT"),
+    ("from", "--since --start --last --begin", "use --from TIME, such as --from -1h"),
+    ("to", "--until --end", "use --to TIME"),
+    ("format", "-A -t -N -s --tuples-only --no-align --skip-column-names", "choose the output with --format FORMAT"),
+    ("file", "-f -i --input", "use --file FILE"),
+    ("config", "-c -f --conf --file --defaults-file", "use --config FILE"),
+    ("id", "--name --alias --service-name --instance --hostname --server-id", "use --id ID"),
+    ("label", "-l --tag --tags --env --environment --custom-labels", "use --label NAME=VALUE, once per label"),
+    ("delimiter", "-d -F --sep --separator", "use --delimiter CHARACTER"),
+    ("watch", "--interval --every --follow", "use --watch to push each change, or `unum agent --table` to repeat a command"),
+    ("enroll", "--token --api-key", "use --enroll TOKEN"),
+    ("check", "--dry-run --test --validate", "use --check"),
+    ("data-dir", "-D --datadir --dir --store", "use --data-dir DIR"),
+    ("listen", "-p -P --port --host --bind --bind-address", "use --listen IP:PORT, and --http-listen IP:PORT for the console"),
+    ("listen", "--retention", "set it in SQL, as in ALTER HISTORY RETENTION 14 DAY"),
+    ("listen", "--user --password --auth", "enable authentication with `unum setup`, and add logins with CREATE USER"),
+    ("config", "-d --daemon --daemonize --detach --background", "run it in the background with systemd (see docs/INSTALL.md)"),
+    ("config", "--log-file --logfile", "the log goes to standard error; redirect it with 2>FILE"),
+    ("data-dir", "-v --verbose --debug --log-level", "use --log debug"),
+    ("endpoints", "-v --verbose --debug --log --log-level", "set RUST_LOG=debug"),
+    ("profile", "--context", "use --profile NAME"),
+    ("endpoints", "--json --csv", "for structured output, query a table such as nodes or replicas with `unum sql --format json`"),
+    ("endpoints", "-y --yes", "omit it, because there is no confirmation prompt"),
+];
+
+#[rustfmt::skip]
+const VALUES: Remedies = &[
+    (&["invalid socket address"], "use IP:PORT, such as 127.0.0.1:7400, or 0.0.0.0:7400 for all interfaces"),
+    (&["invalid digit found", "invalid float literal"], "use a plain number, without a unit or a name"),
+    (&["expected number at", "invalid character at"], "use a duration such as 30s, 5m or 7d"),
+    (&["not a valid replica address"], "separate several addresses with commas, without spaces"),
+    (&["cannot be used with", "cannot be used multiple times"], "remove one of them"),
+    (&["no more were expected"], "this flag takes no value: pass it alone, or omit it"),
+    (&["but none was supplied"], "put a value after the flag, and check that any shell variable in it is set"),
+    (&[" is not in "], "use a number in that range"),
+];
+
+const LIST_FLAGS: &str = "--endpoints --replicas --initial-cluster --join --metrics-from --cert-hosts --config-keys";
+
+/// The arguments of this process, without the program's name.
+pub fn arguments() -> Vec<String> {
+    std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect()
+}
+
+/// Whether the space-separated `words` include `word`.
+pub fn lists(words: &str, word: &str) -> bool {
+    words.split(' ').any(|listed| listed == word)
+}
+
+/// The remedy for a message that gives only the cause.
+pub fn remedy(message: &str) -> Option<&'static str> {
+    first_match(VALUES, message)
+}
+
+/// The tip for another program's flag, given the long `flags` of the command.
+pub fn equivalent(typed: &str, flags: &[&str]) -> Option<&'static str> {
+    // `-data-dir` is reported as `-d`, but is not that flag.
+    if arguments().iter().any(|word| word.starts_with(typed) && flags.contains(&name(word).trim_start_matches('-')))
+        && typed.len() == 2
+    {
+        return None;
+    }
+    FLAGS.iter().find(|(flag, others, _)| flags.contains(flag) && lists(others, typed)).map(|(.., tip)| *tip)
+}
+
+/// The tip for an unexpected argument, based on the arguments before it.
+pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
+    let before = &arguments[..arguments.iter().rposition(|word| word == typed).unwrap_or(0)];
+    let previous = before.iter().rev().take(2).find(|word| word.starts_with('-')).map_or("", |word| name(word));
+    // The parser reports only the first letter of `-flag`.
+    let word = arguments.iter().find(|word| word.starts_with(typed)).map_or(typed, |word| name(word));
+    let bare = word.trim_start_matches(['-', '–', '—']);
+    let list = || format!("the flags are --{}", [flags, &["help"]].concat().join(", --"));
+    match previous {
+        _ if flags.contains(&bare) => format!("write --{bare}, with two hyphens"),
+        _ if typed.starts_with('-') && typed != "-" => list(),
+        _ if lists(LIST_FLAGS, previous) => format!("separate the values of {previous} with commas, without spaces"),
+        _ if lists("true false yes no on off", typed) && before.last().is_some_and(|last| last == previous) => {
+            format!("{previous} takes no value: pass it alone, or omit it")
+        }
+        "--label" => "repeat --label for each NAME=VALUE, and quote spaces".to_owned(),
+        "--file" => "--file takes one path: run the command once per file, and quote spaces".to_owned(),
+        _ if flags.contains(&"config") && typed.ends_with(".toml") => "use --config FILE".to_owned(),
+        _ if flags.contains(&"file") && (typed == "-" || std::path::Path::new(typed).is_file()) => {
+            "use --file FILE".to_owned()
+        }
+        _ if flags.contains(&"password-file") && (previous.is_empty() || typed.contains(':')) => {
+            "pass one URL per command, as in postgres://USER@HOST:PORT".to_owned()
+        }
+        _ if flags.contains(&"config") && typed.contains("://") => {
+            "to monitor a database, run `unum database add URL`".to_owned()
+        }
+        _ if flags.contains(&"config") && lists("start run stop restart status", typed) => {
+            "omit it: the command runs until it is stopped with Ctrl-C or by a service manager".to_owned()
+        }
+        "" => format!("remove it, or put it after its flag; {}", list()),
+        _ => format!("if it is part of the value of {previous}, quote the whole value; {}", list()),
+    }
+}
+
+/// The part of `--flag=value` before the value.
+fn name(argument: &str) -> &str {
+    argument.split_once('=').map_or(argument, |(name, _)| name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tip_depends_on_the_preceding_arguments() {
+        for (line, typed, expected) in [
+            ("--endpoints=a:1 b:1", "b:1", "with commas"),
+            ("-config a", "-c", "write --config"),
+            ("—config a", "—config", "write --config"),
+            ("--check true", "true", "--check takes no value"),
+            ("--from yesterday 15:00", "15:00", "--from, quote"),
+            ("agent a.toml", "a.toml", "use --config"),
+            ("--other", "--other", "the flags are --config, --help"),
+        ] {
+            let arguments: Vec<_> = line.split(' ').map(str::to_owned).collect();
+            let tip = unexpected(typed, &arguments, &["config"]);
+            assert!(tip.contains(expected), "{line}: {tip}");
+        }
+    }
+}
