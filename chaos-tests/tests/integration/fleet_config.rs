@@ -276,7 +276,7 @@ async fn invalid_changes_are_rejected_with_a_remedy_and_no_effect() -> anyhow::R
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn secret_settings_are_delivered_only_to_their_node() -> anyhow::Result<()> {
+async fn secret_setting_is_applied_and_hidden_from_system_tables() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[sql]\nslow_query_threshold_ms = 0\n[publish]\ninterval_ms = 200\n").await?;
     let client = cluster.client(1)?.with_timeout(WAIT_TIMEOUT);
     let agents = Agents::new(&cluster)?;

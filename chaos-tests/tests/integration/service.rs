@@ -78,7 +78,7 @@ async fn signals_reload_the_config_and_log_the_status() -> anyhow::Result<()> {
     cluster.signal(1, "HUP")?;
     until("the second value is there", async || number(&client, rows).await.filter(|rows| *rows == 700)).await?;
     let named = "at_start=\"raft.heartbeat_interval_ms\"";
-    until("what holds later is named", async || cluster.log(1).contains(named).then_some(())).await?;
+    until("the setting that needs a restart is logged", async || cluster.log(1).contains(named).then_some(())).await?;
     cluster.signal(1, "USR1")?;
     until("it logs its status", async || {
         let log = cluster.log(1);
