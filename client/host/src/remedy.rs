@@ -44,6 +44,26 @@ const HTTP: Remedies = &[
     (&["timed out", "no answer within"], "check the address and the firewall"),
 ];
 
+#[rustfmt::skip]
+const TOML: Remedies = &[
+    (&["duplicate key"], "remove or merge the repeated key or section"),
+    (&["expected a string", "must be quoted"], "put the value in quotes"),
+    (&["expected a boolean", "invalid boolean"], "write true or false in lowercase, without quotes"),
+    (&["expected a map", "expected struct"], "write a table, as in { name = \"value\" }"),
+    (&[", expected u"], "write an integer in the key's unit, without quotes"),
+    (&["expected `=`"], "write TOML, as in key = \"value\", with # before comments"),
+    (&["escape"], "put a value that has backslashes in single quotes"),
+    (&["basic string", "literal string"], "close the quote on the same line"),
+    (&["unclosed", "expected `]", "expected `}"], "add the closing bracket"),
+    (&["expected `,`", "missing comma"], "separate the items with commas"),
+    (&["expected newline", "invalid float", "invalid integer"], "write one key = value per line, with text in quotes"),
+];
+
+/// The remedy for a message of the TOML parser.
+pub fn for_toml(message: &str) -> Option<&'static str> {
+    first_match(TOML, message)
+}
+
 /// Appends a remedy to a message that has none. By convention, a remedy follows a semicolon.
 pub fn add(message: String) -> String {
     match find(&message) {

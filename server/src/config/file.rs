@@ -140,23 +140,21 @@ fn without_urls(error: &toml::de::Error) -> String {
     error.to_string().trim_end().lines().map(hide).collect::<Vec<_>>().join("\n")
 }
 
-/// The start of the remedy for a TOML error, if it is of a common kind.
+/// The remedy for a TOML error.
 fn remedy(error: &str) -> &'static str {
     let is_section = error.contains("`replica`");
     match error.strip_prefix("unknown field `").and_then(|rest| rest.split('`').next()) {
-        Some("history" | "retention") => "set the history's policy in SQL with ALTER HISTORY, and ",
-        Some("rule" | "rules" | "user" | "users") if is_section => "create rules and users in SQL, and ",
+        Some("history" | "retention") => "set the history's policy in SQL with ALTER HISTORY",
+        Some("rule" | "rules" | "user" | "users") if is_section => "create rules and users in SQL",
         Some("node" | "source" | "database" | "databases" | "endpoints") if is_section => {
-            "databases are configured in the agent: use `unum database add` or `unum agent --config`, and "
+            "databases are configured in the agent: use `unum database add` or `unum agent --config`"
         }
-        Some("slack" | "email" | "smtp" | "pagerduty") => "use [[webhook]] or [alertmanager] (docs/ALERTS.md), and ",
-        Some(_) if is_section => "put flags such as listen and data_dir under [replica], and ",
-        _ if error.contains("map, expected a sequence") => "use double brackets, as in [[webhook]], and ",
-        _ if error.contains("expected a sequence") => "write a list in brackets, and ",
-        _ if error.contains(", expected u") => "write an integer in the key's unit, without quotes, and ",
-        _ if error.starts_with("missing field") => "add that key, and ",
-        _ if error.contains("expected `=`") => "write TOML, as in key = \"value\", and ",
-        _ => "",
+        Some("slack" | "email" | "smtp" | "pagerduty") => "use [[webhook]] or [alertmanager] (docs/ALERTS.md)",
+        Some(_) if is_section => "put flags such as listen and data_dir under [replica]",
+        _ if error.contains("map, expected a sequence") => "use double brackets, as in [[webhook]]",
+        _ if error.contains("expected a sequence") => "write a list in brackets",
+        _ if error.starts_with("missing field") => "add that key",
+        _ => unum_host::remedy::for_toml(error).unwrap_or("correct that entry"),
     }
 }
 
@@ -173,7 +171,7 @@ impl File {
         toml::from_str(&text).map_err(|e| {
             Invalid::new(
                 format!("the config file {} is not valid: {}", path.display(), without_urls(&e)),
-                format!("{}see docs/SETTINGS.md for the valid keys", remedy(e.message())),
+                format!("{}, and see docs/SETTINGS.md for the valid keys", remedy(e.message())),
             )
         })
     }

@@ -33,6 +33,8 @@ fn parse_table(text: &str) -> Result<(TableName, String), String> {
     let name = name.trim().parse::<TableName>().map_err(|e| e.to_string())?;
     if command.trim().is_empty() {
         Err(format!("the table {name} has no command; use {name}='command'"))
+    } else if matches!(command.split_whitespace().next(), Some("SELECT" | "select" | "SHOW" | "WITH")) {
+        Err(format!("--table runs a shell command, not SQL; use a client, as in {name}='psql --csv -c \"SELECT …\"'"))
     } else {
         Ok((name, command.to_owned()))
     }

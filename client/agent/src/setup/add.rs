@@ -338,6 +338,11 @@ impl Addition<'_> {
         };
         let advice = match remedies::is_rejected_login(&why) {
             false => String::new(),
+            true if self.args.password_file.is_some() => format!(
+                "\nThe first line of --password-file must be only the password, unlike in .pgpass, .my.cnf or .env.\n\
+                 To create the account, pass --admin USER, or run: {}",
+                self.create_statement()
+            ),
             true if self.args.admin.is_some() || target.user == REDIS_DEFAULT_USER => {
                 format!("\nEnter the existing account's password at the prompt, or set {PASSWORD_VARIABLE}.")
             }

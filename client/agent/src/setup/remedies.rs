@@ -1,5 +1,6 @@
 //! Remedies for the errors of database drivers and of the TOML parser.
 
+use unum_host::remedy;
 use url::Url;
 
 use super::detect;
@@ -20,6 +21,9 @@ const WRONG_PROTOCOL: &[&str] = &[
 const REJECTED_LOGIN: &[&str] =
     &["authentication failed", "password missing", "(1045)", "(1698)", "wrongpass", "noauth", "err auth "];
 
+const CONNECTION_LIMIT: &[&str] =
+    &["too many connections", "too many clients", "connection slots", "max_user_connections", "max number of clients"];
+
 fn mentions(why: &str, phrases: &[&str]) -> bool {
     let why = why.to_lowercase();
     phrases.iter().any(|phrase| why.contains(phrase))
@@ -35,21 +39,33 @@ pub(super) fn has_inline_password(url: &str) -> bool {
     rest.rsplit_once('@').is_some_and(|(login, _)| login.contains(':'))
 }
 
-/// Appends a remedy to the error of a database source that has never worked.
+/// Appends a remedy to the error of a source that has never worked.
 pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
     let has = |phrases: &[&str]| mentions(&why, phrases);
     let text = spec.url.as_deref().unwrap_or_default();
     let url = Url::parse(text).ok();
     let remedy = match spec.kind {
-        kind if native_client(kind).is_none() => return why,
+        _ if has(&["needs a url"]) => "add url = \"SCHEME://HOST:PORT\" to its [[node.source]] section",
+        kind if native_client(kind).is_none() && url.is_some() => return remedy::add_for_http(why),
+        kind if native_client(kind).is_none() => return remedy::add(why),
         _ if has(&["invalid url"]) && has_inline_password(text) => {
             "characters such as #, / and ? in a password break the URL, so move it to password = { file = \"PATH\" }"
+        }
+        _ if has(&["invalid url"]) && text.contains('?') => {
+            "remove other drivers' options after the ?, and see docs/SOURCES.md#tls for the TLS options"
         }
         _ if ["the file ", "the variable ", "the credential "].iter().any(|start| why.starts_with(start)) => {
             "make the password available to the agent's user, or correct the password setting"
         }
         Kind::Redis if is_rejected_login(&why) && url.is_some_and(|url| url.username().is_empty()) => {
             "check the password; for an ACL user, put its name in the URL, as in redis://unum@HOST:6379"
+        }
+        Kind::Postgres if has(&["peer authentication", "ident authentication"]) => {
+            "run as the system user of that name, or connect over TCP with a scram-sha-256 line in pg_hba.conf"
+        }
+        Kind::Mysql if has(&["(1698)"]) => "the account uses socket authentication, so use one that has a password",
+        Kind::Mysql if has(&["(1045)"]) => {
+            "check the user name and the password, the account's host, and whether it needs ?ssl-mode=REQUIRED"
         }
         _ if is_rejected_login(&why) => "check the user name and the password",
         Kind::Postgres if why.starts_with("database ") && has(&["does not exist"]) => {
@@ -58,6 +74,25 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         Kind::Postgres if has(&["not permitted to log in"]) => "run ALTER ROLE with LOGIN for it",
         Kind::Postgres if has(&["pg_hba.conf"]) => {
             "if pg_hba.conf has no line for this host and user, add one and reload"
+        }
+        Kind::Postgres if has(&["permission denied for database"]) => {
+            "run GRANT CONNECT ON DATABASE for this user, or end the URL with another database"
+        }
+        Kind::Postgres if has(&["not currently accepting"]) => "end the URL with another database, such as /postgres",
+        Kind::Postgres if has(&["the database system is"]) => {
+            "wait for the server to start; a standby needs hot_standby = on"
+        }
+        Kind::Postgres if has(&["unsupported startup parameter"]) => "connect to PostgreSQL directly, not to a pooler",
+        _ if has(CONNECTION_LIMIT) => "close idle connections, or raise the connection limit of the account or server",
+        Kind::Mysql if has(&["account is locked"]) => "run ALTER USER … ACCOUNT UNLOCK",
+        Kind::Mysql if has(&["(1820)", "(1862)"]) => "the password has expired, so run ALTER USER … IDENTIFIED BY",
+        Kind::Mysql if has(&["(1129)"]) => "run mysqladmin flush-hosts",
+        Kind::Redis if has(&["db index", "switch database"]) => "remove the database number from the URL",
+        _ if has(&["command denied", "(1227)", "noperm", "permission denied for"]) => {
+            "use an account that has this privilege, or grant it"
+        }
+        _ if has(&["unsupported authentication", "authentication plugin"]) => {
+            "use an account with the database's default password authentication"
         }
         Kind::Mysql if has(&["(1130)"]) => "create the account for the agent's host",
         Kind::Mysql if has(&["(1044)", "(1049)"]) => "remove the database name from the URL",
@@ -72,7 +107,7 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         _ if has(&["connection refused"]) => "check that the server is running and listens on this address and port",
         _ if has(&["lookup address"]) => "check the host name",
         _ if has(WRONG_PROTOCOL) => "check the port, the kind of database, the TLS options and the firewall",
-        _ => return why,
+        _ => return remedy::add(why),
     };
     format!("{why}; {remedy}")
 }
@@ -115,9 +150,22 @@ pub(crate) fn for_file(line: &str, key: &str, message: &str) -> Option<String> {
         }
         (_, "kind") if message.starts_with("unknown variant") => "use mysql for MariaDB, and redis for Valkey",
         _ if message.contains("expected a sequence") => "write a list, as in [\"a\", \"b\"]",
-        _ if message.contains("expected a string") => "put the value in quotes",
-        _ if message.contains("expected a boolean") => "write true or false, without quotes",
-        _ => return None,
+        _ => remedy::for_toml(message)?,
     };
     Some(remedy.to_owned())
+}
+
+/// Whether `text` looks like the settings of PostgreSQL, MySQL or Redis rather than the agent's.
+pub(crate) fn is_database_config(text: &str) -> bool {
+    const STARTS: [&str; 8] = [
+        "[mysqld]",
+        "[client",
+        "!includedir",
+        "shared_buffers",
+        "max_connections",
+        "listen_addresses",
+        "maxmemory",
+        "bind ",
+    ];
+    !text.contains("[node") && text.lines().any(|line| STARTS.iter().any(|start| line.starts_with(start)))
 }

@@ -102,6 +102,9 @@ impl std::str::FromStr for Format {
         };
         let found = FORMATS.iter().find(|(_, known, _)| *known == name);
         found.map(|(format, ..)| *format).ok_or_else(|| {
+            if path.is_dir() {
+                return format!("{} is a directory; specify the main configuration file", path.display());
+            }
             let names: Vec<_> = FORMATS.iter().map(|(_, name, _)| *name).collect();
             format!("unknown config file format {text:?}; use one of {}", names.join(", "))
         })
