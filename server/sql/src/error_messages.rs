@@ -17,7 +17,8 @@ pub(crate) fn ungrouped(column: &str) -> String {
 }
 
 /// DataFusion prefixes errors with the phase that failed, which does not help SQL users.
-const PREFIXES: [&str; 8] = [
+const PREFIXES: [&str; 9] = [
+    "[return_type] ",
     "Error during planning: ",
     "This feature is not implemented: ",
     "Schema error: ",
@@ -64,7 +65,7 @@ const INTERNAL_FRAGMENTS: [&str; 27] = [
 ];
 
 /// Fragments of DataFusion's messages that give only a cause, and their remedies.
-const REMEDIES: [(&str, &str); 8] = [
+const REMEDIES: &[(&str, &str)] = &[
     ("have different number of columns", "select the same number of columns on both sides"),
     ("subquery should only return one column", "select one column, or use a join"),
     ("column out of bounds", "use a column name, or a position in the select list"),
@@ -72,6 +73,18 @@ const REMEDIES: [(&str, &str); 8] = [
     ("with no tables specified", "add FROM and a table"),
     ("Invalid JSON path expression", "write a path such as '$.name'"),
     ("LIMIT must be", "omit LIMIT to get all rows"),
+    ("Cannot access field", "read a JSON member with column ->> '$.name'"),
+    ("calls cannot be nested", "compute the inner call in a derived table"),
+    ("not supported for Null", "pass a column, because only COUNT accepts *"),
+    ("Percentile value must be", "write the 95th percentile as 0.95"),
+    ("Expected LIMIT to be", "write the number without quotes"),
+    ("Expected OFFSET to be", "write the number without quotes"),
+    ("FETCH clause", "use LIMIT n OFFSET m"),
+    (" is not bound", "use ? with a list of parameters, or write the value"),
+    ("not a valid regular expression", "write .* for any text, and escape special characters with two backslashes"),
+    ("Invalid JSON text", "pass a JSON document, or filter with JSON_VALID()"),
+    ("date_trunc granularity", "for other steps, use DATE_BIN(INTERVAL 5 MINUTE, time)"),
+    ("not supported yet", "use MySQL's syntax (see docs/SQL.md)"),
     ("Invalid qualifier", "use a table name or alias from the FROM clause"),
 ];
 
@@ -81,6 +94,9 @@ pub(crate) fn in_sql(message: &str) -> Option<String> {
     if let Some(node) = plain.strip_prefix("Unsupported ast node ") {
         let name: String = node.chars().take_while(char::is_ascii_alphanumeric).collect();
         return Some(format!("{} is not supported; see docs/SQL.md", spaced(&name)));
+    }
+    if plain.contains("does not support logical expression WindowFunction") {
+        return Some("a window function is not allowed here; compute it in a derived table, and filter outside".into());
     }
     let mut plain = with_plain_literals(plain);
     if let Some((_, remedy)) = REMEDIES.iter().find(|(cause, _)| plain.contains(cause)) {

@@ -58,6 +58,9 @@ pub(crate) fn unknown_table(view: &ReadContext, schema: &str, name: &str) -> Err
             |own| suggest::unknown(Named::Schema, schema, None, &format!("SHOW DATABASES, or use the table {own}")),
         );
     }
+    if let Some(equivalent) = equivalents::find(FUNCTIONS, name).next().filter(|_| exact.is_none()) {
+        return Error::Unknown(Named::Table, format!("unknown table {shown}; use {equivalent}"));
+    }
     let list = "SHOW TABLES (Unum has statistics about monitored databases, not their own tables)";
     suggest::unknown(Named::Table, &shown, exact.or_else(|| similar_table(view, schema, name)).as_deref(), list)
 }
@@ -96,7 +99,13 @@ pub(crate) fn column(field: &Column, valid: &[Column]) -> String {
         Some('$') => "use ? for a parameter, and replace template variables with their values",
         Some('0'..='9') => "write a duration as INTERVAL 5 MINUTE, a size in bytes, and a string in single quotes",
         _ if valid.is_empty() => "write a string in single quotes, or add FROM and a table",
-        _ if name == "sampled_at" && find("bucket").is_none() => "read past rows from history.cluster_t",
+        _ if name == "sampled_at" && find("bucket").is_none() => {
+            "for past rows, read the table in the schema history, as in history.status"
+        }
+        _ if name == "rownum" => "use LIMIT n, or ROW_NUMBER() OVER (ORDER BY …)",
+        _ if ["now", "sysdate", "today", "yesterday"].contains(&name) => {
+            "write a time as NOW() or NOW() - INTERVAL 1 DAY"
+        }
         _ => "",
     };
     if !remedy.is_empty() {

@@ -14,11 +14,24 @@ const IDIOMS: &[(&str, &str)] = &[
     ("INTO OUTFILE|DUMPFILE", "save a result with `unum sql --format csv -o FILE`"),
     (", FROM|WHERE|GROUP|ORDER|LIMIT|)|<end>", "remove the trailing comma"),
     ("SELECT FROM|<end>", "list the columns after SELECT, or use *"),
+    ("=>|=<|===", "compare with =, <>, >= or <="),
+    ("IS <string>|<number>", IS),
+    ("IS NOT <string>|<number>", IS),
+    ("BETWEEN _ TO|,", "write BETWEEN low AND high"),
+    ("CONTAINS|STARTS|STARTSWITH|MATCHES", "use LIKE '%text%' or REGEXP 'pattern'"),
+    ("SORT BY", "use ORDER BY"),
+    ("MINUS SELECT", "use EXCEPT"),
+    ("CONNECT BY", "use WITH RECURSIVE"),
+    ("<number> - <number> - <number>", "quote the time, as in '2026-03-01 12:00:00'"),
+    ("<number> SECOND|SECONDS|MINUTE|MINUTES|HOUR|HOURS|DAY|DAYS", "write NOW() - INTERVAL 5 MINUTE, or a plain number in the column's unit"),
+    ("<number> <number>", "put a string or an address in single quotes, and a comma between numbers"),
+    ("FROM|JOIN _ -|/", "use a table from SHOW TABLES, and choose a node with WHERE node_id = '…'"),
     ("[|{", "use JSON_EXTRACT(column, '$.name') for JSON, parentheses for a list, and backticks to quote a name"),
     ("%", "write a pattern in single quotes, a percentage as a plain number, and a parameter as ?"),
     ("\\", "backslash commands work only in a shell such as `unum sql`"),
 ];
 
+const IS: &str = "compare values with = or <>, and use IS only with NULL, TRUE or FALSE";
 const AS_OF: &str = "after the table, write AS OF TIMESTAMP NOW() - INTERVAL 1 HOUR, or AS OF SAMPLE id";
 
 const KEYWORDS: [&str; 12] =
@@ -40,6 +53,10 @@ pub(super) fn remedy(words: &Words) -> String {
         _ if count("(") < count(")") => "remove the extra ), or add the missing (",
         _ if count("CASE") > count("END") => "close each CASE with END",
         "<end>" => "the statement is incomplete: finish its last clause",
+        "GROUP" | "ORDER" if words.get(at + 1) != "BY" => {
+            "write GROUP BY or ORDER BY, or put a reserved name in backticks"
+        }
+        "," if count("WHERE") > 0 => "combine conditions with AND or OR, and list values with IN (a, b)",
         "SELECT" | "SHOW" => "end the previous statement with a semicolon, or put a subquery in parentheses",
         "FROM" | "JOIN" | "WHERE" | "GROUP" | "HAVING" | "ORDER" | "LIMIT" | "BY" | "AND" => {
             "write each clause once, in the order SELECT, FROM, JOIN, WHERE, GROUP BY, HAVING, ORDER BY, LIMIT"

@@ -23,6 +23,13 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("UPDATE PG_SETTINGS|CONFIG|SETTINGS", SET_CONFIG),
     ("SET CLUSTER SETTING", SET_CONFIG),
     ("SET PASSWORD", "use ALTER USER u IDENTIFIED BY 'password'"),
+    ("SET STATEMENT_TIMEOUT", "use SET max_execution_time = milliseconds, or SET CONFIG for a database's setting"),
+    ("SET SEARCH_PATH", "choose a schema with USE"),
+    ("CREATE FUNCTION|PROCEDURE", "save a query with CREATE VIEW"),
+    ("CREATE WEBHOOK|CHANNEL|NOTIFICATION", "add [[webhook]] to the replicas' configuration file (see docs/ALERTS.md)"),
+    ("RESOLVE|CLOSE|DISMISS", "a finding resolves when its condition ends; until then, use ACKNOWLEDGE FINDING id"),
+    ("STOP|ABORT|CANCEL|PAUSE|RESUME|ROLLBACK ROLLOUT", "use PAUSE CHANGE id, or RESUME, CANCEL or ROLLBACK CHANGE id"),
+    ("RESTORE", "run `unumd restore FILE` (see docs/BACKUP.md)"),
     ("UNDO|REVERT", "use ROLLBACK CHANGE id; config_changes lists the IDs"),
     ("CLIENT LIST", "use SELECT * FROM cluster_processlist"),
     ("SLOWLOG", "use SELECT * FROM cluster_slow_query"),
@@ -43,8 +50,19 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("COPY", "import with `unum push --file FILE`, and export with `unum sql --format csv -o FILE`"),
     ("LISTEN|SUBSCRIBE", "in `unum sql`, use WATCH SELECT …"),
     ("HELP", "type \\h in `unum sql`, or read information_schema.statement_help"),
-    ("UNUM|UNUMD", "run this command in the operating system's shell"),
+    ("UNUM|UNUMD|PSQL|MYSQL|SUDO|CURL|LS", "run this command in the operating system's shell"),
 ];
+
+/// How inputs that are not SQL start, and their remedies.
+#[rustfmt::skip]
+const NOT_SQL: &[(&str, &str)] = &[
+    ("SQL|QUERY|Q =", "this looks like a form field: send only the statement, as in curl -d 'SELECT 1'"),
+    ("<string>|<name> <end>", "remove the quotes around the statement"),
+    ("RATE|IRATE|INCREASE|SUM|AVG|TOPK (|BY", PROMQL),
+    ("_ {", PROMQL),
+];
+
+const PROMQL: &str = "use SQL instead of PromQL, as in SELECT * FROM rates('status', NOW() - INTERVAL 1 HOUR, NOW())";
 
 /// Adds a remedy to a syntax error, or replaces the general remedy for an unsupported statement with a specific one.
 pub(crate) fn explain(error: Error, tokens: &[TokenWithSpan]) -> Error {
@@ -74,6 +92,12 @@ fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
         }
         _ if words.matches(0, "SET CONFIG") && words.failed_in("WHERE") => {
             "choose nodes by a condition with UPDATE cluster_config SET value = 'x' WHERE `key` = 'k' AND …".to_owned()
+        }
+        _ if words.matches(0, "ALTER TABLE") && words.failed_in("ADD|RENAME") => {
+            "push rows that have the new column or table name with `unum push`".to_owned()
+        }
+        _ if words.matches(0, "GRANT|REVOKE") && words.failed_in("ALL TABLES") => {
+            "write ON * for all tables".to_owned()
         }
         Some((_, count)) => misspelled(&words).unwrap_or_else(|| usage(&words.all[..count].join(" "))),
         None => return Some(unknown_statement(message, &words)),
@@ -107,6 +131,12 @@ fn unknown_statement(message: &str, words: &Words) -> String {
     let remedy = misspelled(words).or_else(|| listing(words)).unwrap_or_else(|| match verb {
         "INSERT" | "DELETE" | "LOAD" => {
             "rows change only when nodes push them, for example with `unum push`".to_owned()
+        }
+        _ if let Some((_, remedy)) = NOT_SQL.iter().find(|(pattern, _)| words.matches(0, pattern)) => {
+            (*remedy).to_owned()
+        }
+        _ if words.matches(words.all.len().saturating_sub(2), ". SQL|JSON|TXT") => {
+            "this looks like a file name: use `unum sql -f FILE`, or curl --data-binary @FILE".to_owned()
         }
         _ if related.is_empty() => "start a query with SELECT; \\h in `unum sql` lists all statements".to_owned(),
         _ => format!("use {}", related.join(", ")),

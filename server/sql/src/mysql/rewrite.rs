@@ -163,6 +163,10 @@ fn negated(expr: Expr, negated: bool) -> Expr {
 
 fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
     Ok(match expr {
+        Expr::Array(_) => {
+            let why = "arrays are not supported; use IN (a, b) for a list, JSON_ARRAY() for a value, or backticks to quote a name";
+            return Err(Error::Invalid(why.to_owned()));
+        }
         Expr::Identifier(name) if name.value.starts_with('@') => variable(&name.value, context)?,
         // sqlparser treats a quoted variable name as a placeholder.
         Expr::Value(ValueWithSpan { value: Value::Placeholder(name), .. }) if name.starts_with('@') => {

@@ -148,7 +148,7 @@ fn wrong_arguments(signature: &str, message: &str, statement: &Ast) -> Error {
         _ => types.join(", "),
     };
     Error::Invalid(format!(
-        "{call} is not a valid call: {name} does not accept {given}; check the number of arguments or CAST them"
+        "{call} is not a valid call: {name} does not accept {given}; check the number and order of arguments, or CAST them"
     ))
 }
 

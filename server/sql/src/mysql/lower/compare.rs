@@ -139,7 +139,9 @@ fn known(left: Expr, right: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
             && other.has_date()
             && value.to_datetime().is_none()
         {
-            return plan_err!("{text:?} is not a valid timestamp; use the format '2024-03-01 12:00:00'");
+            return plan_err!(
+                "{text:?} is not a valid timestamp; use the format '2024-03-01 12:00:00', or NOW() - INTERVAL 1 HOUR"
+            );
         }
         let fitted = match &value {
             Value::Text(text) if is_number(other) => match leading_number(text).0 {

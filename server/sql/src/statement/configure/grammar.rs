@@ -57,7 +57,12 @@ impl<'a> ConfigureParser<'a> {
             Token::Word(word) => NodeSelector::Type(word.value),
             _ => return self.cursor.expected("ALL, a node type, or a quoted node ID"),
         };
+        let end = self.cursor.peek().span.end;
         self.cursor.skip(1);
+        // The rest of an unquoted `postgres/db-1` would be read as the start of the key.
+        if self.cursor.peek().span.start == end && matches!(self.cursor.peek().token, Token::Div | Token::Minus) {
+            return self.cursor.expected("quotes around the node, as in 'postgres/db-1'");
+        }
         let mut assignments = Vec::new();
         loop {
             let key = self.key()?;
