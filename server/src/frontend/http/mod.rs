@@ -183,10 +183,13 @@ async fn add_security_headers(mut response: Response) -> Response {
 /// The handler for unknown paths and methods.
 fn no_route(status: StatusCode) -> impl Fn(Method, Uri) -> Ready<Problem> + Clone + Send + Sync + 'static {
     move |method, uri| {
-        let why = format!(
-            "no route for {method} {}; send SQL to POST /v1/query, which /v1/openapi.json describes",
-            uri.path()
-        );
+        let remedy = match status {
+            StatusCode::METHOD_NOT_ALLOWED => {
+                "use a method from the Allow header, such as POST for /v1/query and /v1/push"
+            }
+            _ => "use POST /v1/query, /v1/push or /v1/watch, or GET /healthz, /readyz, /metrics or / (the console)",
+        };
+        let why = format!("no route for {method} {}; {remedy}; see /v1/openapi.json", uri.path());
         ready(Problem::wrong(why).with_status(status))
     }
 }

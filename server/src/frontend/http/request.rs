@@ -37,6 +37,8 @@ const CHANGE_KEY_BYTES_MAX: usize = 1024;
 /// Digits that a double keeps.
 const DIGITS_MAX: usize = 17;
 
+const EXAMPLE: &str = r#"{"sql": "SELECT ?", "params": ["a"], "timeout_ms": 5000}"#;
+
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Said {
@@ -70,7 +72,8 @@ impl ParsedRequest {
     /// If the request is too large or invalid.
     pub(super) async fn read(head: &Parts, body: Body, user: String) -> Result<Self, Problem> {
         let body = whole(head, body, MESSAGE_BYTES_MAX, "bind long values, or push them").await?;
-        let body = String::from_utf8(body).map_err(|_| Problem::wrong("the body is not valid UTF-8"))?;
+        let body = String::from_utf8(body)
+            .map_err(|_| Problem::wrong("the body is not valid UTF-8; send uncompressed UTF-8 text"))?;
         // Some editors add a byte order mark.
         let body = body.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(body);
         let reads_only = head.method != Method::POST;
@@ -85,7 +88,7 @@ impl ParsedRequest {
             add(&mut said, "sql".to_owned(), Json::String(body))?;
         }
         let said: Said = serde_json::from_value(Json::Object(said))
-            .map_err(|e| Problem::wrong(format!("invalid request option: {e}")))?;
+            .map_err(|e| Problem::wrong(format!("invalid request option: {e}; follow the form {EXAMPLE}")))?;
         let wrong = |invalid: unum_proto::model::Invalid| Problem::wrong(invalid.to_string());
         let sql = said
             .sql
@@ -135,7 +138,9 @@ pub(super) fn change_key(headers: &HeaderMap) -> Result<Option<&[u8]>, Problem> 
 /// Reads a JSON body of at most `bytes_max` bytes.
 pub(super) async fn json_body<T: DeserializeOwned>(head: &Parts, body: Body, bytes_max: usize) -> Result<T, Problem> {
     let body = whole(head, body, bytes_max, "send a smaller one").await?;
-    serde_json::from_slice(&body).map_err(|error| Problem::wrong(format!("invalid JSON body: {error}")))
+    serde_json::from_slice(&body).map_err(|error| {
+        Problem::wrong(format!("invalid JSON body: {error}; send the object that /v1/openapi.json describes"))
+    })
 }
 
 /// Reads an uncompressed body. `remedy` completes the error for one that exceeds `bytes_max`.
@@ -241,7 +246,7 @@ fn is_kept(number: &str) -> bool {
 
 fn add(said: &mut Map<String, Json>, name: String, value: Json) -> Result<(), Problem> {
     match said.contains_key(&name) {
-        true => Err(Problem::wrong(format!("{name} is specified twice"))),
+        true => Err(Problem::wrong(format!("{name} is specified twice; send it once, in the URL or the body"))),
         false => {
             said.insert(name, value);
             Ok(())
