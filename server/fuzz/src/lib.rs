@@ -37,7 +37,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 17] = [
+pub const TARGETS: [Target; 18] = [
     Target { name: "log_entry", run: log_entry::run, seeds: log_entry::seeds },
     Target { name: "raft_message", run: raft_message::run, seeds: raft_message::seeds },
     Target { name: "raft_snapshot", run: raft_snapshot::run, seeds: raft_snapshot::seeds },
@@ -52,6 +52,7 @@ pub const TARGETS: [Target; 17] = [
     Target { name: "statement_shape", run: statement_shape::run, seeds: statement_shape::seeds },
     Target { name: "redaction", run: redaction::run, seeds: redaction::seeds },
     Target { name: "database_log", run: unum_agent::check_logs, seeds: unum_agent::log_examples },
+    Target { name: "database_url", run: unum_agent::setup::check_url, seeds: unum_agent::setup::url_examples },
     Target { name: "answer", run: answer::run, seeds: answer::seeds },
     Target { name: "mysql_packets", run: mysql::packets, seeds: mysql::packet_seeds },
     Target { name: "mysql_parameters", run: mysql::parameters, seeds: mysql::parameter_seeds },
@@ -60,7 +61,7 @@ pub const TARGETS: [Target; 17] = [
 impl Target {
     /// Looks up a target by name.
     pub fn named(name: &str) -> Option<&'static Self> {
-        static ALL: [Target; 17] = TARGETS;
+        static ALL: [Target; 18] = TARGETS;
         ALL.iter().find(|target| target.name == name)
     }
 

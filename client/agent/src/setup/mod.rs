@@ -8,4 +8,4 @@ mod target;
 
 pub use self::add::{AddArgs, Environment, add, parse_label};
 pub use self::edit::{AgentFile, Entry};
-pub use self::target::system_host_name;
+pub use self::target::{check_url, system_host_name, url_examples};

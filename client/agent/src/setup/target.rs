@@ -174,6 +174,26 @@ impl Target {
     }
 }
 
+/// Fuzz target: the URL that is saved for any accepted input has no password.
+///
+/// # Panics
+/// If it has one.
+pub fn check_url(input: &[u8]) {
+    let text = String::from_utf8_lossy(input);
+    let Some((scheme, rest)) = text.split_once("://").filter(|_| !has_inline_password(&text)) else { return };
+    let Ok(target) = Target::parse(scheme, rest, false) else { return };
+    let saved = target.url(&target.user, None);
+    assert!(!Url::parse(&saved).is_ok_and(|url| url.password().is_some()), "{saved}");
+    assert!(target.short_host().is_ascii() && target.server().contains(':'), "{target:?}");
+}
+
+/// Seeds for [`check_url`].
+pub fn url_examples() -> Vec<Vec<u8>> {
+    ["jdbc:postgresql://db:1/app?user=a", "postgres://a@/?host=/run", "mysql://a@b@[::1]:1", "redis+unix:///run/s"]
+        .map(Vec::from)
+        .to_vec()
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -202,6 +222,11 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn saved_url_has_no_password(text in "(postgres|mysql|redis[+]unix)://([a1:@/?&#%é]|user=|host=){0,12}") {
+            check_url(text.as_bytes());
+        }
 
         #[test]
         fn drivers_read_back_any_login(user in "[ -~é]{1,9}", password in "[ -~é]{1,20}") {
