@@ -432,6 +432,31 @@ test('a change goes through dry run, canary, resume and rollback', async () => {
   assert.deepEqual(await values(), ['small', 'small', 'large']);
 });
 
+test('a rollout is paused, resumed and stopped', async () => {
+  // A late finding on shop_1 would trip the guard.
+  const [row] = await tab.query(`UPDATE cluster_config SET value = 'huge'
+    WHERE \`key\` = 'pool_size' AND node_id IN ('shop_2', 'shop_3') ROLLOUT 1, 100% BAKE 1h`);
+  const id = String(row?.change_id);
+  await tab.go(`configuration?change=${id}`);
+  const rollout = tab.panel(`Rollout ${id}`);
+  await sees(rollout, 'Stage 1 of 2: baking.');
+  for (const [label, verb, state] of [
+    ['Pause', 'Pause', 'paused'],
+    ['Resume', 'Resume', 'baking'],
+    ['Stop', 'Stop change', 'cancelled'],
+  ] as const) {
+    await button(rollout, label).click();
+    await tab.confirm(verb);
+    await sees(rollout, `Stage 1 of 2: ${state}.`);
+    assert.equal(await button(rollout, label).count(), 0);
+  }
+  const nodes = await tab.query(`SELECT state FROM config_change_nodes WHERE change_id = ${id} ORDER BY node_id`);
+  assert.deepEqual(
+    nodes.map((node) => node.state),
+    ['applied', 'cancelled'],
+  );
+});
+
 test('the keyboard moves between pages and times, and the theme is remembered', async () => {
   await tab.go('overview');
   await page.keyboard.press('2');
