@@ -10,6 +10,9 @@ export const SERIES_MAX = COLORS.length;
 /** A limit of more than this many times the highest value would flatten the chart, so only the legend has it. */
 const LIMIT_FACTOR_MAX = 4;
 
+/** A shorter drag is a click or a tap. */
+const DRAG_PX_MIN = 8;
+
 /** Tick distances that are round in a format's units. */
 const TICKS = new Map<unknown, number[]>([
   [formatBytes, Array.from({ length: 60 }, (_, power) => 2 ** power)],
@@ -124,6 +127,28 @@ function select(plot: uPlot, { data: { timesMs }, onSelect }: PlotProps): void {
   onSelect?.(timesMs.findLast((at) => at <= fromMs) ?? plot.posToVal(0, 'x'), timesMs.find((at) => at >= toMs) ?? toMs);
 }
 
+/** uPlot handles only the mouse. A vertical swipe scrolls the page, which cancels the pointer. */
+function followTouch(plot: uPlot, canSelect: boolean): void {
+  const { over } = plot;
+  let startPx = 0;
+  const follow = (event: PointerEvent) => {
+    if (event.pointerType !== 'touch' || !event.isPrimary) return;
+    const { left, width, height } = over.getBoundingClientRect();
+    const atPx = Math.min(Math.max(event.clientX - left, 0), width);
+    if (event.type === 'pointerdown') startPx = atPx;
+    const isCancelled = event.type === 'pointercancel';
+    const distancePx = Math.abs(atPx - startPx);
+    const isDrag = canSelect && !isCancelled && distancePx >= DRAG_PX_MIN;
+    // A negative position hides the cursor.
+    plot.setCursor({ left: isCancelled || isDrag ? -10 : atPx, top: 0 });
+    const selection = { left: Math.min(startPx, atPx), top: 0, width: isDrag ? distancePx : 0, height };
+    plot.setSelect(selection, event.type === 'pointerup');
+  };
+  for (const type of ['pointerdown', 'pointermove', 'pointerup', 'pointercancel'] as const) {
+    over.addEventListener(type, follow);
+  }
+}
+
 function hoveredIndex(plot: uPlot, { data, isStacked }: PlotProps): number | null {
   const { idx, left = 0 } = plot.cursor;
   if (idx == null || !isStacked) return idx ?? null;
@@ -178,7 +203,7 @@ export function createPlot(
     legend: { show: false },
     cursor: {
       y: false,
-      drag: { x: onSelect !== undefined, setScale: false, dist: 8 },
+      drag: { x: onSelect !== undefined, setScale: false, dist: DRAG_PX_MIN },
       ...(isStacked && { points: { show: false } }),
     },
     scales: { x: { range: () => timeRange(props()) }, y: { range: (_, low, high) => valueRange(low, high, props()) } },
@@ -199,6 +224,7 @@ export function createPlot(
     ],
     series: [{}, ...(isStacked ? [{ paths: () => null, points: { show: false } }] : lines)],
     hooks: {
+      init: [(plot) => followTouch(plot, onSelect !== undefined)],
       draw: [(plot) => draw(plot, props(), style.borderBottomColor), report],
       setCursor: [(plot) => onHover(hoveredIndex(plot, props()))],
       setSelect: [(plot) => select(plot, props())],

@@ -7,6 +7,7 @@ import { DataTable, type Column } from '../components/DataTable';
 import { Segmented } from '../components/inputs';
 import { Empty } from '../components/messages';
 import { Panel } from '../components/Panel';
+import { foldIntoIncidents, INCIDENT_RULE, type Foldable, type Folded } from '../lib/findings';
 import { formatTime, localizeTimes, plural } from '../lib/format';
 import { groupBy } from '../lib/group';
 import { nodeCondition } from '../sql/nodes';
@@ -16,20 +17,12 @@ import { useTime } from '../state/time';
 import { useQuery, type QueryState } from '../state/useQuery';
 
 const FINDINGS_MAX = 1000;
+const RELATED_MAX = 3;
 
 const SCOPES = { active: 'Active', all: 'All in range' };
 
-/** The rule whose findings have a kind of symptom in `item`, the symptom in `value` and the cause in `reference`. */
-export const INCIDENT_RULE = 'incident';
-
-export interface Finding {
+export interface Finding extends Foldable {
   id: string;
-  rule: string;
-  severity: string;
-  state: string;
-  node_type: string | null;
-  node_id: string | null;
-  item: string | null;
   value: string | null;
   reference: string | null;
   hint: string | null;
@@ -37,7 +30,6 @@ export interface Finding {
   fired_at: string | null;
   resolved_at: string | null;
   acknowledged_by: string | null;
-  acknowledged_at: string | null;
 }
 
 const FIELDS = sql`id, rule, severity, node_type, node_id, item, value, reference, hint, started_at, fired_at, resolved_at,
@@ -78,8 +70,8 @@ function Acknowledge({ finding }: { finding: Finding }) {
 /** These references, such as `ok` and `running`, only restate the rule. */
 const OBVIOUS = /^(?:ok|up|reachable|running|archiving|valid|1 value)$/i;
 
-function Description({ finding, isLinked }: { finding: Finding; isLinked: boolean }) {
-  const { id, rule, item, value, reference, hint } = finding;
+function Description({ finding, isLinked }: { finding: Folded<Finding>; isLinked: boolean }) {
+  const { id, rule, item, value, reference, hint, related = [] } = finding;
   const isIncident = rule === INCIDENT_RULE;
   const title = <b class="rule-name">{ruleTitle(isIncident ? (item ?? rule) : rule)}</b>;
   return (
@@ -97,12 +89,25 @@ function Description({ finding, isLinked }: { finding: Finding; isLinked: boolea
           <b class="error-text">Cause</b> {localizeTimes(reference)}
         </div>
       )}
+      {related.slice(0, RELATED_MAX).map((other) => (
+        <small key={other.id}>
+          Includes{' '}
+          <a href={href('incident', { finding: other.id })}>
+            {ruleTitle(other.rule)}: {other.item}
+          </a>
+        </small>
+      ))}
+      {related.length > RELATED_MAX && (
+        <small>
+          and {related.length - RELATED_MAX} more under {SCOPES.all}
+        </small>
+      )}
       {!isIncident && isLinked && <small>{hint}</small>}
     </>
   );
 }
 
-const columns = (isLinked: boolean): Column<Finding>[] => [
+const columns = (isLinked: boolean): Column<Folded<Finding>>[] => [
   { label: 'Severity', cell: (row) => <Badge tone={isActive(row) ? undefined : 'neutral'}>{row.severity}</Badge> },
   { label: 'Node', cell: subject, sortBy: (row) => row.node_id },
   {
@@ -173,12 +178,14 @@ LIMIT ${FINDINGS_MAX}`);
     sql`SELECT COUNT(*) AS checked FROM inspection.rules WHERE status = 'ok'`,
   );
 
-  const open = findings.answer?.rows.filter((row) => row.state !== 'resolved') ?? [];
+  const all = findings.answer?.rows ?? [];
+  const listed = scope === 'all' ? all : foldIntoIncidents(all);
+  const open = listed.filter((row) => row.state !== 'resolved');
   const counts = [...groupBy(open, (row) => (isActive(row) ? row.severity : 'pending'))].map(
     ([name, rows]) => `${rows.length} ${name}`,
   );
   const checked = Number(rules.answer?.rows[0]?.checked);
-  const shown = findings.answer?.rows.filter((row) => scope === 'all' || isActive(row)) ?? [];
+  const shown = listed.filter((row) => scope === 'all' || isActive(row));
   const empty = `No ${scope === 'active' ? 'active ' : ''}findings in the data that you can read.`;
   const pastNote = 'Values and acknowledgements are the latest ones, not those at the selected time.';
   return (

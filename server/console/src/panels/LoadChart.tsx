@@ -82,7 +82,7 @@ WHERE ${nodeCondition(nodes)} AND status = 'up'`,
                 'These nodes have no session samples of running statements, so one counts only when it ends. '}
               {range.isCoarse &&
                 `A step averages ${range.step.text} samples; its pale top is a lower bound of their peak. `}
-              <span class="wide-only">Drag across the chart to select a period.</span>
+              Drag across the chart to select a period.
             </span>
             <a href={href('incident', { nodes })}>Diagnose this period</a>
           </p>

@@ -166,15 +166,21 @@ test('a lock queue is charted while it lasts', async () => {
   await sees(tab.rows('Top statements').first(), /UPDATE .*orders/, /Lock1[0-3]/);
 });
 
+test('a finger selects a period on a chart', async () => {
+  await tab.go('statements');
+  await tab.main.getByText('Viewing the past').waitFor({ state: 'detached' });
+  await tab.settled();
+  await tab.swipe(tab.panel('Database load').locator('.u-over'), 100, 0);
+  await sees(tab.main, 'Viewing the past');
+});
+
 test("a lock's holder is one click from the Overview, and can be killed there", async () => {
   for (const server of servers) {
     const holder = ask(server, server.holder).join();
     await tab.go('overview');
-    await tab
-      .rows('Findings', `${server.type}/shop`)
-      .filter({ hasText: 'Cause' })
-      .locator('a[href^="#/incident"]')
-      .click();
+    const incident = tab.rows('Findings', `${server.type}/shop`).filter({ hasText: 'Cause' });
+    await sees(incident, `Includes lock wait: session ${holder}`);
+    await incident.locator('a[href^="#/incident"]').first().click();
     await sees(tab.panel('Diagnosis').getByRole('listitem').filter({ hasText: 'Root cause' }), holder, 'batch');
     await sees(tab.rows('Blocking tree').first(), `${holder} blocks ${WAITERS}`);
     if (server === postgres) {

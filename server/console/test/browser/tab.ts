@@ -109,6 +109,20 @@ export class Tab {
     await this.dialog.waitFor({ state: 'detached' });
   }
 
+  /** Drags a finger from the center of an element by a distance in pixels. */
+  async swipe(element: Locator, dx: number, dy: number): Promise<void> {
+    await element.scrollIntoViewIfNeeded();
+    const box = await element.boundingBox();
+    assert.ok(box);
+    const session = await this.page.context().newCDPSession(this.page);
+    for (const part of [0, 0.5, 1]) {
+      const touchPoints = [{ x: box.x + box.width / 2 + part * dx, y: box.y + box.height / 2 + part * dy }];
+      await session.send('Input.dispatchTouchEvent', { type: part === 0 ? 'touchStart' : 'touchMove', touchPoints });
+    }
+    await session.send('Input.dispatchTouchEvent', { type: 'touchEnd', touchPoints: [] });
+    await session.detach();
+  }
+
   get editor(): Locator {
     return this.page.getByRole('textbox', { name: 'SQL statement' });
   }

@@ -2,10 +2,11 @@
 
 import { useEffect } from 'preact/hooks';
 import { NodeSelect } from '../../components/inputs';
+import { INCIDENT_RULE } from '../../lib/findings';
 import { parseTime } from '../../lib/format';
 import { BlockingTree } from '../../panels/BlockingTree';
 import { Events } from '../../panels/Events';
-import { INCIDENT_RULE, LinkedFinding, useFinding, type Finding } from '../../panels/Findings';
+import { LinkedFinding, useFinding, type Finding } from '../../panels/Findings';
 import { LoadChart } from '../../panels/LoadChart';
 import { RecentChanges } from '../../panels/RecentChanges';
 import { Sessions } from '../../panels/Sessions';
