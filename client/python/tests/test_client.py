@@ -47,6 +47,7 @@ def test_pushed_values_are_read_back_unchanged(client):
     ("expression", "parameters", "expected"),
     [
         ("CAST(? AS DECIMAL(30, 2))", [Decimal("12345678901234567890.10")], Decimal("12345678901234567890.10")),
+        ("CAST(? AS SIGNED)", [Decimal(1000).normalize()], 1000),
         ("CAST(? AS DATE)", [date(2024, 2, 29)], date(2024, 2, 29)),
         ("HOUR(?)", [datetime.fromisoformat("2024-01-01 12:00+02:00")], 10),
         ("UNHEX(?)", ["00ff"], b"\0\xff"),
@@ -104,10 +105,15 @@ def test_untrusted_server_is_rejected(endpoint):
         (lambda _: Client("a", user="u", password="p"), "requires a user and TLS"),
         (lambda _: Client("https://a"), "with certs"),
         (lambda _: Client("a:b"), "HOST:PORT"),
+        (lambda _: Client("127..1"), "HOST:PORT"),
+        (lambda _: Client("127.0.0.1 127.0.0.2"), "HOST:PORT"),
         (lambda _: Client([]), "no endpoints"),
         (lambda _: Client("a", certs=PACKAGE), "replicas-authority.pem"),
         (lambda client: client.query("SELECT ?", "a"), "list or tuple"),
         (lambda client: client.query("SELECT ?", [b"a"]), "UNHEX"),
+        (lambda client: client.query("SELECT ?, ?", {2, 1}), "list or tuple"),
+        (lambda client: client.query("SELECT ?", [Decimal("NaN")]), "cannot send"),
+        (lambda client: next(client.watch("SELECT 1", interval=-20)), "invalid interval"),
         (lambda client: client.push("web", "t", []), "TYPE/ID"),
         (lambda client: client.push("a/b", "t", {"n": 1}), "list of dicts"),
         (lambda client: client.push("a/b", "t", [{"n": float("nan")}]), "cannot send"),
@@ -152,3 +158,17 @@ def test_pandas_reads_through_dbapi(client):
     import pandas
 
     assert pandas.read_sql("SELECT ? + 1 AS n", dbapi.Connection(client), params=[41])["n"].tolist() == [42]
+
+
+def test_missing_times_and_options_do_not_become_text(client):
+    import pandas
+
+    client.push("app/gaps", "gaps", [{"t": pandas.Timestamp("2024-01-01")}, {"t": pandas.NaT}], keep=None)
+    times = [row["t"] for row in client.query("SELECT t FROM cluster_gaps ORDER BY t")]
+    assert times == [None, datetime.fromisoformat("2024-01-01")]
+
+
+def test_request_that_is_rejected_while_it_is_sent_reports_the_reason(client):
+    with pytest.raises(errors.DataError) as rejected:
+        client.query("SELECT ?", ["x" * 60_000_000])
+    assert rejected.value.status == 413

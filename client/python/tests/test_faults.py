@@ -61,6 +61,17 @@ def test_change_with_a_truncated_response_succeeds_once(proxy):
     assert len(proxy.bodies) == 2
 
 
+@pytest.mark.parametrize(
+    ("sql", "is_unknown"),
+    [("-- a\n/* b\n */ # c\n(SELECT 1)", False), ("-- SELECT\nDROP ROLE IF EXISTS absent", True)],
+)
+def test_only_a_change_has_an_unknown_outcome(proxy, sql, is_unknown):
+    proxy.faults.append(lambda _: b"")
+    with pytest.raises(errors.OperationalError) as failed:
+        Client(proxy.endpoint, retry_for=0).query(sql)
+    assert isinstance(failed.value, errors.OutcomeUnknownError) == is_unknown
+
+
 def test_unresponsive_replica_is_skipped(proxy):
     done = threading.Event()
     proxy.faults.append(lambda _: done.wait(60) and b"")

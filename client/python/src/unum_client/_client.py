@@ -15,7 +15,9 @@ from ._watch import Batch, Follower
 from .errors import Error, InterfaceError, ProgrammingError
 
 # An unanswered attempt of these statements cannot have changed anything.
-_READ = re.compile(r"[\s(]*(SELECT|SHOW|DESC|DESCRIBE|EXPLAIN|WITH)\b", re.IGNORECASE)
+_READ = re.compile(
+    r"(?:[\s(]|(?:--|#)[^\n]*|/\*(?!M?!).*?\*/)*+(SELECT|SHOW|DESC|DESCRIBE|EXPLAIN|WITH)\b", re.IGNORECASE | re.DOTALL
+)
 
 # A push gets one more second than the timeout for this much input.
 _PUSH_BYTES_PER_S = 1 << 20
@@ -94,7 +96,7 @@ class Client:
         *,
         append: bool = False,
         labels: Mapping[str, str] | None = None,
-        **options: str | int | Sequence[str],
+        **options: str | int | Sequence[str] | None,
     ) -> Ack:
         """Replaces or appends to the rows of `node` ("type/id") in `table`, exactly once.
 
@@ -109,6 +111,7 @@ class Client:
             body = encode_rows(rows)
             options["format"] = "json"
         options |= {"node_type": node_type, "id": node_id, "table": table, "append": append}
+        options = {name: value for name, value in options.items() if value is not None}
         pairs = [(name, str(value).lower() if isinstance(value, bool) else value) for name, value in options.items()]
         pairs += [("label", f"{name}={value}") for name, value in (labels or {}).items()]
         headers = {"Idempotency-Key": uuid.uuid4().hex}
@@ -129,6 +132,8 @@ class Client:
         self, sql: str, parameters: Sequence[object] = (), *, interval: float = 1
     ) -> Generator[Batch, None, None]:
         """Yields the result of a SELECT every `interval` seconds, changed or not, until the generator is closed."""
+        if not 0 < interval < math.inf:
+            raise ProgrammingError(f"invalid interval {interval}; pass a positive number of seconds")
         body = self._statement(sql, parameters, interval_ms=round(interval * 1000))
         follower, timeout = Follower(), self._timeout + interval
         attempts: Attempts | None = None
@@ -147,7 +152,7 @@ class Client:
                 attempts.failed(error)
 
     def _statement(self, sql: str, parameters: Sequence[object], **options: object) -> bytes:
-        if isinstance(parameters, str | bytes | Mapping):
+        if isinstance(parameters, str | bytes | Mapping | set | frozenset):
             raise ProgrammingError("parameters must be a list or tuple, with one value for each ?")
         options |= {"min_revision": self._transport.revision, "timeout_ms": math.ceil(self._timeout * 1000)}
         return encode({"sql": sql, "params": list(parameters), "bigint": "string", **options})

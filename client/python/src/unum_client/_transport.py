@@ -4,11 +4,12 @@ import base64
 import json
 import os
 import random
+import re
 import ssl
 import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from pathlib import Path
 from typing import Any
@@ -61,9 +62,10 @@ def _address(endpoint: str, has_tls: bool) -> tuple[str, int]:
     try:
         url = urlsplit(endpoint if "://" in endpoint else f"//{endpoint}")
         port = url.port or DEFAULT_PORT
+        (url.hostname or "").encode("idna")
     except ValueError as error:
         raise errors.InterfaceError(f"invalid endpoint: {error}; use HOST:PORT") from None
-    if not url.hostname or "@" in url.netloc or url.path.strip("/") or url.query:
+    if not url.hostname or re.search(r"[\0- \x7f@]", url.netloc) or url.path.strip("/") or url.query:
         raise errors.InterfaceError("invalid endpoint; use HOST:PORT, without credentials or a path")
     if url.scheme not in ("", "https" if has_tls else "http"):
         raise errors.InterfaceError(f"invalid endpoint {endpoint}; use https:// with certs, and http:// without")
@@ -123,7 +125,9 @@ class Transport:
                 raise NotConnectedError(f"cannot connect to {host}:{port}: {error}") from error
             try:
                 connection.sock.settimeout(timeout + GRACE_S)
-                connection.request("POST", path, body, {**self._headers, **headers})
+                # A replica stops reading a large request that it has rejected. Its response gives the reason.
+                with suppress(ConnectionError, ssl.SSLEOFError):
+                    connection.request("POST", path, body, {**self._headers, **headers})
                 with connection.getresponse() as response:
                     self._check(response)
                     yield response

@@ -1,6 +1,7 @@
 """Conversion between Python values and the JSON of the HTTP API."""
 
 import json
+import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
@@ -49,10 +50,18 @@ def decode_rows(columns: Sequence[Column], rows: list[Row]) -> list[Row]:
     return rows
 
 
-def _as_text(value: object) -> str:
+def _as_text(value: object) -> str | None:
     if isinstance(value, datetime):
+        # The missing time of pandas is a datetime too.
+        if str(value) == "NaT":
+            return None
         return str(value.astimezone(UTC).replace(tzinfo=None) if value.tzinfo else value)
-    if isinstance(value, date | time | Decimal):
+    if isinstance(value, Decimal):
+        if not value.is_finite() or abs(value.adjusted()) > sys.float_info.max_10_exp:
+            raise ValueError(f"{value!r} is out of range; pass None for a missing value")
+        # A cast to an integer would read 1E+3 as 1.
+        return f"{value:f}"
+    if isinstance(value, date | time):
         return str(value)
     if isinstance(value, bytes):
         raise TypeError("bytes are not supported; pass value.hex(), and use UNHEX in SQL")
