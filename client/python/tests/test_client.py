@@ -107,6 +107,8 @@ def test_untrusted_server_is_rejected(endpoint):
         (lambda _: Client("a:b"), "HOST:PORT"),
         (lambda _: Client("127..1"), "HOST:PORT"),
         (lambda _: Client("127.0.0.1 127.0.0.2"), "HOST:PORT"),
+        (lambda _: dbapi.connect(host="127.0.0.1"), "HOST:7401"),
+        (lambda client: client.query("SELECT ?", 5), "list or tuple"),
         (lambda _: Client([]), "no endpoints"),
         (lambda _: Client("a", certs=PACKAGE), "replicas-authority.pem"),
         (lambda client: client.query("SELECT ?", "a"), "list or tuple"),

@@ -152,7 +152,7 @@ class Client:
                 attempts.failed(error)
 
     def _statement(self, sql: str, parameters: Sequence[object], **options: object) -> bytes:
-        if isinstance(parameters, str | bytes | Mapping | set | frozenset):
+        if isinstance(parameters, str | bytes | Mapping | set | frozenset) or not isinstance(parameters, Iterable):
             raise ProgrammingError("parameters must be a list or tuple, with one value for each ?")
         options |= {"min_revision": self._transport.revision, "timeout_ms": math.ceil(self._timeout * 1000)}
         return encode({"sql": sql, "params": list(parameters), "bigint": "string", **options})

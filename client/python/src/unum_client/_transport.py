@@ -122,7 +122,8 @@ class Transport:
             try:
                 connection.connect()
             except OSError as error:
-                raise NotConnectedError(f"cannot connect to {host}:{port}: {error}") from error
+                remedy = "check the address, that the replica runs, and that certs matches its TLS setup"
+                raise NotConnectedError(f"cannot connect to {host}:{port}: {error}; {remedy}") from error
             try:
                 connection.sock.settimeout(timeout + GRACE_S)
                 # A replica stops reading a large request that it has rejected. Its response gives the reason.

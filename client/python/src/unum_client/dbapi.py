@@ -151,4 +151,6 @@ class Cursor(_Closable):
 
 def connect(*args: Any, **kwargs: Any) -> Connection:
     """Accepts the arguments of `Client`. The first statement contacts the cluster."""
+    if unknown := sorted(kwargs.keys() & {"host", "port", "database", "dbname"}):
+        raise InterfaceError(f'unknown argument {unknown[0]}; use connect("HOST:7401")')
     return Connection(Client(*args, **kwargs))
