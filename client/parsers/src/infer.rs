@@ -8,11 +8,11 @@ use std::collections::HashMap;
 
 use unum_proto::model::DataType;
 
+use super::conversion::Conversion;
 use super::error::quoted;
 use super::options::{DateOrder, Decimal, Options};
 use super::report::Report;
 use super::sheet::{Entry, Kind, Sheet};
-use super::types::Conversion;
 use super::{datetime, number};
 
 /// The number of values that decide whether a TEXT column deserves a warning.

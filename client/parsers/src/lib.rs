@@ -238,6 +238,7 @@ pub fn parse(table: &str, text: &str, format: Format, columns: Option<&Columns>)
 
 #[cfg(test)]
 mod ambiguity_tests;
+mod conversion;
 #[cfg(test)]
 mod saved_files_tests;
 #[cfg(test)]

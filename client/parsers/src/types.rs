@@ -1,27 +1,14 @@
 //! Conversion of a sheet's cells to typed rows.
 
-use std::borrow::Cow;
-
-use chrono::DateTime;
 use unum_proto::model::{Column, DataType, Invalid, Row, Value};
 
+use super::conversion::Conversion;
 use super::error::{at, quoted};
 use super::infer::Inference;
-use super::options::{DateOrder, Decimal, Options};
+use super::options::{Decimal, Options};
 use super::schema::Columns;
-use super::sheet::{Entry, Kind, Sheet};
+use super::sheet::Sheet;
 use super::{datetime, number};
-
-/// How the cells of one column become values.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Conversion {
-    pub(super) data_type: DataType,
-    /// `None` accepts only plain numbers.
-    pub(super) decimal: Option<Decimal>,
-    pub(super) date_order: Option<DateOrder>,
-    /// Whether the text values are dates to be stored in ISO format.
-    pub(super) rewrites_dates: bool,
-}
 
 /// Returns the declared or inferred columns and the rows. Fails on the first cell that does not fit its column.
 pub(super) fn convert(
@@ -92,52 +79,6 @@ fn plan(sheet: &mut Sheet, declared: Option<&Columns>, options: &Options) -> Res
     Ok(planned)
 }
 
-impl Conversion {
-    pub(super) fn to(data_type: DataType) -> Self {
-        Self { data_type, decimal: None, date_order: None, rewrites_dates: false }
-    }
-
-    /// Formats a date as `2024-01-31`.
-    pub(super) fn iso_date(self, text: &str) -> Option<String> {
-        let micros = datetime::parse(text, self.date_order)?.micros;
-        Some(DateTime::from_timestamp_micros(micros)?.date_naive().to_string())
-    }
-
-    /// The [`Value::bytes`] of the converted cell.
-    fn bytes(self, entry: Entry<'_>) -> usize {
-        match self.data_type {
-            DataType::Bool => 1,
-            DataType::Text | DataType::Bytes => entry.text.len() + 4,
-            DataType::Int64 | DataType::UInt64 | DataType::Float64 | DataType::Timestamp => 8,
-        }
-    }
-
-    fn value(self, entry: Entry<'_>) -> Option<Value> {
-        let text = entry.text;
-        match self.data_type {
-            DataType::Text => {
-                let date = self.rewrites_dates.then(|| self.iso_date(text)).flatten();
-                Some(Value::Text(date.unwrap_or_else(|| text.to_owned())))
-            }
-            DataType::Bytes => Some(Value::Bytes(text.as_bytes().to_vec())),
-            _ if text.is_empty() && entry.kind == Kind::Untyped => Some(Value::Null),
-            DataType::Bool => boolean(text).map(Value::Bool),
-            DataType::Int64 => self.number(entry)?.parse().ok().map(Value::Int64),
-            DataType::UInt64 => self.number(entry)?.parse().ok().map(Value::UInt64),
-            DataType::Float64 => self.number(entry)?.parse().ok().filter(|n: &f64| n.is_finite()).map(Value::Float64),
-            DataType::Timestamp => datetime::parse(text, self.date_order).map(|moment| Value::Timestamp(moment.micros)),
-        }
-    }
-
-    /// The text to parse as a number. Declared columns also accept what inference rejects, such as `007`.
-    fn number(self, entry: Entry<'_>) -> Option<Cow<'_, str>> {
-        let decimal = self.decimal.filter(|_| entry.kind != Kind::Number);
-        let is_misread = decimal == Some(Decimal::Comma) && entry.text.contains('.');
-        let normalized = decimal.and_then(|decimal| number::normalize(entry.text, decimal));
-        normalized.or_else(|| (!is_misread).then(|| entry.text.trim().into()))
-    }
-}
-
 fn remedy(data_type: DataType, text: &str) -> &'static str {
     let is_number = |decimal| number::normalize(text, decimal).is_some();
     match data_type {
@@ -156,15 +97,5 @@ fn remedy(data_type: DataType, text: &str) -> &'static str {
             "use the form 2026-01-31 23:59:59.123456 (UTC), optionally followed by Z or an offset such as +02:00"
         }
         DataType::Text | DataType::Bytes => "use UTF-8 text",
-    }
-}
-
-fn boolean(text: &str) -> Option<bool> {
-    match text {
-        "1" => Some(true),
-        "0" => Some(false),
-        _ if text.eq_ignore_ascii_case("true") => Some(true),
-        _ if text.eq_ignore_ascii_case("false") => Some(false),
-        _ => None,
     }
 }

@@ -90,3 +90,6 @@ fn read_batch(chunk: Bytes, fields: &Fields, rows: &Range<usize>) -> Result<Opti
     let batch = builder.with_batch_size(rows.len()).build()?.next();
     Ok(Some(batch.ok_or_else(|| ParquetError::General("the chunk has too few rows".into()))??))
 }
+
+/// The decoded size of a chunk in a sealed block.
+pub(crate) const SEALED_CHUNK_BYTES_MAX: usize = 8 * 1024 * 1024;

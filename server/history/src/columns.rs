@@ -10,7 +10,6 @@ use arrow::datatypes::{DataType as ArrowType, Fields, Float64Type, Int64Type, Ti
 use unum_catalog::{NodeStatus, Provenance, StoredRow, columnar};
 use unum_proto::model::{Column, DataType, TableSchema, ValueRef};
 
-use crate::diff::RowHash;
 use crate::{Error, Result};
 
 type Definition = (&'static str, DataType);
@@ -250,3 +249,6 @@ fn provenance_at(columns: &[ArrayRef], row: usize) -> Option<Provenance> {
         revision: unsigned_at(&columns[2], row)?,
     })
 }
+
+/// Identifies a row within one node and table version. Deltas remove rows by it, so it is part of the file format.
+pub(crate) type RowHash = u128;

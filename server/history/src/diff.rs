@@ -4,11 +4,8 @@ use unum_catalog::columnar;
 use unum_proto::model::{TableSchema, ValueRef};
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::columns::StateRow;
+use crate::columns::{RowHash, StateRow};
 use crate::{Error, Result};
-
-/// Identifies a row within one node and table version. Deltas remove rows by it, so it is part of the file format.
-pub(crate) type RowHash = u128;
 
 /// Hashes a row as it is stored: with the schema's types, and with absent values equal to NULL. `buffer` is left with
 /// its encoding.

@@ -8,6 +8,7 @@ use arrow::compute::{SortColumn, lexsort_to_indices, take_arrays};
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
 
+use crate::chunk::SEALED_CHUNK_BYTES_MAX;
 use crate::columns::{INTERNAL_ROW_COLUMNS, concatenate, memory_bytes, version_columns};
 use crate::file::FileWriter;
 use crate::index::CHUNK_ROWS_MAX;
@@ -16,9 +17,6 @@ use crate::merge::{Slice, SpanReader};
 use crate::section::{SectionHeader, SectionWriter};
 use crate::units::{Span, Units};
 use crate::{Error, Result, SampleRef, Store, Unit, Version};
-
-/// The decoded size of a chunk in a sealed block.
-pub(crate) const CHUNK_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// The decoded size of the versions that are sorted together. Sorting only improves compression, so a node with more is
 /// sorted in parts.
@@ -60,7 +58,7 @@ impl Store {
             first_sample: reader.samples[0],
             last_sample: reader.samples[reader.samples.len() - 1],
             is_complete: true,
-            chunk_bytes_max: CHUNK_BYTES_MAX,
+            chunk_bytes_max: SEALED_CHUNK_BYTES_MAX,
         };
         let mut section = SectionWriter::new(file, header);
         while let Some((node, readings)) = reader.next_node()? {
@@ -122,7 +120,7 @@ impl Sorter {
             let mut rows = CHUNK_ROWS_MAX.min(versions.len() - start);
             let slice = |rows| columns.iter().map(|column| column.slice(start, rows)).collect::<Vec<_>>();
             let mut item = slice(rows);
-            while rows > 1 && memory_bytes(&item) > CHUNK_BYTES_MAX {
+            while rows > 1 && memory_bytes(&item) > SEALED_CHUNK_BYTES_MAX {
                 rows /= 2;
                 item = slice(rows);
             }

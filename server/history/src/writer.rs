@@ -10,8 +10,8 @@ use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Hashed, KnownSchema, Node, Provenance, State};
 use unum_proto::model::{NodeKey, PackedRows, TableName};
 
-use crate::columns::{CELL_BYTES, Change, Reading, StateRow};
-use crate::diff::{RowHash, difference, hash_row};
+use crate::columns::{CELL_BYTES, Change, Reading, RowHash, StateRow};
+use crate::diff::{difference, hash_row};
 use crate::file::FileWriter;
 use crate::manifest::{Manifest, Section, TableVersion};
 use crate::section::{SectionHeader, SectionWriter};

@@ -9,8 +9,7 @@ use unum_sdk::{Error, NodeKey};
 
 use super::discovery::Membership;
 use super::manifest::Manifest;
-use super::poll::{self, Abort};
-use super::source::Numbered;
+use super::poll::{self, Abort, Numbered};
 use crate::setup::remedies;
 use crate::sources::Reading;
 use crate::sources::grants::{accounts, native_client};

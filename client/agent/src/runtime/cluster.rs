@@ -11,11 +11,13 @@ use unum_host::Program;
 use unum_sdk::config::config_table;
 use unum_sdk::{Client, Error, NodeDescription, NodeKey};
 
-use super::feed::{FeedUpdate, Feeder};
+use super::feed::Feeder;
 use super::node_info::HostInfo;
+use super::poll::Numbered;
 use super::push_loop::{Node, ttl_of};
 use super::settings::{self, Settings};
-use super::source::{Numbered, Shared};
+use super::source::Shared;
+use super::update::FeedUpdate;
 use crate::config::SettableKeys;
 use crate::runtime::lease::{Kind, publisher};
 use crate::sources;

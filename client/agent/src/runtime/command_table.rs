@@ -6,8 +6,8 @@ use clap::Args;
 use unum_host::Program;
 use unum_sdk::{Error, TableName};
 
-use super::feed::FeedUpdate;
 use super::push_loop::Node;
+use super::update::FeedUpdate;
 use crate::sources;
 use crate::sources::{Kind, SourceSpec, TableSelection};
 

@@ -16,8 +16,9 @@ use unum_sdk::config::{
 };
 use unum_sdk::{Error, TableSnapshot};
 
-use super::feed::{FeedUpdate, Feeder};
+use super::feed::Feeder;
 use super::push_loop::Node;
+use super::update::FeedUpdate;
 use crate::config::command::Commands;
 use crate::config::file::{Changed, ConfigFile, Format};
 use crate::config::{SettableKeys, hook};

@@ -23,36 +23,6 @@ const LIST_INTERVALS: u32 = 6;
 /// How long a member is monitored after it was last listed.
 const ABSENCE_MAX: Duration = Duration::from_secs(3600);
 
-/// The tables that all servers of a cluster share.
-const CLUSTER_TABLES: [&str; 4] = ["table_sizes", "database_sizes", "sequence_usage", "maintenance_progress"];
-
-/// Whether a source with this scope leaves a table to other nodes. Settings and events exist in both scopes.
-pub(super) fn is_out_of_scope(scope: Option<Scope>, table: &str) -> bool {
-    let owner = if CLUSTER_TABLES.contains(&table) { Scope::Cluster } else { Scope::Server };
-    scope.is_some_and(|scope| scope != owner) && !matches!(table, "config" | "database_events")
-}
-
-/// Checks the options for discovery and scopes.
-pub(super) fn validate(node: &NodeSpec) -> Result<(), &'static str> {
-    if node.sources.iter().any(|source| source.options.scope.is_some() && source.spec.kind != Kind::Mysql) {
-        return Err("scope applies only to a TiDB source of kind mysql; remove it");
-    }
-    match node.sources.as_slice() {
-        _ if !node.discover && node.status_tls != Tls::default() => Err("status_tls requires discover = true"),
-        _ if !node.discover => Ok(()),
-        [SourceEntry { spec, options, .. }] if spec.kind == Kind::Mysql => {
-            let has_file = [&spec.slow_log, &spec.config_file, &options.error_log].iter().any(|path| path.is_some());
-            if has_file || options.scope.is_some() || spec.url.as_ref().is_some_and(|url| url.contains("socket=")) {
-                return Err(
-                    "with discover, the source is used for every server; remove its file paths, socket and scope",
-                );
-            }
-            Ok(())
-        }
-        _ => Err("discover requires exactly one source, of kind mysql, with the address of a TiDB server"),
-    }
-}
-
 /// The discovery state of one cluster.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Membership {

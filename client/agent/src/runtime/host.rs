@@ -5,9 +5,10 @@ use std::time::Duration;
 use unum_host::collect::HostTables;
 use unum_sdk::NodeDescription;
 
-use super::feed::{FeedUpdate, Feeder};
+use super::feed::Feeder;
 use super::node_info::Database;
 use super::push_loop::new_ip;
+use super::update::FeedUpdate;
 
 /// Reads the host every interval.
 pub async fn feed(

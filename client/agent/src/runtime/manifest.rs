@@ -6,19 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer};
+use sha2::Digest as _;
 use unum_host::collect::PUBLISHED_TABLES;
 use unum_host::{Program, SharedFile, Stamp};
 use unum_proto::model::secrets::{is_secret, is_secret_value};
 use unum_proto::schemas::evidence::{EVENTS, LOG, PLANS};
 use unum_sdk::{Error, NodeKey};
 
-use super::discovery;
-use super::source::Numbered;
+use super::poll::Numbered;
 use super::source_entry::SourceEntry;
 use crate::setup::remedies;
 use crate::sources;
-use crate::sources::TableSelection;
-use crate::sources::context::Context;
+use crate::sources::context::{Context, Scope};
+use crate::sources::{Kind, TableSelection, Tls};
 
 /// Size limit for the agent's configuration file.
 pub(crate) const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -160,7 +160,7 @@ impl File {
             if keys.contains(&key) {
                 return Err(format!("duplicate node {key}; give each node a unique id"));
             }
-            discovery::validate(node).map_err(|why| format!("node {key}: {why}"))?;
+            validate_discovery(node).map_err(|why| format!("node {key}: {why}"))?;
             node.numbered(None)?;
             keys.push(key);
         }
@@ -247,7 +247,7 @@ impl NodeSpec {
                 return Err(told(format!("a {} source reads no log; remove error_log", spec.kind)));
             }
             let wanted = wanted.without(|table| table == PLANS.name && !entry.options.plans);
-            let wanted = wanted.without(|table| discovery::is_out_of_scope(entry.options.scope, table));
+            let wanted = wanted.without(|table| is_out_of_scope(entry.options.scope, table));
             if entry.allow_kill && !entry.has_sessions() {
                 return Err(told(
                     "allow_kill requires a mysql, postgres or redis source that publishes the processlist table".into(),
@@ -286,6 +286,36 @@ impl NodeSpec {
             });
         }
         Ok(numbered)
+    }
+}
+
+/// The tables that all servers of a cluster share.
+const CLUSTER_TABLES: [&str; 4] = ["table_sizes", "database_sizes", "sequence_usage", "maintenance_progress"];
+
+/// Whether a source with this scope leaves a table to other nodes. Settings and events exist in both scopes.
+fn is_out_of_scope(scope: Option<Scope>, table: &str) -> bool {
+    let owner = if CLUSTER_TABLES.contains(&table) { Scope::Cluster } else { Scope::Server };
+    scope.is_some_and(|scope| scope != owner) && !matches!(table, "config" | "database_events")
+}
+
+/// Checks the options for discovery and scopes.
+fn validate_discovery(node: &NodeSpec) -> Result<(), &'static str> {
+    if node.sources.iter().any(|source| source.options.scope.is_some() && source.spec.kind != Kind::Mysql) {
+        return Err("scope applies only to a TiDB source of kind mysql; remove it");
+    }
+    match node.sources.as_slice() {
+        _ if !node.discover && node.status_tls != Tls::default() => Err("status_tls requires discover = true"),
+        _ if !node.discover => Ok(()),
+        [SourceEntry { spec, options, .. }] if spec.kind == Kind::Mysql => {
+            let has_file = [&spec.slow_log, &spec.config_file, &options.error_log].iter().any(|path| path.is_some());
+            if has_file || options.scope.is_some() || spec.url.as_ref().is_some_and(|url| url.contains("socket=")) {
+                return Err(
+                    "with discover, the source is used for every server; remove its file paths, socket and scope",
+                );
+            }
+            Ok(())
+        }
+        _ => Err("discover requires exactly one source, of kind mysql, with the address of a TiDB server"),
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 use unum_proto::model::Placement;
 use unum_sdk::TableSnapshot;
 
-use super::feed::FeedUpdate;
+use super::update::FeedUpdate;
 
 /// The start of each feed's current or next round. `None` from its delivery until it waits for the next round.
 #[derive(Debug, Clone, Default)]

@@ -25,3 +25,4 @@ mod settings;
 mod source;
 mod source_entry;
 pub mod supervisor;
+mod update;

@@ -8,9 +8,10 @@ use unum_host::collect::{HostTables, info_of_program};
 use unum_proto::model::limits::DESCRIPTION_CHARS_MAX;
 use unum_sdk::{NodeDescription, NodeKey, TableSnapshot};
 
-use super::feed::{FeedUpdate, Feeder};
+use super::feed::Feeder;
 use super::push_loop::new_ip;
 use super::source::Shared;
+use super::update::FeedUpdate;
 use crate::sources::ProcessWatch;
 
 /// The host's latest `node_info`. `None` before the first read.

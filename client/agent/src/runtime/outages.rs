@@ -7,7 +7,7 @@ use unum_proto::model::CONFIG_TABLE;
 use unum_proto::schemas;
 use unum_sdk::Table;
 
-use super::feed::Outage;
+use super::update::Outage;
 use crate::sources::{Kind, Reading, SourceSpec, TableSelection};
 
 /// Stands for the monitored program itself.

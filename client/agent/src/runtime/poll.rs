@@ -1,17 +1,19 @@
 //! One poll of a source, in which a slow table costs only its own rows.
 
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
+use unum_host::Program;
 use unum_proto::schemas::evidence::SESSION_ACTIVITY;
 use unum_proto::schemas::workload::SESSION_SAMPLES;
-use unum_sdk::TableSnapshot;
+use unum_sdk::{NodeKey, TableSnapshot};
 
-use super::source::Numbered;
-use crate::sources::context::Progress;
-use crate::sources::{Missing, Reading, TableSelection, URGENT};
+use super::masked_settings::MaskedSettings;
+use crate::sources::context::{Context, Progress};
+use crate::sources::{Missing, Reading, Source, SourceSpec, TableSelection, URGENT};
 
 /// How often a running poll publishes its finished tables. A faster poll is a single push.
 const PART_INTERVAL: Duration = Duration::from_secs(1);
@@ -96,4 +98,19 @@ pub(super) async fn run_publishing<F: Future<Output = bool>>(
         published
     };
     tokio::join!(run(source, wanted).inspect(|_| ended.cancel()), parts)
+}
+
+/// A source and its index within its node.
+#[derive(Debug, Clone)]
+pub(crate) struct Numbered {
+    pub number: usize,
+    pub node: NodeKey,
+    /// The name shown in the `sources` table.
+    pub name: String,
+    pub spec: SourceSpec,
+    pub source: Arc<dyn Source>,
+    pub wanted: TableSelection,
+    pub context: Context,
+    pub program: Program,
+    pub(super) mask_settings: MaskedSettings,
 }

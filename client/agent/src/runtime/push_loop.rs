@@ -13,8 +13,9 @@ use unum_proto::schemas::{current, statements_summary};
 use unum_sdk::config::Subscription;
 use unum_sdk::{Error, Publisher, TableName, TableRefusal, TableSnapshot};
 
-use super::feed::{FeedUpdate, Feeder, Outage, RefreshTrigger, feeds};
+use super::feed::{Feeder, RefreshTrigger, feeds};
 use super::merge::Deliveries;
+use super::update::{FeedUpdate, Outage};
 use crate::runtime::lease::{LIVE_TTL_MIN, release};
 
 /// Delay between attempts to acquire a lease that another publisher holds.

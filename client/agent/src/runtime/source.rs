@@ -9,21 +9,17 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
 use tokio::time::MissedTickBehavior;
-use unum_host::Program;
 use unum_proto::schemas;
 use unum_sdk::config::{ConfigEntry, config_table};
-use unum_sdk::{NodeKey, Table, TableSnapshot, Value};
+use unum_sdk::{Table, TableSnapshot, Value};
 
-use super::feed::{FeedUpdate, Feeder};
+use super::feed::Feeder;
 use super::lifecycle::Lifecycle;
-use super::masked_settings::MaskedSettings;
 use super::outages::Outages;
-use super::poll::{self, Poll, supervised};
+use super::poll::{self, Numbered, Poll, supervised};
+use super::update::FeedUpdate;
 use crate::setup::remedies;
-use crate::sources::context::Context;
-use crate::sources::{
-    Cluster, Kind, Missing, ProcessFacts, Reading, SAMPLE_INTERVAL, Source, SourceSpec, TableSelection, now_us,
-};
+use crate::sources::{Cluster, Kind, Missing, ProcessFacts, Reading, SAMPLE_INTERVAL, TableSelection, now_us};
 
 /// Maximum backoff before a failing source is retried.
 const BACK_OFF_MAX: Duration = Duration::from_secs(60);
@@ -139,21 +135,6 @@ impl State {
             text(&self.unavailable.iter().map(Missing::to_string).collect::<Vec<_>>().join("; ")),
         ]
     }
-}
-
-/// A source and its index within its node.
-#[derive(Debug, Clone)]
-pub(crate) struct Numbered {
-    pub number: usize,
-    pub node: NodeKey,
-    /// The name shown in the `sources` table.
-    pub name: String,
-    pub spec: SourceSpec,
-    pub source: Arc<dyn Source>,
-    pub wanted: TableSelection,
-    pub context: Context,
-    pub program: Program,
-    pub(super) mask_settings: MaskedSettings,
 }
 
 impl Numbered {

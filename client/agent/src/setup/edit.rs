@@ -11,8 +11,7 @@ use unum_proto::owner_only;
 use unum_sdk::Error;
 use url::Url;
 
-use super::remedies::has_inline_password;
-use super::target::server;
+use super::target::{has_inline_password, server};
 use crate::runtime::manifest::{FILE_BYTES_MAX, File, NodeSpec};
 use crate::sources::Secret;
 

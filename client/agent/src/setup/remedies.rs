@@ -4,7 +4,7 @@ use unum_host::remedy;
 use url::Url;
 
 use super::detect;
-use super::target::tcp_address;
+use super::target::{has_inline_password, tcp_address};
 use crate::sources::grants::native_client;
 use crate::sources::{Kind, SourceSpec};
 
@@ -31,12 +31,6 @@ fn mentions(why: &str, phrases: &[&str]) -> bool {
 
 pub(super) fn is_rejected_login(why: &str) -> bool {
     mentions(why, REJECTED_LOGIN) || (why.starts_with("role ") && why.contains(" does not exist"))
-}
-
-/// Whether a URL has a password before its host. Also recognizes passwords that make the URL invalid.
-pub(super) fn has_inline_password(url: &str) -> bool {
-    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
-    rest.rsplit_once('@').is_some_and(|(login, _)| login.contains(':'))
 }
 
 /// Appends a remedy to the error of a source that has never worked.

@@ -5,7 +5,6 @@ use unum_sdk::Invalid;
 use url::Url;
 
 use super::detect;
-use super::remedies::has_inline_password;
 use crate::sources::Kind;
 
 const DEFAULT_USER: &str = "unum";
@@ -192,6 +191,12 @@ pub fn url_examples() -> Vec<Vec<u8>> {
     ["jdbc:postgresql://db:1/app?user=a", "postgres://a@/?host=/run", "mysql://a@b@[::1]:1", "redis+unix:///run/s"]
         .map(Vec::from)
         .to_vec()
+}
+
+/// Whether a URL has a password before its host. Also recognizes passwords that make the URL invalid.
+pub(super) fn has_inline_password(url: &str) -> bool {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    rest.rsplit_once('@').is_some_and(|(login, _)| login.contains(':'))
 }
 
 #[cfg(test)]

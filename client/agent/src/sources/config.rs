@@ -2,54 +2,10 @@
 
 use serde_json::{Map, Value as Json};
 use unum_proto::model::config::parse_boolean;
-use unum_proto::model::{ConfigOutcome, ConfigType, ReportDetails};
+use unum_proto::model::{ConfigOutcome, ConfigType};
 use unum_sdk::config::{ConfigEntry, ConfigRequest};
 
-use super::source::{Persistence, SetOutcome, Source};
-
-/// The result of [`Source::update`] for one setting.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Updated {
-    /// The outcome, and whether it survives a restart.
-    pub settled: SetOutcome,
-    /// Further results. The canonical value is also the one to write to the source's configuration file.
-    pub details: ReportDetails,
-    /// False if the server would refuse to start with this setting in its configuration file.
-    pub is_startup_option: bool,
-}
-
-impl<T: Into<SetOutcome>> From<T> for Updated {
-    fn from(settled: T) -> Self {
-        Self { settled: settled.into(), details: ReportDetails::default(), is_startup_option: true }
-    }
-}
-
-impl Updated {
-    pub(super) fn new(outcome: ConfigOutcome, lasting: Persistence, canonical: Option<String>) -> Self {
-        let mut updated = Self::from(SetOutcome { outcome, lasting });
-        updated.details.canonical = canonical;
-        updated
-    }
-
-    pub(super) fn rejected(why: String) -> Self {
-        ConfigOutcome::Rejected(why).into()
-    }
-
-    /// A setting that the server refused with `why` because it reads it only at startup.
-    pub(super) fn only_in_file(why: &str, canonical: String) -> Self {
-        let why = format!("{why}; to change it in the server's configuration file, set config_file for this source");
-        Self::new(ConfigOutcome::Rejected(why), Persistence::OnlyInFile, Some(canonical))
-    }
-
-    /// Adds the warning for a restart-only value that could not be checked.
-    pub(super) fn not_validated(mut self, why: &str) -> Self {
-        self.details.warning = Some(format!(
-            "the value was not validated because {why}; an invalid value can prevent the server from starting"
-        ));
-        self
-    }
-}
+use super::source::{SetOutcome, Source};
 
 /// [`Source::set`] for a source that implements [`Source::update`].
 pub(super) async fn set_by_update(source: &impl Source, requests: &[ConfigRequest]) -> Vec<SetOutcome> {

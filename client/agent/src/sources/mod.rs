@@ -41,7 +41,6 @@ use unum_host::Program;
 pub use unum_host::process::{ProcessFacts, ProcessWatch};
 pub use unum_proto::schemas as tables;
 
-pub use self::config::Updated;
 use self::context::{Context, Options};
 pub(crate) use self::metrics::matches as matches_pattern;
 pub(crate) use self::mysql::tidb::{MEMBERS_MAX, Member, members};
@@ -49,6 +48,7 @@ pub(crate) use self::redis::is_read_at_startup_only as is_redis_startup_setting;
 pub(crate) use self::rows::now_us;
 pub(crate) use self::samples::SAMPLE_INTERVAL;
 pub(crate) use self::source::URGENT;
+pub use self::source::Updated;
 pub use self::source::{Cluster, Missing, Persistence, Reading, SetOutcome, Source, TableSelection};
 pub use self::spec::{Kind, Secret, SourceSpec, Tls, duration};
 pub(crate) use self::tidb::labels as tidb_labels;

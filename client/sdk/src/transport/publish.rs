@@ -6,28 +6,19 @@ use futures::FutureExt as _;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
-use unum_proto::model::limits::MESSAGE_BYTES_MAX;
 use unum_proto::model::{
     DeltaPush, FeatureLevel, NodeKey, PushOutcome, Registered, Registration, RetryReason, SchemasSent, TableDelta,
 };
 use unum_proto::wire;
-use unum_proto::wire::ingest_client::IngestClient;
 
 use super::Endpoint;
-use super::channel::Channel;
-use super::shared_pushes::Participant;
+use super::shared_pushes::{Participant, client};
 use super::status::to_attempt;
 use crate::Error;
 use crate::retry::Attempt;
 
 /// Larger deltas stay off the shared stream, where they would delay other publishers and save little.
 const SHARED_BYTES_MAX: usize = 2048;
-
-pub(super) fn client(channel: &Channel) -> IngestClient<Channel> {
-    IngestClient::new(channel.clone())
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX)
-}
 
 /// Requests the lease on a node name.
 pub(crate) async fn register(

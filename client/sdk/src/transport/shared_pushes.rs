@@ -10,10 +10,11 @@ use futures::{Stream, StreamExt, stream};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
+use unum_proto::model::limits::MESSAGE_BYTES_MAX;
+use unum_proto::wire::ingest_client::IngestClient;
 use unum_proto::wire::{Push, PushReply};
 
 use super::channel::{Channel, lock};
-use super::publish::client;
 
 /// One push for each publisher on a connection, and some that were cancelled.
 const UNANSWERED_MAX: usize = 64;
@@ -110,4 +111,10 @@ fn in_bursts(pushes: mpsc::UnboundedReceiver<Push>) -> impl Stream<Item = Push> 
         Some((stream::iter(burst), pushes))
     });
     bursts.flatten()
+}
+
+pub(super) fn client(channel: &Channel) -> IngestClient<Channel> {
+    IngestClient::new(channel.clone())
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX)
 }

@@ -17,8 +17,7 @@ use sqlparser::ast::{
     SelectItemQualifiedWildcardKind, SetExpr, VisitMut, VisitorMut, WildcardAdditionalOptions, visit_expressions,
 };
 
-use super::from::renamed;
-use super::scope::{Column, Found, Output, Scope};
+use super::scope::{Column, Found, Output, Scope, renamed};
 use super::walk::{
     Step, column_name, contains, flow, function_name, group_keys, is_column_of, is_window, item_expr, item_name, lower,
     position, sort_keys, walk,

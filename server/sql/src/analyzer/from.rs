@@ -8,7 +8,7 @@ use sqlparser::ast::{
 
 use super::Columns;
 use super::bind::Binder;
-use super::scope::{Column, Scope, Table, qualified};
+use super::scope::{Column, Scope, Table, qualified, renamed};
 use super::walk::{alias_of, lower};
 use crate::Error;
 use crate::error_messages::RENAMED;
@@ -107,14 +107,6 @@ impl Binder<'_> {
             [] => return (None, None),
         };
         ((self.catalog.columns_of)(name), Some(schema.to_owned()))
-    }
-}
-
-/// Applies the column list of `AS t(a, b)`.
-pub(super) fn renamed(columns: Option<Columns>, alias: Option<&TableAlias>) -> Option<Columns> {
-    match alias.filter(|alias| !alias.columns.is_empty()) {
-        Some(alias) => Some(alias.columns.iter().map(|column| (lower(&column.name), false)).collect()),
-        None => columns,
     }
 }
 

@@ -1,7 +1,8 @@
 //! The names that are visible in one SELECT.
 
-use sqlparser::ast::{Expr, Ident};
+use sqlparser::ast::{Expr, Ident, TableAlias};
 
+use super::Columns;
 use super::walk::{column_name, lower};
 use crate::mysql::query_rewrites::select::name;
 
@@ -124,4 +125,12 @@ fn spelled(mut column: Expr, typed: &Ident) -> Expr {
         last.span = typed.span;
     }
     column
+}
+
+/// Applies the column list of `AS t(a, b)`.
+pub(super) fn renamed(columns: Option<Columns>, alias: Option<&TableAlias>) -> Option<Columns> {
+    match alias.filter(|alias| !alias.columns.is_empty()) {
+        Some(alias) => Some(alias.columns.iter().map(|column| (lower(&column.name), false)).collect()),
+        None => columns,
+    }
 }

@@ -7,7 +7,11 @@ use std::sync::Arc;
 
 use arrow::array::{RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::take_arrays;
+use datafusion::arrow::array::ArrayRef;
+use datafusion::arrow::datatypes::DataType;
 use datafusion::error::Result;
+
+use crate::Error;
 
 /// The row limit of a batch; DataFusion's default.
 pub(crate) const BATCH_ROWS: usize = 8192;
@@ -28,4 +32,19 @@ pub(crate) fn compact(slice: &RecordBatch) -> Result<RecordBatch> {
     let columns = take_arrays(slice.columns(), &UInt32Array::from_iter_values(0..slice.num_rows() as u32), None)?;
     let options = RecordBatchOptions::new().with_row_count(Some(slice.num_rows()));
     Ok(RecordBatch::try_new_with_options(Arc::clone(slice.schema_ref()), columns, &options)?)
+}
+
+/// Counts only the bytes that these rows use. Join batches share buffers, so summing buffer sizes would overcount.
+pub(crate) fn result_bytes(columns: &[ArrayRef]) -> Result<usize, Error> {
+    let bytes = |column: &ArrayRef| match column.data_type() {
+        DataType::Utf8 => {
+            let offsets = column.as_string::<i32>().value_offsets();
+            Ok((offsets[column.len()] - offsets[0]) as usize + size_of_val(offsets))
+        }
+        other => match other.primitive_width() {
+            Some(width) => Ok(width * column.len()),
+            None => column.to_data().get_slice_memory_size(),
+        },
+    };
+    columns.iter().map(bytes).sum::<Result<usize, _>>().map_err(|e| Error::Internal(e.to_string()))
 }

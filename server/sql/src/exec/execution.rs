@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
-use datafusion::arrow::datatypes::{DataType, SchemaRef};
+use datafusion::arrow::array::{Array, AsArray, RecordBatch, RecordBatchOptions};
+use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::execution::SendableRecordBatchStream;
 use futures::StreamExt;
 
+use super::batches::result_bytes;
 use crate::plan::Plan;
 use crate::plan::origins::Origins;
 use crate::tables::lookup::Columns;
@@ -125,21 +126,6 @@ impl Tally {
         let named = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options);
         named.map_err(|e| Error::Internal(e.to_string()))
     }
-}
-
-/// Counts only the bytes that these rows use. Join batches share buffers, so summing buffer sizes would overcount.
-pub(crate) fn result_bytes(columns: &[ArrayRef]) -> Result<usize, Error> {
-    let bytes = |column: &ArrayRef| match column.data_type() {
-        DataType::Utf8 => {
-            let offsets = column.as_string::<i32>().value_offsets();
-            Ok((offsets[column.len()] - offsets[0]) as usize + size_of_val(offsets))
-        }
-        other => match other.primitive_width() {
-            Some(width) => Ok(width * column.len()),
-            None => column.to_data().get_slice_memory_size(),
-        },
-    };
-    columns.iter().map(bytes).sum::<Result<usize, _>>().map_err(|e| Error::Internal(e.to_string()))
 }
 
 impl std::fmt::Debug for RowStream {

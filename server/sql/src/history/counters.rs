@@ -1,8 +1,8 @@
 //! Which columns of a table are cumulative counters, and how their source behaves.
 
-use super::functions::Columns;
 use super::increases::Grain;
 use super::keys;
+use super::visible_columns::Columns;
 use crate::Error;
 
 /// The counters of a table. Numbers are positions among its stored columns.

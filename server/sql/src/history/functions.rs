@@ -10,56 +10,18 @@ use super::counters::{Counters, is_counter};
 use super::increases::Grain;
 use super::increases::buckets::{Buckets, Step};
 use super::increases::totals::Summing;
+use super::origin::Origin;
 use super::samples::Selected;
-use super::table::{self, Function, HistoryTable, Origin};
-use super::types::{self, ALL_IDS, Ids, Stored};
+use super::signatures::{SIGNATURES, usage};
+use super::table::{self, Function, HistoryTable};
+use super::types::{ALL_IDS, Ids, Stored};
+use super::visible_columns::Columns;
 use super::{keys, samples, time};
 use crate::mysql::value::Value;
 use crate::mysql::warnings;
 use crate::syntax::names::cluster_table;
 use crate::tables::read_context::ReadContext;
 use crate::{Error, Named, suggest};
-
-/// Each function's name, the argument counts that it accepts, and its usage.
-const SIGNATURES: [(&str, &[usize], &str); 9] = [
-    ("totals", &[3, 4, 6], "totals('table', from, to [, step [, 'key columns', 'counter columns']])"),
-    ("rates", &[3, 4, 6], "rates('table', from, to [, step [, 'key columns', 'counter columns']])"),
-    ("node_totals", &[3, 4], "node_totals('table', from, to [, step])"),
-    ("deltas", &[3, 5], "deltas('table', from, to [, 'key columns', 'counter columns'])"),
-    ("diff", &[3, 4], "diff('table', from, to [, 'key columns'])"),
-    ("changes", &[3], "changes('table', from, to)"),
-    ("readings", &[3], "readings('table', from, to)"),
-    (
-        "diagnose",
-        &[1, 2, 3, 5],
-        "diagnose(from, to [, 'nodes' [, reference_from, reference_to]]) or diagnose(finding_id)",
-    ),
-    ("current_incidents", &[0], "current_incidents()"),
-];
-
-/// Whether a lowercase name is that of a history function.
-pub(crate) fn exists(name: &str) -> bool {
-    SIGNATURES.iter().any(|(known, ..)| *known == name)
-}
-
-/// The name and usage of each function.
-pub(crate) fn usages() -> impl Iterator<Item = (&'static str, &'static str)> {
-    SIGNATURES.into_iter().map(|(name, _, usage)| (name, usage))
-}
-
-/// The error for a call with the wrong arguments.
-pub(crate) fn usage(function: &str) -> Error {
-    let usage = SIGNATURES.iter().find(|(known, ..)| *known == function).map_or(function, |(.., usage)| usage);
-    Error::Invalid(format!("wrong arguments for {function}(); use {usage}"))
-}
-
-/// The columns of a sampled table, split by the reader's privileges.
-pub(super) struct Columns {
-    pub(super) table: TableName,
-    pub(super) visible: Vec<Stored>,
-    hidden: Vec<Stored>,
-    denied: Denied,
-}
 
 /// The sampled table that a user names, and the error for its hidden columns.
 fn resolve(view: &ReadContext, typed: &str) -> Result<(TableName, Denied), Error> {
@@ -78,16 +40,6 @@ impl Columns {
         Self { table, visible, hidden, denied }
     }
 
-    /// The columns for a reader with all privileges.
-    pub(super) fn all(history: &History, table: &TableName, ids: &Ids) -> Self {
-        let visible = types::columns(history, table, ids);
-        Self { table: table.clone(), visible, hidden: Vec::new(), denied: Denied(String::new()) }
-    }
-
-    pub(super) fn are_all_visible(&self) -> bool {
-        self.hidden.is_empty()
-    }
-
     /// The built-in counters, or those of a key list and a counter list. A bad value does not disqualify a counter.
     fn counters(&mut self, lists: Option<(String, String)>) -> Result<Counters, Error> {
         let Some((key, counters)) = lists else {
@@ -97,36 +49,6 @@ impl Columns {
         };
         self.list(&counters)?.into_iter().for_each(|position| self.visible[position].read_as_number());
         Counters::named(self, &key, &counters)
-    }
-
-    pub(super) fn position(&self, name: &str) -> Option<usize> {
-        self.visible.iter().position(|column| column.name == name)
-    }
-
-    /// A column that must exist. A hidden column is unknown, as in a SELECT.
-    pub(super) fn named(&self, name: &str) -> Result<usize, Error> {
-        let unknown = || format!("unknown column {name} in history.{0}; see DESCRIBE history.{0}", self.table);
-        self.position(name).ok_or_else(|| Error::Unknown(Named::Column, unknown()))
-    }
-
-    /// The columns of a comma-separated list.
-    pub(super) fn list(&self, names: &str) -> Result<Vec<usize>, Error> {
-        let mut positions = Vec::new();
-        for name in names.split(',').map(str::trim).filter(|name| !name.is_empty()) {
-            let position = self.named(name)?;
-            if !positions.contains(&position) {
-                positions.push(position);
-            }
-        }
-        Ok(positions)
-    }
-
-    /// Those of the built-in columns that the table has. The reader must be allowed to see them all.
-    pub(super) fn existing(&self, names: &[&str]) -> Result<Vec<usize>, Error> {
-        match self.hidden.iter().any(|column| names.contains(&column.name.as_str())) {
-            true => Err(Denied(format!("{}, or on its columns {}", self.denied, names.join(", "))).into()),
-            false => Ok(names.iter().filter_map(|name| self.position(name)).collect()),
-        }
     }
 }
 

@@ -14,16 +14,20 @@ mod files;
 pub(crate) mod functions;
 pub(crate) mod increases;
 mod keys;
+mod origin;
 mod output;
 mod pruning;
+pub(crate) mod request;
 mod resets;
 pub(crate) mod samples;
 pub(crate) mod scan;
+pub(crate) mod signatures;
 mod table;
 pub(crate) mod time;
 mod timeline;
 mod types;
 mod versions;
+mod visible_columns;
 
 use std::sync::Arc;
 

@@ -8,7 +8,7 @@ use unum_catalog::Provenance;
 use unum_proto::model::ValueRef;
 
 use super::column::ColumnType;
-use super::table::Origin;
+use super::origin::Origin;
 use super::timeline::{RowId, Timeline, arrow_failed};
 use crate::Error;
 

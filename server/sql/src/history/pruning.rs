@@ -14,8 +14,8 @@ use unum_catalog::columnar::build;
 use unum_catalog::history::{History, Sample};
 use unum_proto::model::{DataType, NodeKey, ValueRef};
 
+use super::origin::Origin;
 use super::samples::{self, Gap};
-use super::table::Origin;
 use super::timeline::{Timeline, arrow_failed};
 use crate::Error;
 use crate::mysql::warnings;

@@ -6,7 +6,7 @@ use sqlparser::ast::{
 };
 use sqlparser::parser::Parser;
 
-use super::expr::{call, null, number, object_name, operate, operator, text, unnamed};
+use super::expr::{call, null, number, object_name, operate, operator, plain_args, text, unnamed};
 use super::operator::{Binary, Operator};
 use super::{intervals, list_aggregates};
 use crate::syntax::dialect::{INTERVAL, UnumDialect};
@@ -229,19 +229,6 @@ fn unit_name(unit: &Expr, function: &str) -> Result<String, Error> {
             "the first argument of {function} must be a time unit such as SECOND, not {other}"
         ))),
     }
-}
-
-/// The arguments of a call, or `None` if it has modifiers such as DISTINCT, FILTER or OVER.
-pub(crate) fn plain_args(function: &Function) -> Option<Vec<Expr>> {
-    let FunctionArguments::List(list) = &function.args else { return None };
-    let plain = |arg: &FunctionArg| match arg {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr.clone()),
-        _ => None,
-    };
-    let Function { filter, null_treatment, over, within_group, .. } = function;
-    let bare = filter.is_none() && null_treatment.is_none() && over.is_none() && within_group.is_empty();
-    (bare && list.duplicate_treatment.is_none() && list.clauses.is_empty()).then_some(())?;
-    list.args.iter().map(plain).collect()
 }
 
 /// Rewrites aggregate and window functions so that their inputs are converted to MySQL's types first.

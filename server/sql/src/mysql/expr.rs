@@ -119,3 +119,16 @@ pub(crate) fn number(value: &str) -> Expr {
 pub(crate) fn null() -> Expr {
     Expr::Value(Value::Null.into())
 }
+
+/// The arguments of a call, or `None` if it has modifiers such as DISTINCT, FILTER or OVER.
+pub(crate) fn plain_args(function: &Function) -> Option<Vec<Expr>> {
+    let FunctionArguments::List(list) = &function.args else { return None };
+    let plain = |arg: &FunctionArg| match arg {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr.clone()),
+        _ => None,
+    };
+    let Function { filter, null_treatment, over, within_group, .. } = function;
+    let bare = filter.is_none() && null_treatment.is_none() && over.is_none() && within_group.is_empty();
+    (bare && list.duplicate_treatment.is_none() && list.clauses.is_empty()).then_some(())?;
+    list.args.iter().map(plain).collect()
+}

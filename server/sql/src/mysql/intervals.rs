@@ -2,8 +2,7 @@
 
 use sqlparser::ast::{self, Expr, WindowFrameBound, WindowFrameUnits, WindowSpec};
 
-use super::call_rewrites::plain_args;
-use super::expr::{call, number, object_name, text};
+use super::expr::{call, number, object_name, plain_args, text};
 use super::functions::definition::{Call, Definition, Stop};
 use super::functions::interval::{DAY, Interval, SECOND, Unit};
 use super::types::Type;

@@ -17,7 +17,7 @@ use sqlparser::ast::{
     TableFactor, Visit, VisitMut, Visitor, VisitorMut,
 };
 
-use super::planner::{default_schema, resolve};
+use super::resolve::{default_schema, resolve};
 use super::views::Expansion;
 use super::{Planner, plan};
 use crate::exec::memory::account_of;

@@ -3,9 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::catalog::TableProvider;
-use datafusion::common::TableReference;
 use datafusion::execution::context::SQLOptions;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::memory_pool::MemoryPool;
@@ -21,10 +19,9 @@ use datafusion::sql::parser::Statement as DfStatement;
 use sqlparser::ast::{ObjectName, Statement as Ast};
 
 use super::plan::{Plan, batch_rows, calls, is_reusable};
+use super::resolve::{analyzed, named};
 use super::views::Expansion;
 use super::{apply, errors, local_times, origins, parameterize, views};
-use crate::analyzer::{self, Catalog};
-use crate::error_messages::RENAMED;
 use crate::exec::memory::QueryMemory;
 use crate::mysql::lower::Lowering;
 use crate::mysql::{lower, registry};
@@ -41,15 +38,15 @@ use crate::optimizer::workarounds::{
     filter_projection, global_aggregate_filter, group_keys, in_list_nulls, is_enabled, sort_expressions,
     window_monotonicity,
 };
-use crate::statement::{ColumnNames, PlanKey, Select};
+use crate::statement::{PlanKey, Select};
 use crate::syntax::Fingerprint;
 use crate::syntax::names::{ALL_SCHEMAS, CATALOG, DEFAULT_SCHEMA, HISTORY, current_schema};
 use crate::tables::lookup::Lookup;
 use crate::tables::parameter::Parameter;
 use crate::tables::provider::ViewCatalog;
-use crate::tables::read_context::{ReadContext, SHOWN_AS};
+use crate::tables::read_context::ReadContext;
 use crate::tables::scan::ViewTable;
-use crate::{Error, hints, history, variables};
+use crate::{Error, variables};
 
 /// Builds plans and their execution contexts.
 #[derive(Debug)]
@@ -216,24 +213,6 @@ impl Planner {
     }
 }
 
-/// The schema of unqualified table names. A view definition has its own.
-pub(super) fn default_schema(session: &SessionState) -> &str {
-    &session.config().options().catalog.default_schema
-}
-
-/// A statement or view definition with its names resolved by MySQL's rules.
-pub(super) fn analyzed(select: &Select, view: &Arc<ReadContext>, session: &SessionState) -> Result<Ast, Error> {
-    let schema = default_schema(session);
-    let catalog = Catalog {
-        schema,
-        columns_of: &|name| columns_of(view, schema, name),
-        is_aggregate: &|name| session.aggregate_functions().contains_key(name),
-    };
-    let mut statement = Ast::clone(&select.statement);
-    analyzer::analyze(&mut statement, &select.column_names, &catalog)?;
-    Ok(statement)
-}
-
 /// Builds the physical plan for an optimized logical plan, and returns it with its batch size.
 async fn physical(
     session: &SessionState,
@@ -337,45 +316,4 @@ async fn open_plan(
     let Ok(physical) = physical(session, &called).await else { return Ok(None) };
     let served = is_reusable(&physical.0) && parameterize::are_in_scans(&physical.0)?;
     Ok(served.then_some((physical, parameters)))
-}
-
-/// Names the result columns as the statement spells them, or else as their table does.
-pub(super) fn named(schema: &Schema, column_names: &ColumnNames, local_times: &[bool]) -> SchemaRef {
-    let count = schema.fields().len();
-    let field = |(position, field): (usize, &Arc<Field>)| {
-        let shown = || field.metadata().get(SHOWN_AS).map(String::as_str);
-        let name = column_names.get(position, count).or_else(shown);
-        // A duplicate name has a suffix in the plan.
-        let name = name.or_else(|| field.name().split(RENAMED).next()).unwrap_or_default();
-        let is_local = local_times.get(position) == Some(&true) && field.data_type().is_temporal();
-        let metadata = is_local.then(|| (local_times::LOCAL_TIME.to_owned(), String::new()));
-        Field::new(name, field.data_type().clone(), field.is_nullable()).with_metadata(metadata.into_iter().collect())
-    };
-    Arc::new(Schema::new(schema.fields().iter().enumerate().map(field).collect::<Vec<_>>()))
-}
-
-/// Resolves a reference to its schema and table names. Fails if it specifies an unknown catalog.
-pub(super) fn resolve<'a>(reference: &'a TableReference, schema: &'a str) -> Result<(&'a str, &'a str), Error> {
-    match reference.catalog() {
-        Some(catalog) if catalog != CATALOG => {
-            Err(Error::Invalid(format!("unknown catalog {catalog} in {reference}; the only catalog is {CATALOG}")))
-        }
-        _ => Ok((reference.schema().unwrap_or(schema), reference.table())),
-    }
-}
-
-pub(super) fn check_reads(view: &Arc<ReadContext>, schema: &str, references: &[TableReference]) -> Result<(), Error> {
-    for reference in references {
-        let (schema, table) = resolve(reference, schema)?;
-        let (view, table) = view.locate(schema, table);
-        view.may_read(schema, table)?;
-        if !view.has_table(schema, table) {
-            if schema == HISTORY {
-                history::check_level(&view.state)?;
-                return Err(history::functions::unknown_table(view, table));
-            }
-            return Err(hints::names::unknown_table(view, schema, table));
-        }
-    }
-    Ok(())
 }

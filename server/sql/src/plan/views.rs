@@ -21,7 +21,7 @@ use sqlparser::tokenizer::TokenWithSpan;
 use unum_proto::stored;
 
 use super::errors;
-use super::planner::{analyzed, check_reads, default_schema, named, resolve};
+use super::resolve::{analyzed, check_reads, default_schema, named, resolve};
 use crate::optimizer::workarounds::group_keys;
 use crate::statement::{self, Select};
 use crate::syntax::modes::SQL_MODE;

@@ -7,9 +7,9 @@ use unum_proto::model::NodeKey;
 use unum_proto::stored::{Finding, Rule, RuleDefinition, RuleRow, RuleStatus};
 use unum_proto::typed_rows;
 
+use super::entry::Entry;
 use super::information_schema::pushed::instance;
 use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
-use super::registry::Entry;
 use super::rollouts;
 use crate::statement::view::{quoted_name, quoted_text};
 use crate::syntax::names::{INFORMATION_SCHEMA, INSPECTION};

@@ -2,49 +2,10 @@
 
 use unum_history::{Refused, Reservation};
 
+use super::entry::{Entry, Scan, tables};
 use super::information_schema::pushed;
-use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
+use super::read_context::{ReadContext, RowIter, SystemTable};
 use super::{information_schema, inspection, mysql_user, unum};
-
-type Rows = for<'a> fn(&'a ReadContext) -> RowIter<'a>;
-type StatefulRows = for<'a> fn(&'a ReadContext, &[(usize, String)], &mut Reservation) -> Result<RowIter<'a>, Refused>;
-
-/// A system table and how it is scanned. [`SystemTable`] is a released type, so it cannot hold this itself.
-pub(super) struct Entry {
-    table: &'static SystemTable,
-    scan: Scan,
-}
-
-enum Scan {
-    Small,
-    Streamed(Rows),
-    Stateful(StatefulRows),
-    Pushed(&'static str),
-}
-
-impl Entry {
-    /// A table of bounded size. Its scans build all rows at once, and reserve no memory.
-    pub(super) const fn small(table: &'static SystemTable) -> Self {
-        assert!(!matches!(table.reads, Reads::Pushed(_)), "a table of pushed rows is not small");
-        Self { table, scan: Scan::Small }
-    }
-
-    /// A table that grows with the catalog. Its scans build rows on demand.
-    pub(super) const fn streamed(table: &'static SystemTable, rows: Rows) -> Self {
-        Self { table, scan: Scan::Streamed(rows) }
-    }
-
-    /// A streamed table whose iterator needs memory of its own.
-    pub(super) const fn stateful(table: &'static SystemTable, rows: StatefulRows) -> Self {
-        Self { table, scan: Scan::Stateful(rows) }
-    }
-
-    /// A table that streams all rows of the pushed table in its `reads`, matching columns by name.
-    pub(super) const fn pushed(table: &'static SystemTable) -> Self {
-        let Reads::Pushed(source) = table.reads else { panic!("the table reads no pushed table") };
-        Self { table, scan: Scan::Pushed(source) }
-    }
-}
 
 /// Returns the same rows as `table.rows`, or `None` if the table is small. `memory` accounts for the iterator's state.
 pub(super) fn streamed_rows<'a>(
@@ -69,21 +30,6 @@ const COUNT: usize = LISTS[0].len() + LISTS[1].len() + LISTS[2].len() + LISTS[3]
 
 /// All system tables.
 pub static SYSTEM_TABLES: &[&SystemTable] = &tables::<COUNT>(&LISTS);
-
-/// The tables of lists that have `N` entries in total.
-pub(super) const fn tables<const N: usize>(lists: &[&[Entry]]) -> [&'static SystemTable; N] {
-    let mut all = [&mysql_user::TABLE; N];
-    let (mut list, mut at) = (0, 0);
-    while list < lists.len() {
-        let mut of_list = 0;
-        while of_list < lists[list].len() {
-            all[at] = lists[list][of_list].table;
-            (of_list, at) = (of_list + 1, at + 1);
-        }
-        list += 1;
-    }
-    all
-}
 
 #[cfg(test)]
 mod tests {

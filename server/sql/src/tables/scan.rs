@@ -36,8 +36,7 @@ use unum_catalog::{State, Table, columnar};
 use super::parameter;
 use super::read_context::{ReadContext, SHOWN_AS, Source, select_columns};
 use super::system_scan::SystemScan;
-use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT, compact, rows_per_batch};
-use crate::exec::execution::result_bytes;
+use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT, compact, result_bytes, rows_per_batch};
 use crate::exec::memory::{account_of, exhausted, memory_of};
 use crate::mysql::lower::BOOLEAN_COLUMN;
 use crate::{Error, history};
@@ -412,7 +411,7 @@ impl ExecutionPlan for TableScan {
         if let Some(table) = view.sampled(&source) {
             let (view, predicate) = (Arc::clone(view), self.predicate.clone());
             let memory = MemoryConsumer::new("history scan").register(context.memory_pool());
-            let request = history::scan::Request { view, table, columns, schema, predicate, memory, account };
+            let request = history::request::Request { view, table, columns, schema, predicate, memory, account };
             return Ok(self.filtered(history::scan::run(request), most));
         }
         if let Source::System(table) = source {

@@ -5,7 +5,7 @@ use unum_sdk::Value::Timestamp;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::database::{Activity, Database, Summary};
-use super::tables::{Row, row};
+use super::rows::{Row, row};
 
 /// The wait class and event.
 fn wait(database: &Database, activity: &Activity) -> (&'static str, Option<&'static str>) {

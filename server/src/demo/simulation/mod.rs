@@ -5,6 +5,7 @@
 
 mod database;
 mod evidence;
+mod rows;
 mod services;
 mod settings;
 mod status;

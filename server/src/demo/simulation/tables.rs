@@ -12,22 +12,13 @@ use unum_sdk::{Invalid, TableSchema, TableSnapshot, Value};
 
 use super::database::{CACHE_MISS_RATIO, Database, Session, Summary};
 use super::evidence;
+use super::rows::{Row, row};
 use super::services::Engine;
 use super::status::{self, Variable};
 
 const GIB: f64 = (1u64 << 30) as f64;
 const MEMORY_BYTES: f64 = 32.0 * GIB;
 const DISK_BYTES: f64 = 500.0 * GIB;
-
-/// Values by column name. Other columns are NULL.
-pub(super) type Row = Vec<(&'static str, Value)>;
-
-macro_rules! row {
-    ($($column:ident: $value:expr),* $(,)?) => {
-        vec![$((stringify!($column), Value::from($value))),*]
-    };
-}
-pub(super) use row;
 
 /// The built-in schemas by table name.
 pub(super) struct Schemas(BTreeMap<&'static str, Arc<TableSchema>>);

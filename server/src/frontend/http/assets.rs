@@ -21,10 +21,10 @@ use flate2::write::GzEncoder;
 use tokio::sync::OnceCell;
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::api::QueryApi;
 use super::auth::Caller;
 use super::origin;
 use super::problem::Problem;
-use super::query::QueryApi;
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";

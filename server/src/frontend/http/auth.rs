@@ -10,9 +10,9 @@ use ipnet::IpNet;
 use tonic::transport::server::TcpConnectInfo;
 use unum_proto::model::{Principal, Who};
 
+use super::api::QueryApi;
 use super::origin::{self, Initiator};
 use super::problem::Problem;
-use super::query::QueryApi;
 use crate::frontend::credentials::Claim;
 
 /// The hosts that may read metrics and detailed health checks without authenticating.

@@ -3,6 +3,7 @@
 //!
 //! Probes use plaintext. When authentication is enabled, users connect over TLS on the same port.
 
+mod api;
 mod assets;
 mod auth;
 mod cookie;
@@ -38,11 +39,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
 use tower::Layer;
 
+pub use self::api::QueryApi;
 pub use self::auth::Trusted;
 use self::auth::{Caller, untrusted_host};
 pub use self::probes::Probes;
 use self::problem::Problem;
-pub use self::query::QueryApi;
 use super::connections::{Accepted, Bounds, Connection, MemberAddresses};
 use super::listener::Listener;
 use super::revocations::Revocations;

@@ -4,8 +4,6 @@
 //! with the final metadata in trailers. A stream that fails is left unterminated, so that it cannot be mistaken for a
 //! complete result.
 
-use std::sync::Arc;
-
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Extension, Request, State};
@@ -21,13 +19,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tower_http::compression::CompressionLayer;
 use unum_proto::model::ResultFooter;
 
+use super::api::QueryApi;
 use super::auth::Caller;
 use super::problem::Problem;
 use super::request::{ParsedRequest, drain};
 use super::response::{PIECE_BYTES, ResultEncoder, Rows};
-use crate::service::auth::login::LogInService;
 use crate::service::auth::principal::Requester;
-use crate::service::query::{Head, Part, Parts, QueryService};
+use crate::service::query::{Head, Part, Parts};
 
 /// The OpenAPI description of this port.
 const OPENAPI: &str = include_str!("openapi.json");
@@ -44,17 +42,6 @@ const NODES_UP: HeaderName = HeaderName::from_static("unum-nodes-up");
 const NODES_TOTAL: HeaderName = HeaderName::from_static("unum-nodes-total");
 const ROWS: HeaderName = HeaderName::from_static("unum-rows");
 const WARNINGS: HeaderName = HeaderName::from_static("unum-warnings");
-
-/// The services behind the `/v1` routes.
-#[derive(Debug, Clone)]
-pub struct QueryApi {
-    /// Runs statements.
-    pub queries: Arc<QueryService>,
-    /// Verifies passwords and tokens.
-    pub log_ins: LogInService,
-    /// Rejects SQL from other hosts. Set without `--certs` and `--insecure`, where the port may be open only for monitoring.
-    pub local_only: bool,
-}
 
 /// Aborts a response body after a failure mid-stream.
 #[derive(Debug, thiserror::Error)]

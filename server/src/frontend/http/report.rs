@@ -23,9 +23,9 @@ use unum_report::model::Status;
 use unum_report::{Failure, Format, Nodes, Reference, Request, Rows, Sql, Timestamp};
 use unum_sql::Named;
 
+use super::api::QueryApi;
 use super::auth::Caller;
 use super::problem::Problem;
-use super::query::QueryApi;
 use super::request::{drain, json_body};
 use crate::service::analysis::records_of;
 use crate::service::auth::principal::Requester;

@@ -14,11 +14,11 @@ use serde::Deserialize;
 use serde_json::json;
 use unum_proto::model::UserName;
 
+use super::api::QueryApi;
 use super::auth::Caller;
 use super::cookie::SessionCookie;
 use super::origin::{CONSOLE, Initiator};
 use super::problem::Problem;
-use super::query::QueryApi;
 use super::request::{drain, json_body};
 use crate::service::auth::login::{Session, SessionToken};
 

@@ -21,9 +21,9 @@ use unum_repl::output::unique_names;
 use unum_sql::Origins;
 use unum_sql::values::Type;
 
+use super::api::QueryApi;
 use super::auth::Caller;
 use super::problem::Problem;
-use super::query::QueryApi;
 use super::request::{ParsedRequest, drain};
 use super::response::{BigInt, Format, ResultEncoder, Rows};
 use crate::frontend::mysql::error::{Failure, TOO_MANY, number_and_state_of_watch};

@@ -15,28 +15,17 @@ use unum_catalog::config::{
 use unum_catalog::rbac::{Privilege, Rights, Scope};
 use unum_catalog::{NodeStatus, Proposal, State};
 use unum_common::clock;
-use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, Principal};
+use unum_proto::model::{FeatureLevel, NodeKey, Principal};
 use unum_raft::Group;
 use unum_sql::configure::{ConfigOperation, Configure, NodeSelector, settings_read};
 use unum_sql::{Read, instance, nearest};
 
+pub use super::config_outcome::CommittedChange;
 use super::replica_settings::LocalReplica;
 use super::{Attempt, Author, PAUSE, TRIES_MAX, config_outcome, rollout};
 use crate::service::error::Error;
 
 const MOVES: &str = "node configuration kept changing while the target nodes were being selected";
-
-/// A committed change, or the result of a dry run.
-pub struct CommittedChange {
-    /// A state that includes the change.
-    pub state: Arc<State>,
-    /// The revision to report to the client.
-    pub revision: u64,
-    /// The change's ID, which is provisional in a dry run.
-    pub change: ChangeId,
-    /// Warnings for the client.
-    pub warnings: Vec<String>,
-}
 
 fn refused(why: String) -> Error {
     Error::ChangeRefused(why)

@@ -1,6 +1,7 @@
 //! What a configuration statement waits for, and its warnings about the outcome.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use unum_catalog::State;
 use unum_catalog::config::{Phase, Setting, Target, TargetState};
@@ -129,4 +130,16 @@ fn abbreviate_nodes(nodes: &[String]) -> String {
         (all, []) => all.join(", "),
         (named, rest) => format!("{} and {} more", named.join(", "), rest.len()),
     }
+}
+
+/// A committed change, or the result of a dry run.
+pub struct CommittedChange {
+    /// A state that includes the change.
+    pub state: Arc<State>,
+    /// The revision to report to the client.
+    pub revision: u64,
+    /// The change's ID, which is provisional in a dry run.
+    pub change: ChangeId,
+    /// Warnings for the client.
+    pub warnings: Vec<String>,
 }

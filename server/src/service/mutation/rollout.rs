@@ -13,7 +13,7 @@ use unum_proto::stored::change::Kind;
 use unum_proto::stored::{RolloutAction, RolloutStage, RolloutState, RolloutStep, StartRollout};
 use unum_sql::configure::{Canary, ConfigOperation, Configure, RolloutClause};
 
-use super::config::CommittedChange;
+use super::config_outcome::CommittedChange;
 use super::{Author, TRIES_MAX, catalog};
 use crate::service::error::Error;
 use crate::service::pushed_rows::rows;

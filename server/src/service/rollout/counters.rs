@@ -14,17 +14,10 @@ use unum_proto::model::{NodeKey, Principal, Query, SqlSession, Who};
 use super::HOST;
 use super::compare::{Load, Statement};
 use super::stage::Stage;
+use super::tables::{ERRORS, SESSIONS, STATEMENTS, STATUS, condition};
 use crate::service::auth::principal::Requester;
 use crate::service::pushed_rows;
 use crate::service::query::{Error, Part, QueryService};
-
-pub(super) const STATEMENTS: &str = "statements_summary";
-pub(super) const STATUS: &str = "status";
-pub(super) const SESSIONS: &str = "session_samples";
-const ERRORS: &str = "database_errors";
-
-/// The tables that the guard reads.
-pub(in crate::service) const TABLES: [&str; 4] = [STATEMENTS, STATUS, SESSIONS, ERRORS];
 
 const QUERY_TIMEOUT_MS: u32 = 30_000;
 
@@ -55,13 +48,6 @@ const FAILURES: [&str; 15] = [
 const CHATTER: &str = "^(auth|client|config|hello|info|latency|ping|replconf|role|show|slowlog)([^a-z]|$)\
     |^set (local|transaction) |^select (@@|current_setting|[?]$|[$]1$)\
     |(from|join) pg_|pg_(catalog|stat_|is_in_recovery)|s[.]queryid";
-
-/// A condition for nodes of one type. Node names contain no quotes.
-pub(super) fn condition(nodes: &[&NodeKey]) -> String {
-    let ids: Vec<_> = nodes.iter().map(|node| node.id.as_str()).collect();
-    let node_type = nodes.first().map_or("", |node| node.node_type.as_str());
-    format!("node_type = '{node_type}' AND node_id IN ('{}')", ids.join("', '"))
-}
 
 /// A node's new readings: the sample that has each, and the seconds that it covers.
 pub(super) type Readings = BTreeMap<u64, f64>;

@@ -5,7 +5,7 @@ use unum_catalog::rules::is_visible;
 use unum_proto::model::NodeKey;
 use unum_proto::stored::{Finding, RuleStatus, Severity};
 
-use super::guard::{Effect, Observation};
+use super::observation::{Effect, Observation};
 use super::stage::Stage;
 use crate::service::rules::follows_incidents;
 

@@ -4,51 +4,16 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use unum_catalog::config::rollout::EVIDENCE_MAX;
-use unum_proto::stored::{EvidenceVerdict, Rollout, RolloutAction, RolloutEvidence, RolloutState};
+use unum_proto::stored::{Rollout, RolloutAction, RolloutEvidence, RolloutState};
 use unum_raft::Group;
 
 use super::counters::Reader;
+use super::observation::{Effect, Observation};
 use super::stage::Stage;
 use super::{findings, workload};
 
 /// History has stopped after two intervals and this time without a sample.
 const SAMPLE_GRACE: Duration = Duration::from_secs(10);
-
-/// What an observation means for the stage, most decisive first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Effect {
-    Harm,
-    /// Evidence is missing or stale.
-    Gap,
-    /// A node has not applied the change yet.
-    Applying,
-    /// The change is not in effect, or nothing exercises it.
-    Untested,
-    /// It is too early to tell.
-    Undecided,
-    /// Something was not checked, but the stage can pass.
-    Caveat,
-    Healthy,
-}
-
-#[derive(Debug, Clone)]
-pub(super) struct Observation {
-    pub(super) effect: Effect,
-    pub(super) evidence: RolloutEvidence,
-}
-
-impl Effect {
-    /// An observation about `node`, which may be empty.
-    pub(super) fn on(self, node: impl ToString, summary: impl Into<String>, query: impl Into<String>) -> Observation {
-        let verdict = match self {
-            Self::Harm => EvidenceVerdict::Worse,
-            Self::Healthy => EvidenceVerdict::Ok,
-            _ => EvidenceVerdict::Untested,
-        };
-        let (node, verdict, summary, query) = (node.to_string(), verdict.into(), summary.into(), query.into());
-        Observation { effect: self, evidence: RolloutEvidence { node, verdict, summary, query, ..Default::default() } }
-    }
-}
 
 pub(super) struct Decision {
     pub(super) action: RolloutAction,

@@ -9,7 +9,9 @@ mod compare;
 mod counters;
 mod findings;
 mod guard;
+mod observation;
 mod stage;
+mod tables;
 mod workload;
 
 use std::collections::BTreeMap;
@@ -26,9 +28,9 @@ use unum_proto::stored::{Rollout, RolloutAction, RolloutStep};
 use unum_raft::Group;
 
 use self::counters::Reader;
-pub(super) use self::counters::TABLES;
 use self::guard::{Decision, Guard};
 use self::stage::Stage;
+pub(super) use self::tables::TABLES;
 use crate::service::audit;
 use crate::service::proposal::try_commit;
 use crate::service::query::QueryService;

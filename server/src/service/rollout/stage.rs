@@ -8,8 +8,8 @@ use unum_common::clock;
 use unum_proto::model::{ChangeId, ConfigOutcome, NodeKey, ValueRef};
 use unum_proto::stored::{Rollout, RolloutStage};
 
-use super::counters::{TABLES, condition};
-use super::guard::{Effect, Observation};
+use super::observation::{Effect, Observation};
+use super::tables::{TABLES, condition};
 use crate::service::pushed_rows::rows;
 
 /// How long nodes may take to apply and publish a value before the rollout counts as paused.

@@ -10,9 +10,10 @@ use std::ops::Range;
 use unum_proto::model::NodeKey;
 
 use super::compare::{Comparison, Load, Measure, Series};
-use super::counters::{Reader, Readings, SESSIONS, STATEMENTS, STATUS, condition};
-use super::guard::{Effect, Observation};
+use super::counters::{Reader, Readings};
+use super::observation::{Effect, Observation};
 use super::stage::Stage;
+use super::tables::{SESSIONS, STATEMENTS, STATUS, condition};
 use crate::service::query::Error;
 
 /// Harm can be declared after this time, or after a shorter bake.

@@ -15,9 +15,11 @@ use unum_proto::model::secrets::{is_secret, is_secret_value, redacted};
 use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigRequest, ConfigUpdate, ReportDetails, config_table};
 
 use self::file::DatabaseFile;
-use super::feed::{FeedUpdate, Feeder};
+use super::feed::Feeder;
+use super::poll::Numbered;
 use super::push_loop::Node;
-use super::source::{Numbered, Shared, read};
+use super::source::{Shared, read};
+use super::update::FeedUpdate;
 use crate::config::SettableKeys;
 use crate::sources::{Kind, Persistence, TableSelection, Updated};
 

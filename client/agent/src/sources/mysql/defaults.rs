@@ -7,7 +7,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 
-use super::session::Flavor;
+use super::flavor::Flavor;
 
 const ER_UNKNOWN_SYSTEM_VARIABLE: u16 = 1193;
 

@@ -11,8 +11,9 @@ use std::time::Instant;
 use mysql_async::Error;
 use unum_proto::model::Value;
 
+use super::flavor::Flavor;
 use super::gaps::Parts;
-use super::session::{Flavor, integer, named, rows};
+use super::session::{integer, named, rows};
 use super::status::{STATEMENT_TOTALS, Status};
 use crate::sources::rows::{Named, now_us, text};
 use crate::sources::spec::SourceSpec;

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use mysql_async::{Conn, Error};
 
-use super::session::{Flavor, Server, error_text, identifier, is_forbidden, is_refusal, rows};
+use super::flavor::Flavor;
+use super::session::{Server, error_text, identifier, is_forbidden, is_refusal, rows};
 use crate::sources::rows::{Named, text};
 use crate::sources::source::Missing;
 

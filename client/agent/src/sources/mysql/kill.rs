@@ -7,8 +7,9 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use unum_sdk::kill::KillOutcome;
 
+use super::flavor::Flavor;
 use super::provider::Provider;
-use super::session::{Flavor, account, connect, error_text, installation, is_forbidden, rows};
+use super::session::{account, connect, error_text, installation, is_forbidden, rows};
 use super::{Mysql, defaults};
 use crate::sources::kill::{Database, Found, Handle, ended, uptime_at_least};
 use crate::sources::rows::text;

@@ -14,6 +14,7 @@ pub(super) mod deadlocks;
 mod defaults;
 pub(super) mod error_log;
 mod errors;
+mod flavor;
 mod gaps;
 mod grants;
 mod kill;
@@ -46,9 +47,9 @@ use unum_sdk::config::{ConfigOutcome, ConfigRequest, ConfigUpdate};
 pub(super) use self::grants::MysqlAccounts;
 use self::poll::Collectors;
 use self::session::{Session, connect, is_refusal};
-use super::config::{Updated, set_by_update};
+use super::config::set_by_update;
 use super::context::Context;
-use super::source::{Reading, SetOutcome, Source, TableSelection};
+use super::source::{Reading, SetOutcome, Source, TableSelection, Updated};
 use super::spec::SourceSpec;
 
 /// A source that reads MySQL, MariaDB or TiDB over the MySQL protocol.

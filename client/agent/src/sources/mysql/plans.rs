@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 
+use super::flavor::Flavor;
 use super::gaps::{self, Parts};
-use super::session::{Flavor, Server, Session, connect, error_text, identifier, is_forbidden, is_refusal, rows};
+use super::session::{Server, Session, connect, error_text, identifier, is_forbidden, is_refusal, rows};
 use crate::sources::context::Context;
 use crate::sources::digest::Digests;
 use crate::sources::evidence::Plan;

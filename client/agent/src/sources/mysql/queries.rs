@@ -1,6 +1,7 @@
 //! The queries for sessions, transactions, locks and table sizes.
 
-use super::session::{Flavor, Server, TEXT_CHARS};
+use super::flavor::Flavor;
+use super::session::{Server, TEXT_CHARS};
 
 /// The sessions in the `PROCESSLIST` table of this schema.
 pub(super) fn processlist(server: &Server, schema: &str, most: usize) -> String {

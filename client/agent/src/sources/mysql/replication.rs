@@ -4,9 +4,10 @@ use mysql_async::{Conn, Error};
 use unum_proto::model::{TableSnapshot, Value};
 use unum_proto::schemas;
 
+use super::flavor::Flavor;
 use super::gaps::Parts;
 use super::provider::Provider;
-use super::session::{Flavor, Server, one, rows};
+use super::session::{Server, one, rows};
 use crate::sources::redact::without_values;
 use crate::sources::rows::{Named, Rows, text, text_ref};
 

@@ -2,8 +2,9 @@
 
 use mysql_async::{Conn, Error};
 
+use super::flavor::Flavor;
 use super::gaps::{Parts, grant};
-use super::session::{Flavor, identifier, named, rows};
+use super::session::{identifier, named, rows};
 use super::workload::{OBJECTS_MAX, SYSTEM_SCHEMAS, TABLE_KEY, join, tables};
 use crate::sources::rows::{Named, number, text_ref};
 

@@ -8,6 +8,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, DriverError, OptsBuilder};
 use unum_proto::model::Value;
 
+use super::flavor::Flavor;
 use super::provider::Provider;
 use super::{defaults, url};
 use crate::sources::rows::{self as cells, Named};
@@ -19,24 +20,6 @@ pub(super) const TEXT_CHARS: usize = 16_384;
 
 /// How often a session that lacks a grant is replaced. A global privilege applies only to new connections.
 const GRANT_RETRY: Duration = Duration::from_secs(60);
-
-/// The server product.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Flavor {
-    Mysql,
-    Mariadb,
-    Tidb,
-}
-
-impl Flavor {
-    pub(super) fn of(version: &str) -> Self {
-        match version.to_lowercase() {
-            version if version.contains("tidb") => Self::Tidb,
-            version if version.contains("mariadb") => Self::Mariadb,
-            _ => Self::Mysql,
-        }
-    }
-}
 
 /// An open connection and the properties of its server.
 #[derive(Debug)]

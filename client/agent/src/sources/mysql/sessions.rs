@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use mysql_async::{Conn, Error};
 
-use super::session::{Flavor, Server, integer, is_refusal, rows};
+use super::flavor::Flavor;
+use super::session::{Server, integer, is_refusal, rows};
 use super::workload::instrument_class;
 use crate::sources::rows::{Named, text, text_ref};
 use crate::sources::samples::{SESSIONS_MAX, STATEMENT_CHARS};

@@ -14,7 +14,8 @@ use unum_proto::model::{Row, TableSnapshot, Value};
 use unum_proto::schemas;
 use unum_proto::schemas::PublishedTable;
 
-use super::session::{Flavor, Session, TEXT_CHARS, is_refusal, one, rows};
+use super::flavor::Flavor;
+use super::session::{Session, TEXT_CHARS, is_refusal, one, rows};
 use super::slow_file::{Entries, at_end_time};
 use crate::sources::redact::{self, Dialect};
 use crate::sources::rows::{Named, Rows, text};

@@ -2,7 +2,7 @@
 
 use unum_proto::model::{Invalid, Row, Value};
 
-use super::session::Flavor;
+use super::flavor::Flavor;
 use crate::parsers::{Format, Reading};
 use crate::sources::redact::{self, Dialect};
 use crate::sources::rows::{Named, as_type, text};

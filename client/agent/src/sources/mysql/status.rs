@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 use mysql_async::{Conn, Error};
 use unum_proto::model::TableSnapshot;
 
+use super::flavor::Flavor;
 use super::gaps::{self, Parts};
-use super::session::{Flavor, is_refusal, rows};
+use super::session::{is_refusal, rows};
 use crate::sources::rows::{Named, number, text};
 use crate::sources::status::{Counters, Names};
 

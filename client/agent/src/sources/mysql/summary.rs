@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 use mysql_async::Error;
 use unum_proto::model::TableSnapshot;
 
+use super::flavor::Flavor;
 use super::gaps::Parts;
 use super::prepared::Prepared;
-use super::session::{Flavor, Server, integer, rows};
+use super::session::{Server, integer, rows};
 use crate::sources::redact::Dialect;
 use crate::sources::rows::{Named, text_ref};
 use crate::sources::spec::SourceSpec;

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use mysql_async::Error;
 use unum_proto::model::{TableSnapshot, Value};
 
+use super::flavor::Flavor;
 use super::gaps::Parts;
-use super::session::{Flavor, integer, is_refusal, rows};
+use super::session::{integer, is_refusal, rows};
 use super::{queries, sequences, workload};
 use crate::sources::rows::{Named, text, text_ref};
 

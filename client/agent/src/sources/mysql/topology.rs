@@ -3,10 +3,11 @@
 use mysql_async::Error;
 use unum_proto::model::Value;
 
+use super::flavor::Flavor;
 use super::gaps::Parts;
 use super::provider::Provider;
 use super::replication::{aurora_instances, field, is_aurora_writer, upstreams};
-use super::session::{Flavor, named, rows};
+use super::session::{named, rows};
 use super::status::Status;
 use crate::sources::rows::{Named, text, text_ref};
 

@@ -30,12 +30,12 @@ use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use self::errors::Errors;
 pub(crate) use self::settings::is_read_at_startup_only;
-use super::config::{Updated, set_by_update};
+use super::config::set_by_update;
 use super::context::Context;
 use super::redact::Dialect;
 use super::rows::{Named, Rows};
 use super::samples::Samples;
-use super::source::{Missing, Reading, SetOutcome, Source, TableSelection};
+use super::source::{Missing, Reading, SetOutcome, Source, TableSelection, Updated};
 use super::spec::{SourceSpec, Tls};
 use super::statements::Statements;
 use super::status::{Counters, Names, started_at_us};

@@ -7,8 +7,8 @@ use unum_proto::model::{ConfigOutcome, ConfigType};
 use unum_sdk::config::{ConfigEntry, ConfigRequest, ConfigUpdate};
 
 use super::{Info, error_text, is_refusal, text};
-use crate::sources::config::{Updated, is_adjusted};
-use crate::sources::source::{Persistence, adjusted_message};
+use crate::sources::config::is_adjusted;
+use crate::sources::source::{Persistence, Updated, adjusted_message};
 
 /// Settings that `CONFIG SET` refuses as immutable. No command lists them.
 const IMMUTABLE: [&str; 38] = [

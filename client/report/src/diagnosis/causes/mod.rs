@@ -13,6 +13,7 @@ mod plans;
 mod redis;
 mod replication;
 mod resources;
+mod settings;
 mod storage;
 #[cfg(test)]
 mod tests;
@@ -176,7 +177,7 @@ impl Cause {
         let consulted = RefCell::default();
         let reason = match (self.test)(Case { consulted: &consulted, ..case }, symptom) {
             Ok(explanation) => {
-                return changes::with_settings(case, symptom, explanation, self.settings).map(Trial::Supported);
+                return settings::with_settings(case, symptom, explanation, self.settings).map(Trial::Supported);
             }
             Err(Stop::Unsupported) => missing_table(case, self)?,
             Err(Stop::Unavailable(reason)) => Some(reason),

@@ -214,7 +214,7 @@ fn suspended_process(case: Case<'_>) -> Outcome<Link> {
         case.host()?.sampled()
     );
     let (processes, engine) = (case.query("Processes", sql)?, case.engine()?);
-    let row = found(processes.find(|row| super::resources::is_server(engine, row.string("name"))))?;
+    let row = found(processes.find(|row| is_server(engine, row.string("name"))))?;
     Ok(processes.claim(format!(
         "Process {} (PID {}) on the host was suspended by a signal.",
         row.string("name"),
@@ -236,3 +236,13 @@ pub(super) const AGENT_SILENT: Cause = Cause {
     },
     ..DEFAULTS
 };
+
+pub(super) fn is_server(engine: Engine, process: &str) -> bool {
+    let names: &[&str] = match engine {
+        Engine::Mysql => &["mysqld", "mariadbd"],
+        Engine::Postgres => &["postgres", "postmaster"],
+        Engine::Redis => &["redis-server", "valkey-server"],
+        Engine::Tidb | Engine::Other => &["tidb-server", "tikv-server", "pd-server"],
+    };
+    names.contains(&process)
+}

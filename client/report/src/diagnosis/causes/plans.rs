@@ -1,6 +1,6 @@
 //! Why a statement does more work per execution.
 
-use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES, changes};
+use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES, settings};
 use crate::diagnosis::case::{Case, Outcome, found, heaviest, optional, require};
 use crate::diagnosis::evidence::Engine;
 use crate::diagnosis::symptoms::Class::{SlightlySlower, Slower, Waits};
@@ -244,7 +244,7 @@ pub(super) const PLANNER_SETTING: Cause = Cause {
         with_plan(
             case,
             symptom,
-            changes::changed(case.onset(), symptom, &NAMES.split(' ').collect::<Vec<_>>())?.through(work),
+            settings::changed(case.onset(), symptom, &NAMES.split(' ').collect::<Vec<_>>())?.through(work),
         )
     },
     ..PLANS

@@ -85,7 +85,7 @@ pub(super) const SYNCHRONOUS: Cause = Cause {
         let select = "channel, peer_host, sync_state, is_connected FROM cluster_replication_topology";
         let explanation =
             either(wait, replica)?.advise(advice).inspect(case, "See which replicas are connected.", select, "");
-        super::changes::with_settings(case, symptom, explanation, settings)
+        super::settings::with_settings(case, symptom, explanation, settings)
     },
     ..DEFAULTS
 };
@@ -304,7 +304,7 @@ pub(super) const LINK: Cause = Cause {
         let explanation = either(state, logged.or(counted))?.depth(Depth::Proximate).advise(advice);
         let settings: &[&str] =
             if symptom.class == Resyncs { &[] } else { &["requirepass", "output-buffer", "wal_keep"] };
-        super::changes::with_settings(source, symptom, explanation, settings)
+        super::settings::with_settings(source, symptom, explanation, settings)
     },
     ..DEFAULTS
 };

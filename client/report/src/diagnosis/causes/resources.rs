@@ -1,6 +1,7 @@
 //! Memory, CPU and the server's internal resources.
 
 use super::errors::counter_rise;
+use super::outages::is_server;
 use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES, outages, plans, waits};
 use crate::Record;
 use crate::diagnosis::case::{Case, Evidence, Outcome, found, heaviest, optional, require};
@@ -13,16 +14,6 @@ use crate::units::{bytes, number, percent};
 pub(super) const MIB: f64 = 1024.0 * 1024.0;
 
 const SLOWNESS: Cause = Cause { symptoms: &[Slower, Waits, Lag], ..DEFAULTS };
-
-pub(super) fn is_server(engine: Engine, process: &str) -> bool {
-    let names: &[&str] = match engine {
-        Engine::Mysql => &["mysqld", "mariadbd"],
-        Engine::Postgres => &["postgres", "postmaster"],
-        Engine::Redis => &["redis-server", "valkey-server"],
-        Engine::Tidb | Engine::Other => &["tidb-server", "tikv-server", "pd-server"],
-    };
-    names.contains(&process)
-}
 
 fn processes(host: Case<'_>) -> Outcome<&Evidence> {
     let sql = format!(

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use super::errors::{counter_rise, matching};
-use super::resources::{MIB, describe_process, is_server};
+use super::outages::is_server;
+use super::resources::{MIB, describe_process};
 use super::{Cause, DEFAULTS, Depth, plans, replication, waits};
 use crate::diagnosis::case::{Case, Outcome, found, heaviest, optional, require};
 use crate::diagnosis::evidence::{in_class, in_event};

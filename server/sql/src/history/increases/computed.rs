@@ -5,11 +5,11 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use arrow::array::ArrayRef;
-use unum_history::{NodeHistory, Reservation, Scan, ScanRequest};
+use unum_catalog::history::History;
+use unum_history::{Budget, NodeHistory, Reservation, Scan, ScanRequest, Store};
 use unum_proto::model::{NodeKey, ValueRef};
 
 use super::part::{Grain, KINDS, Part, Reading, Records, Selection, SeriesBuilder, array};
-use super::source::Access;
 use super::sums;
 use crate::Error;
 use crate::history::deltas::Deltas;
@@ -162,4 +162,13 @@ pub(super) fn part(
         part.records = sums::by_step(selection, &part);
     }
     Ok(part)
+}
+
+/// The files to read, and the reader's limits.
+#[derive(Debug, Clone)]
+pub(super) struct Access {
+    pub(super) store: Store,
+    pub(super) history: History,
+    pub(super) node_bytes_max: usize,
+    pub(super) budget: Option<Arc<dyn Budget>>,
 }

@@ -10,8 +10,9 @@ use unum_history::Store;
 use unum_history::derived::{Content, Header, StagedDerived};
 use unum_proto::model::NodeKey;
 
+use super::computed::Access;
 use super::part::{Part, Records, Selection, SeriesBuilder};
-use super::source::{self, Access, Piece, Source};
+use super::source::{self, Piece, Source};
 use super::stored::PartWriter;
 use super::sums;
 use crate::Error;

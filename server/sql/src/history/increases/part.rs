@@ -13,9 +13,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::Error;
 use crate::history::column::{self, ColumnType};
 use crate::history::counters::Counters;
-use crate::history::functions::Columns;
 use crate::history::timeline::arrow_failed;
 use crate::history::types::{Ids, Stored};
+use crate::history::visible_columns::Columns;
 
 /// The values of `delta_kind`. Files store their positions.
 pub(super) const KINDS: [&str; 7] = ["growth", "wrap", "new", "reset", "unknown", "vanished", "other"];

@@ -11,8 +11,8 @@ use super::part::{KINDS, Part, Records, Selection};
 use crate::Error;
 use crate::exec::batches::rows_per_batch;
 use crate::history::column::{self, ColumnType};
+use crate::history::origin::Origin;
 use crate::history::pruning::Pruning;
-use crate::history::table::Origin;
 use crate::history::timeline::arrow_failed;
 
 /// By series: whether its labels can match the query's condition.

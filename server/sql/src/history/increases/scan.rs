@@ -10,17 +10,19 @@ use unum_history::derived::DerivedWriter;
 use unum_history::{Reservation, Store};
 use unum_proto::model::NodeKey;
 
+use super::computed::Access;
 use super::part::{Grain, Part, Selection};
 use super::rows::Rows;
-use super::source::{self, Access, Piece, Source};
+use super::source::{self, Piece, Source};
 use super::totals::Totals;
 use crate::Error;
 use crate::exec::batches::BATCHES_IN_FLIGHT;
 use crate::history::column::{self, ColumnType};
 use crate::history::files;
+use crate::history::origin::Origin;
 use crate::history::pruning::Pruning;
-use crate::history::scan::{Request, StaleNodes};
-use crate::history::table::{Function, Origin};
+use crate::history::request::{Request, StaleNodes};
+use crate::history::table::Function;
 use crate::history::timeline::arrow_failed;
 
 /// Small parts are fetched together up to this size, because each fetch changes threads.

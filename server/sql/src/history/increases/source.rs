@@ -4,24 +4,14 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use datafusion::common::{HashMap, HashSet};
-use unum_catalog::history::History;
 use unum_history::derived::{Content, DerivedFile};
-use unum_history::{Budget, Reservation, SampleRef, Store};
+use unum_history::{Reservation, SampleRef};
 use unum_proto::model::NodeKey;
 
-use super::computed::Computed;
+use super::computed::{Access, Computed};
 use super::part::{Grain, Part, Selection};
 use super::stored::{PartReader, Stretch, VERSION};
 use crate::Error;
-
-/// The files to read, and the reader's limits.
-#[derive(Debug, Clone)]
-pub(super) struct Access {
-    pub(super) store: Store,
-    pub(super) history: History,
-    pub(super) node_bytes_max: usize,
-    pub(super) budget: Option<Arc<dyn Budget>>,
-}
 
 /// How some consecutive intervals are read. A piece starts at the last sample of the piece before it.
 #[derive(Debug, Clone)]

@@ -16,8 +16,8 @@ use super::sums::{Summary, Sums};
 use crate::Error;
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS};
 use crate::history::column::{ColumnType, Values, float};
+use crate::history::origin::Origin;
 use crate::history::pruning::Pruning;
-use crate::history::table::Origin;
 
 /// The hash table entries of one series, here and in the source, estimated.
 const ENTRY_BYTES: usize = 64;

@@ -12,11 +12,11 @@ pub mod replicas;
 #[allow(clippy::module_inception)]
 pub mod tables;
 
+use super::entry::{self, Entry};
 use super::read_context::SystemTable;
-use super::registry::{self, Entry};
 
 /// The tables of this module.
-pub const TABLES: &[&SystemTable] = &registry::tables::<{ ENTRIES.len() }>(&[ENTRIES]);
+pub const TABLES: &[&SystemTable] = &entry::tables::<{ ENTRIES.len() }>(&[ENTRIES]);
 
 /// The registry entries of this module's tables.
 pub(super) const ENTRIES: &[Entry] = &[

@@ -22,9 +22,10 @@ use unum_sdk::Table;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::parameters::Parameters;
+use super::api::QueryApi;
 use super::auth::Caller;
 use super::problem::Problem;
-use super::query::{QueryApi, REVISION};
+use super::query::REVISION;
 use super::request::{change_key, drain_up_to, whole};
 use crate::service::ingest::quota::Limits;
 use crate::service::ingest::upload::{Upload, UploadError, UploadService};

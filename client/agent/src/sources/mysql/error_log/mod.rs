@@ -9,8 +9,9 @@ use mysql_async::Error;
 
 pub(in crate::sources) use self::parser::FORMAT;
 use self::parser::{Crashes, entry};
+use super::flavor::Flavor;
 use super::gaps::Parts;
-use super::session::{Flavor, integer, rows, system_utc_offset_s};
+use super::session::{integer, rows, system_utc_offset_s};
 use super::status::Status;
 use crate::sources::context::Context;
 use crate::sources::evidence::{Event, LogTime};

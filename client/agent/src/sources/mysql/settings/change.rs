@@ -7,11 +7,12 @@ use unum_proto::model::{ConfigOutcome, ConfigType};
 use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use super::{is_valid_name, startup, variables};
-use crate::sources::config::{Updated, is_adjusted};
-use crate::sources::mysql::session::{Flavor, Server, Session, error_text, is_refusal, rows};
+use crate::sources::config::is_adjusted;
+use crate::sources::mysql::flavor::Flavor;
+use crate::sources::mysql::session::{Server, Session, error_text, is_refusal, rows};
 use crate::sources::mysql::tidb;
 use crate::sources::rows::text;
-use crate::sources::source::{Persistence, adjusted_message};
+use crate::sources::source::{Persistence, Updated, adjusted_message};
 
 /// The error codes for a read-only variable, a missing privilege, and a wrong value, type or storage engine.
 const READ_ONLY: u16 = 1238;

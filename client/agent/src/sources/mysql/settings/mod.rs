@@ -11,7 +11,8 @@ use unum_proto::model::{ConfigType, Value};
 use unum_sdk::config::ConfigEntry;
 
 pub(super) use self::change::update;
-use super::session::{Flavor, Server, rows};
+use super::flavor::Flavor;
+use super::session::{Server, rows};
 use crate::sources::rows::{Named, text};
 use crate::sources::source::Missing;
 

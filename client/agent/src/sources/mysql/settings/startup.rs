@@ -6,9 +6,10 @@ use unum_proto::model::config::parse_boolean;
 use unum_proto::model::secrets::is_secret;
 
 use crate::config::command::Commands;
-use crate::sources::config::Updated;
-use crate::sources::mysql::session::{Flavor, Server};
+use crate::sources::mysql::flavor::Flavor;
+use crate::sources::mysql::session::Server;
 use crate::sources::rows::{Named, text};
+use crate::sources::source::Updated;
 
 /// The program comes from the agent's `PATH`. A path that the server reports must not be executed.
 const VALIDATE: &str = r#"mysqld --version | grep -qF "Ver $UNUM_VERSION" || exit 127

@@ -6,11 +6,10 @@ use mysql_async::{Conn, Error};
 use unum_proto::model::config::SHARED_SETTING;
 use unum_sdk::config::ConfigEntry;
 
-use crate::sources::config::Updated;
 use crate::sources::context::Scope;
 use crate::sources::mysql::session::{Server, rows};
 use crate::sources::rows::{Named, text, text_ref};
-use crate::sources::source::Persistence;
+use crate::sources::source::{Persistence, Updated};
 
 /// The values in this table are those of the agent's session, so they are not read.
 const VARIABLES: &str = "SELECT LOWER(VARIABLE_NAME) AS name, DEFAULT_VALUE AS standard, VARIABLE_SCOPE AS scope, IS_NOOP \

@@ -9,7 +9,8 @@ use unum_proto::model::{DataType, TableSnapshot, Value};
 use unum_proto::schemas::slow_query::TABLE;
 
 use super::views::Views;
-use crate::sources::mysql::session::{Flavor, rows};
+use crate::sources::mysql::flavor::Flavor;
+use crate::sources::mysql::session::rows;
 use crate::sources::mysql::slow::{SlowQueries, Throttle};
 use crate::sources::rows::{Named, now_us, number};
 use crate::sources::source::Missing;

@@ -10,11 +10,11 @@ use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use super::published;
 use super::values::{elements, number, shown, shown_list};
-use crate::sources::config::{Updated, is_adjusted};
+use crate::sources::config::is_adjusted;
 use crate::sources::postgres::Postgres;
 use crate::sources::postgres::session::{Server, Session, error_text};
 use crate::sources::rows::{Named, text};
-use crate::sources::source::{Persistence, adjusted_message};
+use crate::sources::source::{Persistence, Updated, adjusted_message};
 
 /// How long to wait for a reload, and the pause between checks.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(5);

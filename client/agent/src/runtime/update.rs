@@ -1,0 +1,32 @@
+//! The result of one round of a feed.
+
+use std::time::Instant;
+
+use unum_sdk::TableSnapshot;
+
+/// The result of one round of a feed.
+#[derive(Debug, Default)]
+pub struct FeedUpdate {
+    /// Tables to push.
+    pub tables: Vec<TableSnapshot>,
+    /// Tables that cannot be read, and why.
+    pub failed: Vec<(String, String)>,
+    /// Tables that have not changed since the last push.
+    pub unchanged: Vec<String>,
+    /// Errors from reading the host. `None` if this feed does not read it.
+    pub unread: Option<Vec<String>>,
+    /// The numbers of sources, each with all of its current outages.
+    pub outages: Vec<(usize, Vec<Outage>)>,
+    /// The version that the node's database reports.
+    pub version: Option<String>,
+}
+
+/// A table that a source cannot read. Its rows become stale after the node's TTL.
+#[derive(Debug, Clone)]
+pub struct Outage {
+    /// Empty for the database as a whole.
+    pub table: String,
+    pub why: String,
+    /// The start of the first failed poll. None if no poll has succeeded: the stored rows may then have any age.
+    pub since: Option<Instant>,
+}

@@ -1,0 +1,96 @@
+//! The input of a history scan, and its warnings.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use arrow::datatypes::SchemaRef;
+use datafusion::execution::memory_pool::MemoryReservation;
+use datafusion::physical_expr::PhysicalExpr;
+use unum_catalog::history::Sample;
+use unum_history::{SampleRef, Store};
+use unum_proto::model::NodeKey;
+
+use super::files;
+use super::functions::is_stored;
+use super::origin::Origin;
+use super::pruning::Pruning;
+use super::table::{Function, HistoryTable};
+use crate::Error;
+use crate::exec::shared_memory::Account;
+use crate::mysql::warnings;
+use crate::tables::read_context::ReadContext;
+
+/// The maximum number of nodes listed in one scan's warnings.
+const NODE_WARNINGS_MAX: usize = 8;
+
+/// What a query needs from a history table.
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub(crate) view: Arc<ReadContext>,
+    pub(crate) table: Arc<HistoryTable>,
+    /// The positions of the columns to return.
+    pub(crate) columns: Arc<[usize]>,
+    /// The schema of the requested columns.
+    pub(crate) schema: SchemaRef,
+    /// A condition on them, for pruning. The result can include rows that do not match.
+    pub(crate) predicate: Option<Arc<dyn PhysicalExpr>>,
+    /// Accounts for the data that the scan is working on.
+    pub(crate) memory: MemoryReservation,
+    pub(crate) account: Arc<Account>,
+}
+
+impl Request {
+    pub(super) fn origins(&self) -> Vec<Origin> {
+        self.columns.iter().map(|position| self.table.columns[*position].0).collect()
+    }
+
+    /// The samples that have the table.
+    pub(super) fn stored(&self, samples: &[Sample]) -> Vec<SampleRef> {
+        files::references(
+            samples.iter().filter(|sample| is_stored(self.view.state.history(), &self.table.name, sample)),
+        )
+    }
+
+    /// The nodes that the reader may see and that can match the condition, in ascending order.
+    pub(super) async fn nodes(
+        &self,
+        store: &Store,
+        pruning: &Pruning,
+        samples: &[Sample],
+    ) -> Result<Vec<NodeKey>, Error> {
+        let (store, name, stored) = (store.clone(), self.table.name.clone(), self.stored(samples));
+        let mut nodes = files::blocking(&self.account, move || store.nodes(&name, &stored)).await??;
+        let permitted = files::permitted_nodes(&self.view, &self.table.name);
+        nodes.retain(|node| permitted.as_ref().is_none_or(|is_permitted| is_permitted(node)));
+        nodes.retain(|node| self.table.node.as_ref().is_none_or(|only| only == node));
+        pruning.nodes(nodes)
+    }
+
+    pub(super) fn warn_of_conversions(&self, samples: &[Sample]) {
+        for origin in self.origins() {
+            let column = match (origin, &self.table.function) {
+                (Origin::Stored(column) | Origin::Old(column) | Origin::New(column), _) => column,
+                (Origin::Increase(counter) | Origin::Rate(counter), Function::Deltas(rules)) => rules.counters[counter],
+                _ => continue,
+            };
+            self.table.stored[column].warn_of_conversion(samples);
+        }
+    }
+}
+
+/// The nodes that were not up in some sample. Their rows do not change, which must not be mistaken for being idle.
+#[derive(Debug, Default)]
+pub(super) struct StaleNodes(BTreeSet<NodeKey>);
+
+impl StaleNodes {
+    pub(super) fn warn(&mut self, node: &NodeKey, table: &str) {
+        if self.0.len() <= NODE_WARNINGS_MAX && self.0.insert(node.clone()) {
+            warnings::add(match self.0.len() <= NODE_WARNINGS_MAX {
+                true => format!(
+                    "node {node} did not report {table} for some or all of this range; see cluster_sources and readings()"
+                ),
+                false => format!("more nodes did not report {table} for some or all of this range; see readings()"),
+            });
+        }
+    }
+}

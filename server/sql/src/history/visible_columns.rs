@@ -1,0 +1,59 @@
+//! Looks up the columns of a sampled table, subject to the reader's privileges.
+
+use unum_catalog::history::History;
+use unum_catalog::rbac::Denied;
+use unum_proto::model::TableName;
+
+use super::types;
+use super::types::{Ids, Stored};
+use crate::{Error, Named};
+
+/// The columns of a sampled table, split by the reader's privileges.
+pub(super) struct Columns {
+    pub(super) table: TableName,
+    pub(super) visible: Vec<Stored>,
+    pub(super) hidden: Vec<Stored>,
+    pub(super) denied: Denied,
+}
+
+impl Columns {
+    /// The columns for a reader with all privileges.
+    pub(super) fn all(history: &History, table: &TableName, ids: &Ids) -> Self {
+        let visible = types::columns(history, table, ids);
+        Self { table: table.clone(), visible, hidden: Vec::new(), denied: Denied(String::new()) }
+    }
+
+    pub(super) fn are_all_visible(&self) -> bool {
+        self.hidden.is_empty()
+    }
+
+    pub(super) fn position(&self, name: &str) -> Option<usize> {
+        self.visible.iter().position(|column| column.name == name)
+    }
+
+    /// A column that must exist. A hidden column is unknown, as in a SELECT.
+    pub(super) fn named(&self, name: &str) -> Result<usize, Error> {
+        let unknown = || format!("unknown column {name} in history.{0}; see DESCRIBE history.{0}", self.table);
+        self.position(name).ok_or_else(|| Error::Unknown(Named::Column, unknown()))
+    }
+
+    /// The columns of a comma-separated list.
+    pub(super) fn list(&self, names: &str) -> Result<Vec<usize>, Error> {
+        let mut positions = Vec::new();
+        for name in names.split(',').map(str::trim).filter(|name| !name.is_empty()) {
+            let position = self.named(name)?;
+            if !positions.contains(&position) {
+                positions.push(position);
+            }
+        }
+        Ok(positions)
+    }
+
+    /// Those of the built-in columns that the table has. The reader must be allowed to see them all.
+    pub(super) fn existing(&self, names: &[&str]) -> Result<Vec<usize>, Error> {
+        match self.hidden.iter().any(|column| names.contains(&column.name.as_str())) {
+            true => Err(Denied(format!("{}, or on its columns {}", self.denied, names.join(", "))).into()),
+            false => Ok(names.iter().filter_map(|name| self.position(name)).collect()),
+        }
+    }
+}
