@@ -10,7 +10,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 use unum_proto::model::SqlSession;
 
-use crate::history::functions;
+use crate::history::signatures;
 use crate::syntax::names::{HISTORY, last_part, schema_of};
 use crate::syntax::{Tokens, as_of};
 use crate::tables::stored_views::has_as_of;
@@ -83,7 +83,7 @@ impl Visitor for NamedTables<'_> {
         if let TableFactor::Table { name, args, .. } = factor
             && let Ok(table) = last_part(name)
         {
-            if as_of::clause_of(factor).is_some() || (args.is_some() && functions::exists(&table)) {
+            if as_of::clause_of(factor).is_some() || (args.is_some() && signatures::exists(&table)) {
                 return ControlFlow::Break(());
             }
             self.tables.push((schema_of(name, self.session), table));

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer};
-use sha2::Digest as _;
 use unum_host::collect::PUBLISHED_TABLES;
 use unum_host::{Program, SharedFile, Stamp};
 use unum_proto::model::secrets::{is_secret, is_secret_value};

@@ -13,7 +13,7 @@ use unum_sdk::{NodeKey, TableSnapshot};
 
 use super::masked_settings::MaskedSettings;
 use crate::sources::context::{Context, Progress};
-use crate::sources::{Missing, Reading, Source, SourceSpec, TableSelection, URGENT};
+use crate::sources::{Kind, Missing, Reading, Source, SourceSpec, TableSelection, URGENT};
 
 /// How often a running poll publishes its finished tables. A faster poll is a single push.
 const PART_INTERVAL: Duration = Duration::from_secs(1);
@@ -113,4 +113,11 @@ pub(crate) struct Numbered {
     pub context: Context,
     pub program: Program,
     pub(super) mask_settings: MaskedSettings,
+}
+
+impl Numbered {
+    /// Whether the source can report cluster-wide tables.
+    pub(super) fn has_clusters(&self) -> bool {
+        self.spec.kind == Kind::Pd
+    }
 }

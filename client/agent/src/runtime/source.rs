@@ -137,13 +137,6 @@ impl State {
     }
 }
 
-impl Numbered {
-    /// Whether the source can report cluster-wide tables.
-    fn has_clusters(&self) -> bool {
-        self.spec.kind == Kind::Pd
-    }
-}
-
 /// Sends a source's index and its cluster-wide data, or `None` while it has none.
 pub(super) type Clusters = tokio::sync::mpsc::Sender<(usize, Option<Cluster>)>;
 

@@ -10,7 +10,7 @@ use unum_proto::model::{FeatureLevel, Row, ValueRef};
 
 use super::{Analysis, Analyzer, Caller, Subject};
 use crate::history::samples::{self, Point};
-use crate::history::{functions, time};
+use crate::history::{signatures, time};
 use crate::mysql::value::Value;
 use crate::mysql::warnings;
 use crate::tables::read_context::{ReadContext, SystemTable};
@@ -66,7 +66,7 @@ impl Call {
             (CURRENT_INCIDENTS, []) => Subject::Current,
             (DIAGNOSE, [id]) => {
                 let id = id.to_text().and_then(|text| text.parse().ok());
-                Subject::Finding(id.ok_or_else(|| functions::usage(function))?)
+                Subject::Finding(id.ok_or_else(|| signatures::usage(function))?)
             }
             (DIAGNOSE, [from, to, rest @ ..]) => Subject::Period {
                 range_us: period(view, from, to)?,
@@ -74,10 +74,10 @@ impl Call {
                 reference_us: match rest {
                     [] | [_] => None,
                     [_, from, to] => Some(period(view, from, to)?),
-                    _ => return Err(functions::usage(function)),
+                    _ => return Err(signatures::usage(function)),
                 },
             },
-            _ => return Err(functions::usage(function)),
+            _ => return Err(signatures::usage(function)),
         };
         Ok(Self { generated, result: view.analyzer()?.result(), subject, rows: OnceCell::new() })
     }

@@ -7,7 +7,7 @@ use unum_proto::schemas;
 
 use super::equivalents::{self, COLUMNS, FUNCTIONS, TABLES};
 use crate::error_messages::RENAMED;
-use crate::history::functions;
+use crate::history::signatures;
 use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, SHOWN_SCHEMAS, cluster_table, current_schema};
 use crate::tables::information_schema::pushed;
 use crate::{Error, Named, ReadContext, SYSTEM_TABLES, suggest};
@@ -76,7 +76,7 @@ fn similar_table(view: &ReadContext, schema: &str, name: &str) -> Option<String>
     if schema == DEFAULT_SCHEMA {
         let documented = schemas::current::ALL.iter().map(|table| table.name);
         candidates.extend(documented.map(|name| (name.to_owned(), format!("{CLUSTER_PREFIX}{name}"))));
-        candidates.extend(functions::usages().map(|(name, usage)| (name.to_owned(), usage.to_owned())));
+        candidates.extend(signatures::usages().map(|(name, usage)| (name.to_owned(), usage.to_owned())));
         candidates.extend(other.iter().map(|table| (bare(&table.name), qualified(table.schema, &table.name, schema))));
     }
     // Among so many names, an application's table would often resemble one by chance.
@@ -135,7 +135,7 @@ pub(crate) fn function(name: &str) -> Option<String> {
     if name.starts_with("$__") {
         return Some("this macro only in Grafana, and elsewhere a time such as NOW() - INTERVAL 1 HOUR".to_owned());
     }
-    let table_function = functions::usages().find(|(known, _)| *known == name);
+    let table_function = signatures::usages().find(|(known, _)| *known == name);
     let table_function = table_function.map(|(_, usage)| format!("SELECT * FROM {usage}"));
     table_function.or_else(|| equivalents::find(FUNCTIONS, name).next().map(str::to_owned))
 }

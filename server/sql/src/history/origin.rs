@@ -2,8 +2,6 @@
 
 use unum_proto::model::DataType;
 
-use super::types::Stored;
-
 /// Where the values of a result column come from. Numbers are positions in `HistoryTable::stored`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {

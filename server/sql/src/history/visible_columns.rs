@@ -4,8 +4,7 @@ use unum_catalog::history::History;
 use unum_catalog::rbac::Denied;
 use unum_proto::model::TableName;
 
-use super::types;
-use super::types::{Ids, Stored};
+use super::types::{self, Ids, Stored};
 use crate::{Error, Named};
 
 /// The columns of a sampled table, split by the reader's privileges.

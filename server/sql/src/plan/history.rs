@@ -22,7 +22,7 @@ use super::views::Expansion;
 use super::{Planner, plan};
 use crate::exec::memory::account_of;
 use crate::history::samples::Point;
-use crate::history::{Past, as_of, check_level, functions, time};
+use crate::history::{Past, as_of, check_level, functions, signatures, time};
 use crate::mysql::columns::{Column, canonical};
 use crate::mysql::query_rewrites::select::{column_name, name};
 use crate::mysql::value::Value;
@@ -40,7 +40,7 @@ use crate::{Error, analysis};
 fn function_of(factor: &TableFactor) -> Option<String> {
     let TableFactor::Table { name, args: Some(_), .. } = factor else { return None };
     let [only] = name.0.as_slice() else { return None };
-    Some(only.as_ident()?.value.to_lowercase()).filter(|name| functions::exists(name))
+    Some(only.as_ident()?.value.to_lowercase()).filter(|name| signatures::exists(name))
 }
 
 /// The first `AS OF` clause or history function of a statement, as messages name it.
@@ -103,7 +103,7 @@ impl VisitorMut for Replacer<'_> {
             match (argument, unit) {
                 (FunctionArg::Unnamed(FunctionArgExpr::Expr(value)), None) => arguments.push(intervals::step(value)),
                 (FunctionArg::Named { arg: FunctionArgExpr::Expr(value), .. }, Some(_)) => arguments.push(value),
-                _ => return ControlFlow::Break(functions::usage(&own)),
+                _ => return ControlFlow::Break(signatures::usage(&own)),
             }
         }
         *self.count += 1;

@@ -16,7 +16,7 @@ use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::prelude::SessionConfig;
 use datafusion::sql::parser::Statement as DfStatement;
-use sqlparser::ast::{ObjectName, Statement as Ast};
+use sqlparser::ast::Statement as Ast;
 
 use super::plan::{Plan, batch_rows, calls, is_reusable};
 use super::resolve::{analyzed, named};
@@ -40,12 +40,11 @@ use crate::optimizer::workarounds::{
 };
 use crate::statement::{PlanKey, Select};
 use crate::syntax::Fingerprint;
-use crate::syntax::names::{ALL_SCHEMAS, CATALOG, DEFAULT_SCHEMA, HISTORY, current_schema};
+use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, HISTORY, current_schema};
 use crate::tables::lookup::Lookup;
 use crate::tables::parameter::Parameter;
 use crate::tables::provider::ViewCatalog;
 use crate::tables::read_context::ReadContext;
-use crate::tables::scan::ViewTable;
 use crate::{Error, variables};
 
 /// Builds plans and their execution contexts.
@@ -252,22 +251,6 @@ fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
     rules.push(Arc::new(CooperativeJoins));
     rules.extend(check);
     rules
-}
-
-/// A table's lowercase column names, each with whether it is a provenance column. `None` if the table does not exist.
-fn columns_of(view: &Arc<ReadContext>, schema: &str, name: &ObjectName) -> Option<Vec<(String, bool)>> {
-    let names: Vec<String> =
-        name.0.iter().filter_map(|part| part.as_ident()).map(|part| part.value.to_lowercase()).collect();
-    let (schema, table) = match names.as_slice() {
-        [table] => (schema, table),
-        [.., schema, table] => (schema.as_str(), table),
-        [] => return None,
-    };
-    let schema = ALL_SCHEMAS.into_iter().find(|known| *known == schema)?;
-    let (view, table) = view.locate(schema, table);
-    let columns = ViewTable::of(view, schema, table)?.schema();
-    let is_provenance = |name: &str| view.is_provenance(schema, table, name);
-    Some(columns.fields().iter().map(|field| (field.name().clone(), is_provenance(field.name()))).collect())
 }
 
 /// Prepares a plan for DataFusion's optimizer: lowers MySQL's operators, extracts the subqueries that run once per row,

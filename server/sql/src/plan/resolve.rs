@@ -5,14 +5,16 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::common::TableReference;
 use datafusion::execution::SessionState;
+use sqlparser::ast::ObjectName;
 use sqlparser::ast::Statement as Ast;
 
 use super::local_times;
 use crate::analyzer::Catalog;
 use crate::error_messages::RENAMED;
 use crate::statement::{ColumnNames, Select};
-use crate::syntax::names::{CATALOG, HISTORY};
+use crate::syntax::names::{ALL_SCHEMAS, CATALOG, HISTORY};
 use crate::tables::read_context::{ReadContext, SHOWN_AS};
+use crate::tables::scan::ViewTable;
 use crate::{Error, analyzer, hints, history};
 
 /// The schema of unqualified table names. A view definition has its own.
@@ -72,4 +74,20 @@ pub(super) fn named(schema: &Schema, column_names: &ColumnNames, local_times: &[
         Field::new(name, field.data_type().clone(), field.is_nullable()).with_metadata(metadata.into_iter().collect())
     };
     Arc::new(Schema::new(schema.fields().iter().enumerate().map(field).collect::<Vec<_>>()))
+}
+
+/// A table's lowercase column names, each with whether it is a provenance column. `None` if the table does not exist.
+fn columns_of(view: &Arc<ReadContext>, schema: &str, name: &ObjectName) -> Option<Vec<(String, bool)>> {
+    let names: Vec<String> =
+        name.0.iter().filter_map(|part| part.as_ident()).map(|part| part.value.to_lowercase()).collect();
+    let (schema, table) = match names.as_slice() {
+        [table] => (schema, table),
+        [.., schema, table] => (schema.as_str(), table),
+        [] => return None,
+    };
+    let schema = ALL_SCHEMAS.into_iter().find(|known| *known == schema)?;
+    let (view, table) = view.locate(schema, table);
+    let columns = ViewTable::of(view, schema, table)?.schema();
+    let is_provenance = |name: &str| view.is_provenance(schema, table, name);
+    Some(columns.fields().iter().map(|field| (field.name().clone(), is_provenance(field.name()))).collect())
 }

@@ -25,7 +25,6 @@ use unum_raft::transport::REPLICA_MESSAGE_BYTES_MAX;
 
 use super::access::AccessApi;
 use super::admin::AdminApi;
-use super::api::QueryApi;
 use super::authorization::Authorization;
 use super::bootstrap::{BootstrapApi, Bootstrapped};
 use super::cluster::ClusterHeader;
@@ -34,6 +33,7 @@ use super::export::ExportApi;
 use super::history::HistoryApi;
 use super::ingest::IngestApi;
 use super::limits::{PortRole, connections, limited};
+use super::query::QueryApi;
 use super::replica::ReplicaApi;
 use super::sessions::SessionsApi;
 use super::upgrade::UpgradeApi;

@@ -6,9 +6,6 @@ use crate::diagnosis::case::{found, optional, require};
 use crate::diagnosis::symptoms::Class::{Errors, Lag, SlightlySlower, Slower, Waits};
 use crate::diagnosis::text::{is_ddl, shares_table, starts_with};
 
-/// How long a lowered limit or a disabled process can take to show its effect.
-const DELAY_MAX_S: f64 = 900.0;
-
 /// As the symptom began, a setting changed that is known to have this effect: one for durability, logging, concurrency,
 /// caches or JIT for a slowdown, and one for timeouts, modes or limits for errors.
 pub(super) const SETTING: Cause = Cause {

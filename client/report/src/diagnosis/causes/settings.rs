@@ -76,3 +76,6 @@ pub(super) fn with_settings(
     }
     Ok(explanation)
 }
+
+/// How long a lowered limit or a disabled process can take to show its effect.
+const DELAY_MAX_S: f64 = 900.0;
