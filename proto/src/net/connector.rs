@@ -65,7 +65,7 @@ pub fn connect_lazy_or(
                     connected = connect(&mut connector, uri, secured.as_ref(), timeout).await;
                 }
             }
-            connected.map(|(stream, answerer)| TokioIo::new(CoalescingStream::new(stream).checking(answerer)))
+            connected.map(|(stream, peer_trust)| TokioIo::new(CoalescingStream::new(stream).checking(peer_trust)))
         }
     }))
 }
@@ -83,6 +83,6 @@ async fn connect(
     let late = |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out");
     let socket = BufReader::with_capacity(READ_BYTES, socket);
     let stream = tokio::time::timeout(timeout, certificates.connect(*to, socket)).await.map_err(late)??;
-    let answerer = certificates.server_identities(&stream);
-    Ok((Either::Right(Box::new(stream)), Some(answerer)))
+    let peer_trust = certificates.server_identities(&stream);
+    Ok((Either::Right(Box::new(stream)), Some(peer_trust)))
 }

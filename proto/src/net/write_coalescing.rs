@@ -36,18 +36,18 @@ pub struct CoalescingStream<S> {
     is_woken: bool,
     written: Option<Instant>,
     /// The revocation check for the peer of an outbound TLS connection.
-    answerer: Option<PeerTrust>,
+    peer_trust: Option<PeerTrust>,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> CoalescingStream<S> {
     /// Wraps a socket.
     pub fn new(stream: S) -> Self {
-        Self { stream, waiting: BytesMut::new(), is_woken: false, written: None, answerer: None }
+        Self { stream, waiting: BytesMut::new(), is_woken: false, written: None, peer_trust: None }
     }
 
     /// Fails reads once the peer's certificate is revoked.
-    pub(super) fn checking(self, answerer: Option<PeerTrust>) -> Self {
-        Self { answerer, ..self }
+    pub(super) fn checking(self, peer_trust: Option<PeerTrust>) -> Self {
+        Self { peer_trust, ..self }
     }
 
     fn write_waiting(&mut self, context: &mut Context<'_>) -> Poll<Result<()>> {
@@ -79,7 +79,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> CoalescingStream<S> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for CoalescingStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
-        self.answerer.as_mut().map_or(Ok(()), PeerTrust::check)?;
+        self.peer_trust.as_mut().map_or(Ok(()), PeerTrust::check)?;
         let written = match self.write_waiting(context) {
             // A TLS stream has its own write buffer, which must also be flushed.
             Poll::Ready(Ok(())) => Pin::new(&mut self.stream).poll_flush(context),

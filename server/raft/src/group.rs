@@ -484,11 +484,11 @@ impl Group {
         self.newest.config_updates()
     }
 
-    /// On the leader: returns the read index for replica `asker`, whose stored vote has `term`. Skips the quorum round
+    /// On the leader: returns the read index for replica `requester`, whose stored vote has `term`. Skips the quorum round
     /// trip if the two replicas form a quorum.
-    pub async fn read_index_for(&self, asker: ReplicaId, term: Option<u64>) -> Result<ReadIndex, ProposeError> {
+    pub async fn read_index_for(&self, requester: ReplicaId, term: Option<u64>) -> Result<ReadIndex, ProposeError> {
         let confirmed = match term {
-            Some(term) => follower_fast_path::read_index(&self.raft, self.replica(), asker, term).await,
+            Some(term) => follower_fast_path::read_index(&self.raft, self.replica(), requester, term).await,
             None => None,
         };
         let by = if confirmed.is_some() { "asker" } else { "majority" };

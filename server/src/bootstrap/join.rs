@@ -63,8 +63,8 @@ pub(crate) async fn select_endpoint(options: &mut Options, endpoints: &[Address]
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The cluster that the replica there belongs to, and its members.
-pub(crate) async fn group_at(door: SeedMember<'_>) -> anyhow::Result<(ClusterId, Vec<KnownMember>)> {
-    members_at(door.client()?, door.endpoint).await
+pub(crate) async fn group_at(seed_member: SeedMember<'_>) -> anyhow::Result<(ClusterId, Vec<KnownMember>)> {
+    members_at(seed_member.client()?, seed_member.endpoint).await
 }
 
 async fn members_at(client: Client, endpoint: &Address) -> anyhow::Result<(ClusterId, Vec<KnownMember>)> {
@@ -83,10 +83,10 @@ async fn members_at(client: Client, endpoint: &Address) -> anyhow::Result<(Clust
 }
 
 /// Joins the cluster unless this replica is already a member.
-pub(crate) async fn join(group: &Group, door: SeedMember<'_>, advertise: &Address) -> anyhow::Result<()> {
-    let (replica, endpoint) = (group.replica(), door.endpoint);
+pub(crate) async fn join(group: &Group, seed_member: SeedMember<'_>, advertise: &Address) -> anyhow::Result<()> {
+    let (replica, endpoint) = (group.replica(), seed_member.endpoint);
     // The local log may be empty or lack newer members, whose messages would then be rejected.
-    match members_at(door.client()?.with_timeout(REFRESH_TIMEOUT), endpoint).await {
+    match members_at(seed_member.client()?.with_timeout(REFRESH_TIMEOUT), endpoint).await {
         Ok((_, members)) => group.trust_members(members),
         Err(error) => tracing::debug!(%error, "cannot fetch the member list; using the membership in the local log"),
     }
@@ -94,7 +94,7 @@ pub(crate) async fn join(group: &Group, door: SeedMember<'_>, advertise: &Addres
         return Ok(());
     }
     let change = Change::add_member(replica, &advertise.to_string())?;
-    let (client, deadline) = (door.client()?, Instant::now() + JOIN_TIMEOUT);
+    let (client, deadline) = (seed_member.client()?, Instant::now() + JOIN_TIMEOUT);
     let done = loop {
         match client.change(change.clone()).await {
             // The leader failed meanwhile. Adding the same id and address again is harmless.

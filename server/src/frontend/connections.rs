@@ -216,14 +216,14 @@ impl Slots {
         let number = taken.next;
         taken.next += 1;
         taken.all.insert(number, Arc::clone(&activity));
-        Ok(Slot { places: Arc::clone(self), number, activity })
+        Ok(Slot { slots: Arc::clone(self), number, activity })
     }
 }
 
 /// A connection slot, released on drop.
 #[derive(Debug)]
 struct Slot {
-    places: Arc<Slots>,
+    slots: Arc<Slots>,
     number: u64,
     activity: Arc<Activity>,
 }
@@ -231,8 +231,8 @@ struct Slot {
 impl Slot {
     /// Records a read or write as activity unless it is as small as a keepalive.
     fn record_activity(&self, bytes: usize) {
-        if bytes >= self.places.bounds.says_something {
-            self.activity.last_ms.store(self.places.now_ms(), Ordering::Relaxed);
+        if bytes >= self.slots.bounds.says_something {
+            self.activity.last_ms.store(self.slots.now_ms(), Ordering::Relaxed);
         }
     }
 
@@ -245,7 +245,7 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let mut taken = self.places.lock();
+        let mut taken = self.slots.lock();
         taken.all.remove(&self.number);
         if let Some(own) = taken.by_address.get_mut(&self.activity.address) {
             *own -= 1;
@@ -269,7 +269,7 @@ pub enum Accepted {
 #[derive(Debug)]
 pub struct Connections {
     socket: TcpListener,
-    places: Arc<Slots>,
+    slots: Arc<Slots>,
     refusals: LogThrottle,
     failures: LogThrottle,
 }
@@ -277,8 +277,8 @@ pub struct Connections {
 impl Connections {
     /// Accepts from `socket` within `bounds`.
     pub fn new(socket: TcpListener, bounds: Bounds, members: MemberAddresses) -> Self {
-        let places = Arc::new(Slots { bounds, members, began: Instant::now(), taken: Mutex::default() });
-        Self { socket, places, refusals: LogThrottle::new(), failures: LogThrottle::new() }
+        let slots = Arc::new(Slots { bounds, members, began: Instant::now(), taken: Mutex::default() });
+        Self { socket, slots, refusals: LogThrottle::new(), failures: LogThrottle::new() }
     }
 
     /// Accepts the next connection, retrying while system resources are exhausted.
@@ -301,8 +301,8 @@ impl Connections {
     fn assign_slot(&self, stream: TcpStream, from: SocketAddr) -> Accepted {
         // Otherwise every small reply would wait 40 ms for a delayed ACK.
         let _ = stream.set_nodelay(true);
-        match self.places.take(from.ip()) {
-            Ok(place) => Accepted::Taken(Connection::new(stream, place)),
+        match self.slots.take(from.ip()) {
+            Ok(slot) => Accepted::Taken(Connection::new(stream, slot)),
             Err(why) => {
                 metrics::counter!("unum_connections_refused_total").increment(1);
                 if let Some(before) = self.refusals.now() {
@@ -341,7 +341,7 @@ pub struct Connection {
     until: Pin<Box<Sleep>>,
     /// Whether a write is blocked.
     is_full: bool,
-    place: Slot,
+    slot: Slot,
 }
 
 /// The first byte of a TLS connection: the handshake record type.
@@ -358,7 +358,7 @@ impl Connection {
 
     /// Returns a handle that can close this connection.
     pub(super) fn close_handle(&self) -> CloseHandle {
-        CloseHandle(Arc::downgrade(&self.place.activity))
+        CloseHandle(Arc::downgrade(&self.slot.activity))
     }
 
     /// Releases the slot and returns the socket.
@@ -366,9 +366,9 @@ impl Connection {
         self.stream
     }
 
-    fn new(stream: TcpStream, place: Slot) -> Self {
+    fn new(stream: TcpStream, slot: Slot) -> Self {
         let until = Box::pin(tokio::time::sleep(FIRST_BYTES_TIMEOUT));
-        Self { stream, first: 0, until, is_full: false, place }
+        Self { stream, first: 0, until, is_full: false, slot }
     }
 
     /// Applies the timeout for blocked writes.
@@ -394,8 +394,8 @@ impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
         let before = buffer.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
-        self.place.record_activity(buffer.filled().len() - before);
-        if read.is_pending() && self.place.poll_evicted(context) {
+        self.slot.record_activity(buffer.filled().len() - before);
+        if read.is_pending() && self.slot.poll_evicted(context) {
             return Poll::Ready(Err(Error::new(
                 ErrorKind::TimedOut,
                 "connection closed to free its slot, or because its credentials are no longer valid",
@@ -417,7 +417,7 @@ impl AsyncRead for Connection {
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.place.record_activity(bytes.len());
+        self.slot.record_activity(bytes.len());
         self.takes(written, context)
     }
 
@@ -427,7 +427,7 @@ impl AsyncWrite for Connection {
         slices: &[std::io::IoSlice<'_>],
     ) -> Poll<Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
-        self.place.record_activity(slices.iter().map(|slice| slice.len()).sum());
+        self.slot.record_activity(slices.iter().map(|slice| slice.len()).sum());
         self.takes(written, context)
     }
 

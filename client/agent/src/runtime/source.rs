@@ -19,7 +19,7 @@ use super::outages::Outages;
 use super::poll::{self, Numbered, Poll, supervised};
 use super::update::FeedUpdate;
 use crate::setup::remedies;
-use crate::sources::{Cluster, Kind, Missing, ProcessFacts, Reading, SAMPLE_INTERVAL, TableSelection, now_us};
+use crate::sources::{Cluster, Missing, ProcessFacts, Reading, SAMPLE_INTERVAL, TableSelection, now_us};
 
 /// Maximum backoff before a failing source is retried.
 const BACK_OFF_MAX: Duration = Duration::from_secs(60);

@@ -29,15 +29,15 @@ pub(super) fn client_config(
     verifier: &Arc<ServerVerifier>,
     shown: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
 ) -> Result<ClientConfig, Error> {
-    let calls = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
-    let calls = calls.dangerous().with_custom_certificate_verifier(Arc::clone(verifier) as _);
-    let mut calls = match shown {
-        Some((chain, key)) => calls.with_client_auth_cert(chain, key)?,
-        None => calls.with_no_client_auth(),
+    let client = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
+    let client = client.dangerous().with_custom_certificate_verifier(Arc::clone(verifier) as _);
+    let mut client = match shown {
+        Some((chain, key)) => client.with_client_auth_cert(chain, key)?,
+        None => client.with_no_client_auth(),
     };
-    calls.alpn_protocols = vec![HTTP2.to_vec()];
-    calls.enable_sni = false;
-    Ok(calls)
+    client.alpn_protocols = vec![HTTP2.to_vec()];
+    client.enable_sni = false;
+    Ok(client)
 }
 
 pub(super) fn server_config(

@@ -35,9 +35,9 @@ pub(super) type Chain = Arc<[CertificateDer<'static>]>;
 pub(super) struct Loaded {
     /// The owner's identity, or `None` for a client without a certificate, such as one that uses a password.
     pub own: Option<Arc<Identity>>,
-    pub calls: Arc<ClientConfig>,
+    pub client: Arc<ClientConfig>,
     /// Replicas only: the server configurations for `Callers::Replicas` and `Callers::All`.
-    pub answers: Option<(Arc<ServerConfig>, Arc<ServerConfig>)>,
+    pub servers: Option<(Arc<ServerConfig>, Arc<ServerConfig>)>,
     /// Replicas only: the certificate chain and private key for signing tokens.
     pub signs: Option<(Chain, Arc<dyn SigningKey>)>,
     /// Replicas only: the credentials for issuing certificates, if any.
@@ -56,13 +56,13 @@ pub(super) struct Loaded {
 }
 
 impl Loaded {
-    pub(super) fn read(dir: &Path, are_shown: bool) -> Result<Self, Invalid> {
+    pub(super) fn read(dir: &Path, presents_certificate: bool) -> Result<Self, Invalid> {
         let told = |why: String| Invalid::new(why, "create a certificate directory with `unum cert issue`");
         let path = dir.join(CERTIFICATE_FILE);
         // Record the times before reading, so that the next poll detects a concurrent change.
         let as_of = changed_at(dir);
         // If either the certificate or the key exists, require both, so that a lost file is reported.
-        let is_shown = are_shown && (path.exists() || dir.join(KEY_FILE).exists());
+        let is_shown = presents_certificate && (path.exists() || dir.join(KEY_FILE).exists());
         let chain = if is_shown { certificates_in(&path).map_err(told)? } else { Vec::new() };
         let key = || {
             let path = dir.join(KEY_FILE);
@@ -85,7 +85,7 @@ impl Loaded {
             let path = dir.join(name);
             std::fs::read_to_string(&path).map(Arc::from).map_err(|e| told(format!("{}: {e}", path.display())))
         };
-        let (mut answers, mut signs, mut issuers, mut clients_authority) = (None, None, Vec::new(), None);
+        let (mut servers, mut signs, mut issuers, mut clients_authority) = (None, None, Vec::new(), None);
         if let Some(Identity { authority: id, who: Who::Replica(_) }) = &own {
             let clients = authority(CLIENTS_AUTHORITY_FILE)?;
             clients_authority = Some(text(CLIENTS_AUTHORITY_FILE)?);
@@ -94,7 +94,7 @@ impl Loaded {
             shown.extend(replicas_authority.into_iter().take(1));
             let of = |others| (Arc::clone(&naming), *id, &replicas, others);
             let server = |others| server_config(of(others), shown.clone(), key()?).map_err(wrong);
-            answers = Some((server(None)?, server(Some(&clients))?));
+            servers = Some((server(None)?, server(Some(&clients))?));
             signs = Some((chain.clone().into(), provider().key_provider.load_private_key(key()?).map_err(wrong)?));
             for signs_for in [IssuerKind::Replicas, IssuerKind::Clients] {
                 issuers.extend(Issuer::read(dir, signs_for).map_err(told)?);
@@ -109,11 +109,11 @@ impl Loaded {
             ServerVerifier { naming, authority, believed: TrustStore::Roots(replicas), provider: provider() };
         let verifier = Arc::new(verifier);
         let shown = if own.is_some() { Some((chain, key()?)) } else { None };
-        let calls = client_config(&verifier, shown).map_err(wrong)?;
+        let client = client_config(&verifier, shown).map_err(wrong)?;
         Ok(Self {
             own: own.map(Arc::new),
-            calls: Arc::new(calls),
-            answers,
+            client: Arc::new(client),
+            servers,
             signs,
             issuers: issuers.into(),
             replicas_authority: text(REPLICAS_AUTHORITY_FILE)?,

@@ -59,7 +59,7 @@ pub enum Callers {
 pub struct Certificates {
     dir: PathBuf,
     /// Whether the owner's certificate is loaded and presented to peers.
-    are_shown: bool,
+    presents_certificate: bool,
     held: Arc<Mutex<Loaded>>,
     /// The revocation check, installed once by [`Certificates::refuse`].
     revoked: Arc<OnceLock<Revoked>>,
@@ -93,9 +93,9 @@ impl Certificates {
         Self::read_as(dir, false)
     }
 
-    fn read_as(dir: &Path, are_shown: bool) -> Result<Self, Invalid> {
-        let held = Arc::new(Mutex::new(Loaded::read(dir, are_shown)?));
-        Ok(Self { dir: dir.to_owned(), are_shown, held, revoked: Arc::default() })
+    fn read_as(dir: &Path, presents_certificate: bool) -> Result<Self, Invalid> {
+        let held = Arc::new(Mutex::new(Loaded::read(dir, presents_certificate)?));
+        Ok(Self { dir: dir.to_owned(), presents_certificate, held, revoked: Arc::default() })
     }
 
     /// Returns the certificate's identity, or `None` if only a CA is loaded.
@@ -132,11 +132,11 @@ impl Certificates {
         let (naming, believed) = (Arc::new(IdentityMap::Own), TrustStore::Fingerprint(authority));
         let verifier = Arc::new(ServerVerifier { naming, authority: None, believed, provider: provider() });
         let wrong = |e: Error| Invalid::new(e.to_string(), "this is a bug");
-        let calls = client_config(&verifier, None).map_err(wrong)?;
+        let client = client_config(&verifier, None).map_err(wrong)?;
         let held = Loaded {
             own: None,
-            calls: Arc::new(calls),
-            answers: None,
+            client: Arc::new(client),
+            servers: None,
             signs: None,
             issuers: Arc::default(),
             replicas_authority: Arc::default(),
@@ -147,7 +147,7 @@ impl Certificates {
             validity: None,
         };
         let (held, revoked) = (Arc::new(Mutex::new(held)), Arc::default());
-        Ok(Self { dir: PathBuf::new(), are_shown: false, held, revoked })
+        Ok(Self { dir: PathBuf::new(), presents_certificate: false, held, revoked })
     }
 
     /// Issues a node or replica certificate. Returns `None` unless the owner is a replica with an unexpired signing
@@ -233,7 +233,7 @@ impl Certificates {
     /// If the files are incomplete or invalid, or their identity has changed. The current certificates then stay in
     /// use.
     pub fn read_again(&self) -> Result<(), Invalid> {
-        let (new, own) = (Loaded::read(&self.dir, self.are_shown)?, self.held().own);
+        let (new, own) = (Loaded::read(&self.dir, self.presents_certificate)?, self.held().own);
         if !new.verifier.naming.are_same(new.own.as_deref(), own.as_deref()) {
             let shown = |own: Option<Arc<Identity>>| own.map_or("no identity".to_owned(), |own| own.to_string());
             let what = format!(
@@ -284,8 +284,8 @@ impl Certificates {
     {
         // The server name is a placeholder: the verifier identifies the server by its certificate.
         let name = ServerName::try_from("unum").map_err(io::Error::other)?;
-        let calls = self.held().calls;
-        let stream = TlsConnector::from(calls).connect(name, socket).await.map_err(|error| {
+        let client = self.held().client;
+        let stream = TlsConnector::from(client).connect(name, socket).await.map_err(|error| {
             let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
             match inner {
                 Some(Error::InvalidMessage(_)) => io::Error::other(
@@ -330,7 +330,7 @@ impl Certificates {
     /// Captures the server's identities for later revocation checks.
     pub(crate) fn server_identities<S>(&self, stream: &client::TlsStream<S>) -> PeerTrust {
         let shown = self.naming().named(stream.get_ref().1.peer_certificates().unwrap_or_default());
-        PeerTrust { certificates: self.clone(), shown, looked: Instant::now() }
+        PeerTrust { certificates: self.clone(), shown, checked_at: Instant::now() }
     }
 
     /// Installs the revocation check for server certificates. Only the first call has an effect.
@@ -344,7 +344,7 @@ impl Certificates {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let (of_replicas, of_all) = self.held().answers?;
+        let (of_replicas, of_all) = self.held().servers?;
         let config = if callers == Callers::Replicas { of_replicas } else { of_all };
         Some(TlsAcceptor::from(config).accept(socket))
     }
@@ -354,7 +354,7 @@ impl Certificates {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let (_, of_all) = self.held().answers?;
+        let (_, of_all) = self.held().servers?;
         let mut config = ServerConfig::clone(&of_all);
         config.alpn_protocols.clear();
         Some(TlsAcceptor::from(Arc::new(config)).accept(socket))
@@ -371,16 +371,16 @@ impl Certificates {
 pub(crate) struct PeerTrust {
     certificates: Certificates,
     shown: Vec<PresentedCertificate>,
-    looked: Instant,
+    checked_at: Instant,
 }
 
 impl PeerTrust {
     /// Fails if a certificate of the server is revoked. Checks at most once per [`REVOKED_INTERVAL`].
     pub(crate) fn check(&mut self) -> io::Result<()> {
-        if self.looked.elapsed() < REVOKED_INTERVAL {
+        if self.checked_at.elapsed() < REVOKED_INTERVAL {
             return Ok(());
         }
-        self.looked = Instant::now();
+        self.checked_at = Instant::now();
         self.certificates.refuse_revoked(&self.shown)
     }
 }

@@ -277,11 +277,11 @@ impl Group {
         // One notice suffices if the log has no membership yet: this replica has nothing to lose, and other members may
         // have been wiped too.
         let needed = |others: usize| if self.roster.members().is_empty() { 1 } else { others / 2 + 1 };
-        let keep_out = || {
+        let disable_voting = || {
             self.standing.disable_voting();
             self.raft.runtime_config().elect(false);
         };
-        self.peers.heed(others, needed, keep_out).await;
+        self.peers.heed(others, needed, disable_voting).await;
     }
 }
 

@@ -27,12 +27,12 @@ pub(crate) fn own_term(stored_vote: &StoredVote) -> Option<u64> {
     stored_vote.vote().map(|vote| vote.leader_id.term)
 }
 
-/// On leader `me`: the read index for `asker`, whose stored vote has `term`. `None` if the fast path does not apply.
-pub(crate) async fn read_index(raft: &Raft, me: ReplicaId, asker: ReplicaId, term: u64) -> Option<ReadIndex> {
+/// On leader `me`: the read index for `requester`, whose stored vote has `term`. `None` if the fast path does not apply.
+pub(crate) async fn read_index(raft: &Raft, me: ReplicaId, requester: ReplicaId, term: u64) -> Option<ReadIndex> {
     let look = move |state: &RaftState<TypeConfig>| {
         let leads = leads_in(state.vote_ref(), state.cluster_committed(), me, term);
         let index = state.cluster_committed().map(|committed| ReadIndex::from(*committed));
-        index.filter(|_| leads && is_majority(state.membership_state.effective().membership(), me, asker))
+        index.filter(|_| leads && is_majority(state.membership_state.effective().membership(), me, requester))
     };
     // If Raft has stopped, the fallback round reports the error.
     cancel_safe::call(raft, |raft| async move { raft.with_raft_state(look).await }).await.ok().flatten()
@@ -45,9 +45,9 @@ fn leads_in(vote: &Vote, committed: Option<&LogId>, me: ReplicaId, term: u64) ->
 }
 
 /// Whether the two replicas form a quorum; during joint consensus, in both configurations.
-fn is_majority(membership: &Membership, me: ReplicaId, asker: ReplicaId) -> bool {
+fn is_majority(membership: &Membership, me: ReplicaId, requester: ReplicaId) -> bool {
     membership.get_joint_config().iter().all(|voters| {
-        let two = voters.iter().filter(|voter| [me, asker].contains(voter)).count();
+        let two = voters.iter().filter(|voter| [me, requester].contains(voter)).count();
         2 * two > voters.len()
     })
 }
@@ -61,11 +61,11 @@ mod tests {
     use super::*;
     use crate::log::codec::log_id;
 
-    fn is_majority_of(configs: &[&[u64]], me: u64, asker: u64) -> bool {
+    fn is_majority_of(configs: &[&[u64]], me: u64, requester: u64) -> bool {
         let voters = |ids: &&[u64]| ids.iter().map(|id| ReplicaId::from(*id)).collect::<BTreeSet<_>>();
         let nodes: BTreeMap<ReplicaId, BasicNode> = (1..=5).map(|id: u64| (id.into(), BasicNode::default())).collect();
         let membership = Membership::new(configs.iter().map(voters).collect(), nodes).unwrap();
-        is_majority(&membership, me.into(), asker.into())
+        is_majority(&membership, me.into(), requester.into())
     }
 
     fn committed(term: u64, leader: u64) -> Vote {

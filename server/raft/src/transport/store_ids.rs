@@ -350,7 +350,7 @@ impl Peers {
         &self,
         others: impl Fn(&StopReason) -> BTreeSet<ReplicaId>,
         needed: impl Fn(usize) -> usize,
-        keep_out: impl Fn(),
+        disable_voting: impl Fn(),
     ) {
         let mut words = self.words.subscribe();
         while words.changed().await.is_ok() {

@@ -30,7 +30,7 @@ fn of_flight(error: FlightError) -> Status {
 /// Serves Flight SQL metadata commands for one client.
 pub(super) struct Browser<'a> {
     pub queries: &'a QueryService,
-    pub asker: &'a Requester,
+    pub requester: &'a Requester,
     /// The client's session options.
     pub options: &'a Options,
 }
@@ -137,7 +137,7 @@ impl Browser<'_> {
         let mut query = self.query(&format!("SELECT * FROM `{}`.`{}`", quoted(schema), quoted(table)))?;
         // The query that listed the tables already established freshness.
         query.consistency = Consistency::Stale;
-        match self.queries.describe(query, self.asker.clone()).await {
+        match self.queries.describe(query, self.requester.clone()).await {
             Ok(columns) => Ok(Some(in_utc(&columns.schema))),
             Err(Error::Sql(unum_sql::Error::Unknown(Named::Table, _))) => Ok(None),
             Err(error) => Err(from_query(error)),
@@ -145,11 +145,11 @@ impl Browser<'_> {
     }
 
     fn query(&self, sql: &str) -> Result<Query, Status> {
-        self.options.ask(sql.to_owned(), self.asker)
+        self.options.ask(sql.to_owned(), self.requester)
     }
 
     async fn batches(&self, query: Query) -> Result<Vec<RecordBatch>, Status> {
-        let result = self.queries.execute(query, self.asker.clone()).await.map_err(from_query)?;
+        let result = self.queries.execute(query, self.requester.clone()).await.map_err(from_query)?;
         let (_, mut parts) = result.head().await.map_err(from_query)?;
         let mut batches = Vec::new();
         while let Part::Rows(batch) = parts.next().await.map_err(from_query)? {

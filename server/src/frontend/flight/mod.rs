@@ -42,7 +42,7 @@ use self::running::Running;
 use self::session::{OptionError, Options};
 use self::types::client_schema;
 use super::credentials::Claim;
-use super::grpc::authorization::asker;
+use super::grpc::authorization::requester;
 use super::grpc::replies::replies;
 use super::grpc::status::{from_log_in, from_query};
 use crate::service::auth::login::LogInService;
@@ -115,20 +115,20 @@ fn packed<T: ProstMessageExt>(body: &[u8]) -> Result<T, Status> {
 impl FlightApi {
     /// Resolves a descriptor to a ticket and its result schema.
     async fn asked(&self, request: &Request<FlightDescriptor>) -> Result<(Bytes, Bytes), Status> {
-        let (asker, options) = (asker(request)?, Options::of(request.metadata())?);
+        let (requester, options) = (requester(request)?, Options::of(request.metadata())?);
         let command = command(&request.get_ref().cmd)?;
         let query = match &command {
-            Command::CommandStatementQuery(statement) => options.ask(statement.query.clone(), &asker)?,
+            Command::CommandStatementQuery(statement) => options.ask(statement.query.clone(), &requester)?,
             Command::CommandPreparedStatementQuery(prepared) => {
-                ticket::opened(&prepared.prepared_statement_handle, &asker)?
+                ticket::opened(&prepared.prepared_statement_handle, &requester)?
             }
             other => {
                 let columns = catalog::columns(other).ok_or_else(|| not_served(other))?;
                 return Ok((schema_bytes(&columns)?, request.get_ref().cmd.clone()));
             }
         };
-        let columns = self.queries.describe(query.clone(), asker.clone()).await.map_err(from_query)?.schema;
-        let ticket = TicketStatementQuery { statement_handle: ticket::ticket(query, &asker) };
+        let columns = self.queries.describe(query.clone(), requester.clone()).await.map_err(from_query)?.schema;
+        let ticket = TicketStatementQuery { statement_handle: ticket::ticket(query, &requester) };
         // Send no schema for a write, so that clients wait for it and take the schema from its result.
         let columns = match columns.fields().is_empty() {
             true => Bytes::new(),
@@ -138,8 +138,8 @@ impl FlightApi {
     }
 
     /// Runs a statement to its end; returns how many rows it had.
-    async fn run(&self, query: Query, asker: &Requester) -> Result<i64, Status> {
-        let result = self.queries.execute(query, asker.clone()).await.map_err(from_query)?;
+    async fn run(&self, query: Query, requester: &Requester) -> Result<i64, Status> {
+        let result = self.queries.execute(query, requester.clone()).await.map_err(from_query)?;
         let (_, mut parts) = result.head().await.map_err(from_query)?;
         loop {
             if let Part::End(footer) = parts.next().await.map_err(from_query)? {
@@ -149,11 +149,11 @@ impl FlightApi {
         }
     }
 
-    async fn prepare(&self, sql: String, asker: &Requester, options: &Options) -> Result<Vec<u8>, Status> {
-        let query = options.ask(sql, asker)?;
+    async fn prepare(&self, sql: String, requester: &Requester, options: &Options) -> Result<Vec<u8>, Status> {
+        let query = options.ask(sql, requester)?;
         let values = unum_sql::parameters(&query.sql).map_err(|error| from_query(error.into()))?;
-        let handle = ticket::prepared(&query, asker);
-        let columns = self.queries.describe_prepared(query, values, asker.clone()).await.map_err(from_query)?;
+        let handle = ticket::prepared(&query, requester);
+        let columns = self.queries.describe_prepared(query, values, requester.clone()).await.map_err(from_query)?;
         let columns = client_schema(&columns.schema);
         // Parameters may have any type. Declare them as strings, which are coerced to the type they are compared with.
         let parameters: Vec<_> = (1..=values).map(|at| Field::new(at.to_string(), DataType::Utf8, true)).collect();
@@ -166,13 +166,13 @@ impl FlightApi {
     }
 
     /// Cancels the statements running for a ticket.
-    fn cancel(&self, info: Option<FlightInfo>, asker: &Requester) -> Result<CancelStatus, Status> {
+    fn cancel(&self, info: Option<FlightInfo>, requester: &Requester) -> Result<CancelStatus, Status> {
         let tickets = info.into_iter().flat_map(|info| info.endpoint).filter_map(|endpoint| endpoint.ticket);
         let mut cancelled = CancelStatus::NotCancellable;
         for ticket in tickets {
             if let Command::TicketStatementQuery(ticket) = command(&ticket.ticket)?
-                && let (query, _) = ticket::decode_ignoring_expiry(&ticket.statement_handle, asker)?
-                && self.running.cancel(&(asker.who.to_string(), query.change_key))
+                && let (query, _) = ticket::decode_ignoring_expiry(&ticket.statement_handle, requester)?
+                && self.running.cancel(&(requester.who.to_string(), query.change_key))
             {
                 cancelled = CancelStatus::Cancelled;
             }
@@ -253,19 +253,19 @@ impl FlightService for FlightApi {
     }
 
     async fn do_get(&self, request: Request<Ticket>) -> Result<Response<Self::DoGetStream>, Status> {
-        let (asker, options) = (asker(&request)?, Options::of(request.metadata())?);
+        let (requester, options) = (requester(&request)?, Options::of(request.metadata())?);
         let query = match command(&request.get_ref().ticket)? {
-            Command::TicketStatementQuery(ticket) => ticket::opened(&ticket.statement_handle, &asker)?,
+            Command::TicketStatementQuery(ticket) => ticket::opened(&ticket.statement_handle, &requester)?,
             other if catalog::columns(&other).is_none() => return Err(not_served(&other)),
             other => {
-                let browser = catalog::Browser { queries: &self.queries, asker: &asker, options: &options };
+                let browser = catalog::Browser { queries: &self.queries, requester: &requester, options: &options };
                 let messages = results::written(browser.answer(other).await?)?;
                 return Ok(Response::new(stream::iter(messages).map(Ok).boxed()));
             }
         };
-        let running = self.running.begin((asker.who.to_string(), query.change_key.clone()));
+        let running = self.running.begin((requester.who.to_string(), query.change_key.clone()));
         let begun = async {
-            let result = self.queries.execute(query, asker).await?;
+            let result = self.queries.execute(query, requester).await?;
             Ok((result.time(), result.head().await?))
         };
         let (time, (head, parts)) = tokio::select! {
@@ -289,23 +289,23 @@ impl FlightService for FlightApi {
     }
 
     async fn do_put(&self, request: Request<Streaming<FlightData>>) -> Result<Response<Self::DoPutStream>, Status> {
-        let (asker, options) = (asker(&request)?, Options::of(request.metadata())?);
+        let (requester, options) = (requester(&request)?, Options::of(request.metadata())?);
         let mut messages = request.into_inner();
         let first = messages.message().await?.ok_or_else(|| Status::invalid_argument("the request stream is empty"))?;
         let descriptor = first.flight_descriptor.clone().unwrap_or_default();
         let app_metadata = match command(&descriptor.cmd)? {
             Command::CommandStatementUpdate(update) => {
-                let record_count = self.run(options.ask(update.query, &asker)?, &asker).await?;
+                let record_count = self.run(options.ask(update.query, &requester)?, &requester).await?;
                 DoPutUpdateResult { record_count }.encode_to_vec()
             }
             Command::CommandPreparedStatementUpdate(update) => {
-                let query = ticket::unbound(&update.prepared_statement_handle, &asker)?;
+                let query = ticket::unbound(&update.prepared_statement_handle, &requester)?;
                 let as_it_is = || vec![query.parameters.iter().cloned().map(Bound::Value).collect()];
                 let rows = results::bound(first, messages).await?.unwrap_or_else(as_it_is);
                 let (mut record_count, all) = (0, rows.len());
                 for (at, bound) in rows.into_iter().enumerate() {
                     let ran = match with_values(&query, bound) {
-                        Ok(query) => self.run(query, &asker).await,
+                        Ok(query) => self.run(query, &requester).await,
                         Err(error) => Err(error),
                     };
                     // Report the progress, since a client might otherwise resend all rows.
@@ -321,13 +321,13 @@ impl FlightService for FlightApi {
                 DoPutUpdateResult { record_count }.encode_to_vec()
             }
             Command::CommandPreparedStatementQuery(bind) => {
-                let query = ticket::unbound(&bind.prepared_statement_handle, &asker)?;
+                let query = ticket::unbound(&bind.prepared_statement_handle, &requester)?;
                 let mut rows = results::bound(first, messages).await?.unwrap_or_else(|| vec![Vec::new()]);
                 let (Some(bound), true) = (rows.pop(), rows.is_empty()) else {
                     return Err(Status::invalid_argument("a query accepts only one row of parameters"));
                 };
                 let bound = with_values(&query, bound)?;
-                let prepared_statement_handle = Some(ticket::bound(&bound, &asker, query.sql));
+                let prepared_statement_handle = Some(ticket::bound(&bound, &requester, query.sql));
                 DoPutPreparedStatementResult { prepared_statement_handle }.encode_to_vec()
             }
             Command::CommandStatementIngest(_) => {
@@ -340,14 +340,14 @@ impl FlightService for FlightApi {
     }
 
     async fn do_action(&self, request: Request<Action>) -> Result<Response<Self::DoActionStream>, Status> {
-        let (asker, mut options) = (asker(&request)?, Options::of(request.metadata())?);
+        let (requester, mut options) = (requester(&request)?, Options::of(request.metadata())?);
         let Action { r#type, body } = request.into_inner();
         let malformed = |error: prost::DecodeError| Status::invalid_argument(format!("{}: {error}", r#type));
         let mut session = None;
         let body = match r#type.as_str() {
             "CreatePreparedStatement" => {
                 let asked: ActionCreatePreparedStatementRequest = packed(&body)?;
-                self.prepare(asked.query, &asker, &options).await?
+                self.prepare(asked.query, &requester, &options).await?
             }
             "ClosePreparedStatement" => {
                 // The server keeps no state for prepared statements.
@@ -356,12 +356,12 @@ impl FlightService for FlightApi {
             }
             "CancelFlightInfo" => {
                 let asked = CancelFlightInfoRequest::decode(body).map_err(malformed)?;
-                CancelFlightInfoResult { status: self.cancel(asked.info, &asker)?.into() }.encode_to_vec()
+                CancelFlightInfoResult { status: self.cancel(asked.info, &requester)?.into() }.encode_to_vec()
             }
             "CancelQuery" => {
                 let asked: ActionCancelQueryRequest = packed(&body)?;
                 let info = FlightInfo::decode(asked.info).map_err(malformed)?;
-                let result = self.cancel(Some(info), &asker)?.into();
+                let result = self.cancel(Some(info), &requester)?.into();
                 ActionCancelQueryResult { result }.as_any().encode_to_vec()
             }
             "SetSessionOptions" => {

@@ -109,9 +109,9 @@ impl Options {
     ///
     /// # Errors
     /// When it is too long.
-    pub(super) fn ask(&self, sql: String, asker: &Requester) -> Result<Query, Status> {
+    pub(super) fn ask(&self, sql: String, requester: &Requester) -> Result<Query, Status> {
         let mut query = self.query(sql).map_err(|error| wrong(&error))?;
-        query.user = asker.who.user().map_or_else(String::new, ToString::to_string);
+        query.user = requester.who.user().map_or_else(String::new, ToString::to_string);
         Ok(query)
     }
 

@@ -32,32 +32,34 @@ struct TicketPayload {
     prepared: String,
 }
 
-fn pack(query: &Query, asker: &Requester, until_us: i64, prepared: String) -> Bytes {
-    TicketPayload { request: Some(query.into()), of: asker.who.to_string(), until_us, prepared }.encode_to_vec().into()
+fn pack(query: &Query, requester: &Requester, until_us: i64, prepared: String) -> Bytes {
+    TicketPayload { request: Some(query.into()), of: requester.who.to_string(), until_us, prepared }
+        .encode_to_vec()
+        .into()
 }
 
 /// Creates a ticket. Its change key makes a write idempotent if the ticket is redeemed twice.
-pub(super) fn ticket(mut query: Query, asker: &Requester) -> Bytes {
+pub(super) fn ticket(mut query: Query, requester: &Requester) -> Bytes {
     query.change_key = format!("flight-{:032x}", rand::random::<u128>());
-    pack(&query, asker, clock::now_us() + TICKET_LIFETIME_US, String::new())
+    pack(&query, requester, clock::now_us() + TICKET_LIFETIME_US, String::new())
 }
 
 /// Creates a prepared statement handle, which never expires.
-pub(super) fn prepared(query: &Query, asker: &Requester) -> Bytes {
-    pack(query, asker, 0, String::new())
+pub(super) fn prepared(query: &Query, requester: &Requester) -> Bytes {
+    pack(query, requester, 0, String::new())
 }
 
 /// Creates a handle with bound parameters. `prepared` is the SQL before any were inlined.
-pub(super) fn bound(query: &Query, asker: &Requester, prepared: String) -> Bytes {
-    pack(query, asker, 0, prepared)
+pub(super) fn bound(query: &Query, requester: &Requester, prepared: String) -> Bytes {
+    pack(query, requester, 0, prepared)
 }
 
 /// A prepared statement as it was before values were bound to it.
 ///
 /// # Errors
 /// See [`opened`].
-pub(super) fn unbound(bytes: &[u8], asker: &Requester) -> Result<Query, Status> {
-    let mut query = opened(bytes, asker)?;
+pub(super) fn unbound(bytes: &[u8], requester: &Requester) -> Result<Query, Status> {
+    let mut query = opened(bytes, requester)?;
     let before = TicketPayload::decode(bytes).map(|carried| carried.prepared).unwrap_or_default();
     if !before.is_empty() {
         query.sql = before;
@@ -69,8 +71,8 @@ pub(super) fn unbound(bytes: &[u8], asker: &Requester) -> Result<Query, Status> 
 ///
 /// # Errors
 /// If it is malformed, has expired or belongs to another principal.
-pub(super) fn opened(bytes: &[u8], asker: &Requester) -> Result<Query, Status> {
-    let (query, until_us) = decode_ignoring_expiry(bytes, asker)?;
+pub(super) fn opened(bytes: &[u8], requester: &Requester) -> Result<Query, Status> {
+    let (query, until_us) = decode_ignoring_expiry(bytes, requester)?;
     match until_us != 0 && until_us < clock::now_us() {
         true => Err(Status::not_found("the ticket has expired; run the query again")),
         false => Ok(query),
@@ -81,13 +83,13 @@ pub(super) fn opened(bytes: &[u8], asker: &Requester) -> Result<Query, Status> {
 ///
 /// # Errors
 /// If it is malformed or belongs to another principal.
-pub(super) fn decode_ignoring_expiry(bytes: &[u8], asker: &Requester) -> Result<(Query, i64), Status> {
+pub(super) fn decode_ignoring_expiry(bytes: &[u8], requester: &Requester) -> Result<(Query, i64), Status> {
     let strange = || Status::invalid_argument("not a valid ticket or prepared statement handle for this cluster");
     let TicketPayload { request, of, until_us, .. } = TicketPayload::decode(bytes).map_err(|_| strange())?;
-    if of != asker.who.to_string() {
+    if of != requester.who.to_string() {
         return Err(Status::permission_denied("the statement was prepared by another user; prepare it again"));
     }
     let mut query = Query::try_from(request.ok_or_else(strange)?).map_err(status::from_invalid)?;
-    query.user = asker.who.user().map_or_else(String::new, ToString::to_string);
+    query.user = requester.who.user().map_or_else(String::new, ToString::to_string);
     Ok((query, until_us))
 }

@@ -44,16 +44,16 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) fn replies(
     service: Arc<QueryService>,
     schemas: Arc<EncodedSchemas>,
-    asker: Requester,
+    requester: Requester,
     requests: Streaming<LookUpRequest>,
     stop: CancellationToken,
 ) -> impl Stream<Item = Result<LookUpReply, Status>> + Send {
-    let (asker, mut columns) = (Arc::new(asker), SentColumns::default());
+    let (requester, mut columns) = (Arc::new(requester), SentColumns::default());
     let answered = requests
         .take_until(stop.cancelled_owned())
         .map(move |request| {
-            let asked = request.map(|request| DecodedRequest::of(request, &asker));
-            answer(Arc::clone(&service), Arc::clone(&asker), asked)
+            let asked = request.map(|request| DecodedRequest::of(request, &requester));
+            answer(Arc::clone(&service), Arc::clone(&requester), asked)
         })
         .buffer_unordered(LOOKUPS_MAX);
     let replies = answered.map(move |answered| {
@@ -80,23 +80,23 @@ struct DecodedRequest {
 }
 
 impl DecodedRequest {
-    fn of(request: LookUpRequest, asker: &Requester) -> Self {
+    fn of(request: LookUpRequest, requester: &Requester) -> Self {
         let small = request.query.filter(|query| query.encoded_len() <= LOOKUP_BYTES_MAX);
-        let query = small.map(|query| request::query(query, asker));
+        let query = small.map(|query| request::query(query, requester));
         Self { id: request.id, query }
     }
 }
 
 async fn answer(
     service: Arc<QueryService>,
-    asker: Arc<Requester>,
+    requester: Arc<Requester>,
     asked: Result<DecodedRequest, Status>,
 ) -> Result<(u64, Result<Answer, Status>), Status> {
     let DecodedRequest { id, query } = asked.map_err(status::of_stream)?;
     let answer = match query {
         None => Ok(Answer::Other),
         Some(Err(invalid)) => Err(invalid),
-        Some(Ok(query)) => service.look_up(query, &asker).await.map_err(|error: Error| status::from_query(error)),
+        Some(Ok(query)) => service.look_up(query, &requester).await.map_err(|error: Error| status::from_query(error)),
     };
     Ok((id, answer))
 }

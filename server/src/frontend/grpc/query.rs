@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status, Streaming};
 use unum_proto::wire::{self, LookUpReply, LookUpRequest, QueryReply};
 
 use super::arrow_stream::{ArrowStream, EncodedSchemas};
-use super::authorization::asker;
+use super::authorization::requester;
 use super::replies::{Outbox, replies};
 use super::{lookups, request, status, zero_copy};
 use crate::service::query::{Head, Part, Parts, QueryService, ResultStream, ResultTime};
@@ -51,16 +51,16 @@ impl wire::query_server::Query for QueryApi {
         &self,
         request: Request<Streaming<LookUpRequest>>,
     ) -> Result<Response<Self::LookUpStream>, Status> {
-        let asker = asker(&request)?;
+        let requester = requester(&request)?;
         let (service, schemas) = (Arc::clone(&self.service), Arc::clone(&self.schemas));
-        let replies = lookups::replies(service, schemas, asker, request.into_inner(), self.stop.clone());
+        let replies = lookups::replies(service, schemas, requester, request.into_inner(), self.stop.clone());
         Ok(Response::new(replies.boxed()))
     }
 
     async fn execute(&self, request: Request<wire::QueryRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
-        let asker = asker(&request)?;
-        let query = request::query(request.into_inner(), &asker)?;
-        let result = self.service.execute(query, asker).await.map_err(status::from_query)?;
+        let requester = requester(&request)?;
+        let query = request::query(request.into_inner(), &requester)?;
+        let result = self.service.execute(query, requester).await.map_err(status::from_query)?;
         let (schemas, time) = (Arc::clone(&self.schemas), result.time());
         let (outbox, replies) = replies();
         // Either task ends when the client has read the result or disconnected, or at the time limit.

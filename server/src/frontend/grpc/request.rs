@@ -10,9 +10,9 @@ use super::status;
 use crate::service::auth::principal::Requester;
 
 /// Decodes and normalizes a query, using the authenticated user's name if there is one.
-pub(super) fn query(request: QueryRequest, asker: &Requester) -> Result<Query, Status> {
+pub(super) fn query(request: QueryRequest, requester: &Requester) -> Result<Query, Status> {
     let mut query = Query::try_from(request).map_err(status::from_invalid)?;
-    if let Some(user) = asker.who.user() {
+    if let Some(user) = requester.who.user() {
         query.user = user.to_string();
     }
     if let Cow::Owned(plain) =

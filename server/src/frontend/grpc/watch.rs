@@ -8,7 +8,7 @@ use unum_proto::model::Principal;
 use unum_proto::wire::{self, WatchReply};
 
 use super::arrow_stream::{ArrowStream, EncodedSchemas};
-use super::authorization::asker;
+use super::authorization::requester;
 use super::query::PIECE_BYTES;
 use super::replies::{Outbox, Replies, replies};
 use super::request;
@@ -32,9 +32,9 @@ impl wire::query_watch_server::QueryWatch for WatchApi {
     type WatchStream = Replies<WatchReply>;
 
     async fn watch(&self, request: Request<wire::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        let asker = asker(&request)?;
+        let requester = requester(&request)?;
         let claim = Claim::of(request.metadata().get("authorization").map(|header| header.as_bytes()));
-        let session_token = match (&asker.who, claim) {
+        let session_token = match (&requester.who, claim) {
             (Principal::LoggedIn { .. }, Ok(Claim::Token(token))) => Some(token),
             _ => None,
         };
@@ -42,11 +42,11 @@ impl wire::query_watch_server::QueryWatch for WatchApi {
         let query = query.ok_or_else(|| Status::invalid_argument("the request has no query; set it"))?;
         let resume = (!resume_token.is_empty()).then(|| resume_token.parse::<ResumeToken>());
         let request = watch::Request {
-            query: request::query(query, &asker)?,
+            query: request::query(query, &requester)?,
             interval: Interval::from_ms((interval_ms != 0).then_some(interval_ms)).map_err(from_invalid)?,
             resume: resume.transpose().map_err(from_invalid)?,
         };
-        let opened = Watch::open(Arc::clone(&self.queries), request, asker, self.stop.clone()).await;
+        let opened = Watch::open(Arc::clone(&self.queries), request, requester, self.stop.clone()).await;
         let (watch, api, (outbox, replies)) = (opened.map_err(from_watch)?, self.clone(), replies());
         tokio::spawn(async move {
             let sent = tokio::select! {

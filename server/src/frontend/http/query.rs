@@ -74,8 +74,8 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
     if interval_ms.is_some() {
         return Err(Problem::wrong("interval_ms applies only to /v1/watch"));
     }
-    let asker = Requester { who, host: caller.host(), connection: None };
-    let (head, mut parts) = api.queries.execute(query, asker).await?.head().await?;
+    let requester = Requester { who, host: caller.host(), connection: None };
+    let (head, mut parts) = api.queries.execute(query, requester).await?.head().await?;
     let mut written = ResultEncoder::begin(format, bigint, &head)?;
     let mut headers = known_first(&head);
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(format.media()));

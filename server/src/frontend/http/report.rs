@@ -125,7 +125,8 @@ async fn report(
         Problem::wrong(why).with_status(StatusCode::TOO_MANY_REQUESTS)
     })?;
 
-    let sql = LocalSql { queries: api.queries, asker: Requester { who, host: caller.host(), connection: None }, user };
+    let sql =
+        LocalSql { queries: api.queries, requester: Requester { who, host: caller.host(), connection: None }, user };
     let mut ignore_progress = |_| {};
     let report = tokio::time::timeout(TIMEOUT, unum_report::collect(&sql, &request, &mut ignore_progress)).await;
     let report = report.map_err(|_| {
@@ -152,13 +153,13 @@ async fn report(
 /// Runs a report's queries on this replica, as the caller.
 struct LocalSql {
     queries: Arc<QueryService>,
-    asker: Requester,
+    requester: Requester,
     user: String,
 }
 
 impl LocalSql {
     async fn rows(&self, query: Query) -> Result<Rows, query::Error> {
-        let (_, mut parts) = self.queries.execute(query, self.asker.clone()).await?.head().await?;
+        let (_, mut parts) = self.queries.execute(query, self.requester.clone()).await?.head().await?;
         let mut records = Vec::new();
         loop {
             let batch = match parts.next().await? {

@@ -75,8 +75,8 @@ async fn open(
         let message = format!("this replica already serves {STREAMS_MAX} watches over HTTP; use another replica");
         Problem::new(StatusCode::TOO_MANY_REQUESTS, Failure { code: TOO_MANY.0, state: TOO_MANY.1, message })
     })?;
-    let asker = Requester { who, host: caller.host(), connection: None };
-    let mut watch = Watch::open(Arc::clone(&api.queries), request, asker, stop).await?;
+    let requester = Requester { who, host: caller.host(), connection: None };
+    let mut watch = Watch::open(Arc::clone(&api.queries), request, requester, stop).await?;
     // A failure of the first run gets an HTTP status.
     let first = watch.next().await?;
 

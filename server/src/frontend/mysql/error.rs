@@ -10,7 +10,7 @@ use mysql_common::proto::MySerialize;
 use unum_common::log_throttle::LogThrottle;
 use unum_sql::{ErrorKind, Named};
 
-use super::wire::Broken;
+use super::wire::ConnectionError;
 use crate::service::auth::login::LogInError;
 use crate::service::{query, watch};
 

@@ -58,7 +58,7 @@ pub(super) struct Session<'a> {
     /// The identity in the client's certificate, if any.
     shown: Option<Principal>,
     both: CapabilityFlags,
-    asker: Requester,
+    requester: Requester,
     user: String,
     /// The session's SQL settings.
     sql: SqlSession,
@@ -105,8 +105,8 @@ impl<'a> Session<'a> {
         (host, shown, both): (IpAddr, Option<Principal>, CapabilityFlags),
         guest: AuthenticatedClient,
     ) -> Self {
-        let asker = Requester { who: guest.who, host: host.to_string(), connection: Some(connection.id()) };
-        connection.set_user(&guest.user, &asker.host);
+        let requester = Requester { who: guest.who, host: host.to_string(), connection: Some(connection.id()) };
+        connection.set_user(&guest.user, &requester.host);
         wire.admit();
         Self {
             services,
@@ -115,7 +115,7 @@ impl<'a> Session<'a> {
             host,
             shown,
             both,
-            asker,
+            requester,
             user: guest.user,
             sql: SqlSession::default(),
             seen: 0,
@@ -279,8 +279,8 @@ impl<'a> Session<'a> {
                 return Err(ConnectionError::Io(std::io::ErrorKind::PermissionDenied.into()).into());
             }
         };
-        let before = (self.asker.who.clone(), self.user.clone(), std::mem::take(&mut self.sql));
-        self.asker.who = guest.who;
+        let before = (self.requester.who.clone(), self.user.clone(), std::mem::take(&mut self.sql));
+        self.requester.who = guest.who;
         self.user = guest.user;
         let came = match guest.schema {
             Some(schema) => self.use_schema(&schema).await,
@@ -291,11 +291,11 @@ impl<'a> Session<'a> {
         };
         match came {
             Ok(()) => {
-                self.connection.set_user(&self.user, &self.asker.host);
+                self.connection.set_user(&self.user, &self.requester.host);
                 self.prepared = Prepared::default();
             }
             // Undo the user change if the schema cannot be selected.
-            Err(_) => (self.asker.who, self.user, self.sql) = before,
+            Err(_) => (self.requester.who, self.user, self.sql) = before,
         }
         came
     }
@@ -362,7 +362,7 @@ impl<'a> Session<'a> {
         let integers = unum_sql::integer_parameters(sql)?;
         let parameters = integers.len();
         let query = self.query(sql.to_owned(), Vec::new())?;
-        let described = self.services.queries.describe_prepared(query, parameters, self.asker.clone());
+        let described = self.services.queries.describe_prepared(query, parameters, self.requester.clone());
         let columns = tokio::select! {
             columns = described => columns?,
             gone = self.wire.disconnected() => return Err(ConnectionError::Io(gone).into()),
@@ -416,7 +416,7 @@ impl<'a> Session<'a> {
     /// Starts executing a statement.
     async fn begun(&mut self, sql: String, values: Vec<Value>) -> Result<ResultStream, StatementError> {
         let query = self.query(sql, values)?;
-        let begun = self.services.queries.execute(query, self.asker.clone());
+        let begun = self.services.queries.execute(query, self.requester.clone());
         tokio::select! {
             begun = begun => Ok(begun?),
             gone = self.wire.disconnected() => Err(ConnectionError::Io(gone).into()),

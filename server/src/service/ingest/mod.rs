@@ -207,7 +207,7 @@ impl IngestService {
         }
     }
 
-    fn admit(&self, push: DeltaPush, entrance: &QueueSender) -> Ticket {
+    fn admit(&self, push: DeltaPush, queue_sender: &QueueSender) -> Ticket {
         let replica = self.group.replica();
         if let Some(why) = self.disk.exhausted() {
             return Ticket::Rejected(Err(exhausted(format!("replica {replica}: {why}"))));
@@ -224,7 +224,7 @@ impl IngestService {
         }
         let bases = push.deltas.iter().map(|delta| state.held_of(&delta.table, &push.push.node.key).bytes as usize);
         let base_bytes = bases.sum();
-        entrance.enqueue(push, base_bytes)
+        queue_sender.enqueue(push, base_bytes)
     }
 
     /// Writes deferred unchanged pushes as heartbeats until the replica stops.

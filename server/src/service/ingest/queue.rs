@@ -94,8 +94,8 @@ pub(super) fn two(replica: ReplicaId, shed: &ShedPushes) -> [(QueueSender, Queue
     let room = Arc::new(Semaphore::new(QUEUED_BYTES_MAX));
     [(); 2].map(|()| {
         let (sender, pushes) = mpsc::channel(QUEUED_PUSHES_MAX);
-        let entrance = QueueSender { replica, pushes: sender, room: Arc::clone(&room), shed: shed.clone() };
-        (entrance, Queue { replica, pushes, held_back: None, shed: shed.clone() })
+        let queue_sender = QueueSender { replica, pushes: sender, room: Arc::clone(&room), shed: shed.clone() };
+        (queue_sender, Queue { replica, pushes, held_back: None, shed: shed.clone() })
     })
 }
 
@@ -255,8 +255,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_batch_of_the_largest_descriptions_is_still_one_log_entry() {
-        let [(entrance, mut queue), _] = two(1.into(), &ShedPushes::default());
-        let pushes = (0..=BATCH_PUSHES).map(|number| entrance.enqueue(push(number, limits::LABELS_MAX), 0).outcome());
+        let [(queue_sender, mut queue), _] = two(1.into(), &ShedPushes::default());
+        let pushes =
+            (0..=BATCH_PUSHES).map(|number| queue_sender.enqueue(push(number, limits::LABELS_MAX), 0).outcome());
         let mut pushes = std::pin::pin!(futures::future::join_all(pushes));
         assert!(pushes.as_mut().now_or_never().is_none(), "all of them wait");
         let mut decided = 0;
@@ -272,12 +273,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_batch_of_narrow_built_in_tables_is_one_log_entry_after_padding() {
-        let [(entrance, mut queue), _] = two(1.into(), &ShedPushes::default());
+        let [(queue_sender, mut queue), _] = two(1.into(), &ShedPushes::default());
         let schema = Arc::new(TableSchema::of("statements_summary", &[("digest", DataType::Text, "")]).unwrap());
         let pushes = (0..20).map(|number| {
             let mut narrow = push(number, 0);
             narrow.push.tables = vec![TableSnapshot::new(Arc::clone(&schema), vec![vec!["d".into()]; 500], 1)];
-            entrance.enqueue(narrow, 0).outcome()
+            queue_sender.enqueue(narrow, 0).outcome()
         });
         let mut pushes = std::pin::pin!(futures::future::join_all(pushes));
         assert!(pushes.as_mut().now_or_never().is_none());
@@ -288,9 +289,9 @@ mod tests {
 
     #[tokio::test]
     async fn batching_delay_is_bounded_and_applies_only_after_a_large_batch() {
-        let [(entrance, mut queue), _] = two(1.into(), &ShedPushes::default());
+        let [(queue_sender, mut queue), _] = two(1.into(), &ShedPushes::default());
         let (mut gather, mut tickets) = (Gather::default(), Vec::new());
-        let mut enqueue = || tickets.push(entrance.enqueue(push(1, 0), 0));
+        let mut enqueue = || tickets.push(queue_sender.enqueue(push(1, 0), 0));
         let _small = gather.start(1);
         enqueue();
         assert!(queue.batch(None, &gather).now_or_never().is_some());
@@ -312,14 +313,14 @@ mod tests {
 
     #[tokio::test]
     async fn expired_or_abandoned_pushes_are_not_written() {
-        let [(entrance, mut queue), _] = two(7.into(), &ShedPushes::default());
-        let mut late = std::pin::pin!(entrance.enqueue(push(1, 0), 0).outcome());
+        let [(queue_sender, mut queue), _] = two(7.into(), &ShedPushes::default());
+        let mut late = std::pin::pin!(queue_sender.enqueue(push(1, 0), 0).outcome());
         assert!(late.as_mut().now_or_never().is_none());
         let mut first = queue.pushes.try_recv().unwrap();
         first.since = first.since.checked_sub(WAIT_MAX).unwrap();
         queue.held_back = Some(first);
-        assert!(entrance.enqueue(push(2, 0), 0).outcome().now_or_never().is_none(), "its sender goes");
-        let mut wanted = std::pin::pin!(entrance.enqueue(push(3, 0), 0).outcome());
+        assert!(queue_sender.enqueue(push(2, 0), 0).outcome().now_or_never().is_none(), "its sender goes");
+        let mut wanted = std::pin::pin!(queue_sender.enqueue(push(3, 0), 0).outcome());
         assert!(wanted.as_mut().now_or_never().is_none());
 
         let mut batch = queue.batch(None, &Gather::default()).await.unwrap();
@@ -332,7 +333,7 @@ mod tests {
         assert_eq!(wanted.await, Ok(PushOutcome::RowsNeeded));
 
         // The timeout also applies while no batch is being formed.
-        let mut late = std::pin::pin!(entrance.enqueue(push(4, 0), 0).outcome());
+        let mut late = std::pin::pin!(queue_sender.enqueue(push(4, 0), 0).outcome());
         assert!(late.as_mut().now_or_never().is_none());
         let retry = tokio::select! {
             retry = late => retry.unwrap_err(),

@@ -89,7 +89,7 @@ impl Author<'_> {
     pub(crate) fn change_key(&self, typed: Option<&str>) -> String {
         match typed.unwrap_or(&self.query.change_key) {
             "" => format!("query {} at {}", self.tries.handle.id, clock::now_us()),
-            key => own_key(key, &self.asker.who, self.query),
+            key => own_key(key, &self.requester.who, self.query),
         }
     }
 

@@ -47,9 +47,9 @@ impl QueryTask {
     }
 
     fn mutation(&self) -> Mutation<'_, Self> {
-        let Self { replica, query, asker, limit, handle, .. } = self;
+        let Self { replica, query, requester, limit, handle, .. } = self;
         let (tries, deadline) = (AttemptLog::of(handle), limit.deadline());
-        let author = Author { group: &replica.group, query, asker, tries, own: &replica.own, deadline };
+        let author = Author { group: &replica.group, query, requester, tries, own: &replica.own, deadline };
         Mutation { author, engine: &replica.engine, history: &replica.history, task: self }
     }
 
@@ -74,7 +74,7 @@ impl QueryTask {
         transaction::commit_on_autocommit(&self.query.session, &mut session);
         let roles = unum_sql::active_roles(&session);
         if roles != unum_sql::active_roles(&self.query.session) {
-            let who = &self.asker.who;
+            let who = &self.requester.who;
             granted(&self.replica.group, who, |state| state.has_roles(who, &roles)).await?;
         }
         self.done(Vec::new(), Some(session)).await
@@ -82,7 +82,7 @@ impl QueryTask {
 
     async fn begin_snapshot(&self, mut session: SqlSession) -> Result<(), Error> {
         // Other protocols can move to another replica between statements.
-        let Some(connection) = self.asker.connection else {
+        let Some(connection) = self.requester.connection else {
             let warning =
                 format!("{} (snapshot transactions require a MySQL connection)", transaction::NO_TRANSACTIONS);
             return self.done(vec![warning], Some(session)).await;
@@ -111,13 +111,13 @@ impl QueryTask {
     /// The client's current permissions.
     async fn rights(&self) -> Result<Rights, Error> {
         let roles = unum_sql::active_roles(&self.query.session);
-        Ok(granted(&self.replica.group, &self.asker.who, |state| self.asker.rights(state, &roles)).await?)
+        Ok(granted(&self.replica.group, &self.requester.who, |state| self.requester.rights(state, &roles)).await?)
     }
 }
 
 impl StatementTask for QueryTask {
     fn view(&self, state: Arc<State>) -> Result<ReadContext, Error> {
-        self.replica.view(state, (&self.query, &self.asker), self.handle.id)
+        self.replica.view(state, (&self.query, &self.requester), self.handle.id)
     }
 
     fn extend_time_limit(&self, extra: Duration) {

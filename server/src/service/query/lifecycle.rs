@@ -30,9 +30,9 @@ pub(super) enum ResultMode {
 
 impl Replica {
     /// Starts a statement's time limit and lists it in `processlist`, unless too many are listed.
-    pub(super) fn admit(&self, query: &Query, asker: &Requester) -> Result<(Tracked, TimeLimit), Error> {
+    pub(super) fn admit(&self, query: &Query, requester: &Requester) -> Result<(Tracked, TimeLimit), Error> {
         let limit = TimeLimit::new(Instant::now(), query);
-        Ok((self.log.begin(self.request(query, asker))?, limit))
+        Ok((self.log.begin(self.request(query, requester))?, limit))
     }
 
     /// Takes a slot among the waiting queries, then waits for a state as fresh as the query requires.
@@ -61,10 +61,10 @@ impl Replica {
         &self,
         query: &Query,
         tracked: Tracked,
-        wants: ResultMode,
+        result_mode: ResultMode,
         result: Result<T, Error>,
     ) -> Result<T, Error> {
-        match (result, wants) {
+        match (result, result_mode) {
             (Ok(value), ResultMode::Rows | ResultMode::WatchedRows) => {
                 tracked.finish();
                 Ok(value)

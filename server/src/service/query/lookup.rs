@@ -41,7 +41,7 @@ impl Replica {
     /// Answers a statement if it is a lookup.
     pub(super) async fn look_up(
         &self,
-        (query, asker): (&Query, &Requester),
+        (query, requester): (&Query, &Requester),
         handle: &Arc<QueryHandle>,
         limit: &TimeLimit,
     ) -> Result<LookupAttempt, Error> {
@@ -58,7 +58,7 @@ impl Replica {
             return Ok(LookupAttempt::ToRun(QueryStage::At(state, prepared)));
         }
         let (revision, planning) = (state.revision, Instant::now());
-        let view = self.view(Arc::clone(&state), (query, asker), handle.id)?;
+        let view = self.view(Arc::clone(&state), (query, requester), handle.id)?;
         let Some(execution) = self.engine.look_up(read, &view)? else {
             return Ok(LookupAttempt::ToRun(QueryStage::At(state, prepared)));
         };
@@ -89,14 +89,14 @@ impl Replica {
     /// Finds the few rows of a lookup.
     pub(super) async fn find(
         &self,
-        (query, asker): (&Query, &Requester),
+        (query, requester): (&Query, &Requester),
         lookup: &CachedLookup,
         handle: &QueryHandle,
         limit: &TimeLimit,
     ) -> Result<Answer, Error> {
         let state = self.wait_inline(query, handle, limit).await?;
         let (revision, planning) = (state.revision, Instant::now());
-        let (head, small) = match self.engine.find(lookup, &self.view(state, (query, asker), handle.id)?) {
+        let (head, small) = match self.engine.find(lookup, &self.view(state, (query, requester), handle.id)?) {
             LookupOutcome::Found(head, small) => (head, small),
             LookupOutcome::Outdated => return Ok(Answer::NotNow),
             LookupOutcome::TooMuch => return Ok(Answer::Other),

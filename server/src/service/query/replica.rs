@@ -82,12 +82,12 @@ impl Replica {
     }
 
     /// Builds the query log's description of a request.
-    pub(super) fn request(&self, query: &Query, asker: &Requester) -> Request {
+    pub(super) fn request(&self, query: &Query, requester: &Requester) -> Request {
         Request {
-            who: asker.who.clone(),
+            who: requester.who.clone(),
             user: query.user.clone(),
-            host: asker.host.clone(),
-            connection: asker.connection,
+            host: requester.host.clone(),
+            connection: requester.connection,
             schema: unum_sql::current_schema(&query.session).to_owned(),
             memory_bytes_max: self.memory_bytes_max(query),
         }
@@ -103,10 +103,11 @@ impl Replica {
     pub(super) fn view(
         &self,
         state: Arc<State>,
-        (query, asker): (&Query, &Requester),
+        (query, requester): (&Query, &Requester),
         query_id: QueryId,
     ) -> Result<unum_sql::ReadContext, Error> {
-        let rights = asker.rights(&state, &unum_sql::active_roles(&query.session)).map_err(unum_sql::Error::from)?;
+        let rights =
+            requester.rights(&state, &unum_sql::active_roles(&query.session)).map_err(unum_sql::Error::from)?;
         Ok(unum_sql::ReadContext {
             system_tables: unum_sql::SYSTEM_TABLES,
             state,

@@ -68,9 +68,9 @@ impl QueryService {
         let mut query = Query::new(format!("rule {name}"), limits.wall_time.as_millis() as u32)
             .map_err(|e| Error::internal(e.to_string()))?;
         (query.user, query.memory_bytes_max) = (rule.owner.clone(), limits.memory_bytes);
-        let asker = Requester { who: rules::owner(rule)?, host: query.sql.clone(), connection: None };
-        let tracked = self.replica.log.begin_rule(self.replica.request(&query, &asker));
-        let result = self.run_rule(rule, sample, (&query, &asker), tracked.query()).await;
+        let requester = Requester { who: rules::owner(rule)?, host: query.sql.clone(), connection: None };
+        let tracked = self.replica.log.begin_rule(self.replica.request(&query, &requester));
+        let result = self.run_rule(rule, sample, (&query, &requester), tracked.query()).await;
         tracked.withdraw();
         result
     }

@@ -76,24 +76,28 @@ impl QueryService {
 
     /// Executes a query at its consistency level. A linearizable result includes every write acknowledged by any
     /// replica before the call.
-    pub async fn execute(&self, query: Query, asker: Requester) -> Result<ResultStream, Error> {
-        let result = self.begin(query, asker, ResultMode::Rows).await;
+    pub async fn execute(&self, query: Query, requester: Requester) -> Result<ResultStream, Error> {
+        let result = self.begin(query, requester, ResultMode::Rows).await;
         self.count(result.is_ok());
         result.map_err(counted)
     }
 
     /// Lists a watch in the process list.
-    pub(in crate::service) fn open_watch(&self, query: &Query, asker: &Requester) -> Result<OpenWatch, TooManyWatches> {
-        self.replica.log.open_watch(self.replica.request(query, asker))
+    pub(in crate::service) fn open_watch(
+        &self,
+        query: &Query,
+        requester: &Requester,
+    ) -> Result<OpenWatch, TooManyWatches> {
+        self.replica.log.open_watch(self.replica.request(query, requester))
     }
 
     /// Like [`QueryService::execute`], but rejects commands and reads of the history.
     pub(in crate::service) async fn execute_watched(
         &self,
         query: Query,
-        asker: Requester,
+        requester: Requester,
     ) -> Result<ResultStream, Error> {
-        let result = self.begin(query, asker, ResultMode::WatchedRows).await;
+        let result = self.begin(query, requester, ResultMode::WatchedRows).await;
         self.count(result.is_ok());
         result.map_err(counted)
     }
@@ -103,23 +107,28 @@ impl QueryService {
     }
 
     /// Returns a statement's result columns without executing it. Writes have none.
-    pub async fn describe(&self, query: Query, asker: Requester) -> Result<Described, Error> {
-        self.columns(query, asker).await.map_err(counted)
+    pub async fn describe(&self, query: Query, requester: Requester) -> Result<Described, Error> {
+        self.columns(query, requester).await.map_err(counted)
     }
 
-    async fn columns(&self, query: Query, asker: Requester) -> Result<Described, Error> {
-        let (head, _) = self.begin(query, asker, ResultMode::Columns).await?.head().await?;
+    async fn columns(&self, query: Query, requester: Requester) -> Result<Described, Error> {
+        let (head, _) = self.begin(query, requester, ResultMode::Columns).await?.head().await?;
         Ok(Described { schema: head.schema, origins: head.origins })
     }
 
     /// Describes a statement with `values` unbound parameters. Returns no columns if they depend on the values.
-    pub async fn describe_prepared(&self, query: Query, values: usize, asker: Requester) -> Result<Described, Error> {
+    pub async fn describe_prepared(
+        &self,
+        query: Query,
+        values: usize,
+        requester: Requester,
+    ) -> Result<Described, Error> {
         let with = |value: Value| Query { parameters: vec![value; values], ..query.clone() };
-        let described = self.columns(with(Value::Null), asker.clone()).await;
+        let described = self.columns(with(Value::Null), requester.clone()).await;
         let Err(error) = described else { return described };
         // Try other placeholder values: `LIMIT` rejects NULL, and `LIKE` rejects numbers.
         for value in [Value::Int64(1), Value::Text("1".to_owned())].into_iter().filter(|_| values > 0) {
-            if let Ok(described) = self.columns(with(value), asker.clone()).await {
+            if let Ok(described) = self.columns(with(value), requester.clone()).await {
                 return Ok(described);
             }
         }
@@ -133,16 +142,16 @@ impl QueryService {
     }
 
     /// Executes a statement only if it is a lookup.
-    pub async fn look_up(&self, query: Query, asker: &Requester) -> Result<Answer, Error> {
+    pub async fn look_up(&self, query: Query, requester: &Requester) -> Result<Answer, Error> {
         let replica = &self.replica;
         let lookup = match replica.engine.lookup(&query.sql, &query.parameters, &query.session) {
             LookupEligibility::Lookup(lookup) => lookup,
             LookupEligibility::Other => return Ok(Answer::Other),
             LookupEligibility::Unknown => return Ok(Answer::NotNow),
         };
-        let (tracked, limit) = replica.admit(&query, asker).map_err(counted)?;
+        let (tracked, limit) = replica.admit(&query, requester).map_err(counted)?;
         tracked.query().set_lookup(&query.sql, &lookup);
-        let answer = replica.find((&query, asker), &lookup, tracked.query(), &limit).await;
+        let answer = replica.find((&query, requester), &lookup, tracked.query(), &limit).await;
         if matches!(answer, Ok(Answer::Other | Answer::NotNow)) {
             // The client sends it again as an ordinary query, and it is counted then.
             tracked.withdraw();
@@ -152,24 +161,24 @@ impl QueryService {
         replica.complete(&query, tracked, ResultMode::Rows, answer).map_err(counted)
     }
 
-    async fn begin(&self, query: Query, asker: Requester, wants: ResultMode) -> Result<ResultStream, Error> {
+    async fn begin(&self, query: Query, requester: Requester, result_mode: ResultMode) -> Result<ResultStream, Error> {
         let replica = &self.replica;
-        let (tracked, limit) = replica.admit(&query, &asker)?;
+        let (tracked, limit) = replica.admit(&query, &requester)?;
         let (handle, limit) = (Arc::clone(tracked.query()), Arc::new(limit));
-        let known = match replica.look_up((&query, &asker), &handle, &limit).await {
+        let known = match replica.look_up((&query, &requester), &handle, &limit).await {
             Ok(LookupAttempt::ToRun(known)) => known,
             Ok(LookupAttempt::Answered(head, parts)) => {
-                return replica.complete(&query, tracked, wants, Ok(ResultStream::whole(head, parts, limit)));
+                return replica.complete(&query, tracked, result_mode, Ok(ResultStream::whole(head, parts, limit)));
             }
-            Err(error) => return replica.complete(&query, tracked, wants, Err(error)),
+            Err(error) => return replica.complete(&query, tracked, result_mode, Err(error)),
         };
         let (sender, events) = mpsc::channel(EVENTS_AHEAD_MAX);
         let running = unum_sql::running::Running::new(handle.end.token().clone());
         let task = QueryTask {
             replica: Arc::clone(replica),
             query,
-            wants,
-            asker,
+            result_mode,
+            requester,
             limit: Arc::clone(&limit),
             handle,
             sender,
@@ -237,8 +246,8 @@ mod tests {
         let service = QueryService::new(group, own, Tunable::new(limits), logs, threads.clone(), history);
         let mut query = Query::new("SELECT sleep(60)".to_owned(), 60_000).unwrap();
         query.consistency = Consistency::Stale;
-        let asker = Requester { who: Principal::Anybody, host: "h".to_owned(), connection: None };
-        let (_, mut parts) = service.execute(query, asker).await.unwrap().head().await.unwrap();
+        let requester = Requester { who: Principal::Anybody, host: "h".to_owned(), connection: None };
+        let (_, mut parts) = service.execute(query, requester).await.unwrap().head().await.unwrap();
 
         threads.reads.close();
         let ended = tokio::time::timeout(Duration::from_millis(100), parts.next()).await;

@@ -36,8 +36,8 @@ const WHOLE_BYTES_MAX: usize = 1024 * 1024;
 pub(super) struct QueryTask {
     pub(super) replica: Arc<Replica>,
     pub(super) query: Query,
-    pub(super) wants: ResultMode,
-    pub(super) asker: Requester,
+    pub(super) result_mode: ResultMode,
+    pub(super) requester: Requester,
     pub(super) limit: Arc<TimeLimit>,
     pub(super) handle: Arc<QueryHandle>,
     pub(super) sender: mpsc::Sender<Result<Event, Error>>,
@@ -96,12 +96,14 @@ impl QueryTask {
     }
 
     async fn run(self, tracked: Tracked, known: QueryStage) {
-        let reads = self.wants == ResultMode::Columns
+        let reads = self.result_mode == ResultMode::Columns
             || !matches!(&known, QueryStage::Prepared(prepared) if prepared.changes());
         let ran = match known {
             QueryStage::Nothing => Err(Error::internal("cannot run a statement that has not been prepared")),
-            QueryStage::Prepared(prepared) if self.wants == ResultMode::Columns => self.describe(None, &prepared).await,
-            QueryStage::At(state, prepared) if self.wants == ResultMode::Columns => {
+            QueryStage::Prepared(prepared) if self.result_mode == ResultMode::Columns => {
+                self.describe(None, &prepared).await
+            }
+            QueryStage::At(state, prepared) if self.result_mode == ResultMode::Columns => {
                 self.describe(Some(state), &prepared).await
             }
             QueryStage::Prepared(prepared) if prepared.changes() => {
@@ -117,7 +119,7 @@ impl QueryTask {
             },
         };
         let result = match reads {
-            true => self.replica.complete(&self.query, tracked, self.wants, ran),
+            true => self.replica.complete(&self.query, tracked, self.result_mode, ran),
             // Changes are audited above, whatever their outcome.
             false => ran.map_err(|error| fail(tracked, error)),
         };
@@ -154,7 +156,7 @@ impl QueryTask {
             query_id: handle.id,
         })?;
         handle.set_statement(&prepared);
-        if self.wants == ResultMode::WatchedRows && !matches!(prepared.action, Action::Read(_)) {
+        if self.result_mode == ResultMode::WatchedRows && !matches!(prepared.action, Action::Read(_)) {
             return Err(unum_sql::watch::not_a_select().into());
         }
         if prepared.changes() && query.session.variables.get(unum_sql::READ_ONLY).is_some_and(|set| set == "1") {
@@ -228,10 +230,10 @@ impl QueryTask {
 
     /// Plans a read over one state, and starts it.
     pub(super) async fn execute(&self, state: Arc<State>, read: &Read) -> Result<Execution, Error> {
-        let Self { replica, query, asker, handle, .. } = self;
+        let Self { replica, query, requester, handle, .. } = self;
         handle.set_stage("planning");
-        let view = Arc::new(replica.view(state, (query, asker), handle.id)?);
-        if self.wants == ResultMode::WatchedRows && unum_sql::watch::reads_history(read, &view) {
+        let view = Arc::new(replica.view(state, (query, requester), handle.id)?);
+        if self.result_mode == ResultMode::WatchedRows && unum_sql::watch::reads_history(read, &view) {
             return Err(Error::refused(
                 "a watch cannot read the history (AS OF, schema history or a history function); watch the current tables",
             ));

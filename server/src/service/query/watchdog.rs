@@ -38,20 +38,20 @@ const MEMORY_RELEASE_DELAY: Duration = Duration::from_secs(1);
 
 /// Supervises running queries. `begun` wakes it when one starts.
 pub(super) async fn run(threads: Threads, (log, states): (QueryRegistry, StateReader), begun: Arc<Notify>) {
-    let mut overseer = Watchdog { log, least: SlidingMinimum::default(), seen: BTreeMap::new(), cancelled: Vec::new() };
+    let mut watchdog = Watchdog { log, least: SlidingMinimum::default(), seen: BTreeMap::new(), cancelled: Vec::new() };
     let mut looked = Instant::now();
     loop {
         begun.notified().await;
         loop {
             let at_work = threads.at_work();
             // A query waiting for its state or its reader may resume at any moment.
-            if at_work.is_empty() && overseer.log.is_idle() {
+            if at_work.is_empty() && watchdog.log.is_idle() {
                 break;
             }
             let at_work = at_work.into_iter().map(|one| (one.job, one.thread)).collect::<Vec<_>>();
-            overseer.check_threads(&at_work);
+            watchdog.check_threads(&at_work);
             if looked.elapsed() >= RIGHTS_INTERVAL {
-                overseer.log.kill_invalid_logins(&states.newest());
+                watchdog.log.kill_invalid_logins(&states.newest());
                 looked = Instant::now();
             }
             tokio::time::sleep(INTERVAL).await;

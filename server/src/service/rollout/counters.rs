@@ -189,8 +189,8 @@ impl<'a> Reader<'a> {
         let mut query = Query::new(sql, QUERY_TIMEOUT_MS).map_err(|error| Error::internal(error.to_string()))?;
         (query.user, query.session) =
             (self.who.user().map(ToString::to_string).unwrap_or_default(), self.session.clone());
-        let asker = Requester { who: self.who.clone(), host: HOST.to_owned(), connection: None };
-        let (_, mut parts) = self.queries.execute(query, asker).await?.head().await?;
+        let requester = Requester { who: self.who.clone(), host: HOST.to_owned(), connection: None };
+        let (_, mut parts) = self.queries.execute(query, requester).await?.head().await?;
         let mut rows = Vec::new();
         while let Part::Rows(batch) = parts.next().await? {
             rows.extend(rows_of(&batch).map_err(|error| Error::internal(error.to_string()))?);

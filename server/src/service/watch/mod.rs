@@ -67,7 +67,7 @@ pub struct Batch {
 pub struct Watch {
     queries: Arc<QueryService>,
     request: Request,
-    asker: Requester,
+    requester: Requester,
     listed: OpenWatch,
     stop: CancellationToken,
     held: Option<ClientResult>,
@@ -83,7 +83,7 @@ impl Watch {
     pub async fn open(
         queries: Arc<QueryService>,
         mut request: Request,
-        mut asker: Requester,
+        mut requester: Requester,
         stop: CancellationToken,
     ) -> Result<Self, Error> {
         let Request { query, resume, .. } = &mut request;
@@ -99,14 +99,14 @@ impl Watch {
         query.consistency = Consistency::Stale;
         query.session.variables.remove(unum_sql::CONSISTENCY);
 
-        let listed = queries.open_watch(query, &asker)?;
+        let listed = queries.open_watch(query, &requester)?;
         let sql = query.sql.clone();
         let digest = off_runtime(move || Ok(select_digest(&sql)?)).await?;
         listed.handle().set_text(&query.sql, digest.into());
-        asker.connection = Some(listed.handle().id);
+        requester.connection = Some(listed.handle().id);
         let memory = HeldMemory::new(&listed.handle().memory);
         let (due, idle_stage) = (Instant::now(), "starting");
-        let watch = Self { queries, request, asker, listed, stop, held: None, memory, due, idle_stage };
+        let watch = Self { queries, request, requester, listed, stop, held: None, memory, due, idle_stage };
         watch.unless_ended(watch.pass_barrier()).await??;
         Ok(watch)
     }
@@ -163,7 +163,7 @@ impl Watch {
     ) -> Result<(ResultHeader, ResultFooter, ClientResult, Option<Multiset>), Error> {
         self.listed.handle().set_stage("running");
         let query = Query { min_revision: revision.max(self.request.query.min_revision), ..self.request.query.clone() };
-        let (head, parts) = self.queries.execute_watched(query, self.asker.clone()).await?.head().await?;
+        let (head, parts) = self.queries.execute_watched(query, self.requester.clone()).await?.head().await?;
         let (batches, footer) = result::collect(parts).await?;
         let (held, changes) = off_runtime(move || ClientResult::compare(previous, &head.schema, &batches)).await?;
         Ok((head.header, footer, held, changes))

@@ -1,9 +1,13 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use unum_host::Program;
+use unum_sdk::NodeKey;
+
 use super::*;
 use crate::runtime::feed::{RefreshTrigger, feeds};
-use crate::sources::SetOutcome;
-use crate::sources::context::Options;
+use crate::runtime::masked_settings::MaskedSettings;
+use crate::sources::context::{Context, Options};
+use crate::sources::{Kind, SetOutcome, Source, SourceSpec};
 
 /// Panics at `replication`, and hangs at `status` after its first read.
 #[derive(Debug)]

@@ -192,7 +192,7 @@ pub(crate) fn rounded_decimal(decimal: Decimal, digits: i64, cut: bool) -> Decim
 
 /// Rounds or truncates to `digits` decimal places. Ties round to even, as in the C library.
 pub(crate) fn rounded_double(value: f64, digits: i64, cut: bool) -> f64 {
-    let to_whole = |scaled: f64| if cut { scaled.trunc() } else { scaled.round_ties_even() };
+    let to_integer = |scaled: f64| if cut { scaled.trunc() } else { scaled.round_ties_even() };
     let ten: f64 = format!("1e{}", digits.unsigned_abs().min(400)).parse().unwrap_or(f64::INFINITY);
     if digits < 0 {
         return if ten.is_infinite() { 0.0 } else { to_integer(value / ten) * ten };
