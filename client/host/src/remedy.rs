@@ -10,6 +10,7 @@ const GENERAL: Remedies = &[
     (&["not a regular file"], "specify one file, not a directory, pipe or device"),
     (&["valid UTF-8"], "use uncompressed UTF-8 text, converted with iconv if necessary"),
     (&["no certificate found", "contains no certificate"], "use a PEM file that has a BEGIN CERTIFICATE line"),
+    (&["value is out of range in"], "CAST the operands to SIGNED or DOUBLE"),
     (&["failed to lookup address"], "check the host name"),
     (&["exit status: 127"], "use a shell command that is installed, with its full path"),
     (&["exit status: 126"], "make the file executable with chmod +x, or read it with cat"),
@@ -24,6 +25,7 @@ const GENERAL: Remedies = &[
 
 /// For a path that does not exist.
 const PATHS: Remedies = &[
+    (&["/certificate.pem"], "use a directory that `unum cert issue --out` created"),
     (&["://"], "use a local path, not a URL: download or upload the file separately, for example with curl"),
     (&["~/", "$"], "~ and variables are not expanded here, so use an absolute path"),
     (&["*"], "wildcards are not expanded, so specify one file"),
@@ -48,6 +50,7 @@ const HTTP: Remedies = &[
 const TOML: Remedies = &[
     (&["duplicate key"], "remove or merge the repeated key or section"),
     (&["expected a string", "must be quoted"], "put the value in quotes"),
+    (&["expected path"], "write the file's path in quotes"),
     (&["expected a boolean", "invalid boolean"], "write true or false in lowercase, without quotes"),
     (&["expected a map", "expected struct"], "write a table, as in { name = \"value\" }"),
     (&[", expected u"], "write an integer in the key's unit, without quotes"),
@@ -91,6 +94,9 @@ pub(crate) fn first_match(remedies: Remedies, message: &str) -> Option<&'static 
 }
 
 fn find(message: &str) -> Option<&'static str> {
+    if message.ends_with("too short to send the request") {
+        return Some("raise --timeout");
+    }
     if message.starts_with("no replica reachable") {
         return Some("check that `unumd serve` is running, and pass its address with --endpoints HOST:PORT");
     }

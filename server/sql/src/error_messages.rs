@@ -79,6 +79,8 @@ const REMEDIES: &[(&str, &str)] = &[
     ("Percentile value must be", "write the 95th percentile as 0.95"),
     ("Expected LIMIT to be", "write the number without quotes"),
     ("Expected OFFSET to be", "write the number without quotes"),
+    ("Cannot infer common argument type", "use IN to compare with a list, or CAST one side"),
+    ("find column with position", "use a column name, or a position in the select list"),
     ("FETCH clause", "use LIMIT n OFFSET m"),
     (" is not bound", "use ? with a list of parameters, or write the value"),
     ("not a valid regular expression", "write .* for any text, and escape special characters with two backslashes"),

@@ -102,7 +102,9 @@ fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
     for (key, value) in file {
         let is_it = |flag: &&Arg| flag.get_id() == key.as_str() && !flag.is_global_set();
         let Some(flag) = serve.get_arguments().find(is_it).filter(|_| key != "config" && key != "help") else {
-            let why = format!("unknown key {key:?} in [replica] of the config file: `unumd serve` has no such flag");
+            let why = format!(
+                "unknown key {key:?} in [replica] of the config file: `unumd serve` has no such flag; use a flag from `unumd serve --help`, such as listen or data_dir"
+            );
             return Err(command.error(ErrorKind::UnknownArgument, why));
         };
         // A switch that its variable turned off is not on the command line.

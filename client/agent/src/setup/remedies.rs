@@ -42,6 +42,9 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         _ if has(&["needs a url"]) => "add url = \"SCHEME://HOST:PORT\" to its [[node.source]] section",
         kind if native_client(kind).is_none() && url.is_some() => return remedy::add_for_http(why),
         kind if native_client(kind).is_none() => return remedy::add(why),
+        _ if has(&["invalid url"]) && text.contains("${") => {
+            "variables are not expanded, except with password = { env = \"NAME\" }"
+        }
         _ if has(&["invalid url"]) && has_inline_password(text) => {
             "characters such as #, / and ? in a password break the URL, so move it to password = { file = \"PATH\" }"
         }
@@ -88,6 +91,7 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         _ if has(&["unsupported authentication", "authentication plugin"]) => {
             "use an account with the database's default password authentication"
         }
+        Kind::Mysql if has(&["; usage: "]) => "this is Unum's own MySQL port, so use the database's address",
         Kind::Mysql if has(&["(1130)"]) => "create the account for the agent's host",
         Kind::Mysql if has(&["(1044)", "(1049)"]) => "remove the database name from the URL",
         Kind::Mysql if has(&["(3159)"]) => "append ?ssl-mode=REQUIRED to the URL",
@@ -138,6 +142,12 @@ pub(crate) fn for_file(line: &str, key: &str, message: &str) -> Option<String> {
         (_, "type" | "id" | "labels" | "ttl") if is_unknown => "move the key directly below a [[node]] line",
         (_, "host" | "port" | "user" | "username" | "database") if is_unknown => {
             "put it in the source's URL, as in url = \"postgres://USER@HOST:PORT/DATABASE\""
+        }
+        (_, "dsn" | "uri" | "address" | "connection_string") if is_unknown => "name the key url",
+        (_, "password_file" | "password_env") => "write password = { file = \"PATH\" } or { env = \"NAME\" }",
+        (_, "query" | "sql") if is_unknown => "to publish a query, run its client in a source of kind \"command\"",
+        (_, "tls" | "ssl" | "sslmode") if !message.starts_with("duplicate") => {
+            "write tls = { ca = \"PATH\" }, or set the mode in the URL; see docs/SOURCES.md#tls"
         }
         (_, "interval" | "timeout" | "ttl") if !is_unknown && !message.starts_with("duplicate") => {
             return Some(format!("write a quoted duration with a unit, as in {key} = \"10s\""));

@@ -85,6 +85,10 @@ impl Target {
         if let Some((scheme, rest)) = text.split_once("://") {
             return Self::parse(scheme, rest, creates_account);
         }
+        if text.starts_with('/') {
+            let forms = "for a socket, use postgres:///?host=DIR, mysql://localhost?socket=PATH or redis+unix://PATH";
+            return Err(Invalid::new("a path is not a database URL", forms));
+        }
         let url = Url::parse(&format!("tcp://{text}")).map_err(|_| invalid_url())?;
         let (host, port) = url.host_str().zip(url.port()).ok_or_else(invalid_url)?;
         let address = format!("{host}:{port}");
@@ -108,6 +112,10 @@ impl Target {
             "redis" | "valkey" => (Kind::Redis, "redis"),
             "rediss" | "valkeys" => (Kind::Redis, "rediss"),
             "redis+unix" => (Kind::Redis, "redis+unix"),
+            "http" | "https" => {
+                let remedy = format!("{URL_FORMS}, or add a prometheus source to agent.toml (docs/SOURCES.md)");
+                return Err(Invalid::new("an HTTP URL is not a database URL", remedy));
+            }
             other => return Err(Invalid::new(format!("unsupported database {other:?}"), URL_FORMS)),
         };
         // libpq allows a user without a host, which `Url` does not.

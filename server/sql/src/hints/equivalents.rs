@@ -110,6 +110,7 @@ pub(super) const FUNCTIONS: Equivalents = &[
     ("CASE WHEN condition THEN a ELSE b END", "iif decode"),
     ("SUM(IF(condition, 1, 0))", "countif count_if sumif"),
     ("CAST(value AS DOUBLE)", "to_number"),
+    ("CAST(value AS CHAR), or another type", "convert try_convert"),
     ("LOCATE(part, text)", "charindex"),
     ("EXTRACT(HOUR FROM time)", "datepart"),
     ("AVG(value)", "average avg_over_time"),

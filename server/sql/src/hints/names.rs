@@ -102,6 +102,7 @@ pub(crate) fn column(field: &Column, valid: &[Column]) -> String {
         _ if name == "sampled_at" && find("bucket").is_none() => {
             "for past rows, read the table in the schema history, as in history.status"
         }
+        _ if name == "count" => "count rows with COUNT(*)",
         _ if name == "rownum" => "use LIMIT n, or ROW_NUMBER() OVER (ORDER BY …)",
         _ if ["now", "sysdate", "today", "yesterday"].contains(&name) => {
             "write a time as NOW() or NOW() - INTERVAL 1 DAY"

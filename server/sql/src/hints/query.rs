@@ -19,6 +19,11 @@ const IDIOMS: &[(&str, &str)] = &[
     ("IS NOT <string>|<number>", IS),
     ("BETWEEN _ TO|,", "write BETWEEN low AND high"),
     ("CONTAINS|STARTS|STARTSWITH|MATCHES", "use LIKE '%text%' or REGEXP 'pattern'"),
+    ("DESCENDING|ASCENDING", "use DESC or ASC"),
+    ("( + )", "use LEFT JOIN … ON"),
+    ("IN ( )", "list at least one value"),
+    ("/ /", "start a comment with -- and a space"),
+    ("TABLESAMPLE", "use ORDER BY RAND() LIMIT n"),
     ("SORT BY", "use ORDER BY"),
     ("MINUS SELECT", "use EXCEPT"),
     ("CONNECT BY", "use WITH RECURSIVE"),
@@ -57,6 +62,8 @@ pub(super) fn remedy(words: &Words) -> String {
             "write GROUP BY or ORDER BY, or put a reserved name in backticks"
         }
         "," if count("WHERE") > 0 => "combine conditions with AND or OR, and list values with IN (a, b)",
+        "JOIN" if words.get(at.saturating_sub(1)) == "OUTER" => "write LEFT JOIN or RIGHT JOIN",
+        "|" => "pipes work only in the operating system's shell, as in unum sql -e 'SQL' | grep",
         "SELECT" | "SHOW" => "end the previous statement with a semicolon, or put a subquery in parentheses",
         "FROM" | "JOIN" | "WHERE" | "GROUP" | "HAVING" | "ORDER" | "LIMIT" | "BY" | "AND" => {
             "write each clause once, in the order SELECT, FROM, JOIN, WHERE, GROUP BY, HAVING, ORDER BY, LIMIT"

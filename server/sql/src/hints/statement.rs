@@ -24,6 +24,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("SET CLUSTER SETTING", SET_CONFIG),
     ("SET PASSWORD", "use ALTER USER u IDENTIFIED BY 'password'"),
     ("SET STATEMENT_TIMEOUT", "use SET max_execution_time = milliseconds, or SET CONFIG for a database's setting"),
+    ("SHOW CREATE RULE", "use SELECT * FROM inspection.rules"),
     ("SET SEARCH_PATH", "choose a schema with USE"),
     ("CREATE FUNCTION|PROCEDURE", "save a query with CREATE VIEW"),
     ("CREATE WEBHOOK|CHANNEL|NOTIFICATION", "add [[webhook]] to the replicas' configuration file (see docs/ALERTS.md)"),
@@ -59,6 +60,7 @@ const NOT_SQL: &[(&str, &str)] = &[
     ("SQL|QUERY|Q =", "this looks like a form field: send only the statement, as in curl -d 'SELECT 1'"),
     ("<string>|<name> <end>", "remove the quotes around the statement"),
     ("RATE|IRATE|INCREASE|SUM|AVG|TOPK (|BY", PROMQL),
+    ("[", "send one statement at a time, not a list"),
     ("_ {", PROMQL),
 ];
 
@@ -90,7 +92,10 @@ fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
         _ if words.all.iter().take(words.failed_at + 1).any(|word| word == "SELECT") && has_query(&words) => {
             query::remedy(&words)
         }
-        _ if words.matches(0, "SET CONFIG") && words.failed_in("WHERE") => {
+        _ if words.matches(0, "SET CONFIG") && words.matches(words.failed_at, "AND") => {
+            "separate settings with commas".to_owned()
+        }
+        _ if words.matches(0, "SET CONFIG") && (words.failed_in("WHERE") || words.matches(3, ",")) => {
             "choose nodes by a condition with UPDATE cluster_config SET value = 'x' WHERE `key` = 'k' AND …".to_owned()
         }
         _ if words.matches(0, "ALTER TABLE") && words.failed_in("ADD|RENAME") => {

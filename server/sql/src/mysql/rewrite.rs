@@ -6,9 +6,10 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    BinaryOperator, Expr, JoinConstraint, JoinOperator, LimitClause, NamedWindowExpr, OrderBy, OrderByKind, Query,
-    Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TrimWhereField, UnaryOperator, Value,
-    ValueWithSpan, VisitMut, VisitorMut,
+    BinaryOperator, DuplicateTreatment, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, JoinConstraint,
+    JoinOperator, LimitClause, NamedWindowExpr, OrderBy, OrderByKind, Query, Select, SelectItem,
+    SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TrimWhereField, UnaryOperator, Value, ValueWithSpan,
+    VisitMut, VisitorMut,
 };
 
 use super::binary::{binary, in_list, nested};
@@ -129,6 +130,10 @@ impl VisitorMut for Rewriter<'_> {
             *expr = query;
         }
         match expr {
+            // DataFusion would count the distinct values of a constant.
+            Expr::Function(function) if is_distinct_wildcard(&function.args) => ControlFlow::Break(Error::Syntax(
+                "DISTINCT * is not a valid argument; list the columns, as in COUNT(DISTINCT a, b)".to_owned(),
+            )),
             Expr::BinaryOp { left, op: BinaryOperator::Assignment, .. } => ControlFlow::Break(Error::Invalid(format!(
                 "{left} := … is not supported in this position; run SET {left} = … before the statement"
             ))),
@@ -155,6 +160,12 @@ fn set_operations(body: &mut SetExpr) -> Result<(), Error> {
         set_operations(right)?;
     }
     query_rewrites::numbered_set_operation(body)
+}
+
+fn is_distinct_wildcard(arguments: &FunctionArguments) -> bool {
+    let FunctionArguments::List(list) = arguments else { return false };
+    list.duplicate_treatment == Some(DuplicateTreatment::Distinct)
+        && matches!(list.args.as_slice(), [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)])
 }
 
 fn negated(expr: Expr, negated: bool) -> Expr {
