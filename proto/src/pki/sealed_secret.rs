@@ -76,13 +76,13 @@ impl SealingKey {
     /// # Errors
     /// If the public key is invalid, such as a low-order point.
     pub fn seal(&self, node: &NodeKey, key: &str, value: &str) -> Result<Sealed, Invalid> {
-        let told = |e: hpke::HpkeError| {
+        let to_error = |e: hpke::HpkeError| {
             Invalid::new(
                 format!("cannot encrypt with the sealing key of node {node}: {e}"),
                 "generate a new key for the node",
             )
         };
-        let public = PublicKey::from_bytes(&self.0).map_err(told)?;
+        let public = PublicKey::from_bytes(&self.0).map_err(to_error)?;
         let (encapsulated, sealed) = hpke::single_shot_seal::<ChaCha20Poly1305, HkdfSha256, X25519HkdfSha256>(
             &OpModeS::Base,
             &public,
@@ -90,7 +90,7 @@ impl SealingKey {
             value.as_bytes(),
             &setting(node, key),
         )
-        .map_err(told)?;
+        .map_err(to_error)?;
         Ok(Sealed([encapsulated.to_bytes().as_slice(), &sealed].concat()))
     }
 }
@@ -124,17 +124,17 @@ impl OpeningKey {
     /// If the key cannot be read or created.
     pub fn in_dir(dir: &Path) -> Result<Self, Invalid> {
         let path = dir.join(OPENING_KEY_FILE);
-        let told = |error: &dyn fmt::Display| {
+        let to_error = |error: &dyn fmt::Display| {
             let remedy = "generate a key with `openssl genpkey -algorithm x25519`, or make the directory writable";
             Invalid::new(format!("{}: {error}", path.display()), remedy)
         };
         if !path.exists() {
-            make(dir, &path).map_err(|e| told(&e))?;
+            make(dir, &path).map_err(|e| to_error(&e))?;
         }
-        let read = PrivatePkcs8KeyDer::from_pem_file(&path).map_err(|e| told(&e))?;
+        let read = PrivatePkcs8KeyDer::from_pem_file(&path).map_err(|e| to_error(&e))?;
         let key = read.secret_pkcs8_der().strip_prefix(&PKCS8_HEAD);
-        let private = key.map(PrivateKey::from_bytes).ok_or_else(|| told(&"not an X25519 private key"))?;
-        Ok(Self::of(private.map_err(|e| told(&e))?))
+        let private = key.map(PrivateKey::from_bytes).ok_or_else(|| to_error(&"not an X25519 private key"))?;
+        Ok(Self::of(private.map_err(|e| to_error(&e))?))
     }
 
     /// Returns the corresponding public key.
@@ -147,14 +147,14 @@ impl OpeningKey {
     /// # Errors
     /// If the value is corrupt or was sealed for another key, node or setting.
     pub fn open(&self, node: &NodeKey, key: &str, sealed: &Sealed) -> Result<String, Invalid> {
-        let told = || {
+        let to_error = || {
             Invalid::new(
                 format!("cannot decrypt {key}: it was sealed for a different node, setting or key"),
                 "set it again with SET CONFIG",
             )
         };
-        let (encapsulated, sealed) = sealed.0.split_at_checked(KEY_BYTES).ok_or_else(told)?;
-        let encapsulated = Encapsulated::from_bytes(encapsulated).map_err(|_| told())?;
+        let (encapsulated, sealed) = sealed.0.split_at_checked(KEY_BYTES).ok_or_else(to_error)?;
+        let encapsulated = Encapsulated::from_bytes(encapsulated).map_err(|_| to_error())?;
         let opened = hpke::single_shot_open::<ChaCha20Poly1305, HkdfSha256, X25519HkdfSha256>(
             &OpModeR::Base,
             &self.private,
@@ -163,7 +163,7 @@ impl OpeningKey {
             sealed,
             &setting(node, key),
         );
-        opened.ok().and_then(|value| String::from_utf8(value).ok()).ok_or_else(told)
+        opened.ok().and_then(|value| String::from_utf8(value).ok()).ok_or_else(to_error)
     }
 }
 

@@ -274,16 +274,16 @@ const LISTED_BYTES_MAX: usize = 1024 * 1024;
 
 /// Runs a command and parses its output as configuration entries.
 async fn list(commands: &Commands, command: &str, timeout: Duration) -> Result<Vec<ConfigEntry>, String> {
-    let told = |why: String| format!("--config-from: {}", redacted(&why, []));
-    let ended = commands.run(command, &[], Vec::new(), LISTED_BYTES_MAX, timeout).await.map_err(told)?;
-    let output = ended.output_of_success().map_err(told)?;
+    let to_error = |why: String| format!("--config-from: {}", redacted(&why, []));
+    let ended = commands.run(command, &[], Vec::new(), LISTED_BYTES_MAX, timeout).await.map_err(to_error)?;
+    let output = ended.output_of_success().map_err(to_error)?;
     if output.len() > LISTED_BYTES_MAX {
-        return Err(told(format!("output exceeds {LISTED_BYTES_MAX} bytes; list fewer keys")));
+        return Err(to_error(format!("output exceeds {LISTED_BYTES_MAX} bytes; list fewer keys")));
     }
-    let text = String::from_utf8(output).map_err(|e| told(format!("output is not UTF-8: {e}")))?;
+    let text = String::from_utf8(output).map_err(|e| to_error(format!("output is not UTF-8: {e}")))?;
     let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
     // Report only the line number, because the line may contain a secret.
-    lines.map(|(at, line)| parse(line.trim()).map_err(|e| told(format!("line {}: {e}", at + 1)))).collect()
+    lines.map(|(at, line)| parse(line.trim()).map_err(|e| to_error(format!("line {}: {e}", at + 1)))).collect()
 }
 
 /// One line of the command's NDJSON output.

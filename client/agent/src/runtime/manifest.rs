@@ -223,7 +223,7 @@ impl NodeSpec {
             let alike = self.sources.iter().filter(|other| other.spec.kind == spec.kind).count();
             let before = self.sources[..number].iter().filter(|other| other.spec.kind == spec.kind).count();
             let name = if alike > 1 { format!("{}_{}", spec.kind, before + 1) } else { spec.kind.to_string() };
-            let told = |why: String| format!("source {name} of node {key}: {why}");
+            let to_error = |why: String| format!("source {name} of node {key}: {why}");
             // A default table that a later version added must not make an existing file invalid.
             let yields = |table: &str| {
                 let is_released = table == "config" || sources::tables::ALL.iter().any(|known| known.name == table);
@@ -234,28 +234,28 @@ impl NodeSpec {
                 let is_taken = is_shared || self.sources.iter().any(names_it);
                 spec.tables.is_none() && is_taken && !is_released
             };
-            let wanted = TableSelection::of(spec.kind, spec.tables.as_deref()).map_err(told)?.without(yields);
+            let wanted = TableSelection::of(spec.kind, spec.tables.as_deref()).map_err(to_error)?.without(yields);
             let context = Context::new(spec, entry.options.clone());
             if context.is_requested(PLANS.name) && !(entry.options.plans && wanted.has(PLANS.name)) {
-                return Err(told(
+                return Err(to_error(
                     "plans require a mysql or postgres source with both plans = true and the table statement_plans"
                         .into(),
                 ));
             }
             if entry.options.error_log.is_some() && !spec.kind.tables().contains(&LOG.name) {
-                return Err(told(format!("a {} source reads no log; remove error_log", spec.kind)));
+                return Err(to_error(format!("a {} source reads no log; remove error_log", spec.kind)));
             }
             let wanted = wanted.without(|table| table == PLANS.name && !entry.options.plans);
             let wanted = wanted.without(|table| is_out_of_scope(entry.options.scope, table));
             if entry.allow_kill && !entry.has_sessions() {
-                return Err(told(
+                return Err(to_error(
                     "allow_kill requires a mysql, postgres or redis source that publishes the processlist table".into(),
                 ));
             }
             // Sources share the `config` table. Every other table belongs to one source.
             let own = wanted.names().iter().map(|table| (*table).to_owned()).chain(spec.table.clone());
             if spec.table.as_deref() == Some("config") {
-                return Err(told(
+                return Err(to_error(
                     "the table name config is reserved for database settings; choose a different table name".into(),
                 ));
             }
@@ -266,12 +266,12 @@ impl NodeSpec {
                         None => "select the tables of each source with tables = [\"…\"]",
                     };
                     let why = format!("{other} already publishes the table {table}; {remedy}");
-                    return Err(told(why));
+                    return Err(to_error(why));
                 }
             }
             let Some(program) = program else { continue };
             let source = sources::open_with(spec, program, context.clone());
-            let source = Arc::from(source.map_err(|why| told(remedies::for_source(spec, why)))?);
+            let source = Arc::from(source.map_err(|why| to_error(remedies::for_source(spec, why)))?);
             numbered.push(Numbered {
                 number,
                 node: key.clone(),
@@ -413,7 +413,7 @@ mod tests {
         let file = |line: &str| {
             format!("[[node]]\ntype = \"mariadb\"\nid = \"a\"\n[[node.source]]\nkind = \"mysql\"\n{line}\n")
         };
-        for (line, told) in [
+        for (line, to_error) in [
             ("url = \"mysql://root:hush@127.0.0.1", "line 6: invalid entry for url; check"),
             ("password = \"hush\"", "line 6: password must be { file = \"PATH\" }, { env = "),
             ("password: \"hush\"", "line 6: password must be"),
@@ -421,7 +421,7 @@ mod tests {
             ("intervall = \"5s\"", "line 6: unknown field `intervall`"),
         ] {
             let why = File::parse(file(line).as_bytes()).unwrap_err();
-            assert!(why.contains(told) && !why.contains("hush"), "{why}");
+            assert!(why.contains(to_error) && !why.contains("hush"), "{why}");
         }
     }
 }

@@ -53,7 +53,7 @@ pub async fn run(
     tokio::pin!(end);
     let mut hangups = signal::hangups();
     let path = shared.path().to_owned();
-    let told = |why: String| Error::Refused(format!("{}: {why}", path.display()));
+    let to_error = |why: String| Error::Refused(format!("{}: {why}", path.display()));
     let state_dir = file.state_dir.clone().or(state_dir);
     state_answers(program, state_dir.as_deref()).await?;
     let (host, reads_host) = node_info::host(program, interval());
@@ -72,7 +72,7 @@ pub async fn run(
     let mut nodes = BTreeMap::new();
     let (mut declared, mut discoveries) = (file.nodes.clone(), Discoveries::default());
     let mut applied = discoveries.nodes(&declared);
-    apply(&applied, &common, &mut nodes).await.map_err(told)?;
+    apply(&applied, &common, &mut nodes).await.map_err(to_error)?;
     tracing::info!(nodes = nodes.len(), file = %path.display(), "agent started");
     let mut ticks = tokio::time::interval(WATCH_INTERVAL);
     loop {

@@ -145,16 +145,16 @@ impl Http {
 
     /// Sends a request with a timeout. Dropping the future closes the connection.
     async fn ask(&self, method: Method, path: &str, body: String) -> Result<Answer, String> {
-        let told = format!("{method} {path}: no response within {}", humantime::format_duration(self.timeout));
+        let timed_out = format!("{method} {path}: no response within {}", humantime::format_duration(self.timeout));
         let path = format!("{}{path}", self.base);
         let exchange = self.exchange(method, &path, body);
-        tokio::time::timeout(self.timeout, exchange).await.unwrap_or(Err(told))
+        tokio::time::timeout(self.timeout, exchange).await.unwrap_or(Err(timed_out))
     }
 
     async fn exchange(&self, method: Method, path: &str, body: String) -> Result<Answer, String> {
-        let told = |why: &dyn std::fmt::Display| format!("{method} {path}: {why}");
+        let request_error = |why: &dyn std::fmt::Display| format!("{method} {path}: {why}");
         let bare = self.host.trim_matches(['[', ']']);
-        let stream = TcpStream::connect((bare, self.port)).await.map_err(|e| excerpt(&e))?;
+        let stream = TcpStream::connect((bare, self.port)).await.map_err(|e| request_error(&e))?;
         let mut request = Request::builder().method(&method).uri(path);
         if let Some(flag) = self.flag {
             request = request.header(flag, "true");
@@ -172,17 +172,19 @@ impl Http {
             .header(header::CONTENT_TYPE, "application/json")
             .header(header::CONNECTION, "close")
             .body(Full::new(Bytes::from(body)))
-            .map_err(|e| excerpt(&e))?;
+            .map_err(|e| request_error(&e))?;
         let answer = match &self.tls {
             None => exchange(TokioIo::new(stream), request).await,
             Some(TlsClient(config)) => {
-                let name = ServerName::try_from(bare.to_owned()).map_err(|e| excerpt(&e))?;
-                let stream =
-                    TlsConnector::from(Arc::clone(config)).connect(name, stream).await.map_err(|e| excerpt(&e))?;
+                let name = ServerName::try_from(bare.to_owned()).map_err(|e| request_error(&e))?;
+                let stream = TlsConnector::from(Arc::clone(config))
+                    .connect(name, stream)
+                    .await
+                    .map_err(|e| request_error(&e))?;
                 exchange(TokioIo::new(stream), request).await
             }
         };
-        answer.map_err(|why| excerpt(&why))
+        answer.map_err(|why| request_error(&why))
     }
 }
 

@@ -18,8 +18,9 @@ use crate::model::{Identity, Invalid};
 /// # Errors
 /// If the file cannot be read or contains no certificate.
 pub fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let told = |e: rustls::pki_types::pem::Error| format!("{}: {e}", path.display());
-    let all = CertificateDer::pem_file_iter(path).map_err(told)?.collect::<Result<Vec<_>, _>>().map_err(told)?;
+    let to_error = |e: rustls::pki_types::pem::Error| format!("{}: {e}", path.display());
+    let all =
+        CertificateDer::pem_file_iter(path).map_err(to_error)?.collect::<Result<Vec<_>, _>>().map_err(to_error)?;
     if all.is_empty() { Err(format!("{}: no certificate found", path.display())) } else { Ok(all) }
 }
 
@@ -44,11 +45,11 @@ pub fn identity_of(certificate: &CertificateDer<'_>) -> Result<Identity, Invalid
 /// # Errors
 /// If the certificate cannot be parsed.
 pub fn hosts_of(certificate: &CertificateDer<'_>) -> Result<Vec<String>, Invalid> {
-    let told = |e: x509_cert::der::Error| {
+    let to_error = |e: x509_cert::der::Error| {
         Invalid::new(format!("the certificate cannot be read: {e}"), "issue a new certificate")
     };
-    let read = x509_cert::Certificate::from_der(certificate).map_err(told)?;
-    let names = read.tbs_certificate.get::<SubjectAltName>().map_err(told)?;
+    let read = x509_cert::Certificate::from_der(certificate).map_err(to_error)?;
+    let names = read.tbs_certificate.get::<SubjectAltName>().map_err(to_error)?;
     let host = |name: GeneralName| match name {
         GeneralName::DnsName(name) => Some(name.to_string()),
         GeneralName::IpAddress(bytes) => {

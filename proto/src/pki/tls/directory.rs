@@ -57,33 +57,33 @@ pub(super) struct Loaded {
 
 impl Loaded {
     pub(super) fn read(dir: &Path, presents_certificate: bool) -> Result<Self, Invalid> {
-        let told = |why: String| Invalid::new(why, "create a certificate directory with `unum cert issue`");
+        let to_error = |why: String| Invalid::new(why, "create a certificate directory with `unum cert issue`");
         let path = dir.join(CERTIFICATE_FILE);
         // Record the times before reading, so that the next poll detects a concurrent change.
         let as_of = changed_at(dir);
         // If either the certificate or the key exists, require both, so that a lost file is reported.
         let is_shown = presents_certificate && (path.exists() || dir.join(KEY_FILE).exists());
-        let chain = if is_shown { certificates_in(&path).map_err(told)? } else { Vec::new() };
+        let chain = if is_shown { certificates_in(&path).map_err(to_error)? } else { Vec::new() };
         let key = || {
             let path = dir.join(KEY_FILE);
-            PrivateKeyDer::from_pem_file(&path).map_err(|e| told(format!("{}: {e}", path.display())))
+            PrivateKeyDer::from_pem_file(&path).map_err(|e| to_error(format!("{}: {e}", path.display())))
         };
         let authority = |name: &str| -> Result<Arc<RootCertStore>, Invalid> {
             let path = dir.join(name);
             let mut roots = RootCertStore::empty();
-            for certificate in certificates_in(&path).map_err(told)? {
-                roots.add(certificate).map_err(|e| told(format!("{}: {e}", path.display())))?;
+            for certificate in certificates_in(&path).map_err(to_error)? {
+                roots.add(certificate).map_err(|e| to_error(format!("{}: {e}", path.display())))?;
             }
             Ok(Arc::new(roots))
         };
-        let wrong = |e: Error| told(format!("the certificates and keys in {} do not match: {e}", dir.display()));
+        let wrong = |e: Error| to_error(format!("the certificates and keys in {} do not match: {e}", dir.display()));
         let replicas = authority(REPLICAS_AUTHORITY_FILE)?;
-        let replicas_authority = certificates_in(&dir.join(REPLICAS_AUTHORITY_FILE)).map_err(told)?;
+        let replicas_authority = certificates_in(&dir.join(REPLICAS_AUTHORITY_FILE)).map_err(to_error)?;
         let naming = Arc::new(IdentityMap::in_dir(dir, &replicas_authority[0])?);
         let own = chain.first().map(|own| naming.identity_of(own)).transpose()?;
         let text = |name: &str| -> Result<Arc<str>, Invalid> {
             let path = dir.join(name);
-            std::fs::read_to_string(&path).map(Arc::from).map_err(|e| told(format!("{}: {e}", path.display())))
+            std::fs::read_to_string(&path).map(Arc::from).map_err(|e| to_error(format!("{}: {e}", path.display())))
         };
         let (mut servers, mut signs, mut issuers, mut clients_authority) = (None, None, Vec::new(), None);
         if let Some(Identity { authority: id, who: Who::Replica(_) }) = &own {
@@ -97,7 +97,7 @@ impl Loaded {
             servers = Some((server(None)?, server(Some(&clients))?));
             signs = Some((chain.clone().into(), provider().key_provider.load_private_key(key()?).map_err(wrong)?));
             for signs_for in [IssuerKind::Replicas, IssuerKind::Clients] {
-                issuers.extend(Issuer::read(dir, signs_for).map_err(told)?);
+                issuers.extend(Issuer::read(dir, signs_for).map_err(to_error)?);
             }
         }
         let validity = naming.validity(&chain)?;
@@ -149,9 +149,9 @@ impl Issuer {
         let [file, key_file] = signs_for.issuer_files();
         let read = |name: &str| std::fs::read_to_string(dir.join(name)).ok();
         let (Some(certificate), Some(key)) = (read(file), read(key_file)) else { return Ok(None) };
-        let told = |why: String| format!("{}: {why}", dir.join(file).display());
-        let parsed = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|e| told(e.to_string()))?;
-        let (from, until) = holds(&parsed).map_err(|e| told(e.to_string()))?;
+        let to_error = |why: String| format!("{}: {why}", dir.join(file).display());
+        let parsed = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|e| to_error(e.to_string()))?;
+        let (from, until) = holds(&parsed).map_err(|e| to_error(e.to_string()))?;
         Ok(Some(Self { signs_for, certificate, key, from, until }))
     }
 }

@@ -335,11 +335,11 @@ impl Template {
 
 /// Returns the certificate's URI, DNS, email and common names.
 fn names_of(certificate: &CertificateDer<'_>) -> Result<Vec<(Kind, String)>, Invalid> {
-    let told = |e: x509_cert::der::Error| {
+    let to_error = |e: x509_cert::der::Error| {
         Invalid::new(format!("the certificate cannot be read: {e}"), "issue a new certificate")
     };
-    let read = x509_cert::Certificate::from_der(certificate).map_err(told)?.tbs_certificate;
-    let alternative = read.get::<SubjectAltName>().map_err(told)?.map_or_else(Vec::new, |(_, names)| names.0);
+    let read = x509_cert::Certificate::from_der(certificate).map_err(to_error)?.tbs_certificate;
+    let alternative = read.get::<SubjectAltName>().map_err(to_error)?.map_or_else(Vec::new, |(_, names)| names.0);
     let mut names: Vec<(Kind, String)> = alternative
         .into_iter()
         .filter_map(|name| match name {

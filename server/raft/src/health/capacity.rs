@@ -14,7 +14,7 @@ const WITNESSES: usize = 4;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Capacity {
     own: Arc<AtomicU64>,
-    least: Arc<AtomicU64>,
+    smallest: Arc<AtomicU64>,
 }
 
 impl Capacity {
@@ -25,9 +25,9 @@ impl Capacity {
 
     /// The smallest voter's capacity in bytes, capped at `own`.
     pub(crate) fn smallest(&self, own: u64) -> u64 {
-        match self.least.load(Ordering::Relaxed) {
+        match self.smallest.load(Ordering::Relaxed) {
             0 => own,
-            least => own.min(least),
+            smallest => own.min(smallest),
         }
     }
 
@@ -35,9 +35,9 @@ impl Capacity {
     pub(crate) fn set(&self, own: u64, mut others: Vec<u64>) {
         others.sort_unstable();
         let lies = usize::from(others.len() >= WITNESSES);
-        let believed = others.into_iter().skip(lies).filter(|said| *said > own / IMPLAUSIBLE_DIVISOR);
+        let credible = others.into_iter().skip(lies).filter(|said| *said > own / IMPLAUSIBLE_DIVISOR);
         self.own.store(own, Ordering::Relaxed);
-        self.least.store(believed.fold(own, u64::min), Ordering::Relaxed);
+        self.smallest.store(credible.fold(own, u64::min), Ordering::Relaxed);
     }
 }
 
@@ -47,10 +47,10 @@ mod tests {
 
     #[test]
     fn capacity_is_the_smallest_plausible_report() {
-        let least = |others: &[u64]| {
-            let room = Capacity::default();
-            room.set(1_600, others.to_vec());
-            room.smallest(1_600)
+        let smallest = |others: &[u64]| {
+            let capacity = Capacity::default();
+            capacity.set(1_600, others.to_vec());
+            capacity.smallest(1_600)
         };
         assert_eq!(smallest(&[]), 1_600);
         assert_eq!(smallest(&[800, 3_200]), 800);

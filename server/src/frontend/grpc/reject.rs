@@ -30,12 +30,12 @@ pub(super) struct Rejections {
     /// Rejections use the same TLS configuration as normal traffic.
     certificates: Option<Certificates>,
     callers: Callers,
-    places: Arc<Semaphore>,
+    slots: Arc<Semaphore>,
 }
 
 impl Rejections {
     pub(super) fn new(replica: ReplicaId, certificates: Option<Certificates>, callers: Callers) -> Self {
-        Self { replica, certificates, callers, places: Arc::new(Semaphore::new(REJECTIONS_MAX)) }
+        Self { replica, certificates, callers, slots: Arc::new(Semaphore::new(REJECTIONS_MAX)) }
     }
 
     /// Rejects a connection that exceeds the connection limit.
@@ -64,7 +64,7 @@ impl Rejections {
         stream: impl Future<Output = Result<S>> + Send + 'static,
         status: Status,
     ) {
-        let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else { return };
+        let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else { return };
         tokio::spawn(async move {
             let answer = service_fn(move |_| {
                 let status = status.clone();
@@ -78,7 +78,7 @@ impl Rejections {
                 }
             };
             let _ = tokio::time::timeout(REJECTION_TIMEOUT, told).await;
-            drop(place);
+            drop(slot);
         });
     }
 }

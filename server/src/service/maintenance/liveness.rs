@@ -193,7 +193,7 @@ mod tests {
         let mut state = State::default();
         let mut watch = Watch::default();
         let start = Instant::now();
-        let look = |watch: &mut Watch, state: &mut State, at_ms: u64| {
+        let poll = |watch: &mut Watch, state: &mut State, at_ms: u64| {
             let silences = watch.poll(state, start + Duration::from_millis(at_ms));
             let revision = state.revision + 1;
             state.apply(revision, Command::Silences { at_us: 0, silences });

@@ -89,7 +89,7 @@ impl Author<'_> {
     pub(crate) fn change_key(&self, typed: Option<&str>) -> String {
         match typed.unwrap_or(&self.query.change_key) {
             "" => format!("query {} at {}", self.tries.handle.id, clock::now_us()),
-            key => own_key(key, &self.requester.who, self.query),
+            key => own_key(key, &self.asker.who, self.query),
         }
     }
 
@@ -223,7 +223,7 @@ mod tests {
             connection: None,
         };
         let tracked = log.begin(request).unwrap();
-        let told = |unanswered: OnceLock<String>| {
+        let reported_error = |unanswered: OnceLock<String>| {
             tracked.query().set_may_have_changed();
             let tries = AttemptLog { handle: tracked.query(), unanswered };
             tries.attempt_was_refused();

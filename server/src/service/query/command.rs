@@ -49,7 +49,7 @@ impl QueryTask {
     fn mutation(&self) -> Mutation<'_, Self> {
         let Self { replica, query, requester, limit, handle, .. } = self;
         let (tries, deadline) = (AttemptLog::of(handle), limit.deadline());
-        let author = Author { group: &replica.group, query, requester, tries, own: &replica.own, deadline };
+        let author = Author { group: &replica.group, query, asker: requester, tries, own: &replica.own, deadline };
         Mutation { author, engine: &replica.engine, history: &replica.history, task: self }
     }
 
