@@ -160,8 +160,7 @@ impl QueryTask {
             return Err(unum_sql::watch::not_a_select().into());
         }
         if prepared.changes() && query.session.variables.get(unum_sql::READ_ONLY).is_some_and(|set| set == "1") {
-            let why =
-                "this statement makes changes and cannot run in a read-only session or request (transaction_read_only)";
+            let why = "this statement makes changes and cannot run in a read-only session or request (transaction_read_only); run it in a new `unum sql` session, or with HTTP POST";
             return Err(unum_sql::Error::ReadsOnly(why.to_owned()).into());
         }
         Ok(prepared)
