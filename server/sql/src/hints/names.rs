@@ -8,18 +8,13 @@ use unum_proto::schemas;
 use super::equivalents::{self, COLUMNS, FUNCTIONS, TABLES};
 use crate::error_messages::RENAMED;
 use crate::history::signatures;
-use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, SHOWN_SCHEMAS, cluster_table, current_schema};
+use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema, unknown_schema};
 use crate::tables::information_schema::pushed;
 use crate::{Error, Named, ReadContext, SYSTEM_TABLES, suggest};
 
 /// Longer names are cut, which bounds the cost of comparing them.
 const NAME_CHARS_MAX: usize = 64;
 const LISTED_COLUMNS_MAX: usize = 16;
-
-pub(crate) fn unknown_schema(name: &str) -> Error {
-    let list = "SHOW DATABASES (monitored databases are not schemas: filter the cluster_* tables by node_id)";
-    suggest::unknown(Named::Schema, name, suggest::nearest(name, SHOWN_SCHEMAS), list)
-}
 
 /// The built-in table that a user probably means by `name`. Tables of the default schema are unqualified.
 pub(crate) fn built_in_table(name: &str) -> Option<String> {

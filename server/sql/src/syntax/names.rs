@@ -3,7 +3,7 @@
 use sqlparser::ast::ObjectName;
 use unum_proto::model::{CLUSTER_PREFIX, SqlSession};
 
-use crate::{Error, hints};
+use crate::{Error, Named, suggest};
 
 /// The name of the only SQL catalog, as in MySQL.
 pub const CATALOG: &str = "def";
@@ -69,7 +69,7 @@ pub fn listed_schema(name: String) -> Result<String, Error> {
 fn one_of(schemas: &[&str], name: String) -> Result<String, Error> {
     match schemas.contains(&name.as_str()) {
         true => Ok(name),
-        false => Err(hints::names::unknown_schema(&name)),
+        false => Err(unknown_schema(&name)),
     }
 }
 
@@ -89,4 +89,9 @@ pub fn variable_name(typed: &str) -> Result<String, Error> {
         Some(("global", name)) => Ok(name.to_owned()),
         Some(_) => Err(Error::Invalid(format!("{typed} is not a valid variable name; use @@name or @@session.name"))),
     }
+}
+
+pub(crate) fn unknown_schema(name: &str) -> Error {
+    let list = "SHOW DATABASES (monitored databases are not schemas: filter the cluster_* tables by node_id)";
+    suggest::unknown(Named::Schema, name, suggest::nearest(name, SHOWN_SCHEMAS), list)
 }

@@ -239,7 +239,6 @@ impl Database {
 
     /// Runs the workload until `now_us`.
     pub(crate) fn advance(&mut self, now_us: i64) {
-        self.previous_status = super::status::counters(self).into_iter().map(|row| (row.name, row.number)).collect();
         // The clock can go back.
         self.interval_s = ((now_us - self.now_us) as f64 / 1e6).max(1e-3);
         self.now_us = now_us;

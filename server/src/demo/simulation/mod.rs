@@ -63,7 +63,9 @@ impl Fleet {
 
     /// Advances a database to the current time and reads its tables.
     pub(super) fn poll(&mut self, id: &str) -> anyhow::Result<Vec<TableSnapshot>> {
-        self.database(id).advance(clock::now_us());
+        let database = self.database(id);
+        database.previous_status = status::counters(database).into_iter().map(|row| (row.name, row.number)).collect();
+        database.advance(clock::now_us());
         let database = &self.databases[id];
         let is_peer = |other: &&Database| {
             other.service.name == database.service.name && other.is_primary() != database.is_primary()
