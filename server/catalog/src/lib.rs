@@ -56,9 +56,6 @@ pub use encoding::record::{Record, RecordError, RecordKey, RecordRef};
 pub use encoding::state_hash::{Hashed, ROW_BYTES};
 pub use proposal::Proposal;
 pub use publisher::{Publisher, Rival};
-// Names in earlier releases.
-#[doc(hidden)]
-pub use rbac as access;
 pub use refusal::reworded;
 pub use schema::{ColumnFacts, KnownSchema, Widened};
 pub use segments::{Abandoned, PackedRun, Piece, Pieces, Provenance, Run, Unfinished, UploadProgress};
@@ -71,4 +68,5 @@ pub use usage::QuotaUsage;
 #[doc(hidden)]
 pub use self::{
     LivenessChange as Silence, Provenance as Came, QuotaUsage as Held, SchemaObject as Place, UploadProgress as Begun,
+    rbac as access,
 };

@@ -385,13 +385,9 @@ fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default()
 }
 
-// Names in earlier releases.
-#[doc(hidden)]
-pub use ThreadPool as Crew;
-
 // Names of earlier releases.
 #[doc(hidden)]
-pub use self::RunningTask as AtWork;
+pub use self::{RunningTask as AtWork, ThreadPool as Crew};
 
 #[cfg(test)]
 mod tests {

@@ -174,13 +174,9 @@ impl<'a> AttemptLog<'a> {
     }
 }
 
-// Names in earlier releases.
-#[doc(hidden)]
-pub use replica_settings as own;
-
 // Names of earlier releases.
 #[doc(hidden)]
-pub use self::AttemptLog as Tries;
+pub use self::{AttemptLog as Tries, replica_settings as own};
 
 #[cfg(test)]
 mod tests {
