@@ -102,9 +102,6 @@ impl std::str::FromStr for Format {
         };
         let found = FORMATS.iter().find(|(_, known, _)| *known == name);
         found.map(|(format, ..)| *format).ok_or_else(|| {
-            if path.is_dir() {
-                return format!("{} is a directory; specify the main configuration file", path.display());
-            }
             let names: Vec<_> = FORMATS.iter().map(|(_, name, _)| *name).collect();
             format!("unknown config file format {text:?}; use one of {}", names.join(", "))
         })
@@ -117,6 +114,9 @@ impl Format {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         let found = FORMATS.iter().find(|(.., ends)| ends.iter().any(|end| name.ends_with(end)));
         found.map(|(format, ..)| *format).ok_or_else(|| {
+            if path.is_dir() {
+                return format!("{} is a directory; specify the main configuration file", path.display());
+            }
             let names: Vec<_> = FORMATS.iter().map(|(_, name, _)| *name).collect();
             format!(
                 "cannot infer the format of {} from its name; specify --config-format: {}",
