@@ -1,9 +1,11 @@
 //! Method names of earlier releases.
 
+use tonic::transport::Channel;
 use unum_proto::model::ReplicaId;
 
 use crate::error::ProposeError;
 use crate::group::Group;
+use crate::transport::Channels;
 use crate::transport::roster::Member;
 
 impl Group {
@@ -41,9 +43,11 @@ impl Group {
     pub async fn write_store_anew(&self) -> Result<bool, unum_storage::Error> {
         self.defragment_store().await
     }
+}
 
+impl Channels {
     #[doc(hidden)]
-    pub fn fitter(&self) -> Option<ReplicaId> {
-        self.best_successor()
+    pub fn whoever_is_at(&self, addr: &str) -> Result<Channel, tonic::transport::Error> {
+        self.connect_to_address(addr)
     }
 }

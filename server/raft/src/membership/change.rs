@@ -190,7 +190,7 @@ impl Group {
     /// The healthy voter with the longest log.
     #[doc(hidden)]
     #[deprecated(since = "0.3.0", note = "internal to Unum")]
-    pub fn best_successor(&self) -> Option<ReplicaId> {
+    pub fn fitter(&self) -> Option<ReplicaId> {
         self.healthy_followers().first().copied()
     }
 

@@ -165,11 +165,11 @@ impl Channels {
     }
 
     /// A new connection to whichever replica is at that address.
-    pub fn whoever_is_at(&self, addr: &str) -> Result<Channel, tonic::transport::Error> {
+    pub fn connect_to_address(&self, addr: &str) -> Result<Channel, tonic::transport::Error> {
         self.probe(addr, CONNECT_TIMEOUT)
     }
 
-    /// Like [`Channels::whoever_is_at`], with a timeout for connecting and for the TLS handshake.
+    /// Like [`Channels::connect_to_address`], with a timeout for connecting and for the TLS handshake.
     pub(super) fn probe(&self, addr: &str, timeout: Duration) -> Result<Channel, tonic::transport::Error> {
         let _on_our_runtime = self.runtime.enter();
         self.dialer.channel((None, addr), (timeout, Purpose::Leader.keepalive_timeout()), |_| Vec::new())
