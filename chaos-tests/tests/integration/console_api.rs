@@ -138,7 +138,7 @@ async fn a_session_has_its_users_grants_until_logout_or_a_change_of_the_account(
     assert_eq!((wrong.status, wrong.header("set-cookie")), (401, None));
     // Only programs get the Basic challenge, which opens a dialog in a browser.
     assert_eq!(wrong.header("www-authenticate"), Some("Bearer realm=\"unum\""));
-    let program = Http::new(&console.address);
+    let program = Http::new(&cluster.member(1).http_addr);
     assert!(program.send("POST /v1/query", WHO)?.head.contains("www-authenticate: Basic"));
     assert_eq!(program.send("POST /v1/session", LOGIN)?.status, 403);
     assert_eq!(console.with("Host", "example.com").with("Origin", "").send("POST /v1/session", LOGIN)?.status, 403);

@@ -224,13 +224,13 @@ async fn node_info_reflects_cgroup_limits() -> anyhow::Result<()> {
     let words = ["sh".to_owned(), "-c".to_owned(), format!("{}exec \"$@\"", into.concat()), "sh".to_owned()];
     let agent = fixture.agent("bound", &words, &[])?;
     let whole = fixture.agent("whole", &words, &["--whole-host"])?;
-    assert_eq!(fact::<u64>(&client, "bound", "memory_total").await?, LIMIT);
-    assert_eq!(fact::<f64>(&client, "bound", "cpu_limit").await?, 0.5);
-    assert_eq!(fact::<u64>(&client, "bound", "memory_limit").await?, LIMIT);
-    assert_eq!(fact::<u64>(&client, "bound", "pids_limit").await?, 200);
-    assert!(fact::<u64>(&client, "bound", "memory_used").await? <= LIMIT);
-    assert!(fact::<u64>(&client, "whole", "memory_total").await? > LIMIT);
-    assert_eq!(fact::<u64>(&client, "whole", "memory_limit").await?, LIMIT);
+    assert_eq!(node_info_value::<u64>(&client, "bound", "memory_total").await?, LIMIT);
+    assert_eq!(node_info_value::<f64>(&client, "bound", "cpu_limit").await?, 0.5);
+    assert_eq!(node_info_value::<u64>(&client, "bound", "memory_limit").await?, LIMIT);
+    assert_eq!(node_info_value::<u64>(&client, "bound", "pids_limit").await?, 200);
+    assert!(node_info_value::<u64>(&client, "bound", "memory_used").await? <= LIMIT);
+    assert!(node_info_value::<u64>(&client, "whole", "memory_total").await? > LIMIT);
+    assert_eq!(node_info_value::<u64>(&client, "whole", "memory_limit").await?, LIMIT);
     let capacity =
         "SELECT value + 0 > 536870912 AS v FROM cluster_hardware WHERE node_id = 'bound' AND name = 'capacity'";
     until("the host's own memory is there", async || row::<i64>(&client, capacity).await.filter(|more| *more == 1))

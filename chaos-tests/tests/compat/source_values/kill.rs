@@ -331,7 +331,7 @@ async fn every_protocol_kills_and_reports() -> anyhow::Result<()> {
     let url = format!("http://{}/v1/query", member.http_addr);
     let http = |sql: &str| run(Path::new("curl"), &["-sS", "-w", " %{http_code}", &url, "-d", sql], "").unwrap().stdout;
     assert!(http("KILL 3 ON NODE 'a'").ends_with(" 200"));
-    FlightClient::connect(&member.addr, Consistency::Linearizable).await?.query("KILL 4 ON NODE 'app/a'", None).await?;
+    FlightClient::connect(&member.addr, Consistency::Linearizable).await?.ask("KILL 4 ON NODE 'app/a'", None).await?;
     assert_eq!(*killed.lock().unwrap(), [(1, false), (2, true), (3, false), (4, false)]);
 
     assert!(http("KILL 10 ON NODE 'a'").ends_with(" 404"));
