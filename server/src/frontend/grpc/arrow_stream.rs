@@ -17,6 +17,7 @@ use lru::LruCache;
 use parking_lot::Mutex;
 use tonic::Status;
 
+use super::reply_buffers::REPLY_BUFFERS;
 use crate::frontend::utc::in_utc;
 
 /// The smallest buffer alignment that Arrow allows. A larger one would make a wide row mostly padding.
@@ -86,7 +87,7 @@ impl ArrowStream {
     /// Writes a batch, copying its buffers once.
     pub(super) fn write(&mut self, batch: &RecordBatch, out: &mut Vec<u8>) -> Result<(), Status> {
         let buffers = self.0.encode(batch).map_err(|e| does_not_encode(&e))?;
-        out.reserve(buffers.iter().map(|buffer| buffer.len()).sum::<usize>() + END.len());
+        REPLY_BUFFERS.reserve(out, buffers.iter().map(|buffer| buffer.len()).sum::<usize>() + END.len());
         buffers.iter().for_each(|buffer| out.extend_from_slice(buffer));
         Ok(())
     }

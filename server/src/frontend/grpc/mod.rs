@@ -19,6 +19,7 @@ mod query;
 mod reject;
 mod replica;
 pub(super) mod replies;
+mod reply_buffers;
 mod request;
 mod server;
 mod sessions;

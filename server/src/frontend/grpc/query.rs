@@ -13,6 +13,7 @@ use unum_proto::wire::{self, LookUpReply, LookUpRequest, QueryReply};
 use super::arrow_stream::{ArrowStream, EncodedSchemas};
 use super::authorization::requester;
 use super::replies::{Outbox, replies};
+use super::reply_buffers::REPLY_BUFFERS;
 use super::{lookups, request, status, zero_copy};
 use crate::service::query::{Head, Part, Parts, QueryService, ResultStream, ResultTime};
 
@@ -190,7 +191,7 @@ impl Pieces {
 
     /// Turns all buffered data into messages.
     fn flush(&mut self) {
-        let mut bytes = Bytes::from(std::mem::take(&mut self.bytes));
+        let mut bytes = REPLY_BUFFERS.freeze(std::mem::take(&mut self.bytes));
         let is_large = bytes.len() > UNCUT_BYTES_MAX;
         while self.header.is_some() || !bytes.is_empty() {
             let mut arrow_stream = bytes.split_to(PIECE_BYTES.min(bytes.len()));
