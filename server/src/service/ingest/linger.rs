@@ -14,7 +14,7 @@ const LINGER: Duration = Duration::from_millis(30);
 
 /// A batch with this many pushes stops waiting. Otherwise the delay could slow clients that loop over many nodes to
 /// the rate of a fleet, and keep them there.
-pub(super) const ENOUGH_PUSHES: usize = 8;
+pub(super) const ENOUGH_PUSHES: usize = 4;
 
 /// The period over which the load is measured.
 const WINDOW: Duration = Duration::from_secs(1);
@@ -22,8 +22,8 @@ const WINDOW: Duration = Duration::from_secs(1);
 /// With fewer nodes in a window, a batch would rarely gain a push.
 const NODES_MIN: usize = 40;
 
-/// An agent sends one push per feed and reading. More in one window indicate a client that pushes in a loop.
-const PUSHES_PER_NODE_MAX: usize = 4;
+/// An agent merges its feeds into one or two pushes. More in one window indicate a client that pushes in a loop.
+const PUSHES_PER_NODE_MAX: usize = 2;
 
 /// The recent delta pushes of one queue.
 #[derive(Debug, Default)]
@@ -69,7 +69,7 @@ mod tests {
             }
             let mut push = || linger.record(&node(0), start + WINDOW * (1 + pause_s));
             assert_eq!(push().is_some(), waits, "{case}");
-            assert_eq!(std::iter::repeat_with(push).nth(3), Some(None), "{case}: a node's fifth push");
+            assert_eq!(std::iter::repeat_with(push).nth(1), Some(None), "{case}: a node's third push");
         }
     }
 }
