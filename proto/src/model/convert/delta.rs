@@ -74,8 +74,14 @@ impl TableDelta {
     /// # Errors
     /// If the bytes are not such a message, or have an invalid name.
     pub fn decode_all(bytes: &[u8]) -> Result<Vec<Self>, Invalid> {
+        Self::decode_owned(bytes.to_vec())
+    }
+
+    /// [`TableDelta::decode_all`] without a copy of the input.
+    #[doc(hidden)]
+    pub fn decode_owned(bytes: Vec<u8>) -> Result<Vec<Self>, Invalid> {
         // From a slice, prost would allocate each bytes field twice.
-        let message = wire::TableDeltas::decode(Bytes::copy_from_slice(bytes));
+        let message = wire::TableDeltas::decode(Bytes::from(bytes));
         let message = message.map_err(|error| Invalid::new(error.to_string(), "expected a TableDeltas message"))?;
         message.deltas.into_iter().map(Self::try_from).collect()
     }

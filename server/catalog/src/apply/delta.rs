@@ -41,15 +41,15 @@ impl PatchTarget for KnownSchema {
     }
 }
 
-impl State {
+impl Node {
     /// Whether this push was answered with [`PushOutcome::RowsNeeded`] by [`Transition::decline`].
     pub(super) fn has_declined(&self, stamped: &StampedPush) -> bool {
         let push = &stamped.push;
-        self.nodes.get(&push.node.key).is_some_and(|node| {
-            (node.epoch, node.sequence, node.content_hash) == (push.epoch, push.sequence, !stamped.content_hash)
-        })
+        (self.epoch, self.sequence, self.content_hash) == (push.epoch, push.sequence, !stamped.content_hash)
     }
+}
 
+impl State {
     fn has_base(&self, node: &NodeKey, delta: &TableDelta) -> bool {
         let base = self.tables.get(&delta.table).and_then(|table| table.snapshots.get(node));
         base.is_some_and(|base| base.revision == delta.base_revision || planted(Bug::WrongBase))

@@ -24,10 +24,12 @@ impl Transition<'_> {
         if let Err(invalid) = stamped.push.check().and_then(|()| stamped.push.check_deltas(&deltas.tables)) {
             return PushOutcome::Refused { message: invalid.to_string() };
         }
-        if !deltas.tables.is_empty() && self.state.has_declined(&stamped) {
+        let known = self.state.nodes.get(&stamped.push.node.key).cloned();
+        let previous = known.as_ref().map(|known| known.value());
+        if !deltas.tables.is_empty() && previous.is_some_and(|node| node.has_declined(&stamped)) {
             return PushOutcome::RowsNeeded;
         }
-        if let Some(outcome) = self.state.early_outcome(&stamped) {
+        if let Some(outcome) = self.state.early_outcome(&stamped, previous) {
             return outcome;
         }
         if !self.state.has_unchanged(&stamped.push) {
@@ -63,7 +65,6 @@ impl Transition<'_> {
         }
         let visible = taken.iter().map(|(table, _)| table).filter(|table| table.placement.is_visible());
         let visible = visible.map(|table| &table.schema.name).chain(patched.iter().map(|(name, _)| name));
-        let known = self.state.nodes.get(&key).cloned();
         let mut node = Node {
             description: push.node,
             status: NodeStatus::Up,
@@ -77,7 +78,7 @@ impl Transition<'_> {
                 _ => self.at_us,
             },
             refused: push.refused,
-            repeated: self.state.repeated_with(&key, &push.unchanged, visible, self.at_us),
+            repeated: self.state.repeated_with(previous, &push.unchanged, visible, self.at_us),
         };
         if !planted(Bug::DropDedup) && !planted(Bug::AcceptOldEpoch) {
             invariants::sequence_advances(known.as_ref(), &node);
@@ -157,13 +158,13 @@ impl Transition<'_> {
 impl State {
     /// Checks the lease, the node limit and the push's epoch and sequence. Returns the outcome of a rejected or
     /// duplicate push, or `None` if it should be applied.
-    fn early_outcome(&self, stamped: &StampedPush) -> Option<PushOutcome> {
+    fn early_outcome(&self, stamped: &StampedPush, known: Option<&Node>) -> Option<PushOutcome> {
         let push = &stamped.push;
         let key = &push.node.key;
         if let Some(message) = self.other_publisher(push) {
             return Some(PushOutcome::Refused { message });
         }
-        let Some(node) = self.nodes.get(key) else {
+        let Some(node) = known else {
             let full = self.nodes.len() >= NODES_MAX && self.oldest_removed().is_none();
             return full.then(|| PushOutcome::Refused {
                 message: format!("cannot add node {key}; the limit is {NODES_MAX} nodes: remove unused nodes"),

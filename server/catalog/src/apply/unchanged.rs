@@ -8,7 +8,7 @@ use std::sync::Arc;
 use unum_proto::model::{CONFIG_TABLE, NodeKey, Push, TableName, UnchangedTable};
 
 use super::Transition;
-use crate::{NodeStatus, Repeated, State, columnar};
+use crate::{Node, NodeStatus, Repeated, State, columnar};
 
 impl State {
     /// Whether every table that the push declares unchanged is stored at the referenced revision.
@@ -40,7 +40,7 @@ impl State {
     /// A node's refreshed timestamps after a push: set for the `unchanged` tables and cleared for the `new` ones.
     pub(super) fn repeated_with<'a>(
         &self,
-        node: &NodeKey,
+        node: Option<&Node>,
         unchanged: &[UnchangedTable],
         new: impl Iterator<Item = &'a TableName> + Clone,
         at_us: i64,
@@ -48,7 +48,7 @@ impl State {
         let is_told = |table: &TableName| {
             new.clone().any(|new| new == table) || unchanged.iter().any(|unchanged| unchanged.table == *table)
         };
-        let known = self.nodes.get(node).into_iter().flat_map(|known| &known.repeated);
+        let known = node.into_iter().flat_map(|known| &known.repeated);
         let now = |unchanged: &UnchangedTable| Repeated {
             table: unchanged.table.clone(),
             collected_at_us: unchanged.collected_at_us,

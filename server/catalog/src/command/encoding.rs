@@ -3,7 +3,10 @@
 //! The encoding is a disk format: a version byte, a compression byte, then the body. Versions 1 to 6 are postcard and
 //! frozen; later ones are protobuf (`unum/storage/catalog.proto`). A replica rejects an unknown version.
 
+use std::borrow::Cow;
+
 use prost::Message;
+use prost::bytes::Bytes;
 use unum_proto::model::{FeatureLevel, Invalid, Push, UserName, limits};
 use unum_proto::stored;
 
@@ -260,15 +263,12 @@ impl Command {
         let [version, compression, body @ ..] = bytes else {
             return Err(malformed(&format!("truncated at {} bytes", bytes.len())));
         };
-        let plain;
-        let body = match *compression {
-            PLAIN => body,
-            ZSTD => {
-                plain = compression::decompress(body, DECOMPRESSED_BYTES_MAX).map_err(|e| malformed(&e))?;
-                &plain
-            }
+        let plain = match *compression {
+            PLAIN => Cow::Borrowed(body),
+            ZSTD => compression::decompress(body, DECOMPRESSED_BYTES_MAX).map_err(|e| malformed(&e))?.into(),
             other => return Err(malformed(&format!("unknown compression {other}"))),
         };
+        let body = &plain[..];
         Ok(match *version {
             VERSION => postcard::from_bytes(body).map_err(|e| malformed(&e))?,
             VERSION_PACKED => {
@@ -303,7 +303,8 @@ impl Command {
                 Self::of_unpacked(packed.unpack().map_err(|e| malformed(&e))?)
             }
             VERSION_PROTOBUF..=VERSION_MAX => {
-                let message = Message::decode(body).map_err(|e| malformed(&e))?;
+                // From a slice, prost would copy each bytes field twice.
+                let message = Message::decode(Bytes::from(plain.into_owned())).map_err(|e| malformed(&e))?;
                 Self::from_protobuf(message, Self::level_of(bytes), is_nested)?
             }
             unknown => return Err(DecodeError::UnknownVersion(unknown)),

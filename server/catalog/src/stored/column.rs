@@ -186,6 +186,9 @@ impl ColumnBuilder {
     pub(super) fn extend(&mut self, base: Option<&Column>, rows: Range<usize>) {
         let Some(base) = base.filter(|_| !rows.is_empty()) else { return self.pad_to(self.nulls.len() + rows.len()) };
         match &base.nulls {
+            Some(nulls) if rows.len() >= u64::BITS as usize => {
+                self.nulls.append_buffer(&nulls.slice(rows.start, rows.len()))
+            }
             Some(nulls) => rows.clone().for_each(|row| self.nulls.append(nulls.is_valid(row))),
             None => self.nulls.append_n_non_nulls(rows.len()),
         }

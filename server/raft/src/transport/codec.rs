@@ -42,7 +42,11 @@ pub(super) trait Message: Sized {
 
 /// The bytes of a message.
 pub(super) fn encode<T: Message>(message: &T) -> Vec<u8> {
-    postcard::to_extend(&message.pack(), vec![VERSION]).expect("raft messages always encode")
+    let layout = (VERSION, message.pack());
+    // Without the exact capacity, the fields after a large entry would make the buffer move.
+    postcard::serialize_with_flavor(&layout, postcard::ser_flavors::Size::default())
+        .and_then(|size| postcard::to_extend(&layout, Vec::with_capacity(size)))
+        .expect("raft messages always encode")
 }
 
 /// Reads what [`encode`] wrote.

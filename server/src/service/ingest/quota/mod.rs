@@ -172,7 +172,7 @@ impl Limits {
         let of_node = self.node_pushes_per_second;
         rates
             // Key by address too, so that one client cannot exhaust another's allowance.
-            .take(&format!("{node} {address}"), of_node, now)
+            .take(&[node.node_type.as_str(), node.id.as_str(), address].join(" "), of_node, now)
             .map_err(|wait| over(format!("node {node}"), of_node, "node_pushes_per_second_max", wait))?;
         let of_address = self.address_pushes_per_second;
         rates
