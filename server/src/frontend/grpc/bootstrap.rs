@@ -11,7 +11,7 @@ use tower::util::{MapRequestLayer, MapResponseLayer};
 use unum_proto::model::{ClusterId, FeatureLevel, Principal, ROOT};
 use unum_proto::wire;
 use unum_proto::wire::admin_server::{Admin, AdminServer};
-use unum_proto::wire::founding_server::{BootstrapRequest, FoundingServer};
+use unum_proto::wire::founding_server::{Founding, FoundingServer};
 
 use super::authorization::principal;
 use super::limits::{PortRole, connections, limited};
@@ -43,7 +43,7 @@ pub(super) enum Bootstrapped {
 }
 
 #[tonic::async_trait]
-impl BootstrapRequest for BootstrapApi {
+impl Founding for BootstrapApi {
     async fn init(&self, request: Request<wire::InitRequest>) -> Reply<wire::InitReply> {
         // No grants exist before bootstrap, so only root is authorized.
         let who = principal(&request)?;
