@@ -1,4 +1,4 @@
-//! The `unum.v1.BootstrapRequest` service, and the gRPC server that runs until the cluster is bootstrapped.
+//! The `unum.v1.Founding` service, and the gRPC server that runs until the cluster is bootstrapped.
 //!
 //! That server also reports the replica's status, and tells all other callers to wait.
 
