@@ -146,7 +146,7 @@ impl AgentConfig {
                 }
                 Ok(None) => drop(rounds.push(FeedUpdate { unchanged: vec![name()], ..FeedUpdate::default() }).await),
                 Err(why) => {
-                    drop(rounds.push(FeedUpdate { failed: vec![(name(), why)], ..FeedUpdate::default() }).await)
+                    rounds.push(FeedUpdate { failed: vec![(name(), why)], ..FeedUpdate::default() }).await;
                 }
             }
             asked.into_iter().for_each(PushRequest::done);

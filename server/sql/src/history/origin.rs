@@ -9,7 +9,7 @@ pub(super) enum Origin {
     Stored(usize),
     Old(usize),
     New(usize),
-    /// A position in [`Counters::counters`].
+    /// A position in `Counters::counters`.
     Increase(usize),
     /// Like `Increase`, but per second.
     Rate(usize),
