@@ -32,7 +32,7 @@ mod tests {
     }
 
     #[test]
-    fn partial_push_and_wrong_owner_are_detected() {
+    fn partly_visible_push_and_rows_under_the_wrong_node_are_detected() {
         let good = Seen { node: 1, value: 5, other: 5, owner: 1, revision: 9 };
         assert_eq!(check(&[read(good)]), Verdict::Valid);
         assert!(matches!(check(&[read(Seen { other: 4, ..good })]), Verdict::Invalid(_)));

@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn cycle_returns_exactly_the_vertices_of_a_cycle() {
+    fn cycle_search_returns_exactly_the_vertices_of_the_cycle() {
         assert_eq!(graph(0, &[]).cycle(), None);
         assert_eq!(graph(4, &[(0, 1), (0, 2), (1, 3), (2, 3), (0, 3)]).cycle(), None);
         assert_eq!(graph(1, &[(0, 0)]).cycle(), Some(vec![0]));

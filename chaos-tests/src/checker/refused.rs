@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_are_refused_before_the_first_push_only() {
+    fn refused_read_is_valid_only_before_the_first_push() {
         let write = operation(0, Action::Write { node: 1, value: 1, epoch: 1 }, done(5, 1));
         let read = |begin_us| operation(begin_us, Action::Read { replica: 1, seen: Vec::new() }, refused(9));
         assert!(valid(&[write.clone(), read(4)]));
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn push_rejection_requires_a_possible_newer_epoch() {
+    fn rejected_push_is_valid_only_if_a_newer_epoch_may_have_preceded_it() {
         let write =
             |begin_us, epoch, outcome| operation(begin_us, Action::Write { node: 1, value: begin_us, epoch }, outcome);
         assert!(valid(&[write(0, 1, refused(5)), write(3, 2, done(9, 1))]));
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn duplicate_rejection_requires_a_possible_later_push() {
+    fn rejected_duplicate_push_is_valid_only_if_a_newer_push_may_have_preceded_it() {
         let write =
             |begin_us, value| operation(begin_us, Action::Write { node: 1, value, epoch: 1 }, done(begin_us + 1, 1));
         let copy = operation(10, Action::Copy { node: 1, value: 1 }, refused(20));
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn change_rejection_requires_a_possible_conflict() {
+    fn rejected_change_is_valid_only_if_another_change_may_have_conflicted_with_it() {
         let change = |begin_us, since, outcome| operation(begin_us, Action::Change { since }, outcome);
         assert!(valid(&[change(0, 1, done(5, 3)), change(2, 1, refused(9))]));
         assert!(!valid(&[change(0, 1, done(5, 3)), change(7, 3, refused(9))]), "there was none since");

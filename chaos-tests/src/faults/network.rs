@@ -270,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ring_partition_leaves_each_replica_a_partial_majority() {
+    fn ring_partition_lets_each_replica_reach_a_different_majority() {
         let ids = [1, 2, 3, 4, 5];
         let blocked = Link::Ring.blocked(&ids, 2);
         for id in ids {

@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn values_compare_as_same_reformatted_or_wrong() {
+    fn value_comparison_distinguishes_equal_reformatted_and_wrong_values() {
         use Type::{Decimal, Double, Integer, Text, Time};
         check((Double, "0.1"), (Double, "0.10000000000000002"), Match::Same);
         check((Double, "0.1"), (Double, "0.100001"), Match::Wrong);

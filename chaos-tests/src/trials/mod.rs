@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_unique() {
+    fn trial_names_are_unique() {
         let mut names: Vec<_> =
             ALL.iter().flat_map(|trial| trial.cases.iter().map(|case| (trial.name, case.name))).collect();
         let count = names.len();

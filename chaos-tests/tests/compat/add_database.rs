@@ -99,7 +99,7 @@ impl Host {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn postgres_needs_one_script() -> Result<()> {
+async fn adding_postgres_requires_only_one_setup_script() -> Result<()> {
     let Some(database) = Database::start_current(Kind::Postgres, &[]).await? else { return Ok(()) };
     database.query(&format!("CREATE ROLE bare LOGIN PASSWORD '{PASSWORD}'"))?;
     database
@@ -141,17 +141,17 @@ async fn mysql_family(kind: Kind, node_type: &str, more: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql_needs_one_script() -> Result<()> {
+async fn adding_mysql_requires_only_one_setup_script() -> Result<()> {
     mysql_family(Kind::Mysql, "mysql", "").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mariadb_needs_one_script() -> Result<()> {
+async fn adding_mariadb_requires_only_one_setup_script() -> Result<()> {
     mysql_family(Kind::Mariadb, "mariadb", "CREATE SEQUENCE app.s;").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn valkey_needs_one_script_and_keeps_the_user() -> Result<()> {
+async fn adding_valkey_requires_one_setup_script_and_the_created_user_survives_a_restart() -> Result<()> {
     let Some(mut database) = Database::start_current(Kind::Redis, &["--latency-monitor-threshold", "100"]).await?
     else {
         return Ok(());

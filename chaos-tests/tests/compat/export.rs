@@ -97,7 +97,7 @@ async fn column_without_values_merges_with_its_later_type() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_export_needs_backup_and_is_audited() -> Result<()> {
+async fn export_requires_the_backup_privilege_and_is_audited() -> Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let mut model = Model::new(&cluster).await?;
     model.sample(1).await?;

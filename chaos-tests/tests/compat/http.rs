@@ -58,7 +58,7 @@ async fn curl_authenticates_over_tls_by_password_and_certificate() -> anyhow::Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn other_hosts_get_probes_but_no_sql_without_authentication() -> anyhow::Result<()> {
+async fn without_authentication_remote_hosts_can_use_health_probes_but_not_sql() -> anyhow::Result<()> {
     // Both addresses exist only in the test's network namespace.
     const SERVER: &str = "192.0.2.1";
     const OTHER: &str = "192.0.2.2";

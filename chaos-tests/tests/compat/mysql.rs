@@ -114,7 +114,7 @@ async fn bound_parameters_round_trip() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bound_double_is_an_integer_only_where_one_is_required() -> anyhow::Result<()> {
+async fn bound_double_is_converted_to_an_integer_only_where_an_integer_is_required() -> anyhow::Result<()> {
     let cluster = third_party::cluster_with_a_node().await?;
     let mut client = Conn::new(at(&cluster.member(1).mysql_addr)?).await?;
     let three = "(SELECT 1 n UNION ALL SELECT 2 UNION ALL SELECT 3) t";

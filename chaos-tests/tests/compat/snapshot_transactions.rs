@@ -14,7 +14,7 @@ async fn read(connection: &mut Conn) -> mysql_async::Result<i64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_ends_when_it_does_in_mariadb() -> anyhow::Result<()> {
+async fn snapshot_transaction_is_ended_by_the_same_statements_as_in_mariadb() -> anyhow::Result<()> {
     let Some(server) = Database::start_current(Kind::Mariadb, &[]).await? else { return Ok(()) };
     server.query("CREATE DATABASE unum; CREATE TABLE unum.cluster_counter AS SELECT 'a' AS node_id, 0 AS value")?;
     let cluster = Cluster::start(1).await?;
@@ -59,7 +59,7 @@ async fn a_snapshot_ends_when_it_does_in_mariadb() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn other_transactions_stay_current_and_so_do_grants() -> anyhow::Result<()> {
+async fn ordinary_transactions_read_current_data_and_snapshot_transactions_use_current_grants() -> anyhow::Result<()> {
     let (cluster, _authority) = Cluster::start_secured(1).await?;
     let root = cluster.client_of_all()?;
     let mut publisher = publisher(&root, "a");

@@ -94,7 +94,7 @@ impl Monitor {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn locks_errors_and_plans_are_published_without_values() -> anyhow::Result<()> {
+async fn locks_errors_and_plans_are_published_with_literals_redacted() -> anyhow::Result<()> {
     let Some(server) = Server::start().await? else { return Ok(()) };
     server.plant(MARKER).await?;
     let [holder, waiter, ddl] = server.stage_locks().await?;
@@ -145,7 +145,7 @@ async fn locks_errors_and_plans_are_published_without_values() -> anyhow::Result
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn totals_continue_across_summary_windows() -> anyhow::Result<()> {
+async fn statement_totals_keep_accumulating_across_tidb_summary_windows() -> anyhow::Result<()> {
     let Some(server) = Server::start().await? else { return Ok(()) };
     server.stage_window("1-before").await?;
     let monitor = Monitor::of(&server, "plans = true").await?;

@@ -95,7 +95,7 @@ async fn answer(connection: &mut Conn, sql: &str) -> Result<Vec<Vec<Option<Strin
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn behave_as_in_mysql() -> anyhow::Result<()> {
+async fn views_behave_as_in_mysql() -> anyhow::Result<()> {
     let Some(server) = Database::start_current(Kind::Mysql, &[]).await? else { return Ok(()) };
     server.query(
         "CREATE DATABASE unum; USE unum; CREATE TABLE t (id INT); CREATE TABLE cluster_t (id BIGINT, grp TEXT, note TEXT); \
@@ -127,7 +127,7 @@ async fn behave_as_in_mysql() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn are_replicated_audited_dumped_and_backed_up() -> anyhow::Result<()> {
+async fn views_are_replicated_audited_dumped_and_backed_up() -> anyhow::Result<()> {
     if !is_installed("mariadb-dump") {
         skip("mariadb-dump is not installed");
         return Ok(());
@@ -174,7 +174,7 @@ async fn are_replicated_audited_dumped_and_backed_up() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn changing_them_needs_a_privilege() -> anyhow::Result<()> {
+async fn changing_a_view_requires_a_privilege() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let root = cluster.client_of_all()?;
     let builder = unum_client::Client::builder([cluster.member(1).addr.clone()]);

@@ -153,7 +153,7 @@ async fn a_replica_starts_and_serves_while_a_mount_hangs() -> anyhow::Result<()>
 
 /// SIGHUP reloads the files without stopping the agent.
 #[tokio::test(flavor = "multi_thread")]
-async fn sighup_reloads_the_agents_files() -> anyhow::Result<()> {
+async fn sighup_makes_the_agent_reload_its_files() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let (dir, client) = (tempfile::tempdir()?, cluster.client(1)?);
     let file = dir.path().join("a.toml");

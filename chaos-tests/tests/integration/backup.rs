@@ -217,7 +217,7 @@ async fn restore_accepts_a_fresh_volume() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_old_member_waits_for_a_slow_successor_before_it_serves_clients() -> anyhow::Result<()> {
+async fn member_of_a_replaced_cluster_exits_without_serving_even_if_the_new_cluster_is_slow() -> anyhow::Result<()> {
     let (mut cluster, _authority) = Cluster::start_secured(3).await?;
     (1..=3).try_for_each(|id| cluster.kill(id))?;
     let successor = cluster.recover(&[1, 2, 3])?;

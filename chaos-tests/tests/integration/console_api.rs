@@ -35,7 +35,7 @@ async fn cluster_with_reader(size: u64) -> Result<(Cluster, Authority)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn files_are_served_with_a_policy_and_revalidated_by_content() -> Result<()> {
+async fn console_files_have_a_content_security_policy_and_content_based_etags() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     // A link on another site opens the console.
     let http = Http::new(&cluster.member(1).http_addr).with("Sec-Fetch-Site", "cross-site");
@@ -76,7 +76,7 @@ async fn files_are_served_with_a_policy_and_revalidated_by_content() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_authentication_only_the_console_and_programs_are_served() -> Result<()> {
+async fn without_authentication_cross_site_browser_requests_are_rejected() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let address = &cluster.member(1).http_addr;
     let (program, console) = (Http::new(address), console_client(address));
@@ -126,7 +126,7 @@ async fn without_authentication_only_the_console_and_programs_are_served() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_session_has_its_users_grants_until_logout_or_a_change_of_the_account() -> Result<()> {
+async fn session_has_the_grants_of_its_user_until_logout_or_an_account_change() -> Result<()> {
     let ((cluster, _), (other_cluster, _)) = tokio::try_join!(cluster_with_reader(3), cluster_with_reader(1))?;
     let console = console_client(&cluster.member(1).http_addr);
     let user = |http: &Http| Ok::<_, anyhow::Error>(http.send("GET /v1/session", "")?.json()?["user"].clone());
@@ -184,7 +184,7 @@ async fn a_session_has_its_users_grants_until_logout_or_a_change_of_the_account(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_session_expires_unless_its_own_replica_renews_it() -> Result<()> {
+async fn session_expires_unless_the_replica_that_issued_it_renews_it() -> Result<()> {
     /// The user, two revisions, the token's expiry and the session's end.
     type Payload = (String, u64, u64, i64, i64);
     let (cluster, authority) = cluster_with_reader(3).await?;
@@ -224,7 +224,7 @@ async fn a_session_expires_unless_its_own_replica_renews_it() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs curl"]
-async fn over_tls_the_cookie_is_secure_and_a_browsers_certificate_needs_the_console() -> Result<()> {
+async fn tls_cookie_is_secure_and_browser_certificates_authenticate_only_console_requests() -> Result<()> {
     if let Some(why) = missing(false, &["curl"]) {
         skip(&why);
         return Ok(());
@@ -265,7 +265,7 @@ async fn over_tls_the_cookie_is_secure_and_a_browsers_certificate_needs_the_cons
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs root and curl"]
-async fn plaintext_from_the_network_gets_no_login_form() -> Result<()> {
+async fn remote_plaintext_connection_gets_no_login_form() -> Result<()> {
     // This address exists only in the test's network namespace.
     const SERVER: &str = "192.0.2.1";
     if let Some(why) = Namespace::unavailable().or_else(|| missing(true, &["ip", "curl"])) {
@@ -313,7 +313,7 @@ fn report_request(changes: Json) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_report_equals_that_of_the_command_with_the_same_grants() -> Result<()> {
+async fn http_report_equals_the_cli_report_for_the_same_grants() -> Result<()> {
     let (cluster, authority) = cluster_with_reader(1).await?;
     let (root, console) = (cluster.client(1)?, console_client(&cluster.member(1).http_addr));
     assert_eq!(console.send("POST /v1/report", &report_request(json!({})))?.status, 401);
@@ -369,7 +369,7 @@ async fn a_report_equals_that_of_the_command_with_the_same_grants() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn reports_are_limited_and_stop_when_their_client_leaves() -> Result<()> {
+async fn concurrent_reports_are_limited_and_stop_when_their_client_disconnects() -> Result<()> {
     // Without a quorum, a report waits in its first query.
     let mut cluster = Cluster::start(3).await?;
     cluster.kill(2)?;

@@ -167,14 +167,14 @@ struct Original {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn damage_is_detected_or_harmless() -> anyhow::Result<()> {
+async fn data_directory_corruption_is_detected_or_harmless() -> anyhow::Result<()> {
     assert!(detected_cases(0..16).await? > 0, "no case hit anything");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: 304 more cases"]
-async fn damage_is_detected_or_harmless_in_many_places() -> anyhow::Result<()> {
+async fn data_directory_corruption_is_detected_or_harmless_at_many_positions() -> anyhow::Result<()> {
     assert!(detected_cases(16..320).await? > 80, "too little was hit to mean anything");
     Ok(())
 }

@@ -55,7 +55,7 @@ async fn pushes_stay_deltas_across_failover_and_restart() -> anyhow::Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_push_is_resent_in_full_when_its_base_is_gone_and_appends_once() -> anyhow::Result<()> {
+async fn delta_without_its_base_is_resent_in_full_without_duplicating_appended_rows() -> anyhow::Result<()> {
     // The replica's own deltas can fall back too, and would be counted.
     let cluster = Cluster::start_with(1, "[publish]\ninterval_ms = 60000").await?;
     let client = cluster.client(1)?;

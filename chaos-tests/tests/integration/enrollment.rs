@@ -163,7 +163,7 @@ async fn agent_enrollment_respects_the_token_use_limit() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_host_token_covers_only_the_nodes_of_its_host() -> anyhow::Result<()> {
+async fn host_enrollment_token_authorizes_only_the_nodes_of_that_host() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let (root, endpoint) = (authority.issue("user/root")?.display().to_string(), &cluster.member(1).addr);
     let token = token(&["--host", "db1", "--endpoints", endpoint, "--certs", &root])?;

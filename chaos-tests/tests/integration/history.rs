@@ -256,7 +256,7 @@ async fn recovery_and_backups_with_history_keep_the_samples() -> anyhow::Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn statements_need_node_admin_and_reads_need_current_grants() -> anyhow::Result<()> {
+async fn history_statements_require_node_admin_and_history_reads_require_current_grants() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let mut model = Model::new(&cluster).await?;
     let root = model.client.clone();
@@ -287,7 +287,7 @@ async fn statements_need_node_admin_and_reads_need_current_grants() -> anyhow::R
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn level_1_has_no_history_until_it_is_finalized() -> anyhow::Result<()> {
+async fn feature_level_1_has_no_history_until_it_is_finalized() -> anyhow::Result<()> {
     let mut fixture = Fixture::open("99fde63", "plain")?;
     fixture.cluster.start_all().await?;
     let client = fixture.cluster.client(1)?;

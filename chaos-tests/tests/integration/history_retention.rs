@@ -58,7 +58,7 @@ async fn lost_samples_are_readable_after_their_files_return() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn full_disks_give_up_the_oldest_block_and_expire_it_only_without_a_quorum() -> Result<()> {
+async fn full_disk_deletes_the_oldest_block_locally_and_the_block_expires_once_no_quorum_stores_it() -> Result<()> {
     if let Some(why) = missing(true, &["mount"]) {
         skip(&why);
         return Ok(());

@@ -32,7 +32,7 @@ fn http(cluster: &Cluster, query: &str, accept: &str, sql: &str) -> anyhow::Resu
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_bad_cell_is_reported_with_its_node_until_it_is_gone() -> anyhow::Result<()> {
+async fn invalid_cell_is_reported_with_its_node_until_the_value_is_replaced() -> anyhow::Result<()> {
     const MAX: &str = "SELECT MAX(ms) AS ms FROM cluster_lat";
     let cluster = Cluster::start(1).await?;
     let query = |text: &str| sql(&cluster, "csv", text).map(|done| (done.stdout, done.stderr));
@@ -66,7 +66,7 @@ async fn a_bad_cell_is_reported_with_its_node_until_it_is_gone() -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_empty_list_empties_the_table() -> anyhow::Result<()> {
+async fn pushing_an_empty_list_empties_the_table() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     assert!(push(&cluster, "a", "pods", "[]")?.contains("pass --schema to create it"));
     for empty in ["[]", r#"{"kind":"List","items":[]}"#] {
@@ -78,7 +78,7 @@ async fn an_empty_list_empties_the_table() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn query_output_pushes_back_unchanged() -> anyhow::Result<()> {
+async fn query_output_can_be_pushed_back_without_changing_its_values() -> anyhow::Result<()> {
     const ROWS: &str = concat!(
         r#"{"at":"2026-03-04 10:00:00.500000","n":1,"ok":true,"s":"C:\\tmp","x":0.1}"#,
         "\n",
@@ -110,7 +110,7 @@ async fn query_output_pushes_back_unchanged() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_cli_and_http_write_the_same_safe_output() -> anyhow::Result<()> {
+async fn cli_and_http_api_escape_their_output_identically() -> anyhow::Result<()> {
     const DUPLICATES: &str = "SELECT a.id, b.id FROM (SELECT 1 id) a, (SELECT 2 id) b";
     const FORMULA: &str = "SELECT '=1+1' AS f, -1 AS n, '\u{1b}' AS e, '' AS s, NULL AS z";
     let cluster = Cluster::start(1).await?;

@@ -203,7 +203,7 @@ async fn appended_rows_appear_once_after_another_node_is_dropped() -> anyhow::Re
 /// `statements_summary` has over 100 columns, so padding makes three of them many times larger.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn narrow_push_of_a_built_in_table_succeeds_on_a_follower() -> anyhow::Result<()> {
+async fn follower_accepts_a_large_push_with_few_of_the_columns_of_a_builtin_table() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let follower = cluster.client(cluster.leader(1).await? % 3 + 1)?;
     let columns =

@@ -110,7 +110,7 @@ fn mentions(text: &str, term: &str) -> bool {
 }
 
 #[test]
-fn operator_terms_lead_to_their_topic() -> Result<()> {
+fn manual_index_links_each_common_operations_term_to_a_page_that_mentions_it() -> Result<()> {
     let root = root()?.join("docs");
     let table = read(&root.join("README.md"))?;
     let mut missing = OPERATOR_TERMS.to_vec();

@@ -104,7 +104,7 @@ async fn a_leader_that_was_a_follower_forgets_a_removed_member() -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_after_an_unknown_outcome_goes_to_another_replica() -> anyhow::Result<()> {
+async fn client_switches_replicas_after_a_membership_change_with_an_unknown_outcome() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     cluster.make_leader(2).await?;
     let client = cluster.client_of_all()?.with_timeout(Duration::from_secs(6));
@@ -388,7 +388,7 @@ async fn leader_with_a_full_disk_transfers_leadership_every_time() -> anyhow::Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn setting_of_one_replica_warns_if_an_unpublished_member_will_inherit_it() -> anyhow::Result<()> {
+async fn configuring_one_replica_warns_if_a_joining_member_will_inherit_the_setting() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     until_settings_are_published(&client, 1).await?;

@@ -24,7 +24,7 @@ fn wrong_ports_fail(cluster: &Cluster, flags: &[&str]) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn http_and_mysql_ports_are_recognized() -> anyhow::Result<()> {
+async fn connecting_to_the_http_or_mysql_port_reports_the_wrong_port() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     wrong_ports_fail(&cluster, &[])?;
     // A wrong endpoint does not prevent failover to a correct one.
@@ -35,7 +35,7 @@ async fn http_and_mysql_ports_are_recognized() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn http_and_mysql_ports_are_recognized_with_tls() -> anyhow::Result<()> {
+async fn connecting_to_the_http_or_mysql_port_over_tls_reports_the_wrong_port() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let certs = authority.issue("user/root")?.display().to_string();
     wrong_ports_fail(&cluster, &["--certs", &certs])

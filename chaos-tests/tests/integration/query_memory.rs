@@ -231,7 +231,7 @@ async fn each_kind_of_heavy_query_stays_within_the_memory_limit() -> anyhow::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn other_users_and_rules_run_while_one_user_floods_the_slots() -> anyhow::Result<()> {
+async fn other_users_and_rules_can_query_while_one_user_floods_the_replica_with_queries() -> anyhow::Result<()> {
     let cluster = start_secured("[sql]\nqueries_max = 8\n").await?;
     let (root, ann, bob) = (cluster.client(1)?, user(&cluster, "ann")?, user(&cluster, "bob")?);
     let flood = join_all((0..READERS).map(|_| ann.query("SELECT SLEEP(100)")));

@@ -45,7 +45,7 @@ async fn check_read_privileges(root: &Client, dba: &Client) -> anyhow::Result<()
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn failed_and_untested_changes_exit_with_1_and_need_force() -> anyhow::Result<()> {
+async fn failed_and_untested_rollouts_exit_with_1_and_need_force_to_continue() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let fleet = JournaledFleet::start(&cluster, vec![Vec::new(); 2]).await?;
     let (client, unum, endpoint) = (cluster.client(1)?, binary("unum")?, cluster.endpoints().join(","));
@@ -83,7 +83,7 @@ async fn failed_and_untested_changes_exit_with_1_and_need_force() -> anyhow::Res
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn rollout_pauses_without_privileges_or_evidence_and_trips_when_a_node_is_down() -> anyhow::Result<()> {
+async fn rollout_pauses_without_privileges_or_metrics_and_its_guard_trips_on_a_down_node() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let args = |node| anyhow::Ok(vec!["--ttl=4s".into(), format!("--certs={}", authority.issue(node)?.display())]);
     let mut fleet = JournaledFleet::start(&cluster, vec![args("node/app/n1")?, args("node/app/n2")?]).await?;

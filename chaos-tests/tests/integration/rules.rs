@@ -19,7 +19,7 @@ async fn status(client: &Client, rule: &str) -> anyhow::Result<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn a_finding_survives_failover_and_restarts_and_its_sample_proves_it() -> anyhow::Result<()> {
+async fn finding_survives_failover_and_restarts_and_refers_to_the_sample_that_triggered_it() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(3, "[raft]\nraft_snapshot_entries = 100\nraft_log_entries_kept = 0").await?;
     let client = without_builtin_rules(&cluster).await?;
     let mut node = publisher(&client, "a");
@@ -154,7 +154,7 @@ async fn a_rule_is_skipped_only_while_its_inputs_are_unchanged() -> anyhow::Resu
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn rules_run_at_the_sample_time_within_limits() -> anyhow::Result<()> {
+async fn rules_are_evaluated_at_the_sample_time_and_within_resource_limits() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = without_builtin_rules(&cluster).await?;
     let many = (0..1_001i64).fold(Table::new("many", &[("n", DataType::Int64, "")])?, |table, n| table.row([n.into()]));
@@ -243,7 +243,7 @@ async fn builtin_rules_run_on_a_new_cluster_and_can_be_restored() -> anyhow::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rules_use_their_owners_privileges_and_findings_the_readers() -> anyhow::Result<()> {
+async fn rules_run_as_their_owner_and_findings_are_filtered_by_reader_privileges() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let root = without_builtin_rules(&cluster).await?;
     publisher(&root, "a").push(counter(11)).await?;

@@ -9,7 +9,7 @@ use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, run, until};
 use unum_client::{Error, ErrorCode};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn failures_have_codes() -> anyhow::Result<()> {
+async fn sdk_errors_carry_error_codes() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[sql]\nresult_rows_max = 100").await?;
     let client = cluster.client(1)?;
     for (sql, code) in [
@@ -91,7 +91,7 @@ async fn tls_example_authenticates() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_outage_does_not_settle_an_unknown_push() -> anyhow::Result<()> {
+async fn push_outcome_stays_unknown_until_the_cluster_is_reachable_again() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let mut publisher = publisher(&cluster.client(1)?.with_timeout(Duration::from_secs(1)), "a");
     until("the first push succeeds", async || publisher.push(counter(1)).await.ok()).await?;

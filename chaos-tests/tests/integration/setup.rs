@@ -57,7 +57,7 @@ async fn cluster_starts_from_the_files_of_unum_setup() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "slow tier: needs systemd-analyze"]
-fn units_are_unprivileged_and_hardened() -> anyhow::Result<()> {
+fn systemd_units_are_unprivileged_and_hardened() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let out = dir.path().join("cluster");
     let done = unum(dir.path(), &["setup", "--replicas", "127.0.0.1", "--out", &out.display().to_string()])?;

@@ -15,7 +15,7 @@ fn failed(results: &[Result<Ack, Error>]) -> Vec<usize> {
 }
 
 #[tokio::test]
-async fn each_publisher_gets_its_own_outcome() -> anyhow::Result<()> {
+async fn publishers_that_share_a_client_each_get_the_outcome_of_their_own_push() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(1).await?;
     let client = |user: &str| -> anyhow::Result<Client> {
         let certificates = Some(authority.certificates(user)?);

@@ -72,7 +72,7 @@ async fn setting_a_password_warns_while_authentication_is_disabled() -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retried_change_applies_once_regardless_of_its_prefix() -> anyhow::Result<()> {
+async fn retried_change_applies_once_even_with_a_leading_comment() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let direct = cluster.client(1)?;
     silent_node(&direct).await?;

@@ -161,7 +161,7 @@ async fn until_no_watch(client: &Client) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn batches_add_up_to_the_result() -> Result<()> {
+async fn applying_all_watch_batches_reproduces_the_query_result() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     let mut node = publisher(&client, "a");
@@ -262,7 +262,7 @@ async fn a_replica_without_a_quorum_ends_its_watches() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn events_resume_on_another_replica() -> Result<()> {
+async fn watch_event_stream_resumes_on_another_replica() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     let mut node = publisher(&cluster.client_of_all()?, "a");
     let revision = node.push(numbers(&[1, 1])?).await?.revision;

@@ -8,12 +8,12 @@ use unum_client::FeatureLevel;
 use crate::directories::restore;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn level_1_data_keeps_its_format_until_finalized() -> anyhow::Result<()> {
+async fn feature_level_1_data_keeps_its_format_until_finalized() -> anyhow::Result<()> {
     finalize(Fixture::open("99fde63", "plain")?, FeatureLevel::V1).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn level_2_data_keeps_its_format_until_finalized() -> anyhow::Result<()> {
+async fn feature_level_2_data_keeps_its_format_until_finalized() -> anyhow::Result<()> {
     finalize(Fixture::open("6fbfcfe", "history")?, FeatureLevel::V2).await
 }
 
@@ -48,7 +48,7 @@ async fn finalize(mut fixture: Fixture, released: FeatureLevel) -> anyhow::Resul
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn finalizing_adds_new_builtin_rules_and_keeps_edits_and_drops() -> anyhow::Result<()> {
+async fn finalizing_adds_new_builtin_rules_without_restoring_edited_or_dropped_rules() -> anyhow::Result<()> {
     let mut fixture = Fixture::open("6fbfcfe", "history")?;
     restore(&mut fixture, "backup")?;
     fixture.cluster.start_all().await?;

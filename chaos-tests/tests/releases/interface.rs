@@ -82,7 +82,7 @@ async fn released_interfaces_still_exist() -> anyhow::Result<()> {
 }
 
 #[test]
-fn removed_items_are_not_mistaken_for_hidden_ones() -> anyhow::Result<()> {
+fn removed_cli_commands_and_flags_are_not_mistaken_for_hidden_ones() -> anyhow::Result<()> {
     for item in [
         "command\tunum member removed",
         "flag\tunum sql\t--removed\tswitch",

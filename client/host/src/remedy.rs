@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn remedy_is_added_once() {
+    fn remedy_is_appended_to_an_error_only_once() {
         let message = add(format!("cannot read /: {}", std::fs::read("/").unwrap_err()));
         assert!(message.ends_with("; specify a file"), "{message}");
         assert_eq!(add(message.clone()), message);

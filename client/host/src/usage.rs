@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tip_depends_on_the_preceding_arguments() {
+    fn tip_for_an_unexpected_argument_depends_on_the_preceding_arguments() {
         for (line, typed, expected) in [
             ("--endpoints=a:1 b:1", "b:1", "with commas"),
             ("-config a", "-c", "write --config"),

@@ -112,7 +112,7 @@ fn mixed_line_ends_do_not_merge_rows_silently() {
 }
 
 #[test]
-fn drawn_tables_report_lost_lines() {
+fn ascii_tables_warn_about_lines_that_are_not_parsed() {
     check("txt", "  a  \n-----\n ab .\n.日\n", r#"a TEXT | "ab日""#, "line 3: a space before a wrapped");
     let cut = " a  | b \n----+---\n x +| 1\n y  | 2\n";
     check("txt", cut, r#"a TEXT, b BIGINT | "x +", 1 | "y", 2"#, "line 3…continuation mark");
@@ -130,7 +130,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn no_drawn_table_causes_a_panic(
+    fn ascii_table_parser_never_panics(
         top in prop::sample::select(&[" a | b \n---+---\n", " a \n───\n", "t\n┌─┬─┐\n│ a │ b │\n├─┼─┤\n", "+--+\n"][..]),
         body in "( \\| | │ |\\+--\\+|\\(1 row\\)|1 row in |[|│+↵.… \r\n#aé日─]){0,24}",
         flag in prop::sample::select(&["--null=0", "--verbatim", "--comment=#", "--skip-lines=1"][..]),

@@ -161,7 +161,7 @@ mod tests {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
-        fn any_quoted_text_survives(texts in prop::array::uniform3(r#"[a=,{} "\\\nü]{0,6}"#)) {
+        fn any_quoted_text_round_trips_through_the_parser(texts in prop::array::uniform3(r#"[a=,{} "\\\nü]{0,6}"#)) {
             let escaped = |text: &String| text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
             let [name, label, value] = texts.each_ref().map(escaped);
             let line = format!(r#"{{"{name}", "{label}" = "{value}"}} 1"#);

@@ -69,7 +69,7 @@ pub(super) fn check_error(extension: &str, text: &str, flags: &[&str], message: 
 const CLEAN: &str = r#"host TEXT, ms BIGINT | "a", 9 | "b", 10"#;
 
 #[test]
-fn layout_does_not_change_the_result() {
+fn delimiters_padding_and_quoting_do_not_change_the_parsed_rows() {
     for text in [
         "host,ms\na,9\nb,10\n",
         "host, ms\na, 9\nb, 10\n",
@@ -171,7 +171,7 @@ fn stray_quotes_never_merge_rows_silently() {
 }
 
 #[test]
-fn backslashes_are_escapes_only_if_all_of_them_are() {
+fn backslashes_are_unescaped_only_if_every_one_starts_a_valid_escape() {
     let batch = "a\tb\nC:\\\\tmp\tNULL\nx\\ny\t\\N\n";
     check("tsv", batch, r#"a TEXT, b TEXT | "C:\\tmp", NULL | "x\ny", NULL"#, "line 2: backslash…--escapes false");
     check("tsv", "a\tb\nC:\\tmp\t1\n", r#"a TEXT, b BIGINT | "C:\\tmp", 1"#, "");
@@ -187,7 +187,7 @@ fn backslashes_are_escapes_only_if_all_of_them_are() {
 }
 
 #[test]
-fn lookalikes_of_other_formats_stay_data() {
+fn values_that_resemble_terminal_escapes_or_table_borders_are_kept_as_data() {
     let rows = r#"id BIGINT, msg TEXT | 1, "cut\u{1b}[" | 2, "300" | 3, "next""#;
     check("csv", "id,msg\n1,cut\u{1b}[\n2,300\n3,next\n", rows, "");
     check("csv", "a;b\nx\u{1b}[3;y\n", r#"a TEXT, b TEXT | "x\u{1b}[3", "y""#, "");
@@ -240,7 +240,7 @@ fn text_that_resembles_another_type_is_reported() {
 }
 
 #[test]
-fn decimal_separators_are_detected_or_asked_for() {
+fn decimal_separator_is_detected_or_the_user_is_asked_to_specify_it() {
     check("csv", "n;p\n1.200;3,5\n", "n BIGINT, p DOUBLE | 1200, 3.5", "");
     check("csv", "n;p\n1\u{a0}200;1.234,5\n1 300;0,125\n", "n BIGINT, p DOUBLE | 1200, 1234.5 | 1300, 0.125", "");
     check("csv", "n,p\n\"1,234.5\",1.200\n", "n DOUBLE, p DOUBLE | 1234.5, 1.2", "");
@@ -332,7 +332,7 @@ fn duplicate_json_keys_are_rejected_with_their_line() {
 
 /// The input is malformed after the limit, so only a parser that stops there reports the limit.
 #[test]
-fn every_format_stops_at_the_limits() {
+fn every_format_enforces_the_input_limits() {
     for (format, head, row, end) in [
         ("csv", "a,b\n", "1,2\n", "\"\n"),
         ("tsv", "a\tb\n", "1\t2\n", "1\t2\t3\n"),
@@ -382,7 +382,7 @@ proptest! {
     }
 
     #[test]
-    fn no_text_causes_a_panic(
+    fn parsers_never_panic_on_arbitrary_text(
         text in "(sep=|NULL|u\\{1b\\}|2026-03-04|10:00|\u{1b}\\[|[-+,;|\t\r\n\"\\\\ .:/#=01eaé\u{a0}−{}\\[\\]]){0,24}",
         extension in prop::sample::select(&["csv", "tsv", "json", "-"][..]),
         flag in prop::sample::select(&["--null=0", "--no-header", "--decimal=comma", "--escapes=true"][..]),

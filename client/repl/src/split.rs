@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_record_their_starting_line() {
+    fn split_statements_record_their_starting_line() {
         assert_eq!(split("SELECT 1;\n\nSELECT\n2; SELECT 3;\n\\d nodes\nSELECT 4").lines, [1, 3, 4, 5, 6]);
     }
 }

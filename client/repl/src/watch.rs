@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_statements_are_left_alone_and_bad_intervals_are_rejected() {
+    fn watch_parser_ignores_other_statements_and_rejects_invalid_intervals() {
         for other in ["", "SELECT 'WATCH'", "WATCHER SELECT 1", "watch_1", "/* WATCH", "-- WATCH", "WATCé"] {
             assert_eq!(parse(other).unwrap(), None, "{other}");
         }

@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_without_a_date_follows_the_start() {
+    fn end_time_without_a_date_resolves_to_after_the_start_time() {
         assert_eq!(resolve("11:00", Some("2026-10-25T09:00:00Z")), Ok(at("2026-10-25T10:00:00Z")));
         assert_eq!(resolve("00:10", Some("2026-10-20T21:50:00Z")), Ok(at("2026-10-20T22:10:00Z")));
     }

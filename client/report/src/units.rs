@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_keep_three_digits() {
+    fn numbers_are_formatted_with_three_significant_digits() {
         let numbers = [0.0, 0.0004, 0.012, 1.5, 12.34, 999.6, -1234567.0].map(number);
         assert_eq!(numbers, ["0", "<0.001", "0.012", "1.50", "12.3", "1,000", "-1,234,567"]);
         let times = [0.0, 0.0001234, 0.04567, 90.0, 600.0, 86_400.0].map(seconds);
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn long_durations_have_two_whole_units() {
+    fn long_durations_are_formatted_with_two_whole_units() {
         let times = [152.4, -152.4, 179.6, 3599.6, 9000.0].map(seconds);
         assert_eq!(times, ["2 min 32 s", "-2 min 32 s", "3 min", "1 h", "2 h 30 min"]);
     }

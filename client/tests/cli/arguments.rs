@@ -50,7 +50,7 @@ fn unused_endpoint() -> (std::net::TcpListener, String) {
 }
 
 #[test]
-fn positional_sql_points_to_the_flags() {
+fn error_for_positional_sql_suggests_the_right_flags() {
     let dir = tempfile::tempdir().unwrap();
     let (_listener, endpoint) = unused_endpoint();
     check(dir.path(), &["sql", &endpoint, "SELECT 1"], 2, "-e 'SQL'");

@@ -63,7 +63,7 @@ async fn unreadable_host_reports_nulls_instead_of_zeros() {
 }
 
 #[tokio::test]
-async fn a_file_is_read_and_replaced_by_a_child() {
+async fn helper_process_reads_and_replaces_a_file() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a");
     std::fs::write(&path, "old").unwrap();

@@ -47,7 +47,7 @@ fn psql_and_mysql_styles_yield_the_queried_values() {
 }
 
 #[test]
-fn styles_without_reliable_marks_cause_a_message() {
+fn ambiguous_table_styles_cause_a_warning_or_an_error() {
     for (name, cause) in [
         ("psql-old-ascii.txt", "line breaks"),
         ("psql-border-0.txt", "not aligned with the header"),

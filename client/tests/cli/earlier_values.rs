@@ -25,7 +25,7 @@ fn dry_run(case: &Case, flags: &[String]) -> Vec<String> {
 }
 
 #[test]
-fn flags_restore_the_values_of_release_99fde63() {
+fn compatibility_flags_parse_values_as_release_99fde63_did() {
     let mut faults = Vec::new();
     for line in include_str!("../outputs/99fde63.ndjson").lines() {
         let case: Case = serde_json::from_str(line).unwrap();

@@ -399,7 +399,7 @@ pub(super) mod tests {
         #![proptest_config(config())]
 
         #[test]
-        fn the_encoding_is_that_of_postcard(rows in prop::collection::vec(row(), 0..4)) {
+        fn packed_rows_are_encoded_exactly_as_postcard_encodes_them(rows in prop::collection::vec(row(), 0..4)) {
             let packed = PackedRows::from(&rows[..]);
             let expected = postcard::to_stdvec(&rows).unwrap();
             prop_assert_eq!(packed.as_bytes(), &expected[1..]);

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_schemas_keep_their_number_and_unknown_numbers_are_rejected() {
+    fn invalid_schema_still_uses_a_cache_index_and_unknown_indexes_are_rejected() {
         let (mut sent, mut seen) = (SchemasSent::default(), SchemasSeen::default());
         let mut wrong = sent.push(&push(1, &[("a", "x")]));
         wrong.tables[0].schema.as_mut().unwrap().columns.clear();

@@ -468,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn the_valkey_replication_password_is_masked_without_changing_apply() {
+    fn valkey_replication_password_is_masked_but_state_machine_secret_detection_is_unchanged() {
         assert!(is_secret("primaryauth") && is_secret("valkey.primaryauth") && !is_secret("primaryuser"));
         assert!(is_secret_statement("SET CONFIG valkey primaryauth = 'x'"));
         assert!(is_secret_value("--primaryauth=x") && !is_secret_value_in_apply("--primaryauth=x"));

@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn change_is_applied_once_per_key() {
+    fn change_is_applied_once_per_idempotency_key() {
         let mut state = pushed("metrics");
         assert_eq!(drop_table(&mut state, "k1", "metrics", false), Ok(Changed::Made));
         assert!(state.tables.is_empty());
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn oldest_change_key_is_evicted_at_the_limit() {
+    fn oldest_idempotency_key_is_evicted_at_the_limit() {
         let mut state = State::default();
         for number in 0..=CHANGE_KEYS_MAX {
             state.skip(number as u64 + 1);

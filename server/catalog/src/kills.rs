@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn only_one_timely_claim_of_the_target_node_is_accepted() {
+    fn kill_request_can_be_taken_only_once_by_its_target_node_and_before_it_expires() {
         use Changed::{Before, Made, Nothing};
         use KillState::{Claimed, Expired, Failed, Killed};
         // Second, node, token, step and its result; then the final state.
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn level_1_rejects_a_request() {
+    fn feature_level_1_rejects_a_kill_request() {
         let mut state = State::default();
         let outcome = apply(&mut state, &request("k"));
         assert!(matches!(&outcome, Outcome::Illegal(why) if why.contains("feature level 2")), "{outcome:?}");

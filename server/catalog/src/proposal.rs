@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_proposal_reads_the_outcome_of_its_command_and_no_other() {
+    fn proposal_accepts_only_the_outcome_type_of_its_own_command() {
         fn outcome<O>(proposal: &Proposal<O>) -> O {
             State::default().draft(proposal).expect("nobody is named who may not").1
         }

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn cycles_and_deep_chains_are_rejected_at_either_end() {
+    fn view_cycles_and_excessive_nesting_are_rejected_whichever_view_is_changed() {
         let mut state = level_2();
         for level in 1..=NESTING_MAX {
             apply(&mut state, create(&format!("v{level}"), &format!("v{}", level - 1))).unwrap();
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn level_1_rejects_a_view() {
+    fn feature_level_1_rejects_a_view() {
         assert!(apply(&mut State::default(), create("v", "t")).unwrap_err().contains("unum upgrade finalize"));
     }
 }

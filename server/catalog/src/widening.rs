@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn strings_are_never_converted() {
+    fn narrowing_a_column_never_converts_string_values() {
         let upload = Placement { part: Some(Part { number: 1, is_last: false }), added: None };
         for (text, placement) in [("007", Placement::WHOLE), ("1.10", Placement::WHOLE), ("12", upload)] {
             let mut db = Catalog::at(FeatureLevel::V2);
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn level_1_never_narrows() {
+    fn feature_level_1_never_narrows_a_column_type() {
         let mut db = Catalog::at(FeatureLevel::V1);
         assert_eq!([db.push("a", 9), db.push("a", "N/A"), db.push("a", 5), db.sweep()], [Int64, Text, Text, Text]);
     }

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn long_and_waiting_jobs_let_a_later_one_run() {
+    async fn long_running_and_blocked_jobs_yield_to_a_later_job() {
         for queue in queues() {
             let (is_done, (sender, receiver)) = (Arc::new(AtomicBool::new(false)), oneshot::channel());
             let seen = Arc::clone(&is_done);

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn buckets_are_independent_and_refill_up_to_one_second() {
+    fn token_buckets_are_independent_and_hold_at_most_one_second_of_tokens() {
         let (rates, start) = (RateLimiter::default(), Instant::now());
         let taken = |who: &str, at: Instant| (0..100).take_while(|_| rates.take(who, 10, at).is_ok()).count();
         assert_eq!((taken("a", start), taken("b", start)), (10, 10));

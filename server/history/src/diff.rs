@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn duplicates_are_counted() {
+    fn duplicate_rows_are_counted() {
         let Difference { added, removed, sorted } = difference(&[1, 2, 2, 3, 9], &[3, 5, 2, 3, 0]);
         assert_eq!((added, removed, sorted), (vec![1, 3, 4], vec![1, 2, 9], vec![0, 2, 3, 3, 5]));
     }

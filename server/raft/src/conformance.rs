@@ -35,11 +35,11 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine> for InMemory {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_store_on_sled_passes_openrafts_suite() {
+async fn sled_store_passes_the_openraft_test_suite() {
     Suite::test_all(OnSled).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_store_in_memory_passes_openrafts_suite() {
+async fn memory_store_passes_the_openraft_test_suite() {
     Suite::test_all(InMemory).await.unwrap();
 }

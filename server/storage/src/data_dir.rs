@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_unknown_format_is_refused_and_a_missing_one_is_corrupt() {
+    async fn unknown_format_version_is_refused_and_a_missing_version_is_reported_as_corruption() {
         let dir = tempfile::tempdir().unwrap();
         let (held, _) = open(dir.path(), 1).await.unwrap();
         let mut batch = Batch::default();

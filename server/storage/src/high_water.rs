@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn torn_mark_falls_back_to_the_previous_one() {
+    fn torn_high_water_mark_falls_back_to_the_previous_mark() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("high-water");
         assert_eq!(HighWaterFile::open(&path).unwrap().read(), None);

@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_frozen() {
+    fn storage_key_encoding_is_stable() {
         assert_eq!(log_entry(258), b"e\0\0\0\0\0\0\x01\x02");
         assert_eq!(log_index(&log_entry(u64::MAX)), Some(u64::MAX));
         assert_eq!(saved_piece(1, 258), b"p\x01\0\0\x01\x02");

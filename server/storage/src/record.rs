@@ -155,14 +155,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn records_survive_splitting(records in records()) {
+        fn records_round_trip_when_split_into_fragments(records in records()) {
             let parts = split_all(&records);
             prop_assert!(parts.iter().all(|(_, value)| value.len() <= 6 * 1024));
             prop_assert_eq!(join(parts).unwrap(), records.into_iter().collect::<Vec<_>>());
         }
 
         #[test]
-        fn a_missing_or_altered_part_is_noticed(records in records(), pick: prop::sample::Index, bit: prop::sample::Index) {
+        fn damaged_record_is_detected(records in records(), pick: prop::sample::Index, bit: prop::sample::Index) {
             let parts = split_all(&records);
             prop_assume!(!parts.is_empty());
             let pick = pick.index(parts.len());

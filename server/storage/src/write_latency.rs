@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn round_is_reported_while_running_and_once_after_it_ends() {
+    fn write_latency_is_reported_during_the_write_and_once_after_it_finishes() {
         let pace = WriteLatency::new();
         assert_eq!(pace.take_longest(), None);
         pace.begin();

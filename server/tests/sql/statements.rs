@@ -57,7 +57,7 @@ async fn statements_return_the_expected_results() {
 
 /// Regression test: one branch of a sorted UNION with a LIMIT discarded rows of the other, in about half of the runs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn parts_of_a_union_that_differ_by_a_constant_keep_their_rows() {
+async fn union_branches_that_differ_only_by_a_constant_keep_their_rows() {
     const RUNS: usize = 60;
     let mut fixture = Fixture::new(LIMITS);
     let sql = "SELECT id, 'b' AS part FROM cluster_node_infos UNION ALL SELECT CONCAT('0', node_id), 'a' FROM cluster_load \

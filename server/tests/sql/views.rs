@@ -85,7 +85,7 @@ async fn a_view_runs_with_the_grants_of_its_reader() {
 }
 
 #[tokio::test]
-async fn cached_plans_follow_views_and_their_tables() {
+async fn cached_plans_reflect_changes_to_views_and_their_tables() {
     let mut fixture = Fixture::new(LIMITS);
     push(&mut fixture, "t", &["a"]);
     let read = "SELECT * FROM top WHERE node_id = 'a'";
@@ -172,7 +172,7 @@ async fn a_push_cannot_replace_a_view() {
 }
 
 #[tokio::test]
-async fn views_cannot_multiply_the_limits_of_a_statement() {
+async fn statement_complexity_limits_include_the_expanded_views() {
     let mut fixture = Fixture::new(LIMITS);
     let times = |table: &str| (0..40).map(|n| format!("{table} t{n}")).collect::<Vec<_>>().join(", ");
     let terms = format!("CREATE VIEW terms AS SELECT 1 AS a WHERE 1 IN ({}1)", "1,".repeat(6_000));
@@ -200,7 +200,7 @@ async fn views_cannot_multiply_the_limits_of_a_statement() {
 
 /// The stored text, and the output of `SHOW CREATE VIEW`, must mean what the original SELECT meant.
 #[tokio::test]
-async fn any_string_survives_in_a_definition() {
+async fn any_string_literal_round_trips_through_a_view_definition() {
     const PIECES: [&str; 16] =
         ["a", "ä", " ", "\n", "''", "\"\"", "`", "\\\\", "\\n", "\\0", "\\%", "\\'", "-- ", "/*", "*/", "@"];
     let (mut fixture, mut random) = (Fixture::new(LIMITS), StdRng::seed_from_u64(57));

@@ -35,7 +35,7 @@ async fn sliding_and_interval_frames_equal_mysql() {
 }
 
 #[tokio::test]
-async fn large_frames_keep_no_error_from_earlier_rows() {
+async fn large_window_frames_accumulate_no_rounding_error_from_earlier_rows() {
     let sql = "WITH k(n) AS (VALUES (0), (1), (2), (3), (4), (5), (6), (7), (8), (9)),
         r(i) AS (SELECT 100 * a.n + 10 * b.n + c.n FROM k a, k b, k c),
         v(i, d) AS (SELECT i, CASE WHEN i = 5 THEN 3e17 WHEN i % 11 > 0 THEN i * i % 17 / 10e0 END FROM r),

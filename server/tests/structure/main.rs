@@ -23,7 +23,7 @@ fn files_containing(path: &Path, text: &str) -> std::io::Result<Vec<String>> {
 }
 
 #[test]
-fn layers_import_only_what_they_may() -> std::io::Result<()> {
+fn modules_import_only_from_permitted_layers() -> std::io::Result<()> {
     // Tests run in the package's directory.
     for (dir, forbidden) in [
         (

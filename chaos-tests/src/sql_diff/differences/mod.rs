@@ -127,7 +127,7 @@ mod tests {
 
     /// A difference is useless unless the generator produces its constructs.
     #[test]
-    fn differences_are_bounded_and_name_generated_constructs() {
+    fn known_differences_are_limited_in_number_and_refer_only_to_sql_that_the_generator_produces() {
         const CASES: u64 = 4000;
         assert!(DIFFERENCES.len() <= MAX);
         let kinds = [Kind::Expression, Kind::Select].into_iter();

@@ -152,7 +152,7 @@ mod tests {
     use crate::sql_diff::tree::Dialect;
 
     #[test]
-    fn form_renders_in_both_dialects() {
+    fn expression_template_renders_in_the_unum_and_mariadb_dialects() {
         let values = || vec![Tree::words("j"), Tree::words("'$.a'")];
         let tree = filled("->", "({j} -> {p}) => JSON_EXTRACT({j}, {p})", values());
         assert_eq!(tree.render(Dialect::Unum), "(j -> '$.a')");
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn forms_use_only_known_slots() {
+    fn function_templates_use_only_known_placeholders() {
         for form in FUNCTIONS.iter().flat_map(|function| function.forms) {
             for letter in letters(form) {
                 let known = letter == 'x' || slots::SLOTS.iter().any(|slot| slot.letter == letter);

@@ -370,7 +370,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_unique() {
+    fn function_names_are_unique() {
         let mut names: Vec<_> = FUNCTIONS.iter().map(|function| function.name).collect();
         let count = names.len();
         names.sort_unstable();

@@ -16,7 +16,7 @@ fn serve(directory: &Path, variables: &str, flags: &str) -> anyhow::Result<Vec<S
 
 /// Every case fails before it listens, with a message that shows which values were in effect.
 #[test]
-fn flags_come_from_the_command_line_then_the_environment_then_the_file() -> anyhow::Result<()> {
+fn command_line_overrides_the_environment_which_overrides_the_config_file() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
     let file = "[replica]\nid = 1\ndata_dir = 'd'\ncerts = 'from-file'\ninitial_cluster = '1=localhost:1'\n";
     std::fs::write(directory.path().join("f.toml"), file)?;
@@ -50,7 +50,7 @@ fn flags_come_from_the_command_line_then_the_environment_then_the_file() -> anyh
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn joining_skips_dead_addresses_and_spares_a_member_that_listens() -> anyhow::Result<()> {
+async fn joining_skips_dead_addresses_and_removes_an_old_member_only_after_it_stops_listening() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     // This address is reserved and refuses connections.

@@ -136,7 +136,7 @@ async fn simulate(client: &Client) -> Result<Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn findings_are_ranked_grouped_and_withheld() -> Result<()> {
+async fn report_ranks_and_groups_findings_and_omits_data_that_the_user_may_not_read() -> Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let client = cluster.client_of_all()?;
     let times = simulate(&client).await?;
@@ -219,7 +219,7 @@ async fn findings_are_ranked_grouped_and_withheld() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_without_databases_has_no_data_and_no_failures() -> Result<()> {
+async fn report_on_a_cluster_without_databases_shows_no_data_and_no_failures() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     let pushed = "SELECT 1 FROM cluster_node_info";

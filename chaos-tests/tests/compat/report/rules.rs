@@ -52,7 +52,7 @@ fn brief(report: &Json) -> Json {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rule_findings_follow_the_range_and_the_node_filter() -> Result<()> {
+async fn rule_findings_are_filtered_by_the_time_range_and_nodes_of_the_report() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     client.query("ALTER HISTORY OFF").await?;

@@ -246,27 +246,27 @@ fn has_connected(process: u32) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql() -> anyhow::Result<()> {
+async fn mysql_kill_ends_only_the_published_session() -> anyhow::Result<()> {
     kills_only_the_published_session(Kind::Mysql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mariadb() -> anyhow::Result<()> {
+async fn mariadb_kill_ends_only_the_published_session() -> anyhow::Result<()> {
     kills_only_the_published_session(Kind::Mariadb).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn postgres() -> anyhow::Result<()> {
+async fn postgres_kill_ends_only_the_published_session() -> anyhow::Result<()> {
     kills_only_the_published_session(Kind::Postgres).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn redis() -> anyhow::Result<()> {
+async fn redis_kill_ends_only_the_published_session() -> anyhow::Result<()> {
     kills_only_the_published_session(Kind::Redis).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn runs_at_most_once_and_never_late() -> anyhow::Result<()> {
+async fn kill_request_runs_at_most_once_and_never_after_it_expires() -> anyhow::Result<()> {
     let Some(server) = Server::start(Kind::Mariadb).await? else { return Ok(()) };
     server.database.query(server.grant())?;
     server.settle().await?;
@@ -311,7 +311,7 @@ async fn application(client: &Client) -> anyhow::Result<Publisher> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_protocol_kills_and_reports() -> anyhow::Result<()> {
+async fn kill_works_and_reports_its_outcome_over_every_client_protocol() -> anyhow::Result<()> {
     if !is_installed("curl") {
         skip("curl is not installed");
         return Ok(());
@@ -355,7 +355,7 @@ async fn every_protocol_kills_and_reports() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn needs_a_privilege_and_is_audited() -> anyhow::Result<()> {
+async fn kill_requires_a_privilege_and_is_audited() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let client = |who: &str| {
         let builder = Client::builder([cluster.member(1).addr.clone()]);
@@ -381,7 +381,7 @@ async fn needs_a_privilege_and_is_audited() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn level_1_asks_for_finalization() -> anyhow::Result<()> {
+async fn kill_at_feature_level_1_tells_the_user_to_finalize_the_upgrade() -> anyhow::Result<()> {
     let mut fixture = Fixture::open("99fde63", "plain")?;
     fixture.cluster.start_all().await?;
     let client = fixture.cluster.client(1)?;

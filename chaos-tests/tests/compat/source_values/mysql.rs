@@ -20,12 +20,12 @@ pub(super) async fn start(kind: Kind, more: &[&str]) -> anyhow::Result<Option<(D
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql_activity() -> anyhow::Result<()> {
+async fn published_activity_matches_the_mysql_server() -> anyhow::Result<()> {
     activity(Kind::Mysql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mariadb_activity() -> anyhow::Result<()> {
+async fn published_activity_matches_the_mariadb_server() -> anyhow::Result<()> {
     activity(Kind::Mariadb).await
 }
 
@@ -89,7 +89,7 @@ async fn activity(kind: Kind) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tls_replication_and_no_performance_schema() -> anyhow::Result<()> {
+async fn source_honors_tls_modes_and_reports_replication_without_performance_schema() -> anyhow::Result<()> {
     let more = ["--performance-schema=OFF", "--gtid-mode=ON", "--enforce-gtid-consistency"];
     let Some((server, url)) = start(Kind::Mysql, &more).await? else { return Ok(()) };
     let replica = server.replica().await?;
@@ -149,7 +149,7 @@ async fn a_header_line_inside_a_literal_does_not_start_a_slow_query() -> anyhow:
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_slow_query_without_a_host_name_has_the_address() -> anyhow::Result<()> {
+async fn slow_query_without_a_host_name_reports_the_client_address() -> anyhow::Result<()> {
     let Some((mut server, url)) = start(Kind::Mysql, &[]).await? else { return Ok(()) };
     server.query("CREATE USER root@'127.0.0.1'")?;
     server.kill()?;

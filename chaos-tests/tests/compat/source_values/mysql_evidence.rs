@@ -20,12 +20,12 @@ const OPTIONS: [&str; 5] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql() -> anyhow::Result<()> {
+async fn mysql_errors_deadlocks_and_plans_are_published() -> anyhow::Result<()> {
     evidence(Kind::Mysql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mariadb() -> anyhow::Result<()> {
+async fn mariadb_errors_deadlocks_and_plans_are_published() -> anyhow::Result<()> {
     evidence(Kind::Mariadb).await
 }
 

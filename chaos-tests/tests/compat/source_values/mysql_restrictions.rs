@@ -67,7 +67,7 @@ fn assert_contains(report: &str, parts: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql_failing_queries_and_imitated_services() -> anyhow::Result<()> {
+async fn mysql_source_keeps_publishing_when_queries_fail_or_a_managed_service_restricts_access() -> anyhow::Result<()> {
     let Some((server, _)) = start(Kind::Mysql, &[]).await? else { return Ok(()) };
     named_grants_are_sufficient(&server)?;
 
@@ -164,7 +164,7 @@ async fn imitated_services(server: &Database, monitor: &mut Monitor) -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mariadb_option_files_grants_and_sequences() -> anyhow::Result<()> {
+async fn mariadb_source_works_with_the_suggested_grants_and_persists_settings_in_option_files() -> anyhow::Result<()> {
     let Some((mut server, url)) = start(Kind::Mariadb, &[]).await? else { return Ok(()) };
     named_grants_are_sufficient(&server)?;
     server.query(

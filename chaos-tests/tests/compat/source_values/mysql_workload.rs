@@ -7,12 +7,12 @@ use super::mysql::start;
 use super::{Monitor, node};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql() -> anyhow::Result<()> {
+async fn published_workload_statistics_match_the_mysql_server() -> anyhow::Result<()> {
     workload(Kind::Mysql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mariadb() -> anyhow::Result<()> {
+async fn published_workload_statistics_match_the_mariadb_server() -> anyhow::Result<()> {
     workload(Kind::Mariadb).await
 }
 

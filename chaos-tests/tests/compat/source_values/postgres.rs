@@ -24,7 +24,7 @@ pub(super) async fn stop(server: &Database, signal: &str) -> anyhow::Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn activity() -> anyhow::Result<()> {
+async fn published_activity_matches_the_postgres_server() -> anyhow::Result<()> {
     let Some((server, url)) = start(&["-c", "max_prepared_transactions=5"]).await? else { return Ok(()) };
     server.query("CREATE DATABASE app ENCODING 'LATIN1' LC_COLLATE 'C' LC_CTYPE 'C' TEMPLATE template0")?;
     server.query_in("app", "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)")?;
@@ -72,7 +72,7 @@ async fn activity() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn replication() -> anyhow::Result<()> {
+async fn replication_slots_are_published_and_standby_lag_excludes_idle_time() -> anyhow::Result<()> {
     let Some((server, url)) = start(&[]).await? else { return Ok(()) };
     let standby = server.replica().await?;
     let standby_url = format!("postgres://unum@127.0.0.1:{}/postgres", standby.port);
@@ -130,7 +130,7 @@ async fn tls_modes_match_psql() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn few_rows_and_an_old_extension() -> anyhow::Result<()> {
+async fn source_works_with_a_low_row_limit_and_an_old_pg_stat_statements_version() -> anyhow::Result<()> {
     let Some((server, url)) = start(&[]).await? else { return Ok(()) };
     server.query(
         "DROP EXTENSION pg_stat_statements; CREATE EXTENSION pg_stat_statements VERSION '1.7'; CREATE TABLE t (id INT)",

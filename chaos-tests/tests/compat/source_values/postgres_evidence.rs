@@ -27,7 +27,7 @@ async fn expect_in_all(monitor: &mut Monitor, sql: &str, expected: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_log_formats_give_the_same_evidence_without_values() -> anyhow::Result<()> {
+async fn all_log_formats_publish_the_same_diagnostics_with_literals_redacted() -> anyhow::Result<()> {
     let Some((server, url)) = start(&LOGGING).await? else { return Ok(()) };
     let has_json = server.query("SHOW server_version_num")?.parse::<u32>()? >= 150_000;
     let destinations = if has_json { "stderr,csvlog,jsonlog" } else { "stderr,csvlog" };

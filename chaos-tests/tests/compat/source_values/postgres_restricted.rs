@@ -20,7 +20,7 @@ fn intercept(view: &str, statement: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn imitation_of_aurora_and_cloud_sql_is_ok() -> anyhow::Result<()> {
+async fn source_stays_healthy_under_simulated_aurora_and_cloud_sql_restrictions() -> anyhow::Result<()> {
     let Some((server, _)) = start(&["--allow_system_table_mods=on"]).await? else { return Ok(()) };
     for database in ["rdsadmin", "cloudsqladmin", "tenant_1", "closed"] {
         server.query(&format!("CREATE DATABASE {database}"))?;
@@ -64,7 +64,7 @@ async fn imitation_of_aurora_and_cloud_sql_is_ok() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_locked_and_forbidden_objects_cost_only_their_own_rows() -> anyhow::Result<()> {
+async fn slow_locked_or_forbidden_objects_do_not_block_the_rows_of_other_objects() -> anyhow::Result<()> {
     let more = ["--allow_system_table_mods=on", "--max_prepared_transactions=1"];
     let Some((server, url)) = start(&more).await? else { return Ok(()) };
     server.query(&intercept("pg_stat_archiver", "PERFORM pg_sleep(600)"))?;
@@ -110,7 +110,7 @@ async fn slow_locked_and_forbidden_objects_cost_only_their_own_rows() -> anyhow:
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pgbouncer_in_transaction_mode() -> anyhow::Result<()> {
+async fn source_works_through_pgbouncer_in_transaction_mode() -> anyhow::Result<()> {
     if skip_unless(&[PGBOUNCER, "--version"]) {
         return Ok(());
     }

@@ -7,7 +7,7 @@ use super::postgres::start;
 use super::{Monitor, node};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn workload() -> anyhow::Result<()> {
+async fn published_workload_statistics_match_the_postgres_server() -> anyhow::Result<()> {
     let more = [
         "-c",
         "pg_stat_statements.track=all",
@@ -112,7 +112,7 @@ async fn workload() -> anyhow::Result<()> {
 
 /// A replica of version 0.1.0 would reject `statements_summary` with the added columns.
 #[tokio::test(flavor = "multi_thread")]
-async fn added_columns_wait_for_feature_level_2() -> anyhow::Result<()> {
+async fn newer_columns_are_published_only_from_feature_level_2() -> anyhow::Result<()> {
     let Some((_server, url)) = start(&[]).await? else { return Ok(()) };
     let mut fixture = Fixture::open("99fde63", "plain")?;
     fixture.cluster.start_all().await?;

@@ -8,7 +8,7 @@ use unum_chaos_tests::harness::databases::{Database, Kind};
 use super::{Monitor, check, node};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn values_and_a_dead_replica() -> anyhow::Result<()> {
+async fn published_values_match_redis_and_rows_of_a_dead_replica_become_stale() -> anyhow::Result<()> {
     let Some(server) = Database::start_current(Kind::Redis, &["--repl-diskless-sync-delay", "0"]).await? else {
         return Ok(());
     };
@@ -51,7 +51,7 @@ async fn values_and_a_dead_replica() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn latencies_and_keyspace_are_numbers_in_seconds() -> anyhow::Result<()> {
+async fn latencies_are_published_in_seconds_and_keyspace_statistics_as_numbers() -> anyhow::Result<()> {
     let more = ["--enable-debug-command", "yes", "--latency-monitor-threshold", "150"];
     let Some(server) = Database::start_current(Kind::Redis, &more).await? else { return Ok(()) };
     let documented = "on >hush +info +client|list +slowlog|get +config|get";

@@ -8,7 +8,7 @@ use super::{Monitor, node};
 const MARKER: &str = "zq7marker";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failover_between_two_samples_leaves_evidence_but_no_values() -> anyhow::Result<()> {
+async fn failover_between_two_samples_is_recorded_without_leaking_user_data() -> anyhow::Result<()> {
     let options = [
         "--logfile",
         "redis.log",

@@ -66,7 +66,7 @@ const REDIS: &[Case] = &[
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mariadb_10() -> anyhow::Result<()> {
+async fn mariadb_10_settings_are_validated_and_applied() -> anyhow::Result<()> {
     let Some(mut subject) = Subject::start(Kind::Mariadb, true, MYSQL).await? else { return Ok(()) };
     subject.spellings().await?;
     subject.mysql_values().await?;
@@ -87,7 +87,7 @@ async fn mariadb_10() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mysql_8() -> anyhow::Result<()> {
+async fn mysql_8_settings_are_validated_and_applied() -> anyhow::Result<()> {
     let Some(mut subject) = Subject::start(Kind::Mysql, true, MYSQL).await? else { return Ok(()) };
     subject.sets("thread_handling = 'no-threads'", "needs restart", "no working mysqld").await?;
     subject.rollback().await?;
@@ -108,12 +108,12 @@ async fn mysql_8() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn postgres_15() -> anyhow::Result<()> {
+async fn postgres_15_settings_are_validated_and_applied() -> anyhow::Result<()> {
     postgres(false).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn postgres_current() -> anyhow::Result<()> {
+async fn postgres_current_version_settings_are_validated_and_applied() -> anyhow::Result<()> {
     postgres(true).await
 }
 
@@ -146,12 +146,12 @@ async fn postgres(is_current: bool) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn redis_7() -> anyhow::Result<()> {
+async fn redis_7_settings_are_validated_and_applied() -> anyhow::Result<()> {
     redis(false).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn redis_current() -> anyhow::Result<()> {
+async fn redis_current_version_settings_are_validated_and_applied() -> anyhow::Result<()> {
     redis(true).await
 }
 

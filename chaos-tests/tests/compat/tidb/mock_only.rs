@@ -7,7 +7,7 @@ use super::server::{Server, file};
 use super::{EXECUTIONS, Monitor, sql_source};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn recorded_values_appear_in_tidbs_layout() -> anyhow::Result<()> {
+async fn recorded_tidb_responses_are_published_in_tidb_compatible_tables() -> anyhow::Result<()> {
     let Some(server) = Server::mock().await? else { return Ok(()) };
     let monitor = Monitor::of(&server, "redact = false\nallow_kill = true").await?;
     // The definitions of TiDB 8.5.6, which has more columns than the recorded version.

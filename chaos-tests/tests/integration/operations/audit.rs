@@ -9,7 +9,7 @@ const ROLES: &str = "SELECT 1 FROM cluster_audit_log WHERE statement LIKE 'CREAT
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn entries_are_atomic_and_outlive_their_replica() -> anyhow::Result<()> {
+async fn audit_entries_commit_with_their_change_and_survive_the_loss_of_the_replica() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let (client, removed) = (cluster.client(1)?, cluster.client(3)?);
     client.finalize_upgrade().await?;
@@ -36,7 +36,7 @@ async fn entries_are_atomic_and_outlive_their_replica() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn acknowledged_membership_changes_have_an_entry() -> anyhow::Result<()> {
+async fn acknowledged_membership_changes_have_an_audit_entry() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     cluster.client(1)?.finalize_upgrade().await?;
     cluster.make_leader(1).await?;

@@ -59,7 +59,7 @@ async fn expiry_closes_connections_and_fails_readiness_until_the_replica_renews(
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs faketime"]
-async fn a_client_certificate_outside_its_validity_exits_with_4() -> anyhow::Result<()> {
+async fn client_exits_with_4_if_its_certificate_is_expired_or_not_yet_valid() -> anyhow::Result<()> {
     if skip_unless(&["faketime", "-f", "+0", "true"]) {
         return Ok(());
     }
@@ -84,7 +84,7 @@ async fn a_client_certificate_outside_its_validity_exits_with_4() -> anyhow::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn revoking_the_signer_of_the_remaining_voters_needs_force() -> anyhow::Result<()> {
+async fn revoking_the_replica_that_signed_the_certificates_of_other_voters_requires_force() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(1).await?;
     let token = cluster.client(1)?.create_enrolment_token(&EnrollmentScope::Replica(2.into()), WAIT_TIMEOUT, 1).await?;
     let (who, dir) = (Who::Replica(2.into()), authority.dir_of("replica/2"));
@@ -108,7 +108,7 @@ async fn revoking_the_signer_of_the_remaining_voters_needs_force() -> anyhow::Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dropped_users_certificate_does_not_authenticate_a_namesake() -> anyhow::Result<()> {
+async fn certificate_of_a_dropped_user_does_not_authenticate_a_new_user_with_the_same_name() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let root = cluster.client(1)?;
     root.finalize_upgrade().await?;

@@ -70,7 +70,7 @@ async fn an_agent_survives_signals_and_the_replacement_of_its_only_endpoint() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transfer_to_a_frozen_replica_fails() -> anyhow::Result<()> {
+async fn leadership_transfer_to_a_frozen_replica_fails() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     cluster.make_leader(1).await?;
     cluster.signal(2, "STOP")?;

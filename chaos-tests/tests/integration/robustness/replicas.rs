@@ -103,7 +103,7 @@ async fn forged_leader_cannot_displace_a_healthy_one() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn forged_claims_from_one_peer_stop_no_replica() -> anyhow::Result<()> {
+async fn forged_status_reports_from_one_peer_do_not_stop_any_replica() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
     let leader = cluster.leader(1).await?;

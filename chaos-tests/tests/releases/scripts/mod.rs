@@ -19,7 +19,7 @@ use self::shell::Shell;
 const TRANSCRIPTS: [&str; 2] = ["scripts.txt", "scripts-report.txt"];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn released_scripts_get_the_same_results() -> anyhow::Result<()> {
+async fn scripts_written_for_earlier_releases_still_produce_their_recorded_results() -> anyhow::Result<()> {
     if let Some(dir) = std::env::var_os("UNUM_FREEZE_DIR") {
         for name in TRANSCRIPTS {
             record(name, Path::new(&dir)).await?;
@@ -30,7 +30,7 @@ async fn released_scripts_get_the_same_results() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: a report on every table takes 15 s in a debug build"]
-async fn a_full_report_has_the_released_fields() -> anyhow::Result<()> {
+async fn full_report_still_has_every_field_of_earlier_releases() -> anyhow::Result<()> {
     replay("scripts-report.txt").await
 }
 

@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unlisted_member_is_kept_for_an_hour() {
+    fn member_missing_from_discovery_is_kept_for_an_hour() {
         let (mut known, start) = (Membership::default(), Instant::now());
         known.update(vec![server("a"), server("b")], None, start);
         for (minutes, count) in [(59, 2), (60, 1)] {
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_template_with_one_servers_options_is_rejected() {
+    fn discovery_template_with_server_specific_options_is_rejected() {
         assert!(declared("kind = 'tikv'").unwrap_err().contains("exactly one source, of kind mysql"));
         assert!(declared("kind = 'mysql'\nslow_log = '/a'").unwrap_err().contains("remove its file paths"));
     }

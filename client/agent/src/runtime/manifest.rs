@@ -323,7 +323,7 @@ mod tests {
     use super::File;
 
     #[test]
-    fn a_command_keeps_the_name_of_a_new_default_table() {
+    fn command_source_may_use_the_name_of_a_newly_added_default_table() {
         let parse = |tables: &str, table: &str| {
             let sources = format!(
                 "[[node.source]]\nkind = 'postgres'\n{tables}\n[[node.source]]\nkind = 'command'\ntable = '{table}'"
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn allow_kill_is_off_by_default_and_needs_sessions() {
+    fn allow_kill_is_off_by_default_and_requires_a_source_with_sessions() {
         let parse = |keys: &str| {
             let file = File::parse(format!("[[node]]\ntype = 'db'\nid = 'a'\n[[node.source]]\n{keys}\n").as_bytes());
             file.map(|file| file.nodes[0].sources[0].allow_kill)

@@ -44,7 +44,7 @@ mod tests {
     use crate::sources::Cluster;
 
     #[test]
-    fn matching_settings_of_node_and_cluster_become_secrets() {
+    fn node_and_cluster_settings_that_match_a_mask_pattern_become_secrets() {
         let source: SourceEntry =
             toml::from_str("mask_settings = ['*_command', 'App.pin', 'work']\nkind = 'pd'").unwrap();
         let config = || {

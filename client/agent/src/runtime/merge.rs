@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lone_result_waits_for_neither_a_hung_feed_nor_a_later_one() {
+    async fn result_is_pushed_without_waiting_for_hung_sources_or_sources_that_are_not_due() {
         let ((mut deliveries, deliver), now, hold) = (channel(), Instant::now(), Duration::from_secs(1));
         let [own, ..] = [now, now - 2 * hold, now + HOUR].map(|start| feed(&deliveries, start));
         deliver(vec![table("a", 1)], own, hold);
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn result_waits_until_a_concurrent_feed_delivers() {
+    async fn result_waits_to_be_merged_with_that_of_a_concurrently_polled_source() {
         let (mut deliveries, deliver) = channel();
         let other = feed(&deliveries, Instant::now());
         deliver(vec![table("a", 1), table("sources", 1)], None, HOUR);
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn wait_for_a_slow_feed_ends_at_the_earliest_deadline() {
+    async fn wait_for_a_slow_source_ends_at_the_earliest_deadline() {
         let (mut deliveries, deliver) = channel();
         feed(&deliveries, Instant::now());
         deliver(vec![table("a", 1)], None, HOUR);
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn appends_to_one_table_and_excess_tables_take_separate_pushes() {
+    async fn repeated_appends_to_a_table_and_tables_over_the_limit_go_into_separate_pushes() {
         let (mut deliveries, deliver) = channel();
         deliver(vec![table("log", 1).added(Kept::ALL)], None, HOUR);
         deliver(vec![table("log", 2).added(Kept::ALL)], None, HOUR);

@@ -233,7 +233,7 @@ mod tests {
         "\n# About b\n[[node]]\ntype = 'db'\nid = 'b'\nsource = [\n{ kind = 'mysql' },\n]\n# The end\n";
 
     #[test]
-    fn edits_keep_other_lines_the_mode_and_a_symlink() {
+    fn edits_preserve_other_lines_file_permissions_and_symlinks() {
         for (mark, newline) in [("", "\n"), ("\u{feff}", "\r\n")] {
             let dir = tempfile::tempdir().unwrap();
             let (real, link) = (dir.path().join("real"), dir.path().join("agent.toml"));

@@ -242,7 +242,7 @@ mod tests {
         }
 
         #[test]
-        fn drivers_read_back_any_login(user in "[ -~é]{1,9}", password in "[ -~é]{1,20}") {
+        fn drivers_parse_any_credentials_from_the_built_url(user in "[ -~é]{1,9}", password in "[ -~é]{1,20}") {
             let url = |scheme, rest| Target::parse(scheme, rest, true).unwrap().url(&user, Some(&password));
             let expected = (Some(user.as_str()), Some(password.as_str()));
             let mysql = mysql_async::Opts::from_url(&url("mysql", "db")).unwrap();

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_published_session_is_killed_and_only_in_time() {
+    async fn only_the_published_session_is_killed_and_only_before_the_deadline() {
         let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() as i64;
         for (user, host, row_age_s, is_late, expected) in [
             ("ann", "app:1", 1, false, "Killed"),

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn many_clients_displace_neither_statements_nor_users() {
+    fn many_distinct_clients_do_not_evict_statements_or_users_from_session_samples() {
         let from = |client: &str, query: &str| {
             [session("query", query), session("client", client), session("user", "ann")].concat()
         };
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_sample_counts_its_gap_but_an_outage_counts_nothing() {
+    fn database_time_includes_the_delay_of_a_late_sample_but_not_an_outage() {
         let (mut samples, start) = (Samples::default(), Instant::now());
         let two = [session("query", "SELECT a IN (1)"), session("query", "SELECT a IN (1, 2)")];
         for second in [0, 2, 100] {
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_table_keeps_the_time_and_later_evicts_idle_rows() {
+    fn full_sample_table_counts_excess_time_in_an_overflow_row_and_later_evicts_idle_rows() {
         let (mut samples, start) = (Samples::default(), Instant::now());
         samples.add(&["a", "b", "c"].map(|digest| session("digest", digest)), Dialect::MySql, 1, start);
         let one = |digest: &str| [digest.into(), 1u64.into(), 1.0.into(), 1.0.into()];

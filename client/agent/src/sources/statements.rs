@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newly_expensive_statement_displaces_higher_totals() {
+    fn newly_expensive_statement_displaces_statements_with_higher_lifetime_totals() {
         let old = |digest, seconds| row(digest, 1, seconds * SECOND_NS, "1");
         let before = [old("a", 900), old("b", 800), old("c", 700)];
         let after = [old("a", 900), old("b", 800), old("c", 700), row("new", 4, SECOND_NS, "2")];
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn a_digest_with_a_quote_never_enters_a_statement() {
+    fn digest_that_contains_a_quote_is_never_interpolated_into_sql() {
         assert_eq!(polled(&[&[row("a') OR ('1", 1, 1, "1")]], 10).0, None);
     }
 }

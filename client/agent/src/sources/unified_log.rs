@@ -286,7 +286,7 @@ mod tests {
 
     /// The layouts are those of published server logs, except the first, which is from TiDB 8.5's `conn_stmt.go`.
     #[test]
-    fn each_layout_gives_its_code_message_session_and_statement() {
+    fn code_message_session_and_statement_are_parsed_from_each_log_layout() {
         for (entry, expected) in [
             (
                 r#"["command dispatched failed"] [session_alias=] [command=Execute] [sql="DO ? [arguments: 5]"]

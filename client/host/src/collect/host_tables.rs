@@ -220,7 +220,7 @@ mod tests {
     use crate::collect::PUBLISHED_TABLES;
 
     #[test]
-    fn static_table_is_due_until_acknowledged_and_after_a_change() {
+    fn static_table_is_collected_until_acknowledged_and_again_after_a_change() {
         let mut table = Static { table: hardware::TABLE, rows: None, acknowledged: None, collected: false };
         assert_eq!(table.due(), None, "nobody has read it");
         table.rows = Some(vec![vec!["a".into()]]);

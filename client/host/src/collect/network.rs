@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn without_sysfs_cards_are_recognized_by_name() {
+    fn without_sysfs_network_cards_are_recognized_by_name() {
         for (names, expected) in [
             (&["lo0", "en0", "en10", "utun3", "bridge100", "awdl0", "vmenet0"][..], &["en0", "en10"][..]),
             (&["lo0", "ppp0", "utun3"], &["ppp0"]),

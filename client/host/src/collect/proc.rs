@@ -218,7 +218,7 @@ eth0:1:186560278    9922    1    2    3     0          0         0   701038    6
     }
 
     #[test]
-    fn pressure_is_named_by_share_and_window() {
+    fn pressure_stall_averages_are_named_by_line_kind_and_time_window() {
         let text = "some avg10=1.42 avg60=5.29 avg300=3.58 total=2308132974\nfull avg10=0.00 odd avg60\n";
         let expected =
             [("some-avg10", "1.42"), ("some-avg60", "5.29"), ("some-avg300", "3.58"), ("full-avg10", "0.00")];

@@ -313,14 +313,14 @@ mod tests {
     const LOCKS: Row = ("a", Class::Locks, 20, Some(("lock_holder", Depth::Root, "a")));
 
     #[test]
-    fn timeouts_take_the_cause_of_waits_unless_they_began_earlier() {
+    fn timeouts_are_attributed_to_the_cause_of_lock_waits_unless_the_timeouts_began_first() {
         let timeouts = |first| ("a", Class::Errors, first, Some(("timeout", Depth::Consequence, "a")));
         assert_eq!(findings(&[LOCKS, timeouts(21)]), ["errors a lock_holder"]);
         assert_eq!(findings(&[LOCKS, timeouts(12)]), ["errors a timeout", "lock_waits a lock_holder"]);
     }
 
     #[test]
-    fn unrelated_problems_stay_apart_with_outages_first() {
+    fn unrelated_problems_are_separate_incidents_and_outages_are_listed_first() {
         let denied = ("a", Class::Errors, 20, Some(("missing_privilege", Depth::Root, "a")));
         let expected = ["node_down b none", "errors a missing_privilege", "lock_waits a lock_holder"];
         assert_eq!(findings(&[LOCKS, denied, ("b", Class::Down, 20, None)]), expected);

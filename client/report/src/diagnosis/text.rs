@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn variants_of_a_statement_have_one_shape() {
+    fn variants_of_a_statement_normalize_to_the_same_text() {
         for (a, b, is_same) in [
             ("SELECT a FROM t WHERE b IN ($1, $2)", "/* x */ select `a` from t where b in (...)", true),
             ("INSERT INTO t VALUES ($1::int)", "INSERT INTO t VALUES ($1::int), ($2::int)", true),
@@ -173,19 +173,19 @@ mod tests {
     }
 
     #[test]
-    fn tables_lose_their_schema_and_quotes() {
+    fn extracted_table_names_omit_schema_and_quotes() {
         assert_eq!(tables("SELECT 1 FROM (SELECT * FROM `s` . `A`) x JOIN b FOR UPDATE SKIP LOCKED"), ["a", "b"]);
     }
 
     #[test]
-    fn long_statement_keeps_its_from_and_where() {
+    fn abridged_statement_keeps_its_from_and_where_clauses() {
         assert!(
             abridged(&format!("SELECT {}z\nFROM t WHERE a = ?", "é, ".repeat(400))).ends_with("FROM t WHERE a = ?")
         );
     }
 
     #[test]
-    fn arbitrary_text_is_read_and_bounded() {
+    fn arbitrary_statement_text_is_normalized_and_abridged_within_the_length_limit() {
         let parts = ["/*", "*/", "/", "--", "\n", ".", "İ", "é_1", " from ", "$1", "`", "𝒳", "table "];
         let mut random = StdRng::seed_from_u64(1);
         for length in 0..500 {

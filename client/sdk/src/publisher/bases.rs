@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn only_acknowledged_snapshots_are_referenced() {
+    fn only_acknowledged_snapshots_are_used_as_delta_bases() {
         let mut bases = Bases::default();
         let tables = |b: i64| [table("a", 1), table("b", b), table("refused", 1), table("log", 1).added(Kept::ALL)];
         assert_eq!(push(&mut bases, &tables(1), V1, 5), "");
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fallback_restores_the_callers_tables() {
+    fn full_push_fallback_contains_the_original_tables() {
         let mut bases = Bases::default();
         push(&mut bases, &[table("a", Value::Null), table("b", 1)], V2, 5);
         let tables = vec![table("a", Value::Null), table("new", 1), table("b", Value::Null)];
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_rejections_pause_deltas_for_longer() {
+    fn repeated_delta_rejections_back_off_exponentially() {
         let mut bases = Bases::default();
         let mut sends_delta = |value: &i64| {
             let tables = [table("a", *value)];

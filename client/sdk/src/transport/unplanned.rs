@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn concurrent_callers_share_the_first_execute() {
+    fn concurrent_queries_of_one_shape_wait_for_the_first_to_be_planned() {
         let mut shapes = Unplanned::default();
         let Next::Execute(Some(planning)) = shapes.record_miss(1) else { panic!("the first caller executes") };
         let Next::Retry(mut planned) = shapes.record_miss(1) else { panic!("the second caller waits") };
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn an_uncacheable_shape_backs_off_and_never_waits() {
+    fn uncacheable_query_shape_backs_off_and_never_waits_for_planning() {
         let mut shapes = Unplanned::default();
         for expected in [0, 1, 3, 7, 15, 31, 63, 63] {
             let _planning = shapes.record_miss(1);

@@ -55,7 +55,7 @@ mod tests {
     use super::protocol;
 
     #[test]
-    fn only_http_and_mysql_are_reported() {
+    fn only_http_and_mysql_replies_are_reported_as_a_wrong_port() {
         assert_eq!(protocol(*b"HTTP/"), Some("an HTTP"));
         assert_eq!(protocol([74, 0, 0, 0, 10]), Some("a MySQL"));
         assert_eq!(protocol([23, 0, 0, 0, 0xff]), Some("a MySQL"));

@@ -89,7 +89,7 @@ proptest! {
 
 /// The example of `ingest.proto`. The log stores these bytes, so they must keep their meaning.
 #[test]
-fn the_encoding_is_as_specified() {
+fn delta_encoding_matches_the_specification() {
     let base = counters(&[("a", 10), ("b", 20), ("c", 30)]);
     let delta = between(&base, &counters(&[("a", 10), ("c", 33), ("d", 1)]));
     assert_eq!(delta.operations, [0, 1, 9, 1, 0, 2, 2, 1, 0]);
@@ -98,7 +98,7 @@ fn the_encoding_is_as_specified() {
 }
 
 #[test]
-fn the_size_depends_on_the_change_and_not_on_the_table() {
+fn delta_size_depends_on_the_change_and_not_on_the_table_size() {
     let names: Vec<_> = (0..1000).map(|number| format!("{number:0100}")).collect();
     let base = counters(&names.iter().map(|name| (name.as_str(), 1 << 60)).collect::<Vec<_>>());
     let mut rows = base[1..].to_vec();

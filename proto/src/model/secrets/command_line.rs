@@ -108,7 +108,7 @@ mod tests {
     use crate::model::secrets::{is_secret_value, is_secret_value_in_apply, redacted};
 
     #[test]
-    fn option_values_are_masked_without_changing_apply() {
+    fn option_values_are_masked_but_state_machine_secret_detection_is_unchanged() {
         for (command, expected) in [
             ("sshpass -p hush scp h:%f %p", "sshpass -p ****** scp h:%f %p"),
             ("true&&/usr/bin/sshpass -phush ssh -p 22 h", "true&&/usr/bin/sshpass ****** ssh -p 22 h"),

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn each_successful_change_has_one_entry_whatever_the_clock_says() {
+    fn each_successful_change_has_one_audit_entry_regardless_of_its_timestamp() {
         let mut state = State::default();
         assert_eq!(create_role(&mut state, 1, "k1", "a"), 0, "level 1 must not apply it");
         state.apply(2, Command::SetLevel { at_us: 1, level: FeatureLevel::V2 });

@@ -39,7 +39,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_of_a_higher_level_changes_nothing_and_names_the_remedy() {
+    fn command_above_the_feature_level_changes_nothing_and_reports_the_remedy() {
         let mut state = State::default();
         let outcome = state.apply(1, Command::SetLevel { at_us: 9, level: FeatureLevel::new(3) }).outcome;
         let Outcome::Illegal(why) = outcome else { panic!("{outcome:?}") };

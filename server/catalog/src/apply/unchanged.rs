@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn unchanged_reference_to_missing_rows_requests_a_full_push() {
+    fn table_declared_unchanged_without_stored_rows_requires_a_full_push() {
         let mut state = State::default();
         apply(&mut state, push(1, vec![table(OLD, 7, 1)], Vec::new()));
         assert!(state.is_repeated_by(&push(2, Vec::new(), vec![unchanged(1, 2)])));

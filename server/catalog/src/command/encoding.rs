@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_has_each_schema_once() {
+    fn push_batch_encodes_each_schema_once() {
         let Command::Pushes { received_at_us, pushes } = command("x") else { unreachable!() };
         let bytes = |count: usize| {
             let command = Command::Pushes { received_at_us, pushes: vec![pushes[0].clone(); count] };

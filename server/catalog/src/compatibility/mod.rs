@@ -100,7 +100,7 @@ fn every_protobuf_command_changes_the_state_in_a_workload() {
 }
 
 #[test]
-fn released_logs_replay_to_the_same_hashes() {
+fn logs_of_earlier_releases_replay_to_their_recorded_state_hashes() {
     let workloads = [pushes::WORKLOADS, config::WORKLOADS, access::WORKLOADS, &protobuf_workloads()].concat();
     for (path, log) in released("log", || record(&workloads)) {
         replay(&path, &log);
@@ -109,7 +109,7 @@ fn released_logs_replay_to_the_same_hashes() {
 
 #[test]
 #[ignore = "slow tier: replays 100,000 nodes and 10,000,000 rows"]
-fn released_logs_reach_the_same_size_limits() {
+fn logs_of_earlier_releases_that_hit_size_limits_replay_to_their_recorded_state_hashes() {
     let workloads =
         [pushes::LARGE_WORKLOADS, history::LARGE_WORKLOADS, rules::LARGE_WORKLOADS, statements::LARGE_WORKLOADS];
     for (path, log) in released("log-limits", || record(&workloads.concat())) {

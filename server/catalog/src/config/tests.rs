@@ -192,7 +192,7 @@ fn rejected_change_leaves_the_state_unchanged() {
 }
 
 #[test]
-fn retries_are_deduplicated_and_if_revision_detects_conflicts() {
+fn retries_are_deduplicated_and_the_if_revision_clause_detects_conflicts() {
     let mut cluster = Cluster::new();
     let wish = cluster.wish("log.level", "info", &[1]);
     let first = cluster.propose("k", wish.clone()).unwrap();
@@ -240,7 +240,7 @@ fn nodes_after_the_canaries_wait_until_resumed_or_cancelled() {
 }
 
 #[test]
-fn rollback_restores_old_values_and_cancels_open_targets() {
+fn rollback_restores_old_values_and_cancels_the_change_on_unfinished_nodes() {
     let mut cluster = Cluster::new();
     let change = cluster.set("pool.size", "8", &[1, 2]).unwrap();
     cluster.report(1, change, "pool.size", ConfigOutcome::Applied, 1);
@@ -258,7 +258,7 @@ fn rollback_restores_old_values_and_cancels_open_targets() {
 }
 
 #[test]
-fn enforced_drift_is_reapplied_and_a_restart_completes_a_target() {
+fn enforced_setting_is_reapplied_after_drift_and_a_restart_completes_a_pending_change() {
     let mut cluster = Cluster::new();
     let ConfigIntent::Set { assignments, seen, .. } = cluster.wish("pool.size", "8", &[1, 2]) else { unreachable!() };
     let wish = ConfigIntent::Set { assignments, seen, canaries: None, if_revision: None, enforce: true };
@@ -300,7 +300,7 @@ fn value_history_is_limited_per_key() {
 }
 
 #[test]
-fn a_secret_is_sealed_for_each_node_before_it_is_in_a_command() {
+fn secret_is_encrypted_for_each_node_before_it_enters_a_raft_command() {
     let mut cluster = Cluster::new();
     let keys = [(); 3].map(|()| OpeningKey::generate());
     let assignment = |key: &str, value: &str, ids: &[u8]| {
@@ -397,7 +397,7 @@ impl Cluster {
 }
 
 #[test]
-fn level_1_ignores_database_rules_and_rejects_detailed_reports() {
+fn feature_level_1_ignores_database_rules_and_rejects_detailed_reports() {
     let mut cluster = Cluster::database(FeatureLevel::V1);
     assert!(refusal(cluster.set("timeout", "1000", &[1])).contains("not a valid duration"));
     let change = cluster.set("timeout", "5000ms", &[1]).unwrap();
@@ -434,7 +434,7 @@ fn the_canonical_value_is_enforced_and_its_override_is_rolled_back() {
 }
 
 #[test]
-fn desired_value_adopts_the_servers_spelling_unless_it_is_secret() {
+fn desired_value_adopts_the_spelling_of_the_server_unless_it_is_secret() {
     let mut cluster = Cluster::database(FeatureLevel::V2);
     let change = cluster.set("TimeZone", "cet", &[1]).unwrap();
     cluster.report(1, change, "TimeZone", ConfigOutcome::NeedsRestart, 1);
@@ -460,7 +460,7 @@ impl Cluster {
 }
 
 #[test]
-fn purge_erases_past_values_from_level_3_on() {
+fn purge_erases_past_values_from_feature_level_3_on() {
     const LEAKED: &str = "7654321";
     let mut cluster = Cluster::new();
     cluster.apply(Command::SetLevel { at_us: 1, level: FeatureLevel::V2 });

@@ -158,7 +158,7 @@ mod tests {
     use crate::StampedPush;
 
     #[test]
-    fn replayed_pushes_are_kept_or_reported() {
+    fn import_keeps_each_logged_push_or_reports_its_rejection() {
         let push = |id: &str, column: &str| {
             let schema = TableSchema::of("t", &[(column, DataType::Int64, "")]).unwrap();
             let table = TableSnapshot::new(schema.into(), vec![vec![1.into()]], 1);

@@ -642,7 +642,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_frozen() {
+    fn record_key_encoding_is_stable() {
         let node = NodeKey::parse("tikv", "tikv-1.eu").unwrap();
         let table: TableName = "slow_query".parse().unwrap();
         let bytes = |key: RecordKey| key.bytes().escape_ascii().to_string();

@@ -89,7 +89,7 @@ fn retention(hours: u64) -> Change {
 }
 
 #[test]
-fn outdated_and_paused_markers_are_ignored() {
+fn sample_markers_are_ignored_when_outdated_or_while_history_is_paused() {
     let mut catalog = Catalog::new();
     catalog.sample(2);
     assert!(!catalog.step(Step::SampleAfter(1)));
@@ -102,7 +102,7 @@ fn outdated_and_paused_markers_are_ignored() {
 }
 
 #[test]
-fn versions_follow_schema_changes_drops_exclusions_and_purges() {
+fn table_versions_track_schema_changes_drops_exclusions_and_purges() {
     let mut catalog = Catalog::new();
     catalog.push("t", "a");
     catalog.push("u", "a");
@@ -158,7 +158,7 @@ fn a_clock_jump_expires_nothing() {
 }
 
 #[test]
-fn lost_samples_form_ranges() {
+fn consecutive_lost_samples_are_merged_into_ranges() {
     let mut catalog = Catalog::new();
     catalog.sample(9);
     for (first, last, changes) in [(2, 3, true), (4, 4, true), (8, u64::MAX, true), (3, 4, false), (7, 1, false)] {
@@ -169,7 +169,7 @@ fn lost_samples_form_ranges() {
 }
 
 #[test]
-fn found_samples_are_readable_from_level_3_on() {
+fn lost_samples_can_be_marked_as_recovered_from_feature_level_3() {
     let mut catalog = Catalog::new();
     catalog.sample(5);
     catalog.step(Step::Lost(SampleRange { first: 1, last: 4 }));
@@ -203,7 +203,7 @@ fn invalid_changes_are_rejected() {
 }
 
 #[test]
-fn apply_checks_the_level_and_the_user() {
+fn history_changes_check_the_feature_level_and_user_privileges() {
     let mut old = Catalog { state: State::default(), now_us: 0 };
     for command in [old.command(retention(1)), Command::StepHistory { at_us: 0, step: Step::SampleAfter(0) }] {
         assert!(

@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn grants_are_bounded() {
+    fn number_of_grants_is_limited() {
         let mut state = State::default();
         let names: Vec<String> = (0..20).map(|number| format!("r{number}")).collect();
         ask(&mut state, "", create(Kind::Role, &names.iter().map(String::as_str).collect::<Vec<_>>())).unwrap();

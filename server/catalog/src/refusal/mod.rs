@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn level_2_stores_codes_and_reports_the_same_refusals() {
+    fn feature_level_2_stores_refusals_as_codes_without_changing_the_reported_refusals() {
         let (mut state, record) = (State::default(), RecordKey::Refusals(key()));
         let (_, refused) = push(&mut state, 1, 3, "old wording");
         assert!(state.nodes[&key()].refused.len() == 2 && state.record(&record).is_none());

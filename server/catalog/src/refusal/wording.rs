@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_released_text_is_reworded_with_its_values() {
+    fn refusal_messages_of_earlier_releases_are_reworded_and_keep_their_values() {
         let fill = |template: &str| template.replace('{', "$<").replace('}', ">");
         let codes = (1..=9).map(|code| RefusalCode::try_from(code).unwrap());
         for [released, current] in codes.map(templates).chain(VALIDATION) {

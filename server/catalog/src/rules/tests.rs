@@ -219,7 +219,7 @@ fn additions(names: [&str; 2]) -> Step {
 }
 
 #[test]
-fn new_builtin_rules_are_added_once_from_level_3_on() {
+fn new_builtin_rules_are_added_once_from_feature_level_3_on() {
     let mut catalog = Catalog::with_rule(7);
     catalog.step(Step::Install(RuleDefinitions::default()));
     let why = catalog.apply(&Command::StepRules { at_us: 0, step: additions(["r", "new"]) }).unwrap_err();
@@ -263,7 +263,7 @@ fn invalid_rules_are_rejected() {
 }
 
 #[test]
-fn findings_are_bounded_and_overflow_is_reported() {
+fn number_of_findings_is_limited_and_overflow_is_reported() {
     let mut catalog = Catalog::with_rule(0);
     let status = |catalog: &Catalog, rule: &str| catalog.state.rules().rule(rule).unwrap().status();
     let rows = |count: usize| (0..count).map(|item| row(&item.to_string())).collect::<Vec<_>>();
@@ -307,7 +307,7 @@ fn a_noisy_rule_displaces_no_finding_of_another_rule() {
 }
 
 #[test]
-fn deliveries_need_level_3_and_keep_the_first_cluster_id() {
+fn alert_delivery_records_require_feature_level_3_and_keep_the_first_cluster_id() {
     let delivered = |cluster_id| Step::Delivered(Delivered { destination: 7, delivery: None, cluster_id });
     let mut catalog = Catalog::with_rule(0);
     let why = catalog.apply(&Command::StepRules { at_us: 0, step: delivered(1) }).unwrap_err();

@@ -83,7 +83,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, rng_seed: RngSeed::Fixed(74), failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn both_layouts_read_the_same(count in 98..135u64, edits in edits()) {
+    fn row_and_columnar_layouts_return_the_same_rows(count in 98..135u64, edits in edits()) {
         let rows = edited(rows(count), &edits);
         let (stored, packed) = (arranged(&rows), PackedRows::trimmed(&rows));
         prop_assert_eq!(&*stored.packed(), &packed);
@@ -101,7 +101,7 @@ proptest! {
     }
 
     #[test]
-    fn valid_and_damaged_deltas_have_the_same_result_in_both_layouts(
+    fn valid_and_damaged_deltas_have_the_same_result_in_row_and_columnar_layouts(
         count in 100..135u64,
         (first, second) in (edits(), edits()),
         damage in prop::option::weighted(0.4, (any::<Index>(), any::<Index>(), 0..12u8)),
@@ -134,7 +134,7 @@ fn unchanged_and_equal_columns_are_shared() {
 }
 
 #[test]
-fn unsuitable_tables_and_released_levels_stay_packed() {
+fn row_layout_is_kept_for_unsuitable_tables_and_at_older_feature_levels() {
     assert!(arranged(&rows(100)).is_columnar());
     assert!(!StoredRows::arranged(rows(100).into(), FeatureLevel::V2).is_columnar());
     let with = |extra: &[Row]| [&rows(100)[..], extra].concat();

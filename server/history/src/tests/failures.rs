@@ -29,7 +29,7 @@ fn noise(is_encrypted: bool, ids: impl IntoIterator<Item = u64>) -> (Fixture, Wo
 }
 
 #[test]
-fn a_sample_is_missing_without_its_file_its_base_or_a_matching_state() {
+fn sample_is_missing_if_its_file_or_base_is_absent_or_its_state_hash_differs() {
     let mut fixture = Fixture::random(false, 1, 1..=4);
     let other_state = SampleRef { state_hash: 0, ..fixture.sample(1) };
     assert!(!fixture.store.has(other_state));
@@ -71,7 +71,7 @@ fn a_flipped_bit_is_an_error_and_makes_the_sample_absent() {
 }
 
 #[test]
-fn the_sample_after_a_corrupt_one_is_complete() {
+fn sample_after_a_corrupt_sample_is_written_in_full() {
     let (mut fixture, mut workload) = noise(false, 1..=2);
     flip_bit(&fixture.files()[0], FRAME_BYTES + 1000);
     assert!(matches!(fixture.store.verify(Unit::Sample(1)), Err(Error::Corrupt { .. })));
@@ -117,7 +117,7 @@ fn a_failed_write_leaves_no_file_and_the_next_sample_is_readable() {
 }
 
 #[test]
-fn files_outlive_their_readers() {
+fn files_are_not_deleted_while_they_are_being_read() {
     let fixture = Fixture::random(false, 3, 58..=62);
     let request = fixture.request(&name("counters"), 58..=62);
     let scan = fixture.store.scan(request.clone()).unwrap();
@@ -153,7 +153,7 @@ fn reads_are_correct_during_sealing_and_purging() {
 }
 
 #[test]
-fn a_purge_removes_only_the_past_of_its_table() {
+fn purge_removes_only_earlier_samples_of_the_purged_table() {
     let (mut fixture, mut workload) = noise(false, 60..=62);
     fixture.seal(0).unwrap();
     fixture.versions.insert(name("secret"), 63);

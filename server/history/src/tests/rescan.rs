@@ -28,7 +28,7 @@ impl Fixture {
 }
 
 #[test]
-fn deleted_directory_is_recreated_and_returned_files_are_adopted() {
+fn rescan_recreates_a_deleted_directory_and_indexes_restored_files() {
     let (mut fixture, mut workload) = (Fixture::new(true), Workload::new(1));
     (60..=62).for_each(|id| fixture.write(id, workload.advance()));
     fixture.seal(0).unwrap();
@@ -42,7 +42,7 @@ fn deleted_directory_is_recreated_and_returned_files_are_adopted() {
 }
 
 #[test]
-fn unfinished_copy_is_kept_and_adopted_when_it_is_complete() {
+fn partly_copied_file_is_kept_and_indexed_once_it_is_complete() {
     let mut fixture = Fixture::random(false, 2, [1]);
     let copies = fixture.copy_out();
     fs::write(&fixture.files()[0], &copies[0].1[..100]).unwrap();
@@ -65,7 +65,7 @@ fn corrupt_file_is_readable_after_it_is_overwritten_with_a_good_copy() {
 }
 
 #[test]
-fn removed_file_with_a_reader_is_neither_adopted_nor_deleted() {
+fn rescan_neither_indexes_nor_deletes_a_removed_file_that_is_still_being_read() {
     let fixture = Fixture::random(false, 4, [1]);
     let pinned = fixture.store.pin();
     fixture.store.retain(|_| false);
@@ -76,7 +76,7 @@ fn removed_file_with_a_reader_is_neither_adopted_nor_deleted() {
 }
 
 #[test]
-fn returned_deltas_fill_the_gap_of_a_sealed_block() {
+fn restored_delta_files_supply_the_samples_missing_from_a_sealed_block() {
     let mut fixture = Fixture::random(false, 5, 57..=60);
     let copies = fixture.copy_out();
     fixture.store.seal(&[57, 60].map(|id| fixture.sample(id))).unwrap();
@@ -108,7 +108,7 @@ fn files_of_another_cluster_replace_nothing() {
 
 /// After a restore, the old cluster's block also has samples that were taken after the backup.
 #[test]
-fn block_is_resealed_without_its_foreign_samples() {
+fn block_is_resealed_without_the_samples_of_another_cluster() {
     let (mut fixture, mut workload) = (Fixture::random(false, 8, 57..=60), Workload::new(9));
     fixture.seal(0).unwrap();
     (59..=60).for_each(|id| fixture.write(id, workload.advance()));

@@ -96,7 +96,7 @@ fn a_row_is_stored_once_per_block() {
 }
 
 #[test]
-fn a_log_row_is_stored_once_with_the_provenance_of_its_push() {
+fn appended_row_is_stored_once_with_the_provenance_of_its_push() {
     let (mut fixture, mut workload) = (Fixture::new(false), Workload::new(0));
     for id in 1..=6 {
         let event = snapshot("log", &[("text", DataType::Text)], vec![vec!["same".into()]]);

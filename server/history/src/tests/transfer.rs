@@ -44,7 +44,7 @@ fn the_files_of_different_replicas_can_be_mixed() {
 }
 
 #[test]
-fn a_corrupt_block_is_repaired_by_a_block_or_by_its_samples() {
+fn corrupt_block_is_repaired_by_downloading_the_block_or_its_sample_files() {
     let source = Fixture::random(false, 6, 1..=3);
     let samples: Vec<_> = source.store.pin().iter().map(plaintext).collect();
     source.seal(0).unwrap();

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn capacity_is_the_smallest_plausible_report() {
+    fn cluster_capacity_is_the_smallest_plausible_capacity_that_a_replica_reports() {
         let smallest = |others: &[u64]| {
             let capacity = Capacity::default();
             capacity.set(1_600, others.to_vec());

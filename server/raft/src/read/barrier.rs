@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_query_never_joins_a_round_that_started_before_it() {
+    async fn query_never_joins_a_read_index_request_that_started_before_it() {
         let test = start();
         let barrier = test.barrier.clone();
         let first = tokio::spawn(async move { barrier.read_index(far()).await.unwrap() });
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn queries_that_wait_share_one_round() {
+    async fn waiting_queries_share_one_read_index_request() {
         let test = start();
         let read = || {
             let barrier = test.barrier.clone();

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn fast_path_requires_both_replicas_to_form_a_quorum() {
+    fn fast_path_requires_that_follower_and_leader_together_form_a_quorum() {
         assert!(is_majority_of(&[&[1, 2, 3]], 1, 3));
         assert!(is_majority_of(&[&[1, 2]], 1, 2));
         assert!(is_majority_of(&[&[1]], 1, 4), "the leader alone");
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leader_that_has_committed_an_entry_of_its_term_confirms() {
+    fn leader_confirms_reads_only_after_committing_an_entry_of_its_term() {
         let (me, newest) = (ReplicaId::from(1), log_id(3, 10));
         assert!(leads_in(&committed(3, 1), Some(&newest), me, 3));
         assert!(!leads_in(&committed(3, 1), Some(&newest), me, 2), "the asker is behind");

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn state_is_covered_only_if_both_term_and_log_are() {
+    fn durable_state_includes_another_only_if_neither_its_term_nor_its_log_is_behind() {
         let had = |term, last| DurableState { term, last };
         let full = had(5, (4, 100));
         assert!(full.is_in(full) && had(4, (3, 900)).is_in(full));

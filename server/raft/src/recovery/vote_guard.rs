@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn copied_replica_requires_its_peers_latest_entries() {
+    fn replica_with_a_copied_directory_votes_only_for_logs_as_recent_as_those_of_its_peers() {
         let standing = VoteGuard::new(3.into(), Part::Votes);
         standing.remembered(1.into(), OWN, (4, 90), OWN);
         assert!(asks(&standing, 5, (4, 50)) && standing.may_campaign(OWN));
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn one_false_report_among_three_is_ignored() {
+    fn one_false_log_position_among_three_peer_reports_is_ignored() {
         let standing = VoteGuard::new(3.into(), Part::Votes);
         for (by, last) in [(1, (4, 50)), (2, (4, 40)), (4, (4, u64::MAX))] {
             standing.remembered(by.into(), DurableState { term: 4, last }, last, OWN);

@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn oldest_pin_outlives_its_transfer_then_expires() {
+    fn log_stays_pinned_for_a_grace_period_after_a_snapshot_transfer() {
         let sending = LogPins::default();
         let (first, second) = (sending.begin(7), sending.begin(9));
         assert_eq!(sending.oldest(), Some(7));

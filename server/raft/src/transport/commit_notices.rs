@@ -51,12 +51,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn notices_of_occasional_writes_are_sent_immediately() {
+    async fn commit_notices_of_occasional_writes_are_sent_immediately() {
         assert_eq!(sent("anan").take(4).collect::<String>().now_or_never().as_deref(), Some("anan"));
     }
 
     #[tokio::test]
-    async fn sustained_writes_keep_every_append_and_the_last_notice() {
+    async fn sustained_writes_send_every_append_and_the_last_commit_notice() {
         let expected = "an".repeat(8) + "aaaan";
         assert_eq!(sent(&"an".repeat(12)).take(expected.len()).collect::<String>().await, expected);
     }

@@ -22,7 +22,7 @@ fn line<T: Message>(name: &str, message: T) -> String {
 }
 
 #[test]
-fn raft_messages_keep_their_released_bytes() {
+fn raft_messages_are_encoded_as_in_earlier_releases() {
     type Appended = AppendEntriesResponse<TypeConfig>;
     type Transferred = TransferLeaderResponse<TypeConfig>;
     let (vote, candidate) = (Vote::new_committed(300, 2.into()), Vote::new(301, 3.into()));

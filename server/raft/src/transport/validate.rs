@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn append_requires_a_plausible_term_led_by_the_sender() {
+    fn append_is_accepted_only_from_the_leader_of_a_plausible_term() {
         let check = |request: &AppendEntriesRequest<TypeConfig>, from: u64| append(request, from.into(), Some(7));
         assert_eq!(check(&request(8, None, &[]), LEADER), Ok(()));
         assert!(why(check(&request(8, None, &[]), 3)).contains("replica 3 sent a leader-only message"));

@@ -315,7 +315,7 @@ mod tests {
     use crate::syntax::dialect::UnumDialect;
 
     #[test]
-    fn every_example_is_shown_and_parses() {
+    fn example_of_every_statement_is_shown_and_parses() {
         let (session, limits) = (Default::default(), crate::Limits { memory_bytes: 0, rows: 0, bytes: 0 });
         let context = Context::new(&session, &limits, "unum/unum_1", "u", 1.into());
         assert_eq!(topics().filter_map(|topic| topic.example).count(), EXAMPLES.len());

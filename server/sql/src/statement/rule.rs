@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn generated_definitions_are_read_back_and_their_prefixes_are_rejected() {
+    fn generated_rule_definitions_parse_back_and_truncated_ones_are_rejected() {
         let mut random = StdRng::seed_from_u64(60);
         let durations =
             [("", 0), ("FOR '1h 30s'", 3630), ("for 2 minutes", 120), ("FOR INTERVAL 1 DAY", 86_400), ("FOR '1ms'", 1)];

@@ -186,7 +186,7 @@ mod tests {
     use crate::syntax::dialect::UnumDialect;
 
     #[test]
-    fn long_chains_and_multiplied_tables_are_refused() {
+    fn long_operator_chains_and_too_many_table_references_are_rejected() {
         let chain = |count: usize| format!("SELECT 1{}", " + 1".repeat(count));
         let unions = |count: usize| format!("SELECT 1{}", " UNION ALL SELECT 1".repeat(count));
         for (sql, fits) in [

@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn string_search_agrees_with_arrows_kernel() {
+    fn string_search_agrees_with_the_arrow_kernel() {
         let keys = ["a", "", "aa", "\0a", "2345678", "12345678", "a12345678", "b12345678", "ä", "A"];
         let all: StringArray = keys.into_iter().map(Some).chain([None]).cycle().take(25).collect::<Vec<_>>().into();
         for texts in [all.slice(0, 0), all.slice(3, 12), all] {

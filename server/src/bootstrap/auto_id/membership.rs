@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_id_does_not_share_connection_ids_with_a_member() {
+    fn new_replica_id_does_not_share_a_connection_id_range_with_a_member() {
         let member = |id: u64| KnownMember { replica: id.into(), addr: String::new(), votes: true };
         let members: Vec<_> = (0..1024).filter(|id| *id != 7).map(member).collect();
         assert_eq!(u64::from(choose_id(&members)) % 1024, 7);

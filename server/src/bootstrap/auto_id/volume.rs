@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_directory_is_current_from_its_commit_until_it_is_retired() -> anyhow::Result<()> {
+    async fn data_directory_is_in_use_from_the_end_of_its_setup_until_it_is_retired() -> anyhow::Result<()> {
         let root = tempfile::tempdir()?;
         for other in ["lost+found", "replica-07", "replica-1.old"] {
             fs::create_dir(root.path().join(other))?;

@@ -108,7 +108,7 @@ mod tests {
     use crate::frontend::cells::test_batches;
 
     #[test]
-    fn output_matches_arrows_stream_writer() {
+    fn output_matches_the_arrow_stream_writer() {
         for batch in test_batches() {
             let (schema, mut out) = (batch.schema(), Vec::new());
             let mut stream = ArrowStream::begin(&schema, &EncodedSchemas::default(), &mut out).unwrap();

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_buffer_is_reused_after_its_last_reference_and_without_its_contents() {
+    fn buffer_is_cleared_and_reused_after_its_last_reference_is_dropped() {
         static BUFFERS: ReplyBuffers = ReplyBuffers::new();
         let unsent = BUFFERS.freeze(vec![7; 150_000]).slice(..10);
         assert_eq!(BUFFERS.take(100_000), None);

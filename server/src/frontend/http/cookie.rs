@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn each_cluster_and_scheme_reads_the_last_token_that_it_wrote() {
+    fn session_cookies_of_different_clusters_and_url_schemes_do_not_overwrite_each_other() {
         let cookies = [(1, false), (1, true), (2, true)]
             .map(|(id, is_tls)| SessionCookie { cluster: NonZeroU64::new(id).unwrap().into(), is_tls });
         let (mut random, mut jar, mut expected) = (StdRng::seed_from_u64(1), Jar::default(), [const { None }; 3]);

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn public_names_are_not_private() {
+    fn host_names_are_classified_as_private_or_public() {
         for private in [
             "10.0.0.1:7401",
             "[::1]:7401",

@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn cells_are_encoded_like_general_values() {
+    fn fast_cell_encoding_matches_the_generic_value_encoding() {
         for batch in test_batches() {
             for format in [Format::Ndjson, Format::Csv, Format::CsvSafe] {
                 assert_encodings_agree(format, BigInt::Number, &batch);

@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_match_the_client_librarys_encoding() {
+    fn rows_match_the_encoding_of_the_mysql_client_library() {
         for batch in test_batches() {
             for form in [Form::Text, Form::Binary] {
                 let (mut rows, mut packets) = (Rows::new(batch.clone()).unwrap(), Vec::new());

@@ -135,7 +135,7 @@ mod tests {
 
     /// Every 5 s, the alarm is raised (`x`), absent (`.`) or unknown (`?`). It is firing, cleared or neither.
     #[test]
-    fn only_lasting_changes_fire_or_clear() {
+    fn alarm_fires_or_clears_only_after_a_lasting_change() {
         let key = AlarmKey { alarm: "silent".into(), replica: 1, item: String::new(), severity: Severity::Warning };
         for (script, expected) in
             [("xxxx...", "---fffc"), ("xx...", "----c"), ("x.x.x.x", "----fff"), ("xxxx????...", "---f------c")]

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_clock_that_disagrees_with_most_others_is_off() {
+    fn clock_skew_is_reported_only_for_a_clock_that_disagrees_with_most_others() {
         for (hours, expected) in [(&[][..], false), (&[0, 48], false), (&[-48, -48], true), (&[1], true)] {
             let clocks = hours
                 .iter()

@@ -89,7 +89,7 @@ mod tests {
 
     /// The entities are those of Slack's "Formatting text for app surfaces".
     #[test]
-    fn text_cannot_mention_link_or_leave_its_span() {
+    fn alert_text_cannot_inject_slack_mentions_links_or_formatting() {
         for (text, expected) in [
             ("<!channel> & <http://a|b>", "`&lt;!channel&gt; &amp; &lt;http://a|b&gt;`"),
             ("`t` @here", "`'t' @\u{200b}here`"),

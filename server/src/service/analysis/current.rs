@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_changed_diagnosis_continues_its_finding_but_another_incident_does_not() {
+    fn incident_keeps_its_finding_when_its_diagnosis_changes_but_a_new_incident_does_not_reuse_it() {
         let row = Some(RuleRow { item: "waits".into(), ..RuleRow::default() });
         let open = Finding { row, last_seen_at_us: 100, ..Finding::default() };
         for (incidents, expected) in [

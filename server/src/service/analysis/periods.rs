@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reference_precedes_the_findings_of_a_node() {
+    fn reference_period_ends_before_the_findings_of_the_node_begin() {
         let acknowledged = |last_seen| Finding { acknowledged_at_us: Some(0), ..open(100, last_seen) };
         for (case, now, findings, expected) in [
             ("healthy", 100, vec![], (90, 90)),
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn short_or_expired_history_has_no_period() {
+    fn too_short_or_expired_history_yields_no_analysis_period() {
         assert_eq!(minutes(4).recent(), None);
         for (through, finding) in [(-1, resolved(1, 2)), (4, open(1, 2)), (100, resolved(-20, -10))] {
             assert!(minutes(through).request_for_finding(&finding, &[], Nodes::default()).is_none());

@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_push_with_a_later_column_is_padded_to_the_later_columns() {
+    fn push_is_padded_to_the_newest_schema_only_if_it_has_a_newly_added_column() {
         let width = |column: &'static str| {
             let push = conformed("statements_summary", vec![(column, DataType::UInt64, "")].leak(), vec![1u64.into()]);
             push.tables[0].rows[0].len()

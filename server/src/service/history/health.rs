@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn loss_alarm_ends_after_an_hour_or_when_the_samples_return() {
+    fn loss_alarm_clears_after_an_hour_or_when_the_samples_are_recovered() {
         let (mut losses, start) = (Losses::default(), Instant::now());
         let steps: [(u64, &[u64], _); 5] =
             [(0, &[4, 5], Some(2)), (59, &[5], Some(1)), (60, &[5], None), (61, &[2], Some(1)), (62, &[], None)];
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn retention_alarm_needs_an_early_expiry_and_ends_with_the_repair() {
+    fn retention_alarm_is_raised_by_early_expiry_and_clears_once_the_cause_is_fixed() {
         let (mut retention, start) = (Retention::default(), Instant::now());
         let sample = |id| Sample { id, interval_s: 60, elapsed_us: id * 60_000_000, ..Sample::default() };
         for (first, latest, hours, size_bytes, disk_bytes, expected, case) in [

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pushes_linger_only_when_many_nodes_are_pushing() {
+    fn pushes_wait_for_batching_only_when_many_nodes_are_pushing() {
         for (case, nodes, per_second, pause_s, waits) in [
             ("a fleet", 1000, 70, 0, true),
             ("a small fleet", 100, 20, 0, false),

@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_batch_of_the_largest_descriptions_is_still_one_log_entry() {
+    async fn batch_of_pushes_with_maximum_length_descriptions_fits_in_one_log_entry() {
         let [(queue_sender, mut queue), _] = two(1.into(), &ShedPushes::default());
         let pushes =
             (0..=BATCH_PUSHES).map(|number| queue_sender.enqueue(push(number, limits::LABELS_MAX), 0).outcome());
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_batch_of_narrow_built_in_tables_is_one_log_entry_after_padding() {
+    async fn batch_still_fits_in_one_log_entry_after_missing_builtin_columns_are_added() {
         let [(queue_sender, mut queue), _] = two(1.into(), &ShedPushes::default());
         let schema = Arc::new(TableSchema::of("statements_summary", &[("digest", DataType::Text, "")]).unwrap());
         let pushes = (0..20).map(|number| {

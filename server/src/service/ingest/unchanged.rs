@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn latest_deferred_push_is_written_when_the_first_is_due() {
+    fn only_the_latest_unchanged_push_is_written_when_the_flush_delay_ends() {
         let (repeats, start) = (UnchangedPushes::default(), Instant::now());
         assert!(!repeats.add(&push("a", 1, "t"), start), "nothing of it was written");
         ["a", "b"].iter().for_each(|id| repeats.written(DeferralWindow::by(&push(id, 1, "t"), start).unwrap()));
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn deferral_ends_at_half_the_node_ttl() {
+    fn unchanged_push_is_deferred_for_at_most_half_the_node_ttl() {
         let (repeats, start) = (UnchangedPushes::default(), Instant::now());
         let ttl = Duration::from_millis(push("a", 1, "t").node.ttl_ms.into());
         repeats.written(DeferralWindow::by(&push("a", 1, "t"), start).unwrap());

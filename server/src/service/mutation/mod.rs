@@ -188,7 +188,7 @@ mod tests {
     use crate::service::query_registry::{Options, QueryRegistry, Request};
 
     #[test]
-    fn change_key_is_scoped_to_user_and_statement() {
+    fn idempotency_key_is_scoped_to_user_and_statement() {
         let user = |name: &str| Principal::Known(unum_proto::model::Who::User(name.parse().unwrap()));
         let key = |key: &str, who: &str, sql: &str| own_key(key, &user(who), &Query::new(sql.into(), 1_000).unwrap());
         let own = key("deploy-1", "ann", "DROP TABLE t");

@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn first_end_reason_wins_and_notifies_waiters() {
+    async fn first_reason_for_ending_a_query_is_kept_and_waiters_are_notified() {
         let signal = EndSignal::default();
         assert!(signal.get().is_none() && !signal.token().is_cancelled());
         assert_eq!(signal.set(End::Killed), &End::Killed);

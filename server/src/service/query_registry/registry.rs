@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn query_log_limits_kills_and_records_queries() {
+    fn registry_limits_concurrency_and_records_finished_and_killed_queries() {
         let log = QueryRegistry::new(3.into(), Tunable::new(options(2)));
         let first = log.begin(request()).unwrap();
         let second = log.begin(request()).unwrap();
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn each_user_leaves_slots_to_other_users_at_any_address() {
+    fn one_user_cannot_take_all_query_slots_even_from_several_addresses() {
         let log = QueryRegistry::new(3.into(), Tunable::new(options(16)));
         let run = |user: &str, host: usize| {
             let who = Principal::Known(Who::User(user.parse().unwrap()));

@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn harm_counts_unless_most_other_nodes_share_it() {
+    fn regression_is_blamed_on_the_rollout_unless_most_other_nodes_also_regress() {
         let normal = load(100.0, 1.0, 10.0, 0.0);
         for (name, bad) in [
             ("all statements are a little slower", load(100.0, 2.5, 10.0, 0.0)),
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn traffic_and_noise_are_not_harm() {
+    fn traffic_changes_and_noise_are_not_regressions() {
         let normal = load(100.0, 1.0, 10.0, 0.0);
         for fine in [load(1000.0, 1.0, 10.0, 0.0), load(70.0, 1.5, 20.0, 0.0005)] {
             assert_eq!(regressions(&fine, [&normal; 3]), 0);
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn fleet_wide_peak_does_not_hide_greater_harm() {
+    fn fleet_wide_peak_does_not_hide_a_larger_regression_on_changed_nodes() {
         assert_eq!(regressions(&load(300.0, 30.0, 10.0, 0.0), [&load(300.0, 3.0, 10.0, 0.0); 3]), 1);
     }
 }

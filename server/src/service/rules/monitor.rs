@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_stalls_after_two_intervals_whatever_the_wall_clock() {
+    fn rule_counts_as_stalled_after_two_intervals_without_progress_regardless_of_the_wall_clock() {
         let (mut progress, start, stuck) = (Progress::default(), Instant::now(), Rule::default());
         let stalled = [0, 150, 151].map(|at_s| {
             let running = Rule { sampled_at_us: -(at_s as i64), ..Rule::default() };

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hash_ignores_only_row_order() {
+    fn result_hash_ignores_row_order_but_no_other_difference() {
         let of = |column: &str, values: &[&str]| {
             let array: ArrayRef = Arc::new(StringArray::from(values.to_vec()));
             let batch = RecordBatch::try_from_iter([(column, array)]).unwrap();

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn record_parts_never_become_unsynced_blob_files() {
+    fn record_fragments_never_become_unsynced_blob_files() {
         let dir = tempfile::tempdir().unwrap();
         let engine = SledEngine::open(dir.path()).unwrap();
         let blobs = || std::fs::read_dir(dir.path().join("sled/blobs")).unwrap().count();
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn released_formats_contain_only_small_parts() {
+    async fn older_feature_levels_split_log_entries_into_small_fragments() {
         let dir = tempfile::tempdir().unwrap();
         let engine = log_at(FeatureLevel::V2, 30_000, dir.path()).await;
         let sizes: Vec<_> = engine.current.load().tree(Tree::Log).iter().map(|pair| pair.unwrap().1.len()).collect();
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn large_log_entries_are_written_about_once() {
+    async fn large_log_entries_cause_little_write_amplification() {
         let dir = tempfile::tempdir().unwrap();
         drop(log_at(FeatureLevel::V3, 65_000, dir.path()).await);
         // On opening, sled names its page-table snapshot after the number of bytes that it has ever logged.

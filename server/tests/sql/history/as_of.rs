@@ -9,7 +9,7 @@ use unum_sql::Error;
 use super::{Fixture, JOBS, LIMITS, Replica, START_US, three_samples};
 
 #[tokio::test]
-async fn every_way_to_name_a_sample_reads_it() {
+async fn every_as_of_syntax_reads_the_specified_sample() {
     let mut replica = three_samples();
     let revision = replica.fixture.state.history().sample(2).unwrap().revision;
     replica.query("SET @at = '2026-01-01 00:01:30'").await;
@@ -166,7 +166,7 @@ async fn unsupported_uses_are_refused_instead_of_reading_the_present() {
 }
 
 #[tokio::test]
-async fn one_statement_reads_several_times() {
+async fn one_statement_can_read_several_points_in_time() {
     let mut replica = three_samples();
     replica.query("CREATE VIEW deepest AS SELECT (SELECT MAX(depth) FROM cluster_jobs) AS depth").await;
     for (sql, expected) in [
@@ -233,7 +233,7 @@ async fn views_over_history_follow_new_samples_and_keep_their_columns() {
 }
 
 #[tokio::test]
-async fn views_over_history_need_the_readers_privileges() {
+async fn views_over_history_require_the_privileges_of_the_reader() {
     let mut replica = with_views().await;
     replica.fixture.change("CREATE USER ann");
     for (grant, listed) in [("ON nodes", "0"), ("(name) ON cluster_jobs", "0"), ("ON cluster_jobs", "2")] {
@@ -248,7 +248,7 @@ async fn views_over_history_need_the_readers_privileges() {
 }
 
 #[tokio::test]
-async fn a_step_can_be_an_interval_of_fixed_length() {
+async fn sampling_step_can_be_a_fixed_length_interval() {
     let mut replica = three_samples();
     let buckets =
         |step: &str| format!("SELECT COUNT(DISTINCT bucket) FROM rates('jobs', 1, 3, {step}, 'name', 'depth')");
@@ -259,7 +259,7 @@ async fn a_step_can_be_an_interval_of_fixed_length() {
 }
 
 #[tokio::test]
-async fn instants_stay_distinct_in_the_repeated_hour() {
+async fn timestamps_stay_distinct_in_the_hour_repeated_by_daylight_saving_time() {
     let mut replica = Replica::new();
     // From `TZ=Europe/Berlin date -d @SECONDS`: 02:00 and 02:30 CEST, then 02:00 CET, on 2026-10-25.
     for (depth, at_s) in [(1, 1_792_886_400), (2, 1_792_888_200), (3, 1_792_890_000)] {

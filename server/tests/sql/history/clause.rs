@@ -34,7 +34,7 @@ async fn case_comments_and_aliases_do_not_change_the_result() {
 }
 
 #[tokio::test]
-async fn a_damaged_statement_with_a_clause_never_returns_current_rows() {
+async fn damaged_statement_with_an_as_of_clause_never_returns_current_rows() {
     const WORDS: [&str; 14] =
         ["AS", "OF", "SAMPLE", "TIMESTAMP", "REVISION", "1", "(", ")", ",", "j", "cluster_jobs", "''", ";", "-"];
     let (mut replica, mut random) = (three_samples(), SmallRng::seed_from_u64(2));

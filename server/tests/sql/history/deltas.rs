@@ -25,7 +25,7 @@ async fn statements(replica: &mut Replica) -> String {
 }
 
 #[tokio::test]
-async fn statement_counters_follow_the_rules() {
+async fn statement_counter_increases_handle_growth_resets_and_duplicate_keys() {
     for (case, readings, expected) in [
         ("growth", &["a,10,100,-9,1; idle,5,50,-9,1", "a,14,180,-9,1; idle,5,50,-9,1"][..], "a,4,80,growth,false"),
         (
@@ -72,7 +72,7 @@ async fn statement_counters_follow_the_rules() {
 }
 
 #[tokio::test]
-async fn users_and_windows_are_part_of_the_key() {
+async fn statement_increases_are_computed_per_user_and_summary_window() {
     const TABLE: &str = "statements_summary(digest text, exec_count uint, sum_latency uint, sample_user text, \
                          summary_begin_time time, summary_end_time time)";
     for (case, readings, expected) in [
@@ -149,7 +149,7 @@ async fn session_samples_that_change_their_digest_count_once() {
 }
 
 #[tokio::test]
-async fn a_dropped_index_does_not_reset_a_tables_counters() {
+async fn dropping_an_index_does_not_reset_the_counters_of_its_table() {
     let table = "table_activity(schema_name text, table_name text, rows_read uint, rows_inserted uint)";
     let mut replica = sampled(table, &["app,t,9000,500", "app,t,4000,510"]);
     replica
@@ -158,7 +158,7 @@ async fn a_dropped_index_does_not_reset_a_tables_counters() {
 }
 
 #[tokio::test]
-async fn an_unchanged_reading_is_no_data_and_a_gap_loses_no_counts() {
+async fn increases_span_samples_without_a_new_push_and_lost_samples_without_losing_counts() {
     let mut replica = sampled(STATEMENTS, &["a,10,0,-9,1"]);
     replica.sample();
     replica.push("db/a", STATEMENTS, "a,40,0,-9,1");

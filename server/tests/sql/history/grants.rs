@@ -64,7 +64,7 @@ async fn reading_history_requires_a_current_grant_even_after_a_drop() {
 }
 
 #[tokio::test]
-async fn nodes_and_unknown_tables_need_a_privilege_too() {
+async fn history_of_the_nodes_table_or_of_an_unknown_table_is_denied_without_a_grant() {
     let mut replica = sampled(&["pay"]);
     grant(&mut replica, "GRANT SELECT ON cluster_pay TO ann");
     for from in ["nodes AS OF SAMPLE 1", "history.nodes", "diff('nodes', 1, 2)", "history.none", "diff('none', 1, 2)"] {
@@ -73,7 +73,7 @@ async fn nodes_and_unknown_tables_need_a_privilege_too() {
 }
 
 #[tokio::test]
-async fn hidden_columns_leave_no_trace() {
+async fn history_reveals_nothing_about_columns_without_a_grant() {
     let mut replica = sampled(&["pay"]);
     replica.query("CREATE VIEW secrets AS SELECT secret FROM history.pay").await;
     grant(&mut replica, "GRANT SELECT (id, total) ON cluster_pay TO ann");
@@ -92,7 +92,7 @@ async fn hidden_columns_leave_no_trace() {
 }
 
 #[tokio::test]
-async fn built_in_counters_need_their_key() {
+async fn deltas_of_a_builtin_table_require_a_grant_on_its_key_columns() {
     let mut replica = Replica::new();
     for rows in ["lock,1", "lock,5"] {
         replica.push("db/a", "wait_events(wait_event text, wait_count uint)", rows);
@@ -107,7 +107,7 @@ async fn built_in_counters_need_their_key() {
 }
 
 #[tokio::test]
-async fn settings_are_limited_to_the_nodes_that_the_user_configures() {
+async fn settings_history_shows_only_nodes_that_the_user_may_configure() {
     let mut replica = Replica::new();
     for value in [1, 2] {
         for node in ["tikv/a", "tidb/b"] {

@@ -150,7 +150,7 @@ fn seeded() -> SmallRng {
 }
 
 #[tokio::test]
-async fn increases_written_with_each_sample_equal_the_computed_ones() {
+async fn increases_stored_with_each_sample_equal_those_computed_at_query_time() {
     let mut random = seeded();
     let replica = simulate(18, 130, 1, &mut random);
     assert!(has_file(&replica, Content::Increases) && has_file(&replica, Content::IncreasesAndTotals));
@@ -162,7 +162,7 @@ async fn increases_written_with_each_sample_equal_the_computed_ones() {
 }
 
 #[tokio::test]
-async fn increases_built_for_existing_history_equal_the_computed_ones() {
+async fn increases_backfilled_for_existing_history_equal_those_computed_at_query_time() {
     let replica = simulate(2, 725, 724, &mut seeded());
     assert!(has_file(&replica, Content::Totals));
     check_against_computation(replica, &[(1, 725, 1000), (2, 723, 120)]).await;

@@ -27,7 +27,7 @@ fn fleet(level: FeatureLevel) -> Replica {
 }
 
 #[tokio::test]
-async fn queries_and_history_do_not_depend_on_the_layout() {
+async fn queries_and_history_return_the_same_results_for_row_and_columnar_layouts() {
     let (mut packed, mut by_column) = (fleet(FeatureLevel::V2), fleet(FeatureLevel::V3));
     let charged = "SELECT SUM(bytes) FROM catalog_usage";
     assert_ne!(packed.query(charged).await, by_column.query(charged).await);

@@ -74,13 +74,13 @@ async fn cancelled_scans_return_no_further_batch() {
 }
 
 #[tokio::test]
-async fn increases_stay_with_their_rows_across_batches() {
+async fn each_row_gets_its_own_increase_when_the_result_spans_several_batches() {
     let sql = "SELECT COUNT(*), SUM(total = id), SUM(total) FROM deltas('load', 1, 2, 'value, id', 'total')";
     replica().check(sql, "1000,1000,500500").await;
 }
 
 #[tokio::test]
-async fn system_table_scans_return_the_rows_of_their_definitions() {
+async fn system_table_scans_return_the_same_rows_as_the_table_row_builders() {
     let (fixture, memory) = (Fixture::new(LIMITS), QueryMemory::new(LIMITS.memory_bytes, CancellationToken::new()));
     for table in SYSTEM_TABLES {
         let (sql, expected) =

@@ -74,7 +74,7 @@ fn joined(rows: impl Iterator<Item = String>) -> String {
 }
 
 #[tokio::test]
-async fn queries_agree_with_the_model() {
+async fn history_queries_agree_with_a_reference_model() {
     let mut replica = Replica::new();
     let Model { samples, ledger } = simulate(&mut replica);
     let none = Rows::new();

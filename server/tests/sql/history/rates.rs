@@ -55,7 +55,7 @@ async fn rates_are_null_without_a_reading_or_a_sample() {
 }
 
 #[tokio::test]
-async fn a_total_beyond_its_type_is_a_lower_bound() {
+async fn total_that_overflows_its_type_is_flagged_as_a_lower_bound() {
     let mut replica = Replica::new();
     for count in [i64::MIN, -1, i64::MAX - 1] {
         replica.push("db/a", "t(n int)", &count.to_string());

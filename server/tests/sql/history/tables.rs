@@ -59,7 +59,7 @@ async fn a_scan_holds_one_node_in_memory_and_respects_the_limit() {
 }
 
 #[tokio::test]
-async fn gaps_are_listed_and_declared() {
+async fn gaps_in_history_are_listed_and_reported_in_query_warnings() {
     let mut replica = three_samples();
     replica.lose_sample();
     replica.sample();
@@ -97,7 +97,7 @@ async fn gaps_are_listed_and_declared() {
 }
 
 #[tokio::test]
-async fn the_index_tables_describe_the_history() {
+async fn history_metadata_tables_describe_the_stored_history() {
     let mut replica = three_samples();
     let baseline = CreateBaseline { name: "calm".into(), first_sample: 1, last_sample: 2 };
     replica.change_history(Kind::CreateBaseline(baseline));
@@ -118,7 +118,7 @@ async fn the_index_tables_describe_the_history() {
 }
 
 #[tokio::test]
-async fn columns_get_a_type_that_holds_all_their_versions() {
+async fn column_whose_type_changed_gets_a_type_that_holds_all_its_past_values() {
     let mut replica = Replica::new();
     replica.push("app/a", "t(sign int, real int, word int, sample_id int)", "-1,1,1,7");
     replica.sample();
@@ -150,7 +150,7 @@ async fn diff_pairs_rows_by_key() {
 }
 
 #[tokio::test]
-async fn changes_and_readings_follow_each_sample() {
+async fn changes_and_readings_functions_return_rows_for_each_sample() {
     let mut replica = three_samples();
     let changes = "SELECT sample_id, change_type, name, depth FROM changes('jobs', 1, 3) c WHERE c.node_id = 'a'";
     let expected = "2,added,mail,2; 2,removed,mail,1; 3,added,mail,3; 3,removed,mail,2; 3,removed,pdf,5";

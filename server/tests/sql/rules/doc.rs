@@ -26,7 +26,7 @@ fn cells(rule: &RuleDefinition) -> String {
 }
 
 #[test]
-fn the_table_lists_every_rule_in_order() {
+fn manual_lists_every_builtin_rule_in_order() {
     let path = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../docs/BUILTIN-RULES.md");
     let page = std::fs::read_to_string(path).unwrap();
     let without_condition = |line: &str| {

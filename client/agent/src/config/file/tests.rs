@@ -90,7 +90,7 @@ fn commented_out_setting_is_inserted_after_its_comment() {
 }
 
 #[test]
-fn values_are_quoted_in_each_formats_syntax() {
+fn values_are_quoted_in_the_syntax_of_each_format() {
     for (format, text, key, old, new, expected) in [
         (
             Format::MySql,
@@ -161,7 +161,7 @@ fn values_are_quoted_in_each_formats_syntax() {
 
 /// Regression cases for the parsing quirks of each program.
 #[test]
-fn edits_respect_each_programs_parsing_quirks() {
+fn edits_respect_the_parsing_quirks_of_each_program() {
     for (format, text, key, new, expected) in [
         (
             Format::Systemd,

@@ -229,7 +229,7 @@ mod tests {
 
     /// The precedence itself is tested against a restarted server, in `source_values::mysql_restrictions`.
     #[test]
-    fn include_cycle_ends_and_unreadable_file_is_overridden() {
+    fn include_cycle_terminates_and_a_setting_is_placed_after_an_unreadable_include() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("my.cnf");
         let placement = |text: String| {

@@ -51,7 +51,7 @@ fn faulty(tables: [&str; 3]) -> Numbered {
 }
 
 #[tokio::test]
-async fn a_panic_is_a_failed_poll() {
+async fn panic_in_a_source_is_reported_as_a_failed_poll() {
     let source = faulty(["processlist", "status", "replication"]);
     assert!(poll::run(&source, &source.wanted).await.unwrap_err().contains("panicked"));
 }

@@ -16,7 +16,7 @@ fn error(code: usize, sql: &str) -> Record {
 }
 
 #[test]
-fn equal_errors_share_a_row_and_the_backlog_is_not_counted() {
+fn equal_errors_share_a_row_and_errors_logged_before_startup_are_not_counted() {
     let (mut evidence, format) = (evidence(10), LogFormat { counts_errors: true, ..FORMAT });
     for number in 0..5 {
         evidence.add(error(1, &format!("SELECT {number}")), &format, number < 2);
@@ -27,7 +27,7 @@ fn equal_errors_share_a_row_and_the_backlog_is_not_counted() {
 }
 
 #[test]
-fn a_flood_of_distinct_errors_keeps_its_total_and_other_severities() {
+fn error_flood_is_counted_in_full_and_does_not_evict_entries_of_other_severities() {
     let (mut evidence, format) = (evidence(2), LogFormat { counts_errors: true, ..FORMAT });
     evidence.add(Record::Log(LogEntry { time: LogTime::Utc(1), ..LogEntry::default() }), &format, false);
     (0..100).for_each(|code| evidence.add(error(code, "SELECT 1"), &format, false));
@@ -36,7 +36,7 @@ fn a_flood_of_distinct_errors_keeps_its_total_and_other_severities() {
 }
 
 #[test]
-fn a_plan_is_stored_once_and_only_a_new_one_is_an_event() {
+fn plan_is_stored_once_and_only_a_new_plan_creates_an_event() {
     let mut evidence = evidence(10);
     let mut poll = |plan: &str| {
         evidence.add_plan(Plan { statement: Some("SELECT 1".into()), plan: plan.into(), ..Plan::default() });
@@ -59,7 +59,7 @@ fn an_event_in_a_log_has_the_time_of_its_entry_in_utc() {
 }
 
 #[test]
-fn withheld_tables_are_reported_and_a_users_table_of_the_same_name_stays() {
+fn withheld_tables_are_reported_and_a_custom_table_with_the_same_name_is_still_pushed() {
     let mut sources = Rows::of(&SOURCES);
     sources.add([("tables", "database_log, status".into())]);
     let own = unum_sdk::Table::new(EVENTS.name, &EVENTS.columns[..2]).unwrap().snapshot();

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_that_starts_at_any_line_publishes_no_value() {
+    fn reading_a_log_from_any_starting_line_leaks_no_literal() {
         for (kind, format) in FORMATS {
             let log = (format.example)(&format!("{MARKER}\n{MARKER}"));
             assert!(log.contains(MARKER) && !parse(format, log.as_bytes(), 1).is_empty(), "{}", format.name);

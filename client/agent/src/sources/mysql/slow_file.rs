@@ -157,7 +157,7 @@ mod tests {
 
     /// The layout is that of `SlowLogFormat` in TiDB 8.5, and the expected values follow its `parseLog`.
     #[test]
-    fn tidb_entries_have_only_their_own_fields() {
+    fn tidb_slow_log_fields_are_parsed_without_carrying_over_between_entries() {
         let backoffs = ["Cop_backoff_regionMiss_total_times: 2", "Cop_backoff_tikvRPC_total_times: 1"];
         let detail = "{total:0.002s, region_id: 7, scan_detail: {rocksdb: {block: {}}}, store: a:20160}";
         let log = format!(

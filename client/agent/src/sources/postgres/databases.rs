@@ -327,7 +327,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frequent_rounds_and_idle_time_do_not_raise_the_visit_rate() {
+    fn database_visits_stay_rate_limited_despite_frequent_polls_or_long_idle_time() {
         let (mut limit, start) = (VisitLimit::default(), Instant::now());
         let mut round = |second| (0..300).filter(|_| limit.try_acquire(start + Duration::from_secs(second))).count();
         assert_eq!(round(0), 15);

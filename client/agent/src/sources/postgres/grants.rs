@@ -183,7 +183,7 @@ fn hmac(key: &[u8], message: &[u8]) -> [u8; 32] {
 mod tests {
     /// The expected value is from Python's `hashlib.pbkdf2_hmac` and `hmac`.
     #[test]
-    fn scram_verifier_of_a_password_longer_than_a_hash_block() {
+    fn scram_verifier_is_correct_for_a_password_longer_than_a_hash_block() {
         let expected = "SCRAM-SHA-256$4096:c2FsdA==$RexSAIcFF78Y3YeXqcBvpiR/jpXb0ch7NXWT7NHygQg=:H4ZFwQzAhLYpmEavDrBal0akJCzKjp9fpuB+AYShF2A=";
         assert_eq!(super::scram_verifier(&"x".repeat(65), b"salt"), expected);
     }

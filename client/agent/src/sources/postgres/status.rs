@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_databases_count_increases_across_drops_and_resets() {
+    fn combined_counters_of_small_databases_keep_increasing_across_drops_and_resets() {
         let mut counters = DatabaseCounters::default();
         let mut poll = |small: &[u64]| {
             let row = |(number, commits): (usize, &u64)| -> Named {

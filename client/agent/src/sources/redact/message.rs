@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_template_names_and_server_words_survive() {
+    fn redaction_keeps_only_identifiers_in_known_messages_and_allowlisted_words() {
         let templates = ["Duplicate entry '{value}' for key '{name}'", "took {number} ms"];
         for (text, expected) in [
             ("Duplicate entry 'ann' for key 'users.email'", "Duplicate entry '?' for key 'users.email'"),

@@ -193,7 +193,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 4000, rng_seed: RngSeed::Fixed(71), failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn no_value_survives_in_any_prefix_of_a_statement(
+    fn literals_are_redacted_wherever_a_statement_is_truncated(
         mode in select(vec![Mode::Default, Mode::AnsiQuotes, Mode::NoBackslashEscapes, Mode::Postgres, Mode::PostgresWithEscapes]),
         tokens in prop::collection::vec((0..8u8, value()), 0..5),
         arguments in prop::collection::vec((any::<bool>(), value()), 0..4),

@@ -138,7 +138,7 @@ mod tests {
 
     /// The expected values are from the servers' reference manuals.
     #[test]
-    fn similar_names_get_their_documented_meaning() {
+    fn similarly_named_status_variables_get_their_documented_kind_and_unit() {
         use Names::{Mysql, Postgres, Redis};
         for (names, name, kind, unit) in [
             (Mysql, "Aborted_clients", COUNTER, ""),

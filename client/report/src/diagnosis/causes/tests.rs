@@ -84,7 +84,7 @@ fn classes() -> BTreeSet<Class> {
 }
 
 #[test]
-fn each_cause_is_the_first_to_explain_its_examples() {
+fn every_example_incident_is_diagnosed_with_its_expected_cause() {
     let (mut untested, mut failures): (BTreeSet<_>, _) = (CAUSES.iter().map(|cause| cause.id).collect(), Vec::new());
     for example in include_str!("examples.txt").split("\n== ").skip(1) {
         let lines: Vec<_> = example.lines().collect();

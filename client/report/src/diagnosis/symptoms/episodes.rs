@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn episode_on_the_threshold_is_counted_in_full() {
+    fn values_that_hover_around_the_threshold_form_one_complete_episode() {
         assert_eq!(episodes(&[0.0, 0.0], &[0.0, 0.5, 0.99, 1.01, 0.99, 1.01, 0.0]), [(2, 6, 270.0)]);
     }
 
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn spike_in_the_reference_does_not_hide_a_lasting_rise() {
+    fn spike_in_the_reference_period_does_not_hide_a_lasting_rise() {
         assert_eq!(episodes(&[0.0, 4.0, 0.0, 0.0], &[4.0; 4]), [(1, 4, 720.0)]);
     }
 

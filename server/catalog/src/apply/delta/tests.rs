@@ -199,7 +199,7 @@ fn delta_applies_to_a_table_from_a_multipart_upload() {
 }
 
 #[test]
-fn level_1_rejects_deltas() {
+fn feature_level_1_rejects_deltas() {
     let (mut state, base) = (State::default(), [row("a", 1)]);
     apply(&mut state, full("x", 1, &base));
     let proposal = Proposal::delta_pushes(1, vec![delta("x", 2, (&base, 1), &[row("a", 2)])]);

@@ -67,7 +67,7 @@ fn generated_clauses_parse_to_their_values() {
 }
 
 #[test]
-fn damaged_clauses_are_rejected_or_within_the_limits() {
+fn damaged_rollout_clauses_are_rejected_or_parse_to_values_within_the_limits() {
     let noise: Vec<_> =
         "0 0% 101% -1 1.5 4294967296 99999999999999999999s 0s 25h 97,98 % , '' é BAKE GUARD /**/".split(' ').collect();
     let random = &mut SmallRng::seed_from_u64(2);
@@ -91,7 +91,7 @@ fn damaged_clauses_are_rejected_or_within_the_limits() {
 }
 
 #[test]
-fn second_clause_is_rejected() {
+fn second_rollout_clause_is_rejected() {
     let error = clause_of("SET CONFIG t k = 4 ROLLOUT 1, 100% GUARD a ROLLOUT 100%").unwrap_err().to_string();
     assert!(error.contains("ROLLOUT is specified twice"), "{error}");
 }

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn label_fits_and_never_claims_to_cover_a_forgotten_key() {
+    fn encoded_recent_keys_fit_the_length_limit_and_record_from_which_revision_they_are_complete() {
         let (mut random, mut recent, mut all) = (StdRng::seed_from_u64(1), RecentKeys::default(), Vec::new());
         for revision in u64::MAX - 100..u64::MAX {
             let key = Key::from(random.random::<u64>());
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_labels_are_ignored() {
+    fn malformed_encodings_of_recent_keys_are_ignored() {
         for label in ["", "x", "1 2", "1 2@", "1  2@3", "11111111111111111", &format!("1{}", " 2@3".repeat(9))] {
             assert_eq!(RecentKeys::parse(label), None, "{label}");
         }

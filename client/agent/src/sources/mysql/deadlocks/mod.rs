@@ -125,7 +125,7 @@ mod tests {
         #![proptest_config(ProptestConfig { rng_seed: prop::test_runner::RngSeed::Fixed(75), failure_persistence: None, ..Default::default() })]
 
         #[test]
-        fn part_of_a_report_inside_a_literal_is_not_published(report in select(&REPORTS[..]), from: Index, length: Index) {
+        fn report_text_inside_a_literal_is_not_published(report in select(&REPORTS[..]), from: Index, length: Index) {
             let stored = report.replace("app", "marker").replace("root", "marker").replace('\'', "");
             let stored = &stored[from.index(stored.len())..];
             let report = report.replacen("sec2", &stored[..length.index(stored.len())], 1);

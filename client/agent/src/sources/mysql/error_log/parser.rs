@@ -140,7 +140,7 @@ mod tests {
 
     /// Excerpts of real logs. Each server got SIGKILL, then SIGSEGV, and was then restarted normally.
     #[test]
-    fn each_recorded_crash_is_one_event_and_a_normal_restart_is_none() {
+    fn each_recorded_crash_creates_one_event_and_a_normal_restart_creates_none() {
         for log in [include_str!("mariadb-10.11.txt"), include_str!("mysql-8.4.txt")] {
             let (mut parser, mut records) = (Crashes::default(), Vec::new());
             log.lines().for_each(|line| parser.line(line, &mut records));

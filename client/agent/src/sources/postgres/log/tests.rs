@@ -77,7 +77,7 @@ fn an_oversized_entry_is_dropped_and_the_next_is_read() {
 }
 
 #[test]
-fn usual_line_prefixes_give_the_session() {
+fn session_is_parsed_from_common_log_line_prefixes() {
     // Debian, RDS, pgBadger and Cloud SQL.
     for prefix in [
         ".000 UTC [77] app@shop ",
@@ -107,7 +107,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, rng_seed: prop::test_runner::RngSeed::Fixed(75), failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn formats_agree_for_any_value(value in r#"x([ a1é'"\\\n\t,]|ERROR:  ){0,12}"#) {
+    fn all_log_formats_parse_to_the_same_entry_for_any_value(value in r#"x([ a1é'"\\\n\t,]|ERROR:  ){0,12}"#) {
         let [stderr, csv, json] = FORMATS.map(|format| entries(format, &(format.example)(&value)));
         prop_assert_eq!(&csv, &json);
         let texts = |entries: Vec<LogEntry>| entries.into_iter().map(|entry| (entry.message, entry.statement)).collect::<Vec<_>>();

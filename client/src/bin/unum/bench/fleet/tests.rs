@@ -53,7 +53,7 @@ impl PatchTarget for Target<'_> {
 }
 
 #[test]
-fn deltas_yield_the_full_readings_across_laps() {
+fn replayed_deltas_reproduce_the_full_rows_when_the_recording_loops() {
     let columns = [
         ("name", DataType::Text, ""),
         ("calls", DataType::UInt64, ""),
@@ -82,7 +82,7 @@ fn deltas_yield_the_full_readings_across_laps() {
 }
 
 #[test]
-fn late_reading_skips_the_missed_turns() {
+fn slow_push_skips_the_intervals_that_it_missed() {
     let seconds = std::time::Duration::from_secs;
     let missed = |took| super::missed_turns(seconds(took), seconds(5));
     assert_eq!([0, 4, 6, 17].map(missed), [0, 0, 1, 3]);
