@@ -9,7 +9,7 @@ use crate::sql::quote;
 use crate::units::{counted, seconds};
 use crate::{Failure, Nodes, Record, Reference, Request, Rows, Sql, Timestamp};
 
-/// The length of the default reference.
+/// The length of the default reference period.
 const REFERENCE_S: f64 = 3600.0;
 
 /// The maximum number of rows in a table of the report.
@@ -24,7 +24,7 @@ const GAPS_MAX: usize = 100;
 /// The maximum number of warnings of one query.
 const WARNINGS_MAX: usize = 3;
 
-/// The last warning of a query that has more.
+/// The warning that is appended if a query has more than `WARNINGS_MAX` warnings.
 const MORE_WARNINGS: &str = "further warnings are omitted; run the query to see them";
 
 /// The start of the server's warning that a result is empty for lack of data.
@@ -82,13 +82,13 @@ impl Source {
     }
 }
 
-/// Limits an ordered query to the rows of a table, and one that shows whether there are more.
+/// Adds a `LIMIT` of one row more than a report table shows, to detect truncation.
 pub(crate) fn limited(sql: &str) -> String {
     format!("{sql} LIMIT {}", ROWS_MAX + 1)
 }
 
 impl Caveat {
-    /// The problem of a query, if it had one.
+    /// The caveat for a query that did not succeed, if any.
     pub(crate) fn of(subject: &str, source: &Source) -> Option<Self> {
         Some(Self { subject: subject.into(), status: source.status, message: source.message.clone()? })
     }

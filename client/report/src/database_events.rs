@@ -6,7 +6,7 @@ use crate::model::{Column, Range};
 use crate::sql::quote_all;
 use crate::{Nodes, Record};
 
-/// An event that ended longer before the range is old news, which a restarted agent has read again.
+/// Events that ended more than this long before the range are ignored: a restarted agent has merely read them again.
 const DELAY_MAX_S: u32 = 300;
 
 pub(crate) const EVENTS: Layout = Layout {

@@ -26,7 +26,7 @@ const ROUTINE_EXECUTIONS: u64 = 2;
 /// A condition for statements that change a schema. TiDB's types are words such as `DropIndex`.
 const IS_DDL: &str = "UPPER(stmt_type) REGEXP '^(ALTER|CREATE|DROP|RENAME|TRUNCATE)'";
 
-/// The most by which a node's report of a setting and its push of the new value lie apart.
+/// The maximum time between a node's report that it applied a setting and its push of the new value.
 const APPLY_SLACK_S: u32 = 15;
 
 /// Start times are computed from uptimes, so they vary this much without a restart.
@@ -270,8 +270,8 @@ fn is_routine(row: &Record) -> bool {
         && row.count("executions") >= ROUTINE_EXECUTIONS * row.count("nodes")
 }
 
-/// At most `most` changes, the latest first. The kinds take turns, so that the settings that a restart changed do not
-/// displace the restart.
+/// Returns at most `most` changes, the latest first. Selects round-robin by kind, so that the settings that a restart
+/// changed do not displace the restart itself.
 pub(crate) fn latest(mut changes: Vec<Change>, most: usize) -> Vec<Change> {
     changes.sort_by_key(|change| Reverse(change.time));
     let mut counts = BTreeMap::new();

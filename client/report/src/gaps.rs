@@ -14,7 +14,8 @@ use crate::units::{counted, percent};
 /// The maximum number of distinct lists of unavailable data.
 const BLIND_SPOTS_MAX: usize = 6;
 
-/// A warning is given if less of a node's statement time has a digest, and that time is at least this long.
+/// Warn if less than this percentage of a node's statement time has a digest, provided that the total time is at least
+/// `CAPTURED_TIME_MIN_S`.
 const CAPTURED_PERCENT_MIN: f64 = 50.0;
 const CAPTURED_TIME_MIN_S: f64 = 5.0;
 
@@ -63,7 +64,7 @@ WHERE sample_id IN ({}, {}) AND {} AND unavailable <> '' GROUP BY unavailable OR
         context.range.last_sample,
         context.nodes.databases()
     );
-    // If this fails, so does the table of source problems, which reports it.
+    // Ignore a failure here: the query for the table of source problems fails too, and reports it.
     let rows = context.run(sql).await?.1;
     let spot = |subject, row: &crate::Record, message| BlindSpot {
         subject,

@@ -112,7 +112,7 @@ pub struct BlindSpot {
     pub subject: &'static str,
     /// The node, as `type/id`.
     pub node: String,
-    /// The number of further nodes that lack the same.
+    /// The number of further nodes that lack the same data.
     pub other_nodes: u64,
     /// What is missing, and how to enable it.
     pub message: String,
@@ -213,7 +213,7 @@ pub struct Cause {
 pub struct Link {
     /// The node, as `type/id`.
     pub node: String,
-    /// The claim.
+    /// The description of this step.
     pub text: String,
     /// The database statement concerned, if any.
     pub statement: Option<String>,
@@ -338,7 +338,7 @@ pub struct Change {
     pub sql: String,
 }
 
-/// A topic.
+/// A section of the report, with the charts and tables on one topic.
 #[derive(Debug, Clone, Serialize)]
 pub struct Section {
     /// A stable identifier.
@@ -365,7 +365,7 @@ pub struct Table {
     pub source: Source,
     /// The columns to display. Rows can have more.
     pub columns: &'static [Column],
-    /// The rows. If a row's `is_lower_bound` is 1, so are its sums and rates.
+    /// The rows. If a row's `is_lower_bound` is 1, its sums and rates are lower bounds.
     pub rows: Vec<Record>,
     /// Whether the query has more rows.
     pub is_truncated: bool,

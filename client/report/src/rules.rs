@@ -7,7 +7,7 @@ use crate::model::Unit::{Node, Number, Text, Time};
 use crate::model::{Caveat, Column, Finding, Section, Status};
 use crate::{Cell, Record};
 
-/// If the table is truncated, further findings of a rule give way to those of other rules.
+/// If the table is truncated, a rule's findings beyond this number are dropped before those of other rules.
 const PER_RULE_MIN: usize = 3;
 
 const FINDINGS: Layout = Layout {

@@ -12,7 +12,8 @@ use crate::context::{Context, Layout, ROWS_MAX, limited};
 use crate::model::{Range, Status, Table};
 use crate::{Nodes, Record};
 
-/// The table of a query that has the latest rows first, and whose rows each depend on one interval.
+/// Builds a report table from a query that sorts the latest rows first. Each row must depend on only one sampling
+/// interval.
 pub(crate) async fn latest(
     context: &Context<'_>,
     layout: Layout,
@@ -56,7 +57,7 @@ pub(crate) struct Leaders {
 }
 
 impl Leaders {
-    /// A condition that `expression` has one of the leaders' values of `column`.
+    /// An SQL condition that `expression` equals the `column` value of one of the top-ranked groups.
     pub(crate) fn condition(&self, expression: &str, column: &str) -> String {
         let values: BTreeSet<_> = self.rows.iter().map(|row| row.literal(column)).collect();
         let listed: Vec<_> = values.iter().flatten().map(String::as_str).collect();
@@ -66,7 +67,7 @@ impl Leaders {
         if terms.is_empty() { "TRUE".into() } else { format!("({})", terms.join(" OR ")) }
     }
 
-    /// A condition for the leaders' nodes, which are among `all`.
+    /// An SQL condition that selects the nodes of the top-ranked groups, which are a subset of `all`.
     pub(crate) fn nodes(&self, all: &Nodes) -> String {
         if self.rows.is_empty() {
             all.databases()
@@ -76,8 +77,8 @@ impl Leaders {
     }
 }
 
-/// The table of a query that ranks groups by a maximum. A group that leads in the range also leads in the slice that
-/// has its maximum, so only the leaders of the slices are read for the whole range.
+/// Builds a report table from a query that ranks groups by a maximum. A top group of the whole range is also a top
+/// group of the time slice that contains its maximum, so only each slice's top groups are read for the whole range.
 pub(crate) async fn highest(
     context: &Context<'_>,
     layout: Layout,

@@ -74,7 +74,7 @@ impl Record {
             .unwrap_or_default()
     }
 
-    /// One column divided by another; 0 if that is not positive.
+    /// One column divided by another; 0 if the divisor is not positive.
     pub(crate) fn ratio(&self, dividend: &str, divisor: &str) -> f64 {
         if self.value(divisor) > 0.0 { self.value(dividend) / self.value(divisor) } else { 0.0 }
     }

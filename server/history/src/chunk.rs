@@ -91,5 +91,5 @@ fn read_batch(chunk: Bytes, fields: &Fields, rows: &Range<usize>) -> Result<Opti
     Ok(Some(batch.ok_or_else(|| ParquetError::General("the chunk has too few rows".into()))??))
 }
 
-/// The decoded size of a chunk in a sealed block.
+/// The maximum decoded size of a chunk in a sealed block.
 pub(crate) const SEALED_CHUNK_BYTES_MAX: usize = 8 * 1024 * 1024;

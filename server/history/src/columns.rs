@@ -16,11 +16,11 @@ type Definition = (&'static str, DataType);
 
 const LIFETIME: [Definition; 2] = [("$first_sample", DataType::UInt64), ("$last_sample", DataType::UInt64)];
 
-/// NULL except in the rows of an append-only table.
+/// The per-row provenance columns. They are NULL unless the table is append-only.
 const PROVENANCE: [Definition; 3] =
     [("$collected_at", DataType::Timestamp), ("$received_at", DataType::Timestamp), ("$revision", DataType::UInt64)];
 
-/// The columns of the rows series before the table's own.
+/// The number of internal columns that precede the table's own columns in a stored row.
 pub(crate) const INTERNAL_ROW_COLUMNS: usize = LIFETIME.len() + PROVENANCE.len();
 
 pub(crate) static READING_FIELDS: LazyLock<Fields> = LazyLock::new(|| {
@@ -32,7 +32,8 @@ pub(crate) static CHANGE_FIELDS: LazyLock<Fields> = LazyLock::new(|| {
     fields([("$hash_high", DataType::UInt64), ("$hash_low", DataType::UInt64), ("$is_added", DataType::Bool)])
 });
 
-/// The fields of the rows series, with some of the table's columns. The lifetime is NULL in the file of a sample.
+/// The fields of a stored row: the internal columns, then `columns`. The first and last sample are NULL in a
+/// single-sample file.
 pub(crate) fn row_fields<'a>(columns: impl IntoIterator<Item = &'a Column>) -> Fields {
     let mut definitions: Vec<(&str, DataType)> = LIFETIME.into_iter().chain(PROVENANCE).collect();
     definitions.extend(columns.into_iter().map(|column| (column.name.as_str(), column.data_type)));
@@ -154,13 +155,13 @@ impl Encode for StateRow<'_> {
 pub struct Version {
     /// The first of the requested samples that has the row.
     pub first_sample: u64,
-    /// The last one, inclusive.
+    /// The last of the requested samples that has the row.
     pub last_sample: u64,
     /// The provenance of a row in an append-only table. Other rows have that of each sample's [`Reading`].
     pub came: Option<Provenance>,
 }
 
-/// The internal columns of the rows series in a sealed block.
+/// Builds the internal columns for the rows of a sealed block.
 pub(crate) fn version_columns(versions: &[Version]) -> Vec<ArrayRef> {
     let mut columns = vec![
         unsigned(versions.iter().map(|version| Some(version.first_sample))),
@@ -170,12 +171,12 @@ pub(crate) fn version_columns(versions: &[Version]) -> Vec<ArrayRef> {
     columns
 }
 
-/// The first and last sample of a record of the rows series in a sealed block.
+/// The first and last sample that contain a row of a sealed block.
 pub(crate) fn row_lifetime(columns: &[ArrayRef], row: usize) -> Option<(u64, u64)> {
     Some((unsigned_at(&columns[0], row)?, unsigned_at(&columns[1], row)?))
 }
 
-/// The provenance of a record of the rows series.
+/// The provenance that is stored with a row, if any.
 pub(crate) fn row_provenance(columns: &[ArrayRef], row: usize) -> Option<Provenance> {
     provenance_at(&columns[LIFETIME.len()..], row)
 }

@@ -25,7 +25,7 @@ pub(crate) struct Cursor {
     columns: Vec<ArrayRef>,
     /// Accounts for `columns`.
     memory: Reservation,
-    /// The expected limit of the strings in a decoded chunk. Files do not record their size.
+    /// The assumed maximum size of the strings in a decoded chunk. Files do not record the actual size.
     string_bytes_max: usize,
 }
 
@@ -60,7 +60,8 @@ impl Cursor {
         rows.end - rows.start
     }
 
-    /// Passes a node's records to `visit`, as ranges of decoded columns. Ascending nodes decode each chunk once.
+    /// Passes a node's records to `visit`, as ranges of decoded columns. Each chunk is decoded once if nodes are
+    /// visited in ascending order.
     pub(crate) fn visit(
         &mut self,
         node: usize,
@@ -84,7 +85,7 @@ impl Cursor {
         let chunk = &chunks[chunks.partition_point(|chunk| chunk.rows.end <= rows.start)];
         let rows = rows.start..rows.end.min(chunk.rows.end);
         (self.decoded, self.columns) = Default::default();
-        // Verifying the frames copies the encoded bytes.
+        // Reserve twice the encoded size, because verifying the frames copies the bytes.
         let encoded_bytes = 2 * (chunk.bytes.end - chunk.bytes.start) as usize;
         let cell_bytes = CELL_BYTES * self.fields.len() * (rows.end - rows.start) as usize;
         self.memory.resize(encoded_bytes + cell_bytes + self.string_bytes_max)?;

@@ -1,4 +1,4 @@
-//! The file of a unit: its layout, its name and its lifetime.
+//! The layout, name and lifetime of a history file, which stores one sample or one sealed block.
 //!
 //! The plaintext is the sections, the manifest, the manifest's length (`u32`) and a digest (XXH3-64 of all preceding
 //! bytes). A file is written under a temporary name and never modified. Its final name has a generation number, so a
@@ -28,7 +28,7 @@ const DIGEST_BYTES: u64 = 8;
 
 pub(crate) const TEMPORARY_EXTENSION: &str = "tmp";
 
-/// Describes a stored unit.
+/// Describes the file of a sample or sealed block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnitInfo {
     /// The unit.

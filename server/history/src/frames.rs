@@ -19,7 +19,8 @@ use crate::{Error, Result};
 /// Plaintext bytes in every frame but the last.
 pub(crate) const FRAME_BYTES: usize = 64 * 1024;
 
-/// Frames between syncs (4 MiB). One sync of a whole large file would delay those of the Raft log.
+/// The maximum number of frames between syncs (4 MiB). One sync of a whole large file would delay those of the Raft
+/// log.
 const UNSYNCED_FRAMES_MAX: u64 = 64;
 
 const MAGIC: &[u8; 8] = b"UNUMHIST";

@@ -20,13 +20,13 @@ use crate::{Error, Result};
 /// Maximum number of records in a chunk.
 pub(crate) const CHUNK_ROWS_MAX: usize = 8192;
 
-/// The size of an encoded chunk. Writers stay far below it.
+/// The maximum size of an encoded chunk. Writers stay far below it.
 const CHUNK_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// The size of an uncompressed index: several times that of the maximum number of nodes with the longest names.
+/// The maximum size of an uncompressed index: several times that of the maximum number of nodes with the longest names.
 const INDEX_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// The estimated memory of all cached indexes.
+/// The limit on the estimated memory of all cached indexes.
 const CACHE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// After this wait, a reader bypasses the cache: a preempted low-priority job may be holding the lock.

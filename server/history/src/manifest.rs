@@ -85,7 +85,7 @@ pub(crate) struct Section {
     /// Whether it holds all rows, as opposed to the changes since the base sample.
     pub(crate) is_complete: bool,
     pub(crate) offset: u64,
-    /// Includes the index.
+    /// The size of the section, including its index.
     pub(crate) bytes: u64,
     pub(crate) index_bytes: u64,
     pub(crate) rows: u64,

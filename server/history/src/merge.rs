@@ -200,7 +200,7 @@ impl SpanReader {
         Ok(())
     }
 
-    /// Returns the last sample of each stored row of a node in an open block, in the order of the parts.
+    /// Returns the last sample of each stored row of a node in an open block, in storage order.
     fn replay(&mut self, node: &NodeKey) -> Result<Vec<Option<u64>>> {
         let rows: u64 = self.parts.iter().filter_map(|part| Some(part.rows.count(part.position_of(node)?))).sum();
         self.replay_memory.resize(rows as usize * REPLAY_ROW_BYTES)?;
@@ -208,7 +208,8 @@ impl SpanReader {
         for part in &mut self.parts {
             let (file, section) = (&part.source.file, part.source.section());
             let (sample, position) = (section.first_sample, part.position_of(node));
-            // A complete section repeats the rows that continue, and an absent node has none.
+            // A full (non-delta) section lists all rows again, and an absent node has no rows. In both cases, existing
+            // rows end unless they are listed.
             let mut unconfirmed = LiveRows::new();
             if section.is_complete || position.is_none() {
                 unconfirmed = std::mem::take(&mut replay.live);
@@ -269,7 +270,7 @@ impl Replay {
         Some(())
     }
 
-    /// Ends rows just before a sample.
+    /// Marks `rows` as last present in the sample before `sample`.
     fn end_all(&mut self, rows: LiveRows, sample: u64) {
         for head in rows.into_values() {
             let mut next = Some(head);

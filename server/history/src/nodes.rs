@@ -40,7 +40,7 @@ pub fn node_columns() -> Vec<String> {
     COLUMNS.iter().map(|(name, ..)| (*name).to_owned()).collect()
 }
 
-/// Omits [`Node::repeated`], because the readings have its times.
+/// Converts a node record to a row. Omits [`Node::repeated`], whose timestamps are stored with each table's `Reading`.
 pub(crate) fn to_row(state: &State, node: &Node) -> Result<Row> {
     let NodeDescription { ip, version, labels, ttl_ms, .. } = &node.description;
     Ok(vec![

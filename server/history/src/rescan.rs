@@ -79,7 +79,8 @@ impl Store {
                 Ok(is_adopted) => adopted += usize::from(*is_adopted),
                 Err(error) => tracing::warn!(%error, "ignoring an unreadable history file"),
             }
-            // A known file gets one more chance, because some corruption passes the checksums.
+            // Verify a file that was known to be corrupt only once until it changes, because some corruption passes the
+            // checksums.
             if result.is_err() || candidate.known.is_some() {
                 suspects.insert(candidate.path, Suspect { stamp, since: Instant::now(), error: result.err() });
             }

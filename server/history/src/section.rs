@@ -12,7 +12,7 @@ use crate::index::{CHUNK_ROWS_MAX, Chunk, Index, Series};
 use crate::manifest::{Section, TableVersion};
 use crate::{Error, Result, chunk};
 
-/// What a section covers.
+/// The table version and samples that a section covers.
 #[derive(Debug)]
 pub(crate) struct SectionHeader {
     pub(crate) table: TableVersion,

@@ -9,7 +9,7 @@ use unum_proto::model::{NodeKey, ValueRef};
 use crate::columns::{Reading, StateRow, Version};
 use crate::{Error, NodeHistory, Reservation, Result};
 
-/// One node's part of a table.
+/// One node's rows of a table.
 pub(crate) struct NodeRows<'a, I> {
     pub(crate) key: &'a NodeKey,
     pub(crate) reading: Reading,
@@ -18,7 +18,7 @@ pub(crate) struct NodeRows<'a, I> {
     pub(crate) rows: I,
 }
 
-/// The parts of a table, in ascending order of nodes.
+/// Each node's rows of a table, in ascending node order.
 pub(crate) fn node_rows<'a>(
     state: &'a State,
     table: &'a Table,

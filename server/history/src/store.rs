@@ -61,7 +61,8 @@ impl Store {
                 fs::remove_file(&path).map_err(Error::io(&path))?;
             }
         }
-        // Starting at the time keeps new files from taking the names of absent ones, which may be copied back.
+        // Start generation numbers at the current time, so that new files do not reuse the names of missing files,
+        // which may be copied back.
         let generation = UNIX_EPOCH.elapsed().map_or(0, |time| time.as_micros() as u64);
         let store = Self(Arc::new(Shared {
             directory: directory.to_owned(),

@@ -1,4 +1,4 @@
-//! Copies units between stores, for backfill and backups.
+//! Copies sample and block files between stores, for backfill and backups.
 //!
 //! A transfer carries the plaintext. The sender verifies its frames, and the receiver checks the digest and protects the
 //! data with its own key.
@@ -11,7 +11,7 @@ use crate::index::Index;
 use crate::units::Units;
 use crate::{Error, Result, Store, Unit, UnitInfo};
 
-/// A unit whose file stays on disk while this exists.
+/// A handle that keeps the file of a sample or block from being deleted.
 #[derive(Debug, Clone)]
 pub struct PinnedUnit(Arc<UnitFile>);
 

@@ -8,7 +8,7 @@ use unum_proto::model::{NodeKey, TableName};
 use crate::index::Index;
 use crate::{Result, Store};
 
-/// The indexes that are read to find the largest node of a table.
+/// The maximum number of section indexes that are read to find a table's largest node.
 const SECTIONS_READ_MAX: usize = 64;
 
 /// The space that one table takes in one block.

@@ -21,7 +21,7 @@ use crate::{Error, Result, SampleRef, Store, Unit, nodes};
 /// The decoded size of a chunk in the file of a sample. A reader holds one chunk for each sample of a block.
 pub(crate) const CHUNK_BYTES_MAX: usize = 1024 * 1024;
 
-/// Writes the samples of one replica. Between samples it keeps 16 bytes per row, and no state.
+/// Writes the samples of one replica. Between samples it keeps 16 bytes per row, but no reference to the catalog state.
 #[derive(Debug)]
 pub struct Writer {
     store: Store,
@@ -40,7 +40,7 @@ struct TableHashes {
 struct NodeHashes {
     /// The hash of the catalog record, if that holds all the rows.
     record: Option<u64>,
-    /// Sorted.
+    /// The row hashes, sorted.
     rows: Vec<RowHash>,
 }
 

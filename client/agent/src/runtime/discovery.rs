@@ -17,7 +17,7 @@ use super::source_entry::SourceEntry;
 use crate::sources::context::{Options, Scope};
 use crate::sources::{Kind, MEMBERS_MAX, Member, SourceSpec, Tls, members};
 
-/// The members are listed once in this many of the source's intervals.
+/// The member list is refreshed once every this many polling intervals.
 const LIST_INTERVALS: u32 = 6;
 
 /// How long a member is monitored after it was last listed.
@@ -28,7 +28,7 @@ const ABSENCE_MAX: Duration = Duration::from_secs(3600);
 pub(super) struct Membership {
     /// The members, and when each was last listed.
     members: Vec<(Member, Instant)>,
-    /// The server that stands in while the configured address does not answer.
+    /// The server that is queried instead while the configured address is unreachable.
     substitute: Option<Member>,
 }
 

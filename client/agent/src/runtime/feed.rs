@@ -8,7 +8,7 @@ use tokio::time::{Interval, MissedTickBehavior};
 use super::merge::{Deliveries, Delivery, Due, Schedule};
 use super::update::FeedUpdate;
 
-/// The shortest time between two rounds.
+/// The minimum time between two collections of a feed.
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 /// How long a result may wait for other feeds, so that they share a push.
@@ -17,7 +17,7 @@ const HOLD_MAX: Duration = Duration::from_millis(100);
 /// A result also waits no longer than its feed's interval divided by this.
 const HOLDS_PER_INTERVAL: u32 = 4;
 
-/// Results that wait for their node. Each feed has at most one.
+/// The maximum number of results queued for a node's push loop. Each feed queues at most one.
 const QUEUED_MAX: usize = 64;
 
 /// The handle through which a feed sends results to its node.
@@ -45,7 +45,7 @@ impl Default for RefreshTrigger {
 }
 
 impl RefreshTrigger {
-    /// Triggers an immediate round in every feed.
+    /// Makes every feed collect its tables immediately.
     pub fn ask(&self) {
         self.0.send_modify(|times| *times += 1);
     }
@@ -84,7 +84,7 @@ pub struct Rounds {
 }
 
 impl Rounds {
-    /// Waits for `pause` or a refresh request, and makes the next round due immediately.
+    /// Waits for `pause` or a refresh request, and makes the next collection due immediately.
     pub async fn wait(&mut self, pause: Duration) {
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
@@ -93,7 +93,7 @@ impl Rounds {
         self.interval.reset_immediately();
     }
 
-    /// Waits for the next round.
+    /// Waits until the next collection is due.
     pub async fn next(&mut self) {
         self.due.set(self.next_at);
         let started = tokio::select! {
@@ -108,7 +108,7 @@ impl Rounds {
         self.due.set(Some(Instant::now()));
     }
 
-    /// Like [`Feeder::push`], but shares the push with the feeds whose rounds are at about the same time.
+    /// Like [`Feeder::push`], but shares the push with the feeds that collect at about the same time.
     pub async fn push(&self, news: FeedUpdate) -> bool {
         let hold = HOLD_MAX.min(self.interval.period() / HOLDS_PER_INTERVAL);
         self.feeder.deliver(news, Some(self.due.clone()), hold).await

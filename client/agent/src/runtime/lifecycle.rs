@@ -54,7 +54,8 @@ impl Lifecycle {
         let new = Run { started_at_us, first_seen: began.max(Instant::now()), observed: Duration::ZERO };
         let run = self.run.get_or_insert(Run { ..new });
         let shift = Duration::from_micros(started_at_us.saturating_sub(run.started_at_us).try_into().unwrap_or(0));
-        // A restart moves the start past all that was observed. A clock step or a late reply moves it less.
+        // A restart advances the start time by at least the observed uptime. A clock step or a late reply advances it
+        // less.
         if shift <= START_JITTER.max(run.observed.saturating_sub(START_JITTER)) {
             (run.started_at_us, run.observed) = (started_at_us, began.saturating_duration_since(run.first_seen));
             return None;

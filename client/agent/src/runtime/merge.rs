@@ -1,7 +1,7 @@
-//! Merges the results of a node's feeds, so that a reading takes one push and one log entry.
+//! Merges the results of a node's feeds, so that tables collected together need only one push and one Raft log entry.
 //!
-//! A result waits only while another feed has just started a round or is about to. A feed that runs alone, or beside
-//! one that has hung for longer, is pushed at once.
+//! A result waits only while another feed has just started collecting or is about to. It is pushed immediately if there
+//! is no other feed, or if the other feeds have been hanging for longer.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -12,7 +12,8 @@ use unum_sdk::TableSnapshot;
 
 use super::update::FeedUpdate;
 
-/// The start of each feed's current or next round. `None` from its delivery until it waits for the next round.
+/// The start time of each feed's current or next collection. `None` between delivering a result and waiting for the
+/// next collection.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Schedule(Arc<Mutex<Vec<Option<Instant>>>>);
 
@@ -99,7 +100,7 @@ impl Deliveries {
 }
 
 impl FeedUpdate {
-    /// The tables and problems, which count toward a push's table limit.
+    /// The number of tables and problems, which count toward a push's table limit.
     fn entries(&self) -> usize {
         let outages: usize = self.outages.iter().map(|(_, outages)| outages.len()).sum();
         self.tables.len() + self.failed.len() + self.unread.as_ref().map_or(0, Vec::len) + outages
@@ -112,7 +113,8 @@ impl FeedUpdate {
         tables.chain(others.map(|table| (table.as_str(), false)))
     }
 
-    /// Whether one push would have another effect than two. A push has each table once.
+    /// Whether merging with `later` would differ from pushing the two separately. A push can contain each table only
+    /// once.
     fn conflicts_with(&self, later: &Self) -> bool {
         self.names().any(|(name, is_whole)| later.names().any(|other| other.0 == name && !(is_whole && other.1)))
     }
@@ -143,7 +145,7 @@ mod tests {
         TableSnapshot { collected_at_us, ..Table::new(name, &[("n", DataType::Int64, "")]).unwrap().snapshot() }
     }
 
-    /// The node's end, and a function that delivers tables with a limit on their wait.
+    /// Returns the receiver, and a function that sends it tables with a maximum wait.
     fn channel() -> (Deliveries, impl Fn(Vec<TableSnapshot>, Option<Due>, Duration)) {
         let (sender, queue) = mpsc::channel(8);
         let deliver = move |tables, due, hold| {

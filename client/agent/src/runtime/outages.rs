@@ -10,7 +10,7 @@ use unum_sdk::Table;
 use super::update::Outage;
 use crate::sources::{Kind, Reading, SourceSpec, TableSelection};
 
-/// Stands for the monitored program itself.
+/// The table name that denotes an outage of the whole monitored program.
 const WHOLE_NODE: &str = "";
 
 /// The current outages of one source.

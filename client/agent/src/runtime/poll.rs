@@ -1,4 +1,4 @@
-//! One poll of a source, in which a slow table costs only its own rows.
+//! One poll of a source. A slow table does not keep the other tables from being published.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;

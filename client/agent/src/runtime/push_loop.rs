@@ -27,8 +27,8 @@ const TTL_INTERVALS: u32 = 10;
 /// Maximum number of host read errors that are reported individually.
 const UNREAD_MAX: usize = 20;
 
-/// How long feeds push separately after the server has adjusted some data. The publisher sends all new tables of such
-/// a push in full again, which must not cost the other feeds their deltas.
+/// How long feeds push separately after the server has adjusted pushed data. The publisher then resends all new tables
+/// of that push in full, so merging would keep the other feeds from sending deltas.
 const MERGE_PAUSE: Duration = Duration::from_secs(600);
 
 /// A node's publisher and the feeds that supply its tables.
@@ -148,7 +148,7 @@ impl Node {
         Ok(())
     }
 
-    /// The tables and problems that fit in one push beside the known problems.
+    /// The number of tables and problems that fit in one push in addition to the already known problems.
     fn merged_entries_max(&self) -> usize {
         match self.adjusted_at {
             Some(at) if at.elapsed() < MERGE_PAUSE => 0,

@@ -58,7 +58,7 @@ struct State {
     next_try_us: Option<i64>,
     /// The row and byte counts of each table at its last read.
     tables: BTreeMap<String, (u64, u64)>,
-    /// Problems by table name. Kept across rounds, because some tables are read infrequently.
+    /// Problems by table name. Kept across polls, because some tables are read infrequently.
     missing: BTreeMap<&'static str, String>,
     duration: Duration,
     unavailable: Vec<Missing>,
@@ -200,7 +200,7 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
                     wanted = report_unreached(wanted, table, &outages, &mut reading);
                 }
                 outages.succeeded(source.spec.kind, &wanted, &mut reading, began);
-                // Retry missing settings and unreached tables in the next round.
+                // Retry missing settings and unreached tables in the next poll.
                 let is_read = |table: &&&str| match interrupted_at {
                     Some(_) => reading.has(table),
                     None => **table != "config" || !reading.lacks(table),
@@ -251,7 +251,7 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
     }
 }
 
-/// Reports the tables whose stored rows an interrupted poll left behind. Returns the tables whose state is now known.
+/// Reports the tables that an interrupted poll did not refresh. Returns the tables whose state is now known.
 fn report_unreached(
     wanted: TableSelection,
     interrupted_at: &str,

@@ -1,10 +1,10 @@
-//! The result of one round of a feed.
+//! The result of one collection by a feed.
 
 use std::time::Instant;
 
 use unum_sdk::TableSnapshot;
 
-/// The result of one round of a feed.
+/// The result of one collection by a feed.
 #[derive(Debug, Default)]
 pub struct FeedUpdate {
     /// Tables to push.
@@ -15,7 +15,7 @@ pub struct FeedUpdate {
     pub unchanged: Vec<String>,
     /// Errors from reading the host. `None` if this feed does not read it.
     pub unread: Option<Vec<String>>,
-    /// The numbers of sources, each with all of its current outages.
+    /// Pairs of a source's index and all of its current outages.
     pub outages: Vec<(usize, Vec<Outage>)>,
     /// The version that the node's database reports.
     pub version: Option<String>,

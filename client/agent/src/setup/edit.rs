@@ -211,7 +211,7 @@ fn without_node(text: &str, node: &NodeSpec) -> Result<String, String> {
             kept.pop();
         }
     }
-    // An agent takes an empty file for an unfinished write.
+    // Keep the header, because the agent treats an empty file as an unfinished write.
     let edited = if kept.is_empty() { HEADER.to_owned() } else { kept.concat() };
     match File::parse(edited.as_bytes()) == Ok(expected) {
         true => Ok(edited),

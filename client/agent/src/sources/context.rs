@@ -25,7 +25,7 @@ pub(crate) struct Options {
     pub scope: Option<Scope>,
     /// Patterns of the PostgreSQL databases to which the agent does not connect.
     pub exclude_databases: Vec<String>,
-    /// Whether the database runs on this host, if its address misleads, as a tunnel's does.
+    /// Overrides whether the database runs on this host, for misleading addresses such as that of a tunnel.
     pub local: Option<bool>,
 }
 
@@ -157,7 +157,7 @@ impl Context {
     }
 }
 
-/// The side of the runtime.
+/// The methods that the runtime calls.
 impl Context {
     /// Runs a poll and collects its progress. Other reads of the source, as for `SET CONFIG`, keep their tables.
     pub(crate) async fn observe<T>(&self, wanted: &TableSelection, poll: impl Future<Output = T>) -> (T, Progress) {

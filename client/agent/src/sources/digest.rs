@@ -28,7 +28,8 @@ pub(super) struct Digests {
     dialect: Dialect,
     /// Digests, keyed by database and normalized text. `None` marks an ambiguous key.
     digests: HashMap<(String, String), Option<String>>,
-    /// Normalized texts that were used since the last update, and before it. Normalizing is slow.
+    /// Two generations of normalized texts: those used since the last update, and those used before it. Normalizing is
+    /// slow.
     cache: [HashMap<String, String>; 2],
 }
 

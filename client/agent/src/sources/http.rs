@@ -20,7 +20,7 @@ use super::tls;
 /// Response size limit: several times the metrics of a large TiKV.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Each request gets this fraction of the source's timeout, so that a hung one leaves time for the others.
+/// The timeout of a request is the source's timeout divided by this, so that a hung request leaves time for the others.
 const PARTS: u64 = 3;
 
 /// How much of a response body is quoted in an error.
@@ -199,7 +199,7 @@ where
     }));
     let answer = sender.send_request(request).await.map_err(|e| e.to_string())?;
     let status = answer.status().as_u16();
-    // Following it would send the credentials to an address that was not configured.
+    // Following a redirect would send the credentials to an address that was not configured.
     if let Some(location) = answer.headers().get(header::LOCATION).filter(|_| answer.status().is_redirection()) {
         let location = String::from_utf8_lossy(location.as_bytes());
         let target: String = location.chars().take_while(|c| *c != '?').take(EXCERPT_CHARS_MAX).collect();

@@ -50,7 +50,8 @@ const MIB: u64 = 1024 * 1024;
 #[derive(Debug)]
 pub(super) struct Pd {
     http: Http,
-    /// For the member's own data. Without its header, a follower before 8.5.5 forwards these requests too.
+    /// The client for the member's own data. It sends a header without which a follower before 8.5.5 would forward the
+    /// requests to the leader.
     own: Http,
     filter: Filter,
     log: ServerLog,

@@ -18,13 +18,13 @@ use super::source::TableSelection;
 /// The time between two samples.
 pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The most time that a late sample stands for. Nothing is known about the rest of a longer gap.
+/// The maximum time credited to a late sample. Activity in the rest of a longer gap is unknown.
 const GAP_MAX: Duration = Duration::from_secs(3);
 
-/// The most active sessions in one sample.
+/// The maximum number of active sessions in one sample.
 pub(super) const SESSIONS_MAX: usize = 10_000;
 
-/// Characters of a statement that are read to identify it.
+/// The maximum number of characters of a statement that are read to identify it.
 pub(super) const STATEMENT_CHARS: usize = 2_048;
 
 /// Size limit for a published statement.
@@ -69,7 +69,7 @@ struct Counts {
     has_own_digest: bool,
     samples: u64,
     time: Duration,
-    /// The part of `time` since the previous table.
+    /// The part of `time` that accrued since the table was last built.
     recent: Duration,
     per_second: Option<f64>,
     first_seen_us: i64,
@@ -89,7 +89,7 @@ pub(super) struct Samples {
     activity: Tally,
     is_running: bool,
     sampled_at: Option<Instant>,
-    /// The time that the samples since the previous table stand for.
+    /// The total time covered by the samples since the table was last built.
     covered: Duration,
 }
 
@@ -174,7 +174,7 @@ impl Tally {
         self.0.retain(|_, counts| now - counts.last_seen < idle_max);
     }
 
-    /// Reduces a key that would add a row beyond `rows_max`.
+    /// Replaces `key` with the less specific `reduce(key)` if it would add a row beyond `rows_max`.
     fn fit(&self, key: Key, rows_max: usize, reduce: fn(Key) -> Key) -> Key {
         if self.0.len() < rows_max || self.0.contains_key(&key) { key } else { reduce(key) }
     }

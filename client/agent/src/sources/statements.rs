@@ -19,7 +19,7 @@ pub(super) const TOTALS_MAX: usize = 100_000;
 /// Above this many digests, reading all rows is cheaper than filtering them.
 const FILTER_DIGESTS_MAX: usize = 2_000;
 
-/// The time after which past load counts half in the selection.
+/// The half-life of past load when selecting the statements to publish.
 const HALF_LIFE: Duration = Duration::from_secs(300);
 
 /// MySQL counts picoseconds in 64 bits, so its sums wrap at this many nanoseconds.
@@ -88,7 +88,8 @@ pub(super) struct Statements {
     read_at: Option<Instant>,
 }
 
-/// A poll between its two steps. Dropping it loses only the baseline, so the next poll has no rates.
+/// A poll that has read the totals but not yet the details. Dropping it loses only the baseline, so the next poll has
+/// no rates.
 #[derive(Debug)]
 pub(super) struct Poll {
     statements: HashMap<String, Statement>,
@@ -139,7 +140,7 @@ fn is_digest(text: &str) -> bool {
 /// Half of the rows go to the recently most expensive statements, and the rest to the highest totals.
 fn select(statements: &HashMap<String, Statement>, rows_max: usize) -> Vec<String> {
     let mut ranked: Vec<_> = statements.iter().filter(|(_, statement)| statement.digest.is_some()).collect();
-    // The remainder needs a row too.
+    // Reserve a row for the sum of the statements that are not selected.
     let slots = if statements.len() > rows_max { rows_max.saturating_sub(1) } else { rows_max };
     if ranked.len() > slots {
         ranked.sort_unstable_by(|a, b| b.1.score.total_cmp(&a.1.score));
@@ -179,7 +180,7 @@ impl Poll {
             let Some(statement) = self.statements.get_mut(&key).filter(|_| is_selected(&self.selected, &key)) else {
                 continue;
             };
-            // The statement may have run again since the first step.
+            // The statement may have run again since its totals were read.
             if refreshed.insert(key) {
                 (statement.totals, statement.rows) = (Totals::of(&row), Vec::new());
             } else {
@@ -196,7 +197,8 @@ impl Poll {
         };
         let mut table = Rows::of(&STATEMENTS_SUMMARY);
         for statement in self.selected.iter().map(|key| &self.statements[key]) {
-            // A statement that the server evicted between the steps has no rows, and is part of the remainder.
+            // A statement that the server evicted after its totals were read has no details, and is counted in the
+            // remainder row.
             let mut grown = statement.totals.since(&statement.before);
             statement.rows.iter().for_each(|row| table.add_to(row.clone(), rates(std::mem::take(&mut grown))));
         }

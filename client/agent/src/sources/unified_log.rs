@@ -21,7 +21,7 @@ pub(super) static FORMAT: LogFormat = LogFormat {
     name: "tidb",
     extension: ".log",
     parser: || Box::new(Parser),
-    // TiDB's own counters do not depend on its log level.
+    // Do not count errors from the log. TiDB has its own error counters, which do not depend on the log level.
     counts_errors: false,
     templates: &[
         "Duplicate entry '{value}' for key '{name}'",

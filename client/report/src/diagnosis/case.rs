@@ -14,7 +14,7 @@ use crate::model::{Caveat, Link, Range, Source, Status};
 use crate::range::Samples;
 use crate::{Nodes, Record};
 
-/// Of a long episode, sessions and gauges are read in this many samples at each end.
+/// For a long episode, sessions and gauges are read only from this many samples at its start and at its end.
 const EDGE_SAMPLES: u64 = 15;
 
 /// Why a function has no result.
@@ -86,7 +86,7 @@ impl Evidence {
         self.rows.first().map_or(0.0, |row| row.value(column))
     }
 
-    /// A claim that these rows support.
+    /// Builds a link of the causal chain with `text`, citing this query as its evidence.
     pub(super) fn claim(&self, text: impl Into<String>) -> Link {
         Link { node: self.node.clone(), text: text.into(), statement: None, time: None, sql: self.source.sql.clone() }
     }
@@ -160,7 +160,7 @@ impl<'a> Case<'a> {
         Nodes::named([self.node])
     }
 
-    /// The condition for the node.
+    /// The SQL condition that selects this node.
     pub(super) fn own(self) -> String {
         self.nodes().condition()
     }

@@ -9,7 +9,7 @@ use crate::model::Link;
 use crate::sql::quote_all;
 use crate::{Record, events};
 
-/// How much older than the range an event or log message can be that first shows in it.
+/// The maximum time by which an event or log message may predate the range in which it is first sampled.
 pub(super) const EVENT_DELAY_S: f64 = 90.0;
 
 /// The kinds of source that read a database.
@@ -37,7 +37,8 @@ impl<'a> Activity<'a> {
         self.extra.iter().filter(|(row, _)| test(row)).fold(0.0, |sum, (_, seconds)| sum + seconds)
     }
 
-    /// The part of the extra time in these rows. A few session samples prove nothing, so they count as none.
+    /// The fraction of the extra database time in the rows that pass `test`. It is 0 if there are too few session
+    /// samples to be significant.
     pub(super) fn share(&self, test: impl Fn(&Record) -> bool) -> f64 {
         let seconds = self.seconds(test);
         if seconds < 2.5 { 0.0 } else { seconds / self.seconds(|_| true) }
@@ -65,7 +66,8 @@ pub(super) fn in_event(parts: &[&str]) -> impl Fn(&Record) -> bool + Copy {
     move |row| mentions(row.string("wait_event"), parts)
 }
 
-/// Each row of totals with its increase above what the rows with the same key in `usual` predict.
+/// Pairs each row of `now` with the amount by which it exceeds the prediction from the rows with the same key in
+/// `usual`.
 fn excess<'a>(now: &'a Evidence, usual: &Evidence, key: &[&str], counter: &str) -> Vec<(&'a Record, f64)> {
     let rows = now.rows.iter().map(|row| {
         let rate = |evidence: &Evidence| -> f64 {

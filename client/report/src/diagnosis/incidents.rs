@@ -54,7 +54,8 @@ impl Member {
         self.explanation().map_or(&[], |explanation| &explanation.chain)
     }
 
-    /// Whether the chain passes through the other's statement, or through its node's outage or replication problem.
+    /// Whether this symptom's causal chain includes the statement of `other`, or an outage or replication problem of
+    /// its node.
     fn leads_to(&self, other: &Self) -> bool {
         let is_own = |text: &str| shape(text) == shape(other.symptom.statement());
         let is_about_node = self.node() != other.node() && matches!(other.symptom.class.tier(), 0 | 2);
@@ -125,7 +126,7 @@ pub(super) fn merge(mut members: Vec<Member>) -> Vec<Incident> {
     let mut incidents: Vec<Incident> = Vec::new();
     for member in members {
         let linked = incidents.iter().position(|incident| incident.0.iter().any(|known| known.belongs_with(&member)));
-        // Two root causes are two incidents.
+        // Symptoms that each have their own root cause stay separate incidents.
         let coinciding = || {
             incidents.iter().position(|incident| {
                 let mut local = incident.0.iter().filter(|known| known.node() == member.node());
@@ -150,7 +151,8 @@ pub(super) fn merge(mut members: Vec<Member>) -> Vec<Incident> {
 }
 
 impl Incident {
-    /// The member that names the incident. If a failed replica stalls its primary, users feel the primary.
+    /// The symptom after which the incident is named. If a failed replica stalls its primary, this is the primary's
+    /// symptom, which users notice.
     fn lead(&self) -> &Member {
         let first = &self.0[0];
         let is_felt = |member: &&Member| {

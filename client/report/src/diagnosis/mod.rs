@@ -61,14 +61,15 @@ pub const TABLES: &[&str] = &[
     "transactions",
 ];
 
-/// The maximum number of suspects that are examined, and of intervals of all of them.
+/// The limits on the number of suspect nodes that are examined, and on their total number of sampling intervals.
 const SUSPECTS_MAX: usize = 100;
 const INTERVALS_MAX: u64 = 50_000;
 
 /// The maximum number of suspects with a symptom whose causes are tested.
 const INVESTIGATIONS_MAX: usize = 20;
 
-/// Once this many nodes have the same symptom with the same statement, further ones join them untested.
+/// Once this many nodes have the same symptom with the same statement, further nodes are added to the incident without
+/// testing their causes.
 const TWINS_MAX: usize = 3;
 
 /// Finds the incidents of the range, and describes the first `findings_max`.
@@ -120,7 +121,7 @@ pub(crate) async fn run(context: &Context<'_>, findings_max: usize) -> Result<Di
     })
 }
 
-/// The symptoms with their causes, and the suspects beyond the limits.
+/// Returns the symptoms with their causes, and the suspect nodes that were skipped because of the limits.
 async fn investigate(reader: &mut Reader<'_>) -> Result<(Vec<Member>, BTreeSet<String>), Error> {
     let (mut members, mut omitted) = (Vec::<Member>::new(), BTreeSet::new());
     let (mut investigations, mut intervals) = (0, 0);

@@ -61,7 +61,7 @@ WHERE {} AND {} = {} AND status <> 'removed' GROUP BY node_type, id ORDER BY sta
         Ok(self.on(self.query("Hosts", sql)?.rows.first().ok_or_else(unknown)?.string("node")))
     }
 
-    /// The links of all servers just before the range, when the broken ones were still known.
+    /// The replication links of all servers just before the range, which still include links that broke during it.
     fn topology(self) -> Outcome<&'a Evidence> {
         let sql = format!(
             "SELECT DISTINCT {NODE} AS node, server_id, group_id, server_role, port, direction, peer_id, peer_port

@@ -1,4 +1,4 @@
-//! Reads statement texts and messages, and words the parts that claims share.
+//! Helpers that parse statement texts and messages, and format phrases that several explanations share.
 
 use crate::context::STATEMENT_CHARS_MAX;
 use crate::model::Link;

@@ -62,7 +62,7 @@ impl<'a> Statement<'a> {
         self.now.0.iter().chain(&self.usual.0).map(|row| row.string("digest"))
     }
 
-    /// How much more of a counter it had per second than in the reference.
+    /// How much the statement's per-second rate of `counter` exceeds its rate in the reference period.
     pub(super) fn growth(&self, counter: &str) -> f64 {
         self.now.per_second(counter) - self.usual.per_second(counter)
     }
@@ -75,7 +75,7 @@ impl<'a> Statement<'a> {
             .then(|| format!("{what} per execution rose {}.", from_to(usual.round(), now.round())))
     }
 
-    /// Unlike time, this does not depend on what else the machine does.
+    /// Describes a rise in the work per execution. Unlike latency, that does not depend on other load on the machine.
     pub(super) fn more_work(&self) -> Option<String> {
         self.rise("Rows examined", &["sum_rows_examined"], 100.0)
             .or_else(|| self.rise("Blocks read", &["sum_blocks_hit", "sum_blocks_read"], 20.0))
@@ -134,7 +134,7 @@ ORDER BY sum_latency DESC, digest LIMIT {DIGESTS_MAX}",
         })
     }
 
-    /// A statement that succeeded in the range and is not routine, as a claim with `text`.
+    /// Finds a non-routine statement that passes `test` and succeeded in the range, and describes it with `text`.
     pub(super) fn ran(self, text: &str, test: impl Fn(&str) -> bool) -> Outcome<Option<Link>> {
         let workload = self.workload()?;
         let has_run = |one: &&Statement<'_>| one.now.sum("exec_count") > one.now.sum("sum_errors");

@@ -9,7 +9,7 @@ use crate::model::{Chart, Series};
 
 const BUCKETS_MAX: u64 = 120;
 
-/// Further series are added up as one.
+/// The maximum number of series in a chart. Further series are summed into one.
 const SERIES_MAX: usize = 10;
 
 /// How the values of a query become those of the chart.

@@ -128,7 +128,7 @@ impl DerivedFile {
     pub(super) fn index(&self) -> Result<Index> {
         let index: Index =
             postcard::from_bytes(&self.read(self.index.clone())?).map_err(|error| self.corrupt(error))?;
-        // Readers compute their memory from these sizes.
+        // Validate these sizes, because readers reserve memory based on them.
         let is_valid_chunk = |Chunk { rows, bytes }: &Chunk| {
             u32::try_from(rows.end.wrapping_sub(rows.start)).is_ok() && bytes.end <= self.index.start
         };

@@ -88,7 +88,7 @@ impl Store {
     /// Deletes the discarded files that no reader holds.
     pub fn delete_discarded(&self) {
         if self.derived_list().read().iter().any(|file| file.is_discarded()) {
-            // The old and the new list each have one reference.
+            // A file without readers has two references: one from the old list and one from the new list.
             let is_unused = |file: &Arc<DerivedFile>| file.is_discarded() && Arc::strong_count(file) <= 2;
             self.derived_list().update(|files| files.retain(|file| !is_unused(file)));
         }

@@ -34,7 +34,7 @@ impl DerivedReader {
     }
 }
 
-/// Keeps one decoded chunk, so ascending nodes decode each chunk once.
+/// Reads one series. Caches a decoded chunk, so reading nodes in ascending order decodes each chunk once.
 #[derive(Debug)]
 pub struct SeriesReader {
     source: DerivedReader,
@@ -67,7 +67,7 @@ impl SeriesReader {
                 self.fields.iter().any(|field| matches!(field.data_type(), DataType::Utf8 | DataType::Binary));
             let bytes = CELL_BYTES * self.fields.len() * within.len() + if has_strings { *string_bytes } else { 0 };
             (self.decoded, self.columns) = Default::default();
-            // Verifying the frames copies the encoded bytes.
+            // Reserve twice the encoded size, because verifying the frames copies the bytes.
             self.memory.resize(bytes + 2 * chunk.bytes.end.saturating_sub(chunk.bytes.start) as usize)?;
             let encoded = file.read(chunk.bytes.clone())?;
             self.columns = chunk::decode(encoded, &self.fields, within).map_err(|error| file.corrupt(error))?;

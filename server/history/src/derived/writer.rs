@@ -16,7 +16,7 @@ use crate::frames::FrameWriter;
 use crate::index::Chunk;
 use crate::{Error, Result, Store, chunk};
 
-/// A chunk ends after the node that reaches this decoded size.
+/// Once a chunk reaches this decoded size, it is closed after the current node.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// An unfinished derived file. Dropping it deletes the file.
@@ -25,7 +25,7 @@ pub struct DerivedWriter {
     frames: FrameWriter,
     key: Option<StoreKey>,
     index: Index,
-    /// By series: its fields, and the records of the nodes in its next chunk.
+    /// For each series, its fields, and the records of the nodes in its next chunk.
     pending: Vec<(Fields, Vec<Vec<ArrayRef>>)>,
     cleanup: Cleanup,
 }

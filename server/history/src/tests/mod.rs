@@ -145,7 +145,7 @@ fn shown(state: &State, table: &TableName) -> Vec<String> {
     shown_columns(state, table, &columns)
 }
 
-/// The same for some columns and the provenance. An unknown column is NULL.
+/// Like `shown`, but only for the columns in `names` and the provenance. An unknown column is NULL.
 fn shown_columns(state: &State, table: &TableName, names: &[String]) -> Vec<String> {
     let table = &state.tables[table];
     let schema = cluster_schema(table);

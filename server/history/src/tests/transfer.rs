@@ -1,4 +1,4 @@
-//! Units are copied between stores.
+//! Tests of copying sample and block files between stores.
 
 use rand::Rng;
 use unum_proto::model::DataType;

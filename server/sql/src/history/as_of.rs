@@ -35,7 +35,7 @@ struct Needed {
 }
 
 impl Needed {
-    /// Follows views, and refuses the tables that samples do not have.
+    /// Expands views to their tables, and rejects tables that the sample does not contain.
     fn of(view: &ReadContext, sample: &Sample, mut open: Vec<(String, String)>) -> Result<Self, Error> {
         let (mut needed, mut visited) = (Self::default(), BTreeSet::new());
         while let Some((schema, name)) = open.pop() {
@@ -93,7 +93,7 @@ pub(crate) fn sample_at(view: &ReadContext, point: Point) -> Result<Sample, Erro
     Ok(sample)
 }
 
-/// The view of these tables at a sample. `memory` accounts for the state.
+/// Builds a read context in which these tables have their contents at a sample. Its state is charged to `memory`.
 pub(crate) async fn view_at(
     view: &Arc<ReadContext>,
     sample: Sample,

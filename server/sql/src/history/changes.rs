@@ -1,4 +1,4 @@
-//! The multiset difference between two consecutive steps, for `changes()` and `diff()`.
+//! The multiset difference between a node's rows at two consecutive samples, for `changes()` and `diff()`.
 
 use std::hash::Hash;
 
@@ -37,7 +37,8 @@ pub(super) fn compare(timeline: &Timeline, step: usize, before: &[RowId], key: O
     events.rows.extend(added.into_iter().map(|new| event(None, Some(new), "added")));
 }
 
-/// Takes pairs of rows with the same identity out of both lists. `accepts` gets the numbers of such rows.
+/// Moves pairs of rows with equal `identity` out of both lists. `accepts` decides whether to pair the rows of an
+/// identity, given how many of them each list has.
 fn pair<I: Eq + Hash>(
     removed: &mut Vec<RowId>,
     added: &mut Vec<RowId>,

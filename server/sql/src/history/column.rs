@@ -96,7 +96,7 @@ pub(super) fn hash(value: ValueRef<'_>, seed: u64) -> u64 {
     }
 }
 
-/// A numeric value.
+/// Converts a numeric value to `f64`.
 #[inline]
 pub(super) fn float(value: ValueRef<'_>) -> Option<f64> {
     match value {
@@ -107,7 +107,7 @@ pub(super) fn float(value: ValueRef<'_>) -> Option<f64> {
     }
 }
 
-/// An integer or boolean value.
+/// Converts an integer or boolean value to `i128`.
 pub(super) fn integer(value: ValueRef<'_>) -> Option<i128> {
     match value {
         ValueRef::Bool(value) => Some(value.into()),
@@ -123,7 +123,7 @@ pub(super) fn from_integer(number: i128) -> ValueRef<'static> {
     i64::try_from(number).map_or_else(unsigned, ValueRef::Int64)
 }
 
-/// An array, downcast once.
+/// An Arrow array that is downcast once, so that reading a value needs no further downcast.
 #[derive(Debug)]
 pub(super) enum Values {
     Null,

@@ -5,20 +5,20 @@ use super::keys;
 use super::visible_columns::Columns;
 use crate::Error;
 
-/// The counters of a table. Numbers are positions among its stored columns.
+/// The counters of a table. Each `usize` is an index into the table's stored columns.
 #[derive(Debug, Default)]
 pub(super) struct Counters {
     pub(super) key: Vec<usize>,
-    /// The first one counts events, and decreases only by a reset.
+    /// The counter columns. The first counts events, and decreases only when it is reset.
     pub(super) counters: Vec<usize>,
     /// The columns that describe a series in `totals()` and in derived files.
     pub(super) labels: Vec<usize>,
     /// The labels that `node_totals()` keeps.
     pub(super) node_labels: Vec<usize>,
-    /// The counter whose peaks are kept, and the one that counts its events if it is a time.
+    /// The counter whose peaks are recorded. If it measures time, `events` is the counter of the timed events.
     pub(super) main: Option<usize>,
     pub(super) events: Option<usize>,
-    /// Whether derived files have these increases. They are computed from all columns.
+    /// Whether the increases are precomputed in derived files. Those files are computed from all columns.
     pub(super) is_stored: bool,
     /// Whether a row disappears only after it has been idle, so that no counts are lost with it.
     pub(super) drops_idle_rows: bool,
@@ -26,7 +26,8 @@ pub(super) struct Counters {
     pub(super) variables: Option<Variables>,
     /// The time at which a row's counters started.
     pub(super) first_seen: Option<usize>,
-    /// A key column that can change while a row keeps its counts and its `first_seen`, which is by the agent's clock.
+    /// A key column that can change while a row keeps its counts and its `first_seen`, which comes from the agent's
+    /// clock.
     pub(super) movable_key: Option<usize>,
     /// Whether a counter can decrease without a reset, as a sum over indexes does when one is dropped.
     pub(super) can_shrink: bool,
@@ -55,7 +56,7 @@ impl Variables {
     }
 }
 
-/// The columns of `statements_summary` that have rules of their own.
+/// The columns of `statements_summary` that need special handling when increases are computed.
 #[derive(Debug, Default)]
 pub(super) struct Statements {
     pub(super) digest: Option<usize>,
@@ -68,7 +69,7 @@ pub(super) struct Statements {
     pub(super) wrapping: Vec<usize>,
 }
 
-/// The test for the names of a built-in table's counters.
+/// Returns a predicate that recognizes the counter columns of a built-in table by name.
 fn counter_names(table: &str) -> Option<fn(&str) -> bool> {
     Some(match table {
         "statements_summary" => |name| matches!(name, "exec_count" | "plan_cache_hits") || name.starts_with("sum_"),
@@ -171,7 +172,7 @@ impl Counters {
         })
     }
 
-    /// Counters that the user names.
+    /// Builds the definition from the key and counter columns that the user listed.
     pub(super) fn named(columns: &Columns, key: &str, counters: &str) -> Result<Self, Error> {
         let (key, counters) = (columns.list(key)?, columns.list(counters)?);
         if counters.is_empty() {
@@ -196,7 +197,7 @@ impl Counters {
         }
     }
 
-    /// The columns that the rules read.
+    /// The columns that are needed to compute increases.
     pub(super) fn inputs(&self) -> impl Iterator<Item = usize> {
         let statements = self.statements.iter().flat_map(|columns| [columns.window_end, columns.last_seen]);
         let markers =

@@ -1,4 +1,4 @@
-//! The increase of cumulative counters between two consecutive steps.
+//! The increase of cumulative counters between two consecutive samples.
 //!
 //! An increase is either exact or marked as a lower bound. Where the rules cannot tell whether a value accrued in the
 //! interval, they leave it out.
@@ -20,13 +20,13 @@ use super::timeline::{RowId, Timeline};
 /// MySQL counts picoseconds in 64 bits, so its sums wrap at this many nanoseconds.
 const WRAP_NS: i128 = (u64::MAX / 1000) as i128;
 
-/// Agents that report no `is_top_level` may have cut a list of this many statements without saying so.
+/// Older agents, which report no `is_top_level`, may have silently truncated a statement list of this length.
 const SILENT_LIMIT_ROWS: usize = 1000;
 
 /// How far a database's clock may be behind its agent's.
 const CLOCK_SKEW_US: i64 = 60_000_000;
 
-/// The rows that have one key at one step.
+/// The rows that share a key in one sample.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Slot {
     #[default]
@@ -39,13 +39,13 @@ enum Slot {
 /// Computes the increases within one timeline.
 #[derive(Debug)]
 pub(super) struct Deltas {
-    /// By row: the number of its key, if the row is a counter.
+    /// For each row, the index of its key, or `None` if the row is not a counter.
     keys: Vec<Option<usize>>,
     key_count: usize,
     resets: Vec<Reset>,
 }
 
-/// One step, compared with the step before it.
+/// The comparison of a node's rows at one sample with those at the previous sample.
 struct Interval<'a> {
     timeline: &'a Timeline,
     rules: &'a Counters,
@@ -144,7 +144,7 @@ impl Deltas {
         // A statement whose database or user was renamed reappears under another key, with its old totals.
         let vanished_digests: HashSet<&str> = vanished.iter().filter_map(|row| interval.digest(*row)).collect();
         let (mut unknown, mut remainder) = (Vec::new(), None);
-        // Of several rows without a digest, the choice must not depend on their order in a file.
+        // If several rows lack a digest, choose the remainder row independently of their order in the file.
         let candidates = after.iter().copied().filter(|row| interval.is_remainder(*row));
         let chosen = candidates.min_by_key(|row| timeline.encode(rules.key.iter().copied(), *row));
         for slots in slots {
@@ -183,7 +183,8 @@ fn key_value<'a>(timeline: &'a Timeline, rules: &Counters, column: usize, row: R
     let has_window = || statements.window_start.is_some_and(|start| timeline.value(start, row) != ValueRef::Null);
     match value {
         ValueRef::Null if statements.is_top_level == Some(column) => ValueRef::Bool(true),
-        // PostgreSQL counts per user. TiDB and Unum, which count in windows, only name an example.
+        // PostgreSQL has separate counters per user. TiDB and Unum, which have summary windows, report only an example
+        // user, so it is not part of their key.
         _ if statements.sample_user == Some(column) && has_window() => ValueRef::Null,
         _ => value,
     }
@@ -211,7 +212,7 @@ impl<'a> Interval<'a> {
             complete_at_us: None,
         };
         if let Some(statements) = &rules.statements {
-            // `last_seen` is by the same clock as `first_seen`, which may be ahead of the agent's.
+            // `last_seen` comes from the same clock as `first_seen`, which may be ahead of the agent's.
             let last_seen = before.iter().filter_map(|row| timestamp(interval.get(statements.last_seen, *row))).max();
             let is_unmarked = before.iter().all(|row| interval.get(statements.is_top_level, *row) == ValueRef::Null);
             let is_cut = before.is_empty() || (is_unmarked && before.len() >= SILENT_LIMIT_ROWS);
@@ -279,7 +280,7 @@ impl<'a> Interval<'a> {
         self.push(old, new, kind, true, events);
     }
 
-    /// Counts a row from zero.
+    /// Reports the row's full counter values as its increase, as if they had started at zero.
     fn whole(&self, row: RowId, kind: &'static str, is_lower_bound: bool, events: &mut Events) {
         events.increases.extend(self.rules.counters.iter().map(|column| from_zero(self.timeline.value(*column, row))));
         self.push(None, Some(row), kind, is_lower_bound || self.was_reset, events);
@@ -295,7 +296,8 @@ impl<'a> Interval<'a> {
         }
     }
 
-    /// Counts a new key from the totals of the `vanished` rows that can have moved to it. False if there are none.
+    /// Computes the increase of a new key relative to the totals of the `vanished` rows whose counts may have moved to
+    /// it. Returns false if there are no such rows.
     fn moved(&self, new: RowId, vanished: &[RowId], events: &mut Events) -> bool {
         let Some(movable) = self.rules.movable_key else { return false };
         let value = |column: usize, row: RowId| self.timeline.value(column, row);
@@ -315,7 +317,7 @@ impl<'a> Interval<'a> {
         true
     }
 
-    /// A key that both readings have.
+    /// Computes the increase of a key that is present in both samples.
     fn continued(&self, old: RowId, new: RowId, events: &mut Events) {
         if old == new && !self.was_reset {
             return;
@@ -324,7 +326,7 @@ impl<'a> Interval<'a> {
         if self.rules.movable_key.is_some()
             && first_seen.is_some_and(|(old, new)| old != new && new <= self.new_after_us)
         {
-            // Older counts have joined or left the row.
+            // Counts from before the interval were added to or removed from the row, so its increase is unknown.
             return self.without_values(None, Some(new), "unknown", events);
         }
         if first_seen.map_or(self.was_reset, |(old, new)| new > old) {
@@ -346,7 +348,7 @@ impl<'a> Interval<'a> {
                         increase
                     }
                     None => {
-                        // With an unchanged `first_seen`, only the count of events proves a reset.
+                        // If `first_seen` is unchanged, only a decrease of the event counter proves a reset.
                         is_reset |= !self.rules.can_shrink && (first_seen.is_none() || position == 0);
                         is_partial = true;
                         ValueRef::Null
@@ -372,10 +374,11 @@ impl<'a> Interval<'a> {
         (can_wrap && before <= WRAP_NS && before - after > WRAP_NS / 2).then(|| from_integer(after + WRAP_NS - before))
     }
 
-    /// The increase of all statements that have no increase of their own.
+    /// Computes the increase of the remainder row, which sums all statements that are not listed individually.
     ///
-    /// A statement takes its lifetime totals along when it moves between the list and the remainder, so those of the
-    /// `unknown` and `vanished` rows are set off. Evictions within the remainder are invisible: this is a lower bound.
+    /// A statement's lifetime totals move with it between the list and the remainder, so the result is corrected by the
+    /// totals of the `unknown` and `vanished` rows. It is a lower bound, because evictions within the remainder cannot
+    /// be observed.
     fn remainder(&self, old: Option<RowId>, new: RowId, unknown: &[RowId], vanished: &[RowId], events: &mut Events) {
         if self.timeline.steps[self.step - 1].reading.is_none() || (old.is_none() && self.complete_at_us.is_none()) {
             return self.without_values(None, Some(new), "unknown", events);

@@ -21,7 +21,7 @@ impl From<unum_history::Error> for Error {
             unum_history::Error::Refused(refused) => refused.into(),
             unum_history::Error::NotStored { .. } => Self::Invalid(error.to_string()),
             unum_history::Error::Invalid(_) => Self::Internal(error.to_string()),
-            // Another replica has its own copy.
+            // Report the error as retryable, because another replica has its own copy of the file.
             _ => Self::unavailable(&error.to_string()),
         }
     }
@@ -76,7 +76,7 @@ pub(super) async fn blocking<T: Send + 'static>(
     if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
         return run(permit).await;
     }
-    // A query that waits for a slow client is not polled, and would keep a permit that it was granted meanwhile.
+    // Use a separate task: a query that waits for a slow client is not polled, and would hold an unused permit.
     tokio::spawn(async move { run(permits.acquire_owned().await.map_err(failed)?).await }).await.map_err(failed)?
 }
 

@@ -23,7 +23,7 @@ use crate::syntax::names::cluster_table;
 use crate::tables::read_context::ReadContext;
 use crate::{Error, Named, suggest};
 
-/// The sampled table that a user names, and the error for its hidden columns.
+/// Resolves a table name typed by the user. Also returns the error to report for columns that the user may not read.
 fn resolve(view: &ReadContext, typed: &str) -> Result<(TableName, Denied), Error> {
     let granted_as = cluster_table(typed).unwrap_or(typed);
     let denied = view.rights().unseen(granted_as, typed);
@@ -40,7 +40,8 @@ impl Columns {
         Self { table, visible, hidden, denied }
     }
 
-    /// The built-in counters, or those of a key list and a counter list. A bad value does not disqualify a counter.
+    /// Returns the built-in counters, or those given by `lists` of key and counter columns. A column can be a counter
+    /// even if it once held a non-numeric value.
     fn counters(&mut self, lists: Option<(String, String)>) -> Result<Counters, Error> {
         let Some((key, counters)) = lists else {
             let counters = self.visible.iter_mut().filter(|column| is_counter(self.table.as_str(), &column.name));
@@ -60,7 +61,7 @@ pub(crate) fn unknown_table(view: &ReadContext, name: &str) -> Error {
     }
     let meant = crate::hints::names::built_in_table(name);
     let near = match meant.as_deref() {
-        // A table of another schema is not sampled, so it is suggested itself.
+        // Tables of other schemas have no history, so suggest the current table instead.
         Some(own) => HistoryTable::names(view)
             .find(|sampled| *sampled == crate::names::cluster_table(own).unwrap_or(own))
             .or(Some(own).filter(|own| own.contains('.'))),
@@ -140,7 +141,7 @@ fn select_samples(
         true => Err(format!("no sample in this range has table {table}; see information_schema.history_tables")),
         false => samples.and_then(|samples| comparable(history, table, samples, function != "readings")),
     };
-    // For a rule, no rows would mean that all is well.
+    // Rules get an error instead of an empty result, which would mean that no problem exists.
     let is_rule = view.reader.is_rule();
     match samples {
         Ok(samples) => Ok(samples),
@@ -187,7 +188,7 @@ pub(super) fn is_stored(history: &History, table: &TableName, sample: &Sample) -
     table::is_nodes(table) || history.schema_at(table, sample.id).is_some()
 }
 
-/// Declares the samples that do not have the table.
+/// Adds a warning about the samples that lack the table.
 pub(super) fn warn_of_absence(history: &History, table: &TableName, samples: &[Sample]) {
     let absent = samples.iter().filter(|sample| !is_stored(history, table, sample)).count();
     if absent > 0 {

@@ -56,6 +56,6 @@ pub(crate) struct Past {
     pub(crate) tables: Vec<TableAsOf>,
     /// The sample that the state was loaded from.
     pub(crate) as_of: Option<Sample>,
-    /// Accounts for the state at `as_of` until the statement ends.
+    /// The memory reservation for the state at `as_of`, held until the statement ends.
     pub(crate) memory: Option<Arc<MemoryReservation>>,
 }

@@ -5,7 +5,7 @@ use unum_proto::model::DataType;
 /// Where the values of a result column come from. Numbers are positions in `HistoryTable::stored`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// The new row, or the old one if there is no new one.
+    /// A column of the new row, or of the old row if the row was removed.
     Stored(usize),
     Old(usize),
     New(usize),

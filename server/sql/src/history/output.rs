@@ -23,7 +23,7 @@ pub(super) struct Event {
     pub(super) is_lower_bound: bool,
 }
 
-/// The result rows of some steps.
+/// The result rows for some consecutive samples.
 #[derive(Debug, Default)]
 pub(super) struct Events {
     pub(super) rows: Vec<Event>,

@@ -22,7 +22,7 @@ use crate::mysql::warnings;
 
 type Condition = Option<Arc<dyn PhysicalExpr>>;
 
-/// The usable parts of a condition.
+/// The terms of a query's condition that can be used for pruning.
 #[derive(Debug)]
 pub(super) struct Pruning {
     schema: SchemaRef,
@@ -68,7 +68,7 @@ impl Pruning {
         Ok(matches.as_boolean().iter().map(|matches| matches == Some(true)).collect())
     }
 
-    /// Tests pairs of sample ID and time. A time between samples has no ID.
+    /// Evaluates the condition for each pair of sample ID and time. A time between samples has no ID.
     fn match_times(&self, times: &[(Option<u64>, i64)]) -> Result<Vec<bool>, Error> {
         self.evaluate(&self.samples, times.len(), |origin| match origin {
             Origin::SampleId => {
@@ -86,7 +86,7 @@ impl Pruning {
         let (lost, selected): (Vec<Sample>, Vec<Sample>) =
             matching.map(|(sample, _)| *sample).partition(|sample| sample.is_lost);
 
-        // A condition that reaches into a gap matches a time at which a sample would have been due.
+        // To detect whether the condition overlaps a gap, test the times at which samples would have been due.
         let due_us = |id: Option<u64>| id.and_then(|id| history.sample(id)).map_or(0, samples::validity_us) / 2;
         let gaps = samples::gaps(history);
         let edges = |gap: &Gap| {
@@ -137,7 +137,7 @@ impl Pruning {
         Ok(nodes.into_iter().zip(matches).filter_map(|(node, matches)| matches.then_some(node)).collect())
     }
 
-    /// Tests rows, given their stored columns.
+    /// Evaluates the condition for each row, given the rows' stored columns.
     pub(super) fn match_rows(
         &self,
         rows: usize,

@@ -32,7 +32,7 @@ pub(crate) struct Request {
     pub(crate) columns: Arc<[usize]>,
     /// The schema of the requested columns.
     pub(crate) schema: SchemaRef,
-    /// A condition on them, for pruning. The result can include rows that do not match.
+    /// A condition on the requested columns, for pruning. The result can include rows that do not match.
     pub(crate) predicate: Option<Arc<dyn PhysicalExpr>>,
     /// Accounts for the data that the scan is working on.
     pub(crate) memory: MemoryReservation,

@@ -16,7 +16,8 @@ use crate::Error;
 /// Uptimes are whole seconds, and are read shortly before the reading's time.
 const UPTIME_ERROR_S: f64 = 2.0;
 
-/// A table that is collected less often than `status` shows a reset later. This many samples before an interval count.
+/// How many samples before an interval are searched for resets. A table that is collected less often than `status`
+/// shows a reset later.
 const LOOKBACK_SAMPLES: u64 = BLOCK_SAMPLES;
 
 /// Redis does not record `CONFIG RESETSTAT`, but nothing else decreases these counters.
@@ -44,7 +45,8 @@ pub(super) struct Reset {
 }
 
 impl Reset {
-    /// Whether an interval may use it. The limits make an increase independent of the range that is read with it.
+    /// Whether this reset is considered for the interval from `start` to `end`. Fixed bounds make an interval's
+    /// increase independent of the queried range.
     pub(super) fn is_known_between(&self, start: &Sample, end: &Sample) -> bool {
         self.samples.0 + LOOKBACK_SAMPLES >= start.id && self.samples.1 <= end.id
     }
@@ -101,7 +103,8 @@ impl Markers {
         let (start, end) = (before.reading.came, self.reading.came);
         let samples = (before.reading.sample, self.reading.sample);
         let restart = before.uptime_s.zip(self.uptime_s).and_then(|(uptime_before_s, uptime_s)| {
-            // A jump of one clock is not a restart.
+            // Use the shorter of the elapsed times on the node and on the replica, so that a jump of one clock is not
+            // mistaken for a restart.
             let by_node = end.collected_at_us.saturating_sub(start.collected_at_us);
             let elapsed_s = by_node.min(end.received_at_us.saturating_sub(start.received_at_us)) as f64 / 1e6;
             let started_at_us = end.collected_at_us.saturating_sub((uptime_s * 1e6) as i64);
@@ -112,7 +115,8 @@ impl Markers {
                 samples,
             })
         });
-        // The reset times themselves are by the server's clock.
+        // Use the middle of the interval, because the reported reset times come from the database's clock, not the
+        // node's.
         let at_us = start.collected_at_us.midpoint(end.collected_at_us);
         let times = before.statements_reset.as_ref().zip(self.statements_reset.as_ref());
         let mut totals = before.redis_totals.iter().zip(&self.redis_totals);
@@ -124,7 +128,7 @@ impl Markers {
     }
 }
 
-/// The resets of some nodes, and each node's latest markers.
+/// For each node, its latest reset-related status variables and the resets detected so far.
 #[derive(Debug, Default)]
 pub(super) struct Resets(HashMap<NodeKey, (Markers, Vec<Reset>)>);
 
@@ -137,7 +141,7 @@ fn marker_columns() -> Vec<String> {
 }
 
 impl Resets {
-    /// The resets for the nodes and intervals that `request` reads. Blocks.
+    /// Finds the resets for the nodes and intervals that `request` reads. Performs blocking I/O.
     pub(super) fn read(store: &Store, history: &History, request: &ScanRequest) -> Result<Self, Error> {
         let (mut resets, table) = (Self::default(), status_table());
         let Some((first, last)) = request.samples.first().zip(request.samples.last()) else { return Ok(resets) };
@@ -153,12 +157,12 @@ impl Resets {
         Ok(resets)
     }
 
-    /// The resets of all nodes up to a sample, to continue with [`Self::add_state`]. Blocks.
+    /// The resets of all nodes up to a sample, to continue with [`Self::add_state`]. Performs blocking I/O.
     pub(super) fn through(store: &Store, history: &History, sample: &Sample) -> Result<Self, Error> {
         Self::read(store, history, &ScanRequest::new(status_table(), vec![sample.into()]))
     }
 
-    /// Adds the next sample, and forgets what no later interval may use.
+    /// Adds the next sample, and discards resets that are too old to affect later intervals.
     pub(super) fn add_state(&mut self, state: &State, sample: &Sample) -> Result<(), Error> {
         let is_recent = |id: u64| id + LOOKBACK_SAMPLES + 1 >= sample.id;
         self.0.retain(|_, (markers, resets)| {

@@ -9,7 +9,7 @@ use crate::mysql::warnings;
 /// The number of sampling intervals for which a sample remains valid.
 const INTERVALS_MAX: i64 = 2;
 
-/// Gaps that the warnings of one scan name individually.
+/// The maximum number of gaps that one scan's warnings list individually.
 const GAP_WARNINGS_MAX: usize = 8;
 
 /// A position in history, as the user specified it.
@@ -51,7 +51,7 @@ pub(super) fn time(at_us: i64) -> String {
     format!("{} UTC", timestamp_text(at_us))
 }
 
-/// A sample as messages name it.
+/// Describes a sample for errors and warnings.
 pub(super) fn describe(sample: &Sample) -> String {
     format!("sample {} ({}, revision {})", sample.id, time(sample.at_us), sample.revision)
 }
@@ -90,7 +90,7 @@ pub(crate) fn gaps(history: &History) -> Vec<Gap> {
     gaps
 }
 
-/// Declares these gaps in the statement's warnings.
+/// Adds warnings about these gaps to the statement.
 pub(super) fn warn_of_gaps(mut gaps: impl Iterator<Item = Gap>) {
     for gap in gaps.by_ref().take(GAP_WARNINGS_MAX) {
         warnings::add(format!(
@@ -160,7 +160,7 @@ pub(super) fn reversed() -> Error {
 /// The samples of a range, or the reason why it has none to read.
 pub(super) type Selected = Result<Vec<Sample>, String>;
 
-/// The readable samples of a range. A time without a sample moves inward, with a warning.
+/// The readable samples of a range. If a bound has no sample, the range is narrowed with a warning.
 pub(super) fn between(history: &History, from: Point, to: Point) -> Result<Selected, Error> {
     if matches!((from, to), (Point::Time(from_us), Point::Time(to_us)) if from_us > to_us) {
         return Err(reversed());

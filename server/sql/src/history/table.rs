@@ -42,7 +42,7 @@ pub(crate) struct HistoryTable {
     /// The origin and type of each column of `schema`.
     pub(super) columns: Vec<(Origin, ColumnType)>,
     pub(crate) schema: SchemaRef,
-    /// The positions of the columns that the reader may see, if these are not all.
+    /// The indexes of the columns that the reader may see, or `None` if all are visible.
     pub(crate) visible: Option<Vec<usize>>,
     /// The samples to read. If `None`, the query's conditions select them.
     pub(super) samples: Option<Vec<Sample>>,
@@ -145,7 +145,7 @@ impl HistoryTable {
         origins.extend([Origin::SampleId, Origin::SampledAt]);
         let mut table = Self::new(name, stored, Function::Rows, origins);
         if is_nodes(&table.name) {
-            // Conditions on these two columns can then prune nodes.
+            // Treat `node_type` and `id` as the node's identity, so that conditions on them can prune nodes.
             for (column, (origin, _)) in table.stored.iter().zip(&mut table.columns) {
                 match column.name.as_str() {
                     "node_type" => *origin = Origin::NodeType,

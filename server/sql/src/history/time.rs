@@ -7,7 +7,7 @@ use crate::statement::history::timestamp;
 use crate::tables::read_context::ReadContext;
 use crate::{Error, variables};
 
-/// A value as a time. Without an offset, it is in the session's zone.
+/// Converts a value to a time. Without a UTC offset, the session's time zone applies.
 pub(crate) fn time(view: &ReadContext, value: &Value<'_>) -> Result<Point, Error> {
     let zone = variables::time_zone(&view.session);
     // MySQL's conversion ignores trailing text, such as an offset, and would select another sample.
@@ -24,7 +24,7 @@ pub(crate) fn time(view: &ReadContext, value: &Value<'_>) -> Result<Point, Error
     })
 }
 
-/// A value as a sample ID or revision.
+/// Converts a value to a sample ID or revision.
 pub(crate) fn number(value: &Value<'_>, what: &str) -> Result<u64, Error> {
     let number = value.to_text().and_then(|text| text.parse().ok());
     number.ok_or_else(|| {

@@ -64,18 +64,18 @@ pub(super) struct Timeline {
     pub(super) steps: Vec<Step>,
     /// Whether the first step was carried over from the previous timeline.
     pub(super) is_continued: bool,
-    /// By stored column; `None` if the query does not need it.
+    /// Indexed by stored column; `None` for a column that the query does not need.
     pub(super) columns: Vec<Option<ArrayRef>>,
     values: Vec<Values>,
-    /// The columns that are not entirely NULL. Most of a built-in table's are, for any one kind of database.
+    /// The columns that are not entirely NULL. For any one kind of database, most columns of a built-in table are NULL.
     with_values: Vec<usize>,
-    /// By row: its own provenance, which only rows of append-only tables have.
+    /// The provenance of each row. Only rows of append-only tables have their own.
     pub(super) came: Vec<Option<Provenance>>,
     /// For each step, the rows that first appear in it.
     starts: Vec<Vec<RowId>>,
     /// For each row, the last step that contains it.
     ends: Vec<usize>,
-    /// By step: whether a row starts there, or ends just before.
+    /// For each sample, whether any row was added or removed since the previous sample.
     has_changes: Vec<bool>,
     bytes: usize,
 }
@@ -85,9 +85,9 @@ pub(super) fn arrow_failed(error: ArrowError) -> Error {
 }
 
 impl Timeline {
-    /// The steps of `item`, whose converted columns are `columns`.
+    /// Builds the timeline of `item`, whose converted columns are `columns`.
     ///
-    /// With `compares`, the first step is the one before them, if the scan has one.
+    /// If `compares` is set, the timeline starts one sample before `item`, provided that the scan includes that sample.
     pub(super) fn new(
         samples: &[Sample],
         item: &NodeHistory,
@@ -118,7 +118,7 @@ impl Timeline {
         Ok(timeline.with_columns(columns))
     }
 
-    /// The step after `carry`, at which the node no longer has the table.
+    /// Builds a timeline for the sample after `carry`, at which the node no longer has the table.
     pub(super) fn ending(node: NodeKey, samples: &[Sample], carry: Carry) -> Self {
         let mut timeline = Self::empty(node, samples, carry.position, carry.position + 1);
         timeline.start_with(&carry);
@@ -181,7 +181,7 @@ impl Timeline {
         self.with_values.iter().copied()
     }
 
-    /// Whether a step can have other rows than the one before it.
+    /// Whether the rows at `step` may differ from those at the previous sample.
     pub(super) fn has_changes(&self, step: usize) -> bool {
         self.has_changes[step]
     }
@@ -231,14 +231,14 @@ impl Timeline {
         writer.finish()
     }
 
-    /// The seconds between the readings of a step and the one before it, if the node's clock advanced.
+    /// The seconds between the collection times at `step` and at the previous sample, if the node's clock advanced.
     pub(super) fn interval_s(&self, step: usize) -> Option<f64> {
         let before = self.steps[step.checked_sub(1)?].collected_at_us()?;
         let elapsed_us = self.steps[step].collected_at_us()?.saturating_sub(before);
         (elapsed_us > 0).then(|| elapsed_us as f64 / 1e6)
     }
 
-    /// The last step, for the node's next timeline.
+    /// Returns the rows at the last sample, with which the node's next timeline starts.
     pub(super) fn carry(&self) -> Result<Carry, Error> {
         let last = self.steps.len() - 1;
         let rows = self.starts.iter().flatten().copied().filter(|row| self.exists_at(*row, last));

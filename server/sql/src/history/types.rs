@@ -69,7 +69,7 @@ impl Stored {
         [self.versions.first(), self.versions.last()].iter().flatten().all(|(_, own)| own.is_number())
     }
 
-    /// Makes a text column numeric if it has ever been. Text that is not such a number is then NULL.
+    /// Reads a text column as numeric if any of its versions was numeric. Text that does not parse becomes NULL.
     pub(super) fn read_as_number(&mut self) {
         if self.column_type == TEXT {
             let numeric = self.types(&ALL_IDS).filter(|own| own.is_number()).reduce(ColumnType::merged);
@@ -77,7 +77,7 @@ impl Stored {
         }
     }
 
-    /// Declares a conversion between text and numbers in these samples.
+    /// Adds a warning if reading these samples converts between text and numbers.
     pub(super) fn warn_of_conversion(&self, samples: &[Sample]) {
         let is_read = |ids: &Ids| {
             let first = samples.get(samples.partition_point(|sample| sample.id < *ids.start()));

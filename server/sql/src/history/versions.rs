@@ -25,7 +25,7 @@ use crate::Error;
 use crate::exec::batches::{BATCHES_IN_FLIGHT, rows_per_batch};
 use crate::tables::unum::nodes;
 
-/// Nodes whose last rows are kept at the same time.
+/// The number of nodes that are read together. Their latest rows stay in memory between blocks.
 const GROUP_NODES: usize = 32;
 
 /// The size of a result cell without the contents of a stored string, estimated.
@@ -130,7 +130,8 @@ impl Scanner {
         self.carries.values().map(|carry| carry.bytes).sum()
     }
 
-    /// The memory for working on rows of this size. A comparison copies them, to join them with a carry and to encode them.
+    /// The working memory for rows of this size. Comparing samples copies the rows, to append them to the previous
+    /// block's last rows and to encode them.
     fn working_bytes(&self, bytes: usize, rows: usize) -> usize {
         let copies = if matches!(self.request.table.function, Function::Rows) { 1 } else { 2 };
         copies * bytes + rows * ROW_OVERHEAD_BYTES
@@ -242,7 +243,7 @@ impl Cursor {
                 events.rows.extend(rows.iter().map(|row| Event { step, new: Some(*row), ..Event::default() }));
             }
             (Function::Readings, _) => {
-                // The previous timeline has returned the step that it carried over.
+                // Skip a sample that was carried over, because the previous timeline already returned its rows.
                 if timeline.steps[step].reading.is_some() && (step > 0 || !timeline.is_continued) {
                     events.rows.push(Event { step, ..Event::default() });
                 }

@@ -48,7 +48,7 @@ impl Columns {
         Ok(positions)
     }
 
-    /// Those of the built-in columns that the table has. The reader must be allowed to see them all.
+    /// The indexes of the columns in `names` that the table has. Fails unless the reader may see them all.
     pub(super) fn existing(&self, names: &[&str]) -> Result<Vec<usize>, Error> {
         match self.hidden.iter().any(|column| names.contains(&column.name.as_str())) {
             true => Err(Denied(format!("{}, or on its columns {}", self.denied, names.join(", "))).into()),

@@ -1,7 +1,8 @@
 //! The `AS OF` clause of a table.
 //!
-//! The parser does not know the clause, so it is removed from the tokens and then attached to its table in the AST.
-//! It becomes a table argument, which DataFusion rejects if it is left unresolved. A table version would be ignored.
+//! The parser does not know the clause, so it is removed from the tokens and then attached to its table in the AST. It
+//! becomes a table argument, which DataFusion rejects if it is left unresolved. DataFusion would silently ignore the
+//! AST's table version field.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
@@ -75,7 +76,7 @@ pub(crate) fn split(tokens: &Tokens) -> Result<Option<Split>, Error> {
     if !is_in(tokens.all()) {
         return Ok(None);
     }
-    // The cursor applies the same spellings, so its positions are valid in `all`.
+    // The cursor applies the same token rewrites, so its positions are valid in `all`.
     let all = spelling::known(tokens.all().to_vec());
     let mut cursor = Cursor::new(tokens.in_lower_case());
     let (mut clauses, mut removed) = (BTreeMap::new(), Vec::<Range<usize>>::new());
@@ -132,7 +133,7 @@ struct Tables {
     unclaimed: BTreeMap<Location, FunctionArg>,
     /// For each enclosing query, the names of its common table expressions and how many of them are in scope.
     scopes: Vec<(Vec<String>, usize)>,
-    /// Every claimed clause, and `None` for each table without one.
+    /// For each table visited so far, its `AS OF` clause, or `None` if it has none.
     times: Vec<Option<FunctionArg>>,
     common_with_clause: Option<String>,
 }

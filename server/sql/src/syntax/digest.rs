@@ -13,7 +13,7 @@ const TEXT_BYTES_MAX: usize = 1024;
 pub struct Digest {
     /// 32 hexadecimal digits: XXH3-128 of the whole normalised text.
     pub id: String,
-    /// Lower case, values as `?`, lists of values as `...`, cut to a kilobyte.
+    /// The statement in lowercase, with literals as `?` and literal lists as `...`, truncated to 1 KiB.
     pub text: String,
 }
 

@@ -19,9 +19,9 @@ pub const NODE_INFO: &str = "cluster_node_info";
 pub const MYSQL: &str = "mysql";
 /// An empty schema. MySQL tools treat a missing table as an older server, but a missing schema as an error.
 const PERFORMANCE_SCHEMA: &str = "performance_schema";
-/// The rows of all samples.
+/// The schema whose tables contain the rows of all history samples.
 pub const HISTORY: &str = "history";
-/// Rules and findings.
+/// The schema of the tables of rules and findings.
 pub(crate) const INSPECTION: &str = "inspection";
 /// The schemas of current data.
 pub const SCHEMAS: [&str; 4] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFORMANCE_SCHEMA];

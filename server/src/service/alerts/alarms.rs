@@ -14,7 +14,7 @@ use crate::service::rules::alarm_of;
 /// How long an alarm must last before it fires, and be absent before it resolves. Covers a restart or an election.
 const HOLD: Duration = Duration::from_secs(15);
 
-/// The part of the alerts that a stream carries.
+/// Which alerts a delivery loop is responsible for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
     /// This replica's own alarms.
@@ -34,7 +34,7 @@ pub(super) struct AlarmKey {
     pub(super) severity: Severity,
 }
 
-/// A replica cannot report that it is unable to send, so the cluster's sender does.
+/// Alarms about alert delivery have cluster scope, because the affected replica may be unable to send them itself.
 fn scope_of(kind: AlarmKind) -> Scope {
     let is_about_sending = matches!(kind, AlarmKind::NotificationsFailing | AlarmKind::NotificationsDiffer);
     if kind.is_raised_by_leader() || is_about_sending { Scope::Cluster } else { Scope::Replica }

@@ -12,16 +12,18 @@ use super::alarms::AlarmKey;
 use super::outbox::{Notice, Subject};
 use super::settings::AlertsSection;
 
-/// An outage of Unum must not look like the recovery of a database.
+/// How long a finding's alert stays active without being resent. It is long, so that an outage of Unum does not look
+/// like the recovery of a database.
 const FINDING_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
-/// A replica that is lost cannot resolve its alarms.
+/// How long an alarm's alert stays active without being resent. It is short, because a lost replica cannot resolve its
+/// alarms.
 const ALARM_LIFETIME: Duration = Duration::from_secs(15 * 60);
 
 /// Tolerates two lost heartbeats.
 pub(super) const HEARTBEAT_LIFETIME: Duration = Duration::from_secs(100);
 
-/// The cluster as alerts name it.
+/// The cluster's identity as it appears in alerts.
 pub(super) struct Origin {
     /// The value of the label `unum_cluster`, which survives a restore.
     pub(super) label: String,
@@ -118,7 +120,7 @@ impl Alert {
         ]);
         let alert = Self::new(
             origin,
-            // A restored cluster reuses finding IDs.
+            // Include the start time, because a restored cluster reuses finding IDs.
             format!("finding/{id}/{}", finding.started_at_us),
             &[
                 ("alertname", &finding.rule),

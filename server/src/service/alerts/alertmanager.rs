@@ -19,7 +19,7 @@ use super::{BATCH_ALERTS, REPEAT_INTERVAL};
 
 const RESOLUTIONS_REPEATED_FOR: Duration = Duration::from_secs(5 * 60);
 
-/// Beyond this, the earliest resolutions are not repeated.
+/// The maximum number of resolved alerts that are resent. The oldest are dropped first.
 const RESOLUTIONS_REPEATED_MAX: usize = 10_000;
 
 /// The annotation that tells a restored cluster's alerts from those of the original.
@@ -36,7 +36,7 @@ pub(super) struct Alertmanager {
 
 impl Alertmanager {
     pub(super) fn new(has_heartbeat: bool, has_findings: bool) -> Self {
-        // Rules need time to find the problems that persist.
+        // Delay the check, so that rules can first rediscover the problems that still exist.
         let orphan_check_at = has_findings.then(|| Instant::now() + HEARTBEAT_LIFETIME);
         Self { has_heartbeat, repeat_at: Instant::now(), resolved: VecDeque::new(), orphan_check_at }
     }
@@ -67,7 +67,7 @@ impl Alertmanager {
             self.resolved.iter().chain(&ended).map(|(_, alert)| (&alert.labels, alert)).collect();
         for batch in outbox.firing(current).chunks(BATCH_ALERTS) {
             let alerts: Vec<_> = batch.iter().map(|notice| Alert::of(origin, current.rules, notice)).collect();
-            // A recurrence has the labels of its resolved predecessor.
+            // Stop resending a resolution if its alert fires again, because both have the same labels.
             for alert in &alerts {
                 resolved.remove::<Fields>(&alert.labels);
             }
@@ -101,7 +101,8 @@ pub(super) async fn post(
     origin: &Origin,
     alerts: &[impl std::borrow::Borrow<Alert>],
 ) -> anyhow::Result<()> {
-    // Alertmanager never moves the end of an active alert earlier, so even the first one must follow its clock.
+    // Send an empty request first to learn Alertmanager's clock. It never moves an active alert's `endsAt` earlier, so
+    // a value computed from a wrong clock could not be corrected.
     if !client.has_responded && !alerts.is_empty() {
         client.post(&json!([])).await?;
     }
@@ -111,7 +112,8 @@ pub(super) async fn post(
 }
 
 fn encode(alert: &Alert, origin: &Origin, now_us: i64) -> Value {
-    // An end in Alertmanager's future resolves nothing, and a start after the end is rejected.
+    // Clamp both times to Alertmanager's current time: a future `endsAt` does not resolve the alert, and a `startsAt`
+    // after `endsAt` is rejected.
     let ends_at_us = alert.ended_at_us.map_or(now_us + alert.lifetime.as_micros() as i64, |at_us| at_us.min(now_us));
     let mut value = json!({
         "labels": alert.labels,

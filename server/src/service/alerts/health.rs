@@ -14,8 +14,8 @@ use super::settings::{Destination, Format, Kind};
 use crate::service::cluster::peer_monitor::{Destinations, PeerMonitor};
 use crate::service::cluster::remote_clock::RemoteClock;
 
-/// How long a failure or a clock reading counts. A webhook cannot be probed, so a replica that has handed its work to
-/// another one would otherwise never recover.
+/// How long a delivery failure or clock measurement stays valid. A webhook cannot be probed, so without expiry a
+/// replica that stopped sending would be considered failing forever.
 const ATTEMPT_LIFETIME: Duration = Duration::from_secs(90);
 
 const CLOCK_OFFSET_MAX: Duration = Duration::from_secs(10);

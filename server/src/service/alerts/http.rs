@@ -17,7 +17,7 @@ use crate::service::cluster::remote_clock::RemoteClock;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The part of an error response that is logged.
+/// The maximum number of characters of an error response that are logged.
 const RESPONSE_CHARS_MAX: usize = 200;
 
 const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -36,7 +36,7 @@ pub(super) enum Address {
     Public(Url),
     /// A webhook's URL, which often contains its token.
     Secret(Url),
-    /// A file with such a URL.
+    /// A file that contains a webhook's URL.
     File(PathBuf),
 }
 
@@ -110,7 +110,7 @@ impl Endpoint {
     }
 }
 
-/// Its errors never contain the URL.
+/// An HTTP client for one destination. Its errors never contain the URL, which may be secret.
 pub(super) struct Client {
     endpoint: Endpoint,
     /// From the `Date` header of the last successful response.
@@ -164,7 +164,7 @@ impl Client {
     }
 }
 
-/// Error pages often quote the request's path.
+/// Removes the secret parts of `url` from `text`, because error pages often quote the request path.
 fn without_tokens(text: &str, url: &Url) -> String {
     const TOKEN_BYTES_MIN: usize = 7;
     let parts = url[url::Position::BeforePath..].split(['/', '?', '&', '=']);

@@ -56,12 +56,13 @@ pub(super) struct Outbox {
     resolved_through: u64,
     /// A version of the findings that has been delivered completely. It makes an idle poll cheap.
     delivered: Option<Rules>,
-    /// Whether the stored record lacks a delivery.
+    /// Whether a delivery has happened since the progress was last stored.
     pub(super) is_unsaved: bool,
 }
 
 impl Outbox {
-    /// For a destination that has received nothing, and needs no resolution up to `resolved_through`.
+    /// Creates the outbox of a destination that has received nothing. Resolutions up to `resolved_through` are not
+    /// sent.
     pub(super) fn new(min_severity: Severity, resolved_through: u64) -> Self {
         Self {
             min_severity,

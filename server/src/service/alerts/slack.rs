@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::alert::{Alert, Origin};
 
-/// Alerts that are listed for one rule or alarm.
+/// The maximum number of alerts listed for one rule or alarm.
 const LISTED_PER_NAME_MAX: usize = 3;
 
 /// Slack splits longer messages.
@@ -15,7 +15,7 @@ const TEXT_BYTES_MAX: usize = 3_900;
 
 const SPAN_BYTES_MAX: usize = 400;
 
-/// A code span that the text cannot end, and that mentions nobody.
+/// Wraps `text` in a code span, so that it can neither end the span nor mention a user.
 fn span(text: &str) -> String {
     let mut span = String::from("`");
     for character in text.trim().chars() {

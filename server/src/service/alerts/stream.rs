@@ -26,7 +26,7 @@ use crate::service::proposal::try_commit;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Limits reading and storing the progress. A hung disk must not hold back its own alarm.
+/// The timeout for reading and storing delivery progress. A hung disk must not delay the alert about that disk.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Stream<'a> {
@@ -61,7 +61,8 @@ impl Stream<'_> {
         }
     }
 
-    /// The progress is in the local store, so an alarm that a restart has cured is resolved too.
+    /// Delivers this replica's alarms. Progress is stored locally, so that an alarm that a restart cleared is also
+    /// resolved.
     async fn run_for_replica(&self) {
         let Destination { id, min_severity, .. } = *self.destination;
         let record = self.load_local().await.unwrap_or_else(|error| {

@@ -12,10 +12,11 @@ use super::outbox::{Current, Outbox};
 use super::settings::Format;
 use super::{BATCH_ALERTS, REPEAT_INTERVAL, slack};
 
-/// How long the first change waits for further ones. A round of rules commits its results in several steps.
+/// How long to collect further changes before sending. One evaluation of all rules commits its results in several
+/// batches.
 const GROUP_WAIT: Duration = Duration::from_secs(10);
 
-/// The changes that one chat message summarizes.
+/// The maximum number of changes that one chat message summarizes.
 const SUMMARIZED_MAX: usize = 10_000;
 
 pub(super) struct Webhook {

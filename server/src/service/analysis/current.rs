@@ -1,7 +1,7 @@
 //! `current_incidents()`: the incidents of the latest samples, with a row for each affected database.
 //!
-//! The findings of the calling rule are its only memory. They fix each node's reference (see `periods`), and keep the
-//! `kind` of an incident stable while its diagnosis changes.
+//! The only state between calls is the calling rule's findings. They determine each node's reference period (see
+//! `periods`), and keep the `kind` of an incident stable while its diagnosis changes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ const TIME_MAX: Duration = Duration::from_secs(30);
 /// The subject of the caveat about omitted nodes. They get an analysis of their own.
 const OMITTED_SUBJECT: &str = "Findings";
 
-/// The latest sample is out of date after two intervals and this time.
+/// The latest sample is out of date after two intervals plus this grace period.
 const SAMPLE_GRACE_S: u64 = 60;
 
 /// A finding's node as `type/id`, its node type, or nothing.
@@ -57,7 +57,7 @@ impl<'a> Database<'a> {
         self.findings.iter().copied().filter(|finding| finding.resolution == 0)
     }
 
-    /// Whether the absence of a symptom after this time proves nothing.
+    /// Whether the node's data after `after_us` is too stale to conclude that a symptom has ended.
     fn is_stale(&self, state: &State, after_us: i64) -> bool {
         let mut pushed =
             WORKLOAD_TABLES.iter().chain(&SYMPTOM_TABLES).filter(|name| has_pushed(state, self.node, name));

@@ -8,7 +8,8 @@ use unum_catalog::history::History;
 use unum_proto::stored::Finding;
 use unum_report::{Nodes, Reference, Request, Timestamp};
 
-/// The intervals in which new incidents are sought. Evaluations can skip samples.
+/// The number of recent sampling intervals searched for new incidents. There are several, because evaluations can skip
+/// samples.
 const RECENT_INTERVALS: usize = 10;
 
 /// The maximum number of intervals that are analyzed to follow an open finding.
@@ -17,13 +18,13 @@ const FOLLOWED_INTERVALS_MAX: usize = 60;
 const REFERENCE_INTERVALS_MIN: usize = 4;
 const REFERENCE_INTERVALS_MAX: usize = 30;
 
-/// The samples of the shortest reference and one more interval.
+/// The minimum number of samples for an analysis: the shortest reference period plus one interval.
 pub(super) const SAMPLES_MIN: usize = REFERENCE_INTERVALS_MIN + 2;
 
 /// An incident is over after this many intervals without its symptom.
 const QUIET_INTERVALS: usize = 3;
 
-/// After this time, an acknowledged or resolved finding no longer holds the reference back.
+/// After this time, an acknowledged or resolved finding no longer pins the reference period to before its start.
 const PINNED_US_MAX: i64 = 24 * 3600 * 1_000_000;
 
 /// The times of the readable samples.
@@ -89,7 +90,7 @@ impl Timeline {
         self.0[recent.end - QUIET_INTERVALS]
     }
 
-    /// Whether there are samples between a time and a period.
+    /// Whether `at_us` is earlier than the first analyzed sample of `period`.
     pub(super) fn precedes(&self, period: Period, at_us: i64) -> bool {
         self.position(at_us) < period.start
     }

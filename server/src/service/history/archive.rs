@@ -16,7 +16,7 @@ use super::HistoryService;
 use super::transfer::{Files, describe};
 use super::upkeep::matches_index;
 
-/// Bytes that are copied at a time.
+/// The number of bytes copied at a time.
 const PIECE_BYTES: usize = 256 * 1024;
 
 /// The files of a backup in progress. They stay on disk until they have been read.
@@ -121,7 +121,7 @@ pub fn copy(from: &Store, to: &Store, history: &History) -> Result<(), unum_hist
     for file in from.pin().iter().filter(|file| matches_index(&file.info(), history)) {
         match copy_file(file) {
             Err(error) if !file.info().is_corrupt => return Err(error),
-            // The caller counts the samples that arrived.
+            // Skip the file. The caller detects missing samples by counting those that were copied.
             Ok(_) | Err(_) => {}
         }
     }

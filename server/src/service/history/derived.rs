@@ -89,7 +89,7 @@ async fn build_missing(service: &HistoryService, failures: &mut Failures) -> Res
     let mut spare_bytes = history.policy().bytes_max.saturating_sub(blocks.values().sum());
     failures.retain(|(_, ids), _| history.sample(*ids.end()).is_some());
     for header in missing {
-        // Newer samples go first, and a purge invalidates the list.
+        // Start over if there are newer samples, which have priority, or if a purge has invalidated the list of files.
         let is_outdated = service.settled_through() != through && started.elapsed() >= INTERVAL;
         if is_outdated || service.index().purges().ne(history.purges()) {
             break;
@@ -97,7 +97,8 @@ async fn build_missing(service: &HistoryService, failures: &mut Failures) -> Res
         let name = (header.table.clone(), header.ids());
         let has_space = match is_recent(&history, block_of(*name.1.end())) {
             true => service.space().await.is_some_and(Space::fits_sample),
-            // The increases of old samples, as after an upgrade, must not displace any sample.
+            // Backfill the increases of old samples, for example after an upgrade, only if no sample must expire to
+            // make space.
             false => blocks.get(&header.block()) <= Some(&spare_bytes) && !service.is_low_on_space(),
         };
         let failure = failures.get(&name).copied();

@@ -13,7 +13,7 @@ use unum_raft::BarrierError;
 
 use super::{Error, HistoryService};
 
-/// Blocks that a replica exports at one time.
+/// The maximum number of blocks that a replica exports concurrently.
 pub(super) const EXPORTS_MAX: usize = 2;
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);

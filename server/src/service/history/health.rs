@@ -1,6 +1,7 @@
 //! Metrics of the history, and the alarms for late samples, lost samples and early expiry.
 //!
-//! Every replica tracks the last two, so that they survive a failover, but only the leader raises them.
+//! Every replica tracks lost samples and early expiry, so that their alarms survive a failover, but only the leader
+//! raises them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,20 +19,21 @@ use super::HistoryService;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long an alarm outlasts its last cause. A loss may have no repair, and must not alert until it expires.
+/// How long an alarm stays raised after its last cause. A lost sample may be unrecoverable, and must not keep alerting
+/// for the whole retention period.
 const ALARM_DURATION: Duration = Duration::from_secs(3600);
 
 /// With a short sample interval, a brief stall of the host must not raise an alarm.
 const LATE_AFTER_MIN: Duration = Duration::from_secs(10);
 
-/// The largest tables, which get a metric each.
+/// The number of largest tables that get their own size metric.
 const TABLE_METRICS_MAX: usize = 10;
 
 pub(super) async fn run(service: HistoryService) {
     let (mut losses, mut retention) = (Losses::default(), Retention::default());
     let (mut tables, mut measured_bytes) = (Vec::new(), 0);
     let mut lag = Lag::default();
-    // The first round may precede the first measurement of the `space` task.
+    // Measure now, because the `space` task may not have run before the first iteration.
     service.space().await;
     loop {
         ticker::next(INTERVAL).await;
@@ -55,7 +57,8 @@ pub(super) async fn run(service: HistoryService) {
         let limits = Limits { size_bytes: policy.bytes_max, disk_bytes, is_disk_low: service.is_low_on_space() };
         let is_near_limit =
             limits.is_disk_low || bytes > policy.bytes_max / 2 || window.samples > SAMPLES_MAX as u64 / 2;
-        // While a limit applies, a block expires about once per block.
+        // While a size limit forces early expiry, an old block expires whenever a new one fills. Keep the alarm raised
+        // in between.
         let until = now + ALARM_DURATION.max(Duration::from_secs(2 * BLOCK_SAMPLES * policy.interval_s));
         if retention.observe(window, limits, is_near_limit, until) {
             service.group.set_alarm_detail(AlarmKind::HistoryRetention, describe(&service, tables.first()).await);
@@ -94,7 +97,8 @@ async fn describe(service: &HistoryService, largest: Option<&(TableName, u64)>) 
     text
 }
 
-/// Times one pending sample after another, including its wait behind earlier ones.
+/// Measures how long a sample waits to be written, including its time behind earlier samples. Tracks one sample at a
+/// time.
 #[derive(Default)]
 struct Lag {
     /// The sample's ID, and when it was first seen.
@@ -118,7 +122,7 @@ impl Lag {
 #[derive(Default)]
 struct Losses {
     ids: BTreeSet<u64>,
-    /// When this replica last saw a new one.
+    /// When this replica last noticed a newly lost sample.
     noticed_at: Option<Instant>,
 }
 
@@ -140,7 +144,7 @@ impl Losses {
 struct Window {
     first_id: u64,
     samples: u64,
-    /// In the index's own time, which a wrong clock cannot advance.
+    /// The age of the first sample by the sample index's elapsed time, which a wrong wall clock cannot advance.
     age_s: u64,
     /// Whether the retention period reaches back to an expired sample.
     is_short: bool,
@@ -177,7 +181,8 @@ impl Limits {
     }
 }
 
-/// Tracks early expiry. A short window alone is no fault: it also follows a repair or an increase of `RETENTION`.
+/// Tracks samples that expire before their retention period ends. A short history alone is not a fault: it is also
+/// short after the cause was fixed or `RETENTION` was increased.
 #[derive(Default)]
 struct Retention {
     first_id: u64,
@@ -189,7 +194,8 @@ impl Retention {
     /// Returns whether samples have expired early since the last call.
     fn observe(&mut self, window: Window, limits: Limits, is_near_limit: bool, until: Instant) -> bool {
         let has_expired = match std::mem::replace(&mut self.first_id, window.first_id) {
-            // After a start, the time of the last expiry is unknown.
+            // After startup, the time of the last expiry is unknown, so assume a recent one if history is near its size
+            // limit.
             0 => is_near_limit,
             before => window.first_id > before,
         };

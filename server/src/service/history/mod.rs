@@ -57,9 +57,9 @@ pub struct HistoryService {
     disk_reserve_bytes: Tunable<u64>,
     /// Held while `CREATE SAMPLE` commits its marker.
     manual_sample: Arc<Mutex<()>>,
-    /// Held while blocks are deleted. Has the time before which none is given up for lack of space.
+    /// Locked while blocks are deleted. Holds the earliest time at which another block may be deleted to free space.
     deletion: Arc<Mutex<Instant>>,
-    /// The last measurement, for other members.
+    /// The result of the last disk space check, which is reported to other members.
     is_low_on_space: Arc<AtomicBool>,
     free_bytes: Arc<AtomicU64>,
     export_slots: Arc<Semaphore>,
@@ -145,7 +145,7 @@ impl HistoryService {
         }
     }
 
-    /// Waits for the turn to commit a manual sample. A burst of markers would overflow the queue of every writer.
+    /// Waits until a manual sample may be committed. A burst of samples would overflow every replica's write queue.
     pub(crate) async fn turn_to_sample(&self, deadline: Instant) -> MutexGuard<'_, ()> {
         let turn = self.manual_sample.lock().await;
         self.wait_for_writes(u64::MAX, deadline).await;
@@ -169,7 +169,7 @@ impl HistoryService {
         samples.filter(is_missing).copied().collect()
     }
 
-    /// The newest index that this replica has applied.
+    /// The newest sample index that this replica has applied.
     fn index(&self) -> History {
         self.group.state_reader().newest().history().clone()
     }
@@ -192,14 +192,15 @@ impl HistoryService {
         Ok(self.group.background().run(move |_| work(&store)).await??)
     }
 
-    /// Commits a step. Returns whether it changed the index. Callers decide again in their next round.
+    /// Proposes a change to the sample index, and returns whether it took effect. Callers retry in their next iteration
+    /// if necessary.
     async fn propose(&self, step: Step) -> bool {
         let proposal = Proposal::step_history(clock::now_us(), step);
         try_commit("a history step", self.group.propose_anywhere(&proposal)).await == Some(Changed::Made)
     }
 }
 
-/// Groups ascending sample IDs.
+/// Groups ascending sample IDs into ranges of consecutive IDs.
 fn ranges(ids: &[u64]) -> Vec<SampleRange> {
     ids.chunk_by(|a, b| a + 1 == *b).map(|run| SampleRange { first: run[0], last: run[run.len() - 1] }).collect()
 }

@@ -16,7 +16,7 @@ use super::{Error, HistoryService, ranges};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The pause after a failure, which may have read a whole block.
+/// The delay before retrying. A failed attempt can be expensive, because it may have read a whole block.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(service: HistoryService) {
@@ -41,7 +41,7 @@ async fn recover(service: &HistoryService) -> Result<(), Error> {
     let found = readable_lost(service, &service.index());
     for ids in found.chunk_by(|a, b| block_of(*a) == block_of(*b)).collect::<Vec<_>>() {
         let block = block_of(ids[0]);
-        // A restart forgets which files are corrupt.
+        // Verify the files first, because corruption that was detected before a restart is not remembered.
         service.background(move |store| verify(store, block)).await?;
         for range in ranges(ids) {
             if service.propose(Step::Found(range)).await {
@@ -52,7 +52,8 @@ async fn recover(service: &HistoryService) -> Result<(), Error> {
     Ok(())
 }
 
-/// The lost samples that this replica's inventory can rebuild. The leader judges a loss by the same inventory.
+/// The IDs of samples that are marked as lost but can be rebuilt from this replica's files. Uses the file list from
+/// which the leader decides that a sample is lost, so that the two decisions agree.
 fn readable_lost(service: &HistoryService, history: &History) -> Vec<u64> {
     let present = history.samples().filter(|sample| sample.is_lost && service.store.has((*sample).into()));
     let mut ids: Vec<u64> = present.map(|sample| sample.id).collect();

@@ -18,7 +18,7 @@ use crate::service::pushed_rows;
 /// How soon a change of the policy or the leader takes effect.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A chart needs several samples, so a new source gets these at a short interval.
+/// The number of samples taken at a short interval after a source is added, because a chart needs several samples.
 const EARLY_SAMPLES: u64 = 3;
 const EARLY_INTERVAL_S: u64 = 8;
 

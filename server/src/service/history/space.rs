@@ -1,4 +1,4 @@
-//! Gives up the oldest blocks when the disk is nearly full, because the recent past matters most in an incident.
+//! Deletes the oldest blocks when the disk is nearly full, because the recent past matters most in an incident.
 //!
 //! Deletion cannot be undone, so two rules limit it. Nothing is deleted unless that can free enough space. And a block
 //! expires only if no quorum can keep it; otherwise, the replica deletes just its own copy.
@@ -33,7 +33,7 @@ const HEADROOM_BYTES_MAX: u64 = 32 * 1024 * 1024;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Space {
     free: u64,
-    /// Becomes free when the readers of deleted files finish.
+    /// The size of deleted files that are still being read. It becomes free when their readers finish.
     retired: u64,
     /// With less free space, a sample is skipped.
     minimum: u64,
@@ -52,7 +52,8 @@ impl Space {
         self.free >= floor.saturating_add(bytes)
     }
 
-    /// Whether to give up a block, given the sizes of the expirable blocks that are old and recent.
+    /// Whether space is low and deleting blocks can free enough, given the total sizes of the old and the recent
+    /// expirable blocks.
     fn needs_deletion(self, old_bytes: u64, recent_bytes: u64) -> bool {
         let can_reach =
             |target: u64, bytes: u64| (1..=bytes).contains(&target.saturating_sub(self.free + self.retired));
@@ -101,7 +102,8 @@ impl HistoryService {
         Some(Space { free, retired, minimum, preferred })
     }
 
-    /// Deletes expired files, and gives up as many blocks as necessary. Returns whether a sample may be written.
+    /// Deletes expired files, and as many old blocks as necessary to free space. Returns whether a sample may be
+    /// written.
     pub(super) async fn make_space(&self) -> bool {
         let mut resume_at = self.deletion.lock().await;
         let mut free_before = None;
@@ -154,7 +156,8 @@ impl HistoryService {
         let is_voter = voters.iter().any(|voter| voter.id == self.group.replica());
         let answers = join_all(voters.iter().map(|voter| self.can_keep(voter, &history, block))).await;
         if is_voter && answers.iter().filter(|answer| **answer != Some(false)).count() <= voters.len() / 2 {
-            // Other members may still have older blocks, and losing those may give them enough space.
+            // Expire the cluster's oldest block first. Other members may still store it, and deleting it may give them
+            // enough space.
             return self.expire(expirable[0]).await && expirable[0] == block;
         }
         if !answers.contains(&Some(true)) {

@@ -14,10 +14,10 @@ use unum_raft::{Member, Role};
 use super::upkeep::matches_index;
 use super::{Error, HistoryService};
 
-/// Blocks in one request for an inventory.
+/// The maximum number of blocks in one request for a member's file list.
 pub const BLOCKS_PER_LIST_MAX: usize = 64;
 
-/// Bytes of a file in one reply.
+/// The maximum number of file bytes in one reply.
 const PART_BYTES_MAX: usize = 1024 * 1024;
 
 /// The polling interval for a voter that has not written a sample yet.
@@ -26,7 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 impl HistoryService {
     /// This replica's intact files of some blocks.
     pub fn inventory(&self, blocks: &[u64]) -> Inventory {
-        // Before the files are listed: a settled sample that is not among them will not be written here.
+        // Read this before listing the files. A sample up to this ID that is not listed will then never be written by
+        // this replica.
         let settled_through = self.settled_through();
         let mut files = self.store.list();
         // Read the state after listing the files, so that the index is not older than they are.
@@ -46,7 +47,7 @@ impl HistoryService {
         self.blocking(move |store| store.read_unit(unit, digest, offset, PART_BYTES_MAX)).await
     }
 
-    /// The inventory of every member, including this replica.
+    /// Fetches the list of history files from every member, including this replica.
     pub(super) async fn survey(&self, blocks: &[u64]) -> Vec<(Member, Result<Inventory, PeerError>)> {
         let list = async |member: Member| {
             let inventory = self.inventory_of(&member, blocks).await;

@@ -1,4 +1,4 @@
-//! Keeps this replica's files in line with the index, and the index within the byte budget.
+//! Keeps this replica's history files consistent with the sample index, and expires blocks that exceed the size limit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -91,7 +91,8 @@ fn is_indexed(history: &History, own: SampleRef) -> bool {
     history.sample(own.id).is_some_and(|sample| SampleRef::from(sample) == own)
 }
 
-/// Whether the index has a file's sample, or may get it. The files are ahead while a restart replays the log.
+/// Whether a file's sample is in the sample index or may still be added. Files can be newer than the index while a
+/// restart replays the Raft log.
 pub(super) fn is_valid(history: &History, own: SampleRef) -> bool {
     own.id > history.latest_id() || is_indexed(history, own)
 }

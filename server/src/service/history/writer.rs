@@ -50,7 +50,7 @@ pub(super) async fn run(service: HistoryService) {
         }
         let unused = (!has_time).then(|| std::mem::take(&mut increases));
         pending.finish();
-        // This can be the last owner of a copy of the whole catalog.
+        // Drop on a blocking thread, because this may free a copy of the whole catalog.
         tokio::task::spawn_blocking(move || drop((state, unused)));
     }
 }

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeMap;
 
-/// A statement needs this many earlier executions to have a normal cost.
+/// The minimum number of earlier executions needed to establish a statement's baseline cost.
 const EXECUTIONS_MIN: f64 = 3.0;
 
-/// A node is idle with fewer client statements in half of the bake.
+/// A node counts as idle if it runs fewer client statements than this in half of the `BAKE` period.
 const ACTIVE_STATEMENTS_MIN: f64 = 10.0;
 
-/// The same for a node without statement statistics, whose request count includes the agent's.
+/// The idle threshold for a node without statement statistics. Its request count includes the agent's own requests.
 const ACTIVE_REQUESTS_PER_S_MIN: f64 = 20.0;
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -41,7 +41,7 @@ pub(super) enum Measure<'a> {
     Failures(&'static str, &'static str),
     Work(&'a str),
     Latency(&'a str),
-    /// Depends on the mix of statements, so it is reported but never counts as harm.
+    /// Depends on the mix of statements, so it is reported but never counts as a regression.
     MeanLatency,
     /// Includes statements that do not finish, and commits.
     DatabaseTime,
@@ -57,7 +57,7 @@ impl Measure<'_> {
         }
     }
 
-    /// The smallest excess cost in a period that counts as harm.
+    /// The smallest excess cost in a period that counts as a regression.
     fn impact_min(self, load: &Load, expected: f64) -> f64 {
         match self {
             Self::Failures(..) => (0.001 * load.requests).max(5.0),
@@ -93,7 +93,7 @@ impl Load {
     }
 }
 
-/// One node before the rollout and in one period of the bake.
+/// One node's load before the rollout and during part of the `BAKE` period.
 pub(super) struct Series<'a> {
     /// The worst of these periods counts as normal.
     pub(super) before: Vec<&'a Load>,
@@ -107,7 +107,8 @@ pub(super) struct Comparison<'a> {
     pub(super) own: (f64, f64),
     /// The median comparison node's cost before and after.
     pub(super) others: Option<(f64, f64)>,
-    /// The excess cost as a multiple of the smallest harmful one; 0 below the factor.
+    /// The excess cost as a multiple of the minimum for a regression; 0 if the cost grew by less than the required
+    /// factor.
     impact: f64,
 }
 
@@ -121,7 +122,7 @@ impl<'a> Series<'a> {
         let (before, after) = self.costs(measure)?;
         let predict = |(others_before, others_after): (f64, f64)| {
             let scaled = if others_before > 0.0 { before * others_after / others_before } else { before };
-            // These are often zero, which no factor can scale.
+            // These measures are often zero, so their baseline cannot be scaled by a factor.
             let is_sparse = matches!(measure, Measure::Failures(..) | Measure::DatabaseTime);
             before.max(scaled).max(if is_sparse { before + others_after - others_before } else { 0.0 })
         };

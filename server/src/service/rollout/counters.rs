@@ -49,7 +49,7 @@ const CHATTER: &str = "^(auth|client|config|hello|info|latency|ping|replconf|rol
     |^set (local|transaction) |^select (@@|current_setting|[?]$|[$]1$)\
     |(from|join) pg_|pg_(catalog|stat_|is_in_recovery)|s[.]queryid";
 
-/// A node's new readings: the sample that has each, and the seconds that it covers.
+/// Maps the ID of each sample with new data from a node to the number of seconds that this data covers.
 pub(super) type Readings = BTreeMap<u64, f64>;
 
 /// A node ID, a label and numbers. NULL is empty or 0.

@@ -1,4 +1,5 @@
-//! Combines the evidence into the next step. Harm outranks missing evidence, which outranks success.
+//! Decides a rollout's next action. A regression takes precedence over missing evidence, and missing evidence over
+//! success.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use super::observation::{Effect, Observation};
 use super::stage::Stage;
 use super::{findings, workload};
 
-/// History has stopped after two intervals and this time without a sample.
+/// Sampling counts as stopped if there is no sample for two intervals plus this grace period.
 const SAMPLE_GRACE: Duration = Duration::from_secs(10);
 
 pub(super) struct Decision {
@@ -40,7 +41,7 @@ impl Decision {
         };
         observations.retain(|Observation { effect, evidence }| match effect {
             Effect::Applying | Effect::Undecided => false,
-            // An `ok` for the whole stage would contradict the reason.
+            // Omit a stage-wide `ok` observation if there is a reason not to proceed, because the two would conflict.
             Effect::Healthy => reason.is_empty() || !evidence.node.is_empty(),
             _ => true,
         });
@@ -62,7 +63,8 @@ impl Decision {
 /// Caches the workload's evidence between samples.
 #[derive(Default)]
 pub(super) struct Guard {
-    /// The stage, sample and last report of `workload`, and when this leader first saw them.
+    /// The cache key of `workload` (stage, sample and revision of the last node report), and when this leader first saw
+    /// it.
     evaluated: Option<((u32, u64, u64), Instant)>,
     workload: Vec<Observation>,
 }

@@ -1,7 +1,8 @@
-//! Judges the workload of the changed nodes over the most recent bake time.
+//! Checks the changed nodes' workload for regressions over the most recent `BAKE` period.
 //!
-//! The window has two halves. A regression in both is harm. One in the first half only has passed, like a cold cache.
-//! One in the second half only extends the bake until it is clear which of these it is.
+//! The period is split in half. A regression in both halves fails the stage. A regression in only the first half was
+//! transient, like a cold cache. A regression in only the second half extends the period until it proves lasting or
+//! transient.
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -16,10 +17,10 @@ use super::stage::Stage;
 use super::tables::{SESSIONS, STATEMENTS, STATUS, condition};
 use crate::service::query::Error;
 
-/// Harm can be declared after this time, or after a shorter bake.
+/// The minimum observation time before a regression is reported, unless the `BAKE` period is shorter.
 const OBSERVED_S_MIN: f64 = 20.0;
 
-/// Readings are sought in three times the bake's samples, and at least in this many.
+/// The minimum number of samples searched for workload data. Otherwise, the search covers three `BAKE` periods.
 const SEARCHED_SAMPLES_MIN: u64 = 30;
 
 /// Bounds the size of query results.
@@ -39,7 +40,7 @@ pub(super) async fn observe(stage: &Stage<'_>, reader: &Reader<'_>, first_sample
             match Batch::read(stage, reader, nodes, first_sample).await {
                 Ok(batch) => observations.extend(nodes.iter().flat_map(|node| batch.judge(node, bake_s as f64))),
                 Err(error) => {
-                    // The reason stays the same from sample to sample, so it is committed once.
+                    // Use a constant message, so that it is committed once instead of at every sample.
                     observations.push(Effect::Gap.on("", "the history cannot be read", ""));
                     observations.push(Effect::Gap.on("", error.to_string(), ""));
                 }
@@ -47,7 +48,7 @@ pub(super) async fn observe(stage: &Stage<'_>, reader: &Reader<'_>, first_sample
         }
     }
     observations.extend(unmeasured.iter().map(|node| Effect::Caveat.on(node, "the node has no workload counters", "")));
-    // A node that applied the change late still gets the whole bake.
+    // A node that applied the change late is still observed for the whole `BAKE` period.
     let start = history.samples_in(first_sample..=latest).find(|sample| sample.revision > last_report);
     let baked_us = start.zip(history.latest()).map_or(0, |(start, end)| end.elapsed_us - start.elapsed_us);
     let is_tested = observations.iter().any(|observation| observation.effect != Effect::Caveat)
@@ -108,7 +109,7 @@ struct Batch<'a> {
     controls: Vec<&'a NodeKey>,
     before: Window,
     after: Window,
-    /// Whether the bake should long have had enough readings.
+    /// Whether enough workload data for the `BAKE` period should have arrived long ago.
     is_overdue: bool,
 }
 

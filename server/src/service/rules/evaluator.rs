@@ -4,7 +4,7 @@
 //! finish the round. Samples that arrive during a round are skipped, except for the last. After each round the task
 //! rests for as long as the round took, so rules use at most half of one thread.
 //!
-//! The analysis of incidents takes much longer than other rules, so it has its own lane that works the same way.
+//! Incident analysis takes much longer than other rules, so it runs in a separate loop that works the same way.
 //!
 //! If an interval passes without a sample, because history is off or the disk is full, the rules run on the current state.
 
@@ -34,15 +34,15 @@ const BATCH_TIME: Duration = Duration::from_secs(2);
 /// How late a sample can be before the rules run without it.
 const SAMPLE_GRACE: Duration = Duration::from_secs(5);
 
-/// The state on which all rules run once.
+/// One evaluation of all rules, and the catalog state that it reads.
 #[derive(Clone)]
 struct Round {
     state: Arc<State>,
-    /// The time of a round without a sample.
+    /// The evaluation time, if the rules run on the current state instead of a sample.
     unsampled_at_us: Option<i64>,
 }
 
-/// Evaluates either the analyses or all other rules.
+/// An evaluation loop, either for the rules that analyze incidents or for all other rules.
 #[derive(Default)]
 struct Lane {
     is_for_analyses: bool,
@@ -71,7 +71,8 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
             state = history.next_sample() => start(Round { state, unsampled_at_us: None }),
             () = ticker::next(POLL_INTERVAL) => {}
         }
-        // A new cluster passes through each level. Waiting for the last makes its rules appear together.
+        // A new cluster passes through each feature level. Wait for the newest, so that all built-in rules appear
+        // together.
         let level = group.state_reader().newest().level();
         if std::mem::replace(&mut previous_level, level) == level || level == FeatureLevel::NEWEST {
             builtin::install(group).await;
@@ -119,7 +120,7 @@ impl Lane {
     }
 }
 
-/// Frees a round's state off the runtime threads. It can be the last owner of a copy of the whole catalog.
+/// Drops the evaluated state off the runtime threads, because that may free a copy of the whole catalog.
 fn release(round: Option<Round>) {
     if let Some(round) = round {
         tokio::task::spawn_blocking(move || drop(round));
@@ -132,7 +133,7 @@ fn is_sample_overdue(state: &State, since_last_round: Duration) -> bool {
     state.level() >= FeatureLevel::V3 && since_last_round >= Duration::from_secs(policy.interval_s) + grace
 }
 
-/// The rules that precede a round and have not run in it, longest-waiting first.
+/// The enabled rules that existed at the revision of `state` and have not been evaluated on it, longest-waiting first.
 fn due<'a>(rules: &'a Rules, Round { state, unsampled_at_us }: &Round) -> Vec<(&'a str, &'a Rule)> {
     let is_due = |rule: &Rule| {
         rule.version <= state.revision

@@ -58,7 +58,8 @@ pub(crate) fn follows_incidents(rule: &Rule) -> bool {
     rule.definition.as_ref().is_some_and(unum_sql::rules::follows_incidents)
 }
 
-/// Commits a step, and returns whether that is known to have succeeded. Callers decide again in their next round.
+/// Proposes a change to the rule state, and returns whether it is known to be committed. Callers retry in their next
+/// iteration if necessary.
 async fn propose(group: &Group, step: Step) -> bool {
     try_commit("a rule step", group.propose(&Proposal::step_rules(clock::now_us(), step))).await.is_some()
 }

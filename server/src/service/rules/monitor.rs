@@ -12,10 +12,10 @@ use unum_raft::{AlarmKind, Group};
 
 use super::{POLL_INTERVAL, follows_incidents};
 
-/// A rule is stalled after two sample intervals and this time without an evaluation.
+/// A rule counts as stalled if it has not been evaluated for two sampling intervals plus this grace period.
 const STALL_GRACE: Duration = Duration::from_secs(30);
 
-/// The same for an analysis, which can take two minutes and then rests for as long.
+/// The grace period for incident analysis, which can run for two minutes and then pauses for as long.
 const ANALYSIS_STALL_GRACE: Duration = Duration::from_secs(240);
 
 /// The alarm that a rule's last evaluation causes.

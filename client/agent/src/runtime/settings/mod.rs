@@ -144,7 +144,8 @@ impl Setter {
                 None => ConfigOutcome::Rejected(format!("no source of the node has the setting {key}")),
             });
         };
-        // A cluster that had stored the canonical value would have sent that one. This one would send it forever.
+        // If the cluster had stored the canonical spelling, it would have sent that. This cluster did not, and would
+        // repeat the request forever.
         if let Some((earlier, canonical)) = self.respelled.lock().await.remove(key)
             && (earlier.change, &earlier.value) == (*change, value)
         {
@@ -153,7 +154,7 @@ impl Setter {
                  that spelling, or finalize the upgrade to feature level 2"
             )));
         }
-        // A database server is the judge of its own values.
+        // Leave the validation of values to the database server.
         let is_database = self.of.sources.iter().any(|source| {
             source.number == *number && matches!(source.spec.kind, Kind::Mysql | Kind::Postgres | Kind::Redis)
         });

@@ -40,7 +40,8 @@ impl Errors {
         Self { rows_max, counts: BTreeMap::new() }
     }
 
-    /// Counts a redacted entry. Once the table is half full, new rows have only a code; once it is full, no key.
+    /// Counts a redacted log entry. Once the table is half full, new rows are keyed only by error code. Once it is
+    /// full, new errors share a row without a key.
     pub(super) fn count(&mut self, entry: &LogEntry) {
         let by_code = || Key { code: entry.code.clone(), ..Key::default() };
         let full =

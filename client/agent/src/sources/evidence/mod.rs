@@ -161,13 +161,13 @@ fn is_restricted(table: &TableSnapshot) -> bool {
 
 #[derive(Debug)]
 struct LogRow {
-    /// Without the time and the session, which do not distinguish rows.
+    /// The entry without its time and session, so that repeated entries share a row.
     entry: LogEntry,
     session_id: Option<u64>,
     repeats: u64,
 }
 
-/// The evidence of one source.
+/// The log entries, errors, events and plans of one source.
 #[derive(Debug)]
 pub(super) struct Evidence {
     dialect: Dialect,

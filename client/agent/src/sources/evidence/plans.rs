@@ -88,7 +88,8 @@ impl Plans {
         change
     }
 
-    /// Evicts the plan that was seen longest ago. Only a change displaces one in use, or the table would never settle.
+    /// Evicts the least recently seen plan. A plan that is in use is evicted only for a plan change, or the table's
+    /// rows would churn forever.
     fn make_room(&mut self, is_change: bool) -> bool {
         if self.known.len() < self.rows_max {
             return true;

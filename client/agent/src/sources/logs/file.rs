@@ -12,7 +12,7 @@ use super::{LINE_BYTES_MAX, LogFormat, Record};
 /// With more unread bytes, the reader skips ahead, because recent messages matter most.
 const BEHIND_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// The bytes that are parsed before other tasks may run.
+/// The number of bytes parsed before yielding to other tasks.
 const BATCH_BYTES: usize = 64 * 1024;
 
 /// How long skipped input is reported, so that a history sample has it.

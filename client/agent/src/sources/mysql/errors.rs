@@ -18,7 +18,8 @@ use super::status::{STATEMENT_TOTALS, Status};
 use crate::sources::rows::{Named, now_us, text};
 use crate::sources::spec::SourceSpec;
 
-/// After reading the counters, pause for this multiple of the time that it took, up to this many polls.
+/// After reading the counters, pause for `PAUSE_FACTOR` times the duration of the read, up to a maximum number of
+/// polls.
 const PAUSE_FACTOR: u32 = 500;
 const PAUSE_POLLS_MAX: u32 = 6;
 

@@ -128,7 +128,7 @@ impl MysqlAccounts {
     }
 }
 
-/// Disconnects in order, so that the server logs no aborted connection.
+/// Disconnects gracefully, so that the server logs no aborted connection.
 async fn finish<T>(session: Session, result: Result<T, Error>) -> Result<T, String> {
     let closed = session.conn.disconnect().await;
     result.and_then(|value| closed.map(|()| value)).map_err(|error| error_text(&error))

@@ -32,7 +32,7 @@ impl Database for Mysql {
             "SELECT USER AS user, HOST AS host, VERSION() AS version FROM information_schema.PROCESSLIST WHERE ID = {id}"
         );
         let Some(row) = rows(&mut conn, &sql).await.map_err(|e| error_text(&e))?.pop() else { return Ok(None) };
-        // IDs only grow while the server runs.
+        // Session IDs are not reused until the server restarts, so check its uptime.
         let uptime = rows(&mut conn, "SHOW GLOBAL STATUS LIKE 'Uptime'").await.map_err(|e| error_text(&e))?;
         let id_age = uptime_at_least(uptime.first().and_then(|row| text(row, "value")).as_deref())?;
         let (user, host) = (text(&row, "user").unwrap_or_default(), text(&row, "host").unwrap_or_default());

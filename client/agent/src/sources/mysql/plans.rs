@@ -21,7 +21,8 @@ use crate::sources::rows::{Named, text, text_ref};
 use crate::sources::source::Missing;
 use crate::sources::spec::SourceSpec;
 
-/// A round runs once in this many polls. It explains at most this many queries, and starts none after this time.
+/// Plans are collected once every this many polls. The next two constants limit the number of queries explained each
+/// time, and the time spent.
 const ROUND_POLLS: u32 = 6;
 const ROUND_QUERIES_MAX: usize = 20;
 const ROUND_TIME_MAX: Duration = Duration::from_secs(1);
@@ -66,13 +67,13 @@ struct Example {
     added_at: Instant,
     seen_at: Instant,
     explained_at: Option<Instant>,
-    /// Whether a session sample has had it since it was explained.
+    /// Whether a session sample has shown the statement running since it was last explained.
     was_running: bool,
-    /// Why it has no plan. It is not explained again until it expires or `RETRY` has passed.
+    /// Why the statement has no plan. It is not explained again until the example expires or `RETRY` has passed.
     refusal: Option<Missing>,
 }
 
-/// The pause after the server refused an `EXPLAIN`. Each refusal counts among its errors.
+/// The pause after the server refused an `EXPLAIN`. Each refusal increments the server's error counters.
 const RETRY: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
@@ -80,7 +81,7 @@ pub(super) struct Plans {
     /// Example statements, keyed by schema and digest.
     examples: BTreeMap<(Option<String>, String), Example>,
     next_round: Option<Instant>,
-    /// Why the last round failed.
+    /// Why the last collection of plans failed.
     failure: Option<Missing>,
 }
 
@@ -182,7 +183,7 @@ fn refusal(table: &'static str, error: &Error, schema: Option<&str>, server: &Se
     let code = if let Error::Server(error) = error { error.code } else { 0 };
     let privilege = match code {
         ER_VIEW_NO_EXPLAIN => Some("SHOW VIEW"),
-        // EXECUTE would let the agent's user write.
+        // Do not suggest a grant: EXECUTE would allow the agent's user to write.
         ER_PROCACCESS_DENIED_ERROR => None,
         _ => is_forbidden(error).then_some("SELECT"),
     };

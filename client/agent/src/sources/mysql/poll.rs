@@ -1,4 +1,5 @@
-//! One poll of a server. Each table is handed over before the next is read, so a query that hangs loses no earlier one.
+//! One poll of a server. Each table is passed to the runtime before the next is read, so a query that hangs loses no
+//! earlier one.
 
 use std::time::Instant;
 
@@ -115,7 +116,7 @@ impl Collectors {
                     missing.remedy = provider.how_to_set(setting.1.trim_end_matches(';'));
                 }
             }
-            // The sessions are handed over at once, in case the locks hang, and again with their blockers.
+            // Publish the sessions immediately, in case the lock query hangs, and again once their blockers are known.
             let is_named = |found: &TableSnapshot, name: &str| found.schema.name.as_str() == name;
             if SESSION_TABLES.contains(table) {
                 session_tables.extend(reading.tables.iter().filter(|found| is_named(found, table)).cloned());

@@ -34,7 +34,8 @@ const IS_EXECUTED: &str = "COALESCE(STATEMENT_NAME, '') = '' AND COUNT_EXECUTE >
 /// The checksum tells statements apart when a restarted server reuses the IDs.
 const HANDLE_ID: &str = "CONCAT_WS(':', OWNER_THREAD_ID, STATEMENT_ID, CRC32(SQL_TEXT)) AS handle";
 
-/// Run as a prepared statement, this has a row if those get digests, as they do in MySQL 9.6 but not in 8.4.
+/// When run as a prepared statement, this query returns a row if the server records digests for prepared statements.
+/// MySQL 9.6 does, but 8.4 does not.
 const HAS_DIGEST: &str = "SELECT 1 FROM performance_schema.events_statements_current JOIN performance_schema.threads \
     USING (THREAD_ID) WHERE PROCESSLIST_ID = CONNECTION_ID() AND DIGEST_TEXT LIKE 'EXECUTE %'";
 
@@ -53,7 +54,7 @@ struct Statement {
 
 #[derive(Debug, Default)]
 pub(super) struct Prepared {
-    /// Whether the server counts them itself. Probed once per connection.
+    /// Whether the server records digests for prepared statements. Probed once per connection.
     pub(super) have_digests: Option<bool>,
     /// The counts of each open handle at the last poll.
     handles: HashMap<String, (Key, Counts)>,

@@ -8,7 +8,8 @@ use super::session::{identifier, named, rows};
 use super::workload::{OBJECTS_MAX, SYSTEM_SCHEMAS, TABLE_KEY, join, tables};
 use crate::sources::rows::{Named, number, text_ref};
 
-/// Both kinds, the fullest first. Reads at most `most` sequences, because each needs a query.
+/// Reads auto-increment columns and sequences, those closest to exhaustion first. Reads at most `most` sequences,
+/// because each needs a query.
 pub(super) async fn read(parts: &mut Parts<'_>, most: usize) -> Result<Vec<Named>, Error> {
     let mut found = auto_increments(parts.conn).await?;
     if parts.server.flavor == Flavor::Mariadb {
@@ -17,7 +18,7 @@ pub(super) async fn read(parts: &mut Parts<'_>, most: usize) -> Result<Vec<Named
     Ok(fullest_first(found))
 }
 
-/// Auto-increment columns, the fullest first.
+/// Auto-increment columns, those closest to exhaustion first.
 pub(super) async fn auto_increments(conn: &mut Conn) -> Result<Vec<Named>, Error> {
     let mut found = rows(conn, &columns("", "EXTRA LIKE '%auto_increment%'")).await?;
     join(conn, &mut found, &TABLE_KEY, &tables("TABLE_NAME AS table_name, AUTO_INCREMENT AS next", "")).await?;

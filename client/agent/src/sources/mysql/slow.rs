@@ -89,7 +89,7 @@ impl SlowQueries {
             if let Some(query) = text(&entry, "query").filter(|query| has_digests && query.len() < TEXT_CHARS) {
                 let query = mysql_async::Value::from(query.trim_end_matches(';')).as_sql(false);
                 match rows(&mut session.conn, &format!("SELECT STATEMENT_DIGEST({query}) AS digest")).await {
-                    // Not a statement that parses: it gets the agent's own digest.
+                    // The server cannot parse the statement, so the agent computes its digest.
                     Err(error) if is_refusal(&error) => {}
                     digest => entry.extend(digest?.into_iter().flatten()),
                 }

@@ -14,7 +14,7 @@ use crate::sources::status::{Counters, Names};
 /// `SHOW BINARY LOGS` opens every file, so it runs at most this often.
 const BINLOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The pause after it hung, as it does on a full disk. MySQL has no time limit for `SHOW`.
+/// The pause after `SHOW BINARY LOGS` hung, as it does on a full disk. MySQL has no time limit for `SHOW`.
 const BINLOG_PAUSE: Duration = Duration::from_secs(900);
 
 /// MariaDB has these as status variables.

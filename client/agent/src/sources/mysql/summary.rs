@@ -25,14 +25,14 @@ const TOTALS_COLUMNS: usize = 5;
 #[derive(Debug)]
 struct Totals {
     rows: Vec<Named>,
-    /// The server's time before they were last updated, in seconds since the epoch.
+    /// The server's time just before the totals were last updated, in seconds since the epoch.
     as_of_s: u64,
     read_at: Instant,
 }
 
 impl Totals {
-    /// Applies the changed rows. Returns false if the table may have been emptied. Otherwise they include a known row,
-    /// since the agent's own statements are among them.
+    /// Applies the changed rows. Returns false if none of them was known, which suggests that the table was truncated:
+    /// the agent's own statements are otherwise always among them.
     fn update(&mut self, changed: &[Named]) -> bool {
         fn key(row: &Named) -> [Option<&str>; 2] {
             ["schema_name", "digest"].map(|column| text_ref(row, column))
@@ -56,7 +56,8 @@ pub(super) struct Summary {
     statements: Statements,
     prepared: Prepared,
     totals: Option<Totals>,
-    /// When more than `rows_max` statements last ran between two polls. Reading all their details would cost more.
+    /// The last time that more than `rows_max` statements ran between two polls. In that case, reading the details of
+    /// all changed statements costs more than reading the totals first.
     crowded_at: Option<Instant>,
 }
 
@@ -125,7 +126,7 @@ fn statement_details(server: &Server, filter: &str) -> String {
         more += ", QUERY_SAMPLE_TEXT AS query_sample_text, QUANTILE_95 DIV 1000 AS p95_latency, \
                  QUANTILE_99 DIV 1000 AS p99_latency";
         if (server.number, server.patch) >= (800, 28) {
-            // It is 0 unless the consumer events_statements_cpu is enabled.
+            // The CPU time is 0 unless the consumer events_statements_cpu is enabled.
             more += ", NULLIF(SUM_CPU_TIME, 0) DIV 1000 AS sum_cpu_time";
         }
     }

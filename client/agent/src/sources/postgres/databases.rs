@@ -23,19 +23,19 @@ const PROVIDER_DATABASES: [&str; 6] =
 /// The sustained rate. A visit costs the server about 20 ms of CPU time, so this is 0.2% of a core.
 const VISITS_PER_MINUTE: usize = 6;
 
-/// The most visits in one round. A server with few databases is complete after the first.
+/// The maximum number of databases visited in one pass. A server with few databases is fully read in the first pass.
 const VISITS_BURST: usize = 15;
 
 /// A pooler keeps a server connection after each visit. Without a limit, these would exhaust `max_connections`.
 const POOLED_MAX: usize = 12;
 
-/// A database is reported once it has waited this many times as long as it should.
+/// A database is reported as overdue once it has not been read for this many times the expected interval.
 const OVERDUE_CYCLES: usize = 3;
 
-/// The server logs each rejected login.
+/// The delay before retrying a database that rejected the login. It is long, because the server logs each rejection.
 const REFUSED_PAUSE: Duration = Duration::from_secs(3600);
 
-/// The names that one message lists.
+/// The maximum number of database names listed in one message.
 const NAMES_MAX: usize = 3;
 
 /// Stands for the database of the agent's own connection.
@@ -65,7 +65,8 @@ pub(super) struct Databases {
     limit: VisitLimit,
 }
 
-/// A leaky bucket. It counts time instead of rounds, because every recovery from a failed poll starts a round.
+/// A leaky bucket that limits connections to other databases. It is based on time instead of passes over the databases,
+/// because every recovery from a failed poll starts a pass.
 #[derive(Debug, Default)]
 struct VisitLimit {
     empty_at: Option<Instant>,
@@ -257,7 +258,7 @@ impl Postgres {
         Ok(())
     }
 
-    /// Runs one round that ends by `deadline`, and adds `tables` to the reading.
+    /// Reads as many other databases as the limits allow before `deadline`, and adds `tables` to the reading.
     pub(super) async fn read_other_databases(
         &self,
         tables: &[&'static str],

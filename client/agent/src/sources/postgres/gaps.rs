@@ -81,7 +81,7 @@ fn grant(message: &str, user: &str) -> Option<String> {
     Some(format!("GRANT {privilege} {} TO {user};", identifier(name)))
 }
 
-/// A name in a statement that the user may paste.
+/// Quotes an identifier, if necessary, for a statement that the user may paste.
 pub(super) fn identifier(name: &str) -> String {
     let is_plain = name.starts_with(|c: char| c.is_ascii_lowercase())
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');

@@ -171,7 +171,7 @@ impl Postgres {
                     let digest_of = |schema: &str, statement: &str| memory.digests.find(schema, statement);
                     reading.tables.extend(memory.samples.tables(wanted, digest_of));
                 }
-                // Its digests come from `statements_summary`, which is read later.
+                // Without query IDs, slow queries get their digests from `statements_summary`, which is read later.
                 ("slow_query", _) if !session.server.has_query_ids() => unlinked.extend(reading.tables.pop()),
                 _ => {}
             }

@@ -106,7 +106,8 @@ pub(super) struct Standby {
 }
 
 impl Standby {
-    /// The age of the last replayed transaction includes idle time, so the lag counts from when the standby last had none.
+    /// Caps the lag at the time since the standby was last caught up, because the age of the last replayed transaction
+    /// includes idle time.
     pub(super) fn bound_lag(&mut self, replication: &mut [Named]) {
         let Some(own) = replication.iter_mut().find(|row| text_ref(row, "role") == Some("replica")) else { return };
         match (number(own, "lag_s"), self.caught_up_at) {

@@ -101,7 +101,7 @@ impl std::fmt::Display for OpenError {
 }
 
 impl Session {
-    /// Ends the session in order, so that the server does not count it as abandoned.
+    /// Ends the session gracefully, so that the server does not count it as abandoned.
     pub(super) async fn close(self) {
         drop(self.client);
         if let Err(error) = self.connection.await {

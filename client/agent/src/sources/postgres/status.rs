@@ -67,9 +67,10 @@ pub(super) fn queries(server: &Server) -> Vec<String> {
 #[derive(Debug, Default)]
 pub(super) struct DatabaseCounters {
     listed: BTreeSet<String>,
-    /// The previous counters of the other databases. None of them becomes listed, which would look like a burst.
+    /// The previous counters of the databases that are not listed individually. They are never promoted to the list,
+    /// because their totals would look like a burst.
     others: BTreeMap<String, Map<String, Json>>,
-    /// The sums of their increases, which do not fall when a database is dropped.
+    /// The summed increases of the unlisted databases. They do not decrease when a database is dropped.
     sums: BTreeMap<String, f64>,
 }
 

@@ -71,7 +71,7 @@ impl Postgres {
             "maintenance_progress" => vec![workload::maintenance_progress(server.number)],
             _ => return Ok(()),
         };
-        // A slow part runs twice: with the others, and then alone.
+        // A slow query can run twice: first in a union with the others, and then alone.
         let (rows, gaps) = memory.parts.read(session, table, &queries, self.spec.timeout / 5).await?;
         self.report(gaps, reading);
         let Some(mut rows) = rows else { return Ok(()) };

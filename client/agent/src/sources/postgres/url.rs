@@ -21,7 +21,7 @@ pub(super) fn parse(spec: &SourceSpec) -> Result<(Config, Option<(Tls, Verify)>)
         cert: take("sslcert").map(Into::into).or(spec.tls.cert.clone()),
         key: take("sslkey").map(Into::into).or(spec.tls.key.clone()),
     };
-    // A keyword/value connection string still contains its mode.
+    // A keyword/value connection string still contains its `sslmode`.
     let url = url.replace("sslmode=verify-full", "sslmode=require").replace("sslmode=verify-ca", "sslmode=require");
     // The driver's error may contain the password.
     let mut config: Config =

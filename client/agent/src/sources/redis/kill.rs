@@ -29,7 +29,7 @@ impl Database for Redis {
         let Some(client) = clients.lines().find(|client| field(client, "id").parse() == Ok(id)) else {
             return Ok(None);
         };
-        // IDs only grow while the server runs.
+        // Session IDs are not reused until the server restarts, so check its uptime.
         let info = text(&mut connection, &["INFO", "server"]).await.map_err(|e| error_text(&e))?;
         let id_age = uptime_at_least(info.lines().find_map(|line| line.strip_prefix("uptime_in_seconds:")))?;
         let user = self.info.redis_settings().username().unwrap_or("default").to_owned();

@@ -9,7 +9,8 @@ use crate::diagnosis::symptoms::connection_limit;
 use crate::diagnosis::text::{client, from_to, mentions, starts_with};
 use crate::units::number;
 
-/// The client whose number of sessions in `case` most exceeds that in `other`, with the number there.
+/// Returns the client whose session count in `case` most exceeds its count in `other`, together with the count in
+/// `other`.
 pub(super) fn most_grown<'a>(case: Case<'a>, other: Case<'a>) -> Outcome<Option<(&'a Record, f64)>> {
     let others = other.clients()?;
     let before = |row: &Record| {

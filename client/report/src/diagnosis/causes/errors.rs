@@ -16,7 +16,7 @@ const SHARE_MIN: f64 = 0.3;
 
 const ERRORS: Cause = Cause { symptoms: &[Errors], engines: SQL_ENGINES, needs: &["database_errors"], ..DEFAULTS };
 
-/// A claim about the most frequent of the matching errors, if they are a good part of the new ones.
+/// Describes the most frequent matching error, if the matching errors are at least `SHARE_MIN` of the new errors.
 pub(super) fn matching(case: Case<'_>, test: impl Fn(&Record) -> bool) -> Outcome<Option<Link>> {
     let mut errors = case.new_errors()?;
     // These only follow another error in the same transaction.
@@ -42,14 +42,14 @@ pub(super) fn with_code(case: Case<'_>, codes: &[&str]) -> Outcome<Option<Link>>
     matching(case, |row| codes.contains(&row.string("code")))
 }
 
-/// The error, if it has one of the codes. Without any codes in history, other evidence must decide.
+/// Describes the new error that has one of `codes`. If history has no error codes at all, other evidence must decide.
 fn code_unless_unknown(case: Case<'_>, codes: &[&str]) -> Outcome<Option<Link>> {
     let error = with_code(case, codes)?;
     require(error.is_some() || matching(case, |_| true)?.is_none())?;
     Ok(error)
 }
 
-/// A claim about some status counters, if they at least tripled and grew by three.
+/// Describes the rise of some status counters, if they at least tripled and grew by at least three.
 pub(super) fn counter_rise(case: Case<'_>, names: &[&str], what: &str) -> Outcome<Option<Link>> {
     let (counters, (usual, now)) = (case.counters()?, case.rates(names)?);
     let total = counters.named(names, "total");

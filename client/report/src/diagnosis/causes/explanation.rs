@@ -59,14 +59,14 @@ impl Explanation {
         self
     }
 
-    /// A step with a statement for the node's database.
+    /// Adds a recommended action, with SQL to run on the node's database.
     pub(super) fn run(mut self, case: Case<'_>, text: &str, sql: impl Into<Option<String>>) -> Self {
         let sql = sql.into();
         self.steps.push(Step { text: text.into(), run_on: sql.as_ref().map(|_| case.node.into()), sql, action: None });
         self
     }
 
-    /// A step that queries the node's current rows in Unum. `select` ends with the table.
+    /// Adds a recommended action that queries the node's current rows in Unum. `select` ends with the table.
     pub(super) fn inspect(mut self, case: Case<'_>, text: &str, select: &str, rest: &str) -> Self {
         let sql = format!("SELECT {select} WHERE {} {rest}", case.own()).trim_end().to_owned();
         self.steps.push(Step { text: text.into(), sql: Some(sql), run_on: None, action: None });

@@ -13,10 +13,10 @@ use crate::diagnosis::text::{client, is_maintenance, is_write, mentions, shape, 
 use crate::model::Link;
 use crate::units::{counted, number, seconds};
 
-/// A lock that is held longer has one culprit. Shorter ones pass from session to session.
+/// A lock held for longer than this is blamed on its holder. Shorter waits are contention among many sessions.
 const HOLD_MIN_S: f64 = 2.0;
 
-/// The same limit if holder and waiter run the same statement, so that the holder has probably queued too.
+/// Replaces `HOLD_MIN_S` if holder and waiter run the same statement, because the holder probably had to wait too.
 const TURN_MAX_S: f64 = 10.0;
 
 /// The maximum number of samples in which the holder of a contended lock is looked up.
@@ -29,7 +29,7 @@ fn require_lock_waits(case: Case<'_>, symptom: &Symptom) -> Outcome<()> {
     require(symptom.class == Locks || waits(case, symptom)?.share(in_class(&["lock"])) >= 0.5)
 }
 
-/// The waits for sessions that did not wait for a lock themselves, with the number of all waiters in that sample.
+/// The lock waits whose blocker was not itself waiting, each with the total number of waiters in its sample.
 fn heads(case: Case<'_>) -> Outcome<&Evidence> {
     let sql = format!(
         "WITH waits AS (SELECT * FROM history.lock_waits WHERE {})
@@ -189,7 +189,7 @@ pub(super) const HOLDER: Cause = Cause {
     ..LOCKS
 };
 
-/// The holder of a lock that the database did not report, from what else was open or running.
+/// Infers the holder of a lock from open transactions and running statements, if the database did not report it.
 pub(super) fn probable_holder(case: Case<'_>, statement: &str, is_table_lock: bool) -> Outcome<Explanation> {
     let activity = case.activity()?;
     let has_waited =
@@ -371,7 +371,7 @@ pub(super) const DEADLOCK: Cause = Cause {
     ..DEFAULTS
 };
 
-/// The locking statements that ran about as often as the symptom's.
+/// The locking statements that ran about as often as the affected statement.
 fn companions(case: Case<'_>, symptom: &Symptom) -> Outcome<Vec<Link>> {
     let workload = case.workload()?;
     let (own, others): (Vec<_>, Vec<_>) = workload.statements.iter().partition(|one| symptom.is_about(one));

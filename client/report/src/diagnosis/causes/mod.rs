@@ -41,7 +41,8 @@ pub(super) struct Cause {
     engines: &'static [Engine],
     /// The tables without which it cannot be ruled out.
     needs: &'static [&'static str],
-    /// Parts of the names of settings that can bring it about. A recent change of one extends the chain.
+    /// Substrings of the names of settings that can trigger this cause. A recent change of such a setting is added to
+    /// the causal chain.
     settings: &'static [&'static str],
     test: fn(Case<'_>, &Symptom) -> Outcome<Explanation>,
 }

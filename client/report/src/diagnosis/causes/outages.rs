@@ -12,7 +12,7 @@ use crate::units::seconds;
 /// How long after a primary's failure a promotion still counts as its failover.
 const FAILOVER_MAX_S: f64 = 900.0;
 
-/// A claim that the node was down in the range.
+/// Finds evidence that the node was down in the range.
 pub(super) fn outage(case: Case<'_>) -> Outcome<Option<Link>> {
     if let Some(error) = case.poll_error(&[""])? {
         return Ok(Some(Link { text: format!("{} went down. {}", case.node, error.text), ..error }));

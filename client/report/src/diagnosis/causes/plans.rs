@@ -22,7 +22,7 @@ pub(super) fn statement<'a>(case: Case<'a>, symptom: &Symptom) -> Outcome<Statem
     found(case.workload()?.statements.into_iter().find(|one| symptom.is_about(one)))
 }
 
-/// A claim that the statement reads more than it did.
+/// Finds evidence that the statement reads more than it did.
 pub(super) fn more_work(case: Case<'_>, symptom: &Symptom) -> Outcome<Link> {
     if let Some(statement) = optional(statement(case, symptom))?.filter(|one| one.now.rate() > 0.0) {
         return match statement.more_work() {

@@ -15,7 +15,7 @@ const REDIS: Cause = Cause { engines: &[Engine::Redis], ..DEFAULTS };
 
 const MEMORY: &[&str] = &["used_memory", "maxmemory", "maxmemory_policy"];
 
-/// A claim about the longest entry of the slow log whose command passes the test.
+/// Describes the longest entry of the slow log whose command passes the test.
 fn slowest(case: Case<'_>, least_s: f64, test: impl Fn(&str) -> bool) -> Outcome<Option<Link>> {
     let log = case.widened(0, 1).slow_queries()?;
     Ok(log.find(|row| row.value("query_time") >= least_s && test(row.string("digest"))).map(|row| {
@@ -28,7 +28,7 @@ fn slowest(case: Case<'_>, least_s: f64, test: impl Fn(&str) -> bool) -> Outcome
     }))
 }
 
-/// A claim about a client whose latest command was this one.
+/// Describes a client whose latest command was `command`.
 fn sender(case: Case<'_>, command: &str) -> Outcome<Option<Link>> {
     let from = format!("history.processlist WHERE {} AND command = {}", case.sampled(), crate::sql::quote(command));
     let clients = case.query("Senders", format!("SELECT * FROM {from} ORDER BY id DESC LIMIT 1"))?;
@@ -37,7 +37,8 @@ fn sender(case: Case<'_>, command: &str) -> Outcome<Option<Link>> {
     }))
 }
 
-/// A claim that the event loop was busy with neither commands nor computation, while it wrote an append-only file.
+/// Finds evidence that the event loop was busy with neither commands nor computation, while it wrote an append-only
+/// file.
 pub(super) fn blocked_on_disk(case: Case<'_>) -> Outcome<Link> {
     let counters = case.counters()?;
     let rate = |names| counters.named(names, "per_second");

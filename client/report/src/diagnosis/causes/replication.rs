@@ -26,7 +26,7 @@ fn applier_state(session: &Record) -> &str {
     if is_applier { session.text("wait").unwrap_or(session.string("state")) } else { "" }
 }
 
-/// A claim that the replication applier's state contained one of these substrings.
+/// Finds evidence that the replication applier's state contained one of these substrings.
 fn applier(case: Case<'_>, states: &[&str]) -> Outcome<Option<Link>> {
     let sessions = case.sessions()?;
     let session = sessions.find(|row| mentions(applier_state(row), states));

@@ -12,7 +12,7 @@ use crate::sql::quote;
 /// The maximum number of settings that one explanation names.
 const SETTINGS_MAX: usize = 3;
 
-/// The latest changes in the range of the settings with one of these parts in their names.
+/// The latest changes in the range to settings whose names contain one of `parts`.
 pub(super) fn changed(case: Case<'_>, symptom: &Symptom, parts: &[&str]) -> Outcome<Explanation> {
     let changes = case.changed_settings()?;
     let first_seen = case.history.samples.after(symptom.range.first_sample).map(|sample| sample.at);
@@ -59,7 +59,7 @@ fn undo(change: &Record) -> Option<Step> {
     })
 }
 
-/// Continues a chain with a recent change of a setting that can bring its cause about.
+/// Extends a causal chain with a recent change of a setting that can trigger the cause.
 pub(super) fn with_settings(
     case: Case<'_>,
     symptom: &Symptom,

@@ -13,8 +13,8 @@ use crate::diagnosis::text::{from_to, mentions};
 use crate::model::Link;
 use crate::units::{bytes, percent, seconds};
 
-/// A file system of the host that had space at the start of the reference, and has none in the range. Unless
-/// `may_be_any`, it must not be known to lack the data directory.
+/// Finds a file system that had free space at the start of the reference period and is full in the analyzed range.
+/// Unless `may_be_any` is set, skips those known not to hold the data directory.
 fn filled_disk(case: Case<'_>, may_be_any: bool) -> Outcome<Link> {
     let (host, start) = (case.host()?, case.history.reference.first_sample);
     let free = |samples: String| {
@@ -150,7 +150,7 @@ pub(super) const DISK_FULL: Cause = Cause {
     ..DEFAULTS
 };
 
-/// A claim that one kind of file operation takes five times as long as usual, and enough to matter.
+/// Finds evidence that one kind of file operation takes five times as long as usual, and enough to matter.
 fn io_latency(case: Case<'_>, cost_s: f64) -> Outcome<Option<Link>> {
     let totals = |range: &crate::model::Range| {
         let sums = ["read", "write", "other"]

@@ -10,10 +10,10 @@ use crate::diagnosis::workload::Statement;
 use crate::model::Link;
 use crate::units::{number, percent, seconds};
 
-/// A statement that has run longer is a culprit on its own.
+/// A single execution that runs longer than this can be reported as the cause.
 const LONG_S: f64 = 20.0;
 
-/// A claim about who sent a statement.
+/// Describes who sent a statement.
 pub(super) fn sender(case: Case<'_>, statement: &Statement<'_>) -> Outcome<Option<Link>> {
     let activity = case.activity()?.of(statement.text, Some(statement.digest));
     let sampled = activity

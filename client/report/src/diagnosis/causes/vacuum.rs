@@ -13,7 +13,7 @@ use crate::units::{number, seconds};
 /// A younger transaction is not blamed for old row versions.
 const AGE_MIN_S: f64 = 30.0;
 
-/// The statement's table whose dead rows have multiplied, and a claim about it.
+/// Finds a table of the statement whose dead rows have multiplied. Returns its name and the evidence.
 fn dead_rows<'a>(case: Case<'a>, symptom: &Symptom) -> Outcome<(&'a str, Link)> {
     let tables = case.since(900.0).tables()?;
     let own = tables.rows.iter().filter(|row| names(symptom.statement(), row.string("table_name")));

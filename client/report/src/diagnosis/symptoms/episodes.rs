@@ -1,4 +1,4 @@
-//! Finds the stretches of a series that are unlike anything in the reference.
+//! Finds episodes: periods in which a time series exceeds anything seen in the reference period.
 
 /// The maximum number of episodes of one series, besides the latest, which shows whether a problem persists.
 const EPISODES_MAX: usize = 3;
@@ -59,8 +59,9 @@ pub(super) fn worst(points: &[Point], length: usize) -> f64 {
     points.windows(length.min(points.len()).max(1)).map(mean).fold(0.0, f64::max)
 }
 
-/// The largest episodes. One qualifies by its worst interval or by its mean, each compared with the reference's worst
-/// stretch of the same length. It extends as far as the value is raised at all, so that it is counted in full.
+/// Returns the largest episodes. An episode qualifies by its worst interval or by its mean, each compared with the
+/// worst window of the same length in the reference period. It includes all adjacent elevated values, so that its full
+/// cost is counted.
 pub(super) fn find(points: &[Point], reference: &[Point], threshold: Threshold) -> Vec<Episode> {
     let usual = if threshold.factor == 0.0 { 0.0 } else { mean(reference) };
     let raised_from = usual + (threshold.above(usual) - usual) / 3.0;

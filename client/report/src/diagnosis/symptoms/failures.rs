@@ -11,7 +11,7 @@ use crate::diagnosis::text::{abridged, from_to, starts_with};
 use crate::model::Link;
 use crate::units::{counted, number, percent};
 
-/// The maximum number of connections that ordinary users can have, and a claim about it.
+/// The maximum number of connections that ordinary users can have, and the evidence for that limit.
 pub(in crate::diagnosis) fn connection_limit(case: Case<'_>) -> Outcome<Option<(f64, Link)>> {
     const RESERVED: [&str; 2] = ["superuser_reserved_connections", "reserved_connections"];
     let settings = case.settings(&["max_connections", "maxclients", RESERVED[0], RESERVED[1]])?;

@@ -12,7 +12,7 @@ use crate::diagnosis::evidence::in_class;
 use crate::diagnosis::text::{abridged, client, from_to, shape};
 use crate::units::{bytes, number, percent, seconds};
 
-/// The most parts into which a symptom's time is split, and the least share of one.
+/// The maximum number of entries in the breakdown of a symptom's time, and the minimum share of an entry.
 const PARTS_MAX: usize = 3;
 const PART_SHARE_MIN: f64 = 0.1;
 
@@ -58,7 +58,7 @@ pub(super) fn waits(case: Case<'_>) -> Outcome<Vec<Symptom>> {
         &mut symptoms,
         STALLED.symptoms(case, |one| format!("Waiting sessions rose {}", from_to(one.usual, one.mean)))?,
     );
-    // On a busy node, one more session is a symptom only if a single statement keeps it.
+    // On a busy node, one extra active session is a symptom only if a single statement accounts for it.
     for symptom in RUNNING.symptoms(case, |one| format!("Running sessions rose {}", from_to(one.usual, one.mean)))? {
         let during = case.during(symptom.range);
         let is_long = |row: &Record| {

@@ -99,7 +99,7 @@ pub(super) struct Symptom {
     /// The node, the description, the statement, and the start if it is known exactly.
     pub(super) claim: Link,
     pub(super) digest: Option<String>,
-    /// From the last sample without it to the last sample with it.
+    /// From the last sample before the symptom to the last sample that shows it.
     pub(super) range: Range,
     /// The extra database time.
     pub(super) cost_s: Option<f64>,
@@ -185,7 +185,8 @@ pub(super) fn detect(case: Case<'_>, suspect: &Suspect) -> Outcome<Vec<Symptom>>
         }
     }
     symptoms.sort_by(|a, b| a.class.cmp(&b.class).then(b.cost_s.unwrap_or(0.0).total_cmp(&a.cost_s.unwrap_or(0.0))));
-    // The classes take turns, so that many slow statements do not displace another symptom. Ongoing ones stay.
+    // Drop only symptoms that have ended and are not the first of their class, so that many slow statements do not
+    // displace another kind of symptom.
     while symptoms.len() > SYMPTOMS_MAX
         && let Some(at) =
             symptoms.windows(2).rposition(|pair| pair[0].class == pair[1].class && pair[1].range.to < case.range.to)

@@ -18,7 +18,7 @@ use crate::model::{Range, Status};
 use crate::range::SLICE_INTERVALS;
 use crate::{Nodes, Record};
 
-/// The intervals of the reference that are read for every busy node.
+/// The number of intervals at the start of the reference period that are read for every busy node.
 const GLANCE_INTERVALS: u64 = 3;
 
 /// The maximum number of samples of a range whose status values are read for every node.
@@ -37,7 +37,7 @@ pub(in crate::diagnosis) struct Suspect {
     weight: f64,
 }
 
-/// A signal on one node in one slice.
+/// The summary of one metric on one node over a part of the range.
 struct Reading {
     node: String,
     range: Range,

@@ -1,4 +1,4 @@
-//! The figures per node and sample in which symptoms show, with their thresholds.
+//! The per-node, per-sample metrics that reveal symptoms, and their thresholds.
 
 use unum_sdk::NodeDescription;
 
@@ -102,7 +102,8 @@ signals! {
     CONNECTS = "connects", Churn, Status, [5.0, 5.0, 300.0], "'Connections', 'sessions', 'total_connections_received'";
 }
 
-/// Traffic has collapsed if it is below this part of the reference's quietest interval, which had at least this rate.
+/// Traffic has collapsed if it falls below this fraction of the quietest interval of the reference period, provided
+/// that this interval had a rate of at least `DROP_RATE_MIN`.
 pub(super) const DROP_RATIO: f64 = 0.25;
 pub(super) const DROP_RATE_MIN: f64 = 3.0;
 

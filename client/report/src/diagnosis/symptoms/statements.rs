@@ -13,14 +13,14 @@ use crate::diagnosis::workload::{IS_APPLICATION, Statement};
 use crate::sql::quote_all;
 use crate::units::{number, seconds};
 
-/// In its worst interval, a statement must add this part of its node's usual load.
+/// In its worst interval, a statement must add at least this fraction of its node's usual load.
 pub(super) const LOAD_SHARE_MIN: f64 = 0.1;
 
-/// The minimum extra active sessions of a slowdown that counts without a cause.
+/// The minimum number of extra active sessions for a slowdown to be reported without a known cause.
 pub(super) const SLOWER_SESSIONS_MIN: f64 = 0.05;
 
-/// A slowdown counts without a cause if it reaches one of these factors with these extra active sessions. Ordinary
-/// competition for the CPU makes statements about twice as slow.
+/// Pairs of slowdown factor and extra active sessions. A slowdown that reaches either pair is reported even without a
+/// known cause. Ordinary competition for the CPU makes statements about twice as slow.
 const CLEAR_SLOWDOWNS: [(f64, f64); 2] = [(3.0, SLOWER_SESSIONS_MIN), (2.0, 1.0)];
 
 const SLOWER: Threshold = Threshold { factor: 1.5, margin: 1e-5, total: 0.3 };
@@ -29,7 +29,7 @@ const HEAVIER: Threshold = Threshold { factor: 3.0, margin: 0.15, total: 5.0 };
 /// A lower threshold for Redis, which runs one command at a time, so that even a small load delays every client.
 const HEAVIER_COMMAND: Threshold = Threshold { factor: 3.0, margin: 0.02, total: 1.0 };
 
-/// The maximum number of statements that are examined interval by interval, and of digests of one.
+/// The limits on the number of statements that are examined interval by interval, and on the digests per statement.
 const CANDIDATES_MAX: usize = 6;
 const DIGESTS_MAX: usize = 500;
 
@@ -184,7 +184,8 @@ fn heavier(case: Case<'_>, statement: &Statement<'_>) -> Outcome<Vec<Symptom>> {
     Ok(symptoms)
 }
 
-/// Time that the server counts, but no digest does: that of some prepared statements, or with a full digest table.
+/// Detects statement time that the server counts but attributes to no digest, as with some prepared statements or a
+/// full digest table.
 pub(super) fn without_digest(case: Case<'_>) -> Outcome<Vec<Symptom>> {
     let mut symptoms = Vec::new();
     for episode in SERVER_TIME.episodes(case)? {

@@ -8,7 +8,8 @@ use crate::Error;
 use crate::history::samples::validity_us;
 use crate::mysql::value::Value;
 
-/// The buckets of one call, including those in gaps. It exceeds the number of samples that a cluster keeps.
+/// The maximum number of buckets per function call, including those in gaps. It exceeds the number of samples that a
+/// cluster retains.
 const BUCKETS_MAX: usize = 200_000;
 
 /// The width of a bucket.
@@ -47,7 +48,7 @@ impl Step {
 #[derive(Debug)]
 pub(super) struct Bucket {
     pub(super) start_us: i64,
-    /// The positions of the samples at which its intervals end. Empty in a gap.
+    /// The indexes of the samples that end this bucket's intervals. Empty if the bucket lies in a gap in history.
     pub(super) ends: Range<usize>,
 }
 
@@ -56,7 +57,8 @@ pub(super) struct Bucket {
 pub(in crate::history) struct Buckets(pub(super) Vec<Bucket>);
 
 impl Buckets {
-    /// A bucket between two regular samples is left out, so that a short step does not look like missing data.
+    /// Omits empty buckets between regularly spaced samples, so that a `step` shorter than the sampling interval does
+    /// not look like missing data.
     pub(in crate::history) fn new(samples: &[Sample], step: Step, includes_gaps: bool) -> Result<Self, Error> {
         let mut buckets: Vec<Bucket> = Vec::new();
         for (end, pair) in (1..).zip(samples.windows(2)) {
@@ -85,7 +87,7 @@ impl Buckets {
         Ok(Self(buckets))
     }
 
-    /// The bucket of the interval that ends at a position.
+    /// The index of the bucket that contains the interval ending at sample index `end`.
     pub(super) fn of(&self, end: usize) -> usize {
         self.0.partition_point(|bucket| bucket.ends.end <= end)
     }

@@ -1,4 +1,4 @@
-//! Computes parts from the row versions of samples.
+//! Computes counter increases from the sampled rows, where no derived file provides them.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -19,12 +19,12 @@ use crate::history::output::Events;
 use crate::history::resets::Resets;
 use crate::history::timeline::{Carry, ROW_OVERHEAD_BYTES, Step, Timeline};
 
-/// The parts of some nodes over a stretch of the selection's samples.
+/// Computes the counter increases of some nodes over a contiguous range of the selected samples.
 pub(super) struct Computed {
     selection: Arc<Selection>,
     positions: RangeInclusive<usize>,
     scan: Scan,
-    /// Read, but not yet returned.
+    /// An item that was read ahead from the scan and has not been processed yet.
     next: Option<NodeHistory>,
     carries: BTreeMap<NodeKey, Carry>,
     resets: Resets,
@@ -69,7 +69,8 @@ impl Computed {
             return Ok(self.carries.pop_first().map(|(node, carry)| Timeline::ending(node, samples, carry)));
         };
         match self.carries.remove(&item.node) {
-            // The node was absent in between. A part must not span more than a block.
+            // The node was absent from the samples in between. Do not bridge the gap, because a `Part` must not span
+            // more than one block.
             Some(carry) if samples[carry.position + 1].id != item.samples[0] => {
                 Ok(Some(Timeline::ending(self.next.insert(item).node.clone(), samples, carry)))
             }

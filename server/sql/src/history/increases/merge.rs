@@ -1,4 +1,4 @@
-//! Builds the derived file of a run of samples, from smaller files or from the samples themselves.
+//! Builds the file of precomputed increases for a range of samples, from smaller files or from the samples themselves.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::history::{column, files};
 /// The number of nodes merged per step, unless they need too much memory.
 const GROUP_NODES: usize = 8;
 
-/// The limit for the parts of one step, and for one node's row versions in a block.
+/// The memory limit for the increases that are merged at once, and for one node's row versions in a block.
 const BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// A derived file in progress. All calls block.
@@ -39,7 +39,7 @@ pub struct Merge {
 }
 
 impl Merge {
-    /// Starts one of the [`missing_files`](super::missing_files) of the same index.
+    /// Starts building a file that [`missing_files`](super::missing_files) returned for the same `history`.
     ///
     /// # Errors
     /// If a sample cannot be read, or the file cannot be created.
@@ -98,7 +98,8 @@ impl Merge {
         self.writer.finish()
     }
 
-    /// One part that covers all samples. Its records are ordered by series, which makes neighbors similar.
+    /// Concatenates a node's increases into one `Part` that covers all samples. Records are ordered by series, so that
+    /// adjacent values are similar.
     fn join(&self, node: NodeKey, mut parts: Vec<Part>) -> Result<Part, Error> {
         let mut readings = vec![None; self.selection.samples.len()];
         let (mut series, mut rows) = (SeriesBuilder::default(), 0);

@@ -1,4 +1,4 @@
-//! One node's increases over consecutive samples, by column.
+//! `Part`: one node's counter increases over consecutive samples, in columnar form.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ pub(in crate::history) enum Grain {
     Node,
 }
 
-/// A counter table over some samples, and the columns that its parts have.
+/// The table, samples and columns for which counter increases are read or computed.
 #[derive(Debug, Clone)]
 pub(super) struct Selection {
     pub(super) table: TableName,
@@ -41,12 +41,13 @@ pub(super) struct Selection {
     pub(super) labels: Vec<usize>,
     /// The positions of the counter columns in `stored`.
     pub(super) counters: Vec<usize>,
-    /// Whether totals need their peaks.
+    /// Whether the query needs the peak columns of the totals.
     pub(super) has_peaks: bool,
 }
 
 impl Selection {
-    /// Everything that a derived file stores. `None` without built-in counters, or if a column changes its type.
+    /// Selects every column that a derived file stores. Returns `None` if the table has no built-in counters, or if a
+    /// column changes its type.
     pub(super) fn complete(history: &History, table: &TableName, samples: Vec<Sample>) -> Option<Self> {
         let ids = samples.first()?.id..=samples.last()?.id;
         let columns = Columns::all(history, table, &ids);
@@ -70,7 +71,7 @@ impl Selection {
         columns.all(|column| self.stored[column].other_types(ids).next().is_none())
     }
 
-    /// The stored columns that the parts are computed from.
+    /// The stored columns from which the increases are computed.
     pub(super) fn inputs(&self) -> Vec<usize> {
         let mut inputs: Vec<usize> = self.rules.inputs().chain(self.rules.labels_of(self.grain).to_vec()).collect();
         inputs.sort_unstable();
@@ -86,12 +87,12 @@ impl Selection {
         self.counters.iter().map(|column| self.stored[*column].column_type)
     }
 
-    /// The position in a part's `labels` of a selected column.
+    /// The index of a selected column in `Part::labels`.
     pub(super) fn label_position(&self, column: usize) -> Option<usize> {
         self.labels.iter().position(|label| *label == column)
     }
 
-    /// The position in a part's `counters` of a selected column.
+    /// The index of a selected column among the selected counters.
     pub(super) fn counter_position(&self, column: usize) -> Option<usize> {
         self.counters.iter().position(|counter| *counter == column)
     }
@@ -120,13 +121,14 @@ pub(super) struct Part {
     /// `None` where the node did not have the table.
     pub(super) readings: Vec<Option<Reading>>,
     pub(super) series: SeriesList,
-    /// The selected labels, with one value per series. A source may omit them if it has returned them all before.
+    /// The selected labels, with one value per series. May be empty if the reader has already returned the labels of
+    /// all these series.
     pub(super) labels: Vec<ArrayRef>,
     pub(super) records: Records,
 }
 
 impl Part {
-    /// The seconds between the readings of a step and the one before it, if the node's clock advanced.
+    /// The seconds between the collection times at `step` and at the previous sample, if the node's clock advanced.
     pub(super) fn interval_s(&self, step: usize) -> Option<f64> {
         let (before, after) = (self.readings[step.checked_sub(1)?]?, self.readings[step]?);
         let elapsed_us = after.collected_at_us.saturating_sub(before.collected_at_us);
@@ -139,11 +141,12 @@ impl Part {
     }
 }
 
-/// The distinct label values of a part, including those whose counters were idle.
+/// One node's series (distinct combinations of label values), including those whose counters did not change.
 #[derive(Debug, Default)]
 pub(super) struct SeriesList {
     pub(super) hashes: Vec<u64>,
-    /// One bit for each step at which the series exists. In a file of only totals, bit 1 stands for all later steps.
+    /// For each series, a bitmask of the samples in which it exists. In a file that stores only totals, bit 1
+    /// represents all samples after the first.
     pub(super) presence: Vec<u64>,
 }
 
@@ -168,7 +171,7 @@ impl SeriesBuilder {
         number
     }
 
-    /// The series, and their rows of `labels`.
+    /// Returns the series, and for each series its values from `labels`.
     pub(super) fn finish(self, labels: &[ArrayRef]) -> Result<(SeriesList, Vec<ArrayRef>), Error> {
         Ok((self.list, take_arrays(labels, &UInt64Array::from(self.rows), None).map_err(arrow_failed)?))
     }

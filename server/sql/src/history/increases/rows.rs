@@ -1,4 +1,4 @@
-//! The rows of `deltas()`, built from a part.
+//! Converts one node's counter increases to result rows of `deltas()`.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,13 +15,13 @@ use crate::history::origin::Origin;
 use crate::history::pruning::Pruning;
 use crate::history::timeline::arrow_failed;
 
-/// By series: whether its labels can match the query's condition.
+/// For each series, whether its labels can match the query's condition.
 pub(super) fn matching_series(selection: &Selection, part: &Part, pruning: &Pruning) -> Result<Vec<bool>, Error> {
     let label = |column: usize| Some(Arc::clone(&part.labels[selection.label_position(column)?]));
     pruning.match_rows(part.series.hashes.len(), label)
 }
 
-/// A position in a part's records.
+/// A cursor over one node's counter increases.
 #[derive(Debug)]
 pub(super) struct Rows {
     part: Part,
@@ -54,11 +54,12 @@ impl Rows {
     ) -> Result<ArrayRef, Error> {
         let (part, records) = (&self.part, &self.part.records);
         let unselected = || Error::Internal("a history column was not read".into());
-        // Each column is a small table of values, and a column of positions in it.
+        // Build each column like a dictionary array: a few distinct values, and an index into them for each row.
         let (values, positions) = match origin {
             Origin::Increase(counter) => {
                 let position = selection.counter_position(selection.rules.counters[counter]).ok_or_else(unselected)?;
-                // Sorts and joins would charge the query for a whole chunk per slice.
+                // Copy the rows instead of slicing them. Sorts and joins would charge the query for the whole chunk
+                // behind each slice.
                 let rows = UInt64Array::from_iter_values(range.map(|row| row as u64));
                 return take(&records.counters()[position], &rows, None).map_err(arrow_failed);
             }

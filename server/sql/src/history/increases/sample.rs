@@ -39,7 +39,7 @@ pub struct SampleWriter {
     resets: Resets,
 }
 
-/// The previous sample of a table, and the file of the increases since.
+/// A table's rows at the previous sample, and the output file for the increases since then.
 struct Comparison<'a> {
     selection: &'a Selection,
     resets: &'a Resets,
@@ -48,7 +48,8 @@ struct Comparison<'a> {
 }
 
 impl SampleWriter {
-    /// Derives the latest sample of a state, and returns the files for [`Store::add_derived`]. Blocks.
+    /// Computes the increases at the state's latest sample, and returns their files for [`Store::add_derived`].
+    /// Performs blocking I/O.
     ///
     /// # Errors
     /// If a file cannot be read or written.

@@ -1,4 +1,4 @@
-//! Executes a counter function from parts, one group of nodes at a time.
+//! Executes `deltas()` and the functions that sum its increases, one group of nodes at a time.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,10 +25,10 @@ use crate::history::request::{Request, StaleNodes};
 use crate::history::table::Function;
 use crate::history::timeline::arrow_failed;
 
-/// Small parts are fetched together up to this size, because each fetch changes threads.
+/// Increases are fetched in batches of up to this size, because each fetch switches threads.
 const FETCH_BYTES: usize = 512 * 1024;
 
-/// The columns and pieces that a scan reads.
+/// The columns that a scan reads, and whether each range of samples is read from a file or computed.
 pub(in crate::history) struct Plan {
     selection: Arc<Selection>,
     pieces: Arc<[Piece]>,
@@ -44,7 +44,8 @@ impl Plan {
             source::plan(&selection, &files, |start, end| buckets.is_some_and(|all| all.of(start + 1) == all.of(end)))
         };
         let mut pieces = plan();
-        // The increases of the latest sample follow its file. A rule's time limit is too short to wait for them.
+        // The latest sample's increases are written just after the sample, so wait for them. Rules do not wait, because
+        // their time limit is too short.
         let ends_at_latest = samples.last() == view.state.history().latest();
         if ends_at_latest && !view.reader.is_rule() && matches!(*pieces, [.., Piece::Stored(_), Piece::Computed(_)]) {
             view.live.wait_for_history(view.state.revision).await;
@@ -55,7 +56,7 @@ impl Plan {
     }
 }
 
-/// `None` if the request needs a column that parts do not have.
+/// Returns `None` if the request needs a column that is not stored with the increases.
 fn select(request: &Request, samples: &[Sample]) -> Option<Selection> {
     let table = &request.table;
     let Function::Deltas(rules) = &table.function else { return None };
@@ -99,7 +100,7 @@ pub(in crate::history) struct Scanner {
     access: Access,
     groups: VecDeque<Vec<NodeKey>>,
     source: Option<Source>,
-    /// Fetched parts. `None` ends a group.
+    /// Increases that were fetched but not yet processed. `None` marks the end of a group of nodes.
     fetched: VecDeque<Option<Part>>,
     fetched_bytes: usize,
     consumer: Consumer,
@@ -159,7 +160,7 @@ impl Scanner {
         }
     }
 
-    /// The size and columns of the next batch, unless that needs another part.
+    /// Returns the row count and columns of the next batch, or `None` if more input must be fetched first.
     fn ready(&mut self) -> Result<Option<(usize, Vec<ArrayRef>)>, Error> {
         match &mut self.consumer {
             Consumer::Totals(totals) => {

@@ -13,10 +13,11 @@ use crate::history::counters::has_counters;
 use crate::history::functions::{is_stored, retain_known};
 use crate::history::samples;
 
-/// The files of an open block are merged in runs of this many samples, because each repeats the labels.
+/// In an unsealed block, the files of this many consecutive samples are merged, because every file repeats the labels.
 const SHORT_RUN: u64 = 6;
 
-/// The samples of a file with only totals. With 12 blocks, a week at the default interval needs the fewest files.
+/// The number of samples covered by a file that stores only totals. 12 blocks minimize the number of files for a week
+/// at the default interval.
 const LONG_RUN: u64 = 12 * BLOCK_SAMPLES;
 
 /// The files to build for the samples up to `through`, most useful first. Does no I/O.
@@ -43,7 +44,8 @@ fn missing_of(store: &Store, history: &History, table: &TableName, through: u64)
             start += ends.len();
             let is_wanted = match length {
                 SHORT_RUN => block_of(last) == block_of(through + 1),
-                // A run that has begun to expire would be rebuilt for every block.
+                // Skip a range whose first samples have expired. Its file would be rebuilt whenever another block
+                // expires.
                 LONG_RUN => run[0].id <= last - length + 1,
                 _ => true,
             };
@@ -67,13 +69,14 @@ fn missing_of(store: &Store, history: &History, table: &TableName, through: u64)
 
 /// Discards the files of another version, and those with data that was purged, has expired or has left this replica.
 pub fn discard_invalid(store: &Store, history: &History) {
-    // The files are ahead of the index while a restart replays the log.
+    // Files can be newer than the sample index while a restart replays the Raft log.
     let is_retained = |own: &SampleRef| {
         (own.id > history.latest_id() || history.sample(own.id).map(SampleRef::from) == Some(*own)) && store.has(*own)
     };
     for file in store.derived() {
         let Header { version, table, samples, .. } = file.header();
-        // Samples expire by block. The first one ends the block before, and may expire earlier.
+        // Samples expire by block, so check one per block. Skip the file's first sample, which belongs to the previous
+        // block and may expire earlier.
         let mut own = samples[1..].iter().step_by(BLOCK_SAMPLES as usize).chain(samples.last());
         if *version != VERSION || history.purged_through(table) >= Some(samples[0].id) || !own.all(is_retained) {
             file.discard();

@@ -1,4 +1,5 @@
-//! Covers a range of samples with stored and computed parts.
+//! Supplies the counter increases of a range of samples, from derived files where possible and by computing them
+//! otherwise.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use super::part::{Grain, Part, Selection};
 use super::stored::{PartReader, Stretch, VERSION};
 use crate::Error;
 
-/// How some consecutive intervals are read. A piece starts at the last sample of the piece before it.
+/// A range of samples whose increases are either read from a file or computed. Each range starts at the last sample of
+/// the previous one.
 #[derive(Debug, Clone)]
 pub(super) enum Piece {
     Stored(Stretch),
@@ -43,7 +45,7 @@ pub(super) fn plan(
     pieces.into()
 }
 
-/// The intervals that a file has exactly as the selection would compute them.
+/// Returns the range of samples for which `file` stores exactly the increases that `selection` would compute.
 fn overlap(
     selection: &Selection,
     file: &Arc<DerivedFile>,
@@ -71,18 +73,18 @@ enum Reader {
     Computed(Box<Computed>),
 }
 
-/// The parts of a group of nodes. Those of one node are in time order. All calls block.
+/// Yields the counter increases of a group of nodes, in time order for each node. All calls perform blocking I/O.
 pub(super) struct Source {
     access: Access,
     selection: Arc<Selection>,
     pieces: Arc<[Piece]>,
     /// The nodes, in ascending order.
     nodes: Vec<NodeKey>,
-    /// The current piece, and its next node if it is stored.
+    /// The index of the `Piece` being read. If it comes from a file, `node` is the index of the next node to read.
     piece: usize,
     node: usize,
     reader: Option<Reader>,
-    /// The series whose labels the consumer has, if it keeps them.
+    /// For each node, the series whose labels were already returned. `None` if the consumer does not remember labels.
     known: Option<HashMap<NodeKey, HashSet<u64>>>,
 }
 
@@ -92,7 +94,7 @@ impl Source {
         Self { access, selection, pieces, nodes, piece: 0, node: 0, reader: None, known: None }
     }
 
-    /// Lets a part omit its labels if earlier parts of its node had them all.
+    /// Omits the labels from a result if all of them were already returned for its node.
     pub(super) fn without_repeated_labels(self) -> Self {
         Self { known: Some(HashMap::default()), ..self }
     }
@@ -121,7 +123,7 @@ impl Source {
         Ok(None)
     }
 
-    /// Starts to compute the current piece for the nodes that have not been read.
+    /// Starts computing the increases over the samples at `positions`, for the nodes that have not been read.
     fn compute(&mut self, positions: RangeInclusive<usize>) -> Result<Option<Part>, Error> {
         let mut computed =
             Box::new(Computed::open(&self.access, &self.selection, positions, &self.nodes[self.node..])?);

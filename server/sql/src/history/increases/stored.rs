@@ -1,4 +1,5 @@
-//! Parts in derived files: one per node, covering all of the file's samples.
+//! Reads and writes precomputed counter increases. A derived file has one `Part` per node, which covers all of its
+//! samples.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use crate::Error;
 use crate::history::column::Values;
 use crate::history::files;
 
-/// Increment it when the layout, the labels or any counter rule changes. Replicas then rebuild their files.
+/// The format version of derived files. Increment it when the layout, the labels or the computation of increases
+/// changes. Replicas then rebuild their files.
 pub(super) const VERSION: u32 = 2;
 
 // The indexes of the record series in a derived file.
@@ -42,7 +44,7 @@ const RECORD_COLUMNS: [(&str, ArrowType); 6] = [
     ("$peak_average", ArrowType::Float64),
 ];
 
-/// Some internal columns, followed by stored ones.
+/// The Arrow fields of the `internal` columns, followed by those of the table columns at the indexes `stored`.
 pub(super) fn fields(selection: &Selection, internal: &[(&str, ArrowType)], stored: &[usize]) -> Fields {
     let internal = internal.iter().map(|(name, data_type)| Field::new(*name, data_type.clone(), true));
     let stored = stored.iter().map(|column| &selection.stored[*column]);
@@ -53,7 +55,7 @@ pub(super) fn header(selection: &Selection, content: Content) -> Header {
     Header { version: VERSION, table: selection.table.clone(), content, samples: files::references(&selection.samples) }
 }
 
-/// Writes the parts of a complete selection.
+/// Writes each node's increases to a derived file. The selection must come from `Selection::complete`.
 pub(super) struct PartWriter {
     file: DerivedWriter,
     content: Content,
@@ -107,7 +109,7 @@ fn label_columns(part: &Part) -> Vec<ArrayRef> {
     internal.into_iter().chain(part.labels.iter().cloned()).collect()
 }
 
-/// Joins the series that have the same node labels.
+/// Drops all labels except those of `node_totals()`, and merges the series that become equal.
 fn keep_node_labels(selection: &Selection, part: &mut Part) -> Result<(), Error> {
     let columns = &selection.rules.node_labels;
     let positions = columns.iter().filter_map(|column| selection.label_position(*column));
@@ -124,19 +126,20 @@ fn keep_node_labels(selection: &Selection, part: &mut Part) -> Result<(), Error>
     Ok(())
 }
 
-/// The stretch of a selection's samples that is read from one file.
+/// A contiguous range of the selected samples whose increases are read from one file.
 #[derive(Debug, Clone)]
 pub(super) struct Stretch {
     pub(super) file: Arc<DerivedFile>,
     /// The range of positions in the selection's samples.
     pub(super) positions: RangeInclusive<usize>,
-    /// The file's step at the first position.
+    /// The index, among the file's samples, of the first sample of `positions`.
     pub(super) first_step: usize,
-    /// Whether to read totals, which requires the whole file.
+    /// Whether to read per-series totals instead of per-interval increases. Totals are usable only if `positions`
+    /// covers all of the file's samples.
     pub(super) is_totals: bool,
 }
 
-/// Reads the parts of a stretch.
+/// Reads each node's increases for a range of samples from one derived file.
 pub(super) struct PartReader {
     stretch: Stretch,
     readings: SeriesReader,
@@ -166,7 +169,8 @@ impl PartReader {
         })
     }
 
-    /// A node's part, if it has one. The labels are not decoded if all of its series are `known`.
+    /// Returns a node's increases, or `None` if the file lacks the node. Skips decoding the labels if all of the node's
+    /// series are `known`.
     pub(super) fn read(&mut self, node: &NodeKey, known: Option<&HashSet<u64>>) -> Result<Option<Part>, Error> {
         let columns = self.readings.read(node)?;
         let reading = |(status, at_us): (&u64, Option<i64>)| {
@@ -204,7 +208,7 @@ fn has_valid_positions(part: &Part) -> bool {
         && (!part.records.is_totals || is_below(Records::FIRST_STEP, part.readings.len()))
 }
 
-/// Keeps some intervals after the step `first`, which becomes step 0.
+/// Trims `part` to `intervals` intervals starting at sample index `first`, and renumbers its samples from 0.
 fn clip(part: &mut Part, first: usize, intervals: usize) -> Result<(), Error> {
     if intervals + 1 < part.readings.len() {
         part.readings = part.readings[first..=first + intervals].to_vec();

@@ -1,4 +1,4 @@
-//! Adds up records. Integer sums are exact, and a sum beyond its column's type becomes a lower bound.
+//! Sums counter increases. Integer sums are exact, and a sum beyond its column's type becomes a lower bound.
 
 use std::sync::Arc;
 
@@ -8,10 +8,10 @@ use unum_proto::model::{DataType, ValueRef};
 use super::part::{KINDS, Part, Records, Selection, array};
 use crate::history::column::{ColumnType, Values, float, from_integer, integer};
 
-/// What is known about the records of one sum, apart from their counters.
+/// The sample range, peaks and lower-bound flag of one sum.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Summary {
-    /// Positions among the selection's samples.
+    /// The index of the first selected sample that contributes to the sum.
     pub(super) first: usize,
     pub(super) last: usize,
     pub(super) is_lower_bound: bool,
@@ -24,7 +24,7 @@ pub(super) struct Summary {
 pub(super) struct Sums {
     /// `None` for a sum without records.
     pub(super) summaries: Vec<Option<Summary>>,
-    /// By selected counter, and then by sum. Trailing NULLs may be absent.
+    /// The sums, indexed by selected counter and then by sum. Trailing NULLs may be omitted.
     values: Vec<Vec<ValueRef<'static>>>,
 }
 
@@ -33,7 +33,7 @@ fn highest(a: Option<f64>, b: Option<f64>) -> Option<f64> {
 }
 
 impl Sums {
-    /// Adds some of a part's records, given as pairs of record and sum.
+    /// Adds records of `part` to the sums. Each pair is a record index and the index of its sum.
     pub(super) fn add(&mut self, selection: &Selection, part: &Part, pairs: &[(usize, usize)]) {
         let sums = pairs.iter().map(|(_, sum)| sum + 1).fold(self.summaries.len(), usize::max);
         self.summaries.resize(sums, None);
@@ -108,12 +108,12 @@ impl Sums {
     }
 }
 
-/// One total per series of a part.
+/// Sums a node's increases into one total per series.
 pub(super) fn by_series(selection: &Selection, part: &Part) -> Records {
     grouped(selection, part, true)
 }
 
-/// One increase per series and step of a part.
+/// Sums a node's increases into one record per series and sampling interval.
 pub(super) fn by_step(selection: &Selection, part: &Part) -> Records {
     grouped(selection, part, false)
 }

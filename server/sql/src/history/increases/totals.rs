@@ -19,7 +19,7 @@ use crate::history::column::{ColumnType, Values, float};
 use crate::history::origin::Origin;
 use crate::history::pruning::Pruning;
 
-/// The hash table entries of one series, here and in the source, estimated.
+/// The estimated size of one series' hash table entries, in this module and in `Source`.
 const ENTRY_BYTES: usize = 64;
 
 /// How a function sums the increases.
@@ -31,7 +31,7 @@ pub(in crate::history) struct Summing {
     pub(in crate::history) is_dense: bool,
 }
 
-/// What the rows of one series share.
+/// The data that is common to all result rows of one series.
 #[derive(Debug)]
 struct Identity {
     node: NodeKey,
@@ -43,32 +43,33 @@ struct Identity {
 #[derive(Debug)]
 struct Series {
     identity: Arc<Identity>,
-    /// The first and the latest bucket in which it exists. Only dense results use them.
+    /// The first bucket in which the series exists. The bucket bounds are used only if idle buckets also get rows.
     first_bucket: Option<usize>,
     latest_bucket: Option<usize>,
 }
 
 #[derive(Debug, Default)]
 struct NodeState {
-    /// By hash: the position in `series`, or `None` if the query's condition rejects the labels.
+    /// Maps a series hash to its index in `series`, or to `None` if the query's condition rejects its labels.
     positions: HashMap<u64, Option<usize>>,
     series: Vec<Series>,
-    /// The open bucket, the seconds that the node's readings cover in it, and its sums by series.
+    /// The index of the bucket being accumulated. `covered_s` is how much of it the node's data covers, and `sums` has
+    /// its sums per series.
     bucket: usize,
     covered_s: Option<f64>,
     sums: Sums,
-    /// The series of the open bucket that have become result rows.
+    /// The number of series in the current bucket that were already emitted as result rows.
     returned: usize,
 }
 
-/// A part's share of one bucket.
+/// The records of one node that fall into one time bucket.
 #[derive(Debug, Default)]
 struct Share {
     bucket: usize,
     covered_s: Option<f64>,
-    /// Pairs of record and series.
+    /// Pairs of record index and series index.
     pairs: Vec<(usize, usize)>,
-    /// A bitmask of the steps in this share. `present` lists the series that exist at any of them.
+    /// A bitmask of the samples that fall into this bucket. `present` lists the series that exist in any of them.
     steps: u64,
     present: Vec<usize>,
 }
@@ -92,15 +93,15 @@ struct Output {
     bytes: usize,
 }
 
-/// Turns parts into result rows.
+/// Sums counter increases by time bucket, and emits the sums as result rows.
 #[derive(Debug)]
 pub(super) struct Totals {
     selection: Arc<Selection>,
     summing: Arc<Summing>,
     nodes: BTreeMap<NodeKey, NodeState>,
-    /// The part that is being added, and its remaining shares.
+    /// The increases being summed, and their records for each bucket that is still to be processed.
     current: Option<(Part, VecDeque<Share>)>,
-    /// Whether `nodes` will get no further parts.
+    /// Whether all input for `nodes` has arrived.
     is_group_complete: bool,
     output: Output,
     /// The size of `nodes`, estimated.
@@ -117,7 +118,7 @@ impl Totals {
         Self { selection, summing, nodes, current, is_group_complete: false, output, bytes: 0 }
     }
 
-    /// Starts to add a part. The previous one must be finished.
+    /// Starts summing `part`. The previous input must be fully processed.
     pub(super) fn start(&mut self, part: Part, pruning: &Pruning) -> Result<(), Error> {
         let (mut shares, mut share_of_step) = (Vec::<Share>::new(), vec![0]);
         for step in 1..part.readings.len() {
@@ -145,7 +146,7 @@ impl Totals {
         Ok(())
     }
 
-    /// Returns the position of each of the part's series among those of its node.
+    /// Registers the series of `part`, and returns the index of each among all series of its node.
     fn add_series(&mut self, part: &Part, pruning: &Pruning) -> Result<Vec<Option<usize>>, Error> {
         let state = self.nodes.entry(part.node.clone()).or_default();
         let values: Vec<Values> = part.labels.iter().map(Values::of).collect();
@@ -181,12 +182,12 @@ impl Totals {
         Ok(positions)
     }
 
-    /// Declares that the nodes so far have no further parts.
+    /// Signals that there is no more input for the nodes seen so far.
     pub(super) fn end_group(&mut self) {
         self.is_group_complete = true;
     }
 
-    /// Works until a batch is ready, and returns its number of rows. Zero means that it needs another part.
+    /// Processes input until a batch is ready, and returns its row count. Zero means that more input is needed.
     pub(super) fn advance(&mut self) -> usize {
         let Self { selection, summing, nodes, output, .. } = self;
         if let Some((part, shares)) = &mut self.current
@@ -275,7 +276,7 @@ impl Identity {
         Self { node: node.clone(), labels, row_bytes: text_bytes + size_of::<u64>() * selection.counters.len() }
     }
 
-    /// Includes the series' sums.
+    /// The memory usage, including the sums of the series.
     fn memory_bytes(&self, selection: &Selection) -> usize {
         let values = self.labels.len() + selection.counters.len();
         size_of::<Self>() + size_of::<Row>() + self.row_bytes + values * size_of::<Value>()

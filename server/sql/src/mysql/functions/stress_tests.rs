@@ -1,6 +1,6 @@
 //! Stress test: every function, given large and unusual arguments, must return soon after its deadline.
 //!
-//! Run it with `cargo test --workspace --lib every_function_is_back -- --ignored --nocapture`. `UNUM_SEED` sets the
+//! Run it with `cargo test --workspace --lib every_function_returns -- --ignored --nocapture`. `UNUM_SEED` sets the
 //! random seed and `UNUM_CALLS` the number of calls per function.
 
 use std::sync::mpsc::{self, RecvTimeoutError};

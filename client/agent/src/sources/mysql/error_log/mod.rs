@@ -87,7 +87,8 @@ async fn follow_file(parts: &mut Parts<'_>, context: &Context, is_local: bool) -
             .await?
             .concat();
     let [directory, file] = ["directory", "file"].map(|column| text_ref(&paths, column).unwrap_or_default());
-    // A local port can lead to a container or a tunnel, and the same path on this host to another server's log.
+    // A local port may be forwarded to a container or another host. The reported path could then be another server's
+    // log on this host.
     let is_same_host = || sysinfo::System::host_name().is_ok_and(|own| text_ref(&paths, "host") == Some(&own));
     let is_local = is_local && context.options().local.unwrap_or_else(is_same_host);
     let missing = match file {

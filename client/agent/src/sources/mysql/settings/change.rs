@@ -22,7 +22,7 @@ const WRONG_VALUE: [u16; 3] = [1231, 1232, 1286];
 /// Shutdown, timeouts, deadlock and interruption. A retry may succeed.
 const TRANSIENT: [u16; 6] = [1053, 1205, 1213, 1317, 1969, 3024];
 
-/// Parts of the names of durations. For these, `5m` must not become 5 MiB.
+/// Substrings that identify duration variables by name. For these, `5m` must not become 5 MiB.
 const DURATIONS: [&str; 9] = ["time", "interval", "sec", "delay", "days", "period", "wait", "sleep", "heartbeat"];
 
 /// Sets variables one by one. `has_file` tells whether the caller can write read-only ones to the option file.

@@ -114,7 +114,7 @@ fn by_metadata(value: &str, variable: &Named) -> Verdict {
 /// Uses `mysqld --validate-config`.
 async fn by_mysqld(version: &str, key: &str, value: &str, current: &str) -> Verdict {
     let unchecked = Verdict::Unknown("mysqld --validate-config cannot check this option");
-    // Command lines are public, and paths are never checked.
+    // Skip secrets, because other users can see command lines, and paths, which `mysqld` does not validate.
     if is_secret(key) || !value.chars().all(|c| c.is_ascii_alphanumeric() || "_-,".contains(c)) {
         return unchecked;
     }

@@ -46,7 +46,7 @@ pub(super) async fn list(conn: &mut Conn, spec: &SourceSpec) -> Result<Vec<Membe
     }
 }
 
-/// `is_local` tells whether the server that listed it is on this host.
+/// `is_local` tells whether the server that listed the member is on this host.
 fn member(row: &Named, is_local: bool) -> Option<Member> {
     let kind =
         [Kind::Tidb, Kind::Tikv, Kind::Pd].into_iter().find(|kind| text_ref(row, "type") == Some(&kind.to_string()))?;

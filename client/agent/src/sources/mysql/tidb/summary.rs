@@ -19,7 +19,8 @@ use crate::sources::statements::{Statements, TOTALS_MAX};
 
 const CURRENT: &str = "STATEMENTS_SUMMARY";
 
-/// It has the final counts. TiDB builds all its windows for any query, so it is read only after a window has ended.
+/// The table with the final counts of past summary windows. TiDB materializes all windows for any query, so it is read
+/// only after a window has ended.
 const HISTORY: &str = "STATEMENTS_SUMMARY_HISTORY";
 
 #[derive(Debug, Default)]
@@ -89,7 +90,7 @@ impl Summary {
             let start = current.map_or(ended, |current| current.min(ended));
             let select = views.select(conn, HISTORY, &STATEMENTS_SUMMARY, is_needed).await?;
             let history = rows(conn, &format!("{select} WHERE {} LIMIT {TOTALS_MAX}", since(start))).await?;
-            // It is empty with tidb_stmt_summary_history_size = 0.
+            // The history table is empty with tidb_stmt_summary_history_size = 0.
             if !history.is_empty() {
                 totals = history;
                 self.unread_since.get_or_insert(start);

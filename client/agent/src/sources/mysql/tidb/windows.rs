@@ -107,8 +107,8 @@ fn listings(rows: &[Named]) -> Vec<(Option<String>, &Named, Listing)> {
 impl Windows {
     /// The start of the last poll's window, if `current` is no longer that window.
     ///
-    /// The first poll reaches back. Otherwise, after a restart of the agent early in a window, history would take every
-    /// statement for a new one and count that window twice.
+    /// The first poll also reads earlier windows. Otherwise, if the agent restarts early in a window, history would
+    /// treat every statement as new and count that window twice.
     pub(super) fn ended(&self, current: Option<i64>) -> Option<i64> {
         self.open.or(current.map(|start| start - IDLE_MAX.as_secs() as i64)).filter(|open| current != Some(*open))
     }

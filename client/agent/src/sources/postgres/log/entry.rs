@@ -84,7 +84,7 @@ impl Entry {
             ("WARNING", _) => Severity::Warning,
             ("ERROR", _) => Severity::Error,
             ("FATAL" | "PANIC", _) => Severity::Fatal,
-            // The label is translated, so the class of the SQLSTATE decides.
+            // The severity label is localized, so derive the severity from the SQLSTATE class.
             (_, None | Some("00")) => Severity::Info,
             (_, Some("01" | "02")) => Severity::Warning,
             _ => Severity::Error,
