@@ -414,10 +414,10 @@ mod tests {
             format!("[[node]]\ntype = \"mariadb\"\nid = \"a\"\n[[node.source]]\nkind = \"mysql\"\n{line}\n")
         };
         for (line, to_error) in [
-            ("url = \"mysql://root:hush@127.0.0.1", "line 6: invalid entry for url; check"),
+            ("url = \"mysql://root:hush@127.0.0.1", "line 6: invalid entry for url; close the quote"),
             ("password = \"hush\"", "line 6: password must be { file = \"PATH\" }, { env = "),
             ("password: \"hush\"", "line 6: password must be"),
-            ("url \"mysql://root:hush@127.0.0.1\"", "line 6: invalid entry for url; check"),
+            ("url \"mysql://root:hush@127.0.0.1\"", "line 6: invalid entry for url; write TOML"),
             ("intervall = \"5s\"", "line 6: unknown field `intervall`"),
         ] {
             let why = File::parse(file(line).as_bytes()).unwrap_err();

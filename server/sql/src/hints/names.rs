@@ -53,11 +53,12 @@ pub(crate) fn unknown_table(view: &ReadContext, schema: &str, name: &str) -> Err
             |own| suggest::unknown(Named::Schema, schema, None, &format!("SHOW DATABASES, or use the table {own}")),
         );
     }
-    if let Some(equivalent) = equivalents::find(FUNCTIONS, name).next().filter(|_| exact.is_none()) {
+    let near = exact.or_else(|| similar_table(view, schema, name));
+    if let Some(equivalent) = equivalents::find(FUNCTIONS, name).next().filter(|_| near.is_none()) {
         return Error::Unknown(Named::Table, format!("unknown table {shown}; use {equivalent}"));
     }
     let list = "SHOW TABLES (Unum has statistics about monitored databases, not their own tables)";
-    suggest::unknown(Named::Table, &shown, exact.or_else(|| similar_table(view, schema, name)).as_deref(), list)
+    suggest::unknown(Named::Table, &shown, near.as_deref(), list)
 }
 
 fn similar_table(view: &ReadContext, schema: &str, name: &str) -> Option<String> {
