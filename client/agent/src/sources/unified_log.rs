@@ -65,7 +65,6 @@ const PANIC: &str = "runtime error: ";
 
 static PATTERNS: LazyLock<[Regex; 4]> = LazyLock::new(|| {
     [
-        // A failed COMMIT or prepared statement has a statement before the error.
         r"(?:^|: )\[[a-z]+:([0-9]{4,5})\]",
         r"^\[(PD:[a-z]+:Err[A-Za-z]+)\]",
         r"^id:[0-9]+, addr:(\S*) status:[0-9]+, collation:\w*, user:(.*)$",
@@ -190,9 +189,14 @@ fn entry(mut fields: Fields, time: LogTime) -> Option<LogEntry> {
     if let Some(error) = fields.get("err").or(fields.get("error")) {
         let mut error = error.split_once("\ngithub.com/").map_or(error.as_str(), |(error, _stack)| error);
         is_well_formed = error.starts_with(PANIC);
+        // Only a COMMIT or a prepared statement has text before its code. Any other such code may be part of a value.
+        let has_statement = error.starts_with("previous statement: ")
+            || fields.get("command").is_some_and(|command| command == "Execute");
         if let Some(found) = pd_error.captures(error) {
             (error_name, error) = (Some(found[1].to_owned()), &error[found[0].len()..]);
-        } else if let Some(found) = error_code.captures(error) {
+        } else if let Some(found) =
+            error_code.captures(error).filter(|found| has_statement || found[0].starts_with('['))
+        {
             is_well_formed = !MISQUOTED.contains(&&found[1]);
             (code, error) = (Some(found[1].to_owned()), &error[found.get(0)?.end()..]);
         }
@@ -294,7 +298,7 @@ mod tests {
                 "1062||Duplicate entry||||DO ? [arguments: 5]",
             ),
             (r#"["command dispatched failed"] [sql="DO 1"] [err="[tikv:10000]a"]"#, "10000||a||||DO 1"),
-            (r#"["command dispatched failed"] [sql="DO 1"] [err="cannot parse"]"#, "a.go:1||cannot parse||||"),
+            (r#"["command dispatched failed"] [sql="DO 1"] [err="near: [a:1234]"]"#, "a.go:1||near: [a:1234]||||"),
             (
                 r#"[panic] [conn=9] [lastSQL="DO 1"] [err="runtime error: a"] []"#,
                 "a.go:1||panic: runtime error: a|9|||DO 1",
