@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn an_escape_sequence_in_a_value_does_not_end_its_literal() {
-        assert_eq!(check(b"", "\u{1b}['secret"), ["SELECT ?", "SELECT ?"]);
+        assert_eq!(check(b"", "\u{1b}['secret"), ["SELECT ?;", "SELECT ?;"]);
     }
 
     /// The layout is that of `SlowLogFormat` in TiDB 8.5, and the expected values follow its `parseLog`.

@@ -347,7 +347,8 @@ mod tests {
             let now = start + Duration::from_secs(60 * minute);
             for name in databases.queue() {
                 if databases.limit.try_acquire(now) {
-                    databases.others.get_mut(&name).unwrap().visited_at = Some(now);
+                    let visited_at = now + Duration::from_millis(visited.len() as u64);
+                    databases.others.get_mut(&name).unwrap().visited_at = Some(visited_at);
                     visited.push(name);
                 }
             }
