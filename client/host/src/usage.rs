@@ -87,7 +87,9 @@ pub fn equivalent(typed: &str, flags: &[&str]) -> Option<&'static str> {
 /// The tip for an unexpected argument, based on the arguments before it.
 pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
     let before = &arguments[..arguments.iter().rposition(|word| word == typed).unwrap_or(0)];
-    let previous = before.iter().rev().take(2).find(|word| word.starts_with('-')).map_or("", |word| name(word));
+    // A value such as `-1h`, or one that is attached to a short flag, must not be quoted as a flag.
+    let is_flag = |word: &&String| word.starts_with("--") || (word.starts_with('-') && word.len() == 2);
+    let previous = before.iter().rev().take(2).find(is_flag).map_or("", |word| name(word));
     // The parser reports only the first letter of `-flag`.
     let word = arguments.iter().find(|word| word.starts_with(typed)).map_or(typed, |word| name(word));
     let bare = word.trim_start_matches(['-', '–', '—']);

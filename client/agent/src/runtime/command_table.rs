@@ -33,8 +33,6 @@ fn parse_table(text: &str) -> Result<(TableName, String), String> {
     let name = name.trim().parse::<TableName>().map_err(|e| e.to_string())?;
     if command.trim().is_empty() {
         Err(format!("the table {name} has no command; use {name}='command'"))
-    } else if matches!(command.split_whitespace().next(), Some("SELECT" | "select" | "SHOW" | "WITH")) {
-        Err(format!("--table runs a shell command, not SQL; use a client, as in {name}='psql --csv -c \"SELECT …\"'"))
     } else {
         Ok((name, command.to_owned()))
     }
@@ -43,6 +41,9 @@ fn parse_table(text: &str) -> Result<(TableName, String), String> {
 /// Starts a separate feed for each table command, so that a hung command does not block the others.
 pub fn start(args: TablesArgs, program: &Program, node: &mut Node) -> Result<(), Error> {
     for (name, command) in args.tables {
+        if matches!(command.split_whitespace().next(), Some("SELECT" | "select" | "SHOW" | "WITH")) {
+            tracing::warn!("--table runs a shell command, not SQL; use a client, as in {name}='psql --csv -c QUERY'");
+        }
         let spec = SourceSpec {
             table: Some(name.to_string()),
             command: Some(command),

@@ -60,7 +60,10 @@ impl<'a> ConfigureParser<'a> {
         let end = self.cursor.peek().span.end;
         self.cursor.skip(1);
         // The rest of an unquoted `postgres/db-1` would be read as the start of the key.
-        if self.cursor.peek().span.start == end && matches!(self.cursor.peek().token, Token::Div | Token::Minus) {
+        if matches!(chosen, NodeSelector::Type(_))
+            && self.cursor.peek().span.start == end
+            && matches!(self.cursor.peek().token, Token::Div | Token::Minus)
+        {
             return self.cursor.expected("quotes around the node, as in 'postgres/db-1'");
         }
         let mut assignments = Vec::new();
