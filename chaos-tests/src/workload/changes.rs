@@ -1,5 +1,5 @@
-//! Compare-and-set workload: changes to a setting, conditional on a previously read revision, and the node that owns
-//! the setting.
+//! Compare-and-set workload: clients change a setting only if its revision still equals the one that they read. This
+//! module also simulates the node that publishes the setting.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

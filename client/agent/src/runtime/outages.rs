@@ -58,7 +58,8 @@ impl Outages {
         for missing in
             reading.missing.iter().filter(|missing| wanted.has(missing.table) && !read.contains(missing.table))
         {
-            // Most of PD's tables belong to the cluster's node.
+            // Publish an empty snapshot of a table that was never read. Skip PD, which publishes most of its tables
+            // under the cluster's node instead of this one.
             if kind != Kind::Pd
                 && !self.known.contains(missing.table)
                 && !self.current.contains_key(missing.table)

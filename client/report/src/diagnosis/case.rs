@@ -37,7 +37,8 @@ pub(super) fn found<T>(value: Option<T>) -> Outcome<T> {
     value.ok_or(Stop::Unsupported)
 }
 
-/// Continues without a result if the evidence is lacking.
+/// Converts [`Stop::Unsupported`] and [`Stop::Unavailable`] to `None`, so that the caller continues without the
+/// evidence.
 pub(super) fn optional<T>(outcome: Outcome<T>) -> Outcome<Option<T>> {
     match outcome {
         Err(Stop::Unsupported | Stop::Unavailable(_)) => Ok(None),
@@ -45,7 +46,7 @@ pub(super) fn optional<T>(outcome: Outcome<T>) -> Outcome<Option<T>> {
     }
 }
 
-/// The item with the highest positive weight; the first of equals.
+/// Returns the item with the highest positive weight. The first item wins a tie.
 pub(super) fn heaviest<T>(items: impl IntoIterator<Item = T>, weight: impl Fn(&T) -> f64) -> Option<T> {
     let weighed = items.into_iter().map(|item| (weight(&item), item)).filter(|(weight, _)| *weight > 0.0);
     weighed.min_by(|a, b| b.0.total_cmp(&a.0)).map(|(_, item)| item)
@@ -92,7 +93,7 @@ impl Evidence {
     }
 }
 
-/// The ranges of the analysis, and the results so far.
+/// The time ranges of the analysis, and the query results cached by SQL text.
 pub(super) struct History<'a> {
     pub(super) samples: &'a Samples,
     pub(super) range: Range,
@@ -101,7 +102,7 @@ pub(super) struct History<'a> {
     pub(super) results: HashMap<String, Evidence>,
 }
 
-/// One node in one range.
+/// The scope of a symptom or cause check: one node during one time range.
 #[derive(Clone, Copy)]
 pub(super) struct Case<'a> {
     pub(super) history: &'a History<'a>,
@@ -141,8 +142,8 @@ impl<'a> Case<'a> {
         self.between(self.range.first_sample.saturating_sub(before), self.range.last_sample + after)
     }
 
-    /// The samples in which the trigger of an episode shows. Agents read some tables less often than others, so a
-    /// change can show after its effect.
+    /// Narrows the range to the samples around its start, where the trigger of an episode should appear. Agents poll
+    /// some tables less often than others, so a change can appear after its effect.
     pub(super) fn onset(self) -> Self {
         self.between(self.range.first_sample.saturating_sub(2), self.range.first_sample + 2)
     }
@@ -165,7 +166,8 @@ impl<'a> Case<'a> {
         self.nodes().condition()
     }
 
-    /// The condition for the node's rows in a bounded number of the samples that end the range's intervals.
+    /// Returns a SQL condition that selects this node's rows in the samples after the range's first. For a long range,
+    /// it selects only `EDGE_SAMPLES` samples at each end.
     pub(super) fn sampled(self) -> String {
         let (first, last) = ((self.range.first_sample + 1).min(self.range.last_sample), self.range.last_sample);
         let mut samples = format!("sample_id BETWEEN {first} AND {last}");

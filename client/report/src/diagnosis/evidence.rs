@@ -121,7 +121,7 @@ WHERE {} AND number > 0 AND interval_s > 0 GROUP BY metric ORDER BY metric LIMIT
         self.query("Status counters", sql)
     }
 
-    /// The rate of some counters in the reference and in the range.
+    /// Returns the combined per-second rate of the named counters, in the reference period and in the analyzed range.
     pub(super) fn rates(self, names: &[&str]) -> Outcome<(f64, f64)> {
         Ok((self.usual().counters()?.named(names, "per_second"), self.counters()?.named(names, "per_second")))
     }
@@ -181,7 +181,7 @@ WHERE {} AND metric IN ({}) GROUP BY metric ORDER BY metric",
         Ok(rows)
     }
 
-    /// The rows that arrived in a table of recent entries.
+    /// Queries the rows that were added during the range to a table of recent entries, such as `database_log`.
     fn arrivals(self, subject: &'static str, table: &str, order: &str) -> Outcome<&'a Evidence> {
         let sql = format!(
             "SELECT * FROM {} WHERE {} AND change_type = 'added' AND time >= {} ORDER BY {order} LIMIT 200",
@@ -241,7 +241,7 @@ WHERE {} AND metric IN ({}) GROUP BY metric ORDER BY metric",
         self.query("Session", sql)
     }
 
-    /// The most sessions that each client had in one sample, and the most idle ones.
+    /// Queries each client's peak number of sessions and of idle sessions per sample.
     pub(super) fn clients(self) -> Outcome<&'a Evidence> {
         let sql = format!(
             "SELECT `user`, application, MIN(host) AS host, MAX(sessions) AS sessions, MAX(idle) AS idle,
@@ -281,7 +281,7 @@ FROM history.table_activity WHERE {} GROUP BY 1, 2 ORDER BY changed DESC, 1, 2 L
         self.query("Tables", sql)
     }
 
-    /// One row about the node's host and process.
+    /// Queries the resource usage of the node's host and process, aggregated into one row.
     pub(super) fn usage(self) -> Outcome<&'a Evidence> {
         let sql = format!(
             "SELECT AVG(cpu) AS cpu, AVG(cpu_iowait) AS iowait, MAX(memory) AS memory, MAX(swap_used) AS swap, MAX(disk) AS disk,

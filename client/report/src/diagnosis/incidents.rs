@@ -105,7 +105,7 @@ impl Member {
         self.node() == other.node() && self.symptom.range.overlaps(&other.symptom.range) && is_in_order && is_possible
     }
 
-    /// The order within an incident.
+    /// Orders the symptoms of an incident. The first one names the incident.
     fn precedence(&self, other: &Self) -> Ordering {
         let key = |member: &Self| {
             let class = member.symptom.class;
@@ -175,7 +175,8 @@ impl Incident {
         nodes
     }
 
-    /// Statement statistics and session samples measure the same time, so the higher sum counts.
+    /// Returns the incident's extra database time on `node`. Statement statistics and session samples measure the same
+    /// time, so this takes the higher of their sums instead of adding them.
     pub(super) fn node_cost_s(&self, node: &str) -> Option<f64> {
         let sum = |is_counted: bool| {
             let own = self

@@ -13,7 +13,7 @@ fn label(name: &str) -> String {
     format!("JSON_UNQUOTE(JSON_EXTRACT(labels, '$.{name}'))")
 }
 
-/// Whether a row of the topology is a link to the server of another row.
+/// Whether the topology row `link` describes a replication link to the server of the row `server`.
 fn follows(link: &Record, server: &Record) -> bool {
     let same = |own, other| link.text(own).is_some() && link.text(own) == server.text(other);
     let has_port = link.number("peer_port").is_none_or(|port| server.number("port").is_none_or(|own| own == port));

@@ -106,7 +106,7 @@ pub(super) fn plain(name: &str) -> Option<&str> {
     (!name.is_empty() && name.chars().all(is_plain)).then_some(name)
 }
 
-/// Shortens a long statement, at the expense of its select list.
+/// Shortens a long statement by truncating its select list first.
 pub(super) fn abridged(statement: &str) -> String {
     const HEAD_CHARS: usize = 80;
     if statement.chars().count() <= STATEMENT_CHARS_MAX {

@@ -18,7 +18,8 @@ const COUNTERS: &str = "'Com_select', 'Com_insert', 'Com_update', 'Com_delete', 
       'tup_updated', 'tup_deleted', 'blks_hit', 'blks_read', 'temp_bytes', 'deadlocks', 'sessions', 'wal.wal_bytes',
       'keyspace_hits', 'keyspace_misses', 'evicted_keys', 'total_error_replies', 'rejected_connections'";
 
-/// By how much sampled time can exceed counted time by chance.
+/// The tolerance for sampling error, in seconds, when database time estimated from session samples exceeds the time in
+/// the server's counters.
 const SAMPLING_ERROR_S: u32 = 10;
 
 const NODES: Layout = Layout {

@@ -19,7 +19,8 @@ use crate::transport::error::InboundError;
 use crate::transport::validate::TERM_STEP_MAX;
 use crate::types::{TypeConfig, Vote};
 
-/// With at least this many reports, the highest is ignored to tolerate one faulty peer.
+/// Once this many peers have reported this replica's last known state, the most advanced report is ignored, so that one
+/// faulty peer is tolerated.
 const WITNESSES: usize = 3;
 
 /// How far a replica may participate in Raft.

@@ -99,7 +99,8 @@ impl<'a> Owner<'a> {
         Self { catalog, tables: own_tables(select), inner_tables: inner.concat() }
     }
 
-    /// An unresolved name counts too, so that DataFusion reports it against the original tables.
+    /// Whether `expr` is a column of this query's tables. Outside subqueries, an unknown identifier is treated as one,
+    /// so that DataFusion's unknown-column error refers to the original tables.
     fn owns_column(&self, expr: &Expr, in_subquery: bool) -> bool {
         is_column_of(expr, &self.tables) || (!in_subquery && matches!(expr, Expr::Identifier(_)))
     }

@@ -37,13 +37,13 @@ impl Explanation {
         Self { depth, ..self }
     }
 
-    /// Puts a link between the symptom and the chain.
+    /// Prepends an intermediate effect to the causal chain, directly after the symptom.
     pub(super) fn through(mut self, link: impl Into<Option<Link>>) -> Self {
         self.chain.splice(..0, link.into());
         self
     }
 
-    /// Continues the chain.
+    /// Appends a deeper cause to the causal chain.
     pub(super) fn because(mut self, link: impl Into<Option<Link>>) -> Self {
         self.chain.extend(link.into());
         self

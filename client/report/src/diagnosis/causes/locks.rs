@@ -42,7 +42,7 @@ ORDER BY w.seconds DESC, w.blocking_id LIMIT 500",
     case.query("Lock waits", sql)
 }
 
-/// Whether the wait is for an application's own lock, and began long before the episode.
+/// Whether the wait is for an advisory lock and began before the sample that precedes the episode.
 fn is_standing(case: Case<'_>, wait: &Record) -> bool {
     let began = wait.time("sampled_at").map(|time| time.plus(-wait.value("seconds")));
     APPLICATION_LOCKS.contains(&wait.string("object")) && began.is_some_and(|time| time < case.widened(1, 0).range.from)
@@ -118,7 +118,7 @@ pub(super) fn blame(
     })
 }
 
-/// The session at the head of the longest wait that a sample caught.
+/// Finds the root blocker of the longest sampled lock wait: the session that blocks others without waiting itself.
 pub(super) fn holder(case: Case<'_>) -> Outcome<Explanation> {
     let (heads, transactions) = (heads(case)?, case.transactions()?);
     let age = |wait: &Record| {
@@ -178,7 +178,7 @@ pub(super) const HOLDER: Cause = Cause {
     id: "lock_holder",
     title: "Blocking session or transaction",
     test: |case, symptom| {
-        // A statement counts when it ends, which can be in the interval after its wait.
+        // Statistics include a statement only when it ends, which can be one interval after its lock wait.
         let case = case.widened(u64::from(symptom.class.is_about_statement()), 0);
         require_lock_waits(case, symptom)?;
         if heads(case)?.find(|wait| wait.number("blocking_id").is_some()).is_none() {

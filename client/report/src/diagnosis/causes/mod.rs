@@ -208,7 +208,7 @@ fn missing_table(case: Case<'_>, cause: &Cause) -> Outcome<Option<String>> {
     Ok(cause.needs.iter().find(|table| !is_collected(table)).map(|table| format!("{table} was not collected")))
 }
 
-/// The extra time behind a symptom: that of its statement, or of the whole node.
+/// Returns the database time in excess of the reference period, for the symptom's statement or else the whole node.
 fn waits<'a>(case: Case<'a>, symptom: &Symptom) -> Outcome<Activity<'a>> {
     let activity = case.activity()?;
     Ok(if symptom.class.is_about_statement() {

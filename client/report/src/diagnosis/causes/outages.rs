@@ -119,7 +119,7 @@ pub(super) const PROCESS_CRASH: Cause = Cause {
     ..DEFAULTS
 };
 
-/// The longest statement that was seen shortly before the end of a server.
+/// Finds a long-running statement from around the time when the server stopped.
 pub(super) fn last_running(case: Case<'_>) -> Outcome<Option<Link>> {
     let start = case.range.first_sample;
     for (evidence, [id, length, statement]) in [

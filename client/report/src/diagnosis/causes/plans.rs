@@ -64,7 +64,7 @@ fn new_scans(case: Case<'_>, statement: &Statement<'_>) -> Outcome<Link> {
     Ok(now.claim(format!("Sequential scans of table {name} rose {} a second.", from_to(usual, rate))))
 }
 
-/// Evidence that the work has changed. TiDB counts no rows, but it names the plans.
+/// Finds evidence that the statement reads more data or has a new plan digest. TiDB reports only the digest.
 fn changed_work(case: Case<'_>, symptom: &Symptom) -> Outcome<Link> {
     optional(more_work(case, symptom))?.map_or_else(|| new_plan_digest(case, symptom), Ok)
 }

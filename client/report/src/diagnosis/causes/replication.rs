@@ -16,7 +16,7 @@ use crate::units::{bytes, number, seconds};
 
 const REPLICA: Cause = Cause { symptoms: &[Lag], engines: &[Engine::Mysql, Engine::Postgres], ..DEFAULTS };
 
-/// The range from before the lag began to build up.
+/// Extends the range backwards to include the time in which the replication lag began to grow.
 fn build_up(case: Case<'_>) -> Case<'_> {
     case.since(60.0).widened(1, 0)
 }

@@ -79,7 +79,7 @@ fn slow_device(case: Case<'_>) -> Outcome<Link> {
     Ok(now.claim(found(slowed.into_iter().min_by_key(|(is_other, _)| *is_other))?.1))
 }
 
-/// The sampled time per WAL flush, which PostgreSQL does not measure by default.
+/// Estimates the latency of a WAL flush from session samples, because PostgreSQL does not measure it by default.
 fn flush_latency(case: Case<'_>) -> Outcome<Link> {
     let (activity, (usual, now)) = (case.activity()?, case.rates(&["wal.wal_sync"])?);
     let flushing_s = activity.seconds(in_event(&["io: walsync"]));

@@ -23,7 +23,7 @@ fn dead_rows<'a>(case: Case<'a>, symptom: &Symptom) -> Outcome<(&'a str, Link)> 
     Ok((name, tables.claim(format!("Dead rows in table {name} rose {}.", from_to(fewest, most)))))
 }
 
-/// The transaction, standby or slot that keeps old row versions.
+/// Finds the transaction, standby or replication slot that prevents the removal of old row versions.
 fn horizon_holder(case: Case<'_>, symptom: &Symptom) -> Outcome<Explanation> {
     let transactions = case.transactions()?;
     let is_other =

@@ -54,7 +54,7 @@ pub(super) enum Class {
 }
 
 impl Class {
-    /// Findings are ranked by this, then by their cost.
+    /// The severity tier, where 0 is the most severe. Findings are ranked by tier, then by extra database time.
     pub(super) fn tier(self) -> u8 {
         match self {
             Self::Crash | Self::Down | Self::Failover | Self::Restart => 0,

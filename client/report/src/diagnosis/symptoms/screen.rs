@@ -27,7 +27,7 @@ const GAUGE_SAMPLES_MAX: u64 = 60;
 /// The maximum number of nodes that a query lists. With more, it reads all selected nodes.
 const LISTED_NODES_MAX: usize = 300;
 
-/// A node and a part of the range that deserve a closer look.
+/// A node and time range that screening selected for detailed symptom detection.
 #[derive(Debug)]
 pub(in crate::diagnosis) struct Suspect {
     pub(in crate::diagnosis) node: String,
@@ -72,7 +72,7 @@ impl Reading {
             && self.now.low <= DROP_RATIO * self.usual.low
     }
 
-    /// Whether the node's time has grown by as much as one regressed statement adds.
+    /// Whether the node's total statement time rose enough that one of its statements may have regressed.
     fn may_hide_statement(&self) -> bool {
         let extra = self.now.peak - self.usual.mean;
         self.signal.name == STATEMENT_TIME.name && extra >= SLOWER_SESSIONS_MIN.max(LOAD_SHARE_MIN * self.usual.mean)

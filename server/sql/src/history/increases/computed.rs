@@ -94,7 +94,7 @@ pub(super) fn columns(selection: &Selection, inputs: &[ArrayRef]) -> Vec<Option<
     columns
 }
 
-/// The increases of a timeline.
+/// Computes the counter increases between the samples of one node's timeline.
 pub(super) fn part(
     selection: &Selection,
     timeline: &Timeline,

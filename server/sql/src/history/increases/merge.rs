@@ -26,7 +26,7 @@ const GROUP_NODES: usize = 8;
 /// The memory limit for the increases that are merged at once, and for one node's row versions in a block.
 const BYTES_MAX: usize = 128 * 1024 * 1024;
 
-/// A derived file in progress. All calls block.
+/// A derived file that is being built. All methods perform blocking I/O.
 pub struct Merge {
     access: Access,
     selection: Arc<Selection>,
@@ -60,7 +60,7 @@ impl Merge {
         })
     }
 
-    /// Writes the next few nodes.
+    /// Merges the increases of the next group of nodes and writes them to the file.
     fn step(&mut self, pause: &mut dyn FnMut()) -> Result<(), Error> {
         let count = self.group_nodes.min(self.nodes.len());
         let mut source = Source::new(&self.access, &self.selection, &self.pieces, self.nodes[..count].to_vec());

@@ -17,10 +17,10 @@ use crate::history::timeline::arrow_failed;
 use crate::history::types::{Ids, Stored};
 use crate::history::visible_columns::Columns;
 
-/// The values of `delta_kind`. Files store their positions.
+/// The values of the `delta_kind` column. Derived files store indexes into this list, so its order must not change.
 pub(super) const KINDS: [&str; 7] = ["growth", "wrap", "new", "reset", "unknown", "vanished", "other"];
 
-/// What distinguishes the series of a node.
+/// The set of label columns by which a node's increases are grouped into series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::history) enum Grain {
     /// All labels.
@@ -112,7 +112,8 @@ pub(super) struct Reading {
     pub(super) collected_at_us: i64,
 }
 
-/// One node's increases or totals. A step is a position in `readings`; increases span at most 61 steps.
+/// One node's counter increases or their totals. A step is a sample's index in `readings`. Per-interval increases span
+/// at most 61 steps.
 #[derive(Debug)]
 pub(super) struct Part {
     pub(super) node: NodeKey,
@@ -187,9 +188,9 @@ pub(super) struct Records {
 
 impl Records {
     pub(super) const SERIES: usize = 0;
-    /// The end of the interval, or of the last interval of a total.
+    /// The column with the index of the sample that ends the record's interval, or the last interval of a total.
     pub(super) const STEP: usize = 1;
-    /// Bit 0 marks a lower bound. The others are a position in [`KINDS`].
+    /// The flags column. Bit 0 marks the increase as a lower bound, and the other bits are an index into [`KINDS`].
     pub(super) const FLAGS: usize = 2;
     pub(super) const FIRST_STEP: usize = 3;
     pub(super) const PEAK_RATE: usize = 4;

@@ -39,7 +39,7 @@ impl Rows {
         Ok(Self { part, returned: 0, rows_per_batch: rows_per_batch(label_bytes + columns * size_of::<u64>(), 1) })
     }
 
-    /// The records of the next batch.
+    /// Advances the cursor and returns the range of record indexes for the next batch.
     pub(super) fn advance(&mut self) -> Option<Range<usize>> {
         let range = self.returned..self.part.records.len().min(self.returned + self.rows_per_batch);
         self.returned = range.end;

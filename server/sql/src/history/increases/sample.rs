@@ -131,7 +131,8 @@ impl Comparison<'_> {
         Carry::first(reading, computed::columns(self.selection, &columns))
     }
 
-    /// Writes the nodes before `next` that no longer have the table.
+    /// Records the end of all series of nodes that had the table in the previous sample but not in this one. Handles
+    /// the nodes that sort before `next`, or all remaining nodes if `next` is `None`.
     fn end_nodes_before(&mut self, next: Option<&NodeKey>) -> Result<(), Error> {
         while let Some(first) = self.nodes.first_entry().filter(|first| next.is_none_or(|next| first.key() < next)) {
             let (node, rows) = first.remove_entry();

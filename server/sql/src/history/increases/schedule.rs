@@ -20,11 +20,11 @@ const SHORT_RUN: u64 = 6;
 /// at the default interval.
 const LONG_RUN: u64 = 12 * BLOCK_SAMPLES;
 
-/// The files to build for the samples up to `through`, most useful first. Does no I/O.
+/// Lists the derived files that are missing for the samples up to `through`, in build order. Performs no I/O.
 pub fn missing_files(store: &Store, history: &History, through: u64) -> Vec<Header> {
     let tables = history.tables().filter(|table| has_counters(table.as_str()));
     let mut missing: Vec<Header> = tables.flat_map(|table| missing_of(store, history, table, through)).collect();
-    // Totals are built from the files of their blocks.
+    // Build files of totals last, because they are computed from the per-block files.
     missing.sort_by_key(|header| (header.content == Content::Totals, Reverse(*header.ids().end())));
     missing
 }

@@ -22,7 +22,8 @@ pub(super) enum Piece {
     Computed(RangeInclusive<usize>),
 }
 
-/// Chooses the largest usable files. `accepts_totals` tells whether the intervals between two positions may be summed.
+/// Covers the selected samples with the largest usable derived files, and marks the gaps to be computed.
+/// `accepts_totals` returns whether totals may replace the per-interval increases between two sample indexes.
 pub(super) fn plan(
     selection: &Selection,
     files: &[Arc<DerivedFile>],

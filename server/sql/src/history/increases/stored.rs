@@ -30,7 +30,7 @@ const TOTALS: usize = 3;
 const NODE_LABELS: usize = 4;
 const NODE_INCREASES: usize = 5;
 
-/// Files store positions in this list.
+/// Derived files store a node's status as an index into this list, so its order must not change.
 const STATUSES: [NodeStatus; 4] = [NodeStatus::Up, NodeStatus::Stale, NodeStatus::Down, NodeStatus::Removed];
 
 const READING_COLUMNS: [(&str, ArrowType); 2] = [("$status", ArrowType::UInt64), ("$collected_at", ArrowType::Int64)];

@@ -19,7 +19,7 @@ pub(super) struct Summary {
     pub(super) peak_average: Option<f64>,
 }
 
-/// A list of sums.
+/// Accumulators that each sum the counter increases of one group of records.
 #[derive(Debug, Default)]
 pub(super) struct Sums {
     /// `None` for a sum without records.

@@ -80,7 +80,7 @@ struct Row {
     bucket: usize,
     covered_s: Option<f64>,
     summary: Option<Summary>,
-    /// Whether the series was observed, so that no increase means zero.
+    /// Whether the series was observed in this bucket. If so, a missing increase is reported as zero instead of NULL.
     has_data: bool,
 }
 
