@@ -78,7 +78,7 @@ async fn values_keep_their_types_across_schema_changes() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn column_without_values_merges_with_its_later_type() -> Result<()> {
+async fn exported_all_null_column_is_readable_together_with_later_integer_values() -> Result<()> {
     if skip_unless(&DUCKDB_PROBE) {
         return Ok(());
     }

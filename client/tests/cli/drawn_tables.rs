@@ -30,7 +30,7 @@ fn expected(columns: &[&str]) -> Vec<Vec<Value>> {
 }
 
 #[test]
-fn psql_and_mysql_styles_yield_the_queried_values() {
+fn psql_and_mysql_table_output_parses_to_the_original_rows() {
     let names = std::fs::read_dir(directory()).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let names: Vec<String> = names.filter(|name| name.starts_with("same-")).collect();
     assert_eq!(names.len(), 11);

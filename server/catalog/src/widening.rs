@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn deliberate_text_columns_stay_text() {
+    fn columns_declared_as_text_are_never_narrowed_to_a_numeric_type() {
         for first in [&[Value::Int64(9)][..], &[9.into(), "N/A".into()], &["N/A".into()]] {
             let mut db = Catalog::at(FeatureLevel::V2);
             for value in first {

@@ -126,7 +126,7 @@ async fn certificate_of_a_dropped_user_does_not_authenticate_a_new_user_with_the
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs curl"]
-async fn a_password_user_can_investigate_an_outage() -> anyhow::Result<()> {
+async fn password_user_can_read_status_and_take_a_backup_without_quorum() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
     let root = cluster.client(1)?;
     root.query("CREATE USER u IDENTIFIED BY 'correct horse'").await?;

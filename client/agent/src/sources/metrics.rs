@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn names_match_patterns() {
+    fn metric_name_patterns_match_whole_names_with_wildcards() {
         for (pattern, name, expected) in [
             ("a_total", "a_total", true),
             ("a_total", "a_total2", false),

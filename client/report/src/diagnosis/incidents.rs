@@ -330,13 +330,13 @@ mod tests {
     }
 
     #[test]
-    fn dead_standby_is_part_of_the_stall_of_its_primary() {
+    fn standby_outage_and_resulting_commit_waits_on_the_primary_form_one_incident() {
         let stall = ("a", Class::Waits, 20, Some(("synchronous_replica", Depth::Root, "b")));
         assert_eq!(findings(&[("b", Class::Down, 20, None), stall]), ["waits a+b synchronous_replica"]);
     }
 
     #[test]
-    fn backlog_does_not_explain_errors() {
+    fn retained_replication_log_is_not_reported_as_the_cause_of_concurrent_errors() {
         let slot = ("a", Class::Retention, 20, Some(("retained_log", Depth::Root, "a")));
         assert_eq!(findings(&[slot, ("a", Class::Errors, 20, None)]), ["errors a none", "capacity a retained_log"]);
     }

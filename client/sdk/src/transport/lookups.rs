@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn concurrent_requests_are_yielded_together() {
+    async fn concurrent_lookup_requests_are_coalesced_into_one_batch() {
         use futures::StreamExt;
         let (sender, requests) = mpsc::unbounded_channel();
         let mut together = CoalescingStream { requests, has_waited: false };

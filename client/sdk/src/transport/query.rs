@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn listener_that_closes_during_the_probe_is_dead() {
+    async fn probe_reports_a_replica_as_dead_if_its_listener_closes_during_the_probe() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = listener.local_addr().unwrap().to_string();
         let mut look = pin!(is_dead(&addr));

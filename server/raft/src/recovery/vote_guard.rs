@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn left_behind_replica_never_votes() {
+    fn replica_with_voting_disabled_follows_but_never_votes_or_campaigns() {
         let standing = VoteGuard::new(3.into(), Part::None);
         standing.disable_voting();
         standing.take(Part::Votes);

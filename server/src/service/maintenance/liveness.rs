@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn all_nodes_are_marked_when_many_expire_at_once() {
+    fn all_nodes_become_stale_then_down_when_more_ttls_expire_than_fit_in_one_batch() {
         let (mut state, mut watch, start) = (State::default(), Watch::default(), Instant::now());
         let nodes = 2 * CHANGES_MAX + 1;
         let pushes = (0..nodes).map(|number| {

@@ -107,7 +107,7 @@ async fn feature_level_1_has_no_history() {
 }
 
 #[tokio::test]
-async fn missing_data_is_an_error() {
+async fn as_of_query_fails_for_an_invalid_time_or_unavailable_sample() {
     let mut replica = Replica::new();
     replica.fails("SELECT * FROM nodes AS OF SAMPLE 1", "the cluster has no samples").await;
     let mut replica = three_samples();

@@ -261,7 +261,7 @@ async fn expiry_and_purge_delete_derived_files() {
 }
 
 #[tokio::test]
-async fn totals_reveal_nothing_of_hidden_columns() {
+async fn totals_function_does_not_expose_columns_without_a_grant() {
     let mut replica = Replica::new();
     for rows in ["e,secret,1,1", "e,secret,3,9", "e,other,6,20"] {
         replica.push("db/a", "wait_events(wait_event text, wait_class text, wait_count uint, wait_s double)", rows);

@@ -105,7 +105,7 @@ fn project(rows: &Json, pointers: &[&str]) -> Json {
 
 #[tokio::test]
 #[ignore = "slow tier"]
-async fn long_report_finds_short_incidents_with_and_without_totals() {
+async fn long_range_report_finds_short_incidents_with_and_without_precomputed_totals() {
     let mut replica = Replica::new();
     for minute in 0..=MINUTES {
         push_minute(&mut replica, minute);

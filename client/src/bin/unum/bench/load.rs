@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn warm_up_counts_only_errors() {
+    async fn benchmark_warm_up_records_errors_but_no_latencies() {
         let (start, minute) = (Instant::now(), Duration::from_secs(60));
         for (measured_from, counted) in [(start, 1), (start + minute, 0)] {
             let recorder = Recorder::new(Period { start, measured_from, end: measured_from + minute });

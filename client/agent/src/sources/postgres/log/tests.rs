@@ -28,7 +28,7 @@ fn statement_logging_is_recognized_but_not_published() {
 }
 
 #[test]
-fn every_format_has_the_recorded_errors_and_crash() {
+fn errors_and_crash_are_parsed_from_every_log_format() {
     for format in FORMATS {
         let entries = entries(format, &(format.example)("x"));
         let codes: Vec<_> = entries.iter().take(6).map(|entry| entry.code.as_deref().unwrap()).collect();

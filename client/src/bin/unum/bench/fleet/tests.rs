@@ -18,7 +18,7 @@ fn rows(replay: &Replay, node: u32, count: usize) -> Vec<Row> {
 }
 
 #[test]
-fn counters_keep_growing_and_gauges_repeat() {
+fn looping_replay_keeps_counters_increasing_and_repeats_gauge_values() {
     let columns = [("counter", DataType::Int64, ""), ("text", DataType::Text, ""), ("gauge", DataType::Int64, "")];
     let reading = |(counter, gauge): (i64, i64)| vec![vec![counter.into(), counter.to_string().into(), gauge.into()]];
     let replay = replay(&columns, [(10, 5), (11, 9), (15, 2), (15, 2)].map(reading));
