@@ -244,7 +244,7 @@ async fn node_info_reflects_cgroup_limits() -> anyhow::Result<()> {
 /// Bridge and veth traffic also crosses the NIC. The published address must track the current default route.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs root and socat"]
-async fn the_address_follows_the_default_route() -> anyhow::Result<()> {
+async fn published_host_address_follows_the_interface_of_the_default_route() -> anyhow::Result<()> {
     if unavailable(Namespace::unavailable().or_else(|| missing(true, &["ip", "socat"]))) {
         return Ok(());
     }

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::saved_files_tests::{check, check_error, check_with, config, parse_with};
 
 #[test]
-fn lists_do_not_become_numbers_silently() {
+fn comma_separated_number_lists_stay_text_or_cause_a_warning() {
     let lists = "a,\"80,443\"\nb,22\nc,\"25,465,587\"\n";
     let as_text = r#"h TEXT, ports TEXT | "a", "80,443" | "b", "22" | "c", "25,465,587""#;
     check("csv", &format!("h,ports\n{lists}"), as_text, "line 2…looks like a list");

@@ -121,7 +121,7 @@ fn malformed_rows_are_not_taken_for_titles() {
 }
 
 #[test]
-fn rows_that_may_not_be_data_are_reported() {
+fn empty_rows_totals_rows_and_repeated_headers_cause_warnings() {
     check("csv", "host,ms\na,9\nb,10\n,\n,\n", CLEAN, "line 4: a row without values is skipped…--empty-rows keep");
     let gap = "host,ms\na,9\n,\nb,10\n";
     check("csv", gap, r#"host TEXT, ms BIGINT | "a", 9 | NULL, NULL | "b", 10"#, "line 3…--empty-rows skip");
@@ -133,7 +133,7 @@ fn rows_that_may_not_be_data_are_reported() {
 }
 
 #[test]
-fn options_override_detection() {
+fn explicit_options_override_the_detected_header_delimiter_and_quoting() {
     check_with("csv", "a,9\nb,10\n", &["--no-header", "--schema", "host TEXT, ms BIGINT"], CLEAN, "");
     check_with("csv", "a,9\n", &["--no-header"], r#"column_1 TEXT, column_2 BIGINT | "a", 9"#, "");
     check_with("csv", "host:ms\na:9\nb:10\n", &["--delimiter", ":"], CLEAN, "");
@@ -226,7 +226,7 @@ fn inference_keeps_values_distinct_and_digits_intact() {
 }
 
 #[test]
-fn text_that_resembles_another_type_is_reported() {
+fn ambiguous_column_type_inference_causes_a_warning() {
     check(
         "csv",
         "ms\n9\nN/A\nN/A\n",

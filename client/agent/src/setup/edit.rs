@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn inline_nodes_are_not_edited() {
+    fn adding_a_node_fails_if_the_config_lists_nodes_in_an_inline_array() {
         assert!(with_section("node = [{ type = 'a', id = 'b' }]", NEW).unwrap_err().contains("inline array"));
     }
 }

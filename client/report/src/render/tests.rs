@@ -43,7 +43,7 @@ fn rendered(report: &Report, format: Format) -> String {
 }
 
 #[tokio::test]
-async fn missing_results_never_look_healthy() {
+async fn report_labels_denied_failed_and_missing_results_instead_of_appearing_healthy() {
     for (failure, status, label) in [
         (Failure::Denied("why".into()), Status::Withheld, "Withheld"),
         (Failure::Failed("why".into()), Status::Failed, "Failed"),
@@ -163,7 +163,7 @@ async fn text_from_nodes_is_escaped() {
 }
 
 #[tokio::test]
-async fn lower_bounds_are_marked_on_sums_only() {
+async fn lower_bound_sign_is_rendered_only_in_columns_that_are_sums() {
     let mut report = report(Failure::Failed(String::new())).await.unwrap();
     let table = &mut report.sections[1].tables[0];
     let cells = table.columns.iter().map(|column| (column.name.into(), Cell::Integer(40)));

@@ -376,7 +376,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shape_ignores_literal_values() {
+    fn queries_that_differ_only_in_literals_have_the_same_shape() {
         let point = |value: &str| kind(&format!("SELECT * FROM t WHERE id = {value}"));
         assert_eq!(point("'a'"), point("'b''7'"));
         assert_eq!(point("1"), point("23"));

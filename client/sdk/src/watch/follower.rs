@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_that_break_a_guarantee_are_rejected() {
+    fn watch_batches_inconsistent_with_the_previous_result_are_rejected() {
         let first = Position::after(None, batch(5, 2, Update::Snapshot(rows("a", &[1], &[2])))).unwrap();
         let second = Position::after(Some(&first), batch(5, 1, Update::Changes(rows("a", &[1, 2], &[-2, 1])))).unwrap();
         assert_eq!(second.rows.rows(), rows("a", &[2], &[1]).rows());

@@ -147,7 +147,7 @@ fn blocks_expire_by_age_unless_a_baseline_pins_them() {
 }
 
 #[test]
-fn a_clock_jump_expires_nothing() {
+fn a_clock_jump_does_not_expire_history_samples() {
     let mut catalog = Catalog::new();
     catalog.sample(61);
     for now_us in [i64::MAX / 2, i64::MIN / 2, 0] {

@@ -161,7 +161,7 @@ fn finding_records_its_timestamps_and_firing_sample() {
 }
 
 #[test]
-fn outdated_results_are_ignored() {
+fn rule_results_for_a_repeated_or_unknown_sample_or_a_replaced_rule_are_ignored() {
     let mut catalog = Catalog::with_rule(0);
     let result = catalog.result("r", RuleStatus::Ok, vec![row("a")]);
     catalog.run(".");

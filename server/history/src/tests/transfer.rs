@@ -9,7 +9,7 @@ use super::{Fixture, flip_bit, install, name, plaintext};
 use crate::{Error, Unit};
 
 #[test]
-fn the_files_of_different_replicas_can_be_mixed() {
+fn history_is_readable_from_sample_files_downloaded_from_different_replicas() {
     let (mut first, mut second) = (Fixture::new(true), Fixture::new(false));
     let mut workload = Workload::new(5);
     for id in 1..=10 {

@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_delta_needs_an_unbroken_chain_to_a_complete_sample() {
+    fn sample_can_be_rebuilt_only_if_its_delta_chain_reaches_a_full_sample() {
         let file = |id, base| HistoryFile { is_block: false, id, samples: vec![id], base, bytes: 0, digest: 0 };
         let files = [
             file(1, None),

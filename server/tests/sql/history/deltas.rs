@@ -99,7 +99,7 @@ async fn statement_increases_are_computed_per_user_and_summary_window() {
 }
 
 #[tokio::test]
-async fn the_status_table_reveals_resets_that_the_counters_hide() {
+async fn counter_resets_are_detected_from_status_variables_even_if_the_counters_grew() {
     for (case, markers, expected) in [
         ("no restart", ["uptime_in_seconds,500", "uptime_in_seconds,560"], "a,15,200,growth,false"),
         ("a restart", ["uptime_in_seconds,500", "uptime_in_seconds,40"], "a,25,300,reset,true"),

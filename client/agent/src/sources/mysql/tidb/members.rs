@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_need_a_known_type_and_a_host_and_port() {
+    fn discovery_skips_members_with_an_unknown_type_or_unusable_address() {
         for (cells, expected) in [
             (["tikv", "kv.example:20160", "0.0.0.0:20180"], Some("kv.example:20180")),
             (["pd", "[2001:db8::1]:2379", "[2001:db8::1]:2379"], Some("[2001:db8::1]:2379")),

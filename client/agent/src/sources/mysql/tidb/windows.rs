@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn windows_that_passed_between_two_polls_are_counted() {
+    fn executions_in_summary_windows_that_closed_between_two_polls_are_counted() {
         let history: &[Row] = &[(30, "a", 31, 1), (10, "a", 11, 8), (20, "a", 21, 4), (20, "b", 29, 1)];
         assert_eq!(executions(&[&[(10, "a", 11, 5)], history, &[(30, "a", 31, 3)]]), 16.0);
     }

@@ -53,7 +53,7 @@ fn text_and_json_plans_give_the_same_tree() {
 }
 
 #[test]
-fn values_that_imitate_the_log_are_not_published() {
+fn log_lines_embedded_in_a_value_are_not_parsed_as_log_entries() {
     check_logs(b"\nProcess 9744: ");
     for format in FORMATS {
         let inner = (format.example)("x").replace("t_v_key", "leaked");

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn shown_values_parse_to_the_same_number() {
+    fn setting_values_formatted_with_units_parse_back_to_the_same_number() {
         let mut seed = 1_u64;
         for unit in [None, Some("ms"), Some("s"), Some("min"), Some("B"), Some("kB"), Some("8kB"), Some("MB")] {
             for _ in 0..500 {
