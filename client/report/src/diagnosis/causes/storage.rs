@@ -90,8 +90,8 @@ fn flush_latency(case: Case<'_>) -> Outcome<Link> {
     )))
 }
 
-/// The server reports that it has no space, or a file system of its host filled up. A slot, a failing archiver or the
-/// statement that wrote most is named.
+/// The server reports that it has no space, or a file system of its host filled up. The finding names the source of
+/// the growth: a replication slot, a failing WAL archiver or the statement that wrote the most data.
 pub(super) const DISK_FULL: Cause = Cause {
     id: "disk_full",
     title: "Full disk",
