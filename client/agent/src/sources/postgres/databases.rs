@@ -20,11 +20,11 @@ use crate::sources::source::{Missing, Reading};
 const PROVIDER_DATABASES: [&str; 6] =
     ["rdsadmin", "cloudsqladmin", "alloydbadmin", "alloydbmetadata", "azure_maintenance", "azure_sys"];
 
-/// The sustained rate. A visit costs the server about 20 ms of CPU time, so this is 0.2% of a core.
-const VISITS_PER_MINUTE: usize = 6;
+/// The sustained rate. A visit costs the server about 20 ms of CPU time, so this is under 0.2% of a core.
+const VISITS_PER_MINUTE: usize = 5;
 
 /// The maximum number of databases visited in one pass. A server with few databases is fully read in the first pass.
-const VISITS_BURST: usize = 15;
+const VISITS_BURST: usize = 12;
 
 /// A pooler keeps a server connection after each visit. Without a limit, these would exhaust `max_connections`.
 const POOLED_MAX: usize = 12;
@@ -331,9 +331,9 @@ mod tests {
     fn database_visits_stay_rate_limited_despite_frequent_polls_or_long_idle_time() {
         let (mut limit, start) = (VisitLimit::default(), Instant::now());
         let mut round = |second| (0..300).filter(|_| limit.try_acquire(start + Duration::from_secs(second))).count();
-        assert_eq!(round(0), 15);
-        assert_eq!((1..=600).map(&mut round).sum::<usize>(), 60);
-        assert_eq!(round(86_400), 15);
+        assert_eq!(round(0), 12);
+        assert_eq!((1..=600).map(&mut round).sum::<usize>(), 50);
+        assert_eq!(round(86_400), 12);
     }
 
     #[test]
@@ -343,7 +343,7 @@ mod tests {
         let mut databases = Databases { others: names.iter().map(open).collect(), ..Databases::default() };
         let (mut visited, start) = (Vec::new(), Instant::now());
         databases.tables.insert("table_sizes", Table::default());
-        for minute in 0..100 {
+        for minute in 0..120 {
             let now = start + Duration::from_secs(60 * minute);
             for name in databases.queue() {
                 if databases.limit.try_acquire(now) {
@@ -352,11 +352,11 @@ mod tests {
                     visited.push(name);
                 }
             }
-            assert_eq!(databases.gaps("table_sizes", &Server::default()).is_empty(), minute >= 48, "{minute}");
+            assert_eq!(databases.gaps("table_sizes", &Server::default()).is_empty(), minute >= 58, "{minute}");
         }
         assert_eq!(visited[..600], [names.clone(), names].concat());
 
-        databases.others.get_mut("d007").unwrap().rounds_since_visit = 151;
+        databases.others.get_mut("d007").unwrap().rounds_since_visit = 181;
         let gaps = databases.gaps("table_sizes", &Server::default());
         assert!(matches!(&gaps[..], [Gap::Missing(gap)] if gap.why.ends_with("database d007")), "{gaps:?}");
     }
