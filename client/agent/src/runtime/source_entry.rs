@@ -5,8 +5,8 @@
 
 use std::fmt;
 
-use serde::de::value::MapAccessDeserializer;
-use serde::de::{DeserializeSeed, IntoDeserializer, MapAccess, Visitor};
+use serde::de::value::{MapAccessDeserializer, StrDeserializer};
+use serde::de::{DeserializeSeed, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use unum_proto::schemas::processlist;
 
@@ -120,7 +120,13 @@ impl<'de, K: DeserializeSeed<'de>> DeserializeSeed<'de> for KeySeed<K> {
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
         match String::deserialize(deserializer)?.as_str() {
             key if EXTRA_KEYS.contains(&key) => Ok(Key::Extra(key.to_owned(), self.0)),
-            key => self.0.deserialize(key.into_deserializer()).map(Key::Other),
+            key => {
+                // The only possible error is an unknown field, which ends with the list of `SourceSpec`'s keys.
+                let field = self.0.deserialize(StrDeserializer::<serde::de::value::Error>::new(key));
+                field
+                    .map(Key::Other)
+                    .map_err(|error| serde::de::Error::custom(format!("{error}, `{}`", EXTRA_KEYS.join("`, `"))))
+            }
         }
     }
 }

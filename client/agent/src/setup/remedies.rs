@@ -115,12 +115,20 @@ pub(crate) async fn after_probing(spec: &SourceSpec, why: String) -> String {
     let address = spec.url.as_deref().and_then(|url| tcp_address(spec.kind, &Url::parse(url).ok()?));
     if let Some(address) = address.filter(|_| !is_rejected_login(&why))
         && let Ok(Some(found)) = detect::protocol(&address).await
-        && found != spec.kind
     {
-        return format!(
-            "{address} is a {found} server, not {}; use the kind and URL scheme {found}, or correct the port",
-            spec.kind
-        );
+        if found != spec.kind {
+            return format!(
+                "{address} is a {found} server, not {}; use the kind and URL scheme {found}, or correct the port",
+                spec.kind
+            );
+        }
+        // The probe is plaintext, and Redis serves TLS on a separate port.
+        if spec.url.as_deref().is_some_and(|url| url.starts_with("rediss://") || url.starts_with("valkeys://")) {
+            return format!(
+                "{why}; this port does not use TLS, so specify the server's tls-port, or connect unencrypted with \
+                 redis:// and no TLS options"
+            );
+        }
     }
     for_source(spec, why)
 }

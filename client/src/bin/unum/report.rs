@@ -128,7 +128,7 @@ pub(crate) async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
             let path = terminal::shown(&path.display().to_string());
             let mut tables = report.sections.iter().flat_map(|section| &section.tables);
             let has_rules = tables.any(|table| table.id == "rule_findings" && !table.rows.is_empty());
-            let more = if has_rules { ", and findings of rules" } else { "" };
+            let more = if has_rules { " from the analysis; the report also lists rule findings" } else { "" };
             print_status(&format!("wrote {path}: {count} finding{}{more}\n", if count == 1 { "" } else { "s" }));
         }
         None => std::io::stdout()

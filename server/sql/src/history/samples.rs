@@ -107,7 +107,12 @@ pub(super) fn warn_of_gaps(mut gaps: impl Iterator<Item = Gap>) {
 
 /// The error for a point without a sample. `is_after` finds the samples around it.
 fn no_sample(history: &History, cause: String, is_after: impl Fn(&Sample) -> bool) -> Error {
-    Error::Invalid(with_nearest(history, &cause, is_after))
+    let message = with_nearest(history, &cause, &is_after);
+    let nearest = readable(history).rfind(|sample| !is_after(sample)).or_else(|| readable(history).next());
+    Error::Invalid(match nearest {
+        Some(sample) => format!("{message}; use a point that has a sample, such as AS OF SAMPLE {}", sample.id),
+        None => message,
+    })
 }
 
 fn with_nearest(history: &History, cause: &str, is_after: impl Fn(&Sample) -> bool) -> String {

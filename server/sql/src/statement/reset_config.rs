@@ -32,7 +32,9 @@ pub(super) fn parse(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<Catal
             Token::Period => key.push('.'),
             Token::Minus => key.push('-'),
             Token::Div => key.push('/'),
-            _ if key.is_empty() => return statement.expected("a config key, such as log.level"),
+            _ if key.is_empty() => {
+                return statement.expected("both a target (ALL, a node type or a quoted node ID) and a config key");
+            }
             _ => return Ok(CatalogChange::ForgetSetting { nodes, key }),
         }
         statement.skip(1);

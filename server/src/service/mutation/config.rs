@@ -286,6 +286,9 @@ fn chosen_assignments(
     Ok((assignments, warnings))
 }
 
+/// The most node types or IDs that an error lists.
+const LISTED_NAMES_MAX: usize = 12;
+
 fn chosen_nodes<'a>((state, rights): (&'a State, &Rights), chosen: &NodeSelector) -> Result<Vec<&'a NodeKey>, Error> {
     // Hide a named node from users who may not configure it. A broader selection that includes such nodes is rejected
     // as a whole.
@@ -300,14 +303,18 @@ fn chosen_nodes<'a>((state, rights): (&'a State, &Rights), chosen: &NodeSelector
     if !nodes.is_empty() {
         return Ok(nodes);
     }
+    let visible = || known().map(|(key, _)| key).filter(|key| rights.configures(key));
     let (what, name, names): (_, _, BTreeSet<&str>) = match chosen {
         NodeSelector::All => return Err(refused("no nodes have pushed yet; see SELECT * FROM nodes".into())),
-        NodeSelector::Type(name) => ("node type", name, known().map(|(key, _)| key.node_type.as_str()).collect()),
-        NodeSelector::Node(name) => ("node", name, known().map(|(key, _)| key.id.as_str()).collect()),
+        NodeSelector::Type(name) => ("node type", name, visible().map(|key| key.node_type.as_str()).collect()),
+        NodeSelector::Node(name) => ("node", name, visible().map(|key| key.id.as_str()).collect()),
     };
-    let remedy = match nearest(name, names) {
-        _ if known().any(|(key, _)| key.id.as_str() == name) => format!("to select one node, quote its ID: '{name}'"),
+    let remedy = match nearest(name, names.iter().copied()) {
+        _ if visible().any(|key| key.id.as_str() == name) => format!("to select one node, quote its ID: '{name}'"),
         Some(near) => format!("did you mean {near}?"),
+        None if (1..=LISTED_NAMES_MAX).contains(&names.len()) => {
+            format!("use one of: {}", names.iter().copied().collect::<Vec<_>>().join(", "))
+        }
         None => "see SELECT node_type, id FROM nodes".to_owned(),
     };
     Err(refused(format!("unknown {what} {name}; {remedy}")))

@@ -66,6 +66,10 @@ impl<'a> ConfigureParser<'a> {
         {
             return self.cursor.expected("quotes around the node, as in 'postgres/db-1'");
         }
+        let next = self.cursor.peek();
+        if next.token == Token::Eq || (next.token == Token::Period && next.span.start == end) {
+            return self.cursor.expected("both a target (ALL, a node type or a quoted node ID) and a config key");
+        }
         let mut assignments = Vec::new();
         loop {
             let key = self.key()?;

@@ -16,6 +16,8 @@ pub(crate) struct Show {
     pub(super) kind: ResultKind,
     /// Whether this reports the status of the local replica.
     pub(super) is_status: bool,
+    /// Explains an empty result that could be mistaken for the state of the monitored databases.
+    pub(super) warning: Option<&'static str>,
 }
 
 /// The argument that a SHOW statement accepts before LIKE or WHERE.
@@ -42,6 +44,7 @@ const METADATA: Show = Show {
     takes: ShowArgument::Nothing,
     kind: ResultKind::Metadata,
     is_status: false,
+    warning: None,
 };
 
 pub(crate) static DATABASES: Show = Show {
@@ -183,6 +186,7 @@ pub(crate) static WARNINGS: Show = Show {
     takes: ShowArgument::Nothing,
     kind: ResultKind::Warnings,
     is_status: true,
+    warning: None,
 };
 
 const PROCESSLIST_BASE: Show =
@@ -275,6 +279,7 @@ const REPLICATION_BASE: Show = Show {
     order: "trigger_name",
     like: "Source_Host",
     is_status: true,
+    warning: Some("Unum itself has no MySQL replication; for the monitored databases, query cluster_replication"),
     ..METADATA
 };
 
@@ -444,4 +449,5 @@ pub(crate) static CONFIG: Show = Show {
     takes: ShowArgument::Nothing,
     kind: ResultKind::NodeRows,
     is_status: false,
+    warning: None,
 };
