@@ -140,7 +140,7 @@ async fn an_incident_alerts_once_with_its_cause_and_resolves_only_when_it_ends()
     for waiters in [WAITERS, 0, WAITERS] {
         assert_eq!(database.run(2, waiters).await?, ["firing"]);
     }
-    // Samples without new data are no recovery.
+    // Samples without new data must not resolve the finding.
     for _ in 0..3 {
         client.query("CREATE SAMPLE").await?;
     }

@@ -11,7 +11,7 @@ use crate::model::Unit::{Node, Number, Seconds, Statement, Text};
 use crate::model::{Column, Table};
 use crate::scope::{Scope, candidate_columns};
 
-/// The minimum extra database time per second of an interval.
+/// The minimum extra load of a regressed interval, in average active sessions.
 const EXTRA_SESSIONS_MIN: f64 = 0.1;
 
 /// The minimum extra database time in the range.

@@ -46,7 +46,7 @@ pub const TEXT_BYTES_MAX: usize = 1024;
 /// The open findings of all rules at feature level 2. Further rows are left out, and their rule is marked as truncated.
 pub const OPEN_MAX: usize = 10_000;
 
-/// The open findings of each rule from level 3 on. A complete result fits beside the findings of the previous one.
+/// The maximum open findings per rule from level 3 on: those of one evaluation, plus those of the previous one.
 const OPEN_PER_RULE_MAX: usize = 2 * ROWS_MAX;
 
 /// Resolved findings. Beyond this, the earliest is deleted; from level 3 on, that of the rule that has the most.

@@ -112,7 +112,7 @@ impl Group {
         let disputed =
             report.fingerprint.filter(|reported| !says_so && self.inbound().disputes(*reported, progress.had));
         if let Some(disputed) = disputed {
-            // Either side may be the minority, and only this one may have a log long enough to notice.
+            // Either replica may be on the minority's fork, and the other's log may be too short to detect the fork.
             self.peers.forked_at(disputed.id.index).await;
         }
         if says_so || disputed.is_some() || self.inbound().contradicts(progress.had) {

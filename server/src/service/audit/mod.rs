@@ -209,7 +209,7 @@ struct Inner {
 #[derive(Debug, Default)]
 struct Waiting {
     rows: Vec<Row>,
-    /// By address and entry: how often it occurred, and when last.
+    /// The count and the latest time of each coalesced entry, by address.
     together: HashMap<String, HashMap<Entry, (u64, i64)>>,
     since: Option<Instant>,
 }
