@@ -162,7 +162,7 @@ async fn append_only_table_evicts_its_oldest_rows() -> anyhow::Result<()> {
 
 /// When another publisher takes the lease, incomplete parts are discarded and the rows stay unchanged.
 #[tokio::test(flavor = "multi_thread")]
-async fn incomplete_multipart_push_is_discarded_on_takeover() -> anyhow::Result<()> {
+async fn incomplete_multipart_push_is_discarded_when_the_publisher_is_replaced() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     let node = || -> anyhow::Result<NodeDescription> { Ok(NodeDescription::new(NodeKey::parse("db", "one")?)) };

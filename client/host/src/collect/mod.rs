@@ -54,7 +54,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn the_sql_engine_knows_every_host_table() {
+    fn published_table_names_match_the_host_tables_list() {
         let names: BTreeSet<_> = super::PUBLISHED_TABLES.iter().map(|table| table.name).collect();
         assert_eq!(names, unum_proto::schemas::HOST_TABLES.into());
     }

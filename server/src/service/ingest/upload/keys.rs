@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn encoded_recent_keys_fit_the_length_limit_and_record_from_which_revision_they_are_complete() {
+    fn idempotency_keys_fit_their_label_and_are_complete_since_its_revision() {
         let (mut random, mut recent, mut all) = (StdRng::seed_from_u64(1), RecentKeys::default(), Vec::new());
         for revision in u64::MAX - 100..u64::MAX {
             let key = Key::from(random.random::<u64>());
