@@ -37,10 +37,7 @@ pub enum Action {
     },
     /// A duplicate of an acknowledged write, possibly late or out of order. The outcome has the revision in the
     /// response.
-    Copy {
-        node: u32,
-        value: u64,
-    },
+    Copy { node: u32, value: u64 },
     /// A SELECT over some nodes.
     Read {
         /// The replica that received the query.
@@ -55,14 +52,10 @@ pub enum Action {
         changes: Vec<RowChange>,
     },
     /// The removal of a node and its rows from the catalog.
-    Remove {
-        node: u32,
-    },
+    Remove { node: u32 },
     /// A configuration change conditional on no other change since a revision. The outcome has the change's own
     /// revision.
-    Change {
-        since: u64,
-    },
+    Change { since: u64 },
     /// A SELECT of the latest configuration change.
     Look {
         /// That change's revision, or 0 if there was no change or no response.
