@@ -48,7 +48,7 @@ def description():
     assert list(doc["paths"]) == ["/v1/query", "/v1/watch", "/v1/report", "/v1/push", "/v1/session"]
     assert httpx.get(URL + "s").json()["status"] == 404
     other = httpx.request("PUT", URL)
-    assert other.status_code == 405 and other.headers["allow"] and "POST /v1/query" in other.json()["detail"], other.text
+    assert other.status_code == 405 and other.headers["allow"] and "POST for /v1/query" in other.json()["detail"], other.text
 
     def answers(response):
         assert response.status_code == 200, response.text
