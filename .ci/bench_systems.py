@@ -156,7 +156,7 @@ class Unum(System):
         return [*self.connection(), "--metrics", ",".join(self.addresses(1))]
 
     def sql(self, statement: str) -> str:
-        return output(f"{self.binaries}/unum", "sql", *self.connection(), "-e", statement)
+        return output(f"{self.binaries}/unum", "sql", "--timeout=60s", *self.connection(), "-e", statement)
 
     def counters(self) -> list[dict[str, float]]:
         """Each replica's metrics, with the numbers in its /proc/PID/io and /proc/PID/status."""
