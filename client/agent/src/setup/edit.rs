@@ -79,6 +79,8 @@ impl AgentFile {
     /// Creates the file without nodes, unless it exists.
     pub fn create(&self) -> Result<(), Error> {
         let created = owner_only::create_dir_all(self.directory()).and_then(|()| {
+            // Without the lock, another process could start editing the file before it has its header.
+            let _lock = self.lock()?;
             owner_only::open_options()?.append(true).create_new(true).open(&self.path)?.write_all(HEADER.as_bytes())
         });
         match created {
@@ -145,10 +147,15 @@ impl AgentFile {
         save().map_err(|error| Error::Refused(format!("cannot write {}: {error}", path.display())))
     }
 
+    /// Excludes other writers until the result is dropped. The directory is locked, because each edit replaces the file.
+    fn lock(&self) -> io::Result<std::fs::File> {
+        let directory = std::fs::File::open(self.directory())?;
+        directory.lock()?;
+        Ok(directory)
+    }
+
     fn edit(&self, change: impl FnOnce(&str) -> Result<String, String>) -> Result<(), Error> {
-        // The directory is locked, because each edit replaces the file.
-        let lock = std::fs::File::open(self.directory()).map_err(|error| self.error(error))?;
-        lock.lock().map_err(|error| self.error(error))?;
+        let _lock = self.lock().map_err(|error| self.error(error))?;
         let edited = look(&self.path, FILE_BYTES_MAX).and_then(|before| {
             let text = change(std::str::from_utf8(&before.bytes).map_err(|error| error.to_string())?)?;
             if text.len() as u64 > FILE_BYTES_MAX {
@@ -265,6 +272,19 @@ mod tests {
             }
         });
         assert_eq!(file.list().unwrap().len(), 4);
+    }
+
+    #[test]
+    fn file_is_not_created_while_another_writer_holds_the_lock() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = AgentFile::new(&dir.path().join("agent.toml")).unwrap();
+        std::thread::scope(|scope| {
+            let _lock = file.lock().unwrap();
+            scope.spawn(|| file.create().unwrap());
+            std::thread::sleep(std::time::Duration::from_millis(50));
+            assert!(!file.path().exists());
+        });
+        assert_eq!(std::fs::read_to_string(file.path()).unwrap(), HEADER);
     }
 
     #[test]
