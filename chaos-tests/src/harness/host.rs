@@ -54,6 +54,19 @@ pub fn skip_unless(probe: &[impl AsRef<str>]) -> bool {
     is_skipped
 }
 
+/// Shifts the wall clock of a program that preloads it.
+pub(crate) const LIBFAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
+
+/// The arguments of `env` that shift a program's wall clock by an offset such as `+2d`. Reports a skip and returns
+/// `None` if libfaketime is missing.
+///
+/// The `faketime` command is avoided, because it fails if a killed process with the same ID left its semaphore behind.
+pub fn shifted_clock(offset: &str) -> Option<[String; 3]> {
+    (!skip_unless(&["test", "-f", LIBFAKETIME])).then(|| {
+        [format!("LD_PRELOAD={LIBFAKETIME}"), "DONT_FAKE_MONOTONIC=1".to_owned(), format!("FAKETIME={offset}")]
+    })
+}
+
 /// Whether a program is installed.
 pub fn is_installed(program: &str) -> bool {
     let found = Command::new("sh").args(["-c", &format!("command -v {program}")]).output();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Setup, binary, run, until};
-use unum_chaos_tests::harness::host::{skip, skip_unless};
+use unum_chaos_tests::harness::host::{shifted_clock, skip};
 use unum_chaos_tests::harness::proxy;
 use unum_chaos_tests::harness::release::{Fixture, connection_flags};
 
@@ -147,10 +147,12 @@ async fn detects_expiring_certificates() -> anyhow::Result<()> {
     expect(&[], &flags, 0, &[("ok", "certificates", ""), ("skipped", "peer latency", "one member")]).await;
     assert_nothing_passed(&expect(&[], &flags[..1], 3, &[("FAILED", "quorum", "authentication required")]).await);
 
-    if !skip_unless(&["faketime", "-f", "+0", "true"]) {
-        let later = |days| ["DONT_FAKE_MONOTONIC=1", "faketime", "-f", days];
-        expect(&later("+350d"), &flags, 0, &[("WARNING", "certificates", "this client's certificate expires")]).await;
-        expect(&later("+400d"), &flags, 4, &[("FAILED", "certificates", "expired at")]).await;
+    for (offset, code, status, text) in
+        [("+350d", 0, "WARNING", "this client's certificate expires"), ("+400d", 4, "FAILED", "expired at")]
+    {
+        if let Some(clock) = shifted_clock(offset) {
+            expect(&clock.each_ref().map(String::as_str), &flags, code, &[(status, "certificates", text)]).await;
+        }
     }
 
     authority.issue_for("replica/1", 2)?;

@@ -8,15 +8,13 @@ use super::disk::Disk;
 use super::hosts::Host;
 use super::ports;
 use super::process::Process;
+use crate::harness::host::LIBFAKETIME;
 
 /// The ports of a replica that has its own network namespace.
 const PORT: u16 = 7400;
 const HTTP_PORT: u16 = 7401;
 const PEER_PORT: u16 = 7402;
 const MYSQL_PORT: u16 = 7406;
-
-/// Shifts a program's wall clock, leaving the monotonic clock alone.
-const LIBFAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 
 /// Options for a test cluster.
 #[derive(Debug, Clone)]

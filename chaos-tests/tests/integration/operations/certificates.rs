@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use unum_chaos_tests::harness::assert_unanswered;
 use unum_chaos_tests::harness::cluster::{Cluster, Setup, WAIT_TIMEOUT, binary, run, until};
-use unum_chaos_tests::harness::host::{skip, skip_unless};
+use unum_chaos_tests::harness::host::{shifted_clock, skip, skip_unless};
 use unum_client::{Certificates, Client, Consistency, Enrollee, Error};
 use unum_proto::model::Who;
 use unum_proto::pki::enrollment::EnrollmentScope;
@@ -60,24 +60,12 @@ async fn expiry_closes_connections_and_fails_readiness_until_the_replica_renews(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs faketime"]
 async fn client_exits_with_4_if_its_certificate_is_expired_or_not_yet_valid() -> anyhow::Result<()> {
-    if skip_unless(&["faketime", "-f", "+0", "true"]) {
-        return Ok(());
-    }
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let (unum, certs) = (binary("unum")?.display().to_string(), authority.dir_of("user/root").display().to_string());
     for (offset, reason) in [("+400d", "certificate expired at"), ("-2d", "certificate is not valid before")] {
-        let args = [
-            "--exclude-monotonic",
-            "-f",
-            offset,
-            &unum,
-            "status",
-            "--endpoints",
-            &cluster.member(1).addr,
-            "--certs",
-            &certs,
-        ];
-        let done = run("faketime".as_ref(), &args, "")?;
+        let Some(clock) = shifted_clock(offset) else { return Ok(()) };
+        let args = [&unum, "status", "--endpoints", &cluster.member(1).addr, "--certs", &certs];
+        let done = run("env".as_ref(), &[&clock.each_ref().map(String::as_str)[..], &args].concat(), "")?;
         assert!(done.code == Some(4) && done.stderr.contains(reason), "{done:?}");
     }
     Ok(())

@@ -9,7 +9,7 @@ use tonic::Code;
 use tonic::transport::Endpoint;
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Authority, Cluster, Setup, binary, run, until};
-use unum_chaos_tests::harness::host::skip;
+use unum_chaos_tests::harness::host::shifted_clock;
 use unum_client::{Certificates, Change, Client, EnrollmentScope, Error, NodeKey};
 use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire;
@@ -61,7 +61,7 @@ async fn call_status(addr: &str, shown: Option<&Certificates>, method: &str) -> 
     let mut calls = tonic::client::Grpc::new(connect_lazy(&endpoint, REQUEST_TIMEOUT, secured));
     let path = format!("/unum.v1.{method}").parse()?;
     let call = async {
-        calls.ready().await.map_err(|error| anyhow::anyhow!("{addr} is not there: {error}"))?;
+        calls.ready().await.map_err(|error| anyhow::anyhow!("{addr} is unreachable: {error}"))?;
         let request = tonic::Request::new(futures::stream::iter([Vec::new()]));
         anyhow::Ok(match calls.streaming(request, path, Raw).await {
             Ok(answer) => answer.into_inner().message().await.err().map(|status| status.code()),
@@ -84,16 +84,13 @@ fn is_denied_or_disconnected(code: Option<Code>) -> bool {
 
 /// Issues expired certificates for the root user.
 fn expired(authority: &Authority) -> anyhow::Result<Option<Certificates>> {
+    let Some(clock) = shifted_clock("-400d") else { return Ok(None) };
     let (out, at) = (authority.dir_of("expired"), authority.dir_of("").display().to_string());
     let (program, out_text) = (binary("unum")?.display().to_string(), out.display().to_string());
-    let issue = ["-f", "-400d", &program, "cert", "issue", "user/root", "--authority", &at, "--out", &out_text];
-    match run(Path::new("faketime"), &issue, "") {
-        Ok(done) => {
-            anyhow::ensure!(done.code == Some(0), "{done:?}");
-            Ok(Some(Certificates::read(&out)?))
-        }
-        Err(_) => Ok(None),
-    }
+    let issue = [&program, "cert", "issue", "user/root", "--authority", &at, "--out", &out_text];
+    let done = run(Path::new("env"), &[&clock.each_ref().map(String::as_str)[..], &issue].concat(), "")?;
+    anyhow::ensure!(done.code == Some(0), "{done:?}");
+    Ok(Some(Certificates::read(&out)?))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -113,16 +110,15 @@ async fn missing_foreign_and_expired_credentials_are_denied() -> anyhow::Result<
     until("the revoked credential is rejected", is_cut_off).await?;
     // Each client, with the methods that it may call if its connection is accepted.
     let mut strangers = vec![
-        ("nobody", Some(authority.trust_only()?), Some(OPEN)),
-        ("somebody without TLS", None, None),
+        ("an anonymous client", Some(authority.trust_only()?), Some(OPEN)),
+        ("a client without TLS", None, None),
         ("the root of another cluster", Some(others.operator()?), None),
         ("an agent whose certificate was revoked", Some(revoked), Some(OPEN)),
         ("an agent", Some(authority.certificates("node/test/a")?), Some(AGENT_METHODS)),
     ];
-    match expired(&authority)? {
-        Some(certificates) => strangers.push(("a root whose certificate is over", Some(certificates), None)),
-        None => skip("there is no faketime to make a certificate that is over"),
-    }
+    strangers.extend(
+        expired(&authority)?.map(|certificates| ("root with an expired certificate", Some(certificates), None)),
+    );
     let methods = methods()?;
     let has = |method: &str| methods.iter().any(|known| known == method);
     assert!(AGENT_METHODS.iter().all(|method| has(method)) && has("Replica/Vote"), "{methods:?}");
@@ -134,7 +130,7 @@ async fn missing_foreign_and_expired_credentials_are_denied() -> anyhow::Result<
     for (who, shown, open) in &strangers {
         for method in &methods {
             let at_peers = call_status(&peers, shown.as_ref(), method).await?;
-            assert!(is_denied_or_disconnected(at_peers), "{who} calls {method} where replicas speak: {at_peers:?}");
+            assert!(is_denied_or_disconnected(at_peers), "{who} calls {method} on the peer port: {at_peers:?}");
             if !open.is_some_and(|open| open.contains(&method.as_str())) {
                 let code = call_status(&clients, shown.as_ref(), method).await?;
                 let is_closed = if open.is_some() { is_refused(code) } else { is_denied_or_disconnected(code) };
@@ -163,20 +159,20 @@ async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
     let of_type = EnrollmentScope::OfType(node.node_type.clone());
     let change = async |change: Change| ann.change(change).await.map(drop);
     for (what, done) in [
-        ("pushes in the name of a node", publisher(&ann, "a").push(counter(8)).await.map(drop)),
-        ("pushes a node of his own", publisher(&ann, "ann").push(counter(8)).await.map(drop)),
+        ("pushes as an existing node", publisher(&ann, "a").push(counter(8)).await.map(drop)),
+        ("pushes a new node", publisher(&ann, "ann").push(counter(8)).await.map(drop)),
         ("removes a node", change(Change::RemoveNode { node: node.clone() }).await),
         ("removes a replica", change(Change::RemoveMember { id: 1.into(), force: true }).await),
-        ("takes everything home", ann.backup(true, Vec::new()).await.map(drop)),
-        ("lets agents in", ann.create_enrolment_token(&of_type, REQUEST_TIMEOUT, 1).await.map(drop)),
+        ("takes a backup", ann.backup(true, Vec::new()).await.map(drop)),
+        ("creates an agent token", ann.create_enrolment_token(&of_type, REQUEST_TIMEOUT, 1).await.map(drop)),
         (
-            "lets a replica in",
+            "creates a replica token",
             ann.create_enrolment_token(&EnrollmentScope::Replica(4.into()), REQUEST_TIMEOUT, 1).await.map(drop),
         ),
         ("renews a node's certificate", ann.renew(&[4; 65]).await.map(drop)),
         ("sets a node's settings", ann.query("SET CONFIG ALL log.level = 'debug'").await.map(drop)),
-        ("makes himself an admin", ann.query("GRANT admin TO ann").await.map(drop)),
-        ("ends others", ann.query("REVOKE CERTIFICATES OF 'user/root'").await.map(drop)),
+        ("grants the admin role", ann.query("GRANT admin TO ann").await.map(drop)),
+        ("revokes certificates", ann.query("REVOKE CERTIFICATES OF 'user/root'").await.map(drop)),
         ("drops a table", ann.query("DROP TABLE cluster_counter").await.map(drop)),
     ] {
         assert!(matches!(done, Err(Error::NotPermitted(_))), "a reader {what}: {done:?}");
