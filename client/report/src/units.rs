@@ -25,16 +25,10 @@ pub(crate) fn seconds(value: f64) -> String {
         ..1e-3 => (1e-6, "µs"),
         ..1.0 => (1e-3, "ms"),
         ..120.0 => (1.0, "s"),
-        ..3599.5 => return two_units(value, "min", "s"),
-        _ => return two_units(value / 60.0, "h", "min"),
+        ..7200.0 => (60.0, "min"),
+        _ => (3600.0, "h"),
     };
     format!("{} {unit}", number(value / size))
-}
-
-/// Formats `count` of the `small` unit, which is a sixtieth of the `large` one.
-fn two_units(count: f64, large: &str, small: &str) -> String {
-    let (whole, rest) = (number((count.round() / 60.0).trunc()), count.round().abs() % 60.0);
-    if rest > 0.0 { format!("{whole} {large} {rest} {small}") } else { format!("{whole} {large}") }
 }
 
 pub(crate) fn bytes(value: f64) -> String {
@@ -64,8 +58,8 @@ mod tests {
     }
 
     #[test]
-    fn long_durations_are_formatted_with_two_whole_units() {
-        let times = [152.4, -152.4, 179.6, 3599.6, 9000.0].map(seconds);
-        assert_eq!(times, ["2 min 32 s", "-2 min 32 s", "3 min", "1 h", "2 h 30 min"]);
+    fn long_durations_keep_the_format_of_release_0_2() {
+        let times = [152.4, -152.4, 3600.0, 7200.0, 9000.0].map(seconds);
+        assert_eq!(times, ["2.54 min", "-2.54 min", "60 min", "2 h", "2.50 h"]);
     }
 }
