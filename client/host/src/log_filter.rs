@@ -1,7 +1,7 @@
-//! Log filters, including those that name the crates and top-level modules of earlier releases.
+//! Log filters, including those that name the crates and modules of earlier releases.
 
 /// Former and current log targets.
-const MOVED: [(&str, &str); 12] = [
+const MOVED: [(&str, &str); 14] = [
     ("unum_server::base", "unum_common"),
     ("unum_server::storage", "unum_storage"),
     ("unum_server::catalog", "unum_catalog"),
@@ -13,6 +13,8 @@ const MOVED: [(&str, &str); 12] = [
     ("unum_client::rows", "unum_parsers"),
     ("unum_client::repl", "unum_repl"),
     ("unum_server::node", "unum_server::replica"),
+    ("unum_server::service::rules::notifier", "unum_server::service::alerts"),
+    ("unum_server::frontend::grpc::status", "unum_server::service::query::error_code"),
     ("unum::agent", "unum_agent::runtime"),
 ];
 
@@ -48,6 +50,8 @@ mod tests {
             ("unum_server::sql=warn,unum_server=debug", "unum_sql::engine", false),
             ("unum_raft=warn,unum_server=debug", "unum_raft::group", false),
             ("unum_client::sources", "unum_agent::sources::mysql", true),
+            ("unum_server::service::rules=debug", "unum_server::service::alerts::stream", true),
+            ("unum_server::frontend::grpc=debug", "unum_server::service::query::error_code", true),
             ("unum=debug", "unum_storage::store", true),
         ] {
             let targets: Targets = super::expand(filter).parse().unwrap();
