@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use datafusion::arrow::array::RecordBatch;
-use datafusion::arrow::datatypes::Schema;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use unum_catalog::rules::{ROWS_MAX, Rules, TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity};
+use unum_catalog::rules::{Rules, TEXT_BYTES_MAX, identity};
 use unum_proto::model::{FeatureLevel, Principal, Who};
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::{CreateRule, Rule, RuleDefinition, RuleResult, RuleRow, RuleStatus};
 
+use super::collected::{Collected, Positions, RESULT_BYTES_MAX, shortened};
 use super::inputs::Inputs;
 use crate::analysis::{Gaps, RuleContext};
 use crate::plan::{Planner, plan};
@@ -21,18 +20,8 @@ use crate::syntax::names::current_schema;
 use crate::tables::information_schema::pushed::is_documented;
 use crate::tables::read_context::ReadContext;
 use crate::tables::unum::nodes;
-use crate::values::BatchValues;
 use crate::variables::QUERY_MEMORY_BYTES_MAX;
 use crate::{Engine, Error, Named, QueryMemory, Read, Rows};
-
-/// The columns that every rule returns.
-const COLUMNS: [&str; 5] = ["node_type", "node_id", "item", "value", "reference"];
-
-/// An optional column that says whether a row's data is out of date.
-const STALE: &str = "stale";
-
-/// The total length of the values of one evaluation.
-const RESULT_BYTES_MAX: usize = 256 * 1024;
 
 /// The memory of one evaluation.
 pub const MEMORY_BYTES_MAX: u64 = 64 * 1024 * 1024;
@@ -58,66 +47,6 @@ pub fn failed(rule: &Rule, why: &str) -> RuleResult {
     let RuleDefinition { name, reads, .. } = rule.definition.clone().unwrap_or_default();
     let (status, message) = (RuleStatus::Error.into(), shortened(why, TEXT_BYTES_MAX));
     RuleResult { rule: name, rule_version: rule.version, status, message, reads, ..RuleResult::default() }
-}
-
-fn shortened(text: &str, bytes_max: usize) -> String {
-    const ELLIPSIS: &str = "…";
-    match text.len() > bytes_max {
-        true => format!("{}{ELLIPSIS}", &text[..text.floor_char_boundary(bytes_max - ELLIPSIS.len())]),
-        false => text.to_owned(),
-    }
-}
-
-/// The positions of a rule's columns in its result.
-struct Positions {
-    required: Vec<usize>,
-    stale: Option<usize>,
-}
-
-impl Positions {
-    fn of(result: &Schema) -> Result<Self, Error> {
-        let position = |name: &str| result.fields().iter().position(|field| field.name().eq_ignore_ascii_case(name));
-        let required = |name: &&str| {
-            let all = COLUMNS.join(", ");
-            position(name).ok_or_else(|| {
-                Error::Invalid(format!("the rule's SELECT has no column {name}; return {all}, with NULL where needed"))
-            })
-        };
-        Ok(Self { required: COLUMNS.iter().map(required).collect::<Result<_, _>>()?, stale: position(STALE) })
-    }
-}
-
-/// The rows of one evaluation.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Collected {
-    current: Vec<RuleRow>,
-    stale: Vec<RuleRow>,
-    bytes: usize,
-    is_truncated: bool,
-}
-
-impl Collected {
-    fn add(&mut self, batch: &RecordBatch, at: &Positions, is_stale: impl Fn(&RuleRow) -> bool) -> Result<(), Error> {
-        let values = BatchValues::of(batch)?;
-        let columns = values.columns()?;
-        for index in 0..batch.num_rows() {
-            let text = |column: usize| {
-                let value = columns[at.required[column]].get(index);
-                shortened(&value.to_text().unwrap_or_default(), VALUE_BYTES_MAX)
-            };
-            let texts = [0, 1, 2, 3, 4].map(text);
-            self.bytes += texts.iter().map(String::len).sum::<usize>();
-            self.is_truncated = self.current.len() + self.stale.len() == ROWS_MAX || self.bytes > RESULT_BYTES_MAX;
-            if self.is_truncated {
-                break;
-            }
-            let [node_type, node_id, item, value, reference] = texts;
-            let row = RuleRow { node_type, node_id, item, value, reference };
-            let declared = at.stale.and_then(|column| columns[column].get(index).to_bool());
-            if declared.unwrap_or_else(|| is_stale(&row)) { &mut self.stale } else { &mut self.current }.push(row);
-        }
-        Ok(())
-    }
 }
 
 impl Engine {

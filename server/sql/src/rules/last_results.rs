@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, Hash, Hasher, RandomState};
 use parking_lot::Mutex;
 use unum_catalog::rules::Rules;
 
-use super::evaluation::Collected;
+use super::collected::Collected;
 use crate::plan::Plan;
 use crate::statement::Select;
 use crate::tables::read_context::ReadContext;

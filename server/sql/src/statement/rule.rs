@@ -1,15 +1,20 @@
 //! Parsers for `CREATE RULE`, `DROP RULE`, `ALTER RULE`, `ACKNOWLEDGE FINDING` and `RESTORE DEFAULT RULES`.
 
 use sqlparser::tokenizer::Token;
+use unum_proto::model::NodeDescription;
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::{CreateRule, DropRule, EnableRule, RuleDefinition, RuleDefinitions, Severity};
 
 use super::history::{DURATIONS, object_name, quantity};
 use super::view;
+use crate::Error;
+use crate::syntax::Tokens;
 use crate::syntax::cursor::Cursor;
-use crate::{Error, rules};
+use crate::syntax::names::DEFAULT_SCHEMA;
 
 pub(super) type Grammar = fn(&mut Cursor<'_>) -> Result<Change, Error>;
+
+const BUILTIN: &str = include_str!("../rules/builtin.sql");
 
 const SEVERITIES: [(&str, Severity); 3] =
     [("INFO", Severity::Info), ("WARNING", Severity::Warning), ("CRITICAL", Severity::Critical)];
@@ -23,7 +28,7 @@ pub(super) fn replace(statement: &mut Cursor<'_>) -> Result<Change, Error> {
 }
 
 /// Parses what follows `CREATE RULE`. The schema and the tables are filled in when the rule is validated.
-pub(crate) fn definition(statement: &mut Cursor<'_>) -> Result<RuleDefinition, Error> {
+fn definition(statement: &mut Cursor<'_>) -> Result<RuleDefinition, Error> {
     let name = object_name(statement, "a rule name")?;
     let severity = statement.take("SEVERITY").then(|| SEVERITIES.into_iter().find(|(word, _)| statement.take(word)));
     let Some((_, severity)) = severity.flatten() else {
@@ -74,7 +79,25 @@ pub(super) fn acknowledge(statement: &mut Cursor<'_>) -> Result<Change, Error> {
 }
 
 pub(super) fn restore(_: &mut Cursor<'_>) -> Result<Change, Error> {
-    Ok(Change::Restore(RuleDefinitions { rules: rules::builtin_definitions()? }))
+    Ok(Change::Restore(RuleDefinitions { rules: builtin_definitions()? }))
+}
+
+/// The built-in rules as the catalog stores them.
+///
+/// # Errors
+/// Never, unless `builtin.sql` does not parse.
+pub fn builtin_definitions() -> Result<Vec<RuleDefinition>, Error> {
+    let text = BUILTIN.replace("{expects_pushes}", &NodeDescription::expects_pushes_sql());
+    let lines: Vec<&str> = text.lines().filter(|line| !line.trim_start().starts_with("--")).collect();
+    let parse = |lines: &[&str]| {
+        let mut statement = Cursor::new(Tokens::parse(&lines.join("\n"))?.all().to_vec());
+        if !(statement.take("CREATE") && statement.take("RULE")) {
+            return statement.expected("CREATE RULE");
+        }
+        Ok(RuleDefinition { default_schema: DEFAULT_SCHEMA.to_owned(), ..definition(&mut statement)? })
+    };
+    let statements = lines.split_inclusive(|line| line.ends_with(';'));
+    statements.filter(|lines| lines.iter().any(|line| !line.is_empty())).map(parse).collect()
 }
 
 #[cfg(test)]

@@ -1,0 +1,84 @@
+//! Converts the result of a rule's SELECT to rows, within the limits of one evaluation.
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::datatypes::Schema;
+use unum_catalog::rules::{ROWS_MAX, VALUE_BYTES_MAX};
+use unum_proto::stored::RuleRow;
+use unum_proto::stored::rule_change::Kind as Change;
+
+use crate::Error;
+use crate::values::BatchValues;
+
+/// The columns that every rule returns.
+const COLUMNS: [&str; 5] = ["node_type", "node_id", "item", "value", "reference"];
+
+/// An optional column that says whether a row's data is out of date.
+const STALE: &str = "stale";
+
+/// The total length of the values of one evaluation.
+pub(super) const RESULT_BYTES_MAX: usize = 256 * 1024;
+
+pub(super) fn shortened(text: &str, bytes_max: usize) -> String {
+    const ELLIPSIS: &str = "…";
+    match text.len() > bytes_max {
+        true => format!("{}{ELLIPSIS}", &text[..text.floor_char_boundary(bytes_max - ELLIPSIS.len())]),
+        false => text.to_owned(),
+    }
+}
+
+/// The positions of a rule's columns in its result.
+pub(super) struct Positions {
+    required: Vec<usize>,
+    stale: Option<usize>,
+}
+
+impl Positions {
+    pub(super) fn of(result: &Schema) -> Result<Self, Error> {
+        let position = |name: &str| result.fields().iter().position(|field| field.name().eq_ignore_ascii_case(name));
+        let required = |name: &&str| {
+            let all = COLUMNS.join(", ");
+            position(name).ok_or_else(|| {
+                Error::Invalid(format!("the rule's SELECT has no column {name}; return {all}, with NULL where needed"))
+            })
+        };
+        Ok(Self { required: COLUMNS.iter().map(required).collect::<Result<_, _>>()?, stale: position(STALE) })
+    }
+}
+
+/// The rows of one evaluation.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Collected {
+    pub(super) current: Vec<RuleRow>,
+    pub(super) stale: Vec<RuleRow>,
+    bytes: usize,
+    pub(super) is_truncated: bool,
+}
+
+impl Collected {
+    pub(super) fn add(
+        &mut self,
+        batch: &RecordBatch,
+        at: &Positions,
+        is_stale: impl Fn(&RuleRow) -> bool,
+    ) -> Result<(), Error> {
+        let values = BatchValues::of(batch)?;
+        let columns = values.columns()?;
+        for index in 0..batch.num_rows() {
+            let text = |column: usize| {
+                let value = columns[at.required[column]].get(index);
+                shortened(&value.to_text().unwrap_or_default(), VALUE_BYTES_MAX)
+            };
+            let texts = [0, 1, 2, 3, 4].map(text);
+            self.bytes += texts.iter().map(String::len).sum::<usize>();
+            self.is_truncated = self.current.len() + self.stale.len() == ROWS_MAX || self.bytes > RESULT_BYTES_MAX;
+            if self.is_truncated {
+                break;
+            }
+            let [node_type, node_id, item, value, reference] = texts;
+            let row = RuleRow { node_type, node_id, item, value, reference };
+            let declared = at.stale.and_then(|column| columns[column].get(index).to_bool());
+            if declared.unwrap_or_else(|| is_stale(&row)) { &mut self.stale } else { &mut self.current }.push(row);
+        }
+        Ok(())
+    }
+}
