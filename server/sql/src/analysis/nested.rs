@@ -9,13 +9,13 @@ use unum_catalog::State;
 use unum_catalog::rules::{Rules, is_visible};
 use unum_proto::stored::Finding;
 
-use crate::history::Past;
 use crate::mysql::{running, warnings};
 use crate::plan::{Planner, plan};
 use crate::rules::Inputs;
 use crate::statement::{self, Statement};
 use crate::syntax::Tokens;
 use crate::syntax::names::DEFAULT_SCHEMA;
+use crate::tables::past::Past;
 use crate::tables::read_context::ReadContext;
 use crate::{Engine, Error, Execution, QueryMemory, Rows};
 

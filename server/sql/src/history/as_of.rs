@@ -14,11 +14,12 @@ use unum_catalog::{Provenance, Record, RecordKey, Snapshot, State};
 use unum_history::{Reservation, ScanRequest, Store};
 use unum_proto::model::TableName;
 
+use super::files;
 use super::samples::{self, Point};
-use super::{Past, files};
 use crate::exec::shared_memory::Account;
 use crate::mysql::warnings;
 use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
+use crate::tables::past::Past;
 use crate::tables::read_context::{ReadContext, Reads};
 use crate::tables::stored_views::has_as_of;
 use crate::tables::unum::nodes;

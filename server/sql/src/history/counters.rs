@@ -1,9 +1,17 @@
 //! Which columns of a table are cumulative counters, and how their source behaves.
 
-use super::increases::Grain;
 use super::keys;
 use super::visible_columns::Columns;
 use crate::Error;
+
+/// The set of label columns by which a node's increases are grouped into series.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Grain {
+    /// All labels.
+    Key,
+    /// The few labels of `node_totals()`. Each series has at most one record per interval.
+    Node,
+}
 
 /// The counters of a table. Each `usize` is an index into the table's stored columns.
 #[derive(Debug, Default)]

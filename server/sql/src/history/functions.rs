@@ -6,8 +6,7 @@ use unum_catalog::history::{History, Sample};
 use unum_catalog::rbac::Denied;
 use unum_proto::model::TableName;
 
-use super::counters::{Counters, is_counter};
-use super::increases::Grain;
+use super::counters::{Counters, Grain, is_counter};
 use super::increases::buckets::{Buckets, Step};
 use super::increases::totals::Summing;
 use super::origin::Origin;
@@ -16,7 +15,7 @@ use super::signatures::{SIGNATURES, usage};
 use super::table::{self, Function, HistoryTable};
 use super::types::{ALL_IDS, Ids, Stored};
 use super::visible_columns::Columns;
-use super::{keys, samples, time};
+use super::{keys, lookup, samples, time};
 use crate::mysql::value::Value;
 use crate::mysql::warnings;
 use crate::syntax::names::cluster_table;
@@ -27,16 +26,16 @@ use crate::{Error, Named, suggest};
 fn resolve(view: &ReadContext, typed: &str) -> Result<(TableName, Denied), Error> {
     let granted_as = cluster_table(typed).unwrap_or(typed);
     let denied = view.rights().unseen(granted_as, typed);
-    if !table::is_visible(view, granted_as) {
+    if !lookup::is_visible(view, granted_as) {
         return Err(denied.into());
     }
-    Ok((table::sampled_name(view, granted_as).ok_or_else(|| unknown_table(view, typed))?, denied))
+    Ok((lookup::sampled_name(view, granted_as).ok_or_else(|| unknown_table(view, typed))?, denied))
 }
 
 impl Columns {
     fn of(view: &ReadContext, table: TableName, denied: Denied, ids: &Ids) -> Self {
         let is_visible = |column: &Stored| view.rights().sees(table.as_str(), &column.name);
-        let (visible, hidden) = table::stored_columns(view, &table, ids).into_iter().partition(is_visible);
+        let (visible, hidden) = lookup::stored_columns(view, &table, ids).into_iter().partition(is_visible);
         Self { table, visible, hidden, denied }
     }
 
@@ -92,7 +91,7 @@ pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) 
             let counters = columns.counters(lists(3).transpose()?)?;
             deltas(&columns, counters)
         }
-        "totals" | "rates" | "node_totals" if table::is_nodes(&columns.table) => {
+        "totals" | "rates" | "node_totals" if lookup::is_nodes(&columns.table) => {
             return Err(Error::Invalid(format!("{function}() reads only pushed tables; use deltas() for nodes")));
         }
         "totals" | "rates" | "node_totals" => {
@@ -185,7 +184,7 @@ fn diff(columns: &Columns, key: Option<Vec<usize>>) -> (Function, Vec<Origin>) {
 
 /// Whether a sample has the table.
 pub(super) fn is_stored(history: &History, table: &TableName, sample: &Sample) -> bool {
-    table::is_nodes(table) || history.schema_at(table, sample.id).is_some()
+    lookup::is_nodes(table) || history.schema_at(table, sample.id).is_some()
 }
 
 /// Adds a warning about the samples that lack the table.

@@ -14,6 +14,7 @@ mod files;
 pub(crate) mod functions;
 pub(crate) mod increases;
 mod keys;
+mod lookup;
 mod origin;
 mod output;
 mod pruning;
@@ -29,33 +30,14 @@ mod types;
 mod versions;
 mod visible_columns;
 
-use std::sync::Arc;
-
-use datafusion::execution::memory_pool::MemoryReservation;
 use unum_catalog::State;
-use unum_catalog::history::{FEATURE, Sample};
+use unum_catalog::history::FEATURE;
 use unum_proto::model::FeatureLevel;
 
 pub(crate) use self::table::HistoryTable;
-use crate::tables::past::{Call, TableAsOf};
-use crate::{Error, analysis};
+use crate::Error;
 
 /// Fails if the cluster's feature level has no history.
 pub(crate) fn check_level(state: &State) -> Result<(), Error> {
     state.level().require(FeatureLevel::V2, FEATURE).map_err(|invalid| Error::Invalid(invalid.to_string()))
-}
-
-/// The past data that one statement or view definition reads.
-#[derive(Debug, Default)]
-pub(crate) struct Past {
-    /// Its table function calls.
-    pub(crate) calls: Vec<Call>,
-    /// Its analysis function calls.
-    pub(crate) analyses: Vec<Arc<analysis::Call>>,
-    /// Its tables that have an `AS OF` clause.
-    pub(crate) tables: Vec<TableAsOf>,
-    /// The sample that the state was loaded from.
-    pub(crate) as_of: Option<Sample>,
-    /// The memory reservation for the state at `as_of`, held until the statement ends.
-    pub(crate) memory: Option<Arc<MemoryReservation>>,
 }

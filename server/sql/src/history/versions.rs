@@ -13,12 +13,13 @@ use unum_history::{NodeFilter, NodeHistory, Reservation, SampleRef, Scan, ScanRe
 use unum_proto::model::{NodeKey, Row, ValueRef};
 
 use super::deltas::Deltas;
+use super::lookup::is_nodes;
 use super::origin::Origin;
 use super::output::{Event, Events};
 use super::pruning::Pruning;
 use super::request::{Request, StaleNodes};
 use super::resets::Resets;
-use super::table::{Function, HistoryTable, is_nodes};
+use super::table::{Function, HistoryTable};
 use super::timeline::{Carry, ROW_OVERHEAD_BYTES, RowId, Timeline, arrow_failed};
 use super::{changes, column, files};
 use crate::Error;

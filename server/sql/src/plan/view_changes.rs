@@ -13,8 +13,7 @@ use crate::exec::memory::QueryMemory;
 use crate::statement::NewView;
 use crate::syntax::Tokens;
 use crate::syntax::names::{DEFAULT_SCHEMA, current_schema};
-use crate::tables::read_context::ReadContext;
-use crate::tables::stored_views::stored_type;
+use crate::tables::read_context::{ReadContext, stored_type};
 use crate::{Error, ErrorKind};
 
 /// MySQL's limit for a column name.

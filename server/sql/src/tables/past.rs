@@ -1,8 +1,10 @@
-//! Resolves table names to history tables.
+//! The past data that a statement reads, and the names under which it appears.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use datafusion::execution::memory_pool::MemoryReservation;
+use unum_catalog::history::Sample;
 use unum_catalog::{NodeStatus, State};
 use unum_proto::model::SqlSession;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
@@ -10,7 +12,22 @@ use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use super::read_context::{Coverage, ReadContext, Source};
 use super::reader::Reader;
 use crate::analysis;
-use crate::history::{HistoryTable, Past};
+use crate::history::HistoryTable;
+
+/// The past data that one statement or view definition reads.
+#[derive(Debug, Default)]
+pub(crate) struct Past {
+    /// Its table function calls.
+    pub(crate) calls: Vec<Call>,
+    /// Its analysis function calls.
+    pub(crate) analyses: Vec<Arc<analysis::Call>>,
+    /// Its tables that have an `AS OF` clause.
+    pub(crate) tables: Vec<TableAsOf>,
+    /// The sample that the state was loaded from.
+    pub(crate) as_of: Option<Sample>,
+    /// The memory reservation for the state at `as_of`, held until the statement ends.
+    pub(crate) memory: Option<Arc<MemoryReservation>>,
+}
 
 /// A history function call.
 #[derive(Debug)]

@@ -6,8 +6,8 @@ use unum_catalog::Table;
 use unum_catalog::rbac::Rights;
 use unum_proto::stored::TableReference;
 
+use super::past::Past;
 use crate::analysis::RuleContext;
-use crate::history::Past;
 
 /// The privileges and read state of the user who runs a query.
 #[derive(Debug)]

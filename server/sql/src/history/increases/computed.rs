@@ -9,9 +9,10 @@ use unum_catalog::history::History;
 use unum_history::{Budget, NodeHistory, Reservation, Scan, ScanRequest, Store};
 use unum_proto::model::{NodeKey, ValueRef};
 
-use super::part::{Grain, KINDS, Part, Reading, Records, Selection, SeriesBuilder, array};
+use super::part::{KINDS, Part, Reading, Records, Selection, SeriesBuilder, array};
 use super::sums;
 use crate::Error;
+use crate::history::counters::Grain;
 use crate::history::deltas::Deltas;
 use crate::history::files;
 use crate::history::functions::is_stored;

@@ -22,6 +22,5 @@ mod sums;
 pub(super) mod totals;
 
 pub use self::merge::Merge;
-pub(super) use self::part::Grain;
 pub use self::sample::SampleWriter;
 pub use self::schedule::{discard_invalid, missing_files};

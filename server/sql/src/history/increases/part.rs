@@ -12,22 +12,13 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::Error;
 use crate::history::column::{self, ColumnType};
-use crate::history::counters::Counters;
+use crate::history::counters::{Counters, Grain};
 use crate::history::timeline::arrow_failed;
 use crate::history::types::{Ids, Stored};
 use crate::history::visible_columns::Columns;
 
 /// The values of the `delta_kind` column. Derived files store indexes into this list, so its order must not change.
 pub(super) const KINDS: [&str; 7] = ["growth", "wrap", "new", "reset", "unknown", "vanished", "other"];
-
-/// The set of label columns by which a node's increases are grouped into series.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::history) enum Grain {
-    /// All labels.
-    Key,
-    /// The few labels of `node_totals()`. Each series has at most one record per interval.
-    Node,
-}
 
 /// The table, samples and columns for which counter increases are read or computed.
 #[derive(Debug, Clone)]

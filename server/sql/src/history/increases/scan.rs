@@ -11,13 +11,14 @@ use unum_history::{Reservation, Store};
 use unum_proto::model::NodeKey;
 
 use super::computed::Access;
-use super::part::{Grain, Part, Selection};
+use super::part::{Part, Selection};
 use super::rows::Rows;
 use super::source::{self, Piece, Source};
 use super::totals::Totals;
 use crate::Error;
 use crate::exec::batches::BATCHES_IN_FLIGHT;
 use crate::history::column::{self, ColumnType};
+use crate::history::counters::Grain;
 use crate::history::files;
 use crate::history::origin::Origin;
 use crate::history::pruning::Pruning;

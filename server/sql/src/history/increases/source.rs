@@ -10,9 +10,10 @@ use unum_history::{Reservation, SampleRef};
 use unum_proto::model::NodeKey;
 
 use super::computed::{Access, Computed};
-use super::part::{Grain, Part, Selection};
+use super::part::{Part, Selection};
 use super::stored::{PartReader, Stretch, VERSION};
 use crate::Error;
+use crate::history::counters::Grain;
 
 /// A range of samples whose increases are either read from a file or computed. Each range starts at the last sample of
 /// the previous one.

@@ -12,10 +12,11 @@ use unum_history::derived::{Content, DerivedFile, DerivedReader, DerivedWriter, 
 use unum_history::{Reservation, Store};
 use unum_proto::model::NodeKey;
 
-use super::part::{Grain, KINDS, Part, Reading, Records, Selection, SeriesBuilder, SeriesList, array, numbers};
+use super::part::{KINDS, Part, Reading, Records, Selection, SeriesBuilder, SeriesList, array, numbers};
 use super::sums;
 use crate::Error;
 use crate::history::column::Values;
+use crate::history::counters::Grain;
 use crate::history::files;
 
 /// The format version of derived files. Increment it when the layout, the labels or the computation of increases

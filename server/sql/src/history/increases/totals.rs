@@ -11,11 +11,12 @@ use datafusion::common::HashMap;
 use unum_proto::model::{NodeKey, Value, ValueRef};
 
 use super::buckets::Buckets;
-use super::part::{Grain, Part, Records, Selection};
+use super::part::{Part, Records, Selection};
 use super::sums::{Summary, Sums};
 use crate::Error;
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS};
 use crate::history::column::{ColumnType, Values, float};
+use crate::history::counters::Grain;
 use crate::history::origin::Origin;
 use crate::history::pruning::Pruning;
 

@@ -3,6 +3,7 @@
 mod display;
 mod live;
 mod system_table;
+mod view_columns;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,8 +22,8 @@ pub use self::display::{SHOWN_AS, column_type, type_name};
 pub use self::live::{AlarmRow, Live, ReplicaRow};
 pub(crate) use self::system_table::RowIter;
 pub use self::system_table::{Columns, Reads, SystemTable};
+pub(crate) use self::view_columns::stored_type;
 use super::reader::Reader;
-use super::stored_views;
 use crate::Limits;
 use crate::history::HistoryTable;
 use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, NODE_INFO, NODE_INFOS, cluster_table};
@@ -78,7 +79,7 @@ impl Source<'_> {
             Source::System(table) => table.schema(),
             Source::Local(table) => columnar::local_schema(table),
             Source::Cluster(table) => columnar::cluster_schema(table),
-            Source::View(definition) => stored_views::columns(definition),
+            Source::View(definition) => view_columns::columns(definition),
             Source::History(table) => Arc::clone(&table.schema),
         }
     }
