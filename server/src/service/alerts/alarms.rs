@@ -6,10 +6,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use unum_catalog::rules::Rules;
 use unum_common::clock;
-use unum_proto::stored::Severity;
+use unum_proto::stored::{Rule, RuleStatus, Severity};
 use unum_raft::{AlarmKind, Group};
-
-use crate::service::rules::alarm_of;
 
 /// How long an alarm must last before it fires, and be absent before it resolves. Covers a restart or an election.
 const HOLD: Duration = Duration::from_secs(15);
@@ -126,6 +124,15 @@ impl Recent {
 
     pub(super) fn has_cleared(&self, key: &AlarmKey) -> bool {
         self.is_settled && !self.alarms.contains_key(key)
+    }
+}
+
+/// The alarm that a rule's last evaluation causes.
+pub(crate) fn alarm_of(rule: &Rule) -> Option<AlarmKind> {
+    match rule.status() {
+        RuleStatus::Error => Some(AlarmKind::RuleFailing),
+        RuleStatus::Truncated => Some(AlarmKind::RuleTruncated),
+        RuleStatus::NotEvaluated | RuleStatus::Ok | RuleStatus::NoData => None,
     }
 }
 

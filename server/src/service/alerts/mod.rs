@@ -32,6 +32,7 @@ use tokio::sync::watch;
 use unum_raft::Group;
 
 use self::alarms::Scope;
+pub(crate) use self::alarms::alarm_of;
 use self::alert::{Alert, Origin};
 use self::health::Health;
 pub use self::settings::AlertmanagerSection;

@@ -24,7 +24,6 @@ use unum_proto::stored::Rule;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_raft::Group;
 
-pub(crate) use self::monitor::alarm_of;
 use crate::service::alerts;
 use crate::service::cluster::peer_monitor::PeerMonitor;
 use crate::service::history::HistoryService;

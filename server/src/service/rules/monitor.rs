@@ -7,25 +7,17 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use unum_common::ticker;
-use unum_proto::stored::{Rule, RuleStatus};
+use unum_proto::stored::Rule;
 use unum_raft::{AlarmKind, Group};
 
 use super::{POLL_INTERVAL, follows_incidents};
+use crate::service::alerts::alarm_of;
 
 /// A rule counts as stalled if it has not been evaluated for two sampling intervals plus this grace period.
 const STALL_GRACE: Duration = Duration::from_secs(30);
 
 /// The grace period for incident analysis, which can run for two minutes and then pauses for as long.
 const ANALYSIS_STALL_GRACE: Duration = Duration::from_secs(240);
-
-/// The alarm that a rule's last evaluation causes.
-pub(crate) fn alarm_of(rule: &Rule) -> Option<AlarmKind> {
-    match rule.status() {
-        RuleStatus::Error => Some(AlarmKind::RuleFailing),
-        RuleStatus::Truncated => Some(AlarmKind::RuleTruncated),
-        RuleStatus::NotEvaluated | RuleStatus::Ok | RuleStatus::NoData => None,
-    }
-}
 
 /// When this replica first saw each distinct rule version and evaluation time. The leader's wall clock may be wrong.
 #[derive(Default)]
