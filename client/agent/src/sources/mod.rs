@@ -24,6 +24,7 @@ mod mysql;
 mod pd;
 mod postgres;
 mod prometheus;
+mod records;
 mod redact;
 mod redis;
 mod rows;

@@ -8,16 +8,16 @@ mod recent;
 #[cfg(test)]
 mod tests;
 
-use chrono::{Local, NaiveDateTime};
+use chrono::Local;
 use unum_proto::model::{TableSnapshot, Value};
 use unum_proto::schemas::current::SOURCES;
 use unum_proto::schemas::evidence::{ERRORS, EVENTS, LOG, PLANS, RESTRICTED};
 
 use self::errors::Errors;
-pub(crate) use self::plans::Plan;
 use self::plans::Plans;
 use self::recent::Recent;
 use super::logs::{LogFormat, Record};
+pub(crate) use super::records::{Event, EventKind, LogEntry, LogTime, Plan, Severity};
 use super::redact::{self, Dialect};
 use super::rows::{Rows, host_of, now_us, rounded, short_name, shortened};
 use super::spec::{Kind, SourceSpec};
@@ -31,98 +31,6 @@ const EVENTS_MAX: usize = 50;
 
 /// Equal log entries within one such period share a row.
 const REPEAT_PERIOD_US: i64 = 60_000_000;
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum EventKind {
-    Crash,
-    Deadlock,
-    Ddl,
-    Restart,
-    Promotion,
-    Demotion,
-    #[default]
-    Outage,
-    PlanChange,
-}
-
-impl EventKind {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Crash => "crash",
-            Self::Deadlock => "deadlock",
-            Self::Ddl => "ddl",
-            Self::Restart => "restart",
-            Self::Promotion => "promotion",
-            Self::Demotion => "demotion",
-            Self::Outage => "outage",
-            Self::PlanChange => "plan_change",
-        }
-    }
-}
-
-/// A row of `database_events`. Only the statements are redacted, so other fields must hold no application data.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Event {
-    /// If 0, the time of the preceding entry of a log file, or else the current time.
-    pub time_us: i64,
-    pub kind: EventKind,
-    pub message: String,
-    pub duration_s: Option<f64>,
-    pub object: Option<String>,
-    pub user: Option<String>,
-    pub session_id: Option<u64>,
-    pub digest: Option<String>,
-    pub statement: Option<String>,
-    pub other_session_id: Option<u64>,
-    pub other_statement: Option<String>,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Severity {
-    #[default]
-    Info,
-    Warning,
-    Error,
-    Fatal,
-}
-
-impl Severity {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Info => "info",
-            Self::Warning => "warning",
-            Self::Error => "error",
-            Self::Fatal => "fatal",
-        }
-    }
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum LogTime {
-    #[default]
-    Unknown,
-    /// Microseconds since the epoch.
-    Utc(i64),
-    /// A time in the server's zone.
-    Local(NaiveDateTime),
-}
-
-/// An entry of a database's log. Only the message and the statement are redacted.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct LogEntry {
-    pub time: LogTime,
-    pub severity: Severity,
-    pub code: Option<String>,
-    pub error_name: Option<String>,
-    pub message: String,
-    pub schema: Option<String>,
-    pub user: Option<String>,
-    pub application: Option<String>,
-    pub client: Option<String>,
-    pub session_id: Option<u64>,
-    pub digest: Option<String>,
-    pub statement: Option<String>,
-}
 
 /// Removes the tables that replicas below feature level 3 would show to every reader, and reports that in `sources`.
 pub(crate) fn withhold_restricted(tables: &mut Vec<TableSnapshot>) {

@@ -3,7 +3,7 @@
 use unum_proto::model::{TableSnapshot, Value};
 use unum_proto::schemas::evidence::PLANS;
 
-use super::{Event, EventKind};
+use crate::sources::records::{Event, EventKind, Plan};
 use crate::sources::redact::hash;
 use crate::sources::rows::{Rows, TEXT_BYTES_MAX, now_us, short_name, shortened};
 
@@ -12,17 +12,6 @@ const PLANS_MAX: usize = 200;
 
 /// A plan counts as in use for this many polls after it was seen.
 const IN_USE_POLLS: u64 = 24;
-
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Plan {
-    pub schema: Option<String>,
-    pub digest: Option<String>,
-    pub statement: Option<String>,
-    /// By default, a hash of `plan`.
-    pub plan_digest: Option<String>,
-    /// Published as it is, so it must contain no literals.
-    pub plan: String,
-}
 
 impl Plan {
     fn has_statement_of(&self, other: &Self) -> bool {

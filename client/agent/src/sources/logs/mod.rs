@@ -7,19 +7,10 @@ mod lines;
 use std::fmt;
 
 pub(super) use self::file::LogFile;
-use super::evidence::{Event, LogEntry, Plan};
+pub(crate) use super::records::Record;
 
 /// Longer lines are skipped. Parsers apply the same limit to entries of several lines.
 pub(crate) const LINE_BYTES_MAX: usize = 256 * 1024;
-
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Record {
-    Log(LogEntry),
-    Event(Event),
-    Plan(Plan),
-    /// A valid entry that is not published. It shows that the file has the expected format.
-    Routine,
-}
 
 /// Converts lines to records. A new parser may start within an entry, and must ignore the rest of it.
 pub(crate) trait LogParser: fmt::Debug + Send {
