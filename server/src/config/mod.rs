@@ -6,7 +6,9 @@
 mod file;
 mod options;
 pub mod settings;
+mod tunables;
 
 pub use file::File;
-pub use options::{Enrolment, Entry, Flags, Options, Served, Tunables, build, enrolment};
+pub use options::{Enrolment, Entry, Flags, Options, Served, build, enrolment};
 pub(crate) use options::{PEER_PORT, join_endpoints, parse_members};
+pub use tunables::Tunables;
