@@ -13,6 +13,7 @@ use unum_proto::pki::enrollment::EnrolmentToken;
 use unum_proto::pki::tls::Certificates;
 
 use super::file::File;
+use super::tunables::Tunables;
 
 /// The validated startup options of a replica.
 #[derive(Debug, Clone)]

@@ -4,7 +4,6 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::Schema;
 use unum_catalog::rules::{ROWS_MAX, VALUE_BYTES_MAX};
 use unum_proto::stored::RuleRow;
-use unum_proto::stored::rule_change::Kind as Change;
 
 use crate::Error;
 use crate::values::BatchValues;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use unum_catalog::rules::{Rules, TEXT_BYTES_MAX, identity};
+use unum_catalog::rules::{ROWS_MAX, Rules, TEXT_BYTES_MAX, identity};
 use unum_proto::model::{FeatureLevel, Principal, Who};
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::{CreateRule, Rule, RuleDefinition, RuleResult, RuleRow, RuleStatus};

@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::DataType as ArrowType;
 use unum_catalog::Hashed;
 use unum_catalog::rbac::Denied;
 use unum_proto::stored;
