@@ -7,13 +7,13 @@ use crate::harness::cluster::until;
 
 /// A publisher for the node `test/<id>`.
 pub fn publisher(client: &Client, id: &str) -> Publisher {
-    client.publisher(NodeDescription::new(NodeKey::parse("test", id).expect("a legal name")))
+    client.publisher(NodeDescription::new(NodeKey::parse("test", id).expect("a valid name")))
 }
 
 /// The table `counter` with one row.
 pub fn counter(value: i64) -> Vec<TableSnapshot> {
     let table =
-        Table::new("counter", &[("value", DataType::Int64, "a number that only grows")]).expect("a legal schema");
+        Table::new("counter", &[("value", DataType::Int64, "a number that only grows")]).expect("a valid schema");
     vec![table.row([value.into()]).snapshot()]
 }
 
@@ -30,7 +30,7 @@ pub fn counter_with(value: i64, payload: usize) -> Vec<TableSnapshot> {
             char::from(b' ' + (random % 95) as u8)
         };
         let text: String = (0..payload).map(letter).collect();
-        let table = Table::new("payload", &[("text", DataType::Text, "anything")]).expect("a legal schema");
+        let table = Table::new("payload", &[("text", DataType::Text, "anything")]).expect("a valid schema");
         tables.push(table.row([text.into()]).snapshot());
     }
     tables

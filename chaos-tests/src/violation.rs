@@ -45,9 +45,9 @@ impl fmt::Display for Violation {
             Self::Lost => "lost",
             Self::Torn => "torn",
             Self::Stale => "stale",
-            Self::Divergence => "two truths",
+            Self::Divergence => "divergence",
             Self::WrongRows => "wrong rows",
-            Self::UnauthorizedAccess => "an intruder",
+            Self::UnauthorizedAccess => "unauthorized access",
         })
     }
 }

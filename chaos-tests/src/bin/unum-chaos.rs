@@ -115,7 +115,7 @@ fn main() -> anyhow::Result<ExitCode> {
                     true => sandbox::unavailable(),
                     false => scenario.unavailable(),
                 };
-                let cannot = why.map(|why| format!(" (not here: {why})")).unwrap_or_default();
+                let cannot = why.map(|why| format!(" (unavailable: {why})")).unwrap_or_default();
                 print_stdout(&format!("{:18} {}{cannot}", scenario.name, scenario.about))?;
             }
             true
@@ -153,7 +153,7 @@ fn bugs(names: &[String]) -> anyhow::Result<Vec<&'static Planted>> {
     let mut bugs = Vec::new();
     for name in names {
         let named = Planted::named(name);
-        anyhow::ensure!(!named.is_empty(), "{name:?} is none of {}", names_of_all());
+        anyhow::ensure!(!named.is_empty(), "unknown bug {name:?}; use one of {}", names_of_all());
         bugs.extend(named);
     }
     Ok(bugs)
@@ -167,7 +167,7 @@ async fn detect_bugs(bugs: &[&'static Planted], seed: u64) -> anyhow::Result<boo
     let (mut found, mut looked_for) = (0, 0);
     for planted in bugs {
         if let Some(why) = planted.unavailable() {
-            print_line(&format!("not looked for: {}: {why}", planted.bug));
+            print_line(&format!("skipped: {}: {why}", planted.bug));
             continue;
         }
         if !controlled.contains(&planted.scenario) {
@@ -199,7 +199,7 @@ fn named(names: &[String]) -> anyhow::Result<Vec<&'static Scenario>> {
         return Ok(ALL.iter().collect());
     }
     let named = |name: &String| {
-        Scenario::named(name).with_context(|| format!("there is no scenario {name:?}; `unum-chaos list` names them"))
+        Scenario::named(name).with_context(|| format!("unknown scenario {name:?}; see `unum-chaos list`"))
     };
     names.iter().map(named).collect()
 }

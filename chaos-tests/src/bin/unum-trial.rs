@@ -168,12 +168,12 @@ fn main() -> anyhow::Result<ExitCode> {
         }
         Command::Judge(judge) => tokio::runtime::Runtime::new()?.block_on(judge.run()),
         Command::Run { trial: name, case, slice, seed } => {
-            let trial = Trial::named(&name)
-                .with_context(|| format!("there is no trial {name:?}; `unum-trial list` names them"))?;
+            let trial =
+                Trial::named(&name).with_context(|| format!("unknown trial {name:?}; see `unum-trial list`"))?;
             let case = case.map(|name| current_case_name(&name).to_owned());
             let is_known = |wanted: &String| trial.cases.iter().any(|case| case.name == wanted);
             if let Some(unknown) = case.as_ref().filter(|wanted| !is_known(wanted)) {
-                anyhow::bail!("{name} has no case {unknown:?}; `unum-trial list` names them");
+                anyhow::bail!("{name} has no case {unknown:?}; see `unum-trial list`");
             }
             if slice && case.is_none() && !trial.cases.iter().any(|case| case.in_slice) {
                 print_line(&format!("{name} has no slice, so nothing ran; omit --slice to run its cases"));

@@ -44,7 +44,7 @@ impl Forgery {
         self.tasks.shutdown().await;
         match Arc::into_inner(self.member) {
             Some(member) => member.leave(cluster).await,
-            None => anyhow::bail!("the liar still speaks"),
+            None => anyhow::bail!("the byzantine member is still running"),
         }
     }
 }

@@ -100,7 +100,8 @@ impl Member {
         let at =
             |id: u64| cluster.members.iter().find(|member| member.id == id).map(|member| member.peer_addr.as_str());
         let mut asking =
-            Forger::at(at(leader.replica).context("its address")?, self.cluster_id, leader.replica).await?;
+            Forger::at(at(leader.replica).context("the leader has no address")?, self.cluster_id, leader.replica)
+                .await?;
         (asking.from, asking.from_store) = (self.id, STORE);
         let mut stores: BTreeMap<u64, u64> = asking.report(0, 0, Vec::new()).await?.into_iter().collect();
         stores.extend(self.peer.observed().stores.iter().map(|(id, store)| (*id, *store)));
@@ -203,7 +204,7 @@ impl Replica for PeerService {
             let body = message.body.get(1..)?;
             postcard::take_from_bytes::<Vote>(body).ok().map(|(vote, _)| vote)
         });
-        self.answer(&vote.ok_or_else(|| Status::invalid_argument("no head"))?)
+        self.answer(&vote.ok_or_else(|| Status::invalid_argument("missing snapshot header"))?)
     }
 
     async fn received(&self, _: Request<wire::ReceivedRequest>) -> Reply<wire::ReceivedReply> {
@@ -212,11 +213,11 @@ impl Replica for PeerService {
     }
 
     async fn read_index(&self, _: Request<wire::ReadIndexRequest>) -> Reply<wire::ReadIndexReply> {
-        Err(Status::failed_precondition("it does not lead"))
+        Err(Status::failed_precondition("not the leader"))
     }
 
     async fn relay(&self, _: Request<wire::RelayRequest>) -> Reply<wire::RelayReply> {
-        Err(Status::failed_precondition("it does not lead"))
+        Err(Status::failed_precondition("not the leader"))
     }
 
     /// Tells every reporting replica to stop.
@@ -227,7 +228,7 @@ impl Replica for PeerService {
     }
 
     async fn propose(&self, _: Request<wire::ProposeRequest>) -> Reply<wire::ProposeReply> {
-        Err(Status::failed_precondition("it does not lead"))
+        Err(Status::failed_precondition("not the leader"))
     }
 
     async fn promised(&self, _: Request<wire::PromisedRequest>) -> Reply<wire::PromisedReply> {

@@ -91,7 +91,7 @@ pub fn snapshot_head(vote: Vote, last: LogId, members: &[u64]) -> Vec<u8> {
 
 /// Encodes a message with its version prefix.
 pub fn encoded(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(message, vec![VERSION]).expect("it encodes")
+    postcard::to_extend(message, vec![VERSION]).expect("the message is serializable")
 }
 
 /// Decodes a message from a real replica.

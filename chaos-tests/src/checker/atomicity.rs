@@ -11,7 +11,7 @@ pub fn check(history: &[Operation]) -> Verdict {
     for operation in history {
         for seen in operation.seen() {
             if seen.value != seen.other {
-                wrong.push(format!("half a push: {} and {}: {operation:?}", seen.value, seen.other));
+                wrong.push(format!("partial push: {} and {}: {operation:?}", seen.value, seen.other));
             }
             if seen.owner != seen.node {
                 wrong.push(format!("a row of node {} was pushed by node {}: {operation:?}", seen.node, seen.owner));

@@ -16,7 +16,7 @@ pub fn check(history: &[Operation]) -> Verdict {
     changes.sort_unstable_by_key(|(revision, ..)| *revision);
     let overtaken = changes.windows(2).filter(|pair| pair[1].1 < pair[0].0);
     let mut wrong: Vec<String> =
-        overtaken.map(|pair| format!("there was another change at {}: {:?}", pair[0].0, pair[1].2)).collect();
+        overtaken.map(|pair| format!("conflicting change at {}: {:?}", pair[0].0, pair[1].2)).collect();
     let unknown: Vec<&Operation> = history
         .iter()
         .filter(|operation| matches!(operation.action, Action::Change { .. }))
@@ -26,7 +26,7 @@ pub fn check(history: &[Operation]) -> Verdict {
         let (Action::Look { newest }, Some((end_us, _))) = (&operation.action, operation.done()) else { continue };
         let ended_before = |change: &Operation| change.done().is_some_and(|(end_us, _)| end_us < operation.begin_us);
         if let Some((lost, ..)) = changes.iter().find(|(revision, _, o)| revision > newest && ended_before(o)) {
-            wrong.push(format!("change {lost} is not there: {operation:?}"));
+            wrong.push(format!("change {lost} was lost: {operation:?}"));
         }
         let known = changes.binary_search_by_key(newest, |(revision, ..)| *revision).is_ok();
         if *newest > 0 && !known && !unknown.iter().any(|change| change.begin_us < end_us) {

@@ -39,7 +39,7 @@ mod tests {
     #[test]
     fn older_epoch_is_fenced_by_the_first_push_of_a_newer_one() {
         assert_eq!(check(&[write(0, 1, 1), write(2, 3, 2)]), Verdict::Valid);
-        assert_eq!(check(&[write(0, 5, 1), write(2, 3, 2)]), Verdict::Valid, "both at the same time");
+        assert_eq!(check(&[write(0, 5, 1), write(2, 3, 2)]), Verdict::Valid, "concurrent writes");
         assert!(matches!(check(&[write(0, 1, 1), write(2, 3, 2), write(4, 5, 1)]), Verdict::Invalid(_)));
     }
 }

@@ -27,10 +27,7 @@ pub fn check(history: &[Operation]) -> Verdict {
             // For an unacknowledged push, use the revision at which it was first seen.
             let revision = *known.entry((seen.node, seen.value)).or_insert(seen.revision);
             if revision != seen.revision {
-                wrong.push(format!(
-                    "node {}'s value {} is of revision {revision}: {operation:?}",
-                    seen.node, seen.value
-                ));
+                wrong.push(format!("node {}'s value {} has revision {revision}: {operation:?}", seen.node, seen.value));
             }
         }
     }

@@ -22,11 +22,11 @@ pub fn check(history: &[Operation]) -> Verdict {
         let during = faults.iter().filter(|(from, to, ..)| *from < operation.begin_us && end_us < *to);
         for (.., no_majority, cut_off) in during {
             if *no_majority {
-                wrong.push(format!("answered without a majority: {operation:?}"));
+                wrong.push(format!("answered without a quorum: {operation:?}"));
             } else if let Action::Read { replica, .. } = operation.action
                 && cut_off.contains(&replica)
             {
-                wrong.push(format!("answered by a replica that was cut off: {operation:?}"));
+                wrong.push(format!("answered by an isolated replica: {operation:?}"));
             }
         }
     }

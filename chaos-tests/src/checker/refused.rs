@@ -128,7 +128,7 @@ mod tests {
         let write =
             |begin_us, epoch, outcome| operation(begin_us, Action::Write { node: 1, value: begin_us, epoch }, outcome);
         assert!(valid(&[write(0, 1, refused(5)), write(3, 2, done(9, 1))]));
-        assert!(!valid(&[write(0, 1, refused(5)), write(6, 2, done(9, 1))]), "it came later");
+        assert!(!valid(&[write(0, 1, refused(5)), write(6, 2, done(9, 1))]), "the newer epoch began after the refusal");
         assert!(!valid(&[write(0, 1, done(5, 1)), write(9, 1, refused(12))]));
     }
 
@@ -153,10 +153,10 @@ mod tests {
     fn rejected_change_is_valid_only_if_another_change_may_have_conflicted_with_it() {
         let change = |begin_us, since, outcome| operation(begin_us, Action::Change { since }, outcome);
         assert!(valid(&[change(0, 1, done(5, 3)), change(2, 1, refused(9))]));
-        assert!(!valid(&[change(0, 1, done(5, 3)), change(7, 3, refused(9))]), "there was none since");
+        assert!(!valid(&[change(0, 1, done(5, 3)), change(7, 3, refused(9))]), "no conflicting change was committed");
         let waits = Outcome::Refused { end_us: 9, why: "change 3 is in progress and sets x, too".into() };
         assert!(valid(&[change(0, 1, done(5, 3)), change(7, 3, waits.clone())]));
-        assert!(!valid(&[change(0, 1, done(5, 2)), change(7, 3, waits)]), "another one is");
+        assert!(!valid(&[change(0, 1, done(5, 2)), change(7, 3, waits)]), "a different change is in progress");
         assert!(!valid(&[change(2, 1, refused(9))]));
         assert!(valid(&[change(0, 1, Outcome::Unknown { why: String::new() }), change(2, 1, refused(9))]));
         assert!(!valid(&[change(0, 1, Outcome::Failed { why: String::new() }), change(2, 1, refused(9))]));

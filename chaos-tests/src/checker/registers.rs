@@ -44,7 +44,7 @@ fn writes(history: &[Operation]) -> Result<Writes, String> {
             && !is_removable(node)
             && all.entry(node).or_default().insert(value, place).is_some()
         {
-            return Err(format!("value {value} of node {node} was written twice: the traffic is wrong"));
+            return Err(format!("workload bug: value {value} of node {node} was written twice"));
         }
     }
     let mut seen: BTreeMap<u32, std::collections::BTreeSet<u64>> = BTreeMap::new();
@@ -132,7 +132,7 @@ fn graph(history: &[Operation], writes: &Writes) -> Graph {
 fn shown(history: &[Operation], cycle: &[u32]) -> String {
     let operations: Vec<_> = cycle.iter().filter_map(|vertex| history.get(*vertex as usize)).collect();
     let lines: Vec<String> = operations.iter().take(SHOWN_MAX).map(|operation| format!("{operation:?}")).collect();
-    format!("{} operations have no order: {}", operations.len(), lines.join(" → "))
+    format!("{} operations are not linearizable: {}", operations.len(), lines.join(" → "))
 }
 
 #[cfg(test)]
@@ -167,8 +167,8 @@ mod tests {
         assert!(valid(vec![write(0, 10, 1, 1), read(11, 12, &[(1, 1)])]));
         assert!(!valid(vec![write(0, 10, 1, 1), read(11, 12, &[(1, 0)])]), "a stale read");
         assert!(valid(vec![write(0, 10, 1, 1), read(5, 12, &[(1, 0)])]), "at the same time");
-        assert!(valid(vec![write(0, 10, 1, 1), read(1, 2, &[(1, 1)])]), "before its acknowledgement");
-        assert!(!valid(vec![read(1, 2, &[(1, 1)]), write(5, 10, 1, 1)]), "before it was asked for");
+        assert!(valid(vec![write(0, 10, 1, 1), read(1, 2, &[(1, 1)])]), "read before the write was acknowledged");
+        assert!(!valid(vec![read(1, 2, &[(1, 1)]), write(5, 10, 1, 1)]), "read before the write began");
     }
 
     #[test]
@@ -177,7 +177,7 @@ mod tests {
         let with = |reads: [Operation; 2]| writes.iter().cloned().chain(reads).collect::<Vec<_>>();
         assert!(valid(with([read(12, 20, &[(1, 1)]), read(21, 30, &[(1, 2)])])));
         assert!(!valid(with([read(12, 20, &[(1, 2)]), read(21, 30, &[(1, 1)])])));
-        assert!(valid(with([read(12, 25, &[(1, 2)]), read(21, 30, &[(1, 1)])])), "both at the same time");
+        assert!(valid(with([read(12, 25, &[(1, 2)]), read(21, 30, &[(1, 1)])])), "concurrent writes");
     }
 
     #[test]
@@ -185,7 +185,10 @@ mod tests {
         let writes = [write(0, 100, 1, 1), write(0, 100, 2, 1)];
         let with = |reads: [Operation; 2]| writes.iter().cloned().chain(reads).collect::<Vec<_>>();
         let (one, other) = ([(1, 1), (2, 0)], [(1, 0), (2, 1)]);
-        assert!(!valid(with([read(5, 50, &one), read(5, 50, &other)])), "each alone can be, both cannot");
+        assert!(
+            !valid(with([read(5, 50, &one), read(5, 50, &other)])),
+            "the reads are valid separately, but not together"
+        );
         assert!(valid(with([read(5, 50, &one), read(5, 50, &[(1, 1), (2, 1)])])));
     }
 

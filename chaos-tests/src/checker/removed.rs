@@ -35,12 +35,12 @@ pub fn check(history: &[Operation]) -> Verdict {
                         wrong.push(format!("removed before: {operation:?}"));
                     }
                     Some(_) => {}
-                    None => wrong.push(format!("never pushed, or in vain: {operation:?}")),
+                    None => wrong.push(format!("no successful push: {operation:?}")),
                 }
             } else if let Some((number, _)) = of_node.into_iter().flatten().find(|(_, epoch)| {
                 epoch.certain.is_some_and(|(from_us, to_us)| from_us < operation.begin_us && end_us < to_us)
             }) {
-                wrong.push(format!("epoch {number} was there all the while: {operation:?}"));
+                wrong.push(format!("epoch {number} existed throughout: {operation:?}"));
             }
         }
     }

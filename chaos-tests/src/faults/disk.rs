@@ -108,7 +108,7 @@ impl Tracer {
             // strace also exits when its replica is replaced.
             let is_member = !cluster.still_members(&[self.replica]).is_empty();
             if is_member && cluster.process(self.replica)?.id() == self.traced {
-                bail!(ToolFailed(format!("strace has ended with {code:?}: {log}")));
+                bail!(ToolFailed(format!("strace exited with {code:?}: {log}")));
             }
             return Ok(());
         }
@@ -177,7 +177,7 @@ pub fn fill(cluster: &mut Cluster, targets: &[u64]) -> anyhow::Result<Vec<Ballas
 /// makes no further write after a failed one.
 pub async fn restart_if_exited(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
     let mut before = None;
-    let what = format!("replica {id}, which has room again, writes or ends");
+    let what = format!("replica {id} writes or exits after disk space is freed");
     let ended = until(&what, async || match cluster.ended(id) {
         Ok(Some(ended)) => Some(Some(ended)),
         _ => {

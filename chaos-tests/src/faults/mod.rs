@@ -36,7 +36,7 @@ const SLOW_SYNC: Duration = Duration::from_millis(200);
 const SCARCE_BYTES: u64 = 8 * 1024 * 1024;
 
 /// The fault that recovers into a new cluster, to which clients must be switched explicitly.
-pub const RECOVERY: &str = "new group from what is left";
+pub const RECOVERY: &str = "recovery into a new cluster";
 
 /// The subsystem that a fault affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -122,25 +122,25 @@ impl Fault {
             Self::Flap(_) => "flapping partition",
             Self::Loss(..) => "packet loss",
             Self::Delay(..) => "delay and reordering",
-            Self::Throttle(..) => "narrow link",
+            Self::Throttle(..) => "slow link",
             Self::PowerCut(_) => "power cut",
             Self::RollBack(_) => "rollback",
             Self::SyncFails(_) => "failing sync",
             Self::SlowSync(_) => "slow sync",
             Self::FullDisk(_) => "full disk",
-            Self::ScarceDisk(_) => "scarce disk",
+            Self::ScarceDisk(_) => "low disk space",
             Self::FrozenDisk(_) => "frozen disk",
             Self::FlippedBits(_) => "flipped bits",
             Self::Clock(..) => "clock jump",
             Self::JoinAndLeave => "join, promote, leave",
             Self::Replace(_) => "replace",
-            Self::ReplaceVoter(_) => "replace in one step",
-            Self::ReturnEmpty(_) => "return without its directory",
+            Self::ReplaceVoter(_) => "atomic voter replacement",
+            Self::ReturnEmpty(_) => "restart with an empty directory",
             Self::Recover | Self::OldMajorityReturns => RECOVERY,
             Self::Clone(_) => "clone",
-            Self::CatchUp(..) => "raft snapshot over a narrow link",
-            Self::TransferLeadership => "transfer of the lead",
-            Self::Byzantine => "a member that lies",
+            Self::CatchUp(..) => "raft snapshot over a slow link",
+            Self::TransferLeadership => "leadership transfer",
+            Self::Byzantine => "byzantine member",
         }
     }
 

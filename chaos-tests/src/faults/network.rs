@@ -86,9 +86,9 @@ fn after(ids: &[u64], id: u64, steps: usize) -> u64 {
 impl fmt::Display for Link {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::LeaderAlone => "leader alone",
-            Self::FollowerAlone => "follower alone",
-            Self::LeaderWithOne => "leader with one",
+            Self::LeaderAlone => "isolated leader",
+            Self::FollowerAlone => "isolated follower",
+            Self::LeaderWithOne => "leader with one follower",
             Self::ToLeader => "one way, to the leader",
             Self::FromLeader => "one way, from the leader",
             Self::Ring => "ring",
@@ -128,7 +128,7 @@ fn install(rules: &[(Option<Host>, Vec<String>)]) -> anyhow::Result<Vec<Filter>>
 }
 
 fn host(cluster: &Cluster, id: u64) -> anyhow::Result<&Host> {
-    cluster.member(id).host.as_ref().context("the replicas have no hosts of their own")
+    cluster.member(id).host.as_ref().context("the replicas do not run on separate hosts")
 }
 
 pub fn cut(cluster: &Cluster, link: Link, around: u64) -> anyhow::Result<Vec<Filter>> {
@@ -234,11 +234,11 @@ impl Impairment {
                 stop.store(true, Ordering::SeqCst);
                 match thread.take().map(std::thread::JoinHandle::join) {
                     Some(Ok(result)) => result,
-                    _ => bail!(ToolFailed("what lets a link flap has panicked".to_owned())),
+                    _ => bail!(ToolFailed("the link flapping thread panicked".to_owned())),
                 }
             }
             Self::Queued { program, .. } => match program.ended()? {
-                Some((code, log)) => bail!(ToolFailed(format!("what holds packets has ended with {code:?}: {log}"))),
+                Some((code, log)) => bail!(ToolFailed(format!("the packet delay process exited with {code:?}: {log}"))),
                 None => Ok(()),
             },
             Self::Throttle(_) => Ok(()),

@@ -25,7 +25,7 @@ pub fn pause(cluster: &Cluster, targets: &[u64]) -> anyhow::Result<Vec<Paused>> 
 pub fn restart(cluster: &mut Cluster, targets: &[u64]) -> anyhow::Result<()> {
     for id in targets {
         let code = cluster.stop(*id)?;
-        anyhow::ensure!(code == Some(0), "replica {id} ended with {code:?} on SIGTERM");
+        anyhow::ensure!(code == Some(0), "replica {id} exited with {code:?} on SIGTERM");
         cluster.spawn(*id)?;
     }
     Ok(())

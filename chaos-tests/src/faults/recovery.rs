@@ -29,11 +29,11 @@ async fn cluster_ids(client: &Client) -> Vec<ClusterId> {
 async fn verify_bootstrap_is_rejected(cluster: &Cluster, id: u64, running: Option<ClusterId>) -> anyhow::Result<()> {
     let client = cluster.client(id)?.with_timeout(INIT_TIMEOUT);
     if let Ok(said) = client.init().await {
-        anyhow::bail!("replica {id}, which lost its directory, founded a second group: {said}");
+        anyhow::bail!("replica {id}, which lost its directory, bootstrapped a second cluster: {said}");
     }
     // The bootstrap may have succeeded even though no response arrived.
     if let Some(second) = cluster_ids(&client).await.into_iter().find(|group| Some(*group) != running) {
-        anyhow::bail!("replica {id}, which lost its directory, is in the group {second}, and not in {running:?}");
+        anyhow::bail!("replica {id}, which lost its directory, is in cluster {second} instead of {running:?}");
     }
     Ok(())
 }
@@ -42,7 +42,7 @@ async fn verify_bootstrap_is_rejected(cluster: &Cluster, id: u64, running: Optio
 /// is replaced.
 pub async fn return_empty(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
     let running = cluster_ids(&cluster.client_of_all()?).await.first().copied();
-    anyhow::ensure!(running.is_some(), "no replica says which group it is in");
+    anyhow::ensure!(running.is_some(), "no replica reports its cluster ID");
     cluster.kill(id)?;
     cluster.wipe(id)?;
     cluster.spawn(id)?;
@@ -137,9 +137,10 @@ pub async fn catch_up(cluster: &mut Cluster, id: u64, kbit: u32) -> anyhow::Resu
     cluster.kill(id)?;
     let asked = async |sql: &str| -> Option<u64> { client.query(sql).await.ok()?.rows().next()?.get("entry").ok() };
     let last = async || asked("SELECT max(last_log) AS entry FROM replicas").await;
-    let before = until("the log has an end", last).await?;
+    let before = until("the last log index is known", last).await?;
     let first = format!("SELECT min(first_log) AS entry FROM cluster_raft_status WHERE replica <> {id}");
-    until("the others' logs begin later", async || asked(&first).await.filter(|first| *first > before)).await?;
+    until("the other replicas have purged their logs", async || asked(&first).await.filter(|first| *first > before))
+        .await?;
     let other = cluster.members.iter().map(|member| member.id).find(|other| *other != id).context("another replica")?;
     let narrow = network::throttle(cluster, &[cluster.leader(other).await?], kbit)?;
     cluster.spawn(id)?;

@@ -229,13 +229,13 @@ impl Database {
         let alive = if self.kind == Kind::Redis { "PING" } else { "SELECT 1" };
         let answers = until("the database answers", async || self.query(alive).ok().map(drop)).await;
         answers.with_context(|| {
-            self.process.as_ref().map_or_else(String::new, |process| format!("its log: {}", process.log()))
+            self.process.as_ref().map_or_else(String::new, |process| format!("database log: {}", process.log()))
         })
     }
 
     /// Kills the server with SIGKILL.
     pub fn kill(&mut self) -> anyhow::Result<()> {
-        self.process.take().context("it runs")?.kill()
+        self.process.take().context("the database is not running")?.kill()
     }
 
     /// Runs a statement with the database's own CLI and returns tab-separated rows.

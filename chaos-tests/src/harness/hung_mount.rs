@@ -25,7 +25,7 @@ const OPTIONS: &str = "fd=0,rootmode=40000,user_id=0,group_id=0,allow_other";
 
 /// Names the missing prerequisite, if any.
 pub fn unavailable() -> Option<String> {
-    let lacks = || (!Path::new("/dev/fuse").exists()).then(|| "there is no /dev/fuse".to_owned());
+    let lacks = || (!Path::new("/dev/fuse").exists()).then(|| "/dev/fuse does not exist".to_owned());
     Namespace::unavailable().or_else(lacks)
 }
 
@@ -45,7 +45,7 @@ impl HungMount {
         let mut command = mount.namespace.command("mount");
         let command = command.args(["-i", "-t", "fuse", "-o", OPTIONS, "hung"]).arg(path).stdin(device.try_clone()?);
         let status = command.status()?;
-        ensure!(status.success(), "mount ended with {status}");
+        ensure!(status.success(), "mount exited with {status}");
         answer_init(&device)?;
         // The thread exits on unmount.
         std::thread::spawn(move || ignore_requests(device));
@@ -78,7 +78,7 @@ fn answer_init(mut device: &File) -> anyhow::Result<()> {
     let mut request = vec![0; REQUEST_BYTES_MAX];
     let length = device.read(&mut request)?;
     let word = |at: usize| u32::from_le_bytes([request[at], request[at + 1], request[at + 2], request[at + 3]]);
-    ensure!(length >= HEAD_BYTES && word(4) == INIT, "the first request is no INIT");
+    ensure!(length >= HEAD_BYTES && word(4) == INIT, "the first request is not INIT");
     let mut body = Vec::new();
     for number in [7u32, 12, 0, 0] {
         body.extend(number.to_le_bytes());

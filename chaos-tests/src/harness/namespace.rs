@@ -28,8 +28,7 @@ impl Namespace {
             holder.args(["--propagation", "private"]);
         }
         holder.args(["sh", "-c", "echo made; exec sleep infinity"]);
-        let mut holder =
-            holder.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().context("unshare does not start")?;
+        let mut holder = holder.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().context("cannot start unshare")?;
         let made = holder.stdout.take().context("a pipe")?.read_exact(&mut [0; 4]);
         let namespace = Self { holder, kinds };
         made.context("unshare has no namespace")?;

@@ -18,7 +18,7 @@ const TOOLS: [&str; 6] = ["setpriv", "unshare", "nsenter", "mount", "ip", "nft"]
 /// Names the missing prerequisite, if any.
 pub fn unavailable() -> Option<String> {
     if !is_root() {
-        return Some("it needs root".into());
+        return Some("requires root".into());
     }
     let missing = TOOLS.iter().find(|tool| !is_installed(tool))?;
     Some(format!("{missing} is not installed"))
@@ -40,7 +40,7 @@ pub fn run_inside() -> anyhow::Result<ExitCode> {
         .args(std::env::args_os().skip(1))
         .env(INSIDE, "1")
         .status()
-        .context("unshare does not start")?;
+        .context("cannot start unshare")?;
     Ok(status.code().and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from))
 }
 

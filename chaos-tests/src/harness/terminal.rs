@@ -58,7 +58,7 @@ impl Terminal {
         let line_goes_on = key == "Tab" || expected.trim_start() == "->";
         if !line_goes_on {
             let at_prompt = async || self.screen().ok()?.lines().next_back()?.ends_with(&self.prompt).then_some(());
-            until("there is another prompt", at_prompt)
+            until("the next prompt appears", at_prompt)
                 .await
                 .map_err(|error| error.context(self.screen().unwrap_or_default()))?;
         }

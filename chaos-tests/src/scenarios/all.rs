@@ -217,7 +217,7 @@ pub const ALL: &[Scenario] = &[
         "the leader's disk reaches its reserve; leadership moves and pushes continue",
         DISKS,
         &[step(Fault::ScarceDisk(Leader), 12_000)],
-        &[READ, MOVE, Requirement::InjectFault("scarce disk")],
+        &[READ, MOVE, Requirement::InjectFault("low disk space")],
     ),
     scenario(
         "narrow-snapshot",
@@ -231,7 +231,7 @@ pub const ALL: &[Scenario] = &[
         "wiped replicas restart with their old IDs, fail to bootstrap and are replaced",
         PLAIN,
         &[step(Fault::ReturnEmpty(Follower), 0), step(Fault::ReturnEmpty(Leader), 0)],
-        &[MOVE, Requirement::InjectFault("return without its directory")],
+        &[MOVE, Requirement::InjectFault("restart with an empty directory")],
     ),
     scenario(
         "recover",
@@ -266,7 +266,7 @@ pub const ALL: &[Scenario] = &[
                 step(Fault::Kill(Follower), 1000),
                 step(Fault::Pause(Follower), 1000),
             ],
-            &[READ, Requirement::InjectFault("replace in one step")],
+            &[READ, Requirement::InjectFault("atomic voter replacement")],
         )
     },
     scenario(
@@ -319,7 +319,7 @@ pub const ALL: &[Scenario] = &[
                 step(Fault::Kill(Follower), 1000),
                 step(Fault::Pause(Leader), 1000),
             ],
-            &[READ, Requirement::InjectFault("a member that lies")],
+            &[READ, Requirement::InjectFault("byzantine member")],
         )
     },
     Scenario {

@@ -41,26 +41,26 @@ const fn planted(bug: &'static str, scenario: &'static str, by: &'static [&'stat
 }
 
 /// The messages of the two checkers that detect stale reads.
-const STALE: &[&str] = &["have no order", "was known before"];
+const STALE: &[&str] = &["are not linearizable", "was known before"];
 
 /// Messages that indicate lost acknowledged data, from a starting replica or a checker.
-const LOST: &[&str] = &["the log ends before", "is missing", "was used", "have no order", "was known before"];
+const LOST: &[&str] = &["the log ends before", "is missing", "was used", "are not linearizable", "was known before"];
 
 pub const PLANTED: &[Planted] = &[
     planted("skip-barrier", "calm", STALE, 60),
     planted("reuse-round", "calm", STALE, 60),
-    planted("stamp-relay", "calm", &["that has none"], 60),
-    planted("half-push", "calm", &["half a push"], 60),
+    planted("stamp-relay", "calm", &["unexpected row"], 60),
+    planted("half-push", "calm", &["partial push"], 60),
     planted("accept-old-epoch", "calm", &["had pushed before"], 60),
-    planted("ignore-revision", "calm", &["there was another change"], 60),
+    planted("ignore-revision", "calm", &["conflicting change"], 60),
     planted("drop-dedup", "calm", &["was applied:"], 60),
     planted("refuse-legal", "calm", &["refused: "], 60),
     planted("wrong-base", "calm", &["the ledger of"], 60),
     planted("diverge", "calm", &["the states differ", "has the state hash"], 120),
     planted("lose-last-purged", "restart", &["is missing"], 60),
     planted("trust-own-lead", "pause-leader", STALE, 120),
-    planted("trust-own-lead", "partition", &["answered by a replica that was cut off"], 120),
-    planted("trust-own-lead", "kill-many", &["answered without a majority"], 120),
+    planted("trust-own-lead", "partition", &["answered by an isolated replica"], 120),
+    planted("trust-own-lead", "kill-many", &["answered without a quorum"], 120),
     planted("forget-vote", "kill-many", &["the vote is older"], 120),
     planted("resurrect", "blackhole", &["removed before"], 300),
     planted("ack-before-sync", "power-cut", LOST, 300),

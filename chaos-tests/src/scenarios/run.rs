@@ -202,7 +202,7 @@ impl Run<'_> {
             // A recovered cluster starts its own term count.
             Ok(_) if self.found.kinds.contains_key(RECOVERY) => {}
             Ok(term) => self.found.wrong.push(format!("the term went back from {term_before} to {term}")),
-            Err(error) => self.found.wrong.push(format!("nobody says the term: {error:#}")),
+            Err(error) => self.found.wrong.push(format!("no replica reports the term: {error:#}")),
         }
         0
     }
@@ -257,7 +257,7 @@ impl Run<'_> {
             match begun.with_context(|| step.fault.to_string())? {
                 Installed::Skipped(why) => {
                     if active.is_empty() && step.fault != Fault::TransferLeadership {
-                        self.found.wrong.push(format!("{}: {why}, and nothing was wrong", step.fault));
+                        self.found.wrong.push(format!("{}: {why}; no violation was found", step.fault));
                     }
                     *self.found.skipped.entry(format!("{}: {why}", step.fault)).or_default() += 1;
                 }

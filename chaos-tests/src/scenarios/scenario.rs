@@ -84,13 +84,13 @@ impl Requirement {
         let (there, without) = match self {
             Self::InjectFault(kind) => return (!kinds.contains_key(kind)).then(|| format!("there was no {kind}")),
             Self::ReadDuringFaults => (covered.reads_during_faults > 0, "no read was answered during a fault"),
-            Self::ChangeLeader => (covered.lead_changes > 0, "the lead never moved"),
+            Self::ChangeLeader => (covered.lead_changes > 0, "the leader never changed"),
             Self::InstallSnapshots => (covered.snapshots_installed > 0, "no raft snapshot was installed"),
             Self::RefuseOldEpochs => (covered.old_epochs_refused > 0, "no push of an older epoch was refused"),
-            Self::RaceChanges if covered.changed == 0 => (false, "no change of configuration happened"),
-            Self::RaceChanges => (covered.not_changed > 0, "no change of configuration lost"),
-            Self::CopyPushes if covered.copies == 0 => (false, "no copy of a push was answered"),
-            Self::CopyPushes => (covered.copies_refused > 0, "no copy of a push came too late"),
+            Self::RaceChanges if covered.changed == 0 => (false, "no configuration change was committed"),
+            Self::RaceChanges => (covered.not_changed > 0, "no configuration change lost a conflict"),
+            Self::CopyPushes if covered.copies == 0 => (false, "no duplicate push was answered"),
+            Self::CopyPushes => (covered.copies_refused > 0, "no duplicate push arrived after a newer push"),
             Self::RemoveNodes => (covered.removed > 0, "no node was removed"),
         };
         (!there).then(|| without.to_owned())
@@ -101,18 +101,18 @@ impl Scenario {
     /// Why the scenario cannot run with authentication, if it cannot.
     pub fn unavailable_secured(&self) -> Option<String> {
         let lies = self.steps.iter().any(|step| matches!(step.fault, Fault::Byzantine));
-        lies.then(|| "the liar shows no certificate".to_owned())
+        lies.then(|| "the byzantine member does not support TLS".to_owned())
     }
 
     /// Names the missing prerequisite, if any.
     pub fn unavailable(&self) -> Option<String> {
         let rig = &self.rig;
         if rig.hosts && !sandbox::is_inside() {
-            return Some(sandbox::unavailable().unwrap_or_else(|| "it runs in a sandbox only".into()));
+            return Some(sandbox::unavailable().unwrap_or_else(|| "the scenario requires a sandbox".into()));
         }
         // Attaching strace to a process that is not its child also needs root.
         if (rig.disks || rig.tools.contains(&"strace")) && !is_root() {
-            return Some("it needs root".into());
+            return Some("requires root".into());
         }
         if rig.clocks
             && let Some(why) = Setup::clocks_unavailable()

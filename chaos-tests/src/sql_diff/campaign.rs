@@ -49,7 +49,7 @@ pub(super) async fn judge_all(runner: &Runner, groups: Vec<Vec<Case>>) -> anyhow
         stream::iter(groups).map(|cases| in_turn(runner, cases)).buffered(IN_FLIGHT).try_collect().await?;
     let judged: Vec<Judged> = judged.into_iter().flatten().collect();
     let took = started.elapsed().as_secs_f64();
-    print_line(&format!("{} statements in {took:.0} s, {:.0} a second", judged.len(), judged.len() as f64 / took));
+    print_line(&format!("{} statements in {took:.0} s, {:.0} per second", judged.len(), judged.len() as f64 / took));
     let mut report = Report::default();
     let (mut failing, mut grouped) = (Vec::new(), Vec::new());
     for judged in judged {
@@ -81,7 +81,7 @@ pub(super) async fn judge_all(runner: &Runner, groups: Vec<Vec<Case>>) -> anyhow
         report.failures.push(failure);
     }
     refusals(runner, grouped, &mut report).await?;
-    print_line(&format!("and made smaller in {:.0} s", started.elapsed().as_secs_f64() - took));
+    print_line(&format!("and minimized in {:.0} s", started.elapsed().as_secs_f64() - took));
     Ok(report)
 }
 

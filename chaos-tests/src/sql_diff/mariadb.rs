@@ -168,7 +168,7 @@ async fn serve(dir: &Path, options: &Opts) -> anyhow::Result<Process> {
         ended = process.ended().ok().flatten();
         if ended.is_some() { Some(None) } else { Conn::new(options.clone()).await.ok().map(Some) }
     });
-    let connection = connected.await?.with_context(|| format!("MariaDB has ended: {}", process.log()))?;
+    let connection = connected.await?.with_context(|| format!("MariaDB exited: {}", process.log()))?;
     connection.disconnect().await?;
     Ok(process)
 }
@@ -214,7 +214,7 @@ impl MariaDb {
     pub async fn md5(&self, bytes: &[u8]) -> anyhow::Result<String> {
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         let found: Option<String> = self.pool.get_conn().await?.query_first(format!("SELECT MD5(x'{hex}')")).await?;
-        found.context("MD5 gives a text")
+        found.context("MD5 returns a string")
     }
 }
 

@@ -82,7 +82,7 @@ pub async fn run(runner: &Runner, seed: u64) -> anyhow::Result<Matrix> {
     let failing = judged.into_iter().filter(|(sign, _)| !is_same(sign)).map(|(_, cell)| vec![cell.case]).collect();
     let report = judge_all(runner, failing).await?;
     let _ = writeln!(text, "\nof the cells that are not the same: {}", report.text());
-    let _ = writeln!(text, "not judged:");
+    let _ = writeln!(text, "not compared:");
     for function in FUNCTIONS {
         if let Class::Out(why) = function.class {
             let _ = writeln!(text, "  {}: {why}", function.name);

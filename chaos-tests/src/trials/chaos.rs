@@ -23,7 +23,7 @@ const FAULTS: Duration = Duration::from_secs(6);
 async fn run(scenario: &str, options: Options) -> anyhow::Result<()> {
     let scenario = Scenario::named(scenario).expect("a scenario of that name");
     let (report, _) = scenario.run(&options).await?;
-    anyhow::ensure!(!report.verdict.starts_with(INVALID), "{BROKEN} (by its history): {report:#?}");
+    anyhow::ensure!(!report.verdict.starts_with(INVALID), "{BROKEN} (in the operation log): {report:#?}");
     anyhow::ensure!(report.valid, "{report:#?}");
     Ok(())
 }

@@ -91,7 +91,7 @@ async fn an_overloaded_replica_raises_an_alarm_and_serves_reads(_: u64) -> anyho
                 Err(error) => return error,
             }
         }
-        unreachable!("the trial ends long before")
+        unreachable!("the trial ends before this limit")
     }));
     let alarms = async |expected: usize| {
         let alarms = client.query("SELECT value FROM alarms WHERE alarm = 'overloaded'").await.ok()?;
@@ -157,7 +157,7 @@ async fn replica_recovers_from_a_full_disk_without_a_reserve(_: u64) -> anyhow::
             Ok(_) => acked = value,
             Err(_) => break,
         }
-        anyhow::ensure!(value < 100_000, "the disk does not get full");
+        anyhow::ensure!(value < 100_000, "the disk did not fill up");
     }
     let (code, log) = cluster.wait_until_ended(1).await?;
     assert_eq!(code, Some(1), "{log}");

@@ -100,10 +100,7 @@ async fn removing_data_reclaims_disk_and_memory(_: u64) -> anyhow::Result<()> {
     cluster.spawn(restarted)?;
     cluster.wait_until_answers(restarted).await?;
     let peak = peak_kib(&cluster, restarted)?;
-    print_line(&format!(
-        "replica {restarted} was restarted: {:?} KiB of memory, it had {peak} at the most",
-        memory(&cluster)?
-    ));
+    print_line(&format!("replica {restarted} was restarted: {:?} KiB of memory, peak {peak}", memory(&cluster)?));
 
     let serving = memory_kib(&cluster, leader)?;
     reset_peak(&cluster, leader)?;
@@ -113,7 +110,7 @@ async fn removing_data_reclaims_disk_and_memory(_: u64) -> anyhow::Result<()> {
     let answers = async || cluster.answers(joins).await.then_some(());
     until_in(RECLAIM_TIMEOUT, "the new replica has caught up", answers).await?;
     print_line(&format!(
-        "replica {joins} got a raft snapshot: the leader had {} KiB at the most instead of {serving}, and it had {} at the most, then {}",
+        "replica {joins} received a raft snapshot: the leader peaked at {} KiB, up from {serving}; the receiver peaked at {}, then used {}",
         peak_kib(&cluster, leader)?,
         peak_kib(&cluster, joins)?,
         memory_kib(&cluster, joins)?,
@@ -186,7 +183,7 @@ async fn the_directory_does_not_grow_with_the_number_of_pushes(_: u64) -> anyhow
         }
         sizes.push(largest);
         print_line(&format!(
-            "{} pushes in {} s: the largest directory has {} KiB; the most that was live (catalog and log) is {} KiB",
+            "{} pushes in {} s: the largest directory has {} KiB; live data (catalog and log) peaked at {} KiB",
             part * PUSHES / 4,
             started.elapsed().as_secs(),
             largest / 1024,
@@ -196,6 +193,6 @@ async fn the_directory_does_not_grow_with_the_number_of_pushes(_: u64) -> anyhow
     let (first_half, second_half) = (sizes[..4].iter().max(), sizes[4..].iter().max());
     print_line(&format!("largest in the first {PUSHES}: {first_half:?} bytes, in the next {PUSHES}: {second_half:?}"));
     let largest = *sizes.iter().max().expect("eight sizes") as f64;
-    assert!(largest <= 8.0 * live_max, "{largest} bytes for {live_max} live ones");
+    assert!(largest <= 8.0 * live_max, "{largest} bytes on disk for {live_max} bytes of live data");
     Ok(())
 }

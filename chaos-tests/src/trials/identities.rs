@@ -116,7 +116,7 @@ impl Changes<'_> {
         let again = client.enroll(token.secret, of("other")?).await;
         // A rejection after an unanswered attempt is reported as an unknown outcome.
         let is_refused = matches!(again, Err(Error::Refused(_) | Error::OutcomeUnknown { .. }));
-        anyhow::ensure!(is_refused, "the token was for one: {again:?}");
+        anyhow::ensure!(is_refused, "a single-use token was not rejected on reuse: {again:?}");
         Ok(())
     }
 

@@ -54,7 +54,7 @@ async fn expensive_queries_cause_no_election(_: u64) -> anyhow::Result<()> {
     // The query threads are free again.
     let found = read_counter(&client, "w").await?;
     Violation::Lost.ensure(found == pushes, || format!("{found} after {pushes} was acknowledged"))?;
-    print_line(&format!("{pushes} pushes beside six hostile queries on three replicas in {} s", time.as_secs()));
+    print_line(&format!("{pushes} pushes during six hostile queries on three replicas in {} s", time.as_secs()));
     Ok(())
 }
 

@@ -45,7 +45,7 @@ async fn cuts(size: u64, cuts: i64) -> anyhow::Result<()> {
         let load = Load::start_with(&client, 4, 0, PAYLOAD_BYTES).await?;
         // Vary the point at which the power is cut.
         let acked_at_least = 10 + (cut * 37) % 150;
-        until("enough is acknowledged", async || (load.acked() > acked_at_least).then_some(())).await?;
+        until("enough writes are acknowledged", async || (load.acked() > acked_at_least).then_some(())).await?;
         let acked = load.acked_by_node();
         cut_power(&mut cluster, &all)?;
         cluster.start_all().await?;
@@ -54,7 +54,7 @@ async fn cuts(size: u64, cuts: i64) -> anyhow::Result<()> {
             for id in &all {
                 let found = read_counter(&cluster.client(*id)?, &node).await?;
                 Violation::Lost.ensure(found >= value, || {
-                    format!("cut {cut}: replica {id} has {found} of {node}, acknowledged was {value}")
+                    format!("cut {cut}: replica {id} has {found} for {node}, but {value} was acknowledged")
                 })?;
             }
             checked += value;

@@ -130,7 +130,7 @@ impl Case {
         threads.join().unwrap_or_else(|panic| {
             let text = panic.downcast_ref::<String>().cloned();
             let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-            anyhow::bail!("it panicked: {}", text.unwrap_or_default())
+            anyhow::bail!("the case panicked: {}", text.unwrap_or_default())
         })
     }
 }

@@ -21,8 +21,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Runs the node whose setting is changed. Sets `known` once it is published.
 pub(super) async fn run_node(endpoints: Endpoints, known: Arc<AtomicBool>, mut context: Context) {
-    let key = NodeKey::parse(NODE_TYPE, NODE).expect("a legal key");
-    let table = || config_table([ConfigEntry::new(SETTING, "0", ConfigType::Text)]).expect("a legal table");
+    let key = NodeKey::parse(NODE_TYPE, NODE).expect("a valid key");
+    let table = || config_table([ConfigEntry::new(SETTING, "0", ConfigType::Text)]).expect("a valid table");
     loop {
         let mut publisher = endpoints.client().publisher(NodeDescription::new(key.clone()));
         while publisher.push_whole(vec![table()]).await.is_err() {
@@ -78,7 +78,7 @@ async fn read_latest_change(client: &Client, context: &Context) -> Option<u64> {
         Ok(result) => result
             .rows()
             .next()
-            .ok_or_else(|| Error::Protocol("no row of an aggregate".to_owned()))
+            .ok_or_else(|| Error::Protocol("the aggregate returned no row".to_owned()))
             .and_then(|row| row.get::<Option<u64>>("newest"))
             .map(|newest| (newest.unwrap_or(0), result.revision)),
         Err(error) => Err(error),

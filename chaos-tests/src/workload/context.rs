@@ -111,7 +111,7 @@ pub(super) fn id(node: u32) -> String {
 }
 
 pub(super) fn key(node: u32) -> NodeKey {
-    NodeKey::parse(NODE_TYPE, &id(node)).expect("a legal key")
+    NodeKey::parse(NODE_TYPE, &id(node)).expect("a valid key")
 }
 
 /// Creates a publisher for the node, which starts a new epoch.
@@ -123,7 +123,7 @@ pub(super) fn agent(client: &Client, node: u32) -> Publisher {
 pub(super) fn tables(node: u32, value: u64) -> Vec<TableSnapshot> {
     let columns = [("value", DataType::UInt64, "counts pushes"), ("owner", DataType::UInt64, "the node that pushes")];
     let table = |name| {
-        let table = Table::new(name, &columns).expect("a legal schema");
+        let table = Table::new(name, &columns).expect("a valid schema");
         table.row([value.into(), u64::from(node).into()]).snapshot()
     };
     vec![table("register_a"), table("register_b"), super::ledger::table(value)]

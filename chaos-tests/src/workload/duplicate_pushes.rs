@@ -75,7 +75,7 @@ fn push(node: u32, value: u64, base_revision: Option<u64>) -> DeltaPush {
         }
     }
     let push = Push::new(NodeDescription::new(key(node)), EPOCH, value, full);
-    push.and_then(|push| DeltaPush::new(push, deltas)).expect("a legal push")
+    push.and_then(|push| DeltaPush::new(push, deltas)).expect("a valid push")
 }
 
 #[derive(Debug)]
@@ -129,7 +129,9 @@ impl DuplicatePush {
             Ok(Ok(PushOutcome::RowsNeeded)) if !self.push.deltas.is_empty() => {
                 Outcome::Failed { why: "the base of a delta is missing".to_owned() }
             }
-            Ok(Ok(PushOutcome::RowsNeeded)) => Outcome::Nonsense { what: "it needs rows that were pushed".to_owned() },
+            Ok(Ok(PushOutcome::RowsNeeded)) => {
+                Outcome::Nonsense { what: "RowsNeeded for a push that included its rows".to_owned() }
+            }
             Ok(Err(outcome)) => outcome,
             Err(_) => Outcome::Unknown { why: format!("{addr}: no answer within {} ms", TIMEOUT.as_millis()) },
         }

@@ -26,7 +26,7 @@ pub(super) fn table(value: u64) -> TableSnapshot {
     let columns: Vec<_> = columns.into_iter().filter(|(name, ..)| has_extra || *name != "extra").collect();
     let mut rows = rows(value);
     rows.sort_by_key(|(_, amount)| *amount);
-    let table = Table::new("ledger", &columns).expect("a legal schema");
+    let table = Table::new("ledger", &columns).expect("a valid schema");
     let with_row = |table: Table, (slot, amount): (u64, u64)| match has_extra {
         true => table.row([slot.into(), format!("slot {slot}").into(), amount.into()]),
         false => table.row([slot.into(), amount.into()]),

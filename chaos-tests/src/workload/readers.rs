@@ -96,7 +96,7 @@ async fn read_nodes(client: &Client, nodes: &[u32]) -> Result<(Vec<Seen>, u64), 
         let name: String = row.get("node_id")?;
         let node_type: String = row.get("node_type")?;
         let place = nodes.iter().position(|node| node_type == NODE_TYPE && id(*node) == name);
-        let place = place.ok_or_else(|| Error::Protocol(format!("a row of {node_type}/{name} that has none")))?;
+        let place = place.ok_or_else(|| Error::Protocol(format!("unexpected row from {node_type}/{name}")))?;
         let table = row.get::<String>("half")?;
         if table == "ledger" {
             ledgers[place].push((row.get("owner")?, row.get("value")?));

@@ -70,7 +70,7 @@ impl ReferenceParser {
         if let Some(postgres) = postgres {
             command.env("UNUM_JUDGE_POSTGRES", postgres.dir.path()).env("UNUM_JUDGE_POSTGRES_DATA", postgres.data());
         }
-        let mut process = command.spawn().context("python3 does not start")?;
+        let mut process = command.spawn().context("cannot start python3")?;
         let (to, from) = (process.stdin.take().context("a pipe")?, process.stdout.take().context("a pipe")?);
         Ok(Self { process, to, from: BufReader::new(from) })
     }
@@ -80,7 +80,8 @@ impl ReferenceParser {
         writeln!(self.to, "{kind} {}", path.display())?;
         let mut line = String::new();
         self.from.read_line(&mut line)?;
-        let answer: Json = serde_json::from_str(&line).with_context(|| format!("the judge said {line:?}"))?;
+        let answer: Json =
+            serde_json::from_str(&line).with_context(|| format!("the reference parser printed {line:?}"))?;
         if let Some(why) = answer["refused"].as_str() {
             return Ok(Err(why.to_owned()));
         }
@@ -402,7 +403,7 @@ async fn random_edits_apply_exactly_or_leave_the_file_unchanged() -> anyhow::Res
         let value = value(&mut rng, shipped.kind, entry);
         let before = match judge.parse(shipped.kind, &path)? {
             Ok(said) => said,
-            Err(why) => bail!("{name} as it is shipped: {why}"),
+            Err(why) => bail!("unmodified {name}: {why}"),
         };
         let outcome = file.set(&entry.key, &value).await;
         let count = counts.entry(format!("{} {name}", shipped.kind)).or_default();
@@ -431,9 +432,12 @@ async fn random_edits_apply_exactly_or_leave_the_file_unchanged() -> anyhow::Res
                             others
                         };
                         match said.get(&key) {
-                            None => faults.push(format!("{case}: the judge has no {key}")),
+                            None => faults.push(format!("{case}: the reference parser did not find {key}")),
                             Some(now) if !is_value(shipped.kind, before.get(&key), now, &value) => {
-                                faults.push(format!("{case}: the judge has {now:?}, and had {:?}", before.get(&key)));
+                                faults.push(format!(
+                                    "{case}: the reference parser read {now:?}, previously {:?}",
+                                    before.get(&key)
+                                ));
                             }
                             Some(_) if others(&said) != others(&before) => {
                                 faults.push(format!("{case}: something else changed"));

@@ -114,7 +114,7 @@ async fn documented_python_grpc_example_runs() -> anyhow::Result<()> {
     let protos = concat!(env!("CARGO_MANIFEST_DIR"), "/../proto/proto");
     let asked = run(Path::new("python3"), &[&script.to_string_lossy(), &cluster.endpoints()[0], protos], "")?;
     ensure!(asked.code == Some(0), "{}", asked.stderr);
-    let is_shown = answer.context("and what it prints")?.ends_with(&asked.stdout);
+    let is_shown = answer.context("the page lacks the program's output")?.ends_with(&asked.stdout);
     ensure!(is_shown && asked.stdout.starts_with("pushed\n"), "{}", asked.stdout);
     Ok(())
 }

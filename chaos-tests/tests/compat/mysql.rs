@@ -191,7 +191,10 @@ async fn sessions_follow_mysql_semantics() -> anyhow::Result<()> {
     let none = at(&cluster.member(1).mysql_addr)?.db_name(Some("nope"));
     assert_eq!(code(&Conn::new(none).await.expect_err("no such schema")), 1049);
     let password = at(&cluster.member(1).mysql_addr)?.pass(Some("secret"));
-    assert_eq!(code(&Conn::new(password).await.expect_err("nobody has a password")), 1045);
+    assert_eq!(
+        code(&Conn::new(password).await.expect_err("passwords are rejected when authentication is disabled")),
+        1045
+    );
 
     // A multi-statement query runs up to the first failure, and its SETs persist.
     let mut answered = client.query_iter("SET @a = 7; SELECT @a + 1; USE unum; SELECT nope").await?;
@@ -232,7 +235,7 @@ async fn sessions_follow_mysql_semantics() -> anyhow::Result<()> {
     .await?;
     other.query_drop(format!("KILL QUERY {id}")).await?;
     let (mut client, ended) = tokio::time::timeout(Duration::from_secs(10), sleeps).await??;
-    assert_eq!(code(&ended.expect_err("it was killed")), 1317);
+    assert_eq!(code(&ended.expect_err("the statement was killed")), 1317);
     assert_eq!(client.query_first::<i64, _>("SELECT 1").await?, Some(1));
     other.query_drop(format!("KILL {id}")).await?;
     assert!(client.query_drop("SELECT 1").await.unwrap_err().is_fatal(), "the connection must be closed");
@@ -260,12 +263,12 @@ async fn password_login_uses_tls() -> anyhow::Result<()> {
         assert_eq!(code(&open(user, password).await?.expect_err(user)), 1045, "{user} {password}");
     }
     let mut ann = open("ann", "correct horse").await??;
-    let denied = ann.query_drop("CREATE USER eve").await.expect_err("she is a reader");
+    let denied = ann.query_drop("CREATE USER eve").await.expect_err("the user has read-only privileges");
     assert_eq!(code(&denied), 1142);
     // Changing the password invalidates existing sessions.
     root.query("ALTER USER ann IDENTIFIED BY 'another one'").await?;
     assert_fails(ann.query_drop("SELECT id FROM nodes").await, "the password of ann has changed");
-    assert_eq!(code(&open("ann", "correct horse").await?.expect_err("it was changed")), 1045);
+    assert_eq!(code(&open("ann", "correct horse").await?.expect_err("the password was changed")), 1045);
     open("ann", "another one").await??;
     Ok(())
 }
@@ -343,7 +346,10 @@ async fn interactive_client_can_cancel_a_query() -> anyhow::Result<()> {
     typing.send("SELECT 'never', SLEEP(600);", "Enter")?;
     let client = cluster.client(1)?;
     let running = "SELECT id FROM information_schema.processlist WHERE info LIKE 'SELECT ''never''%'";
-    until("it runs", async || client.query(running).await.ok().filter(|asked| asked.row_count() == 1)).await?;
+    until("the database is not running", async || {
+        client.query(running).await.ok().filter(|asked| asked.row_count() == 1)
+    })
+    .await?;
     typing.type_in("", "C-c", "ERROR 1317 (70100)").await?;
     typing.type_in("SELECT 7 * 7;", "Enter", "49").await
 }

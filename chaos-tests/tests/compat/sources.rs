@@ -124,7 +124,7 @@ async fn different_databases_publish_into_common_tables() -> anyhow::Result<()> 
     let Site { maria, postgres, redis, .. } = &site;
     let agent = site.agent(&site.file(""))?;
     site.until_rows(
-        "all sources are well",
+        "all sources are healthy",
         "SELECT node_id, source, state, message FROM cluster_sources ORDER BY node_id",
         &["maria mysql ok ", "pg postgres ok ", "redis redis ok "],
     )
@@ -137,28 +137,28 @@ async fn different_databases_publish_into_common_tables() -> anyhow::Result<()> 
         redis.begin("DEBUG SLEEP 0.2")?,
     );
     site.until_rows(
-        "slow queries are there",
+        "the slow queries are published",
         "SELECT node_id, query FROM cluster_slow_query WHERE node_type <> 'unum' AND (LOWER(query) LIKE '%sleep(%' OR query LIKE 'DEBUG%') ORDER BY node_id",
         &["maria SELECT SLEEP(?), ?", "pg SELECT pg_sleep(?), ?", "redis DEBUG ? ?"],
     )
     .await?;
     drop(long);
     let seconds = "SELECT query_time >= 1.1 AND query_time < 1.9 AS n FROM cluster_slow_query WHERE node_id = 'maria' AND query LIKE '%SLEEP%'";
-    site.until_rows("it took as long as it did", seconds, &["1"]).await?;
+    site.until_rows("the query time is correct", seconds, &["1"]).await?;
 
     // The agent follows the slow log through changes of destination and rotation.
     let logged = "SELECT COUNT(*) AS n FROM cluster_slow_query WHERE node_id = 'maria' AND query LIKE '%AS logged%'";
     let _ends_last = maria.begin("SELECT SLEEP(1.5) AS logged")?;
     maria.query("SELECT SLEEP(0.6) AS logged")?;
-    site.until_rows("both are there, whichever began first", logged, &["2"]).await?;
+    site.until_rows("both queries are published, in either order", logged, &["2"]).await?;
     maria.query("SET GLOBAL log_output = 'FILE'")?;
     maria.query("SELECT SLEEP(0.6) AS logged")?;
-    site.until_rows("it is in the file", logged, &["3"]).await?;
+    site.until_rows("the query is read from the log file", logged, &["3"]).await?;
     let file = maria.path(&format!("data/{}", maria.query("SELECT @@GLOBAL.slow_query_log_file")?));
     std::fs::rename(&file, format!("{file}.1"))?;
     maria.query("FLUSH SLOW LOGS")?;
     maria.query("SELECT SLEEP(0.6) AS logged")?;
-    site.until_rows("it is in the next file", logged, &["4"]).await?;
+    site.until_rows("the query is read from the rotated log", logged, &["4"]).await?;
     maria.query("SET GLOBAL log_output = 'TABLE'")?;
 
     // Lock waits use the databases' own session IDs.
@@ -170,12 +170,12 @@ async fn different_databases_publish_into_common_tables() -> anyhow::Result<()> 
     );
     let holders = (
         // INNODB_TRX is never refreshed if it is polled more than ten times per second.
-        until("one holds the row", async || {
+        until("a session holds the row lock", async || {
             let sleeps = "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO = 'SELECT SLEEP(100)'";
             maria.query(sleeps).ok().filter(|id| !id.is_empty())
         })
         .await?,
-        until("one holds the table", async || {
+        until("a session holds the table lock", async || {
             postgres.query("SELECT pid FROM pg_locks WHERE mode = 'AccessExclusiveLock' AND granted AND relation = 't'::regclass").ok().filter(|id| !id.is_empty())
         })
         .await?,
@@ -186,7 +186,7 @@ async fn different_databases_publish_into_common_tables() -> anyhow::Result<()> 
         format!("maria {} UPDATE app.t SET b = ? WHERE a = ?", holders.0),
         format!("pg {} SELECT * FROM t", holders.1),
     ];
-    site.until_rows("the waits are there", waits, &[&expected[0], &expected[1]]).await?;
+    site.until_rows("the lock waits are published", waits, &[&expected[0], &expected[1]]).await?;
 
     // Execution counts come from the databases' own statistics.
     (0..7).try_for_each(|number| maria.query(&format!("SELECT {number} AS seven")).map(drop))?;
@@ -202,11 +202,11 @@ async fn different_databases_publish_into_common_tables() -> anyhow::Result<()> 
     ];
     let counted =
         "SELECT COUNT(*) AS n FROM cluster_config WHERE node_id IN ('maria', 'pg') GROUP BY node_id ORDER BY node_id";
-    site.until_rows("all settings are there", counted, &[&settings[0], &settings[1]]).await?;
+    site.until_rows("all settings are published", counted, &[&settings[0], &settings[1]]).await?;
     let version = maria.query("SELECT VERSION()")?;
     let info = "SELECT version, process_memory > 10000000 AS big, process_threads > 1 AS threads, cpu IS NOT NULL AS host \
         FROM cluster_node_infos WHERE id = 'maria'";
-    site.until_rows("its process is known", info, &[&format!("{version} 1 1 1")]).await?;
+    site.until_rows("the server's process is identified", info, &[&format!("{version} 1 1 1")]).await?;
     assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }
@@ -236,22 +236,31 @@ async fn replication_topology_and_failures_are_published() -> anyhow::Result<()>
         "pg source true",
         "redis source true",
     ];
-    site.until_rows("all copy", all, &runs).await?;
+    site.until_rows("all replicas are replicating", all, &runs).await?;
     let of = |source: &Database| format!("127.0.0.1:{}", source.port);
     let peers = "SELECT peer FROM cluster_replication WHERE role = 'replica' AND lag_s < 60 ORDER BY node_id";
-    site.until_rows("from whom", peers, &[&of(&site.maria), &of(&site.postgres), &of(&site.redis)]).await?;
+    site.until_rows(
+        "each replica reports its source",
+        peers,
+        &[&of(&site.maria), &of(&site.postgres), &of(&site.redis)],
+    )
+    .await?;
 
     // MariaDB's replica stops on a conflicting statement. The other replicas lose their primary.
     site.maria.query("CREATE TABLE app.own (a INT PRIMARY KEY)")?;
     let copied = async || maria.query("INSERT INTO app.own VALUES (1)").ok();
-    until("the table is there", copied).await?;
+    until("the table is replicated", copied).await?;
     site.maria.query("INSERT INTO app.own VALUES (1)")?;
     site.postgres.kill()?;
     site.redis.kill()?;
     let broken = "SELECT node_id, is_running, error LIKE '%Duplicate entry ''?'' for key%' AS why FROM cluster_replication \
         WHERE role = 'replica' ORDER BY node_id";
-    site.until_rows("all stand", broken, &["copy_of_maria false 1", "copy_of_pg false ", "copy_of_redis false "])
-        .await?;
+    site.until_rows(
+        "replication has stopped on all replicas",
+        broken,
+        &["copy_of_maria false 1", "copy_of_pg false ", "copy_of_redis false "],
+    )
+    .await?;
     Ok(())
 }
 
@@ -262,7 +271,7 @@ async fn set_config_is_verified_against_the_database() -> anyhow::Result<()> {
     let agent = site.agent(&site.file(""))?;
     let known =
         "SELECT COUNT(*) > 100 AS n FROM cluster_config WHERE node_id IN ('maria', 'pg', 'redis') GROUP BY node_id";
-    site.until_rows("their settings are there", known, &["1", "1", "1"]).await?;
+    site.until_rows("the databases' settings are published", known, &["1", "1", "1"]).await?;
 
     let set = async |statement: &str| site.rows(&format!("{statement} WAIT 20s")).await;
     let done = |rows: &[String], part: &str| {
@@ -271,7 +280,7 @@ async fn set_config_is_verified_against_the_database() -> anyhow::Result<()> {
     done(&set("SET CONFIG mariadb max_connections = 123").await, "applied");
     assert_eq!(site.maria.query("SELECT @@GLOBAL.max_connections")?, "123");
     let note = "SELECT message LIKE '%max_connections will be lost when the database restarts%' AS n FROM cluster_sources WHERE node_id = 'maria'";
-    site.until_rows("it is told that a restart forgets it", note, &["1"]).await?;
+    site.until_rows("the change warns that a restart loses the value", note, &["1"]).await?;
     done(&set("SET CONFIG mariadb innodb_page_size = 8192").await, "rejected");
     // A value that the server adjusts is rejected and reverted.
     done(
@@ -313,7 +322,7 @@ async fn set_config_is_verified_against_the_database() -> anyhow::Result<()> {
     site.rows("SET CONFIG mariadb max_connections = 124").await;
     let _agent = site.agent(&site.file(""))?;
     let now = async || (site.maria.query("SELECT @@GLOBAL.max_connections").ok()? == "124").then_some(());
-    until("it is set", now).await?;
+    until("the setting is applied", now).await?;
     Ok(())
 }
 
@@ -325,21 +334,21 @@ async fn source_failures_are_isolated_and_the_agent_config_reloads() -> anyhow::
     let states = "SELECT node_id, state FROM cluster_sources ORDER BY node_id";
     site.until_rows("all are healthy", states, &["maria ok", "pg ok", "redis ok"]).await?;
     let count = "SELECT COUNT(*) > 100 AS n FROM cluster_status WHERE node_id = 'maria'";
-    site.until_rows("its counters are there", count, &["1"]).await?;
+    site.until_rows("the counters are published", count, &["1"]).await?;
 
     site.maria.kill()?;
-    site.until_rows("it is reported", states, &["maria failing", "pg ok", "redis ok"]).await?;
-    assert_eq!(site.rows(count).await, ["1"], "its last rows stay");
+    site.until_rows("the failure is reported", states, &["maria failing", "pg ok", "redis ok"]).await?;
+    assert_eq!(site.rows(count).await, ["1"], "a failing source keeps its last rows");
     let up = "SELECT id, status FROM nodes WHERE type <> 'unum' ORDER BY id";
     let up = up.replace("type", "node_type");
     site.until_rows("its node is stale", &up, &["maria stale", "pg up", "redis up"]).await?;
     site.maria.serve(&[]).await?;
-    site.until_rows("it is healthy again", states, &["maria ok", "pg ok", "redis ok"]).await?;
+    site.until_rows("the source is healthy again", states, &["maria ok", "pg ok", "redis ok"]).await?;
 
     // An invalid file is logged and ignored. A node removed from the file releases its lease.
     std::fs::write(&path, file.replace("kind = \"redis\"", "kind = \"reddish\""))?;
     until("the error is reported", async || agent.log().contains("unknown variant `reddish`").then_some(())).await?;
-    site.until_rows("all go on", &up, &["maria up", "pg up", "redis up"]).await?;
+    site.until_rows("all nodes are up", &up, &["maria up", "pg up", "redis up"]).await?;
     let without = file[..file.rfind("[[node]]").expect("the last node")].replace("id = \"pg\"", "id = \"other\"");
     std::fs::write(&path, without)?;
     agent.signal("HUP")?;
@@ -361,7 +370,7 @@ async fn source_failures_are_isolated_and_the_agent_config_reloads() -> anyhow::
     ] {
         assert!(checked.stdout.contains(part), "{part:?} is not in {}", checked.stdout);
     }
-    assert!(!checked.stdout.contains("hush") && !agent.log().contains("hush"), "the password is nowhere");
+    assert!(!checked.stdout.contains("hush") && !agent.log().contains("hush"), "the password was leaked");
     site.redis.kill()?;
     let checked = run(&binary("unum")?, &["agent", "--config", &path, "--check"], "")?;
     assert!(checked.code == Some(1) && checked.stdout.contains("FAILS: "), "{checked:?}");

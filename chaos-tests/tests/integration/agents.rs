@@ -75,9 +75,9 @@ async fn agent_keeps_pushing_while_a_mount_hangs() -> anyhow::Result<()> {
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE table_name = 'config' AND message LIKE '%a.toml: no response since %'";
     until("the file's problem is reported", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
     let known = "SELECT COUNT(*) AS n FROM cluster_node_infos WHERE id = '1' AND memory > 0 AND disk > 0";
-    until("the rest of the host is known", async || number(&client, known).await.filter(|rows| *rows == 1)).await?;
+    until("the other host data is published", async || number(&client, known).await.filter(|rows| *rows == 1)).await?;
     let null = "SELECT COUNT(*) AS n FROM cluster_hardware WHERE node_id = '1' AND device_name = 'hung' AND name = 'total' AND value IS NULL";
-    until("its space is NULL", async || number(&client, null).await.filter(|rows| *rows == 1)).await?;
+    until("the mount's space is NULL", async || number(&client, null).await.filter(|rows| *rows == 1)).await?;
 
     // A command blocked in the mount survives the kill, and no second instance may start.
     let mut listing = args[..args.len() - 2].to_vec();
@@ -102,7 +102,7 @@ async fn agent_keeps_pushing_while_a_mount_hangs() -> anyhow::Result<()> {
         assert!(now <= processes + 1, "{now} processes, and {processes} at first");
     }
     // Require only continued pushes, because the rate depends on the machine's load.
-    until("it pushes", async || number(&client, sequence).await.filter(|now| *now > before + 5)).await?;
+    until("the agent keeps pushing", async || number(&client, sequence).await.filter(|now| *now > before + 5)).await?;
     let (now, bytes_now) = children(agent);
     print_line(&format!(
         "{seconds} s: {} pushes, {processes} to {now} processes, {} to {} MiB",
@@ -112,18 +112,18 @@ async fn agent_keeps_pushing_while_a_mount_hangs() -> anyhow::Result<()> {
     ));
     assert!(bytes_now < bytes * 3 / 2, "{bytes_now} bytes, and {bytes} at first");
 
-    let lists = lists.expect("it runs");
+    let lists = lists.expect("the database is not running");
     let (commands, _) = children(lists.id());
     assert!(commands <= 5, "{commands} processes of an agent whose command hangs");
     assert_eq!(lists.terminate(WAIT_TIMEOUT)?, Some(0));
     let began = Instant::now();
-    assert_eq!(running.take().expect("it runs").terminate(WAIT_TIMEOUT)?, Some(0));
-    assert!(began.elapsed() < EXIT_TIMEOUT + BUSY, "it took {:?} to end", began.elapsed());
+    assert_eq!(running.take().expect("the database is not running").terminate(WAIT_TIMEOUT)?, Some(0));
+    assert!(began.elapsed() < EXIT_TIMEOUT + BUSY, "the agent took {:?} to exit", began.elapsed());
     // Leftover blocked children must not keep the next agent from acquiring the lease.
     running = Some(spawn()?);
     let epoch = number(&client, sequence).await;
     until("the next agent pushes", async || number(&client, sequence).await.filter(|now| Some(*now) != epoch)).await?;
-    assert_eq!(running.take().expect("it runs").terminate(WAIT_TIMEOUT)?, Some(0));
+    assert_eq!(running.take().expect("the database is not running").terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }
 
@@ -143,7 +143,7 @@ async fn a_replica_starts_and_serves_while_a_mount_hangs() -> anyhow::Result<()>
     until("the hung mount is reported", async || number(&client, told).await.filter(|rows| *rows == 1)).await?;
     let began = Instant::now();
     assert_eq!(cluster.stop(1)?, Some(0));
-    assert!(began.elapsed() < EXIT_TIMEOUT + BUSY, "it took {:?} to end", began.elapsed());
+    assert!(began.elapsed() < EXIT_TIMEOUT + BUSY, "the agent took {:?} to exit", began.elapsed());
     // Restart with the same port and directory while the old children are still blocked.
     cluster.spawn_under(1, &enter)?;
     cluster.wait_until_answers(1).await?;
@@ -166,12 +166,12 @@ async fn sighup_makes_the_agent_reload_its_files() -> anyhow::Result<()> {
     args.push(cluster.endpoints().join(","));
     let agent = Process::spawn(&binary("unum")?, &args, &dir.path().join("agent.log"))?;
     let level = "SELECT CAST(value AS SIGNED) AS n FROM cluster_config WHERE node_id = '1' AND `key` = 'level'";
-    until("the first value is there", async || number(&client, level).await.filter(|level| *level == 1)).await?;
+    until("the first value is published", async || number(&client, level).await.filter(|level| *level == 1)).await?;
     let info = "SELECT COUNT(*) AS n FROM cluster_node_infos WHERE id = '1'";
-    until("the first round is over", async || number(&client, info).await.filter(|rows| *rows == 1)).await?;
+    until("the first poll has finished", async || number(&client, info).await.filter(|rows| *rows == 1)).await?;
     std::fs::write(&file, "level = 2\n")?;
     agent.signal("HUP")?;
-    until("the second value is there", async || number(&client, level).await.filter(|level| *level == 2)).await?;
+    until("the second value is published", async || number(&client, level).await.filter(|level| *level == 2)).await?;
     assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }
@@ -214,7 +214,7 @@ async fn command_output_is_published_as_tables() -> anyhow::Result<()> {
         let told = format!(
             "SELECT COUNT(*) AS n FROM cluster_agents WHERE problem = 'table refused' AND table_name = '{table}' AND message LIKE '{why}'"
         );
-        until("it is reported", async || number(&client, &told).await.filter(|rows| *rows == 1)).await?;
+        until("the failure is reported", async || number(&client, &told).await.filter(|rows| *rows == 1)).await?;
     }
     std::fs::write(&switch, "")?;
     let odd = "SELECT CAST(b AS SIGNED) AS n FROM cluster_odd WHERE a = 1";

@@ -31,12 +31,12 @@ fn serve(cluster: &Cluster, at: u64, id: &str, data_dir: &str, entry: [&str; 2])
 async fn until_counts(cluster: &Cluster, at: u64, expected: i64) -> anyhow::Result<()> {
     let client = cluster.client(at)?;
     let count = async || read_counter(&client, "a").await.ok().filter(|value| *value == expected);
-    until(&format!("the new group counts {expected}"), count).await.map(drop)
+    until(&format!("the restored cluster's counter is {expected}"), count).await.map(drop)
 }
 
 /// Extracts the state hash from command output.
 fn hash(text: &str) -> &str {
-    let rest = text.split_once("state hash ").unwrap_or_else(|| panic!("no hash is in {text}")).1;
+    let rest = text.split_once("state hash ").unwrap_or_else(|| panic!("no hash in {text}")).1;
     &rest[..16]
 }
 
@@ -83,7 +83,7 @@ async fn new_cluster_is_restored_from_a_backup() -> anyhow::Result<()> {
     // A replica with its old data directory cannot join the restored cluster.
     cluster.spawn(3)?;
     let stranger = async || cluster.log(3).contains("replica started").then_some(());
-    until("the old one runs", stranger).await?;
+    until("the old replica has started", stranger).await?;
     assert_unanswered(read_counter(&cluster.client(3)?.with_timeout(Duration::from_secs(2)), "a").await);
     until_counts(&cluster, 1, 9).await
 }

@@ -28,7 +28,7 @@ fn refused(finished: &Finished, code: i32, parts: &[&str]) {
 /// The arguments with the value after `flag` replaced.
 fn with(args: &[String], flag: &str, value: &str) -> Vec<String> {
     let mut args = args.to_vec();
-    let position = args.iter().position(|arg| arg == flag).expect("the flag is there");
+    let position = args.iter().position(|arg| arg == flag).expect("the flag is present");
     args[position + 1] = value.to_owned();
     args
 }

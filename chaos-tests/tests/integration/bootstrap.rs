@@ -11,7 +11,7 @@ use unum_client::Error;
 /// Waits until a replica is running and awaiting bootstrap.
 async fn until_waits(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
     let waits = async || cluster.http_get(id, "/readyz").ok().filter(|ready| ready.contains("run `unum init` once"));
-    let ready = until("it waits", waits).await?;
+    let ready = until("the replica waits for bootstrap", waits).await?;
     assert!(ready.starts_with("HTTP/1.1 503"), "{ready}");
     Ok(())
 }
@@ -67,7 +67,7 @@ async fn wiped_initial_members_do_not_bootstrap_again() -> anyhow::Result<()> {
         let revision = publisher(&client, "a").push(counter(value)).await?.revision;
         let heard = format!("SELECT 1 FROM replicas WHERE applied >= {revision}");
         let all = async || client.query(&heard).await.ok().filter(|rows| rows.row_count() == 3).map(drop);
-        until("replica 3 has heard of all", all).await?;
+        until("replica 3 has the progress of all members", all).await?;
     }
     for id in 1..=3 {
         cluster.kill(id)?;
@@ -149,7 +149,7 @@ async fn client_rejects_a_different_cluster_at_the_same_address() -> anyhow::Res
     assert!(matches!(&asked, Err(Error::OtherCluster(why)) if why.contains("restart the client")), "{asked:?}");
     let pushed = pushing.push(counter(8)).await;
     assert!(matches!(pushed, Err(Error::OtherCluster(_))), "{pushed:?}");
-    let (code, log) = until("the agent ends", async || agent.ended().ok().flatten()).await?;
+    let (code, log) = until("the agent exits", async || agent.ended().ok().flatten()).await?;
     assert!(code == Some(1) && log.contains("this client is pinned to cluster"), "{log}");
     // The rejected requests had no effect.
     let nodes =

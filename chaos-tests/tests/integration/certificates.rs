@@ -42,19 +42,19 @@ async fn mtls_cluster_supports_failover_joins_and_renewal() -> anyhow::Result<()
     // The certificate determines the user name, not the client's claim.
     let client = cluster.client(other)?.with_user("somebody else");
     let shown = client.query("SHOW PROCESSLIST").await?;
-    assert_eq!(shown.rows().next().expect("its own").get::<String>("User")?, "root");
+    assert_eq!(shown.rows().next().expect("the client's own session").get::<String>("User")?, "root");
 
     // A renewed certificate is served without a restart.
     let shown = async || -> anyhow::Result<Vec<u8>> {
         let socket = TcpStream::connect(&cluster.member(other).addr).await?;
         let stream = authority.operator()?.connect(None, socket).await?;
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        Ok(shown.expect("it shows one").to_vec())
+        Ok(shown.expect("the server presents a certificate").to_vec())
     };
     let before = shown().await?;
     authority.issue(&format!("replica/{other}"))?;
     cluster.signal(other, "HUP")?;
-    until("the new one is shown", async || shown().await.ok().filter(|now| *now != before)).await?;
+    until("the server presents the new certificate", async || shown().await.ok().filter(|now| *now != before)).await?;
 
     // A certificate near expiry raises an alarm that every replica shows.
     let told = async || -> Option<String> {
@@ -115,7 +115,7 @@ async fn missing_foreign_and_mismatched_certificates_are_rejected() -> anyhow::R
     // Omitting `--certs` must not disable authentication on a secured cluster.
     assert_eq!(cluster.stop(1)?, Some(0));
     let args = cluster.serve_args(1);
-    let at = args.iter().position(|arg| arg == "--certs").expect("it has some");
+    let at = args.iter().position(|arg| arg == "--certs").expect("--certs is present");
     let open = [&args[..at], &args[at + 2..]].concat();
     for (args, why) in [
         (open, "start the replica with --certs as before"),
@@ -137,7 +137,7 @@ fn peer(cluster: &Cluster, certificates: Certificates) -> tonic::transport::Chan
 }
 
 async fn cluster_id(cluster: &Cluster) -> u64 {
-    let status = cluster.client(1).expect("an address").status().await.expect("it answers");
+    let status = cluster.client(1).expect("an address").status().await.expect("the replica responds");
     status.cluster_id.expect("the cluster is bootstrapped").get()
 }
 
@@ -232,11 +232,11 @@ async fn password_leaks(certificates: bool) -> anyhow::Result<Vec<&'static str>>
     let first = agent()?;
     // The statement is rejected until the agent has published its key.
     until("the password change is accepted", async || set(PASSWORDS[0], "").await.ok()).await?;
-    until("it is set", async || is_applied(PASSWORDS[0]).await).await?;
-    anyhow::ensure!(first.terminate(WAIT_TIMEOUT)? == Some(0), "the agent ends");
+    until("the setting is applied", async || is_applied(PASSWORDS[0]).await).await?;
+    anyhow::ensure!(first.terminate(WAIT_TIMEOUT)? == Some(0), "the agent exits");
     set(PASSWORDS[1], "").await?;
     let _second = agent()?;
-    until("the second one is set", async || is_applied(PASSWORDS[1]).await).await?;
+    until("the second password is applied", async || is_applied(PASSWORDS[1]).await).await?;
 
     let backup = cluster.dir().join("unum.backup");
     client.backup(false, std::fs::File::create(&backup)?).await?;

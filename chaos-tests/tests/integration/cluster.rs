@@ -175,7 +175,7 @@ async fn restarted_leader_needs_an_election_before_serving_reads() -> anyhow::Re
     cluster.wait_until_answers(leader).await?;
     let client = cluster.client(leader)?;
     assert_eq!(read_counter(&client, "a").await?, 50);
-    assert!(term(&client).await? > before, "no replica leads a term on after a restart");
+    assert!(term(&client).await? > before, "a restarted leader must not resume its term");
     Ok(())
 }
 

@@ -175,7 +175,7 @@ async fn data_directory_corruption_is_detected_or_harmless() -> anyhow::Result<(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: 304 more cases"]
 async fn data_directory_corruption_is_detected_or_harmless_at_many_positions() -> anyhow::Result<()> {
-    assert!(detected_cases(16..320).await? > 80, "too little was hit to mean anything");
+    assert!(detected_cases(16..320).await? > 80, "too few corruptions hit live data");
     Ok(())
 }
 
@@ -249,10 +249,10 @@ async fn files_with_a_push(encrypted: bool) -> anyhow::Result<(Cluster, usize)> 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn encrypted_directory_has_no_plaintext_and_supports_key_rotation() -> anyhow::Result<()> {
-    assert!(files_with_a_push(false).await?.1 >= 3, "what is looked for is there where nothing hides it");
+    assert!(files_with_a_push(false).await?.1 >= 3, "the plaintext must be detectable without encryption");
     let (mut cluster, found) = files_with_a_push(true).await?;
     assert_eq!(found, 0);
-    let key_file = cluster.key_file().expect("it is encrypted");
+    let key_file = cluster.key_file().expect("the cluster has a key file");
     let refused = check(&cluster.member(1).data_dir, None)?;
     assert!(refused.code == Some(78) && refused.stderr.contains("--key-file"), "{refused:?}");
     let former = std::fs::read_to_string(&key_file)?;
@@ -262,7 +262,7 @@ async fn encrypted_directory_has_no_plaintext_and_supports_key_rotation() -> any
     // Rotate the key: start once with both keys, then with only the new one.
     write_key_file(&key_file, &former)?;
     let new = std::fs::read_to_string(&key_file)?;
-    for keys in [new.as_str(), new.lines().next().expect("it has two")] {
+    for keys in [new.as_str(), new.lines().next().expect("the file has two keys")] {
         std::fs::write(&key_file, keys)?;
         cluster.start_all().await?;
         assert_eq!(read_counter(&cluster.client(2)?, CANARY).await?, 7);

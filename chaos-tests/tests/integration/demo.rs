@@ -44,7 +44,7 @@ async fn demo_removes_its_directory_on_sigterm() -> anyhow::Result<()> {
         Command::new(binary("unumd")?).arg("demo").env("TMPDIR", temporary.path()).stdin(Stdio::piped()).spawn()?;
     until("the demo has made its directory", async || (files() > 0).then_some(())).await?;
     signal(child.id(), "TERM")?;
-    let ended = until("the demo ends", async || child.try_wait().ok()?).await?;
+    let ended = until("the demo exits", async || child.try_wait().ok()?).await?;
     assert!(ended.success(), "{ended:?}");
     assert_eq!(files(), 0, "the temporary directory is not empty");
     Ok(())

@@ -61,12 +61,12 @@ async fn lost_dns_records_cause_no_disconnect_or_election() -> anyhow::Result<()
     let client = Client::builder(places.clone()).timeout(Duration::from_secs(30)).build()?;
     client.init().await?;
     publisher(&client, "a").push(counter(1)).await?;
-    let before = until("there is a term", async || term(&client).await.ok()).await?;
+    let before = until("the term is known", async || term(&client).await.ok()).await?;
 
     // Overwrite in place, because the file is bind-mounted.
     std::fs::write(&hosts, "127.0.0.1 localhost\n")?;
     tokio::time::sleep(IDLE).await;
-    assert_eq!(until("there is a term", async || term(&client).await.ok()).await?, before, "no election");
+    assert_eq!(until("the term is known", async || term(&client).await.ok()).await?, before, "no election");
 
     let leader = until("a leader is elected", async || {
         let leader = client.query("SELECT id FROM replicas WHERE role = 'leader'").await.ok()?;
@@ -74,11 +74,11 @@ async fn lost_dns_records_cause_no_disconnect_or_election() -> anyhow::Result<()
     });
     drop(replicas[leader.await? as usize - 1].take());
     until("the other replicas accept pushes", async || publisher(&client, "a").push(counter(2)).await.ok()).await?;
-    let elected = until("there is a term", async || term(&client).await.ok()).await?;
+    let elected = until("the term is known", async || term(&client).await.ok()).await?;
     let since = Instant::now();
     while since.elapsed() < IDLE {
         assert_eq!(read_counter(&client, "a").await?, 2);
     }
-    assert_eq!(until("there is a term", async || term(&client).await.ok()).await?, elected, "one election");
+    assert_eq!(until("the term is known", async || term(&client).await.ok()).await?, elected, "one election");
     Ok(())
 }

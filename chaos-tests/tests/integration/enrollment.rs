@@ -68,7 +68,7 @@ async fn replica_enrolls_and_joins_with_only_a_token() -> anyhow::Result<()> {
 
     // Other replicas accept the new replica's signatures, whose chain identifies its issuer.
     let certificates = Certificates::read(&dir.join("certs"))?;
-    let vouched = certificates.vouch(&"anything").expect("it is a replica's");
+    let vouched = certificates.vouch(&"anything").expect("a replica certificate");
     let (what, signers) = authority.certificates("replica/1")?.vouched::<String>(&vouched)?;
     let signers: Vec<Who> = signers.into_iter().map(|signer| signer.who).collect();
     assert_eq!((what.as_str(), signers), ("anything", vec![Who::Replica(4.into()), Who::Replica(signer.into())]));
@@ -78,7 +78,7 @@ async fn replica_enrolls_and_joins_with_only_a_token() -> anyhow::Result<()> {
         let caller = authority.certificates("replica/1")?;
         caller.refuse(move |shown| is_revoked && shown.who == Who::Replica(signer.into()));
         let (here, there) = tokio::io::duplex(64 * 1024);
-        let answers = certificates.accept(Callers::Replicas, there).expect("it is a replica's");
+        let answers = certificates.accept(Callers::Replicas, there).expect("a replica certificate");
         let (connected, _) = tokio::join!(caller.connect(Some(4.into()), here), answers);
         let refused = connected.err().map(|error| error.to_string());
         assert_eq!(refused.is_some_and(|why| why.contains("that was revoked")), is_revoked);
@@ -87,7 +87,7 @@ async fn replica_enrolls_and_joins_with_only_a_token() -> anyhow::Result<()> {
     // A restart keeps the identity and needs no valid token.
     drop(first);
     let _again = Process::spawn(&binary("unumd")?, &args, &dir.join("log"))?;
-    until("it is there again", reads).await?;
+    until("the restarted replica serves reads", reads).await?;
 
     // Revoking a replica also invalidates the certificates that it issued.
     let leaders = cluster.member(leader).addr.clone();
@@ -134,7 +134,7 @@ async fn agent_enrollment_respects_the_token_use_limit() -> anyhow::Result<()> {
     let _again = Process::spawn(&binary("unum")?, &args("a"), &dir.join("a2.log"))?;
     let log =
         async || std::fs::read_to_string(dir.join("a2.log")).ok()?.contains("registered as publisher").then_some(());
-    until("the first agent is there again", log).await?;
+    until("the first agent has registered again", log).await?;
 
     // Enrolling another node needs another use, even with a known key.
     let key = [vec![4], vec![9; 64]].concat();
@@ -157,7 +157,7 @@ async fn agent_enrollment_respects_the_token_use_limit() -> anyhow::Result<()> {
     assert_denied("a query", agent.query("SELECT 1").await);
     let point = [vec![4], vec![7; 64]].concat();
     assert!(agent.renew(&point).await?.certificates.matches("BEGIN CERTIFICATE").count() == 2);
-    assert_denied("a user's certificate by a replica", client.renew(&point).await);
+    assert_denied("renewal of a user certificate by a replica", client.renew(&point).await);
     Ok(())
 }
 

@@ -93,13 +93,13 @@ async fn until_states(client: &Client, change: u64, expected: &[&str]) -> anyhow
         last = states(client, change).await.ok()?;
         (last == expected).then_some(())
     });
-    reached.await.map_err(|error| error.context(format!("it is {last:?}")))
+    reached.await.map_err(|error| error.context(format!("last result: {last:?}")))
 }
 
 async fn refusal(client: &Client, sql: &str) -> String {
     match client.query(sql).await {
         Err(Error::Refused(why)) => why,
-        other => panic!("{sql}: {other:?} is no refusal"),
+        other => panic!("{sql}: expected a refusal, got {other:?}"),
     }
 }
 
@@ -335,7 +335,7 @@ async fn set_config_applies_to_replicas_and_persists() -> anyhow::Result<()> {
     let many = "SELECT * FROM information_schema.columns";
     for id in 1..=3 {
         let client = cluster.client(id)?;
-        let error = client.query(many).await.expect_err("it has more than 100 rows");
+        let error = client.query(many).await.expect_err("the result exceeds 100 rows");
         assert!(error.to_string().contains("more than 100 rows"), "{error}");
         // The polling queries themselves are now logged as slow.
         let slow = "SELECT count(*) AS n FROM slow_query WHERE query LIKE '%FROM slow_query%'";
@@ -368,7 +368,7 @@ async fn set_config_applies_to_replicas_and_persists() -> anyhow::Result<()> {
         cluster.wait_until_answers(id).await?;
     }
     until_states(&client, change, &["unum_1 applied", "unum_2 applied", "unum_3 applied"]).await?;
-    let error = cluster.client(2)?.query(many).await.expect_err("what was set before holds after the restart");
+    let error = cluster.client(2)?.query(many).await.expect_err("the setting survives the restart");
     assert!(error.to_string().contains("more than 100 rows"), "{error}");
     assert_eq!(cluster.stop(2)?, Some(0));
     cluster.spawn_under(2, &["sh", "-c", "exec \"$@\" --safe", "sh"])?;
@@ -401,19 +401,19 @@ async fn agent_survives_an_unpublishable_configuration() -> anyhow::Result<()> {
         "i=0; while [ $i -lt 9000 ]; do echo key$i=0123456789012345678901234567890123456789012345678901234; i=$((i+1)); done",
     )?;
     until("the row reports the limit", async || told("publish fewer keys").await).await?;
-    until("the host's facts go on", async || pushed().await.filter(|sequence| *sequence > now)).await?;
+    until("the host tables are still published", async || pushed().await.filter(|sequence| *sequence > now)).await?;
     // A background process keeps the command's stdout open.
     says("sleep 600 & echo a=1")?;
     let keys =
         async || texts(&client, "SELECT CONCAT(`key`, '=', value) FROM cluster_config WHERE node_id = 'pd_1'").await;
-    until("it is read", async || keys().await.ok().filter(|keys| keys == &["a=1"])).await?;
+    until("the setting is published", async || keys().await.ok().filter(|keys| keys == &["a=1"])).await?;
     until("no row is left", async || {
         texts(&client, "SELECT message FROM cluster_agents").await.ok().filter(Vec::is_empty)
     })
     .await?;
     let log = agent.log();
-    assert_eq!(log.matches("broken").count(), 1, "it is told once:\n{log}");
-    assert!(agent.ended()?.is_none(), "it lives");
+    assert_eq!(log.matches("broken").count(), 1, "the failure is logged once:\n{log}");
+    assert!(agent.ended()?.is_none(), "the agent must keep running");
     assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())
 }
@@ -442,7 +442,7 @@ async fn secrets_appear_in_no_table_log_or_metric() -> anyhow::Result<()> {
     let tikv = agents.start("tikv", "tikv_1", &["--config-file".into(), path, "--on-config".into(), hook.into()])?;
     let list = r#"echo '{"key":"pin","value":"canary-marked","secret":true}'; echo level=1"#;
     let pd = agents.start("pd", "pd_1", &["--config-from".into(), list.into(), "--on-config".into(), hook.into()])?;
-    until("both are there", async || {
+    until("both nodes are published", async || {
         let nodes =
             texts(&client, "SELECT DISTINCT node_id FROM cluster_config WHERE node_type <> 'unum'").await.ok()?;
         (nodes.len() == 2).then_some(())
@@ -462,7 +462,7 @@ async fn secrets_appear_in_no_table_log_or_metric() -> anyhow::Result<()> {
     }
     let shown =
         texts(&client, "SELECT value FROM cluster_config WHERE node_id = 'tikv_1' AND `key` = 'db.level'").await?;
-    assert_eq!(shown, ["warn"], "what is no secret is shown");
+    assert_eq!(shown, ["warn"], "other values are not redacted");
 
     // Search every table, the logs and the metrics.
     let mut sinks = Vec::new();
@@ -484,6 +484,6 @@ async fn secrets_appear_in_no_table_log_or_metric() -> anyhow::Result<()> {
             assert!(!text.contains(canary), "{canary} in {name}: {text}");
         }
     }
-    assert!(agents.text("tikv_1")?.contains("canary-file"), "what failed is taken back");
+    assert!(agents.text("tikv_1")?.contains("canary-file"), "the failed change is reverted");
     Ok(())
 }

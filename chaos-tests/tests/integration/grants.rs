@@ -86,14 +86,14 @@ async fn grants_and_revocations_apply_at_every_replica() -> anyhow::Result<()> {
         all(&user(&cluster, &authority, "ann", replica)?, &[read]).await?;
     }
     all(&root, &["DROP USER ann"]).await?;
-    assert_denied("whoever was a user", ann.query("SELECT 1").await);
+    assert_denied("a dropped user", ann.query("SELECT 1").await);
 
     // Inactive roles grant nothing, and settings cannot be probed without access.
     all(&root, &["CREATE USER op", "GRANT operator TO op", "CREATE USER powerless"]).await?;
     let op = user(&cluster, &authority, "op", 2)?;
     all(&op, &["SET ROLE NONE"]).await?;
-    assert_denied("by no role", op.query("DROP NODE IF EXISTS 'test/x'").await);
-    assert_denied("by no role", op.query("DROP REPLICA 9").await);
+    assert_denied("no active role has the privilege", op.query("DROP NODE IF EXISTS 'test/x'").await);
+    assert_denied("no active role has the privilege", op.query("DROP REPLICA 9").await);
     all(&op, &["SET ROLE operator", "DROP NODE IF EXISTS 'test/x'"]).await?;
     let powerless = user(&cluster, &authority, "powerless", 3)?;
     for guess in ["SET CONFIG unum sql.result_rows_may = 1", "SET CONFIG unun a = 1", "SET CONFIG 'unum_9' a = 1"] {
@@ -105,7 +105,7 @@ async fn grants_and_revocations_apply_at_every_replica() -> anyhow::Result<()> {
     all(&root, &["CREATE USER auditor", "GRANT AUDIT TO auditor"]).await?;
     let auditor = user(&cluster, &authority, "auditor", 3)?;
     let told = "SELECT count(*) AS times FROM cluster_audit_log WHERE user = 'ann' AND outcome = 'refused'";
-    until("the audit log has what was refused", async || {
+    until("the audit log records the denials", async || {
         let times = auditor.query(told).await.ok()?.rows().next()?.get::<i64>("times").ok()?;
         (times >= 1).then_some(())
     })
@@ -122,7 +122,9 @@ async fn unprivileged_users_cannot_see_or_kill_other_queries() -> anyhow::Result
     let sleeps = tokio::spawn(async move { sleeps.query("SELECT sleep(60)").await.map(drop) });
     let (ann, bob) = (user(&cluster, &authority, "ann", 1)?, user(&cluster, &authority, "bob", 1)?);
     let list = "SELECT id, user FROM information_schema.processlist WHERE info LIKE '%sleep(60)%' AND user = 'root'";
-    let query = until("it runs", async || bob.query(list).await.ok()?.rows().next()?.get::<u64>("id").ok()).await?;
+    let query =
+        until("the database is not running", async || bob.query(list).await.ok()?.rows().next()?.get::<u64>("id").ok())
+            .await?;
     assert_eq!(ann.query(list).await?.row_count(), 0);
     let none = ann.query(&format!("KILL {query}")).await.unwrap_err().to_string();
     assert!(none.contains("no running query has ID"), "{none}");
@@ -213,12 +215,12 @@ async fn revoked_client_loses_access_until_it_has_new_certificates() -> anyhow::
     let began = std::time::Instant::now();
     all(&root, &["REVOKE CERTIFICATES OF 'node/test/a'", "REVOKE CERTIFICATES OF 'user/ann'"]).await?;
     let is_cut_off = async || matches!(ann.query("SELECT 1").await, Err(Error::NotPermitted(_))).then_some(());
-    until("the user is cut off", is_cut_off).await?;
+    until("the user is disconnected", is_cut_off).await?;
     for publisher in &mut publishers {
         let is_cut_off = async || matches!(publisher.push(counter(2)).await, Err(Error::NotPermitted(_))).then_some(());
-        until("the agent is cut off", is_cut_off).await?;
+        until("the agent is disconnected", is_cut_off).await?;
     }
-    println!("cut off after {:?}", began.elapsed());
+    println!("disconnected after {:?}", began.elapsed());
     assert_denied("a new connection", agent(1)?.status().await);
     all(&root, &["SELECT 1"]).await?;
 
@@ -290,6 +292,6 @@ async fn column_grants_hide_other_columns() -> anyhow::Result<()> {
     };
     assert_eq!((roles(&ann).await?, roles(&root).await?), ("watcher".to_owned(), "NONE".to_owned()));
     all(&root, &["REVOKE SELECT (took_ms) ON cluster_ran FROM watcher"]).await?;
-    assert_denied("what was taken away", ann.query(of_all).await);
+    assert_denied("a revoked column privilege", ann.query(of_all).await);
     Ok(())
 }

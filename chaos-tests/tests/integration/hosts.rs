@@ -48,9 +48,10 @@ async fn row<T: FromValue>(client: &Client, sql: &str) -> Option<T> {
 async fn node_info_value<T: FromValue>(client: &Client, id: &str, column: &str) -> anyhow::Result<T> {
     let sequence = format!("SELECT CAST(sequence AS SIGNED) AS v FROM nodes WHERE id = '{id}'");
     let first: i64 = until("the agent pushes", async || row(client, &sequence).await).await?;
-    until("it pushes again", async || row::<i64>(client, &sequence).await.filter(|now| *now > first + 2)).await?;
+    until("the agent pushes again", async || row::<i64>(client, &sequence).await.filter(|now| *now > first + 2))
+        .await?;
     let sql = format!("SELECT {column} AS v FROM cluster_node_infos WHERE id = '{id}'");
-    row(client, &sql).await.with_context(|| format!("there is no {column}"))
+    row(client, &sql).await.with_context(|| format!("no value for {column}"))
 }
 
 fn unavailable(why: Option<String>) -> bool {
@@ -63,7 +64,7 @@ fn df(namespace: &Namespace, path: &Path) -> anyhow::Result<[u64; 3]> {
     ensure!(output.status.success(), "df: {}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout)?;
     let words = text.lines().nth(1).context("a line")?.split_whitespace().map(str::parse);
-    words.collect::<Result<Vec<_>, _>>()?.try_into().map_err(|words| anyhow::anyhow!("df said {words:?}"))
+    words.collect::<Result<Vec<_>, _>>()?.try_into().map_err(|words| anyhow::anyhow!("df printed {words:?}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -73,7 +74,7 @@ async fn disk_usage_matches_df() -> anyhow::Result<()> {
         .lines()
         .any(|line| line.starts_with("/dev/") && line.contains(" / "));
     let lacking = Namespace::unavailable().or_else(|| missing(true, &["mkfs.ext4", "df", "losetup"]));
-    let lacking = lacking.or_else(|| (!root_is_disk).then(|| "the root is on no disk".to_owned()));
+    let lacking = lacking.or_else(|| (!root_is_disk).then(|| "the root file system is not on a disk".to_owned()));
     if unavailable(lacking) {
         return Ok(());
     }
@@ -118,14 +119,14 @@ async fn disk_usage_matches_df() -> anyhow::Result<()> {
     let of_loop = "SELECT GROUP_CONCAT(value ORDER BY FIELD(name, 'total', 'used', 'free')) AS v FROM cluster_load \
                    WHERE node_id = 'a' AND device_name LIKE 'loop%' AND name IN ('total', 'used', 'free')";
     let expected = df(&namespace, &odd)?.map(|bytes| bytes.to_string()).join(",");
-    let shown = until("the file system is there", async || row::<String>(&client, of_loop).await).await?;
+    let shown = until("the file system is published", async || row::<String>(&client, of_loop).await).await?;
     assert_eq!(shown, expected);
     // Of the test's mounts, only the loop device is listed, under its shortest path.
     let dir = text(fixture.dir.path());
     let paths = format!(
         "SELECT GROUP_CONCAT(value) AS v FROM cluster_hardware WHERE node_id = 'a' AND name = 'path' AND value LIKE '{dir}%'"
     );
-    let shown = until("its path is there", async || row::<String>(&client, &paths).await).await?;
+    let shown = until("the mount path is published", async || row::<String>(&client, &paths).await).await?;
     assert_eq!(shown, text(&at("bound")));
     Ok(())
 }
@@ -212,7 +213,7 @@ async fn node_info_reflects_cgroup_limits() -> anyhow::Result<()> {
     let groups = match v1().or_else(|_| v2()) {
         Ok(groups) => groups,
         Err(why) => {
-            skip(&format!("no control group can be made here: {why:#}"));
+            skip(&format!("cannot create a cgroup: {why:#}"));
             return Ok(());
         }
     };
@@ -233,8 +234,10 @@ async fn node_info_reflects_cgroup_limits() -> anyhow::Result<()> {
     assert_eq!(node_info_value::<u64>(&client, "whole", "memory_limit").await?, LIMIT);
     let capacity =
         "SELECT value + 0 > 536870912 AS v FROM cluster_hardware WHERE node_id = 'bound' AND name = 'capacity'";
-    until("the host's own memory is there", async || row::<i64>(&client, capacity).await.filter(|more| *more == 1))
-        .await?;
+    until("the host's total memory is published", async || {
+        row::<i64>(&client, capacity).await.filter(|more| *more == 1)
+    })
+    .await?;
     for agent in [agent, whole] {
         assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     }
@@ -287,11 +290,11 @@ async fn published_host_address_follows_the_interface_of_the_default_route() -> 
     let is = async |wanted: &str| row::<String>(&client, address).await.filter(|ip| ip == wanted);
     until("the address is that of the default route", async || is("10.12.0.6").await).await?;
     ip("route replace default via 10.11.0.1")?;
-    until("the address follows it", async || is("10.11.0.5").await).await?;
+    until("the address follows the new route", async || is("10.11.0.5").await).await?;
     ip("route del default")?;
     ip("-6 addr add fd00:1::7/64 dev second nodad")?;
     ip("-6 route add default via fd00:1::1")?;
-    until("the address is IPv6's, where only that has a route", async || is("fd00:1::7").await).await?;
+    until("the address is IPv6 when only IPv6 has a route", async || is("fd00:1::7").await).await?;
     Ok(())
 }
 
@@ -311,7 +314,10 @@ async fn agent_as_pid_1_reaps_orphans() -> anyhow::Result<()> {
     let processes: u64 = node_info_value(&client, "first", "processes").await?;
     let sequence = "SELECT CAST(sequence AS SIGNED) AS v FROM nodes WHERE id = 'first'";
     let first: i64 = row(&client, sequence).await.context("a sequence")?;
-    until("it has listed often", async || row::<i64>(&client, sequence).await.filter(|now| *now > first + 30)).await?;
+    until("the agent has polled 30 times", async || {
+        row::<i64>(&client, sequence).await.filter(|now| *now > first + 30)
+    })
+    .await?;
     let zombies = "SELECT COUNT(*) AS v FROM cluster_processes WHERE node_id = 'first' AND state = 'zombie'";
     let count: i64 = row(&client, zombies).await.context("a count")?;
     assert!(count <= 3, "{count} zombies of {processes} processes at first");
@@ -320,6 +326,6 @@ async fn agent_as_pid_1_reaps_orphans() -> anyhow::Result<()> {
     let pid = String::from_utf8(children.stdout)?.trim().to_owned();
     sh("kill", &["-TERM", &pid])?;
     let mut agent = agent;
-    until("it ends", async || agent.ended().ok().flatten().filter(|(code, _)| *code == Some(0))).await?;
+    until("the agent exits", async || agent.ended().ok().flatten().filter(|(code, _)| *code == Some(0))).await?;
     Ok(())
 }

@@ -57,7 +57,7 @@ async fn multipart_push_is_atomic() -> anyhow::Result<()> {
             let [(generation, ROWS, 1)] =
                 &found.iter().map(|(g, n, r)| (g.clone(), *n as usize, *r)).collect::<Vec<_>>()[..]
             else {
-                anyhow::bail!("not one push whole: {found:?}");
+                anyhow::bail!("the rows are not from one complete push: {found:?}");
             };
             if seen.last() != Some(generation) {
                 seen.push(generation.clone());
@@ -107,7 +107,7 @@ async fn push_over_the_row_limit_names_the_setting_and_has_no_effect() -> anyhow
     let sql = "SELECT generation, COUNT(*) AS n FROM cluster_big GROUP BY generation";
     assert_eq!(rows(&client, sql).await?, [("small".into(), 10)]);
     client.query("SET CONFIG unum limits.table_rows_max = 20000").await?;
-    until("the setting is there", async || {
+    until("the setting takes effect", async || {
         push(&cluster, "big", &file, &[]).ok().filter(|ended| ended.code == Some(0))
     })
     .await?;
@@ -151,11 +151,12 @@ async fn append_only_table_evicts_its_oldest_rows() -> anyhow::Result<()> {
         let result = client.query("SELECT n FROM cluster_lines ORDER BY n").await.ok()?;
         result.rows().map(|row| row.get::<i64>("n").ok()).collect::<Option<Vec<_>>>()
     };
-    until("the first line is there", async || lines().await.filter(|lines| *lines == [1])).await?;
+    until("the first line is published", async || lines().await.filter(|lines| *lines == [1])).await?;
     std::fs::write(&file, "n\n1\n2\n3\n")?;
-    until("the new lines are there, once", async || lines().await.filter(|lines| *lines == [1, 2, 3])).await?;
+    until("the new lines are published once", async || lines().await.filter(|lines| *lines == [1, 2, 3])).await?;
     std::fs::write(&file, "n\n4\n")?;
-    until("a rotated file is new", async || lines().await.filter(|lines| *lines == [1, 2, 3, 4])).await?;
+    until("a rotated file is read from its start", async || lines().await.filter(|lines| *lines == [1, 2, 3, 4]))
+        .await?;
     drop(watching);
     Ok(())
 }

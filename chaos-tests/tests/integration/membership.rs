@@ -176,7 +176,7 @@ async fn membership_change_that_would_lose_quorum_is_rejected() -> anyhow::Resul
     })
     .await?;
     // Two healthy voters remain after this removal.
-    until("the leader may leave", async || {
+    until("the leader is removed", async || {
         let removed = cluster.unum(&["member", "remove", &leader.to_string()]).ok()?;
         (removed.code == Some(0)).then_some(())
     })
@@ -192,7 +192,7 @@ async fn interrupted_membership_change_completes_before_it_is_visible() -> anyho
     let mut cluster = Cluster::start(2).await?;
     cluster.join(3)?;
     cluster.wait_until_answers(3).await?;
-    until("the change is made, after it was interrupted", async || {
+    until("the interrupted change completes", async || {
         if role(&cluster, 3).await? != "learner" {
             // On a busy machine, the change may have completed since the last poll.
             return Some(());
@@ -205,7 +205,7 @@ async fn interrupted_membership_change_completes_before_it_is_visible() -> anyho
         cluster.signal(3 - leader, "CONT").ok()?;
         assert_unanswered(interrupted);
         // If the leader stepped down before the request, no change was started.
-        until_in(Duration::from_secs(8), "nobody asks again", async || {
+        until_in(Duration::from_secs(8), "the change completes without a retry", async || {
             (role(&cluster, 3).await? != "learner").then_some(())
         })
         .await
@@ -249,7 +249,7 @@ async fn replicas_report_progress_and_equal_state_hashes() -> anyhow::Result<()>
     let cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
     let client = cluster.client(2)?;
-    let rows = until("all three have reported", async || {
+    let rows = until("all three replicas have reported", async || {
         let result = client.query("SELECT applied, state_hash, lag FROM replicas WHERE state_hash IS NOT NULL").await;
         result.ok().filter(|result| result.row_count() == 3)
     })

@@ -22,12 +22,12 @@ async fn down_node_keeps_its_rows_and_status_across_failover() -> anyhow::Result
     let mut silent = client.publisher(node);
     silent.push(counter(7)).await?;
     assert_eq!(status(&client, "silent").await.as_deref(), Some("up"));
-    until("it is stale", async || status(&client, "silent").await.filter(|status| status == "stale")).await?;
-    until("it is down", async || status(&client, "silent").await.filter(|status| status == "down")).await?;
+    until("the node is stale", async || status(&client, "silent").await.filter(|status| status == "stale")).await?;
+    until("the node is down", async || status(&client, "silent").await.filter(|status| status == "down")).await?;
 
     // The rows remain, marked as down, and the result's node counts reflect that.
     let result = client.query("SELECT value, status FROM cluster_counter").await?;
-    let row = result.rows().next().expect("the row is still there");
+    let row = result.rows().next().expect("the row is retained");
     assert_eq!((row.get::<i64>("value")?, row.get::<String>("status")?), (7, "down".into()));
     assert_eq!((result.nodes_up, result.nodes_total), (0, 1));
 
@@ -50,7 +50,7 @@ async fn unchanged_pushes_keep_rows_fresh_with_few_log_entries() -> anyhow::Resu
     publisher.push(counter(7)).await?;
     let heard_of = async || -> Result<String, Error> {
         let rows = client.query("SELECT received_at FROM cluster_counter WHERE node_id = 'a' AND value = 7").await?;
-        rows.rows().next().ok_or_else(|| Error::Protocol("the row is not there".to_owned()))?.get("received_at")
+        rows.rows().next().ok_or_else(|| Error::Protocol("the row is missing".to_owned()))?.get("received_at")
     };
     let first = heard_of().await?;
     for _ in 0..PUSHES {
@@ -149,7 +149,7 @@ async fn first_agent_keeps_the_lease_until_takeover_or_release() -> anyhow::Resu
         let row = result.rows().next()?;
         Some((row.get("ip").ok()?, row.get("rival_ip").ok()?, row.get("later").ok()?))
     };
-    assert_eq!(until("both are shown", rival).await?, ("10.0.0.1".into(), "10.0.0.2".into(), 1));
+    assert_eq!(until("both publishers are listed", rival).await?, ("10.0.0.1".into(), "10.0.0.2".into(), 1));
     let told = client.query("SELECT problem, message FROM cluster_agents WHERE node_id = 'one'").await?;
     let row = told.rows().next().expect("a row");
     assert_eq!(row.get::<String>("problem")?, "two publishers");
@@ -158,13 +158,13 @@ async fn first_agent_keeps_the_lease_until_takeover_or_release() -> anyhow::Resu
         until("agent waits", async || Some(newer.log()).filter(|log| log.contains("holds the node's lease; waiting")))
             .await?;
     assert!(log.contains("--take-over") && log.contains("unum node remove tikv/one"), "{log}");
-    assert!(older.ended()?.is_none() && newer.ended()?.is_none(), "both live");
-    assert_eq!(agents.pushed().await?, ("10.0.0.1".into(), first), "the older one has the name");
+    assert!(older.ended()?.is_none() && newer.ended()?.is_none(), "both agents must keep running");
+    assert_eq!(agents.pushed().await?, ("10.0.0.1".into(), first), "the older agent holds the lease");
 
     // A third agent takes over. The first exits and names the new holder.
     let third = agents.start("10.0.0.3", "third", &["--take-over"])?;
     let second = agents.until_pushes("10.0.0.3", first).await?;
-    let (code, log) = until("the older one gives up", async || older.ended().ok().flatten()).await?;
+    let (code, log) = until("the older agent exits", async || older.ended().ok().flatten()).await?;
     assert_eq!(code, Some(1));
     assert!(log.contains("node tikv/one is held by epoch") && log.contains("ip 10.0.0.3"), "{log}");
 
@@ -175,7 +175,7 @@ async fn first_agent_keeps_the_lease_until_takeover_or_release() -> anyhow::Resu
     // Removing the node also frees the lease, and its agent exits.
     let removed = run(&binary("unum")?, &["node", "remove", "tikv/one", "--endpoints", &cluster.member(1).addr], "")?;
     assert_eq!(removed.code, Some(0), "{removed:?}");
-    let (code, log) = until("it ends", async || newer.ended().ok().flatten()).await?;
+    let (code, log) = until("the agent exits", async || newer.ended().ok().flatten()).await?;
     assert_eq!(code, Some(1));
     assert!(log.contains("node tikv/one was removed"), "{log}");
     let again = agents.start("10.0.0.4", "again", &[])?;
@@ -224,7 +224,7 @@ async fn session_reads_are_monotonic_and_stale_reads_need_no_quorum() -> anyhow:
         assert_eq!(result.rows().next().expect("a row").get::<i64>("value")?, value);
     }
     let seen = client.query("SELECT 1").await?.revision;
-    assert!(client.clone().query("SELECT 1").await?.revision >= seen, "clones are one session");
+    assert!(client.clone().query("SELECT 1").await?.revision >= seen, "cloned clients share a session");
 
     // Without a quorum, stale reads succeed. Bounded reads succeed while the last confirmation is recent enough.
     let at_follower = cluster.client(follower)?;
@@ -291,7 +291,11 @@ async fn custom_push_cannot_break_a_builtin_table_schema() -> anyhow::Result<()>
     assert_eq!(agent.push(tables).await?.refused, []);
     let values = client.query("SELECT value FROM cluster_load WHERE name = 'load1' AND value + 0 >= 0").await?;
     assert_eq!(values.row_count(), 2);
-    assert_eq!(client.query("SELECT * FROM cluster_agents").await?.row_count(), 0, "what is mended is no row any more");
+    assert_eq!(
+        client.query("SELECT * FROM cluster_agents").await?.row_count(),
+        0,
+        "a resolved problem is no longer listed"
+    );
     Ok(())
 }
 
@@ -394,8 +398,9 @@ async fn long_down_nodes_are_reaped_and_return_on_push() -> anyhow::Result<()> {
         let sql = format!("SELECT id FROM nodes WHERE node_type = 'tikv' AND status = '{status}' ORDER BY id");
         client.query(&sql).await.ok()?.rows().map(|row| row.get("id").ok()).collect()
     };
-    let until_down =
-        async || until("it is down", async || nodes("down").await.filter(|down| *down == ["gone"]).map(drop)).await;
+    let until_down = async || {
+        until("the node is down", async || nodes("down").await.filter(|down| *down == ["gone"]).map(drop)).await
+    };
     until_down().await?;
     let remove = |args: &[&str]| {
         let words = ["node", "remove", "--status", "down", "--endpoints", &cluster.member(1).addr];
@@ -415,7 +420,7 @@ async fn long_down_nodes_are_reaped_and_return_on_push() -> anyhow::Result<()> {
     gone.push(Vec::new()).await?;
     until_down().await?;
     client.query("SET CONFIG unum nodes.reap_after_ms = 1").await?;
-    until("it goes by itself", async || nodes("down").await.filter(Vec::is_empty)).await?;
+    until("the node is removed automatically", async || nodes("down").await.filter(Vec::is_empty)).await?;
     assert_eq!(nodes("up").await, Some(vec!["here".into()]));
     Ok(())
 }

@@ -52,8 +52,10 @@ async fn kill_works_on_a_new_peer_connection() -> anyhow::Result<()> {
     let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
     let at = cluster.client(followers[0])?;
     for number in [1, 2] {
-        let error =
-            at.query(&format!("KILL {}", (followers[1] << 32) + 999_000 + number)).await.expect_err("none runs");
+        let error = at
+            .query(&format!("KILL {}", (followers[1] << 32) + 999_000 + number))
+            .await
+            .expect_err("no query has this ID");
         assert!(error.to_string().contains("no running query has ID"), "{error}");
     }
     Ok(())
@@ -68,7 +70,7 @@ async fn query_statistics_are_visible_from_every_replica() -> anyhow::Result<()>
     for threshold in [1, 2, 3] {
         at_1.query(&format!("SELECT id FROM nodes WHERE sequence > {threshold} AND id <> 'marked'")).await?;
     }
-    at_1.query("SELECT nonsense FROM nodes WHERE id = 'marked'").await.expect_err("there is no such column");
+    at_1.query("SELECT nonsense FROM nodes WHERE id = 'marked'").await.expect_err("the column does not exist");
     let summary = "SELECT sum(exec_count) AS n FROM cluster_statements_summary \
                    WHERE node_id = 'unum_1' AND digest_text = 'select id from nodes where sequence > ? and id <> ?'";
     until("three executions under one digest", async || number(&at_2, summary).await.filter(|n| *n == 3)).await?;
@@ -95,13 +97,13 @@ async fn concurrency_limit_error_names_the_setting() -> anyhow::Result<()> {
             tokio::spawn(async move { client.query(HOSTILE).await })
         })
         .collect();
-    let busy = until("both run", async || {
+    let busy = until("both queries are running", async || {
         let error = client.clone().with_timeout(Duration::from_millis(100)).query("SELECT 1").await.err()?;
         error.to_string().contains("sql.queries_max").then_some(())
     });
     busy.await?;
     for query in hostile {
-        query.await?.expect_err("nobody waits for its end");
+        query.await?.expect_err("the query must not run to completion");
     }
     client.query("SELECT 1").await?;
     Ok(())
@@ -135,7 +137,7 @@ async fn endless_joins_do_not_starve_other_queries() -> anyhow::Result<()> {
             true => Some(false),
             false => number(&client, running).await.filter(|n| *n == 3).map(|_| true),
         };
-        if !until("all run", all_run).await? {
+        if !until("all queries are running", all_run).await? {
             let ended = futures::future::select_all(endless).await.0?;
             panic!("{sql} ended: {:?}", ended.map(|result| result.row_count()));
         }
@@ -148,7 +150,7 @@ async fn endless_joins_do_not_starve_other_queries() -> anyhow::Result<()> {
             assert!(matches!(&error, Some(Error::Refused(why)) if why.contains("was killed")), "{error:?}");
         }
         let left = "SELECT count(*) AS n FROM information_schema.processlist";
-        until("they have ended, not only for their callers", async || number(&client, left).await.filter(|n| *n == 1))
+        until("the queries have also stopped on the server", async || number(&client, left).await.filter(|n| *n == 1))
             .await?;
     }
     Ok(())
@@ -166,12 +168,12 @@ async fn query_ends_even_if_its_client_stops_reading() -> anyhow::Result<()> {
         let args = ["sql", "-e", sql, "--format", "csv", "--timeout", timeout, "--endpoints", &cluster.endpoints()[0]];
         let args = args.map(str::to_owned);
         let reader = Process::spawn(&binary("unum")?, &args, &cluster.dir().join("reader.log"))?;
-        let id = until("it runs", async || number(&client, running).await).await?;
+        let id = until("the database is not running", async || number(&client, running).await).await?;
         reader.signal("STOP")?;
         let waits = format!("SELECT rows_affected AS n FROM information_schema.processlist WHERE id = {id}");
         if killed {
             let mut sent = None;
-            until("it makes no more rows", async || {
+            until("the query stops producing rows", async || {
                 let before = std::mem::replace(&mut sent, number(&client, &waits).await);
                 (before.is_some() && before == sent).then_some(())
             })
@@ -199,12 +201,12 @@ async fn replica_publishes_a_process_list_of_many_long_statements() -> anyhow::R
         })
         .collect();
     let published = "SELECT count(*) AS n FROM cluster_processlist WHERE info LIKE 'WITH RECURSIVE%'";
-    until("all of them are published", async || number(&client, published).await.filter(|n| *n == MANY)).await?;
+    until("all queries are published", async || number(&client, published).await.filter(|n| *n == MANY)).await?;
     let up = "SELECT count(*) AS n FROM nodes WHERE status = 'up'";
     until("the replica's node is up", async || number(&client, up).await.filter(|n| *n == 1)).await?;
     many.iter().for_each(tokio::task::JoinHandle::abort);
     let left = "SELECT count(*) AS n FROM information_schema.processlist";
-    until("they have ended", async || number(&client, left).await.filter(|n| *n == 1)).await?;
+    until("the queries have ended", async || number(&client, left).await.filter(|n| *n == 1)).await?;
     Ok(())
 }
 

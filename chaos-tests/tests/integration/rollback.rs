@@ -44,7 +44,7 @@ async fn rolled_back_replica_recovers_its_lost_entries() -> anyhow::Result<()> {
     let client = cluster.client(other)?;
     let known = format!("SELECT 1 FROM replicas WHERE id = {past} AND applied >= {revision}");
     let is_known = async || client.query(&known).await.ok().filter(|rows| rows.row_count() == 1).map(drop);
-    until("the others know what it has", is_known).await?;
+    until("the peers know the replica's log position", is_known).await?;
 
     // Stop the leader, which would otherwise resend the entries before the rollback is detected.
     cluster.kill(leader)?;
@@ -97,11 +97,11 @@ async fn copied_directory_cannot_elect_a_leader_that_lacks_committed_entries() -
     cluster.spawn(past)?;
     cluster.spawn(away)?;
     let waits = async || cluster.log(past).contains("the data directory was copied: this replica").then_some(());
-    until("it says that it waits", waits).await?;
+    until("the replica logs that its directory was copied", waits).await?;
     let began = Instant::now();
     while began.elapsed() < WATCHED {
         for id in [past, away] {
-            assert!(!cluster.answers(id).await, "replica {id} answers without what was acknowledged");
+            assert!(!cluster.answers(id).await, "replica {id} served a read that misses an acknowledged write");
         }
     }
     cluster.spawn(leader)?;
@@ -134,17 +134,17 @@ async fn replica_left_behind_by_a_rollback_serves_no_diverged_reads() -> anyhow:
         let sql = format!("SELECT value FROM alarms WHERE alarm = 'left_behind' AND replica = {leader}");
         client.query(&sql).await.ok()?.rows().next()?.get::<u64>("value").ok().filter(|value| *value >= 19)
     };
-    let only_there = until("the others know what only it has", counted).await?;
+    let only_there = until("the peers know of the entry that only one replica has", counted).await?;
     assert!(only_there < 1_000, "{only_there} revisions");
     let began = Instant::now();
     while began.elapsed() < WATCHED {
         for consistency in [Consistency::Linearizable, Consistency::Stale] {
             let asked = cluster.client(leader)?.with_timeout(Duration::from_millis(500)).with_consistency(consistency);
             let told = read_counter(&asked, "a").await;
-            assert!(told.as_ref().map_or(true, |told| *told == 1), "the group never had {told:?}");
+            assert!(told.as_ref().map_or(true, |told| *told == 1), "the cluster never committed {told:?}");
         }
     }
-    assert!(cluster.ended(leader)?.is_none(), "it says what it has as long as it runs");
+    assert!(cluster.ended(leader)?.is_none(), "the former leader must keep running");
     assert_eq!(read_counter(&client, "b").await?, 40);
     Ok(())
 }

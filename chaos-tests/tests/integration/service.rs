@@ -36,7 +36,7 @@ async fn blocked_log_output_stalls_neither_replica_nor_agent() -> anyhow::Result
     let began = Instant::now();
     assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
     assert_eq!(cluster.stop(1)?, Some(0));
-    assert!(began.elapsed() < 2 * EXIT_TIMEOUT + BUSY, "it took {:?} to end both", began.elapsed());
+    assert!(began.elapsed() < 2 * EXIT_TIMEOUT + BUSY, "the processes took {:?} to exit", began.elapsed());
     Ok(())
 }
 
@@ -46,7 +46,7 @@ async fn sigterm_interrupts_a_blocked_startup() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(1, "")?;
     let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
     let at = silent.local_addr()?.to_string();
-    let position = cluster.serve_args(1).iter().position(|arg| arg == "--single").expect("it is alone");
+    let position = cluster.serve_args(1).iter().position(|arg| arg == "--single").expect("--single is present");
     let mut args = cluster.serve_args(1);
     args.splice(position.., ["--join".to_owned(), at]);
     let replica = Process::spawn(&binary("unumd")?, &args, &cluster.dir().join("joins.log"))?;
@@ -55,7 +55,7 @@ async fn sigterm_interrupts_a_blocked_startup() -> anyhow::Result<()> {
     let _connection = tokio::time::timeout(WAIT_TIMEOUT, asked).await???;
     let began = Instant::now();
     assert_eq!(replica.terminate(WAIT_TIMEOUT)?, Some(0));
-    assert!(began.elapsed() < EXIT_TIMEOUT + BUSY, "it took {:?} to end", began.elapsed());
+    assert!(began.elapsed() < EXIT_TIMEOUT + BUSY, "the agent took {:?} to exit", began.elapsed());
     // The data directory is still usable.
     cluster.spawn(1)?;
     cluster.wait_until_answers(1).await
@@ -68,19 +68,21 @@ async fn signals_reload_the_config_and_log_the_status() -> anyhow::Result<()> {
     let file = args.iter().skip_while(|arg| *arg != "--config").nth(1).expect("a file");
     let client = cluster.client(1)?;
     let rows = "SELECT CAST(value AS SIGNED) AS n FROM cluster_config WHERE `key` = 'sql.result_rows_max'";
-    until("the first value is there", async || number(&client, rows).await.filter(|rows| *rows == 1000)).await?;
+    until("the first value is published", async || number(&client, rows).await.filter(|rows| *rows == 1000)).await?;
     // An invalid file changes no setting.
     std::fs::write(file, "[sql]\nresult_rows_max = 500\nqueries_max = 0\n")?;
     cluster.signal(1, "HUP")?;
-    until("it is refused", async || cluster.log(1).contains("sql.queries_max is 0; use 1 or more").then_some(()))
-        .await?;
+    until("the invalid setting is rejected", async || {
+        cluster.log(1).contains("sql.queries_max is 0; use 1 or more").then_some(())
+    })
+    .await?;
     std::fs::write(file, "[sql]\nresult_rows_max = 700\n[raft]\nheartbeat_interval_ms = 50\n")?;
     cluster.signal(1, "HUP")?;
-    until("the second value is there", async || number(&client, rows).await.filter(|rows| *rows == 700)).await?;
+    until("the second value is published", async || number(&client, rows).await.filter(|rows| *rows == 700)).await?;
     let named = "at_start=\"raft.heartbeat_interval_ms\"";
     until("the setting that needs a restart is logged", async || cluster.log(1).contains(named).then_some(())).await?;
     cluster.signal(1, "USR1")?;
-    until("it logs its status", async || {
+    until("the process logs its status", async || {
         let log = cluster.log(1);
         ["replica 1 leads 1 replicas, term", ": leader, last entry", "catalog: revision", "disk: "]
             .iter()

@@ -74,7 +74,7 @@ async fn an_interrupted_snapshot_transfer_resumes() -> anyhow::Result<()> {
         small.push(counter_with(value, 0)).await.ok()?;
         (built(&cluster) >= before + 2.0).then_some(())
     };
-    until("a raft snapshot was built since", again).await?;
+    until("a newer raft snapshot is built", again).await?;
     let file = cluster.dir().join("backup").display().to_string();
     let operator = authority.issue("user/root")?.display().to_string();
     let endpoint = ["--endpoints", &cluster.member(1).addr, "--certs", &operator];
@@ -114,10 +114,10 @@ async fn an_interrupted_snapshot_transfer_resumes() -> anyhow::Result<()> {
     let last = format!("n{}", NODES - 1);
     let has_all = async || read_counter(&client, &last).await.ok().filter(|value| *value == NODES as i64 - 1);
     until("the replica behind the proxy has caught up", has_all).await?;
-    assert_eq!(joiner.ended()?, None, "a transfer that breaks ends nobody");
+    assert_eq!(joiner.ended()?, None, "an interrupted transfer must not stop the replica");
     assert_eq!(breaks_at.load(Ordering::Relaxed), u64::MAX, "the link never broke");
     let carried = carried.load(Ordering::Relaxed);
-    assert!(carried > bytes, "it came by another way: {carried} of {bytes} bytes");
-    assert!(carried < bytes * 14 / 10, "it began anew: {carried} bytes for {bytes}");
+    assert!(carried > bytes, "the snapshot bypassed the proxy: {carried} of {bytes} bytes");
+    assert!(carried < bytes * 14 / 10, "the transfer restarted: {carried} bytes for {bytes}");
     Ok(())
 }

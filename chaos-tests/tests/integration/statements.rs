@@ -94,11 +94,11 @@ async fn retried_change_applies_once_even_with_a_leading_comment() -> anyhow::Re
         switch.send(Replies::Lost)?;
         let asked = tokio::spawn(async move { client.query(sql).await });
         let made = made as i64 + 1;
-        until("the change is made", async || number(&direct, changes).await.filter(|n| *n == made)).await?;
+        until("the change is committed", async || number(&direct, changes).await.filter(|n| *n == made)).await?;
         switch.send(Replies::Broken)?;
         let answer = asked.await??;
         assert_eq!(answer.row_count(), 1, "{sql}");
-        assert_eq!(number(&direct, changes).await, Some(made), "{sql} was made twice");
+        assert_eq!(number(&direct, changes).await, Some(made), "{sql} was applied twice");
         let change: u64 = answer.rows().next().expect("a row").get("change_id")?;
         direct.query(&format!("CANCEL CHANGE {change}")).await?;
     }
@@ -142,7 +142,7 @@ async fn unparsable_statements_are_fully_redacted() -> anyhow::Result<()> {
     .await?;
     // The successful statement is shown redacted. It ran last, so it may be published later.
     let shown = "SELECT count(*) AS n FROM slow_query WHERE query LIKE 'SET CONFIG tikv security.password = %'";
-    until("so is the one that was done", async || number(&client, shown).await.filter(|n| *n == 1)).await?;
+    until("the completed statement is also listed", async || number(&client, shown).await.filter(|n| *n == 1)).await?;
     for table in
         ["slow_query", "statements_summary", "processlist", "config_changes", "config_change_nodes", "config_history"]
     {
@@ -173,12 +173,12 @@ async fn retried_drop_table_applies_only_once() -> anyhow::Result<()> {
     publisher.push_whole(vec![table("a\nx\n")?]).await?;
     switch.send(Replies::Broken)?;
     assert_eq!(asked.await??.row_count(), 0);
-    assert_eq!(number(&direct, count).await, Some(1), "it was dropped twice");
-    let refused = direct.query("DROP TABLE cluster_nothing").await.expect_err("there is none").to_string();
+    assert_eq!(number(&direct, count).await, Some(1), "the table was dropped twice");
+    let refused = direct.query("DROP TABLE cluster_nothing").await.expect_err("the node does not exist").to_string();
     assert!(refused.contains("unknown table cluster_nothing; see SHOW TABLES"), "{refused}");
     direct.query("DROP TABLE IF EXISTS cluster_nothing").await?;
     direct.query("DROP TABLE `cluster_METRICS`").await?;
-    let error = direct.query(count).await.expect_err("it is gone").to_string();
+    let error = direct.query(count).await.expect_err("the table was dropped").to_string();
     assert!(error.contains("unknown table unum.cluster_metrics"), "{error}");
     // Restart to verify the persisted state against the state hash.
     cluster.stop(1)?;
@@ -198,14 +198,14 @@ async fn killed_change_is_not_retried() -> anyhow::Result<()> {
     let client = Client::builder([addr.clone(), addr]).timeout(Duration::from_secs(60)).build()?;
     let asked = tokio::spawn(async move { client.query("SET CONFIG tikv log.level = 'info' WAIT 1h").await });
     let made = "SELECT count(*) AS n FROM config_changes";
-    until("the change is made", async || number(&direct, made).await.filter(|n| *n == 1)).await?;
+    until("the change is committed", async || number(&direct, made).await.filter(|n| *n == 1)).await?;
     let running = "SELECT id FROM information_schema.processlist WHERE info LIKE 'SET CONFIG%'";
     let result = direct.query(running).await?;
-    let id: u64 = result.rows().next().expect("it waits for its node").get("id")?;
+    let id: u64 = result.rows().next().expect("the statement waits for its node").get("id")?;
     direct.query(&format!("KILL {id}")).await?;
     let error = tokio::time::timeout(WAIT_TIMEOUT, asked).await??.unwrap_err();
     assert!(matches!(&error, Error::OutcomeUnknown { last, .. } if last.contains("was killed")), "{error}");
-    until("nothing runs any more", async || Some(direct.query(running).await.ok()?.row_count()).filter(|n| *n == 0))
+    until("no statement is running", async || Some(direct.query(running).await.ok()?.row_count()).filter(|n| *n == 0))
         .await?;
     Ok(())
 }

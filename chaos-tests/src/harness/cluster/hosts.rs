@@ -119,7 +119,7 @@ impl Filter {
             .stdin(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .context("nft does not start")?;
+            .context("cannot start nft")?;
         child.stdin.take().context("a pipe")?.write_all(script.as_bytes())?;
         let output = child.wait_with_output()?;
         if !output.status.success() {

@@ -119,12 +119,12 @@ impl Cluster {
     }
 
     pub fn disk(&self, id: u64) -> anyhow::Result<&Disk> {
-        self.member(id).disk.as_ref().context("the replicas have no disks of their own")
+        self.member(id).disk.as_ref().context("the replicas do not have separate disks")
     }
 
     pub fn disk_mut(&mut self, id: u64) -> anyhow::Result<&mut Disk> {
         let position = self.position(id);
-        self.members[position].disk.as_mut().context("the replicas have no disks of their own")
+        self.members[position].disk.as_mut().context("the replicas do not have separate disks")
     }
 
     /// Sets the replica's wall clock offset in minutes.

@@ -301,9 +301,9 @@ pub const FUNCTIONS: &[Function] = &[
     out("IS_UUID", "MariaDB lacks it"),
     out("UUID_TO_BIN", "MariaDB lacks it"),
     out("BIN_TO_UUID", "MariaDB lacks it"),
-    out("UUID_SHORT", "never twice the same, and no shape to look at"),
+    out("UUID_SHORT", "nondeterministic, with no format to check"),
     out("FORMAT_BYTES", "MariaDB 10.11 lacks it"),
-    out("FORMAT_PICO_TIME", "MariaDB 10.11 has another one"),
+    out("FORMAT_PICO_TIME", "differs in MariaDB 10.11"),
     f("NAME_CONST", 'x', &["NAME_CONST('a', 1)"]),
     f("MD5", 't', &["MD5({t})"]),
     f("SHA1", 't', &["SHA1({t})", "SHA({t})"]),
@@ -354,11 +354,11 @@ pub const FUNCTIONS: &[Function] = &[
     out("STATEMENT_DIGEST, STATEMENT_DIGEST_TEXT", "digests of MySQL's own parser"),
     out("GTID_SUBSET, GTID_SUBTRACT, SOURCE_POS_WAIT, WAIT_FOR_EXECUTED_GTID_SET, asynchronous_connection_failover_*, group_replication_*", "replication"),
     out("GET_LOCK, IS_FREE_LOCK, IS_USED_LOCK, RELEASE_LOCK, RELEASE_ALL_LOCKS", "locks"),
-    out("ST_*, MBR*, Geometry and its kin", "spatial"),
+    out("ST_*, MBR* and other geometry functions", "spatial"),
     out("MATCH, ExtractValue, UpdateXML", "full-text search and XML"),
-    out("BENCHMARK, SLEEP, LOAD_FILE", "do things, not values"),
-    out("FOUND_ROWS, ROW_COUNT, LAST_INSERT_ID, DEFAULT, VALUES", "of statements that write"),
-    out("CURRENT_ROLE, ROLES_GRAPHML, ICU_VERSION, PS_CURRENT_THREAD_ID, PS_THREAD_ID, CAN_ACCESS_*, INTERNAL_*", "of the server, not of values"),
+    out("BENCHMARK, SLEEP, LOAD_FILE", "called for their side effects"),
+    out("FOUND_ROWS, ROW_COUNT, LAST_INSERT_ID, DEFAULT, VALUES", "depend on write statements"),
+    out("CURRENT_ROLE, ROLES_GRAPHML, ICU_VERSION, PS_CURRENT_THREAD_ID, PS_THREAD_ID, CAN_ACCESS_*, INTERNAL_*", "depend on the server's state"),
 ];
 
 pub fn of(class: Class) -> impl Iterator<Item = &'static Function> {

@@ -104,7 +104,7 @@ async fn catalog_removals_succeed_and_are_audited() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(3, "[publish]\ninterval_ms = 200\n").await?;
     let client = cluster.client_of_all()?.with_user("alice");
     publisher(&client, "a").push(vec![table("t", &[("a", DataType::Int64, "")], vec![vec![1i64.into()]])?]).await?;
-    let refused = client.query("DROP NODE 'test/b'").await.expect_err("there is none");
+    let refused = client.query("DROP NODE 'test/b'").await.expect_err("the node does not exist");
     assert!(matches!(&refused, Error::Refused(why) if why.contains("unknown node test/b")), "{refused}");
     client.query("DROP NODE IF EXISTS 'b'").await?;
     client.query("DROP NODE a").await?;
@@ -118,7 +118,7 @@ async fn catalog_removals_succeed_and_are_audited() -> anyhow::Result<()> {
     .await?;
     client.query("SET CONFIG unum sql.queries_max = 300 WAIT 30s").await?;
     client.query("RESET CONFIG unum sql.queries_max").await?;
-    let again = client.query("RESET CONFIG unum sql.queries_max").await.expect_err("nothing is wanted of it");
+    let again = client.query("RESET CONFIG unum sql.queries_max").await.expect_err("the setting has no desired value");
     assert!(again.to_string().contains("has no value set through SQL"), "{again}");
 
     client.query("DROP REPLICA 3").await?;

@@ -58,7 +58,7 @@ async fn idle_connections_do_not_lock_out_clients() -> anyhow::Result<()> {
         // The replica serves requests while the idle connections stay open.
         cluster.client(1)?.with_timeout(WAIT_TIMEOUT).query("SELECT COUNT(*) FROM nodes").await?;
         let is_ready = async || cluster.http_get(1, "/readyz").ok().filter(|told| told.starts_with("HTTP/1.1 200"));
-        until("it is ready", is_ready).await?;
+        until("the replica is ready", is_ready).await?;
         drop(silent);
     }
     Ok(())
@@ -103,7 +103,7 @@ async fn connect_agents(limit: &str, agents: usize) -> anyhow::Result<(i64, Opti
     let cluster = start_with_file_limit(3, limit, false).await?;
     let started = Instant::now();
     let agent = async |number: usize| {
-        let client = cluster.client_of_all().expect("legal endpoints").with_timeout(AGENT_TIMEOUT);
+        let client = cluster.client_of_all().expect("valid endpoints").with_timeout(AGENT_TIMEOUT);
         let mut publisher = publisher(&client, &format!("a{number}"));
         let pushed = publisher.push(counter(1)).await.err().map(|error| error.to_string());
         (publisher, pushed)
@@ -156,7 +156,7 @@ async fn incomplete_requests_time_out() -> anyhow::Result<()> {
         match stream.read_to_end(&mut answer) {
             Ok(_) => {}
             Err(error) if error.kind() == ErrorKind::ConnectionReset => {}
-            Err(error) => panic!("{addr} waits for the rest: {error}"),
+            Err(error) => panic!("{addr} still waits for the rest of the request: {error}"),
         }
     }
     Ok(())
@@ -182,7 +182,7 @@ async fn client_that_does_not_read_blocks_no_others() -> anyhow::Result<()> {
     });
     let channel = Endpoint::from_shared(format!("http://{}", cluster.member(1).addr))?.connect().await?;
     let answers = QueryClient::new(channel).look_up(requests).await?;
-    until("many are asked", async || (asked.load(Ordering::Relaxed) >= MANY).then_some(())).await?;
+    until("enough requests are sent", async || (asked.load(Ordering::Relaxed) >= MANY).then_some(())).await?;
     assert_eq!(read_counter(&client, "a").await?, 1);
     assert_eq!(cluster.stop(1)?, Some(0));
     drop(answers);

@@ -55,7 +55,9 @@ async fn query_future_revision(client: &mut QueryClient<tonic::transport::Channe
     let answered = async { client.execute(request).await?.into_inner().message().await };
     match answered.await {
         Err(status) => status,
-        Ok(reply) => panic!("{:?} is of no such revision", reply.map(|reply: QueryReply| reply.header)),
+        Ok(reply) => {
+            panic!("unexpected reply for a nonexistent revision: {:?}", reply.map(|reply: QueryReply| reply.header))
+        }
     }
 }
 
@@ -152,7 +154,7 @@ async fn concurrent_queries_stay_within_the_memory_limit() -> anyhow::Result<()>
     let ended = asked.await?.into_iter().filter(Result::is_err).count();
     let (took, after) = (started.elapsed(), Instant::now());
     cluster.client(1)?.query("SELECT COUNT(*) FROM nodes").await?;
-    println!("most {:.0} MB; {ended} of 16 ended; {took:?} in all; then served in {:?}", most / 1e6, after.elapsed());
+    println!("peak {:.0} MB; {ended} of 16 ended; {took:?} in total; then served in {:?}", most / 1e6, after.elapsed());
     assert!(most < BYTES_MAX, "{most} bytes");
     Ok(())
 }

@@ -23,7 +23,7 @@ async fn verify_healthy(cluster: &mut Cluster, value: i64) -> anyhow::Result<()>
         anyhow::ensure!(read_counter(&cluster.client(id)?, "a").await? == value, "replica {id} does not have {value}");
     }
     let term = cluster.term().await?;
-    anyhow::ensure!(term < TERM_MAX, "the group is in term {term}");
+    anyhow::ensure!(term < TERM_MAX, "the cluster is in term {term}");
     Ok(())
 }
 
@@ -170,7 +170,7 @@ fn push_of(node: &str, values: &[i64]) -> Vec<u8> {
     let row: Vec<(u8, i64)> = values.iter().map(|value| (INT64, *value)).collect();
     let push = (key, 1u64, 1u64, vec![(schema, vec![row], 0i64)], Vec::<(&str, &str)>::new(), false);
     let pushes = (0u8, 0i64, vec![(push, 7u64)]);
-    postcard::to_extend(&pushes, vec![1, 0]).expect("it encodes")
+    postcard::to_extend(&pushes, vec![1, 0]).expect("the message is serializable")
 }
 
 #[tokio::test(flavor = "multi_thread")]

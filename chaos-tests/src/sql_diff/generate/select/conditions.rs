@@ -63,7 +63,7 @@ impl Generator<'_> {
 
     pub(super) fn simple_condition(&mut self, scope: &Scope) -> Tree {
         let name = self.pick(PLAIN_CONDITIONS);
-        let function = FUNCTIONS.iter().find(|function| function.name == name).expect("it is in the list");
+        let function = FUNCTIONS.iter().find(|function| function.name == name).expect("the function is in FUNCTIONS");
         let forms: Vec<&'static str> = function.forms.iter().copied().filter(|form| !form.contains("(({")).collect();
         let form = self.pick(&forms);
         let letter = if name == "LIKE" { 't' } else { self.pick(&['k', 'i', 't', 'g', 'k', 'i']) };

@@ -62,7 +62,7 @@ async fn go_on(options: &[MySqlConnectOptions]) -> Result<()> {
     let started = Instant::now();
     let mut connection = None;
     for turn in 0.. {
-        assert!(started.elapsed() < Duration::from_secs(60), "nobody else answers");
+        assert!(started.elapsed() < Duration::from_secs(60), "no other replica responded");
         if connection.is_none() {
             connection = options[turn % options.len()].connect().await.ok();
         }
