@@ -5,6 +5,7 @@
 //! format, because the Raft log stores deltas as they were sent.
 
 mod diff;
+mod error;
 pub mod operations;
 mod patch;
 #[cfg(test)]
@@ -12,7 +13,8 @@ mod tests;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::patch::{PatchError, PatchTarget, Patched};
+pub use self::error::PatchError;
+pub use self::patch::{PatchTarget, Patched};
 use super::invalid::at_most;
 use super::limits::{COLUMNS_MAX, PUSH_TABLES_MAX};
 use super::{ColumnName, Invalid, Push, TableName};

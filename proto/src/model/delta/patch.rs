@@ -1,5 +1,6 @@
 //! Applying a delta. This runs in `State::apply`, so its results are part of the data format.
 
+use super::PatchError::{self, Malformed, Mismatch};
 use super::operations::{Operation, Operations, read_change};
 use super::{DELTA_ROWS_MAX, DELTA_TABLE_BYTES_MAX, TableDelta};
 use crate::model::limits::ROW_BYTES_MAX;
@@ -24,20 +25,6 @@ pub struct Patched {
     /// If no row was added, removed or moved: the positions of the columns that changed.
     pub changed_in_place: Option<Vec<usize>>,
 }
-
-/// Why a delta was not applied.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum PatchError {
-    /// The delta is valid, but the table needs a full snapshot.
-    #[error("the delta does not match the stored rows")]
-    Mismatch,
-    /// The delta violates the encoding.
-    #[error("{0}")]
-    Malformed(&'static str),
-}
-
-use PatchError::{Malformed, Mismatch};
 
 impl TableDelta {
     /// Applies the delta to `base`. Time and memory are linear in the sizes of the delta, the base and the result.

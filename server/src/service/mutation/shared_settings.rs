@@ -5,7 +5,7 @@ use unum_catalog::config::Assignment;
 use unum_proto::model::config::{CLUSTER_NODE_LABEL, SHARED_SETTING};
 use unum_proto::model::{CONFIG_TABLE, NodeKey, TableName, ValueRef};
 
-use crate::service::query::Error;
+use crate::service::error::Error;
 
 /// Refuses a canary for a shared setting, and otherwise returns a warning for each one.
 pub(super) fn check(state: &State, assignments: &[Assignment], has_canary: bool) -> Result<Vec<String>, Error> {
