@@ -5,8 +5,9 @@ use unum_proto::model::ReplicaId;
 
 use crate::error::ProposeError;
 use crate::group::Group;
-use crate::transport::Channels;
+use crate::membership::eviction::Stop;
 use crate::transport::roster::Member;
+use crate::transport::{Channels, Destination, Peers};
 
 impl Group {
     #[doc(hidden)]
@@ -45,7 +46,19 @@ impl Group {
     }
 }
 
+impl Peers {
+    #[doc(hidden)]
+    pub fn told(&self, by: ReplicaId, why: Stop) {
+        self.record_eviction_notice(by, why);
+    }
+}
+
 impl Channels {
+    #[doc(hidden)]
+    pub fn told(&self, member: Destination<'_>) {
+        self.set_address(member);
+    }
+
     #[doc(hidden)]
     pub fn whoever_is_at(&self, addr: &str) -> Result<Channel, tonic::transport::Error> {
         self.connect_to_address(addr)

@@ -135,8 +135,8 @@ async fn wait_for_bootstrap(
     let trusted = Trusted::new(options.certificates.is_some(), &options.metrics_from);
     tasks.spawn_graceful("HTTP", http::serve_founder(listener, serving, metrics, trusted, tasks.stopping()));
     let (client_addr, peer_addr, http_addr) = (clients.addr(), peers.addr(), http.addr());
-    tracing::info!(%client_addr, %peer_addr, %http_addr, "{}", founder.told());
-    told(founder.told());
+    tracing::info!(%client_addr, %peer_addr, %http_addr, "{}", founder.waiting_message());
+    told(founder.waiting_message());
     let group = tokio::select! {
         group = founder.group() => group?,
         why = tasks.died() => bail!(why),

@@ -40,6 +40,11 @@ impl Caller {
 
 impl InitialMember {
     #[doc(hidden)]
+    pub fn told(&self) -> String {
+        self.waiting_message()
+    }
+
+    #[doc(hidden)]
     pub async fn nobody_is_elsewhere(&self, own: ClusterId) -> Result<(), init::Error> {
         self.check_members_can_join(own).await
     }

@@ -140,7 +140,7 @@ impl Group {
         let (barrier, run_barrier) = ReadBarrier::new(replica, rounds);
         let roster = Roster::new(raft.clone(), replica, options.told_of.clone());
         for member in roster.members() {
-            channels.told(member.to());
+            channels.set_address(member.to());
         }
         let known = LocalState {
             cluster_id,

@@ -181,7 +181,7 @@ impl Group {
                 self.peers.stop(why);
             }
             for member in self.roster.members() {
-                self.channels.told(member.to());
+                self.channels.set_address(member.to());
             }
             let others = self.roster.other_members();
             let leader = self.leader().map(|leader| leader.replica);
@@ -257,7 +257,7 @@ impl Group {
                 Some(ProgressReply { had, last: has.last, leads })
             }
             Ok(Err(why)) => {
-                self.peers.told(member.replica, why);
+                self.peers.record_eviction_notice(member.replica, why);
                 Some(ProgressReply { had: DurableState::default(), last: (0, 0), leads: false })
             }
             Err(error) => {

@@ -75,18 +75,18 @@ struct Shared {
 #[derive(Debug, Default)]
 struct CandidateAddresses {
     /// The latest address from the membership.
-    told: Option<String>,
+    from_membership: Option<String>,
     /// In ascending order of preference.
     all: Vec<String>,
 }
 
 impl CandidateAddresses {
     /// Prefers the membership's address if it has changed, and returns whether it has. Repeated calls keep the order.
-    fn told(&mut self, addr: &str) -> bool {
-        if self.told.as_deref() == Some(addr) {
+    fn set_address(&mut self, addr: &str) -> bool {
+        if self.from_membership.as_deref() == Some(addr) {
             return false;
         }
-        self.told = Some(addr.to_owned());
+        self.from_membership = Some(addr.to_owned());
         self.all.retain(|known| known != addr);
         self.all.push(addr.to_owned());
         let old = self.all.len().saturating_sub(ADDRESSES_MAX);
@@ -176,8 +176,8 @@ impl Channels {
     }
 
     /// Records a replica's address from the membership.
-    pub fn told(&self, member: Destination<'_>) {
-        if self.shared().places.entry(member.replica).or_default().told(member.addr) {
+    pub fn set_address(&self, member: Destination<'_>) {
+        if self.shared().places.entry(member.replica).or_default().set_address(member.addr) {
             // Resolve it now. Followers first contact each other in an election, when a DNS lookup is too slow.
             self.runtime.spawn(resolver::learn(member.addr.to_owned()));
         }
@@ -206,18 +206,18 @@ mod tests {
     fn newest_address_is_preferred_until_another_server_answers() {
         let mut places = CandidateAddresses::default();
         places.hinted("new:1");
-        places.told("a:1");
+        places.set_address("a:1");
         places.hinted("b:1");
         assert_eq!(places.all, ["b:1", "new:1", "a:1"]);
         assert_eq!(places.others("a:1"), ["new:1", "b:1"]);
         // Another server has taken the address, but the membership still lists it.
         places.is_not_at("a:1");
-        places.told("a:1");
+        places.set_address("a:1");
         assert_eq!(places.all, ["a:1", "b:1", "new:1"]);
         places.is_not_at("a:1");
         assert_eq!(places.all.last().map(String::as_str), Some("new:1"), "that was told of another connection");
         for addr in ["c:1", "d:1", "e:1"] {
-            places.told(addr);
+            places.set_address(addr);
         }
         assert_eq!(places.all, ["new:1", "c:1", "d:1", "e:1"]);
     }

@@ -187,7 +187,7 @@ impl Peer {
         }
         // The notice may concern this replica or the receiver; `told` ignores the latter.
         if let Some(stop) = stop::from_status(&status) {
-            self.network.peers.told(self.target, stop);
+            self.network.peers.record_eviction_notice(self.target, stop);
         }
         from_status(status)
     }

@@ -307,7 +307,7 @@ impl Peers {
     }
 
     /// Records an eviction notice that member `by` returned when called at its own address.
-    pub fn told(&self, by: ReplicaId, why: Stop) {
+    pub fn record_eviction_notice(&self, by: ReplicaId, why: Stop) {
         // No majority can confirm this: only the recovered replica knows.
         if matches!(why.reason, StopReason::Superseded(_)) {
             return self.stop(Stop { replica: self.me, ..why });

@@ -100,11 +100,11 @@ impl Admin for WaitingAdmin {
     }
 
     async fn change(&self, _: Request<wire::ChangeRequest>) -> Reply<wire::ChangeReply> {
-        Err(Status::unavailable(self.0.told()))
+        Err(Status::unavailable(self.0.waiting_message()))
     }
 
     async fn backup(&self, _: Request<wire::BackupRequest>) -> Reply<Self::BackupStream> {
-        Err(Status::unavailable(self.0.told()))
+        Err(Status::unavailable(self.0.waiting_message()))
     }
 }
 
@@ -119,7 +119,7 @@ pub async fn serve_founder(
     let waits = founder.clone();
     // Other methods become available after bootstrap, so return a retryable status.
     let not_yet = move |response: Response<Body>| match is_unimplemented(&response) {
-        true => Status::unavailable(waits.told()).into_http(),
+        true => Status::unavailable(waits.waiting_message()).into_http(),
         false => response,
     };
     limited()

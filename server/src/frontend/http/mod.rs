@@ -104,7 +104,7 @@ pub async fn serve_founder(
     stop: CancellationToken,
 ) {
     let not_ready =
-        move || async move { (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {}\n", founder.told())) };
+        move || async move { (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {}\n", founder.waiting_message())) };
     let render = async move |Extension(caller): Extension<Caller>| {
         if caller.is_trusted { Ok(probes::metrics_text(&metrics)) } else { Err(untrusted_host()) }
     };

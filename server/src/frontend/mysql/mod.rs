@@ -74,7 +74,7 @@ pub async fn serve_founder(listener: Listener, founder: InitialMember, stop: Can
         };
         if let Accepted::Taken(connection) = came {
             let mut wire = Wire::new(connection);
-            wire.put(&Failure::waits(founder.told()).packet());
+            wire.put(&Failure::waits(founder.waiting_message()).packet());
             // The send buffer is empty, so this cannot block. A disconnected client needs no error.
             let _ = wire.flush().await;
             wire.close().await;

@@ -101,7 +101,7 @@ impl InitialMember {
     }
 
     /// The error message for requests that arrive before bootstrap.
-    pub fn told(&self) -> String {
+    pub fn waiting_message(&self) -> String {
         let founders = listed(self.0.founders.keys());
         format!(
             "replica {} is waiting: the cluster of {founders} is not bootstrapped yet; run `unum init` once",
