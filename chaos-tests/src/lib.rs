@@ -11,9 +11,6 @@
 //! - `harness` provides clusters, sandboxes, terminals, release fixtures and third-party programs.
 //! - `counter`, `load`, `sample_model` and `violation` are shared helpers.
 
-// The crate is unpublished, so an item needs a comment only if its name is not enough.
-#![allow(missing_docs)]
-
 pub mod byzantine;
 pub mod checker;
 pub mod counter;

@@ -39,6 +39,8 @@
 //! - `repl`: the interactive SQL shell (`repl`). Enables `host`.
 //! - `cli` (default): the `unum` binary. Enables `agent` and `repl`.
 
+#![warn(missing_docs)]
+
 #[cfg(feature = "cli")]
 mod bench_support;
 

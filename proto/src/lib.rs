@@ -9,6 +9,8 @@
 //!
 //! This crate does not depend on the Raft, storage or SQL layers.
 
+#![warn(missing_docs)]
+
 pub mod model;
 pub mod net;
 #[doc(hidden)]

@@ -3,7 +3,7 @@
 //! `cargo bench -p unum-server` compares against the previous run. `unum bench` measures end-to-end performance.
 
 // A bench may unwrap as tests do.
-#![allow(clippy::unwrap_used, missing_docs)]
+#![allow(clippy::unwrap_used)]
 
 use std::hint::black_box;
 use std::sync::Arc;

@@ -11,6 +11,8 @@
 //!
 //! This crate performs no I/O.
 
+#![warn(missing_docs)]
+
 #[doc(hidden)]
 pub mod args;
 mod columns;

@@ -12,6 +12,8 @@
 //!
 //! The SDK requires a Tokio runtime. The `unum_client` crate re-exports it and has a usage example.
 
+#![warn(missing_docs)]
+
 pub mod backup;
 mod builder;
 pub mod certs;
