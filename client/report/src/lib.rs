@@ -75,7 +75,6 @@ pub struct Progress {
     pub step: usize,
     /// The number of steps.
     pub steps: usize,
-    /// Its title.
     pub title: &'static str,
 }
 

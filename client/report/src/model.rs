@@ -345,9 +345,7 @@ pub struct Section {
     pub id: &'static str,
     /// The heading.
     pub title: &'static str,
-    /// Its charts.
     pub charts: Vec<Chart>,
-    /// Its tables.
     pub tables: Vec<Table>,
 }
 
@@ -428,14 +426,12 @@ pub struct Chart {
     pub is_stacked: bool,
     /// The boundaries of the time buckets: one more than each series has values.
     pub times: Vec<Timestamp>,
-    /// The series.
     pub series: Vec<Series>,
 }
 
 /// One quantity in a chart.
 #[derive(Debug, Clone, Serialize)]
 pub struct Series {
-    /// Its name.
     pub name: String,
     /// A value per bucket; none if nothing was recorded.
     pub values: Vec<Option<f64>>,

@@ -34,7 +34,6 @@ pub enum CatalogChange {
     DropColumn {
         /// The table's name, without the `cluster_` prefix.
         table: TableName,
-        /// The column.
         column: ColumnName,
         /// Whether to ignore a missing column.
         if_exists: bool,
@@ -43,7 +42,6 @@ pub enum CatalogChange {
     SetType {
         /// The table's name, without the `cluster_` prefix.
         table: TableName,
-        /// The column.
         column: ColumnName,
         /// The new type.
         data_type: DataType,

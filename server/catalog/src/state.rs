@@ -147,7 +147,6 @@ impl Node {
 /// When a node last confirmed that its rows of a table are unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repeated {
-    /// The table.
     pub table: TableName,
     /// When the node last read the unchanged rows, by its own clock, in microseconds since the epoch.
     pub collected_at_us: i64,

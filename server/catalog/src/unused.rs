@@ -22,7 +22,6 @@ pub struct Unused {
 /// A table, or a column of one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SchemaObject {
-    /// The table.
     pub table: TableName,
     /// The column, or `None` for the whole table.
     pub column: Option<ColumnName>,

@@ -28,7 +28,6 @@ pub enum Error {
     /// The sample is present, but the table did not exist, was excluded or was purged.
     #[error("history sample {sample} does not contain table {table}")]
     NotStored {
-        /// The table.
         table: TableName,
         /// The sample's ID.
         sample: u64,
@@ -36,7 +35,6 @@ pub enum Error {
     /// The result would exceed the caller's memory limit.
     #[error("reading the history of table {table} needs more than {limit} bytes of memory; select less data")]
     TooLarge {
-        /// The table.
         table: TableName,
         /// The limit in bytes.
         limit: usize,

@@ -31,7 +31,6 @@ pub(crate) const TEMPORARY_EXTENSION: &str = "tmp";
 /// Describes the file of a sample or sealed block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnitInfo {
-    /// The unit.
     pub unit: Unit,
     /// Its samples, ascending by ID.
     pub samples: Vec<SampleRef>,

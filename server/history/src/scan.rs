@@ -66,7 +66,6 @@ impl fmt::Debug for ScanRequest {
 /// One node's table over a span: the requested samples of one block that share a schema version.
 #[derive(Debug)]
 pub struct NodeHistory {
-    /// The node.
     pub node: NodeKey,
     /// The table's schema in this span.
     pub schema: Arc<KnownSchema>,

@@ -16,7 +16,6 @@ const SECTIONS_READ_MAX: usize = 64;
 pub struct Usage {
     /// The block's number.
     pub block: u64,
-    /// The table.
     pub table: TableName,
     /// The compressed size, including the readings and derived files, but not the samples' manifests and checksums.
     pub bytes: u64,

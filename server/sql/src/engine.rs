@@ -43,7 +43,6 @@ pub struct Request<'a> {
     pub sql: &'a str,
     /// A value for each `?` in it.
     pub parameters: &'a [Value],
-    /// The session.
     pub session: &'a SqlSession,
     /// This replica's node name.
     pub own: &'a str,

@@ -92,13 +92,9 @@ pub enum ErrorKind {
 /// The kind of object that a name refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Named {
-    /// A schema.
     Schema,
-    /// A table.
     Table,
-    /// A column.
     Column,
-    /// A function.
     Function,
     /// A system variable.
     Variable,

@@ -77,7 +77,6 @@ impl<'a> Context<'a> {
         what
     }
 
-    /// The session.
     pub fn session(&self) -> &'a SqlSession {
         self.mark_accessed(self.session)
     }

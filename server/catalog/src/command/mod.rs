@@ -39,7 +39,6 @@ pub enum Command {
     RemoveNode {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
-        /// The node.
         node: NodeKey,
     },
     /// Starts a node configuration change.
@@ -53,7 +52,6 @@ pub enum Command {
     StepConfig {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
-        /// The change.
         change: ChangeId,
         /// Whether to resume or cancel it.
         step: ConfigStep,
@@ -62,7 +60,6 @@ pub enum Command {
     ReportConfig {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
-        /// The node.
         node: NodeKey,
         /// One outcome per attempted setting.
         reports: Vec<ConfigReport>,
@@ -172,7 +169,6 @@ pub enum Command {
         at_us: i64,
         /// Distinguishes a retry from another change.
         change_key: String,
-        /// The change.
         change: ChangeKind,
     },
     /// A kill request is claimed, completed or withdrawn.
@@ -231,7 +227,6 @@ impl Command {
 /// A status change for a node that stopped pushing. It is ignored if the node has pushed again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LivenessChange {
-    /// The node.
     pub node: NodeKey,
     /// The epoch of the node's last push.
     pub epoch: u64,

@@ -56,9 +56,7 @@ pub enum ConfigIntent {
 /// One key and value for some nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignment {
-    /// The key.
     pub key: String,
-    /// Its value.
     pub value: ConfigValue,
     /// The nodes, each once.
     pub nodes: Vec<NodeKey>,

@@ -7,7 +7,6 @@ use unum_proto::pki::sealed_secret::SealingKey;
 /// One key of one node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Setting {
-    /// The node.
     pub node: NodeKey,
     /// The key in its configuration.
     pub key: String,
@@ -191,7 +190,6 @@ impl TargetState {
 /// The value that a setting should have.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Desired {
-    /// The value.
     pub value: ConfigValue,
     /// The change that set it.
     pub change: ChangeId,
@@ -215,7 +213,6 @@ pub struct ConfigSpan {
 /// The first push of a node's configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Since {
-    /// Its revision.
     pub revision: u64,
     /// The leader's wall clock.
     pub at_us: i64,

@@ -57,7 +57,6 @@ fn prefix(kind: u8) -> [u8; 2] {
 /// The key of a record.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RecordKey {
-    /// A node.
     Node(NodeKey),
     /// A table's schema.
     Schema(TableName),
@@ -87,7 +86,6 @@ pub enum RecordKey {
     Refusals(NodeKey),
     /// Additions to one target of a configuration change.
     TargetDetails(ChangeId, Setting),
-    /// A view.
     View(TableName),
     /// The kill request that was created at a revision.
     Kill(u64),
@@ -313,7 +311,6 @@ impl Hashed<Refusals> {
 }
 
 impl Hashed<View> {
-    /// A view.
     pub fn view(name: &TableName, value: View) -> Self {
         Self::message(VIEW, name, value)
     }

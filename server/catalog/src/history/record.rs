@@ -19,7 +19,6 @@ const BASELINE: u8 = b'b';
 /// The name of a record of the history index.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HistoryKey {
-    /// The policy.
     Policy,
     /// A sample, by ID.
     Sample(u64),
@@ -27,7 +26,6 @@ pub enum HistoryKey {
     Schema(TableName, u64),
     /// The latest purge of a table.
     Purge(TableName),
-    /// A baseline.
     Baseline(String),
 }
 

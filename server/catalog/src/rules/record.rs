@@ -17,7 +17,6 @@ const DELIVERY: u8 = b'd';
 /// The name of a record.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RuleKey {
-    /// The counters.
     Counters,
     /// A rule, by name.
     Rule(String),

@@ -20,9 +20,7 @@ use super::types::Type;
 /// The operator or function being called.
 #[derive(Clone, Copy)]
 pub(super) enum Callee {
-    /// An operator.
     Operator(Operator),
-    /// A function.
     Function(&'static Definition),
 }
 

@@ -27,7 +27,6 @@ pub enum ViewChange {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct NewView {
-    /// Its name.
     pub name: TableName,
     pub(crate) or_replace: bool,
     /// Empty without a column list.

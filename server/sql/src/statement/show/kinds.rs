@@ -30,7 +30,6 @@ pub(super) enum ShowArgument {
     Database,
     /// `FROM table [FROM schema]`.
     FromTable,
-    /// A table.
     Table,
     /// `[FOR user_or_role]`, defaulting to the current user.
     Account,
