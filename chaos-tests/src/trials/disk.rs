@@ -91,7 +91,7 @@ async fn an_overloaded_replica_raises_an_alarm_and_serves_reads(_: u64) -> anyho
                 Err(error) => return error,
             }
         }
-        unreachable!("the trial ends before this limit")
+        unreachable!("the trial cancels this loop")
     }));
     let alarms = async |expected: usize| {
         let alarms = client.query("SELECT value FROM alarms WHERE alarm = 'overloaded'").await.ok()?;

@@ -68,7 +68,7 @@ async fn helper_process_reads_and_replaces_a_file() {
     let path = dir.path().join("a");
     std::fs::write(&path, "old").unwrap();
     let mut file = SharedFile::new(&program(), &path, 100);
-    let read = file.read(None).await.unwrap().expect("nobody knows it");
+    let read = file.read(None).await.unwrap().expect("the first read returns the contents");
     assert_eq!(read.bytes, b"old");
     assert_eq!(file.read(Some(read.stamp)).await.unwrap(), None);
     let stamp = file.replace(&read, b"new".to_vec()).await.unwrap();
@@ -90,7 +90,7 @@ async fn helper_exits_when_its_parent_is_gone() {
         .spawn()
         .unwrap();
     drop(child.stdin.take());
-    let status = tokio::time::timeout(Duration::from_secs(60), child.wait()).await.expect("it ends").unwrap();
+    let status = tokio::time::timeout(Duration::from_secs(60), child.wait()).await.expect("the helper exits").unwrap();
     assert!(status.success());
     let unknown = std::process::Command::new(env!("CARGO_BIN_EXE_unum")).args(["--unum-helper", "x"]).status().unwrap();
     assert_eq!(unknown.code(), Some(1));

@@ -215,7 +215,7 @@ mod tests {
         places.set_address("a:1");
         assert_eq!(places.all, ["a:1", "b:1", "new:1"]);
         places.is_not_at("a:1");
-        assert_eq!(places.all.last().map(String::as_str), Some("new:1"), "that was told of another connection");
+        assert_eq!(places.all.last().map(String::as_str), Some("new:1"), "the failure concerned another connection");
         for addr in ["c:1", "d:1", "e:1"] {
             places.set_address(addr);
         }
