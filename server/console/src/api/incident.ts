@@ -1,6 +1,20 @@
 // An incident, as in a report's findings and the `details` of diagnose(). The types mirror client/report/src/model.rs.
 
-import type { ReportChange, ReportRange } from './report';
+export interface ReportRange {
+  from: string;
+  to: string;
+  seconds: number;
+}
+
+export interface ReportChange {
+  node: string;
+  other_nodes: number;
+  time: string;
+  is_time_exact: boolean;
+  text: string;
+  statement: string | null;
+  sql: string;
+}
 
 /** A string if it exceeds 2^53. */
 type Id = number | string;

@@ -2,7 +2,7 @@
 
 import { utcOffset } from '../lib/format';
 import { request } from './http';
-import type { Incident } from './incident';
+import type { Incident, ReportChange, ReportRange } from './incident';
 import type { AnyRow } from './query';
 
 const TIMEOUT_MS = 10 * 60_000;
@@ -40,22 +40,6 @@ export interface Report {
   omitted_findings: number;
   changes: ReportChange[];
   sections: { id: string; title: string; charts: ReportChart[]; tables: ReportTable[] }[];
-}
-
-export interface ReportRange {
-  from: string;
-  to: string;
-  seconds: number;
-}
-
-export interface ReportChange {
-  node: string;
-  other_nodes: number;
-  time: string;
-  is_time_exact: boolean;
-  text: string;
-  statement: string | null;
-  sql: string;
 }
 
 export interface ReportSource {

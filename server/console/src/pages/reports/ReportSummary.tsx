@@ -1,13 +1,7 @@
 // A report's first page: its findings and the changes in its range.
 
-import {
-  fetchReport,
-  type Report,
-  type ReportChange,
-  type ReportFormat,
-  type ReportRange,
-  type ReportRequest,
-} from '../../api/report';
+import type { ReportChange, ReportRange } from '../../api/incident';
+import { fetchReport, type Report, type ReportFormat, type ReportRequest } from '../../api/report';
 import { Card } from '../../components/Card';
 import { Code, NodeLink } from '../../components/cells';
 import { Empty, Notice } from '../../components/messages';
