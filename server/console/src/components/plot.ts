@@ -130,12 +130,14 @@ function select(plot: uPlot, { data: { timesMs }, onSelect }: PlotProps): void {
 /** uPlot handles only the mouse. A vertical swipe scrolls the page, which cancels the pointer. */
 function followTouch(plot: uPlot, canSelect: boolean): void {
   const { over } = plot;
-  let startPx = 0;
+  let startPx: number | undefined;
   const follow = (event: PointerEvent) => {
     if (event.pointerType !== 'touch' || !event.isPrimary) return;
     const { left, width, height } = over.getBoundingClientRect();
     const atPx = Math.min(Math.max(event.clientX - left, 0), width);
     if (event.type === 'pointerdown') startPx = atPx;
+    // A chart that was rebuilt during a drag has missed its start.
+    if (startPx === undefined) return;
     const isCancelled = event.type === 'pointercancel';
     const distancePx = Math.abs(atPx - startPx);
     const isDrag = canSelect && !isCancelled && distancePx >= DRAG_PX_MIN;

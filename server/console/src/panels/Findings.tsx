@@ -94,7 +94,8 @@ function Description({ finding, isLinked }: { finding: Folded<Finding>; isLinked
           Includes{' '}
           <a href={href('incident', { finding: other.id })}>
             {ruleTitle(other.rule)}: {other.item}
-          </a>
+          </a>{' '}
+          <LongText text={localizeTimes(other.value ?? '')} />
         </small>
       ))}
       {related.length > RELATED_MAX && (

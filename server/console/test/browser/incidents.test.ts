@@ -170,7 +170,12 @@ test('a finger selects a period on a chart', async () => {
   await tab.go('statements');
   await tab.main.getByText('Viewing the past').waitFor({ state: 'detached' });
   await tab.settled();
-  await tab.swipe(tab.panel('Database load').locator('.u-over'), 100, 0);
+  const chart = tab.panel('Database load').locator('.u-over');
+  // The end of a drag whose start the chart did not receive selects nothing.
+  const before = await tab.page.evaluate(() => location.hash);
+  await chart.dispatchEvent('pointerup', { pointerType: 'touch', isPrimary: true, clientX: 600 });
+  assert.equal(await tab.page.evaluate(() => location.hash), before);
+  await tab.swipe(chart, 100, 0);
   await sees(tab.main, 'Viewing the past');
 });
 
@@ -179,7 +184,7 @@ test("a lock's holder is one click from the Overview, and can be killed there", 
     const holder = ask(server, server.holder).join();
     await tab.go('overview');
     const incident = tab.rows('Findings', `${server.type}/shop`).filter({ hasText: 'Cause' });
-    await sees(incident, `Includes lock wait: session ${holder}`);
+    await sees(incident, `Includes lock wait: session ${holder} batch`);
     await incident.locator('a[href^="#/incident"]').first().click();
     await sees(tab.panel('Diagnosis').getByRole('listitem').filter({ hasText: 'Root cause' }), holder, 'batch');
     await sees(tab.rows('Blocking tree').first(), `${holder} blocks ${WAITERS}`);
