@@ -28,3 +28,5 @@ pub mod test_alert;
 
 #[doc(hidden)]
 pub use deprecated::{base, catalog, consensus, node, restore, sql, storage};
+#[doc(hidden)]
+pub use service::ingest::upload::{check_keys_label, keys_label_examples};

@@ -5,6 +5,7 @@
 use std::fmt;
 
 use unum_catalog::Node;
+use unum_proto::model::limits::DESCRIPTION_CHARS_MAX;
 
 /// The label's name. Its value is `SINCE KEY@REVISION ...` in hexadecimal, oldest key first.
 pub(crate) const KEYS_LABEL: &str = "unum.push_keys";
@@ -69,11 +70,28 @@ impl fmt::Display for RecentKeys {
     }
 }
 
+/// Fuzz target: after any accepted label, a new key is remembered in a label that fits and parses.
+///
+/// # Panics
+/// If it is not.
+pub fn check_keys_label(input: &[u8]) {
+    let Some(mut recent) = RecentKeys::parse(&String::from_utf8_lossy(input)) else { return };
+    let key = Key::from(u64::MAX);
+    recent.add(key, u64::MAX);
+    let label = recent.to_string();
+    assert!(recent.contains(key) && label.len() <= DESCRIPTION_CHARS_MAX, "{label}");
+    assert_eq!(RecentKeys::parse(&label), Some(recent));
+}
+
+/// Seeds for [`check_keys_label`].
+pub fn keys_label_examples() -> Vec<Vec<u8>> {
+    (0..=KEYS_MAX).map(|keys| format!("1f{}", " a1b2c3d4e5f6@ffffffffffffffff".repeat(keys)).into_bytes()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
     use rand::{Rng, SeedableRng};
-    use unum_proto::model::limits::DESCRIPTION_CHARS_MAX;
 
     use super::*;
 
@@ -88,6 +106,20 @@ mod tests {
             assert!(label.len() <= DESCRIPTION_CHARS_MAX, "{label}");
             assert_eq!(RecentKeys::parse(&label).as_ref(), Some(&recent));
             assert!(all.iter().all(|(key, at)| recent.contains(*key) == (*at >= recent.complete_since)));
+        }
+    }
+
+    #[test]
+    fn mutated_idempotency_labels_are_rejected_or_stay_usable() {
+        const BYTES: &[u8] = b"0fF@ +-g\xff";
+        let mut random = StdRng::seed_from_u64(1);
+        for mut label in keys_label_examples().into_iter().cycle().take(5000) {
+            for _ in 0..3 {
+                let at = random.random_range(0..label.len());
+                let end = at + usize::from(random.random::<bool>());
+                label.splice(at..end, [BYTES[random.random_range(0..BYTES.len())]]);
+                check_keys_label(&label);
+            }
         }
     }
 

@@ -20,6 +20,7 @@ use unum_raft::ProposeError;
 
 use self::keys::RecentKeys;
 pub(crate) use self::keys::{KEYS_LABEL, Key};
+pub use self::keys::{check_keys_label, keys_label_examples};
 use super::IngestService;
 use super::quota::Limits;
 use super::registration::PublisherService;
