@@ -6,7 +6,22 @@ use crate::remedy::{Remedies, first_match};
 #[rustfmt::skip]
 const FLAGS: &[(&str, &str, &str)] = &[
     ("execute", "-c -q --command --query --sql", "use -e 'SQL'"),
-    ("execute", "-d -D --database --dbname", "omit it, and choose a database with WHERE node_id = '…'"),
+    ("execute", "-d -D --database --dbname --node --id", "omit it, and choose a database with WHERE node_id = '…'"),
+    ("execute", "-x -E --expanded --vertical", "use --format vertical"),
+    ("execute", "-l --list", "to list the monitored databases, run `unum node list`"),
+    ("execute", "-v --set --variable", "use -e 'SET @name = value' for a variable, --bail for ON_ERROR_STOP, or RUST_LOG=debug for a log"),
+    ("password-file", "--url --uri --dsn --address", "pass the URL without a flag: unum database add postgres://USER@HOST:PORT"),
+    ("password-file", "-S --socket", "put it in the URL: postgres:///?host=DIR, mysql://localhost?socket=PATH or redis+unix://PATH"),
+    ("password-file", "--admin-password", "enter it at the prompt, or set UNUM_ADMIN_PASSWORD"),
+    ("password-file", "--interval --tables --slow-log --query-source", "add the database without it, then set its options in agent.toml (see docs/SOURCES.md)"),
+    ("password-file", "--dry-run --check", "omit it: the entry is saved only if the check passes, and only --admin changes the database"),
+    ("password-file", "--cluster --replication-set", "to group databases, use --label NAME=VALUE"),
+    ("tls-ca", "--insecure --tls-skip-verify", "pass the server's CA with --tls-ca FILE, or choose a mode from docs/SOURCES.md#tls"),
+    ("check", "--url --dsn --database --postgres --mysql --redis", "to monitor a database, run `unum database add URL`; Unum's own address goes in --endpoints"),
+    ("enroll", "--profile", "agents do not use profiles: pass --enroll TOKEN from `unum token create --host NAME`, or --endpoints and --certs"),
+    ("no-header", "--header", "omit it, because a header is the default"),
+    ("no-header", "--data --value --stdin", "pipe the data to --file -"),
+    ("node-type", "--node --type", "name the node with --node-type TYPE --id ID"),
     (
         "password-file",
         "--host --port -P -u -U --username --database --dbname",
@@ -14,11 +29,12 @@ const FLAGS: &[(&str, &str, &str)] = &[
     ),
     ("password-file", "-p -W --password", "enter the password at the prompt, or use --password-file or UNUM_DB_PASSWORD"),
     ("tls-ca", "--tls --ssl --sslmode --ssl-mode --ssl-ca --cacert", "use --tls-ca FILE, or end the URL with ?sslmode=require (MySQL: ?ssl-mode=REQUIRED)"),
-    ("endpoints", "-H -P --host --port --server --url --addr --address", "use --endpoints HOST:PORT"),
+    ("endpoints", "-H -P --host --port --server --server-url --server-address --url --addr --address", "use --endpoints HOST:PORT for the address of a Unum server"),
     ("user", "-u -U --username", "use --user NAME"),
     ("user", "-W --password", "with --user, enter the password at the prompt or set UNUM_PASSWORD"),
     ("user", "-p", "use --endpoints HOST:PORT for a port, or --user NAME to be prompted for a password"),
     ("certs", "--tls --ssl --sslmode --ssl-ca --cacert --ca --key", "use --certs DIR"),
+    ("endpoints", "-k --insecure --insecure-skip-tls-verify --server-insecure-tls", "omit it; a cluster that uses TLS needs --certs DIR, and is always verified"),
     ("format", "--json --csv --tsv --html --markdown --batch -B", "use --format FORMAT"),
     ("from", "--since --start --last --begin", "use --from TIME, such as --from -1h"),
     ("to", "--until --end", "use --to TIME"),
@@ -30,7 +46,7 @@ const FLAGS: &[(&str, &str, &str)] = &[
     ("delimiter", "-d -F --sep --separator", "use --delimiter CHARACTER"),
     ("watch", "--interval --every --follow", "use --watch to push each change, or `unum agent --table` to repeat a command"),
     ("enroll", "--token --api-key", "use --enroll TOKEN"),
-    ("check", "--dry-run --test --validate", "use --check"),
+    ("check", "--dry-run --test --validate --once", "use --check"),
     ("data-dir", "-D --datadir --dir --store", "use --data-dir DIR"),
     ("listen", "-p -P --port --host --bind --bind-address", "use --listen IP:PORT, and --http-listen IP:PORT for the console"),
     ("listen", "--retention", "set it in SQL, as in ALTER HISTORY RETENTION 14 DAY"),
@@ -40,7 +56,9 @@ const FLAGS: &[(&str, &str, &str)] = &[
     ("data-dir", "-v --verbose --debug --log-level", "use --log debug"),
     ("endpoints", "-v --verbose --debug --log --log-level", "set RUST_LOG=debug"),
     ("profile", "--context", "use --profile NAME"),
-    ("endpoints", "--json --csv", "for structured output, query a table such as nodes or replicas with `unum sql --format json`"),
+    ("stale", "-o -f --out --output --file", "pass the file without a flag: unum backup save FILE"),
+    ("out", "-o --output --dir", "use --out DIR"),
+    ("endpoints", "--json --csv --write-out", "for structured output, query a table such as nodes or replicas with `unum sql --format json`"),
     ("endpoints", "-y --yes", "omit it, because there is no confirmation prompt"),
 ];
 
@@ -49,7 +67,7 @@ const VALUES: Remedies = &[
     (&["invalid socket address"], "use IP:PORT, such as 127.0.0.1:7400, or 0.0.0.0:7400 for all interfaces"),
     (&["invalid digit found", "invalid float literal"], "use a plain number, without a unit or a name"),
     (&["expected number at", "invalid character at"], "use a duration such as 30s, 5m or 7d"),
-    (&["not a valid replica address"], "separate several addresses with commas, without spaces"),
+    (&["not a valid replica address"], "list each replica's address, separated with commas and no spaces"),
     (&["cannot be used with", "cannot be used multiple times"], "remove one of them"),
     (&["no more were expected"], "this flag takes no value: pass it alone, or omit it"),
     (&["but none was supplied"], "put a value after the flag, and check that any shell variable in it is set"),
@@ -96,6 +114,9 @@ pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
     let list = || format!("the flags are --{}", [flags, &["help"]].concat().join(", --"));
     match previous {
         _ if flags.contains(&bare) => format!("write --{bare}, with two hyphens"),
+        _ if typed.starts_with('-') && typed.contains(' ') => {
+            "quote a flag and its value separately; attach a value that starts with a hyphen as --FLAG=VALUE".to_owned()
+        }
         _ if typed.starts_with('-') && typed != "-" => list(),
         _ if lists(LIST_FLAGS, previous) => format!("separate the values of {previous} with commas, without spaces"),
         _ if lists("true false yes no on off", typed) && before.last().is_some_and(|last| last == previous) => {
@@ -113,10 +134,16 @@ pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
         _ if flags.contains(&"config") && typed.contains("://") => {
             "to monitor a database, run `unum database add URL`".to_owned()
         }
-        _ if flags.contains(&"config") && lists("start run stop restart status", typed) => {
+        _ if flags.contains(&"config") && typed == "status" => {
+            "to check a running cluster, run `unum status`".to_owned()
+        }
+        _ if flags.contains(&"config") && lists("stop restart", typed) => {
+            "use Ctrl-C, or a service manager such as systemctl".to_owned()
+        }
+        _ if flags.contains(&"config") && lists("start run", typed) => {
             "omit it: the command runs until it is stopped with Ctrl-C or by a service manager".to_owned()
         }
-        "" => format!("remove it, or put it after its flag; {}", list()),
+        "" => format!("the command takes no further value without a flag; {}", list()),
         _ => format!("if it is part of the value of {previous}, quote the whole value; {}", list()),
     }
 }

@@ -59,6 +59,45 @@ fn error_for_positional_sql_suggests_the_right_flags() {
 }
 
 #[test]
+fn usage_errors_suggest_the_intended_command_and_no_harmful_one() {
+    let (_listener, endpoint) = unused_endpoint();
+    for (line, expected, misleading) in [
+        ("member remove pg1", "`unum database`", "plain number"),
+        ("rm pg1", "`unum database remove TYPE/ID`", "member remove"),
+        ("snapshot restore file", "`unumd restore", "backup save"),
+        ("cert renew", "`unum cert issue", "revoke"),
+        ("get nodes", "`unum node list`", "cert"),
+        ("start agent", "`unum agent`", "unumd"),
+        ("move-leader 2", "`unum leader transfer", "commands are"),
+        ("agent status", "`unum node list`", "omit it"),
+        ("agent --profile a", "--enroll", "--config-file"),
+        ("rollout undo", "ROLLBACK CHANGE", "plain number"),
+        ("rollout last", "The change ID", "ROLLBACK"),
+        ("leader transfer 2", "--to REPLICA_ID", "remove it"),
+        ("database add --url a", "without a flag", "--endpoints"),
+        ("database add", "postgres://HOST", "similar"),
+        ("node list -o wide", "--format json", "similar"),
+        ("push --header", "the default", "--no-header"),
+        ("sql --fromat csv", "'--format'", "flags are"),
+        ("statsu", "'status'", "'setup'"),
+        ("doktor", "'doctor'", "run `"),
+    ] {
+        let output = Command::new(env!("CARGO_BIN_EXE_unum")).args(line.split(' ')).arg(&endpoint).output().unwrap();
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{line}: {stderr}");
+        assert!(stderr.contains(expected) && !stderr.contains(misleading), "{line}: {stderr}");
+    }
+}
+
+#[test]
+fn short_help_flag_with_a_host_adds_a_tip_and_exits_0() {
+    let dir = tempfile::tempdir().unwrap();
+    for args in [&["sql", "-h", "localhost"][..], &["sql", "-hlocalhost"], &["-h", "localhost"]] {
+        check(dir.path(), args, 0, "takes no host");
+    }
+}
+
+#[test]
 fn cert_issue_without_a_ca_points_to_the_authority_flag() {
     let dir = tempfile::tempdir().unwrap();
     let issue = ["cert", "issue", "user/x", "--out", "x"];

@@ -23,6 +23,7 @@ pub(crate) enum MemberCommand {
     /// Promote a learner that has caught up to a voter.
     Promote {
         /// ID of the learner.
+        #[arg(value_parser = replica_id)]
         id: ReplicaId,
         /// Skip the quorum check. The cluster may become unavailable.
         #[arg(long)]
@@ -33,6 +34,7 @@ pub(crate) enum MemberCommand {
     /// Change the peer address of a replica. A replica started with --advertise updates its own address.
     Update {
         /// ID of the replica.
+        #[arg(value_parser = replica_id)]
         id: ReplicaId,
         /// New peer address (--peer-listen).
         #[arg(long, value_name = "HOST:PORT")]
@@ -43,6 +45,7 @@ pub(crate) enum MemberCommand {
     /// Replace a replica with a new one. Start the new replica with --join; this command waits for it to catch up.
     Replace {
         /// ID of the replica to remove.
+        #[arg(value_parser = replica_id)]
         old: ReplicaId,
         /// ID and peer address (--peer-listen) of the new replica. The ID must never have been used in this cluster.
         #[arg(value_name = "ID=HOST:PORT")]
@@ -59,6 +62,7 @@ pub(crate) enum MemberCommand {
     /// Remove a replica from the cluster. Its ID must not be reused.
     Remove {
         /// ID of the replica.
+        #[arg(value_parser = replica_id)]
         id: ReplicaId,
         /// Skip the quorum check. The cluster may become unavailable.
         #[arg(long)]
@@ -104,11 +108,18 @@ pub(crate) enum LeaderCommand {
     /// Transfer leadership to another voter.
     Transfer {
         /// ID of the new leader. Default: the most up-to-date voter.
-        #[arg(long)]
+        #[arg(long, value_parser = replica_id)]
         to: Option<ReplicaId>,
         #[command(flatten)]
         connection: Connection,
     },
+}
+
+fn replica_id(text: &str) -> Result<ReplicaId, &'static str> {
+    text.parse().map_err(|_| {
+        "not a replica ID. This command changes Unum's own servers, whose IDs `unum member list` shows; for a \
+         monitored database or host, use `unum database` or `unum node` instead"
+    })
 }
 
 pub(crate) async fn status(connection: Connection) -> Result<(), Error> {
@@ -183,7 +194,12 @@ pub(crate) fn user() -> String {
 
 /// A new learner, written `ID=HOST:PORT`.
 fn added(member: &str) -> Result<(ReplicaId, Change), Error> {
-    let invalid = || Error::Refused(format!("invalid member {member:?}; use ID=HOST:PORT"));
+    let invalid = || {
+        Error::Refused(format!(
+            "invalid member {member:?}; use ID=HOST:PORT with an unused number, as in 4=10.0.0.4:7402, for a new Unum \
+             server, or `unum database add URL` for a database"
+        ))
+    };
     let (id, addr) = member.split_once('=').ok_or_else(invalid)?;
     let id = id.parse().map_err(|_| invalid())?;
     Ok((id, Change::add_member(id, addr)?))
@@ -226,7 +242,9 @@ pub(crate) async fn node(command: NodeCommand) -> Result<(), Error> {
         }
         NodeCommand::Remove { node: Some(node), connection, .. } => {
             let (node_type, id) = node.split_once('/').ok_or_else(|| {
-                Error::Refused(format!("invalid node {node:?}; use NODE_TYPE/ID, for example tikv/tikv_1"))
+                Error::Refused(format!(
+                    "invalid node {node:?}; use NODE_TYPE/ID, for example tikv/tikv_1, from `unum node list`"
+                ))
             })?;
             change(connection, Change::RemoveNode { node: NodeKey::parse(node_type, id)? }).await
         }

@@ -27,6 +27,7 @@ mod report;
 mod rollout;
 mod setup;
 mod sql;
+mod tasks;
 mod token;
 mod upgrade;
 mod usage;
@@ -172,7 +173,7 @@ impl Write for EscapedLines {
 
 async fn start(program: Program) -> ExitCode {
     let done = |()| ExitCode::SUCCESS;
-    let command = Cli::try_parse().unwrap_or_else(|error| usage::explain(error, &Cli::command()).exit()).command;
+    let command = Cli::try_parse().unwrap_or_else(|error| usage::exit(error, &Cli::command())).command;
     let filter = std::env::var(EnvFilter::DEFAULT_ENV).ok().map(|filter| unum_host::log_filter::expand(&filter));
     let filter = filter.and_then(|filter| EnvFilter::try_new(filter).ok()).unwrap_or_else(|| EnvFilter::new("info"));
     // An agent must not block on its log. For other commands, the log is part of the output and must not be dropped.

@@ -1,87 +1,167 @@
 //! Tips for unknown commands and flags, including those of other databases' clients.
 
+use std::io::Write;
+
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 use clap::{Arg, Command};
 use unum_host::usage::{self, lists};
 
-/// Commands, and other words for them.
-const COMMANDS: &[(&str, &str)] = &[
-    ("unum sql -e 'SQL'", "query exec execute shell repl cli connect select show get watch kill"),
-    ("unumd serve --single --data-dir DIR", "serve server start run up"),
-    ("unumd demo", "demo"),
-    ("unumd restore", "restore"),
-    ("unumd recover", "recover"),
-    ("unumd test-alert", "test-alert"),
-    ("unum --version", "version"),
-    ("unum database add URL", "add monitor register source"),
-    ("unum node list", "list ls inventory"),
-    ("unum doctor", "check health ping"),
-    ("unum report", "diagnose analyze awr top"),
-    ("unum push --table TABLE --file FILE", "import load put insert"),
-    ("unum history export", "export"),
-    ("unum backup save FILE", "dump snapshot"),
-    ("unum sql --user NAME", "login"),
-    ("unum sql -e '\\h USER'", "user users role grant"),
-    ("unum sql -e '\\h CONFIG'", "config set settings"),
-    ("unum sql -e 'SELECT * FROM inspection.findings'", "alert alerts findings rules"),
-];
+use crate::tasks;
 
-/// Adds a tip to an error about a command, a flag or its value.
-pub(crate) fn explain(mut error: Error, root: &Command) -> Error {
-    let mut command = root;
-    for word in std::env::args_os().skip(1) {
-        let Some(subcommand) = command.find_subcommand(word) else { break };
-        command = subcommand;
-    }
-    let flags: Vec<_> = command.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(Arg::get_long).collect();
-    let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
-    let tip = match error.kind() {
-        ErrorKind::InvalidSubcommand => command_tip(command, &context(ContextKind::InvalidSubcommand).to_lowercase()),
-        ErrorKind::DisplayHelp if flags.contains(&"endpoints") && has_host_flag() => {
-            let tip = usage::equivalent("--host", &flags).unwrap_or_default();
-            return Error::raw(ErrorKind::UnknownArgument, format!("-h prints the help and takes no host; {tip}\n"));
-        }
-        ErrorKind::UnknownArgument => {
-            let typed = context(ContextKind::InvalidArg);
-            match usage::equivalent(&typed, &flags) {
-                Some(tip) => {
-                    error.remove(ContextKind::SuggestedArg);
-                    tip.to_owned()
-                }
-                None if command.has_subcommands() => format!("flags follow the command: {}", subcommands(command)),
-                None if error.get(ContextKind::SuggestedArg).is_some() => return error,
-                None => usage::unexpected(&typed, &usage::arguments(), &flags),
+const COMMAND_FIRST: &str = "put the command before its flags, as in `unum sql --endpoints HOST:PORT -e 'SQL'`";
+
+const USE_SQL: &str = "to filter, format or WATCH a list, query the table nodes or replicas, as in \
+                       `unum sql --format json -e \"SELECT * FROM nodes WHERE id = 'ID'\"`";
+
+/// Prints the help, or a usage error with tips, and exits.
+pub(crate) fn exit(mut error: Error, root: &Command) -> ! {
+    let line = CommandLine::new(root, usage::arguments());
+    let tips = match error.kind() {
+        ErrorKind::DisplayHelp => {
+            // As in `Error::exit`, a closed pipe is not an error.
+            let _ = error.print();
+            if let Some(tip) = line.host_flag_tip() {
+                let _ = writeln!(std::io::stderr(), "\ntip: -h prints the help and takes no host; {tip}");
             }
+            std::process::exit(error.exit_code())
         }
-        _ => match usage::remedy(&error.to_string()) {
-            Some(remedy) => remedy.to_owned(),
-            None => return error,
-        },
+        ErrorKind::InvalidSubcommand => line.command_tips(&mut error),
+        ErrorKind::UnknownArgument => line.argument_tips(&mut error),
+        ErrorKind::MissingRequiredArgument => line.example().into_iter().collect(),
+        _ => line.verb_tips().unwrap_or_else(|| line.value_tips(&error)),
     };
-    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
-    error
+    if !tips.is_empty() {
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips.into_iter().map(Into::into).collect()));
+    }
+    error.exit()
 }
 
-fn command_tip(command: &Command, typed: &str) -> String {
-    let word = typed.split(' ').next().unwrap_or_default();
-    let is_root = command.get_name() == "unum";
-    match COMMANDS.iter().find(|(_, others)| lists(others, word)) {
-        Some((own, _)) if is_root || own.ends_with(&format!("unumd {word}")) => format!("use `{own}`"),
-        _ if lists("stop restart reload shutdown logs", word) => {
-            "manage the process with its service manager, such as systemctl and journalctl".to_owned()
+/// A rejected command line.
+struct CommandLine<'a> {
+    arguments: Vec<String>,
+    /// The innermost valid command.
+    command: &'a Command,
+    /// The names of the subcommands that lead to it.
+    path: Vec<&'a str>,
+}
+
+impl<'a> CommandLine<'a> {
+    fn new(mut command: &'a Command, arguments: Vec<String>) -> Self {
+        let mut path = Vec::new();
+        for word in &arguments {
+            let Some(subcommand) = command.find_subcommand(word) else { break };
+            command = subcommand;
+            path.push(command.get_name());
         }
-        _ if lists("console ui web dashboard", word) => {
-            "open a replica's --http-listen address in a browser (default: http://127.0.0.1:7401)".to_owned()
+        Self { arguments, command, path }
+    }
+
+    fn flags(&self) -> Vec<&str> {
+        self.command.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(Arg::get_long).collect()
+    }
+
+    fn example(&self) -> Option<String> {
+        tasks::example(&format!("unum {}", self.path.join(" ")))
+    }
+
+    fn commands(&self) -> String {
+        let names: Vec<_> = self.command.get_subcommands().map(Command::get_name).collect();
+        format!("the commands are: {}", names.join(", "))
+    }
+
+    /// Looks up the first two words, as in `get nodes` or `move-leader`. Later ones are usually the user's own names.
+    fn search(&self, find: fn(&[&str]) -> Vec<String>) -> Option<Vec<String>> {
+        let text = self.arguments.join(" ").to_lowercase();
+        let words: Vec<_> = text.split([' ', '-', ':']).take_while(|word| !word.is_empty()).take(2).collect();
+        Some(find(&words)).filter(|tips| !tips.is_empty())
+    }
+
+    /// Tips for a verb after a command that has no subcommands, as in `agent status`.
+    fn verb_tips(&self) -> Option<Vec<String>> {
+        self.search(tasks::named_by).filter(|_| self.path.len() == 1)
+    }
+
+    fn command_tips(&self, error: &mut Error) -> Vec<String> {
+        let typed = context(error, ContextKind::InvalidSubcommand).to_lowercase();
+        let is_misspelled = keep_corrections(error, ContextKind::SuggestedSubcommand, &typed);
+        if lists("console ui web dashboard", &typed) {
+            return vec!["open a replica's --http-listen address in a browser (default: http://127.0.0.1:7401)".into()];
         }
-        _ => format!("use one of {}", subcommands(command)),
+        self.search(tasks::named_by).unwrap_or_else(|| {
+            let guesses = self.search(tasks::related_to).filter(|_| !is_misspelled);
+            guesses.into_iter().flatten().chain([self.commands()]).collect()
+        })
+    }
+
+    fn argument_tips(&self, error: &mut Error) -> Vec<String> {
+        let (typed, flags) = (context(error, ContextKind::InvalidArg), self.flags());
+        // The parser's usage line includes the flag that it has guessed.
+        error.remove(ContextKind::Usage);
+        let is_misspelled = keep_corrections(error, ContextKind::SuggestedArg, &typed);
+        if self.arguments == ["-v"] {
+            return tasks::related_to(&["version"]);
+        }
+        if self.command.has_subcommands() {
+            return vec![COMMAND_FIRST.to_owned(), self.commands()];
+        }
+        if let Some(tips) = self.verb_tips() {
+            return tips;
+        }
+        if let Some(tip) = usage::equivalent(&typed, &flags) {
+            error.remove(ContextKind::SuggestedArg);
+            return vec![tip.to_owned()];
+        }
+        let general = (!is_misspelled).then(|| usage::unexpected(&typed, &self.arguments, &flags));
+        let is_listing = !is_misspelled && matches!(self.path.last(), Some(&("list" | "status")));
+        let example = if is_listing { Some(USE_SQL.to_owned()) } else { self.example() };
+        general.into_iter().chain(example).collect()
+    }
+
+    /// For an error that has only a cause: a remedy, and the argument's help.
+    fn value_tips(&self, error: &Error) -> Vec<String> {
+        let Some(remedy) = usage::remedy(&error.to_string()) else { return Vec::new() };
+        let name = context(error, ContextKind::InvalidArg);
+        // Arguments can be displayed only after the command is built.
+        let mut command = self.command.clone();
+        command.build();
+        let help = command.get_arguments().find(|argument| argument.to_string() == name).and_then(Arg::get_help);
+        help.map(|help| format!("{name}: {help}")).into_iter().chain([remedy.to_owned()]).collect()
+    }
+
+    /// The tip for `-h` with a value, as in psql, mysql and redis-cli.
+    fn host_flag_tip(&self) -> Option<&'static str> {
+        let at = self.arguments.iter().position(|word| word.starts_with("-h"))?;
+        let has_host = match &self.arguments[at..] {
+            [flag, next, ..] if flag == "-h" => !next.starts_with('-') && self.command.find_subcommand(next).is_none(),
+            [flag, ..] => !lists("-h -help", flag),
+            [] => false,
+        };
+        let tip = if self.path.is_empty() { COMMAND_FIRST } else { usage::equivalent("--host", &self.flags())? };
+        has_host.then_some(tip)
     }
 }
 
-fn subcommands(command: &Command) -> String {
-    command.get_subcommands().map(Command::get_name).collect::<Vec<_>>().join(", ")
+fn context(error: &Error, kind: ContextKind) -> String {
+    error.get(kind).map(ToString::to_string).unwrap_or_default()
 }
 
-/// Whether `-h` has a value, as it does in psql, mysql and redis-cli.
-fn has_host_flag() -> bool {
-    usage::arguments().windows(2).any(|pair| pair[0] == "-h" && !pair[1].starts_with('-'))
+/// Removes the parser's loose suggestions, such as `revoke` for `renew`. Returns whether one remains.
+fn keep_corrections(error: &mut Error, kind: ContextKind, typed: &str) -> bool {
+    let suggested = error.remove(kind).map(|names| names.to_string()).unwrap_or_default();
+    // The most similar name is the last.
+    let correction = suggested.rsplit(", ").find(|name| !name.is_empty() && is_correction(typed, name));
+    if let Some(name) = correction {
+        error.insert(kind, ContextValue::String(name.to_owned()));
+    }
+    correction.is_some()
+}
+
+/// Whether one name starts with the other, or they differ by one letter or by two swapped letters.
+fn is_correction(typed: &str, name: &str) -> bool {
+    let common = typed.bytes().zip(name.bytes()).take_while(|(a, b)| a == b).count();
+    match (&typed.as_bytes()[common..], &name.as_bytes()[common..]) {
+        ([], _) | (_, []) => true,
+        ([a, b, typed @ ..], [c, d, name @ ..]) if (a, b, typed) == (d, c, name) => true,
+        (typed, name) => typed[1..] == name[1..] || typed[1..] == *name || *typed == name[1..],
+    }
 }

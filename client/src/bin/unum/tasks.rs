@@ -1,0 +1,178 @@
+//! Example command lines for usage errors, indexed by the words that users of other tools try.
+//!
+//! An example always states its purpose, because the match is a guess and the command may change something.
+
+use unum_host::usage::lists;
+
+/// Nouns, verbs, purpose and command line.
+type Task = (&'static str, &'static str, &'static str, &'static str);
+
+/// The number of tasks that are shown for only a noun or only a verb.
+const GUESSES_MAX: usize = 2;
+
+const DATABASE: &str =
+    "database db service instance source target inventory postgres postgresql mysql mariadb redis valkey tidb";
+const NODE: &str = "node host pod";
+const MEMBER: &str = "member replica peer";
+const CLUSTER: &str = "cluster server endpoint leader alarm";
+const BACKUP: &str = "backup snapshot";
+const CERT: &str = "cert certificate tls";
+const SETTING: &str = "config setting variable";
+const USER: &str = "user account role";
+
+const LIST: &str = "list ls get show describe inspect info status ps view";
+const ADD: &str = "add create new register monitor";
+const REMOVE: &str = "remove rm delete del drop unregister";
+const CHECK: &str = "check test validate verify health ping";
+const START: &str = "start run up serve";
+
+/// The more common and the less harmful tasks come first.
+#[rustfmt::skip]
+const TASKS: &[Task] = &[
+    (NODE, LIST, "list all monitored hosts and databases", "unum node list"),
+    ("sql psql shell repl cli", "query exec execute connect select show get", "run a statement", "unum sql -e 'SELECT * FROM nodes'"),
+    (DATABASE, ADD, "monitor a database", "unum database add postgres://HOST:5432 --admin USER"),
+    (DATABASE, LIST, "list this host's databases", "unum database list"),
+    (DATABASE, LIST, "see the status of all hosts and databases", "unum node list"),
+    (DATABASE, REMOVE, "stop monitoring a database", "unum database remove TYPE/ID"),
+    (DATABASE, "update edit change modify rename", "test your changes after editing agent.toml", "unum agent --check"),
+    (NODE, ADD, "monitor this host", "unum agent --endpoints HOST:7400"),
+    ("node agent", ADD, "monitor a database", "unum database add postgres://HOST:5432 --admin USER"),
+    (NODE, REMOVE, "delete a node and its rows after stopping its agent", "unum node remove TYPE/ID"),
+    (CLUSTER, LIST, "see the cluster's leader and alarms", "unum status"),
+    (CLUSTER, CHECK, "check the cluster's health", "unum doctor"),
+    (CLUSTER, START, "start a server", "unumd serve --single --data-dir DIR"),
+    (DATABASE, CHECK, "test this host's databases", "unum agent --check"),
+    ("agent", START, "run the agent in the foreground", "unum agent"),
+    ("agent", LIST, "see whether each agent's nodes are up", "unum node list"),
+    ("agent config", CHECK, "test the agent's configuration", "unum agent --check"),
+    ("agent host", "enroll register join setup", "enroll this host in a secure cluster", "unum agent --enroll TOKEN"),
+    ("agent", "stop shutdown", "stop the agent's systemd service", "systemctl stop unum-agent"),
+    ("agent", "restart reload", "restart the agent's systemd service", "systemctl restart unum-agent"),
+    ("agent", "log", "read the log of the agent's systemd service", "journalctl -u unum-agent"),
+    ("agent", "install enable", "start the agent at boot, with the unit from docs/INSTALL.md", "systemctl enable --now unum-agent"),
+    ("server", "stop shutdown", "stop a replica's systemd service", "systemctl stop unumd"),
+    ("server", "restart", "restart a replica's systemd service", "systemctl restart unumd"),
+    ("server", "log", "read the log of a replica's systemd service", "journalctl -u unumd"),
+    ("cluster auth", "create new setup enable", "prepare a new cluster with authentication", "unum setup --replicas host1,host2,host3"),
+    ("cluster", "init bootstrap", "bootstrap a new secure cluster", "unum init --admin NAME"),
+    (MEMBER, LIST, "list Unum's own servers", "unum member list"),
+    ("cluster member replica", "join", "start another replica", "unumd serve --id 4 --data-dir DIR --join HOST:7400"),
+    (MEMBER, ADD, "add a replica as a learner", "unum member add 4=HOST:7402"),
+    (MEMBER, "promote", "make a learner a voter", "unum member promote REPLICA_ID"),
+    (MEMBER, "update", "change a replica's address", "unum member update REPLICA_ID --addr HOST:7402"),
+    (MEMBER, "replace", "replace a replica permanently", "unum member replace REPLICA_ID 4=HOST:7402"),
+    (MEMBER, REMOVE, "remove one of Unum's own servers permanently", "unum member remove REPLICA_ID"),
+    ("leader", "transfer move elect", "make another replica the leader", "unum leader transfer --to REPLICA_ID"),
+    ("upgrade", LIST, "check a rolling upgrade", "unum upgrade status"),
+    ("upgrade", "finalize finish", "end a rolling upgrade, which rules out a downgrade", "unum upgrade finalize"),
+    (BACKUP, "save create dump take", "back up Unum's own data", "unum backup save NEW_FILE"),
+    (BACKUP, "inspect verify check status info show", "verify a backup", "unum backup inspect FILE"),
+    (BACKUP, "restore", "restore a backup as a new cluster", "unumd restore FILE --id 1 --data-dir NEW_DIR --initial-cluster 1=HOST:7402"),
+    ("cluster", "recover", "examine a stopped replica after a loss of quorum", "unumd recover --data-dir DIR"),
+    (CERT, "issue create new generate renew sign", "issue or renew a certificate", "unum cert issue user/ann --authority CA_DIR --out DIR"),
+    (CERT, LIST, "see a certificate's identity and expiry", "unum cert show DIR"),
+    (CERT, REMOVE, "revoke all certificates of a user", "unum cert revoke user/ann"),
+    ("ca authority", "init create", "create the CA of a new cluster", "unum cert init --authority NEW_DIR"),
+    ("ca authority", "rotate", "start a CA rotation", "unum cert rotate --authority CA_DIR --out NEW_DIR"),
+    ("ca authority", "finish", "finish a CA rotation", "unum cert finish-rotation --authority NEW_DIR"),
+    ("token", ADD, "create a host's enrollment token, which is shown only once", "unum token create --host db1"),
+    ("token", "revoke remove rm delete", "revoke all enrollment tokens", "unum sql -e 'REVOKE TOKENS'"),
+    (USER, LIST, "list users and roles", "unum sql -e 'SELECT * FROM information_schema.accounts'"),
+    (USER, "add create remove delete passwd password", "see the statements that manage users", r"unum sql -e '\h USER'"),
+    (USER, "grant revoke", "see how to manage privileges", r"unum sql -e '\h PRIVILEGE'"),
+    (USER, "login", "log in with a password", "unum sql --user NAME --certs DIR"),
+    (SETTING, LIST, "list the settings of all nodes", "unum sql -e 'SHOW CONFIG'"),
+    ("config context profile", "use", "choose the cluster for a command", "unum status --endpoints HOST:7400"),
+    (SETTING, "set apply edit", "see how to change a node's settings", r"unum sql -e '\h SET CONFIG'"),
+    ("agent", "apply", "run the agent with a file", "unum agent --config FILE"),
+    ("rollout change", "list ls get history status", "list rollouts and their IDs", "unum sql -e 'SELECT * FROM inspection.rollouts'"),
+    ("rollout change", "status follow", "follow the rollout of change 7", "unum rollout 7"),
+    ("rollout change config", "undo rollback revert", "see how to undo a change", r"unum sql -e '\h ROLLBACK CHANGE'"),
+    ("rollout change", "start create pause resume", "see the statements that control rollouts", r"unum sql -e '\h ROLLOUT'"),
+    ("rollout change", "cancel abort", "see how to cancel a change", r"unum sql -e '\h CANCEL'"),
+    ("alert finding", LIST, "list the findings of health rules", "unum sql -e 'SELECT * FROM inspection.findings'"),
+    ("rule", LIST, "list the health rules", "unum sql -e 'SELECT * FROM inspection.rules'"),
+    ("alert rule", "add create enable disable remove delete", "see the statements that manage rules", r"unum sql -e '\h RULE'"),
+    ("alert finding", "ack acknowledge silence", "see how to acknowledge a finding", r"unum sql -e '\h ACKNOWLEDGE'"),
+    ("alert", "test", "send a test alert", "unumd test-alert --config FILE"),
+    ("table schema metric", LIST, "list the tables", "unum sql -e 'SHOW TABLES'"),
+    ("table metric", "import load put insert create", "publish a file (- for standard input)", "unum push --node-type app --id web_1 --table jobs --file FILE"),
+    ("table", REMOVE, "see how to drop a table", r"unum sql -e '\h DROP TABLE'"),
+    ("table", "export", "export a result", "unum sql -e 'SELECT * FROM nodes' --format csv -o NEW_FILE"),
+    ("history", "export", "export the whole history as Parquet", "unum history export DIR"),
+    ("history", LIST, "list the tables that have a history", "unum sql -e 'SHOW TABLES FROM history'"),
+    ("history", "retention purge prune compact", "see how to limit the history", r"unum sql -e '\h ALTER HISTORY'"),
+    ("session processlist", LIST, "list the databases' sessions", "unum sql -e 'SELECT * FROM cluster_processlist'"),
+    ("session", "kill", "see how to end a session", r"unum sql -e '\h KILL'"),
+    ("node", "watch", "follow a result", "unum sql -e 'WATCH SELECT id, status FROM nodes'"),
+    ("annotation", "annotate", "record an event", "unum sql -e \"RECORD EVENT 'text'\""),
+    ("report", "diagnose analyze awr top summary", "report on a node's last hour", "unum report --from -1h --node TYPE/ID -o report.html"),
+    ("mcp", START, "serve an assistant on standard input and output", "unum mcp --endpoints HOST:7400"),
+    ("benchmark", "", "benchmark a dedicated cluster", "unum bench push --endpoints HOST:7400"),
+    ("completion", "", "print the completion script for Bash", "unum completions bash"),
+    ("manual", "", "write the man pages", "unum man DIR"),
+    ("demo", START, "try a temporary cluster", "unumd demo"),
+    ("agent", "version", "print the version", "unum --version"),
+];
+
+/// The tasks that `words` name with both a noun and a verb, in any order.
+pub(crate) fn named_by(words: &[&str]) -> Vec<String> {
+    select(usize::MAX, |(nouns, verbs, ..)| mentions(nouns, words) && mentions(verbs, words))
+}
+
+/// The most common tasks for a noun in `words`, or else for a verb.
+pub(crate) fn related_to(words: &[&str]) -> Vec<String> {
+    let tasks = select(GUESSES_MAX, |(nouns, ..)| mentions(nouns, words));
+    if tasks.is_empty() { select(GUESSES_MAX, |(_, verbs, ..)| mentions(verbs, words)) } else { tasks }
+}
+
+/// The first example of a command such as `unum backup save`.
+pub(crate) fn example(command: &str) -> Option<String> {
+    select(1, |(.., line)| line.starts_with(command)).pop()
+}
+
+fn select(limit: usize, wanted: impl Fn(&Task) -> bool) -> Vec<String> {
+    let tasks = TASKS.iter().filter(|task| wanted(task)).take(limit);
+    tasks.map(|(.., purpose, line)| format!("to {purpose}, run `{line}`")).collect()
+}
+
+fn mentions(known: &str, words: &[&str]) -> bool {
+    let forms = words.iter().flat_map(|word| [*word, word.strip_suffix('s').unwrap_or(word)]);
+    forms.filter(|word| !word.is_empty()).any(|word| lists(known, word))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Command, CommandFactory};
+
+    use super::*;
+    use crate::Cli;
+
+    #[test]
+    fn task_examples_parse_after_shell_splitting() {
+        for (.., line) in TASKS.iter().filter(|(.., line)| line.starts_with("unum ")) {
+            let script = format!("printf '%s\\n' {}", line.replace("REPLICA_ID", "2"));
+            let words = std::process::Command::new("sh").args(["-c", &script]).output().unwrap().stdout;
+            if let Err(error) = Cli::command().try_get_matches_from(String::from_utf8(words).unwrap().lines()) {
+                assert!(!error.use_stderr(), "{line}: {error}");
+            }
+        }
+    }
+
+    #[test]
+    fn task_examples_cover_every_command() {
+        fn check(path: &str, command: &Command) {
+            assert!(example(path).is_some(), "{path}");
+            command.get_subcommands().for_each(|child| check(&format!("{path} {}", child.get_name()), child));
+        }
+        check("unum", &Cli::command());
+    }
+
+    #[test]
+    fn task_that_removes_a_replica_is_never_guessed_from_one_word() {
+        for word in TASKS.iter().flat_map(|(nouns, verbs, ..)| nouns.split(' ').chain(verbs.split(' '))) {
+            assert!(!related_to(&[word]).concat().contains("member remove"), "{word}");
+        }
+    }
+}
