@@ -26,10 +26,11 @@ const GENERAL: Remedies = &[
 /// For a path that does not exist.
 const PATHS: Remedies = &[
     (&["/certificate.pem"], "use a directory that `unum cert issue --out` created"),
+    (&["{\"", "[{"], "this is data, not a path: save it to a file, or pipe it to `unum push --file -`"),
     (&["://"], "use a local path, not a URL: download or upload the file separately, for example with curl"),
     (&["~/", "$"], "~ and variables are not expanded here, so use an absolute path"),
-    (&["*"], "wildcards are not expanded, so specify one file"),
     (&["SELECT ", "select "], "specify a path here, or run a statement with `unum sql -e`"),
+    (&["*"], "wildcards are not expanded, so specify one file"),
 ];
 
 #[rustfmt::skip]
@@ -49,12 +50,13 @@ const HTTP: Remedies = &[
 #[rustfmt::skip]
 const TOML: Remedies = &[
     (&["duplicate key"], "remove or merge the repeated key or section"),
+    (&["map, expected a string", "sequence, expected a string"], "write one quoted string, without brackets or braces"),
     (&["expected a string", "must be quoted"], "put the value in quotes"),
     (&["expected path"], "write the file's path in quotes"),
     (&["expected a boolean", "invalid boolean"], "write true or false in lowercase, without quotes"),
     (&["expected a map", "expected struct"], "write a table, as in { name = \"value\" }"),
     (&[", expected u"], "write an integer in the key's unit, without quotes"),
-    (&["expected `=`"], "write TOML, as in key = \"value\", with # before comments"),
+    (&["expected `=`", "expected key"], "write TOML, as in key = \"value\", with # before comments"),
     (&["escape"], "put a value that has backslashes in single quotes"),
     (&["basic string", "literal string"], "close the quote on the same line"),
     (&["unclosed", "expected `]", "expected `}"], "add the closing bracket"),
@@ -103,15 +105,13 @@ fn find(message: &str) -> Option<&'static str> {
     if message.starts_with("no answer within") {
         return Some("check that --endpoints has Unum's client port (7400 by default), and run `unum doctor`");
     }
-    if (message.starts_with("user ") || message.starts_with("role ")) && message.ends_with(" already exists") {
-        return Some("choose another name, add IF NOT EXISTS, or change a password with ALTER USER");
-    }
     first_match(GENERAL, message).or_else(|| for_os_error(message))
 }
 
 fn for_os_error(message: &str) -> Option<&'static str> {
     let (code, _) = message.rsplit_once("(os error ")?.1.split_once(')')?;
     Some(match std::io::Error::from_raw_os_error(code.parse().ok()?).kind() {
+        ErrorKind::NotFound if message.starts_with('@') => "write the path without @",
         ErrorKind::NotFound => first_match(PATHS, message).unwrap_or("check the path, and that its directory exists"),
         ErrorKind::PermissionDenied => "run the command as a user who has access, or change the permissions",
         ErrorKind::IsADirectory => "specify a file",

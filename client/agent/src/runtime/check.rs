@@ -11,8 +11,8 @@ use super::discovery::Membership;
 use super::manifest::Manifest;
 use super::poll::{self, Abort, Numbered};
 use crate::setup::remedies;
-use crate::sources::Reading;
 use crate::sources::grants::{accounts, native_client};
+use crate::sources::{Reading, SourceSpec};
 
 /// Finding the missing privileges visits every database of a PostgreSQL server.
 pub(crate) const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -41,6 +41,12 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
     let mut incomplete = Vec::new();
     for (source, reading) in sources.iter().zip(readings) {
         let title = format!("{} {} {}", source.node, source.name, source.spec.address());
+        let SourceSpec { kind, table, command, path, .. } = &source.spec;
+        if native_client(*kind).is_some() && (table.is_some() || command.is_some() || path.is_some()) {
+            print(&format!(
+                "warning: {title} ignores table, command and path; put them in a source of kind \"command\" or \"file\""
+            ))?;
+        }
         match reading {
             Err(why) => {
                 failing += 1;

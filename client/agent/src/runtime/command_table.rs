@@ -60,10 +60,7 @@ pub fn start(args: TablesArgs, program: &Program, node: &mut Node) -> Result<(),
                 let news = match source.read(&TableSelection::default()).await {
                     Ok(reading) => FeedUpdate { tables: reading.tables, ..FeedUpdate::default() },
                     Err(why) => FeedUpdate {
-                        failed: vec![(
-                            name.to_string(),
-                            format!("--table command: {}", why.replace("specify format =", "make it print")),
-                        )],
+                        failed: vec![(name.to_string(), format!("--table command: {why}"))],
                         ..FeedUpdate::default()
                     },
                 };

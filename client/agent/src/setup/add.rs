@@ -112,6 +112,11 @@ impl Addition<'_> {
     async fn run(&self) -> Result<(), Error> {
         let Environment { file, note, program, .. } = self.environment;
         let id = self.id()?;
+        for (name, _) in self.args.labels.iter().filter(|(_, value)| value.contains(',') && value.contains('=')) {
+            note(&format!(
+                "warning: the value of the label {name} includes the commas; repeat --label for several labels"
+            ))?;
+        }
         let requested = self.section(&self.node_type(""), &id, self.args.password_file.as_deref())?;
         let requested = File::parse(requested.as_bytes()).map_err(Error::Refused)?.nodes.remove(0);
         let existing = self.existing(&requested)?;

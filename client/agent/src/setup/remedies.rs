@@ -42,7 +42,7 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         _ if has(&["needs a url"]) => "add url = \"SCHEME://HOST:PORT\" to its [[node.source]] section",
         kind if native_client(kind).is_none() && url.is_some() => return remedy::add_for_http(why),
         kind if native_client(kind).is_none() => return remedy::add(why),
-        _ if has(&["invalid url"]) && text.contains("${") => {
+        _ if has(&["invalid url"]) && (text.contains("${") || text.starts_with('$')) => {
             "variables are not expanded, except with password = { env = \"NAME\" }"
         }
         _ if has(&["invalid url"]) && has_inline_password(text) => {
@@ -51,8 +51,22 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         _ if has(&["invalid url"]) && text.contains('?') => {
             "remove other drivers' options after the ?, and see docs/SOURCES.md#tls for the TLS options"
         }
-        _ if ["the file ", "the variable ", "the credential "].iter().any(|start| why.starts_with(start)) => {
-            "make the password available to the agent's user, or correct the password setting"
+        _ if why.starts_with("the variable $") => "write the variable's name without $ or braces, as in env = \"NAME\"",
+        _ if why.starts_with("the variable ") => {
+            "env takes a variable's name: export it where the agent starts (with systemd, in its EnvironmentFile)"
+        }
+        _ if why.starts_with("the credential ") => {
+            "add LoadCredential= to the agent's systemd unit, or use password = { file = \"PATH\" }"
+        }
+        _ if why.starts_with("the file ~") || why.starts_with("the file $") => return remedy::add(why),
+        _ if why.starts_with("the file ") => {
+            "specify the path of a file that contains the password and that the agent's user can read"
+        }
+        _ if has(&["(os error 2)"])
+            && spec.tls.ca.is_none()
+            && url.as_ref().is_some_and(|url| tcp_address(spec.kind, url).is_none()) =>
+        {
+            "check that the server is running, and the path of its socket (for PostgreSQL, the directory and the port)"
         }
         Kind::Redis if is_rejected_login(&why) && url.is_some_and(|url| url.username().is_empty()) => {
             "check the password; for an ACL user, put its name in the URL, as in redis://unum@HOST:6379"
@@ -143,11 +157,19 @@ pub(crate) fn for_file(line: &str, key: &str, message: &str) -> Option<String> {
         }
         (Some("node" | "nodes"), _) => "write [[node]]",
         (Some("source" | "sources" | "node.source" | "node.sources"), _) => "write [[node.source]], after a [[node]]",
+        (Some("replica" | "raft" | "storage" | "limits" | "alerts" | "alertmanager" | "webhook"), _) => {
+            "this section belongs in the file of `unumd serve --config`"
+        }
+        (Some(_), _) if is_unknown => {
+            "a database is a [[node]] with a [[node.source]], which `unum database add URL` writes"
+        }
+        (_, "type") if is_unknown => "type goes directly below a [[node]] line, and a [[node.source]] has kind instead",
+        (_, "enabled" | "disabled") if is_unknown => "to disable a section, comment it out with #",
         (_, "kind" | "url" | "tls" | "tables" | "allow_kill") if is_unknown => {
             "move the key below a [[node.source]] line"
         }
         (_, "endpoints" | "state_dir" | "config_keys") if is_unknown => "move the key above the first [[node]]",
-        (_, "type" | "id" | "labels" | "ttl") if is_unknown => "move the key directly below a [[node]] line",
+        (_, "id" | "labels" | "ttl") if is_unknown => "move the key directly below a [[node]] line",
         (_, "host" | "port" | "user" | "username" | "database") if is_unknown => {
             "put it in the source's URL, as in url = \"postgres://USER@HOST:PORT/DATABASE\""
         }
@@ -157,10 +179,13 @@ pub(crate) fn for_file(line: &str, key: &str, message: &str) -> Option<String> {
         (_, "tls" | "ssl" | "sslmode") if !message.starts_with("duplicate") => {
             "write tls = { ca = \"PATH\" }, or set the mode in the URL; see docs/SOURCES.md#tls"
         }
+        _ if message.contains("; the minimum is") => return None,
         (_, "interval" | "timeout" | "ttl") if !is_unknown && !message.starts_with("duplicate") => {
             return Some(format!("write a quoted duration with a unit, as in {key} = \"10s\""));
         }
-        (_, "kind") if message.starts_with("unknown variant") => "use mysql for MariaDB, and redis for Valkey",
+        (_, "kind") if message.starts_with("unknown variant") => {
+            "use mysql for MariaDB, redis for Valkey, and prometheus with an exporter for an unlisted database"
+        }
         _ if message.contains("expected a sequence") => "write a list, as in [\"a\", \"b\"]",
         _ => remedy::for_toml(message)?,
     };
@@ -180,4 +205,32 @@ pub(crate) fn is_database_config(text: &str) -> bool {
         "bind ",
     ];
     !text.contains("[node") && text.lines().any(|line| STARTS.iter().any(|start| line.starts_with(start)))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn tls_url_for_a_plaintext_redis_port_suggests_the_tls_port() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut request = [0; 6];
+                stream.read_exact(&mut request).await.unwrap();
+                if &request == b"PING\r\n" {
+                    stream.write_all(b"+PONG\r\n").await.unwrap();
+                }
+            }
+        });
+        for (scheme, has_hint) in [("rediss", true), ("valkeys", true), ("redis", false)] {
+            let spec = SourceSpec { url: Some(format!("{scheme}://{address}")), ..SourceSpec::new(Kind::Redis) };
+            let why = after_probing(&spec, "timed out".to_owned()).await;
+            assert_eq!(why.contains("tls-port"), has_hint, "{why}");
+        }
+    }
 }

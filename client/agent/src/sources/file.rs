@@ -127,6 +127,8 @@ impl TextSource {
 
 /// Adapts a parser message, whose remedy names the flags of `unum push`.
 fn for_source(message: &str) -> String {
+    // `unum agent --table` has no format option.
+    let message = message.replace("specify --format", "change the output to, or in agent.toml set format to,");
     let message = message.replace("--path", "rows =").replace("--format", "format =");
     if message.contains(" --") { format!("{message} (these flags belong to `unum push --watch`)") } else { message }
 }

@@ -224,7 +224,7 @@ impl TableSelection {
         let all = kind.tables();
         let find = |name: &String| {
             let found = all.iter().find(|table| **table == name.as_str()).copied();
-            found.ok_or_else(|| format!("{kind} has no table {name}; available tables: {}", all.join(", ")))
+            found.ok_or_else(|| format!("{kind} has no table {name}; tables selects Unum's monitoring tables, not the database's own, so omit it or choose from: {}", all.join(", ")))
         };
         let mut tables: Vec<&'static str> = match named {
             Some(named) => named.iter().map(find).collect::<Result<_, _>>()?,

@@ -135,7 +135,7 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
         let client = client.clone();
         tokio::spawn(async move { keep_renewed(&dir, &client).await });
     }
-    match manifest {
+    let result = match manifest {
         None => publish_host(host, &client, program, end, hangups).await,
         Some(manifest) if !is_default => supervisor::run(manifest, client, None, program, end).await,
         Some(manifest) => {
@@ -144,7 +144,8 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
             let databases = supervisor::run(manifest, client.clone(), Some(state_dir), program, end.clone());
             tokio::try_join!(publish_host(host, &client, program, end, hangups), databases).map(drop)
         }
-    }
+    };
+    if connection.certs.is_none() { result.map_err(enrollment::suggest_enrolling) } else { result }
 }
 
 /// Checks the cluster and the sources. An unreachable cluster is only a warning, because an agent would wait for it.
@@ -182,6 +183,11 @@ async fn publish_host(
         tables = tables.with_command_lines();
     }
     let ttl = args.ttl.unwrap_or_else(|| ttl_of(args.interval));
+    if ttl < args.interval {
+        tracing::warn!(
+            "--ttl is shorter than --interval, so the node can turn stale between pushes; raise or omit --ttl"
+        );
+    }
     let follows_route = args.identity.finds_ip();
     let publisher = args.identity.publisher(client, Kind::Agent, host_ip(), ttl)?;
     tracing::info!(node = %publisher.node().key, ip = publisher.node().ip, interval = ?args.interval, "agent started");

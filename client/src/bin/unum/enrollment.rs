@@ -136,19 +136,28 @@ impl AgentIdentity {
     }
 }
 
+/// Adds the way to enroll to an error about the agent's credentials.
+pub(crate) fn suggest_enrolling(error: Error) -> Error {
+    match error {
+        Error::NotPermitted(why) => {
+            // The replica cannot know that its client is an agent, which has no profiles.
+            let why = why.replace(" or --profile NAME", "");
+            Error::NotPermitted(format!("{why}\nTo enroll this host, {USE_HOST_TOKEN}."))
+        }
+        error => error,
+    }
+}
+
 /// Checks that the cluster is bootstrapped and accepts the agent's credentials.
 pub(crate) async fn check_cluster(connection: &Connection) -> Result<(), Error> {
     match connection.builder()?.build()?.status().await {
         Ok(status) if status.cluster_id.is_some() => Ok(()),
         Ok(_) => Err(Error::Refused("the cluster is not bootstrapped; run `unum init` once".into())),
-        Err(Error::NotPermitted(why)) => {
-            Err(Error::NotPermitted(format!("{why}\nTo enroll this host, {USE_HOST_TOKEN}.")))
-        }
         Err(Error::Unreachable { endpoints, last }) => {
             let last =
                 format!("{last}\nStart a replica with `unumd serve`, or pass the cluster's --endpoints or --enroll.");
             Err(Error::Unreachable { endpoints, last })
         }
-        Err(error) => Err(error),
+        Err(error) => Err(suggest_enrolling(error)),
     }
 }

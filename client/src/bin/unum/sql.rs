@@ -1,11 +1,11 @@
 //! `unum sql`: runs SQL interactively, or from `-e`, `-f` or standard input.
 
 use std::io::{IsTerminal, Read};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::Args;
 use clap::error::ErrorKind;
+use clap::{Args, ValueEnum};
 use unum_repl::{OutputFormat, Script, Verdict};
 use unum_sdk::{Consistency, Error, Invalid};
 
@@ -55,10 +55,16 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
                    script, or --endpoints HOST:PORT,HOST:PORT (without spaces) to choose servers\n";
         clap::Error::raw(ErrorKind::UnknownArgument, why).exit();
     }
+    if let Some(name) = args.output.as_deref().and_then(Path::to_str)
+        && <OutputFormat as ValueEnum>::from_str(name, true).is_ok()
+    {
+        eprintln!("warning: -o writes to a file named {name}; to choose the format, use --format {name}");
+    }
+    let file = args.file.as_deref().filter(|path| *path != Path::new("-"));
     let user = args.connection.user.clone().or_else(|| std::env::var("USER").ok()).unwrap_or_default();
     let format = if args.csv_safe { OutputFormat::CsvSafe } else { args.format };
     let client = args.connection.open().await?.with_consistency(args.consistency).with_user(user);
-    let text = if let Some(path) = &args.file {
+    let text = if let Some(path) = file {
         std::fs::read_to_string(path)
             .map_err(|e| Error::Refused(format!("the file {} cannot be read: {e}", path.display())))?
     } else if !args.execute.is_empty() {
@@ -73,8 +79,7 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
             .map_err(|e| Error::Refused(format!("standard input cannot be read: {e}")))?;
         text
     };
-    let script =
-        Script { bail: args.bail, output: args.output.as_deref(), file: args.file.as_deref(), ..Script::default() };
+    let script = Script { bail: args.bail, output: args.output.as_deref(), file, ..Script::default() };
     Ok(match unum_repl::run_script_as(&client, &text, script, format, &mut std::io::stdout()).await? {
         Verdict::Done => ExitCode::SUCCESS,
         Verdict::Failed { exit_code } => ExitCode::from(exit_code),

@@ -41,7 +41,8 @@ pub(super) fn list() -> Vec<Tool> {
 /// Returns `None` for an unknown tool.
 pub(super) async fn call(client: &Client, name: &str, arguments: JsonObject) -> Result<Option<Json>, Error> {
     fn parse<T: DeserializeOwned>(arguments: JsonObject) -> Result<T, Error> {
-        serde_json::from_value(arguments.into()).map_err(|error| Error::Refused(format!("invalid arguments: {error}")))
+        serde_json::from_value(arguments.into())
+            .map_err(|error| Error::Refused(format!("invalid arguments: {error}; see the tool's input schema")))
     }
     Ok(Some(match name {
         "list_tables" => parse::<ListTables>(arguments)?.run(client).await?,
@@ -75,6 +76,10 @@ struct ListTables {
 
 impl ListTables {
     async fn run(self, client: &Client) -> Result<Json, Error> {
+        if let Some(schema) = &self.schema {
+            // Fails for an unknown schema, which would otherwise look empty.
+            read(client, &format!("SHOW TABLES FROM `{}`", schema.replace('`', "``")), Vec::new()).await?;
+        }
         let schemas = if self.schema.is_some() { "?" } else { "'unum', 'history', 'inspection'" };
         let sql = format!(
             "SELECT CONCAT(table_schema, '.', table_name) AS name, table_comment AS description \
