@@ -118,7 +118,8 @@ def test_untrusted_server_is_rejected(endpoint):
         (lambda client: next(client.watch("SELECT 1", interval=-20)), "invalid interval"),
         (lambda client: client.push("web", "t", []), "TYPE/ID"),
         (lambda client: client.push("a/b", "t", {"n": 1}), "list of dicts"),
-        (lambda client: client.push("a/b", "t", [{"n": float("nan")}]), "cannot send"),
+        (lambda client: client.push("a/b", "t", [{"n": float("nan")}]), "None instead of NaN"),
+        (lambda _: Client("a", timeout="5s"), "number of seconds"),
         (lambda client: client.push("a/b", "t", [], tll="1h"), "unknown parameter"),
         (lambda client: next(client.watch("CREATE ROLE r")), "SELECT"),
     ],
@@ -126,6 +127,26 @@ def test_untrusted_server_is_rejected(endpoint):
 def test_mistakes_are_explained(client, call, message):
     with pytest.raises(errors.Error, match=message):
         call(client)
+
+
+@pytest.mark.parametrize(
+    ("call", "message"),
+    [
+        (lambda _: Client(host="a"), "HOST:7401"),
+        (lambda client: client.execute("SELECT 1"), "use query"),
+        (lambda client: client.query("SELECT 1").fetchall(), "rows attribute"),
+        (lambda client: client.push("a/b", "t", PACKAGE), "pass its contents"),
+        (lambda client: dbapi.Connection(client).cursor(dictionary=True), "rows as dicts"),
+    ],
+)
+def test_calls_in_the_style_of_other_drivers_get_a_remedy(client, call, message):
+    with pytest.raises((TypeError, AttributeError), match=message):
+        call(client)
+
+
+def test_result_can_be_indexed(client):
+    result = client.query("SELECT 1 AS n")
+    assert (len(result), result[0]) == (1, {"n": 1})
 
 
 def test_dbapi_cursor_behaves_like_sqlite3(client):

@@ -55,6 +55,12 @@ def test_append_with_a_lost_response_is_never_repeated(client, proxy, others):
     assert client.query(f"SELECT n FROM cluster_{table}").rows == [{"n": 1}]
 
 
+def test_plain_text_rejection_is_quoted(proxy):
+    proxy.faults.append(lambda _: b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\n\r\nwrong port\n")
+    with pytest.raises(errors.InterfaceError, match="wrong port"):
+        Client(proxy.endpoint).query("SELECT 1")
+
+
 def test_change_with_a_truncated_response_succeeds_once(proxy):
     proxy.faults.append(lambda response: response[:-20])
     Client(proxy.endpoint).query("CREATE ROLE created_once")

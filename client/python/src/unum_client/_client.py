@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from urllib.parse import urlencode
 
 from ._transport import Attempts, Transport, read_json
+from ._usage import AttributeHint, example
 from ._values import Column, Row, decode_columns, decode_rows, encode, encode_rows
 from ._watch import Batch, Follower
 from .errors import Error, InterfaceError, ProgrammingError
@@ -24,8 +25,10 @@ _PUSH_BYTES_PER_S = 1 << 20
 
 
 @dataclass(frozen=True)
-class Result:
+class Result(AttributeHint):
     """A complete query result. Iterating over it yields the rows."""
+
+    _hint = "its rows attribute is a list of dicts"
 
     columns: list[Column]
     rows: list[Row]
@@ -35,6 +38,12 @@ class Result:
 
     def __iter__(self) -> Iterator[Row]:
         return iter(self.rows)
+
+    def __len__(self) -> int:
+        return len(self.rows)
+
+    def __getitem__(self, index: int) -> Row:
+        return self.rows[index]
 
 
 @dataclass(frozen=True)
@@ -48,13 +57,16 @@ class Ack:
     warnings: list[str]
 
 
-class Client:
+class Client(AttributeHint):
     """A thread-safe client. Its reads include all of its earlier reads and writes, on any replica.
 
     `endpoints` are the replicas' HTTP addresses. `certs` enables TLS, and is a directory from `unum cert issue` or an
     SSL context. `timeout` limits one attempt, and no attempt starts after `retry_for`; both are in seconds.
     """
 
+    _hint = "use query, push or watch, or unum_client.dbapi.connect for cursors; a Client needs no closing"
+
+    @example('Client("HOST:7401"), or with TLS Client("HOST:7401", certs="DIR", user="NAME", password="PASSWORD")')
     def __init__(
         self,
         endpoints: str | Sequence[str] = "127.0.0.1:7401",
@@ -66,12 +78,13 @@ class Client:
         timeout: float = 10,
         retry_for: float = 30,
     ) -> None:
-        if not 0 < timeout < math.inf:
-            raise InterfaceError(f"invalid timeout {timeout}; pass a positive number of seconds")
+        if not isinstance(timeout, int | float) or not 0 < timeout < math.inf:
+            raise InterfaceError(f"invalid timeout {timeout!r}; pass a positive number of seconds")
         addresses = endpoints.split(",") if isinstance(endpoints, str) else endpoints
         self._transport = Transport(addresses, certs, user, password)
         self._consistency, self._timeout, self._retry_for = consistency, timeout, retry_for
 
+    @example('client.query("SELECT * FROM nodes WHERE id = ?", ["web_1"])')
     def query(self, sql: str, parameters: Sequence[object] = ()) -> Result:
         """Runs one statement, binding `parameters` to its `?` placeholders. A change is applied once."""
         body = self._statement(sql, parameters, consistency=self._consistency)
@@ -88,6 +101,7 @@ class Client:
                 rows = decode_rows(columns, result["rows"])
                 return Result(columns, rows, result["revision"], result["replica"], result["warnings"])
 
+    @example('client.push("app/web_1", "jobs", [{"ok": 1}], labels={"zone": "a"}); for a file, pass its contents')
     def push(
         self,
         node: str,
@@ -132,8 +146,8 @@ class Client:
         self, sql: str, parameters: Sequence[object] = (), *, interval: float = 1
     ) -> Generator[Batch, None, None]:
         """Yields the result of a SELECT every `interval` seconds, changed or not, until the generator is closed."""
-        if not 0 < interval < math.inf:
-            raise ProgrammingError(f"invalid interval {interval}; pass a positive number of seconds")
+        if not isinstance(interval, int | float) or not 0 < interval < math.inf:
+            raise ProgrammingError(f"invalid interval {interval!r}; pass a positive number of seconds")
         body = self._statement(sql, parameters, interval_ms=round(interval * 1000))
         follower, timeout = Follower(), self._timeout + interval
         attempts: Attempts | None = None

@@ -23,6 +23,7 @@ CONNECT_TIMEOUT_S = 3.0
 GRACE_S = 1.0
 BACKOFF_MIN_S, BACKOFF_MAX_S = 0.02, 1.0
 PROBLEM_BYTES_MAX = 1 << 20
+REASON_BYTES_MAX = 500
 # Out of memory, and timeout. The statement may be at fault, so each replica gets one attempt.
 COSTLY_CODES = (1041, 3024)
 
@@ -143,6 +144,9 @@ class Transport:
         if response.headers.get_content_type() == "application/problem+json":
             raise error_of(json.loads(response.read(PROBLEM_BYTES_MAX)))
         detail = f"HTTP status {response.status} {response.reason}"
+        if response.status == 400 and response.headers.get_content_type() == "text/plain":
+            # A replica's other ports name the right one.
+            detail += f": {response.read1(REASON_BYTES_MAX).decode(errors='replace').strip()!r}"
         # A proxy may have forwarded the request before it failed.
         raise NoResponseError(detail) if response.status >= 500 else errors.InterfaceError(detail)
 

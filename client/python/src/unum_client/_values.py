@@ -72,7 +72,8 @@ def encode(value: object) -> bytes:
     try:
         return json.dumps(value, default=_as_text, allow_nan=False, ensure_ascii=False).encode()
     except (TypeError, ValueError) as error:
-        raise DataError(f"cannot send a value: {error}") from error
+        remedy = "; pass None instead of NaN or infinity" if str(error).startswith("Out of range float") else ""
+        raise DataError(f"cannot send a value: {error}{remedy}") from error
 
 
 def encode_rows(rows: Iterable[Mapping[str, object]]) -> bytes:

@@ -9,6 +9,7 @@ from typing import Any, Self
 
 from . import errors
 from ._client import Client
+from ._usage import AttributeHint, example
 from ._values import base_type
 
 apilevel = "2.0"
@@ -79,12 +80,15 @@ class _Closable:
         self.close()
 
 
-class Connection(_Closable):
+class Connection(_Closable, AttributeHint):
     """A `Client` as a DB-API connection."""
+
+    _hint = "run statements with cursor().execute(sql)"
 
     def __init__(self, client: Client) -> None:
         self.client = client
 
+    @example("connection.cursor(), or connection.client.query(sql) for rows as dicts")
     def cursor(self) -> "Cursor":
         self._check_open()
         return Cursor(self)
