@@ -47,7 +47,7 @@ fn count_records(input: &[u8]) -> Option<usize> {
     let derived = directory.path().join("derived");
     fs::create_dir_all(&derived).and_then(|()| fs::write(derived.join("1.derived"), framed)).expect("a temporary file");
     let store = Store::open(directory.path(), None).expect("no derived file prevents a start");
-    let (reader, mut records) = (DerivedReader::open(&store.derived().pop()?).ok()?, 0);
+    let (reader, mut records) = (DerivedReader::open(&store, &store.derived().pop()?).ok()?, 0);
     for number in 0..SERIES {
         let mut series = reader.series(number, ROWS.schema().fields().clone(), &Reservation::new(budget()));
         for node in nodes() {

@@ -2,6 +2,7 @@
 //!
 //! The names of internal columns start with `$`, which a pushed column cannot.
 
+use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, NullArray, TimestampMicrosecondArray, UInt64Array};
@@ -110,10 +111,15 @@ impl Encode for Change {
 }
 
 impl Change {
-    pub(crate) fn decode(columns: &[ArrayRef], row: usize) -> Option<Self> {
-        let ValueRef::Bool(is_added) = value(&columns[2], row) else { return None };
-        let (high, low) = (unsigned_at(&columns[0], row)?, unsigned_at(&columns[1], row)?);
-        Some(Self { hash: (RowHash::from(high) << 64) | RowHash::from(low), is_added })
+    /// Returns `None` if a column has a NULL.
+    pub(crate) fn decode(columns: &[ArrayRef], rows: Range<usize>) -> Option<impl Iterator<Item = Self>> {
+        let [high, low] = [0, 1].map(|column| columns[column].as_primitive::<UInt64Type>().values());
+        let is_added = columns[2].as_boolean().values();
+        let change = move |row: usize| Self {
+            hash: (RowHash::from(high[row]) << 64) | RowHash::from(low[row]),
+            is_added: is_added.value(row),
+        };
+        columns.iter().all(|column| column.null_count() == 0).then(|| rows.map(change))
     }
 }
 
@@ -174,6 +180,11 @@ pub(crate) fn version_columns(versions: &[Version]) -> Vec<ArrayRef> {
 /// The first and last sample that contain a row of a sealed block.
 pub(crate) fn row_lifetime(columns: &[ArrayRef], row: usize) -> Option<(u64, u64)> {
     Some((unsigned_at(&columns[0], row)?, unsigned_at(&columns[1], row)?))
+}
+
+/// Whether any row of a chunk has its own provenance.
+pub(crate) fn has_row_provenance(columns: &[ArrayRef]) -> bool {
+    columns[LIFETIME.len()].null_count() < columns[LIFETIME.len()].len()
 }
 
 /// The provenance that is stored with a row, if any.

@@ -1,14 +1,11 @@
-//! The index of a section, which locates each node's rows, and a cache of decoded indexes.
+//! The index of a section, which locates each node's rows.
 //!
 //! A section has three series: readings, rows and changes. Each is a sequence of records ordered by node and cut into
 //! chunks. The index is encoded with postcard and zstd, and is part of the file format.
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
-use lru::LruCache;
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use unum_catalog::KnownSchema;
 use unum_proto::model::NodeKey;
@@ -26,11 +23,8 @@ const CHUNK_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The maximum size of an uncompressed index: several times that of the maximum number of nodes with the longest names.
 const INDEX_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// The limit on the estimated memory of all cached indexes.
-const CACHE_BYTES_MAX: usize = 64 * 1024 * 1024;
-
-/// After this wait, a reader bypasses the cache: a preempted low-priority job may be holding the lock.
-const CACHE_WAIT_MAX: Duration = Duration::from_micros(200);
+/// The estimated memory of a node or column in an index, without its name.
+pub(crate) const ENTRY_OVERHEAD: usize = 128;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Index {
@@ -109,48 +103,10 @@ impl Index {
     }
 
     /// An estimate of the heap memory.
-    fn memory_bytes(&self) -> usize {
-        const ENTRY_OVERHEAD: usize = 128;
+    pub(crate) fn memory_bytes(&self) -> usize {
         let nodes = self.nodes.iter().map(|node| node.node_type.as_str().len() + node.id.as_str().len());
         let columns = self.schema.columns.iter().map(|column| column.name.as_str().len() + column.comment.len());
         let chunks = self.series().into_iter().map(|series| series.chunks.len() * size_of::<Chunk>());
         nodes.chain(columns).chain(chunks).map(|bytes| bytes + ENTRY_OVERHEAD).sum()
-    }
-}
-
-/// Recently used indexes, within [`CACHE_BYTES_MAX`].
-#[derive(Debug)]
-pub(crate) struct IndexCache(Mutex<Entries>);
-
-#[derive(Debug)]
-struct Entries {
-    /// The index and its size, by file generation and section position.
-    lru: LruCache<(u64, usize), (Arc<Index>, usize)>,
-    bytes: usize,
-}
-
-impl IndexCache {
-    pub(crate) fn new() -> Self {
-        Self(Mutex::new(Entries { lru: LruCache::unbounded(), bytes: 0 }))
-    }
-
-    pub(crate) fn get(&self, file: &UnitFile, section: usize) -> Result<Arc<Index>> {
-        let key = (file.generation, section);
-        if let Some(mut entries) = self.0.try_lock_for(CACHE_WAIT_MAX)
-            && let Some((index, _)) = entries.lru.get(&key)
-        {
-            return Ok(Arc::clone(index));
-        }
-        let index = Arc::new(Index::read(file, &file.manifest.sections[section])?);
-        let bytes = index.memory_bytes();
-        let Some(mut entries) = self.0.try_lock_for(CACHE_WAIT_MAX) else { return Ok(index) };
-        let replaced = entries.lru.put(key, (Arc::clone(&index), bytes));
-        entries.bytes = entries.bytes + bytes - replaced.map_or(0, |(_, bytes)| bytes);
-        while entries.bytes > CACHE_BYTES_MAX
-            && let Some((_, (_, bytes))) = entries.lru.pop_lru()
-        {
-            entries.bytes -= bytes;
-        }
-        Ok(index)
     }
 }

@@ -28,6 +28,7 @@ mod export;
 mod file;
 mod frames;
 mod index;
+mod index_cache;
 mod manifest;
 mod merge;
 mod nodes;

@@ -15,8 +15,8 @@ use unum_proto::model::{Column, DataType, NodeKey};
 
 use crate::chunk::SEALED_CHUNK_BYTES_MAX;
 use crate::columns::{
-    CHANGE_FIELDS, Change, INTERNAL_ROW_COLUMNS, READING_FIELDS, Reading, RowHash, Version, row_fields, row_lifetime,
-    row_provenance,
+    CHANGE_FIELDS, Change, INTERNAL_ROW_COLUMNS, READING_FIELDS, Reading, RowHash, Version, has_row_provenance,
+    row_fields, row_lifetime, row_provenance,
 };
 use crate::cursor::Cursor;
 use crate::index::Index;
@@ -70,7 +70,7 @@ impl SpanReader {
         filter: &NodeFilter,
         memory: &Reservation,
     ) -> Result<Self> {
-        let indexes = span.sources.iter().map(|source| store.indexes().get(&source.file, source.position));
+        let indexes = span.sources.iter().map(|source| store.index(&source.file, source.position));
         let indexes = indexes.collect::<Result<Vec<_>>>()?;
         let schema = Arc::clone(&indexes[0].schema);
         let is_requested = |column: &&Column| columns.is_none_or(|all| all.iter().any(|c| c == column.name.as_str()));
@@ -152,7 +152,15 @@ impl SpanReader {
         for part in &mut self.parts {
             let Some(position) = part.position_of(node) else { continue };
             let (file, sample) = (&part.source.file, part.source.section().first_sample);
+            // In an open block, the rows of an early sample have often all been replaced. They need no decoding.
+            let count = part.rows.count(position) as usize;
+            let has_ended = |last: &Option<u64>| last.is_none_or(|last| last < self.samples[0]);
+            if !is_sealed && last_samples.as_slice()[..count].iter().all(has_ended) {
+                last_samples.by_ref().take(count).for_each(drop);
+                continue;
+            }
             part.rows.visit(position, |columns, rows| {
+                let has_provenance = has_row_provenance(columns);
                 let mut versions = Vec::with_capacity(rows.len());
                 let mut is_selected = Vec::with_capacity(rows.len());
                 for row in rows.clone() {
@@ -167,7 +175,11 @@ impl SpanReader {
                         growth[first] += 1;
                         growth[last + 1] -= 1;
                         let (first_sample, last_sample) = (self.samples[first], self.samples[last]);
-                        versions.push(Version { first_sample, last_sample, came: row_provenance(columns, row) });
+                        versions.push(Version {
+                            first_sample,
+                            last_sample,
+                            came: has_provenance.then(|| row_provenance(columns, row)).flatten(),
+                        });
                     }
                 }
                 if versions.is_empty() {
@@ -210,15 +222,17 @@ impl SpanReader {
             let (sample, position) = (section.first_sample, part.position_of(node));
             // A full (non-delta) section lists all rows again, and an absent node has no rows. In both cases, existing
             // rows end unless they are listed.
-            let mut unconfirmed = LiveRows::new();
+            let mut unconfirmed = LiveRows::default();
             if section.is_complete || position.is_none() {
                 unconfirmed = std::mem::take(&mut replay.live);
             }
             if let Some(position) = position {
                 let invalid = || file.corrupt(format!("invalid changes of node {node}"));
                 let before = replay.rows.len();
-                part.changes.visit(position, |columns, mut rows| {
-                    rows.try_for_each(|row| replay.apply(sample, Change::decode(columns, row)?, &mut unconfirmed))
+                part.changes.visit(position, |columns, rows| {
+                    replay.live.reserve(rows.len());
+                    Change::decode(columns, rows)
+                        .and_then(|mut all| all.try_for_each(|change| replay.apply(sample, change, &mut unconfirmed)))
                         .ok_or_else(invalid)
                 })?;
                 if (replay.rows.len() - before) as u64 != part.rows.count(position) {
@@ -233,13 +247,16 @@ impl SpanReader {
 
 /// The positions of the first and last of the ascending `samples` that lie within `first..=last`.
 fn clip(samples: &[u64], first: u64, last: u64) -> Option<(usize, usize)> {
+    if last < *samples.first()? {
+        return None;
+    }
     let start = samples.partition_point(|sample| *sample < first);
     let end = samples.partition_point(|sample| *sample <= last);
     (start < end).then(|| (start, end - 1))
 }
 
 /// For each hash, the head of a linked list of the present rows in [`Replay::rows`].
-type LiveRows = HashMap<RowHash, usize>;
+type LiveRows = HashMap<RowHash, usize, ahash::RandomState>;
 
 /// The lifetimes of one node's stored rows.
 #[derive(Default)]
@@ -263,7 +280,7 @@ impl Replay {
             self.rows[row].last_sample = Some(sample.saturating_sub(1));
             return Some(());
         }
-        let continued = pop(unconfirmed, &self.rows, change.hash);
+        let continued = if unconfirmed.is_empty() { None } else { pop(unconfirmed, &self.rows, change.hash) };
         let row = continued.unwrap_or(self.rows.len());
         self.rows.push(ReplayedRow { last_sample: continued.is_none().then_some(u64::MAX), duplicate: None });
         self.rows[row].duplicate = self.live.insert(change.hash, row);

@@ -123,7 +123,7 @@ impl Store {
         let spans = self.units().plan(table, samples)?;
         let mut nodes = BTreeSet::new();
         for source in spans.iter().flat_map(|span| &span.sources) {
-            nodes.extend(self.indexes().get(&source.file, source.position)?.nodes.iter().cloned());
+            nodes.extend(self.index(&source.file, source.position)?.nodes.iter().cloned());
         }
         Ok(nodes.into_iter().collect())
     }

@@ -12,15 +12,20 @@ use unum_catalog::history::BLOCK_SAMPLES;
 use unum_storage::StoreKey;
 
 use crate::copy_on_write::CopyOnWrite;
-use crate::derived::{self, DerivedFile};
+use crate::derived::{self, DerivedFile, DerivedIndex};
 use crate::file::{self, FileWriter, StagedFile, TEMPORARY_EXTENSION, UnitFile};
-use crate::index::IndexCache;
+use crate::index::Index;
+use crate::index_cache::IndexCache;
 use crate::rescan::Suspects;
 use crate::units::Units;
 use crate::{Error, Result, SampleRef, Unit, UnitInfo};
 
 /// The name of the history directory inside a data directory.
 pub const DIRECTORY: &str = "history";
+
+/// The limits on the estimated memory of cached indexes.
+const INDEX_CACHE_BYTES: usize = 64 * 1024 * 1024;
+const DERIVED_INDEX_CACHE_BYTES: usize = 16 * 1024 * 1024;
 
 /// A handle to the history files of one replica. Clones share the store, and all methods can be called concurrently.
 #[derive(Debug, Clone)]
@@ -38,7 +43,9 @@ struct Shared {
     open_files: Mutex<OpenFiles>,
     suspects: Mutex<Suspects>,
     next_generation: AtomicU64,
-    indexes: IndexCache,
+    /// By file generation and section position.
+    indexes: IndexCache<(u64, usize), Index>,
+    derived_indexes: IndexCache<u64, DerivedIndex>,
 }
 
 type OpenFiles = BTreeMap<PathBuf, Weak<UnitFile>>;
@@ -72,7 +79,8 @@ impl Store {
             open_files: Mutex::default(),
             suspects: Mutex::default(),
             next_generation: generation.into(),
-            indexes: IndexCache::new(),
+            indexes: IndexCache::new(INDEX_CACHE_BYTES, Index::memory_bytes),
+            derived_indexes: IndexCache::new(DERIVED_INDEX_CACHE_BYTES, DerivedIndex::memory_bytes),
         }));
         store.load()?;
         let derived = derived::load(directory, key)?;
@@ -152,8 +160,12 @@ impl Store {
         self.units().files().cloned().collect()
     }
 
-    pub(crate) fn indexes(&self) -> &IndexCache {
-        &self.0.indexes
+    pub(crate) fn index(&self, file: &UnitFile, section: usize) -> Result<Arc<Index>> {
+        self.0.indexes.get_or_read((file.generation, section), || Index::read(file, &file.manifest.sections[section]))
+    }
+
+    pub(crate) fn derived_index(&self, file: &DerivedFile) -> Result<Arc<DerivedIndex>> {
+        self.0.derived_indexes.get_or_read(file.id, || file.index())
     }
 
     pub(crate) fn open_files(&self) -> MutexGuard<'_, OpenFiles> {

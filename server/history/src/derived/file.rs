@@ -4,7 +4,7 @@
 
 use std::ops::{Range, RangeInclusive};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use serde::{Deserialize, Serialize};
 use unum_catalog::history::block_of;
@@ -12,7 +12,7 @@ use unum_proto::model::{NodeKey, TableName};
 use unum_storage::StoreKey;
 
 use crate::frames::FrameReader;
-use crate::index::{Chunk, Series};
+use crate::index::{Chunk, ENTRY_OVERHEAD, Series};
 use crate::{Error, Result, SampleRef};
 
 const TRAILER_BYTES: u64 = 8;
@@ -70,16 +70,28 @@ impl Header {
 
 /// Locates each node's records. All records of one node and series are in one chunk.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Index {
+pub(crate) struct Index {
     /// The nodes, in ascending order.
     pub(super) nodes: Vec<NodeKey>,
     /// Each series, with the size of the decoded strings in its largest chunk.
     pub(super) series: Vec<(Series, usize)>,
 }
 
+impl Index {
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let nodes = self.nodes.iter().map(|node| node.node_type.as_str().len() + node.id.as_str().len());
+        let chunks = self.series.iter().map(|(series, _)| size_of_val(series.chunks.as_slice()));
+        nodes.chain(chunks).map(|bytes| bytes + ENTRY_OVERHEAD).sum()
+    }
+}
+
+static NEXT_FILE_ID: AtomicU64 = AtomicU64::new(0);
+
 /// An immutable derived file.
 #[derive(Debug)]
 pub struct DerivedFile {
+    /// Unique in this process, even if another file takes over the path.
+    pub(crate) id: u64,
     header: Header,
     index: Range<u64>,
     pub(super) frames: FrameReader,
@@ -103,7 +115,7 @@ impl DerivedFile {
         if header.samples.is_empty() {
             return Err(Error::corrupt(path, "no samples"));
         }
-        Ok(Self { header, index, frames, is_discarded: false.into() })
+        Ok(Self { id: NEXT_FILE_ID.fetch_add(1, Ordering::Relaxed), header, index, frames, is_discarded: false.into() })
     }
 
     /// What the file was computed from.
@@ -125,7 +137,7 @@ impl DerivedFile {
         self.is_discarded.load(Ordering::Relaxed)
     }
 
-    pub(super) fn index(&self) -> Result<Index> {
+    pub(crate) fn index(&self) -> Result<Index> {
         let index: Index =
             postcard::from_bytes(&self.read(self.index.clone())?).map_err(|error| self.corrupt(error))?;
         // Validate these sizes, because readers reserve memory based on them.

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use unum_storage::StoreKey;
 
+pub(crate) use self::file::Index as DerivedIndex;
 pub use self::file::{Content, DerivedFile, Header};
 pub use self::reader::{DerivedReader, SeriesReader};
 pub use self::writer::{DerivedWriter, StagedDerived};

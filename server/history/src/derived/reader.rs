@@ -9,7 +9,7 @@ use unum_proto::model::NodeKey;
 
 use super::file::{DerivedFile, Index};
 use crate::columns::CELL_BYTES;
-use crate::{Reservation, Result, chunk};
+use crate::{Reservation, Result, Store, chunk};
 
 /// An open derived file.
 #[derive(Debug, Clone)]
@@ -23,8 +23,8 @@ impl DerivedReader {
     ///
     /// # Errors
     /// If the file is unreadable.
-    pub fn open(file: &Arc<DerivedFile>) -> Result<Self> {
-        Ok(Self { file: Arc::clone(file), index: Arc::new(file.index()?) })
+    pub fn open(store: &Store, file: &Arc<DerivedFile>) -> Result<Self> {
+        Ok(Self { file: Arc::clone(file), index: store.derived_index(file)? })
     }
 
     /// A reader for some fields of a series. A field that the file lacks is NULL. It uses the budget of `memory`.
