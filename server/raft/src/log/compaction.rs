@@ -29,6 +29,10 @@ const LOG_TO_SNAPSHOT_RATIO: u64 = 5;
 /// build theirs at the same time. It never exceeds 100, because the settings bound the time until a purge is erased.
 const STAGGER_PERCENT: RangeInclusive<u64> = 80..=100;
 
+/// From this catalog size, snapshots start together with history samples instead of being staggered. Each job retains the
+/// rows that change while it runs, and jobs that start from the same state share them.
+const ALIGNED_CATALOG_BYTES_MIN: u64 = 128 * 1024 * 1024;
+
 /// A snapshot is rebuilt to reclaim disk space when its state exceeds twice the current catalog by this much.
 const SHRUNK_BYTES: u64 = 1024 * 1024;
 
@@ -65,6 +69,12 @@ impl Bounds {
     }
 }
 
+/// Whether a log that has reached `percent` of its threshold in `age` is expected to reach all of it within `ahead`.
+fn fills_within(percent: u64, age: Duration, ahead: Duration) -> bool {
+    // The lower bound keeps the number of snapshots from more than doubling.
+    percent >= 50 && percent as f64 * (age + ahead).as_secs_f64() >= 100.0 * age.as_secs_f64()
+}
+
 /// openraft silently ignores a snapshot trigger during another build, so it is repeated after this time.
 const TRIGGER_RETRY: Duration = Duration::from_secs(30);
 
@@ -80,6 +90,7 @@ pub(crate) async fn run(
     let mut asked: Option<(u64, Instant)> = None;
     let mut cooled = Instant::now();
     let mut due_percent = rand::random_range(STAGGER_PERCENT);
+    let (started, mut seen_sample) = (Instant::now(), newest.state().history().latest_id());
     loop {
         match std::mem::take(&mut purges_on) {
             true => tokio::time::sleep(PURGE_PAUSE).await,
@@ -101,8 +112,19 @@ pub(crate) async fn run(
         let entries = applied.saturating_sub(snapshot.unwrap_or(0));
         let (encoded, had) =
             saved.newest().map_or((0, 0), |newest| (newest.content.bytes(), newest.content.state_bytes()));
-        let has_shrunk = had > 2 * newest.state().bytes() + SHRUNK_BYTES;
-        let due = bounds.percent_reached(entries, bytes, encoded) >= due_percent || has_shrunk;
+        let percent = bounds.percent_reached(entries, bytes, encoded);
+        let due = {
+            let state = newest.state();
+            let (policy, sample) = (state.history().policy(), state.history().latest_id());
+            let is_at_sample = std::mem::replace(&mut seen_sample, sample) != sample;
+            let is_full = if state.bytes() >= ALIGNED_CATALOG_BYTES_MIN && !policy.is_paused {
+                let age = asked.map_or(started, |(_, at)| at).elapsed();
+                percent >= 100 || is_at_sample && fills_within(percent, age, Duration::from_secs(policy.interval_s))
+            } else {
+                percent >= due_percent
+            };
+            is_full || had > 2 * state.bytes() + SHRUNK_BYTES
+        };
         // A transfer needs its snapshot and the log after it.
         if sending.oldest().is_some_and(|last| log.bytes_after(last) > SENDING_LOG_BYTES_MAX) {
             sending.give_up();
@@ -133,6 +155,20 @@ pub(crate) async fn run(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_snapshot_starts_early_only_if_the_log_would_fill_before_the_next_sample() {
+        for (percent, age_s, interval_s, expected) in [
+            (60, 120, 60, false),
+            (70, 120, 60, true),
+            (90, 3600, 60, false),
+            (50, 60, 3600, true),
+            (10, 6, 3600, false),
+        ] {
+            let [age, interval] = [age_s, interval_s].map(Duration::from_secs);
+            assert_eq!(fills_within(percent, age, interval), expected, "{percent}% in {age_s} s");
+        }
+    }
 
     #[test]
     fn snapshots_are_staggered_within_the_documented_thresholds() {

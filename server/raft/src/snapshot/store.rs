@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use tokio::time::Instant;
 use unum_catalog::State;
 use unum_common::background::Background;
 use unum_common::fault_injection::{Bug, planted};
@@ -25,11 +26,9 @@ use crate::types::{SnapshotMeta, TypeConfig};
 /// The chunk size. A log write waits for at most one chunk.
 const PIECE_BYTES: usize = 64 * 1024;
 
-/// How long saving a snapshot waits for the history samples that it covers.
-const SAMPLES_WAIT_MAX: Duration = Duration::from_secs(10);
-
-/// How long encoding waits for other background jobs. A hung history directory must not stop log compaction.
-const QUEUE_WAIT_MAX: Duration = Duration::from_secs(60);
+/// How long encoding waits for the history samples that the snapshot covers, and for other background jobs. A hung
+/// history directory must not stop log compaction.
+const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The latest persisted Raft snapshot. Clones share it.
 #[derive(Debug, Clone)]
@@ -165,13 +164,14 @@ impl openraft::RaftSnapshotBuilder<TypeConfig> for Builder {
     async fn build_snapshot(&mut self) -> io::Result<Shipped> {
         // Move the state out, so that its memory is freed as soon as it is serialized.
         let (state, scratch) = (std::mem::take(&mut self.state), self.scratch.clone());
-        let revision = state.revision;
-        let content = self.background.run_within(QUEUE_WAIT_MAX, move |_| Content::of(&state, &scratch));
-        let content = content.await.map_err(io::Error::other)??;
-        let snapshot = RaftSnapshot { meta: self.meta.clone(), content: Arc::new(content) };
-        if tokio::time::timeout(SAMPLES_WAIT_MAX, self.samples.wait_through(revision)).await.is_err() {
+        let (revision, started) = (state.revision, Instant::now());
+        if tokio::time::timeout(WAIT_MAX, self.samples.wait_through(revision)).await.is_err() {
             tracing::warn!(revision, "saving a Raft snapshot before the history samples that it covers are written");
         }
+        let wait_max = WAIT_MAX.saturating_sub(started.elapsed());
+        let content = self.background.run_within(wait_max, move |_| Content::of(&state, &scratch));
+        let content = content.await.map_err(io::Error::other)??;
+        let snapshot = RaftSnapshot { meta: self.meta.clone(), content: Arc::new(content) };
         // Raft may purge the log up to here as soon as this returns.
         self.saved.keep(snapshot.clone()).await.map_err(io::Error::other)?;
         Ok(snapshot.ship())
