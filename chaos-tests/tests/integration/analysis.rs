@@ -8,6 +8,7 @@ use unum_chaos_tests::harness::cluster::{Cluster, until};
 use unum_chaos_tests::webhook_receiver::Receiver;
 use unum_client::{Client, NodeDescription, NodeKey, Publisher, Table, TableSnapshot, Value};
 use unum_proto::schemas::current;
+use unum_report::{Nodes, Reference, Request, Timestamp, diagnose, diagnose_since};
 
 const STATES: &str = "SELECT state FROM inspection.findings ORDER BY id";
 const STATUS: &str = "SELECT status FROM inspection.rules WHERE name = 'incident'";
@@ -111,6 +112,26 @@ async fn diagnosis_without_incidents_lists_the_data_that_was_not_collected() -> 
     }
     let sql = "SELECT status, summary FROM diagnose(4, 6) WHERE kind = 'Not collected'";
     assert_eq!(rows(&client, sql).await?, [format!("no data|postgres/a and 1 more: {missing}")]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn screening_only_recent_samples_finds_the_earlier_onset_and_skips_ended_incidents() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = without_builtin_rules(&cluster).await?;
+    let mut database = Database::start(&client).await?;
+    client.query("ALTER RULE incident DISABLE").await?;
+    let mut times = Vec::new();
+    for waiters in [0, WAITERS, WAITERS, WAITERS, 0, 0] {
+        database.push(waiters).await?;
+        client.query("CREATE SAMPLE").await?;
+        times.push(Timestamp(std::time::UNIX_EPOCH.elapsed()?.as_micros().try_into()?));
+    }
+    let request = Request { from: times[0], to: times[5], nodes: Nodes::default(), reference: Reference::Preceding };
+    let onset = diagnose(&client, &request).await?.findings[0].onset;
+    assert!(onset.from < times[1]);
+    assert_eq!(diagnose_since(&client, &request, times[2]).await?.findings[0].onset, onset);
+    assert!(diagnose_since(&client, &request, times[3]).await?.findings.is_empty());
     Ok(())
 }
 

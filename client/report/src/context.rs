@@ -40,6 +40,8 @@ pub(crate) struct Context<'a> {
     /// The samples of the range and of the hour before it.
     pub(crate) samples: Samples,
     pub(crate) range: Range,
+    /// The part of the range in which a node must look unusual to be examined.
+    pub(crate) screened: Range,
     pub(crate) reference: Range,
     pub(crate) reference_origin: String,
     pub(crate) gaps: Vec<Gap>,
@@ -197,7 +199,8 @@ impl<'a> Context<'a> {
             caveats.push(Caveat::no_data("Regressions", "there is no other range to compare with".into()));
         }
         let (counters, nodes) = (Counters::detect(sql, &range).await?, &request.nodes);
-        let context = Self { sql, counters, nodes, samples, range, reference, reference_origin, gaps, caveats };
+        let context =
+            Self { sql, counters, nodes, samples, range, screened: range, reference, reference_origin, gaps, caveats };
         context.check_nodes().await?;
         Ok(context)
     }

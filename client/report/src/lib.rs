@@ -132,7 +132,17 @@ pub async fn collect(
 /// # Errors
 /// As [`collect`].
 pub async fn diagnose(sql: &dyn Sql, request: &Request) -> Result<Diagnosis, Error> {
-    let context = Context::open(sql, request).await?;
+    diagnose_since(sql, request, request.from).await
+}
+
+/// Like [`diagnose`], but examines only the nodes that look unusual after `since`, each over the whole range. This saves
+/// work for a caller that has already analyzed the earlier samples.
+///
+/// # Errors
+/// As [`collect`].
+pub async fn diagnose_since(sql: &dyn Sql, request: &Request, since: Timestamp) -> Result<Diagnosis, Error> {
+    let mut context = Context::open(sql, request).await?;
+    context.screened = context.samples.tail(&context.range, since);
     let mut diagnosis = diagnosis::run(&context, usize::MAX).await?;
     diagnosis.caveats.extend(gaps::caveats(&context, &[]).await?);
     // Report blind spots, or a database that cannot show a symptom would look healthy.

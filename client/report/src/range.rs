@@ -80,6 +80,12 @@ impl Samples {
         &self.0[start..self.0.partition_point(|sample| sample.id <= range.last_sample).max(start)]
     }
 
+    /// The end of a range from the last sample at or before `since`. It has at least one interval.
+    pub(crate) fn tail(&self, range: &Range, since: Timestamp) -> Range {
+        let first = self.within(range).iter().rfind(|sample| sample.at <= since && sample.id < range.last_sample);
+        first.map_or(*range, |first| Range::between(*first, Sample { id: range.last_sample, at: range.to }))
+    }
+
     /// Splits a range into consecutive ones. Each starts with the last sample of the one before it.
     pub(crate) fn slices(&self, range: &Range) -> Vec<Range> {
         let (samples, length) = (self.within(range), SLICE_INTERVALS as usize);

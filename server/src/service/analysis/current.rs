@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use unum_catalog::{Node, NodeStatus, State};
 use unum_common::clock;
 use unum_proto::stored::{Finding, RuleStatus};
-use unum_report::Nodes;
+use unum_report::{Nodes, Timestamp};
 use unum_sql::Error;
 
 use super::periods::{Period, SAMPLES_MIN, Timeline};
@@ -107,11 +107,14 @@ pub(super) async fn analyze(queries: &Queries<'_>) -> Result<Outcome, Error> {
         return no_data("no database is monitored".to_owned());
     }
 
-    let mut outcome = diagnose_groups(queries, &timeline, groups(&timeline, recent, &databases)).await?;
     let after_us = timeline.current_after_us(recent);
     // An incident between two evaluations is reported too.
     let previous = caller.rule().and_then(|name| caller.rules().rule(name)).filter(|rule| rule.sample_id > 0);
     let reported_after_us = previous.map_or(after_us, |rule| rule.sampled_at_us.min(after_us));
+    // Earlier samples were screened by the previous evaluation, unless it failed or left nodes out.
+    let is_screened = previous.is_some_and(|rule| rule.status() == RuleStatus::Ok);
+    let unscreened = is_screened.then_some(Timestamp(reported_after_us));
+    let mut outcome = diagnose_groups(queries, &timeline, groups(&timeline, recent, &databases, unscreened)).await?;
     // An incident that began in skipped samples may be part of the reference.
     if previous.is_some_and(|rule| rule.status() == RuleStatus::Ok && timeline.precedes(recent, rule.sampled_at_us)) {
         let why =
@@ -144,15 +147,26 @@ struct Group {
     members: BTreeSet<String>,
     /// Whether the queries read all nodes, instead of listing most of them.
     is_fleet: bool,
+    /// Where screening starts, if not at the start of the period.
+    since: Option<Timestamp>,
 }
 
 /// The databases without findings come first, then those that have waited longest for a confirmation.
-fn groups(timeline: &Timeline, recent: Period, databases: &Databases<'_>) -> VecDeque<Group> {
+fn groups(
+    timeline: &Timeline,
+    recent: Period,
+    databases: &Databases<'_>,
+    unscreened: Option<Timestamp>,
+) -> VecDeque<Group> {
     let mut by_period = BTreeMap::<Period, BTreeSet<String>>::new();
     for (name, database) in databases {
         by_period.entry(timeline.following(recent, &database.findings)).or_default().insert(name.clone());
     }
-    let group = |(period, members)| Group { period, members, is_fleet: period == recent };
+    let group = |(period, members): (Period, BTreeSet<String>)| {
+        // The end of an open incident can be too weak to pass the screening by itself.
+        let since = unscreened.filter(|_| members.iter().all(|name| databases[name].open().next().is_none()));
+        Group { period, members, is_fleet: period == recent, since }
+    };
     let mut groups: Vec<_> = by_period.into_iter().map(group).collect();
     groups.sort_by_cached_key(|group| {
         let open = group.members.iter().flat_map(|name| databases[name].open());
@@ -168,10 +182,11 @@ async fn diagnose_groups(
 ) -> Result<Outcome, Error> {
     let (started, mut outcome) = (Instant::now(), Outcome::default());
     while started.elapsed() < TIME_MAX
-        && let Some(Group { period, members, is_fleet }) = groups.pop_front()
+        && let Some(Group { period, members, is_fleet, since }) = groups.pop_front()
     {
         let nodes = if is_fleet { Nodes::default() } else { Nodes::named(&members) };
-        let diagnosis = queries.diagnose(&timeline.request(period, nodes)).await?;
+        let request = timeline.request(period, nodes);
+        let diagnosis = queries.diagnose(&request, since.unwrap_or(request.from)).await?;
         for finding in diagnosis.findings.into_iter().map(Arc::new) {
             let affected = finding.nodes.iter().filter(|node| members.contains(*node));
             outcome.incidents.extend(affected.map(|node| Incident::on(node, &finding)));
@@ -183,7 +198,7 @@ async fn diagnose_groups(
         }
         let rest: BTreeSet<_> = diagnosis.omitted_nodes.into_iter().filter(|node| members.contains(node)).collect();
         if !rest.is_empty() {
-            groups.push_back(Group { period, members: rest, is_fleet: false });
+            groups.push_back(Group { period, members: rest, is_fleet: false, since });
         }
     }
     outcome.omitted = groups.iter().map(|group| group.members.len()).sum();

@@ -50,7 +50,7 @@ impl Analyzer for ReportAnalyzer {
                         .map_or(Reference::Preceding, |(from, to)| Reference::Range(Timestamp(from), Timestamp(to))),
                 },
             };
-            let diagnosis = queries.diagnose(&request).await?;
+            let diagnosis = queries.diagnose(&request, request.from).await?;
             let outcome = Outcome {
                 incidents: diagnosis.findings.into_iter().map(Incident::new).collect(),
                 caveats: diagnosis.caveats,

@@ -6,7 +6,7 @@ use arrow::array::RecordBatch;
 use async_trait::async_trait;
 use unum_proto::model::{ReplicaId, ResultFooter, ResultHeader};
 use unum_report::model::Diagnosis;
-use unum_report::{Failure, Record, Request, Rows, Sql};
+use unum_report::{Failure, Record, Request, Rows, Sql, Timestamp};
 use unum_sdk::QueryResult;
 use unum_sql::analysis::Caller;
 use unum_sql::{Engine, Error, Named};
@@ -17,8 +17,8 @@ pub(super) struct Queries<'a> {
 }
 
 impl Queries<'_> {
-    pub(super) async fn diagnose(&self, request: &Request) -> Result<Diagnosis, Error> {
-        unum_report::diagnose(self, request).await.map_err(|error| match error {
+    pub(super) async fn diagnose(&self, request: &Request, since: Timestamp) -> Result<Diagnosis, Error> {
+        unum_report::diagnose_since(self, request, since).await.map_err(|error| match error {
             unum_sdk::Error::NotPermitted(why) => unum_catalog::rbac::Denied(why).into(),
             unum_sdk::Error::Refused(why) => Error::Invalid(why),
             other => Error::Invalid(other.to_string()),

@@ -34,6 +34,9 @@ const BATCH_TIME: Duration = Duration::from_secs(2);
 /// How late a sample can be before the rules run without it.
 const SAMPLE_GRACE: Duration = Duration::from_secs(5);
 
+/// How long an analysis waits for the stored increases of its sample. Computing them itself replays the whole open block.
+const INCREASES_WAIT_MAX: Duration = Duration::from_secs(30);
+
 /// One evaluation of all rules, and the catalog state that it reads.
 #[derive(Clone)]
 struct Round {
@@ -52,7 +55,8 @@ struct Lane {
 
 pub(super) async fn run(group: Group, queries: Arc<QueryService>, history: HistoryService) {
     let lanes = [false, true].map(|is_for_analyses| Lane { is_for_analyses, ..Lane::default() });
-    tokio::join!(schedule(&group, &history, &lanes), lanes[0].run(&group, &queries), lanes[1].run(&group, &queries));
+    let [rules, analyses] = lanes.each_ref().map(|lane| lane.run(&group, &queries, &history));
+    tokio::join!(schedule(&group, &history, &lanes), rules, analyses);
 }
 
 async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
@@ -91,7 +95,7 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
 }
 
 impl Lane {
-    async fn run(&self, group: &Group, queries: &QueryService) {
+    async fn run(&self, group: &Group, queries: &QueryService, history: &HistoryService) {
         let mut pending: Option<Round> = None;
         loop {
             tokio::select! {
@@ -104,19 +108,28 @@ impl Lane {
             }
             let Some(round) = &pending else { continue };
             let rules = group.state_reader().newest().rules().clone();
-            let mut due = due(&rules, round);
-            due.retain(|(_, rule)| follows_incidents(rule) == self.is_for_analyses);
+            let due = self.due(&rules, round);
             if due.is_empty() {
                 release(pending.take());
             } else if group.leads_with_majority() {
+                if self.is_for_analyses && round.unsampled_at_us.is_none() {
+                    history.wait_for_writes(round.state.revision, Instant::now() + INCREASES_WAIT_MAX).await;
+                }
                 let started = Instant::now();
                 evaluate(group, queries, due, round).await;
                 if !self.is_for_analyses {
                     metrics::histogram!("unum_rules_round_seconds").record(started.elapsed().as_secs_f64());
                 }
+                release(pending.take_if(|round| self.due(group.state_reader().newest().rules(), round).is_empty()));
                 tokio::time::sleep(started.elapsed()).await;
             }
         }
+    }
+
+    fn due<'a>(&self, rules: &'a Rules, round: &Round) -> Vec<(&'a str, &'a Rule)> {
+        let mut due = due(rules, round);
+        due.retain(|(_, rule)| follows_incidents(rule) == self.is_for_analyses);
+        due
     }
 }
 

@@ -96,6 +96,10 @@ pub(in crate::diagnosis) async fn suspects(reader: &mut Reader<'_>) -> Result<Ve
         }
     }
     suspects.extend(with_regressed_statement(reader, &busier).await?);
+    // An episode may have begun before the screened samples.
+    if reader.context.screened != reader.context.range {
+        suspects.iter_mut().for_each(|suspect| suspect.range = reader.context.range);
+    }
 
     suspects.sort_by(|a, b| (&a.node, a.range.first_sample).cmp(&(&b.node, b.range.first_sample)));
     suspects.dedup_by(|next, kept| {
@@ -127,8 +131,8 @@ async fn unusual(reader: &mut Reader<'_>, feed: Feed) -> Result<Vec<Reading>, Er
     let context = reader.context;
     let nodes = if feed == Feed::Nodes { context.nodes.condition() } else { context.nodes.databases() };
     let mut readings = Vec::new();
-    for range in context.samples.slices(&context.range) {
-        let sql = summary_sql(feed, context.counters, &range, &nodes, context.range.intervals());
+    for range in context.samples.slices(&context.screened) {
+        let sql = summary_sql(feed, context.counters, &range, &nodes, context.screened.intervals());
         let (source, rows) = reader.run(feed.subject(), sql).await?;
         if matches!(source.status, Status::Failed | Status::Withheld) {
             break;
@@ -164,7 +168,7 @@ async fn unusual(reader: &mut Reader<'_>, feed: Feed) -> Result<Vec<Reading>, Er
 /// Among nodes whose total time has hardly changed, those with a statement that exceeds its own peaks.
 async fn with_regressed_statement(reader: &mut Reader<'_>, nodes: &BTreeSet<String>) -> Result<Vec<Suspect>, Error> {
     let (context, mut nodes, mut suspects) = (reader.context, nodes.clone(), Vec::new());
-    let (range, reference) = (&context.range, context.reference);
+    let (range, reference) = (&context.screened, context.reference);
     let (current, samples) = match context.counters {
         Counters::Stored => (range.coarse_statements(), "previous_sample_id AS first_sample, sample_id".into()),
         Counters::Emulated => (
