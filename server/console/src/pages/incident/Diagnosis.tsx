@@ -45,6 +45,7 @@ ORDER BY status = 'incident', kind <> ${kind ?? ''}, ordinal LIMIT ${ROWS_MAX}`,
       </Card>
     );
   }
+  const failed = gaps.find((row) => row.status !== 'no data');
   return (
     <Panel
       title="Diagnosis"
@@ -56,9 +57,7 @@ ORDER BY status = 'incident', kind <> ${kind ?? ''}, ordinal LIMIT ${ROWS_MAX}`,
     >
       {() => (
         <>
-          {gaps.some((row) => row.status !== 'no data') && (
-            <Notice tone="warning">This diagnosis is incomplete: some checks failed or need more privileges.</Notice>
-          )}
+          {failed && <Notice tone="warning">This diagnosis is incomplete: {localizeTimes(failed.summary)}</Notice>}
           {incidents.length === 0 && <Empty>The analysis found no incident in what it could check.</Empty>}
           {incidents.map((incident, index) => (
             <IncidentView key={index} incident={incident} isCurrent={isCurrent} />
