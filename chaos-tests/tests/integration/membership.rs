@@ -225,7 +225,7 @@ async fn invalid_membership_changes_are_rejected() -> anyhow::Result<()> {
         (&["member", "remove", "1"][..], "replica 1 is the last voter"),
         (&["member", "remove", "9"], "replica 9 is not a cluster member"),
         (&["member", "promote", "9"], "replica 9 is not a cluster member"),
-        (&["member", "add", "1=127.0.0.1:1"], "`unum member update 1 --addr 127.0.0.1:1` changes its address"),
+        (&["member", "add", "1=127.0.0.1:1"], "give the new replica an ID that has never been used"),
         (&["member", "update", "1", "--addr", "0.0.0.0:1"], "does not identify a single host"),
         (&["member", "update", "9", "--addr", "127.0.0.1:1"], "replica 9 is not a cluster member"),
         (&["member", "replace", "9", "2=127.0.0.1:1"], "replica 9 is not a cluster member"),

@@ -5,10 +5,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use unum_proto::model::{Address, ClusterId, Who};
+use unum_proto::model::{Address, ClusterId, ReplicaId, Who};
 use unum_proto::pki::tls::Certificates;
 use unum_raft::{Group, KnownMember, Role};
-use unum_sdk::{Change, Client, Enrollee, Error, MemberStatus};
+use unum_sdk::{Change, Client, Enrollee, Error, Invalid, MemberStatus};
 
 use crate::config::{Enrolment, Entry, Options};
 
@@ -80,6 +80,17 @@ async fn members_at(client: Client, endpoint: &Address) -> anyhow::Result<(Clust
         .cluster_id
         .with_context(|| format!("the cluster at {endpoint} is not bootstrapped yet; run `unum init` first"))?;
     Ok((cluster_id, status.members.iter().map(member).collect()))
+}
+
+/// Rejects a new replica whose ID belongs to a member at another address.
+pub(crate) fn check_id_is_free(id: ReplicaId, advertise: &Address, members: &[KnownMember]) -> Result<(), Invalid> {
+    match members.iter().find(|member| member.replica == id && member.addr != advertise.to_string()) {
+        Some(member) => Err(Invalid::new(
+            format!("replica {id} is already a member, at {}", member.addr),
+            "give this replica an --id that has never been used (`unum status` lists the members)",
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Joins the cluster unless this replica is already a member.

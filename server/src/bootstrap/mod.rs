@@ -71,8 +71,10 @@ pub async fn admit(
         Entry::Founds { cluster_id, founders } => {
             Ok((data_dir.claim(*cluster_id, options.id, founders, Some(FeatureLevel::NEWEST)).await?, Vec::new()))
         }
-        Entry::Joiner { endpoint, .. } => {
+        Entry::Joiner { endpoint, advertise } => {
             let (cluster_id, members) = join::group_at(SeedMember::new(endpoint, options)).await?;
+            // Check before claiming the directory, so that it can be reused with another ID.
+            join::check_id_is_free(options.id, advertise, &members)?;
             Ok((data_dir.claim(cluster_id, options.id, &nobody, None).await?, members))
         }
         Entry::Founder { founders } => wait_for_bootstrap(options, founders, data_dir, waiting).await,

@@ -43,7 +43,7 @@ impl Group {
                 return self.wait_for_membership_commit().await;
             }
             return Err(refused(format!(
-                "replica {id} is already a member, at {}; `unum member update {id} --addr {addr}` changes its address",
+                "replica {id} is already a member, at {}; give the new replica an ID that has never been used",
                 member.addr,
             )));
         }
