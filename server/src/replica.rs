@@ -19,7 +19,7 @@ use crate::config::settings::{Settings, apply_settings, go_together, would_take}
 use crate::config::{Entry, File, Options};
 use crate::frontend::grpc::{self, Services};
 use crate::frontend::http::{self, Probes, QueryApi, Trusted};
-use crate::frontend::listener::Listener;
+use crate::frontend::listener::{self, Listener};
 use crate::frontend::mysql::{self, Authenticator};
 use crate::frontend::revocations::Revocations;
 use crate::self_report;
@@ -78,6 +78,9 @@ impl Listeners {
         mysql: Option<SocketAddr>,
         http: SocketAddr,
     ) -> anyhow::Result<Self> {
+        let mut flags = vec![("--listen", clients), ("--peer-listen", peers), ("--http-listen", http)];
+        flags.extend(mysql.map(|mysql| ("--mysql-listen", mysql)));
+        listener::check_distinct(&flags)?;
         Ok(Self {
             clients: Listener::bind("--listen", clients)?,
             peers: Listener::bind("--peer-listen", peers)?,

@@ -25,8 +25,11 @@ pub(in super::super) fn parse() -> Result<Cli, clap::Error> {
         // The output streams may be closed.
         let _ = error.print();
         if error.kind() == ErrorKind::MissingRequiredArgument && error.to_string().contains("\n  --id <ID|auto>") {
-            let hint =
-                "For one replica, run `unumd serve --single --data-dir DIR`. For a cluster, start with `unum setup`.";
+            let hint = match error.to_string() {
+                usage if usage.contains("--join") => "Add --id with a number that the cluster has never used.",
+                usage if usage.contains("--initial-cluster") => "Add --id with this replica's number in --initial-cluster.",
+                _ => "For one replica, run `unumd serve --single --data-dir DIR`. For a cluster, start with `unum setup`.",
+            };
             let _ = writeln!(std::io::stderr(), "{hint}");
         }
         if let Some(remedy) = tip(error).filter(|_| error.use_stderr()) {

@@ -1,11 +1,12 @@
 //! Listening sockets. Every port of a replica is bound here.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
 
-use anyhow::Context;
 use tokio::net::{TcpListener, TcpSocket};
 use unum_proto::pki::tls::Certificates;
+use unum_sdk::Invalid;
 
 use super::connections::{Bounds, Connections, MemberAddresses};
 
@@ -19,6 +20,22 @@ fn listen(addr: SocketAddr) -> std::io::Result<TcpListener> {
     socket.set_reuseaddr(true)?;
     socket.bind(addr)?;
     socket.listen(WAITING_MAX)
+}
+
+/// Rejects flags that share a port. Binding them would fail as if another process had it.
+pub(crate) fn check_distinct(flags: &[(&str, SocketAddr)]) -> Result<(), Invalid> {
+    let covers = |a: &SocketAddr, b: &SocketAddr| a == b || (a.ip().is_unspecified() && a.is_ipv4() == b.is_ipv4());
+    let overlap =
+        |a: &SocketAddr, b: &SocketAddr| a.port() != 0 && a.port() == b.port() && (covers(a, b) || covers(b, a));
+    for (index, (flag, addr)) in flags.iter().enumerate() {
+        if let Some((earlier, _)) = flags[..index].iter().find(|(_, other)| overlap(addr, other)) {
+            return Err(Invalid::new(
+                format!("{earlier} and {flag} both use port {}", addr.port()),
+                "give each its own port (by default, --peer-listen and --mysql-listen use the --listen port plus 2 and 6)",
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// A bound socket.
@@ -36,8 +53,14 @@ impl Listener {
     /// # Errors
     /// If the address cannot be bound. The message gives the remedy.
     pub fn bind(flag: &str, addr: SocketAddr) -> anyhow::Result<Self> {
-        let socket = listen(addr).with_context(|| {
-            format!("cannot listen on {addr}; stop the process that is using it, or choose another {flag}")
+        let socket = listen(addr).map_err(|error| {
+            let remedy = match error.kind() {
+                ErrorKind::AddrInUse => format!("stop the process that is using it, or choose another {flag}"),
+                ErrorKind::AddrNotAvailable => format!("set {flag} to an IP address of this host"),
+                ErrorKind::PermissionDenied if addr.port() < 1024 => format!("give {flag} a port above 1023"),
+                _ => format!("choose another {flag}"),
+            };
+            anyhow::Error::new(error).context(format!("cannot listen on {addr}; {remedy}"))
         })?;
         let addr = socket.local_addr()?;
         Ok(Self { socket, addr, certificates: None })
