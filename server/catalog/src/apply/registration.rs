@@ -23,8 +23,8 @@ impl Transition<'_> {
         let holder = self.state.holder_against(&node, &instance, self.at_us);
         if let (Some(holder), false) = (holder, take_over) {
             let message = format!(
-                "node {node} already has a live publisher ({}); stop that publisher, pass --take-over, or \
-                 release the lease with `unum node remove {node}`",
+                "node {node} already has a live publisher ({}); use another node ID (--id, or id= over HTTP); to \
+                 replace that publisher, stop it, pass --take-over, or release the lease with `unum node remove {node}`",
                 holder.described(),
             );
             let since_us = match &holder.rival {

@@ -90,7 +90,9 @@ pub(super) fn check_name(name: &UserName) -> Result<(), String> {
         ));
     }
     if BUILT_IN.iter().any(|role| is(role.name)) {
-        return Err(format!("{name} is a built-in role and cannot be changed"));
+        return Err(format!(
+            "{name} is a built-in role and cannot be changed; use another name, or define your own role with CREATE ROLE"
+        ));
     }
     if WORDS.into_iter().chain(KINDS.iter().map(|(word, ..)| *word)).any(is) {
         return Err(format!("{name} is a reserved word in GRANT and SET ROLE; choose another name"));

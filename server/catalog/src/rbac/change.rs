@@ -173,7 +173,10 @@ impl Transition<'_> {
             check_name(&name)?;
             match self.state.accounts.get(&name) {
                 Some(_) if if_not_exists => {}
-                Some(other) => return Err(format!("{} {name} already exists", other.kind.as_str())),
+                Some(other) => {
+                    let remedy = "choose another name, add IF NOT EXISTS, or change a password with ALTER USER";
+                    return Err(format!("{} {name} already exists; {remedy}", other.kind.as_str()));
+                }
                 None => {
                     let (privileges, roles, since) = (BTreeSet::new(), BTreeSet::new(), self.state.revision);
                     created.push((name, Account { kind, privileges, roles, password: password.clone(), since }));
@@ -232,7 +235,8 @@ impl Transition<'_> {
             if !is_role && self.state.account(role, Kind::Role).is_none() {
                 return Err(format!(
                     "unknown role {role}; create it with CREATE ROLE {role}, or see SHOW PRIVILEGES for \
-                     privilege names"
+                     privilege names; the built-in roles are {}",
+                    BUILT_IN.iter().map(|role| role.name).collect::<Vec<_>>().join(", "),
                 ));
             }
         }

@@ -57,7 +57,7 @@ impl PublisherService {
         let now_us = clock::now_us();
         let refused = self.refused(&registration).map(NotRegistered::Held);
         if let Some(refused) = refused.or_else(|| self.reject_locally(&registration, now_us)) {
-            return Ok(Err(Self::suggest_another_id(refused)));
+            return Ok(Err(refused));
         }
         let node = registration.node.clone();
         let registered = self.decided(Proposal::register(now_us, registration)).await?;
@@ -68,16 +68,7 @@ impl PublisherService {
             }
             Err(NotRegistered::Late(last)) => tracing::debug!(%node, last, "ignoring an outdated registration"),
         }
-        Ok(registered.map_err(Self::suggest_another_id))
-    }
-
-    /// Puts the remedy that does not disturb the lease holder first. The catalog's text is a stored format.
-    fn suggest_another_id(refused: NotRegistered) -> NotRegistered {
-        const REMEDY: &str = "; use another node ID (--id, or id= over HTTP); to replace that publisher, stop it,";
-        match refused {
-            NotRegistered::Held(why) => NotRegistered::Held(why.replace("; stop that publisher,", REMEDY)),
-            late @ NotRegistered::Late(_) => late,
-        }
+        Ok(registered)
     }
 
     /// Releases a lease. Returns false if another publisher now holds it.

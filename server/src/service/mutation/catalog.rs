@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use unum_catalog::change::{CatalogChange, Changed};
-use unum_catalog::rbac::{BUILT_IN, Denied, Rights};
+use unum_catalog::rbac::{Denied, Rights};
 use unum_catalog::{Proposal, State};
 use unum_common::clock;
 use unum_proto::model::{FeatureLevel, ReplicaId, Who};
@@ -95,15 +95,6 @@ pub fn check_node(group: &Group, node: &str) -> Result<(), String> {
     }
 }
 
-/// Adds hints to a refusal from the catalog, whose own text is a stored format.
-fn refusal(why: String) -> Error {
-    if !why.starts_with("unknown role ") {
-        return Error::ChangeRefused(why);
-    }
-    let roles: Vec<&str> = BUILT_IN.iter().map(|role| role.name).collect();
-    Error::ChangeRefused(format!("{why}; the built-in roles are {}", roles.join(", ")))
-}
-
 /// `revoked` is a replica whose revocation must not cost the quorum.
 async fn attempts(
     author: &Author<'_>,
@@ -125,11 +116,11 @@ async fn attempts(
                     author.group.check_revocation(id).await.map_err(Error::ChangeRefused)?;
                 }
             }
-            Err(why) => return Err(refusal(why)),
+            Err(why) => return Err(Error::ChangeRefused(why)),
         }
         match author.propose(proposal).await? {
             Attempt::Made(_) => return Ok(author.group.read_barrier(author.deadline).await?),
-            Attempt::Refused(why) => return Err(refusal(why)),
+            Attempt::Refused(why) => return Err(Error::ChangeRefused(why)),
             Attempt::Unknown(why) => last = why,
         }
         tokio::time::sleep(PAUSE).await;
