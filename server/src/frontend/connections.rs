@@ -25,6 +25,8 @@ use tonic::transport::server::{Connected, TcpConnectInfo};
 use unum_common::fair_share::share;
 use unum_common::log_throttle::LogThrottle;
 
+use super::wrong_protocol::Protocol;
+
 /// Timeout for a new connection's first bytes.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -347,13 +349,34 @@ pub struct Connection {
 /// The first byte of a TLS connection: the handshake record type.
 const TLS_HANDSHAKE: u8 = 0x16;
 
+/// The protocol that a client's first bytes indicate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Opening {
+    Tls,
+    Plain(Protocol),
+    /// HTTP/2, or an unknown protocol.
+    Other,
+    /// The client sent nothing in time.
+    Silent,
+}
+
 impl Connection {
-    /// Peeks at the first byte to detect TLS, with a timeout.
-    pub(super) async fn begins_with_tls(&self) -> Result<bool> {
-        let mut first = [0];
-        let late = |_| Error::new(ErrorKind::TimedOut, "timed out waiting for the peer to send data");
-        let read = tokio::time::timeout(FIRST_BYTES_TIMEOUT, self.stream.peek(&mut first)).await.map_err(late)??;
-        if read == 0 { Err(ErrorKind::UnexpectedEof.into()) } else { Ok(first[0] == TLS_HANDSHAKE) }
+    /// Peeks at the first bytes. Fails if the connection is closed or evicted first.
+    pub(super) async fn opening(&self) -> Result<Opening> {
+        let mut first = [0; 8];
+        let peek =
+            std::future::poll_fn(|context| match self.stream.poll_peek(context, &mut ReadBuf::new(&mut first)) {
+                Poll::Pending if self.slot.poll_evicted(context) => {
+                    Poll::Ready(Err(ErrorKind::ConnectionAborted.into()))
+                }
+                peeked => peeked,
+            });
+        let Ok(read) = tokio::time::timeout(FIRST_BYTES_TIMEOUT, peek).await else { return Ok(Opening::Silent) };
+        match &first[..read?] {
+            [] => Err(ErrorKind::UnexpectedEof.into()),
+            [TLS_HANDSHAKE, ..] => Ok(Opening::Tls),
+            first => Ok(Protocol::detect(first).map_or(Opening::Other, Opening::Plain)),
+        }
     }
 
     /// Returns a handle that can close this connection.

@@ -6,6 +6,7 @@
 //! - [`listener`]: listening sockets.
 //! - [`connections`], `connection_limits`: connection admission control.
 //! - [`tls`], [`revocations`], `credentials`: TLS and client credentials.
+//! - `wrong_protocol`: errors for clients on the wrong port.
 
 mod cells;
 mod connection_limits;
@@ -19,6 +20,7 @@ pub mod mysql;
 pub mod revocations;
 pub mod tls;
 mod utc;
+mod wrong_protocol;
 
 // Names in earlier releases.
 #[doc(hidden)]

@@ -11,10 +11,11 @@ use unum_proto::pki::tls::Callers;
 
 use super::reject::Rejections;
 use crate::frontend::connection_limits;
-use crate::frontend::connections::{self, Connection, MemberAddresses};
+use crate::frontend::connections::{self, Connection, MemberAddresses, Opening};
 use crate::frontend::listener::Listener;
 use crate::frontend::revocations::Revocations;
 use crate::frontend::tls::Secured;
+use crate::frontend::wrong_protocol::Protocol;
 
 /// The role of a gRPC port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,11 +59,16 @@ pub(super) fn connections(
         let (certificates, turned, revocations) = (certificates.clone(), turned.clone(), revocations.clone());
         async move {
             let connection = connection.ok()?;
-            if certificates.is_some() && !connection.begins_with_tls().await.ok()? {
-                turned.reject_unauthenticated(connection.into_stream());
-                return None;
+            match connection.opening().await.ok()? {
+                Opening::Plain(protocol) => protocol.reject(connection, "gRPC").await,
+                Opening::Silent => Protocol::MySql.reject(connection, "gRPC").await,
+                Opening::Other if certificates.is_some() => turned.reject_unauthenticated(connection.into_stream()),
+                Opening::Other | Opening::Tls => {
+                    let secured = Secured::new(connection, certificates.as_ref(), callers, &revocations);
+                    return Some(Ok(CoalescingStream::new(secured)));
+                }
             }
-            Some(Ok(CoalescingStream::new(Secured::new(connection, certificates.as_ref(), callers, &revocations))))
+            None
         }
     };
     // Only the connection limit bounds handshakes, so a stalled one blocks no others.

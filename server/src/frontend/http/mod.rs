@@ -44,10 +44,11 @@ pub use self::auth::Trusted;
 use self::auth::{Caller, untrusted_host};
 pub use self::probes::Probes;
 use self::problem::Problem;
-use super::connections::{Accepted, Bounds, Connection, MemberAddresses};
+use super::connections::{Accepted, Bounds, Connection, MemberAddresses, Opening};
 use super::listener::Listener;
 use super::revocations::Revocations;
 use super::tls::secure;
+use super::wrong_protocol::Protocol;
 use crate::service::cluster::init::InitialMember;
 use crate::service::ingest::upload::UploadService;
 
@@ -149,8 +150,15 @@ async fn serve_one(
     stop: CancellationToken,
 ) -> std::io::Result<()> {
     let mut caller = Caller::new(&connection.connect_info(), &server.trusted);
-    let stream = match certificates {
-        Some(certificates) if connection.begins_with_tls().await? => {
+    let Some(opening) = stop.run_until_cancelled(connection.opening()).await else { return Ok(()) };
+    let stream = match (opening?, certificates) {
+        // Browsers open connections in advance, and could take an error for MySQL clients as a response.
+        (Opening::Silent, _) => return Err(std::io::ErrorKind::TimedOut.into()),
+        (Opening::Plain(protocol), _) if protocol != Protocol::Http1 => {
+            protocol.reject(connection, "HTTP").await;
+            return Ok(());
+        }
+        (Opening::Tls, Some(certificates)) => {
             let (stream, identity) = secure(connection, certificates, &server.revocations).await?;
             caller = caller.over_tls(identity);
             Either::Right(Box::new(stream))
@@ -187,6 +195,9 @@ fn no_route(status: StatusCode) -> impl Fn(Method, Uri) -> Ready<Problem> + Clon
         let remedy = match status {
             StatusCode::METHOD_NOT_ALLOWED => {
                 "use a method from the Allow header, such as POST for /v1/query and /v1/push"
+            }
+            _ if uri.path().starts_with("/metrics/job/") => {
+                "Unum is not a Pushgateway: POST rows as JSON or CSV to /v1/push?node_type=app&id=ID&table=NAME"
             }
             _ => "use POST /v1/query, /v1/push or /v1/watch, or GET /healthz, /readyz, /metrics or / (the console)",
         };
