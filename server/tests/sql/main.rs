@@ -7,6 +7,7 @@ mod fixture;
 mod grants;
 mod harness;
 mod history;
+mod result_hints;
 mod rules;
 mod slt;
 mod statements;

@@ -8,6 +8,8 @@ const WORD_CHARS_MAX: usize = 64;
 /// Literals and quoted names are replaced by `<string>`, `<number>` and `<name>`.
 pub(super) struct Words {
     pub all: Vec<String>,
+    /// The text of each word that is a string literal.
+    strings: Vec<Option<String>>,
     /// The index of the word at which parsing failed, or the number of words.
     pub failed_at: usize,
 }
@@ -18,7 +20,7 @@ impl Words {
             let (line, column) = position.split_once(", Column: ")?;
             Some((line.parse::<u64>().ok()?, column.parse::<u64>().ok()?))
         });
-        let mut words = Self { all: Vec::new(), failed_at: 0 };
+        let mut words = Self { all: Vec::new(), strings: Vec::new(), failed_at: 0 };
         for TokenWithSpan { token, span } in tokens {
             words.all.push(match token {
                 Token::Whitespace(_) | Token::SemiColon | Token::EOF => continue,
@@ -30,6 +32,10 @@ impl Words {
                     _ => "<string>".to_owned(),
                 },
             });
+            words.strings.push(match token {
+                Token::SingleQuotedString(text) | Token::DoubleQuotedString(text) => Some(text.clone()),
+                _ => None,
+            });
             words.failed_at += usize::from(position.is_none_or(|at| (span.start.line, span.start.column) < at));
         }
         words
@@ -38,6 +44,11 @@ impl Words {
     /// The word at `index`, or `<end>`.
     pub(super) fn get(&self, index: usize) -> &str {
         self.all.get(index).map_or("<end>", String::as_str)
+    }
+
+    /// The string literal at `index`. It can be a secret, so do not show it.
+    pub(super) fn string(&self, index: usize) -> Option<&str> {
+        self.strings.get(index)?.as_deref()
     }
 
     /// Whether `pattern` starts at `index`. Its words are separated by spaces and alternatives by `|`. `_` is any word.

@@ -13,7 +13,7 @@ use unum_common::thread_pool::Ended;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
 use unum_proto::model::{Query, ResultFooter, SqlSession};
-use unum_sql::{Action, Coverage, Execution, Origins, Prepared, Read, RowStream, Rows};
+use unum_sql::{Action, Coverage, Execution, Origins, Prepared, Read, ReadContext, RowStream, Rows};
 
 use super::lifecycle::{ResultMode, fail};
 use super::lookup::QueryStage;
@@ -24,6 +24,7 @@ use super::time_limit::TimeLimit;
 use super::{Error, thread_pool};
 use crate::service::audit::Outcome;
 use crate::service::auth::principal::Requester;
+use crate::service::mutation::statement::StatementTask;
 use crate::service::query_registry::{End, QueryHandle, SENDS_ROWS, Tracked};
 
 /// How long to wait for a complete result before sending its head separately. Most finish within this time.
@@ -223,15 +224,20 @@ impl QueryTask {
             self.replica.log.acquire_slot(&self.handle)?;
         }
         let revision = state.revision;
-        let execution = self.execute(state, read).await?;
-        self.send_rows(execution, revision).await
+        let view = Arc::new(self.view(state)?);
+        let execution = self.execute_in(Arc::clone(&view), read).await?;
+        // A watch often waits for rows that do not exist yet.
+        self.send_rows(execution, revision, (self.result_mode != ResultMode::WatchedRows).then_some(view)).await
     }
 
     /// Plans a read over one state, and starts it.
     pub(super) async fn execute(&self, state: Arc<State>, read: &Read) -> Result<Execution, Error> {
-        let Self { replica, query, requester, handle, .. } = self;
+        self.execute_in(Arc::new(self.view(state)?), read).await
+    }
+
+    async fn execute_in(&self, view: Arc<ReadContext>, read: &Read) -> Result<Execution, Error> {
+        let Self { replica, handle, .. } = self;
         handle.set_stage("planning");
-        let view = Arc::new(replica.view(state, (query, requester), handle.id)?);
         if self.result_mode == ResultMode::WatchedRows && unum_sql::watch::reads_history(read, &view) {
             return Err(Error::refused(
                 "a watch cannot read the history (AS OF, schema history or a history function); watch the current tables",
@@ -243,18 +249,26 @@ impl QueryTask {
         Ok(execution)
     }
 
-    /// Sends the result rows, as one event if they are ready quickly.
-    pub(super) async fn send_rows(&self, execution: Execution, revision: u64) -> Result<(), Error> {
+    /// Sends the result rows, as one event if they are ready quickly. With a `view`, explains a surprising result.
+    pub(super) async fn send_rows(
+        &self,
+        execution: Execution,
+        revision: u64,
+        view: Option<Arc<ReadContext>>,
+    ) -> Result<(), Error> {
         self.handle.set_stage(SENDS_ROWS);
         let head = Head::new(self.replica.header(revision, &execution.head.coverage), &execution.head);
-        let warnings = execution.head.coverage.warnings;
+        let mut warnings = execution.head.coverage.warnings;
+        let footer = move |rows: usize| {
+            warnings.extend(view.and_then(|view| unum_sql::result_hint(&self.query.sql, rows as u64, &view)));
+            self.footer(rows as u64, warnings, None)
+        };
         let mut stream = match execution.rows {
             Rows::Stream(stream) => stream,
             Rows::Ready(batches) => {
                 let rows = batches.iter().map(RecordBatch::num_rows).sum();
                 self.handle.add_rows(rows);
-                let footer = self.footer(rows as u64, warnings, None);
-                return self.whole(head, batches.into_iter().map(Part::Rows).collect(), footer).await;
+                return self.whole(head, batches.into_iter().map(Part::Rows).collect(), footer(rows)).await;
             }
         };
         let mut ready = VecDeque::new();
@@ -263,7 +277,7 @@ impl QueryTask {
             false => Ok(false),
         };
         if is_whole? {
-            return self.whole(head, ready, self.footer(stream.rows() as u64, warnings, None)).await;
+            return self.whole(head, ready, footer(stream.rows())).await;
         }
         self.send(Event::Head(head)).await?;
         for part in ready {
@@ -273,7 +287,7 @@ impl QueryTask {
             self.handle.add_rows(batch.num_rows());
             self.send(Event::Part(Part::Rows(batch))).await?;
         }
-        let footer = self.footer(stream.rows() as u64, warnings, None);
+        let footer = footer(stream.rows());
         self.send_last(Event::Part(Part::End(footer))).await
     }
 
