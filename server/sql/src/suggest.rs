@@ -13,6 +13,11 @@ pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     (similarity >= SIMILARITY_MIN).then_some(candidate)
 }
 
+/// Whether `name` is a part of `known`, or differs from it in at most a third of its length.
+pub(crate) fn is_misspelling(name: &str, known: &str) -> bool {
+    known.contains(name) || strsim::osa_distance(known, name) <= known.len().div_ceil(3)
+}
+
 /// Builds an unknown-name error that suggests `near`, or otherwise refers to `list`.
 pub(crate) fn unknown(what: Named, name: &str, near: Option<&str>, list: &str) -> Error {
     let remedy = near.map_or_else(|| format!("see {list}"), |near| format!("did you mean {near}?"));

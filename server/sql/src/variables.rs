@@ -288,7 +288,9 @@ pub fn version() -> String {
 
 fn find(name: &str) -> Result<&'static Variable, Error> {
     VARIABLES.iter().find(|variable| variable.name == name).ok_or_else(|| {
-        let near = suggest::nearest(name, VARIABLES.iter().map(|variable| variable.name));
+        // A shared prefix, such as innodb_, does not make another database's setting a typo.
+        let names = VARIABLES.iter().map(|variable| variable.name);
+        let near = suggest::nearest(name, names).filter(|near| suggest::is_misspelling(name, near));
         let error = suggest::unknown(Named::Variable, name, near, "SHOW VARIABLES");
         Error::Unknown(Named::Variable, format!("{error} (for a database's settings, use SHOW CONFIG and SET CONFIG)"))
     })

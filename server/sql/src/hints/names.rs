@@ -77,8 +77,7 @@ fn similar_table(view: &ReadContext, schema: &str, name: &str) -> Option<String>
     }
     // Among so many names, an application's table would often resemble one by chance.
     let name = format!("{:.NAME_CHARS_MAX$}", bare(name));
-    candidates
-        .retain(|(known, _)| known.contains(&name) || strsim::osa_distance(known, &name) <= known.len().div_ceil(3));
+    candidates.retain(|(known, _)| suggest::is_misspelling(&name, known));
     let near = suggest::nearest(&name, candidates.iter().map(|(name, _)| name.as_str()))?;
     candidates.iter().find(|(name, _)| name == near).map(|(_, shown)| shown.clone())
 }
@@ -94,6 +93,9 @@ pub(crate) fn column(field: &Column, valid: &[Column]) -> String {
         Some('‘' | '’' | '“' | '”') => "replace the typographic quotes with '",
         Some('$') => "use ? for a parameter, and replace template variables with their values",
         Some('0'..='9') => "write a duration as INTERVAL 5 MINUTE, a size in bytes, and a string in single quotes",
+        _ if ["second", "minute", "hour", "day"].contains(&name) => {
+            "for a time unit, write TIMESTAMPDIFF(DAY, from, to), EXTRACT(DAY FROM time) or INTERVAL 1 DAY"
+        }
         _ if valid.is_empty() => "write a string in single quotes, or add FROM and a table",
         _ if name == "sampled_at" && find("bucket").is_none() => {
             "for past rows, read the table in the schema history, as in history.status"
@@ -120,7 +122,8 @@ fn available_columns(valid: &[Column]) -> String {
             names.push("… (DESCRIBE lists all)");
             break;
         }
-        if !names.contains(&column.name.as_str()) {
+        // SHOW statements sort by a hidden column.
+        if column.name != "shown_order" && !names.contains(&column.name.as_str()) {
             names.push(&column.name);
         }
     }

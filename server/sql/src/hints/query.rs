@@ -6,7 +6,7 @@ use super::words::{Words, is_typo};
 #[rustfmt::skip]
 const IDIOMS: &[(&str, &str)] = &[
     ("SELECT TOP", "use LIMIT n at the end of the query"),
-    ("AS OF _", AS_OF),
+    ("_ AS OF _", AS_OF),
     ("FOR SYSTEM_TIME", AS_OF),
     ("INTERVAL _", "write an interval as INTERVAL 5 MINUTE, without quotes and with a singular unit"),
     ("IN <string>|<number>", "put the list in parentheses, as in IN ('a', 'b')"),
@@ -37,7 +37,7 @@ const IDIOMS: &[(&str, &str)] = &[
 ];
 
 const IS: &str = "compare values with = or <>, and use IS only with NULL, TRUE or FALSE";
-const AS_OF: &str = "after the table, write AS OF TIMESTAMP NOW() - INTERVAL 1 HOUR, or AS OF SAMPLE id";
+const AS_OF: &str = "directly after the table, write AS OF TIMESTAMP NOW() - INTERVAL 1 HOUR, or AS OF SAMPLE id";
 
 const KEYWORDS: [&str; 12] =
     ["SELECT", "FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "JOIN", "DISTINCT", "BETWEEN", "LIKE", "DESC"];

@@ -25,6 +25,17 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("SET PASSWORD", "use ALTER USER u IDENTIFIED BY 'password'"),
     ("SET STATEMENT_TIMEOUT", "use SET max_execution_time = milliseconds, or SET CONFIG for a database's setting"),
     ("SHOW CREATE RULE", "use SELECT * FROM inspection.rules"),
+    ("SET TIME ZONE", "use SET time_zone = 'Europe/Berlin'"),
+    ("SET TIDB_SNAPSHOT", "read the past with SELECT … FROM t AS OF TIMESTAMP '2026-03-01 12:00:00'"),
+    ("SHOW ALL", "use SHOW CONFIG for settings, or SHOW TABLES for everything else"),
+    ("SHOW CREATE USER", "use SHOW GRANTS FOR u"),
+    ("SHOW BINARY|MASTER LOGS", ON_DATABASE),
+    ("ADMIN SHOW DDL", "read cluster_maintenance_progress for running jobs, and cluster_database_events for past ones"),
+    ("EXPLAIN FOR CONNECTION", "read cluster_statement_plans, or run it on the database itself"),
+    ("EXPLAIN INSERT|UPDATE|DELETE", ON_DATABASE),
+    ("SOURCE", "run a file with \\i FILE in `unum sql`, or with `unum sql -f FILE`"),
+    ("MEMBER LIST", "use SELECT * FROM replicas"),
+    ("TABLE", "use SELECT * FROM t"),
     ("SET SEARCH_PATH", "choose a schema with USE"),
     ("CREATE FUNCTION|PROCEDURE", "save a query with CREATE VIEW"),
     ("CREATE WEBHOOK|CHANNEL|NOTIFICATION", "add [[webhook]] to the replicas' configuration file (see docs/ALERTS.md)"),
@@ -37,7 +48,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("INFO", "use SELECT * FROM cluster_status"),
     ("SHOW ENGINE INNODB STATUS", "read cluster_status, cluster_transactions and cluster_lock_waits"),
     ("FLUSH PRIVILEGES", "omit it, because GRANT and REVOKE take effect immediately"),
-    ("VACUUM|REINDEX|OPTIMIZE|REPAIR|CHECKPOINT", ON_DATABASE),
+    ("VACUUM|REINDEX|OPTIMIZE|REPAIR|CHECKPOINT|ANALYZE|CALL|FLUSH|CHECK", ON_DATABASE),
     ("CREATE|DROP EXTENSION|INDEX", ON_DATABASE),
     ("START|STOP|RESET|CHANGE SLAVE|REPLICA|MASTER|REPLICATION", ON_DATABASE),
     ("CREATE|ADD|ATTACH DATABASE|SERVER|NODE|SOURCE", "to monitor a database, run `unum database add URL`"),
@@ -54,6 +65,24 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("UNUM|UNUMD|PSQL|MYSQL|SUDO|CURL|LS", "run this command in the operating system's shell"),
 ];
 
+const BY_CONDITION: &str =
+    "choose nodes by a condition with UPDATE cluster_config SET value = 'x' WHERE `key` = 'k' AND …";
+
+/// How a statement starts, a pattern at the position of its syntax error, and the remedy. The first match applies.
+#[rustfmt::skip]
+const CLAUSES: &[(&str, &str, &str)] = &[
+    ("SET CONFIG", "AND", "separate settings with commas"),
+    ("SET CONFIG", "WHERE", BY_CONDITION),
+    ("SET CONFIG", "= NULL", "write '' for an empty value, or restore the previous one with ROLLBACK CHANGE id"),
+    ("ALTER TABLE", "ADD|RENAME", "push rows that have the new column or table name with `unum push`"),
+    ("GRANT|REVOKE", "ALL TABLES", "write ON * for all tables"),
+    ("GRANT|REVOKE", "ON _ . *", "grants cover Unum's tables, not monitored databases: write ON * or ON cluster_t"),
+    ("GRANT", "WITH GRANT|ADMIN", "omit the clause, and grant the role admin to users who manage accounts"),
+    ("ROLLBACK|CANCEL|PAUSE|RESUME CHANGE", "CHANGE", "add the change's ID, as in CHANGE 42; SELECT * FROM config_changes lists them"),
+    ("ACKNOWLEDGE FINDING", "FINDING", "add one finding's ID; SELECT * FROM inspection.findings lists them"),
+    ("SHOW CONFIG|VARIABLES|GLOBAL|STATUS|PROCESSLIST|FULL", "ON|FOR", "for one database, read cluster_config, cluster_status or cluster_processlist with WHERE node_id = '…'"),
+];
+
 /// How inputs that are not SQL start, and their remedies.
 #[rustfmt::skip]
 const NOT_SQL: &[(&str, &str)] = &[
@@ -61,7 +90,7 @@ const NOT_SQL: &[(&str, &str)] = &[
     ("<string>|<name> <end>", "remove the quotes around the statement"),
     ("RATE|IRATE|INCREASE|SUM|AVG|TOPK (|BY", PROMQL),
     ("[", "send one statement at a time, not a list"),
-    ("_ {", PROMQL),
+    ("_ {|==|[", PROMQL),
 ];
 
 const PROMQL: &str = "use SQL instead of PromQL, as in SELECT * FROM rates('status', NOW() - INTERVAL 1 HOUR, NOW())";
@@ -80,34 +109,34 @@ pub(crate) fn explain(error: Error, tokens: &[TokenWithSpan]) -> Error {
 
 fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
     let words = Words::new(tokens, message);
-    if let Some((pattern, remedy)) = UNSUPPORTED.iter().find(|(pattern, _)| words.matches(0, pattern)) {
+    // A file name, such as backup.sql, is not a statement.
+    if !words.matches(1, ". SQL|JSON|TXT")
+        && let Some((pattern, remedy)) = UNSUPPORTED.iter().find(|(pattern, _)| words.matches(0, pattern))
+    {
         let typed: Vec<&str> = (0..pattern.split(' ').count()).map(|index| words.get(index)).collect();
         return Some(format!("{} is not supported; {remedy}", typed.join(" ")));
     }
     if !message.starts_with("syntax error") {
         let (cause, _) = message.split_once(" is not supported; ")?;
-        return Some(format!("{cause} is not supported; {}", misspelled(&words).or_else(|| listing(&words))?));
+        let remedy = misspelled(&words).or_else(|| listing(&words));
+        let remedy = remedy.or_else(|| words.matches(0, "DROP|RESET").then(|| related(&words)).flatten())?;
+        return Some(format!("{cause} is not supported; {remedy}"));
     }
     let remedy = match heads::find(tokens) {
         _ if words.all.iter().take(words.failed_at + 1).any(|word| word == "SELECT") && has_query(&words) => {
             query::remedy(&words)
         }
-        _ if words.matches(0, "SET CONFIG") && words.matches(words.failed_at, "AND") => {
-            "separate settings with commas".to_owned()
-        }
-        _ if words.matches(0, "SET CONFIG") && (words.failed_in("WHERE") || words.matches(3, ",")) => {
-            "choose nodes by a condition with UPDATE cluster_config SET value = 'x' WHERE `key` = 'k' AND …".to_owned()
-        }
-        _ if words.matches(0, "ALTER TABLE") && words.failed_in("ADD|RENAME") => {
-            "push rows that have the new column or table name with `unum push`".to_owned()
-        }
-        _ if words.matches(0, "GRANT|REVOKE") && words.failed_in("ALL TABLES") => {
-            "write ON * for all tables".to_owned()
-        }
+        _ if let Some(remedy) = clause_remedy(&words) => remedy.to_owned(),
+        _ if words.matches(0, "SET CONFIG _ ,") => BY_CONDITION.to_owned(),
         Some((_, count)) => misspelled(&words).unwrap_or_else(|| usage(&words.all[..count].join(" "))),
         None => return Some(unknown_statement(message, &words)),
     };
     Some(format!("{message}; {remedy}"))
+}
+
+fn clause_remedy(words: &Words) -> Option<&'static str> {
+    let found = CLAUSES.iter().find(|(start, clause, _)| words.matches(0, start) && words.failed_in(clause));
+    found.map(|(.., remedy)| *remedy)
 }
 
 /// Whether a SELECT in the statement is a query in its proper place, unlike the privilege in a GRANT.
@@ -129,10 +158,16 @@ fn usage(name: &str) -> String {
     format!("usage: {}", usages.join(" or "))
 }
 
+/// Suggests the supported statements that start with the same verb, unless this is one of them.
+fn related(words: &Words) -> Option<String> {
+    let names = heads::topics().map(|topic| topic.name);
+    let names: Vec<&str> = names.filter(|name| name.split(' ').next() == Some(words.get(0))).collect();
+    (!names.is_empty() && !names.iter().any(|name| words.matches(0, name))).then(|| format!("use {}", names.join(", ")))
+}
+
 fn unknown_statement(message: &str, words: &Words) -> String {
     let verb = words.get(0);
-    let related = heads::topics().map(|topic| topic.name).filter(|name| name.split(' ').next() == Some(verb));
-    let related: Vec<&str> = related.collect();
+    let related = related(words);
     let remedy = misspelled(words).or_else(|| listing(words)).unwrap_or_else(|| match verb {
         "INSERT" | "DELETE" | "LOAD" => {
             "rows change only when nodes push them, for example with `unum push`".to_owned()
@@ -143,12 +178,12 @@ fn unknown_statement(message: &str, words: &Words) -> String {
         _ if words.matches(words.all.len().saturating_sub(2), ". SQL|JSON|TXT") => {
             "this looks like a file name: use `unum sql -f FILE`, or curl --data-binary @FILE".to_owned()
         }
-        _ if related.is_empty() => "start a query with SELECT; \\h in `unum sql` lists all statements".to_owned(),
-        _ => format!("use {}", related.join(", ")),
+        _ if let Some(related) = &related => related.clone(),
+        _ => "start a query with SELECT; \\h in `unum sql` lists all statements".to_owned(),
     });
     // The parser would list the keywords of all its dialects.
     match message.split_once(", found: ") {
-        Some((_, found)) if !related.is_empty() => {
+        Some((_, found)) if related.is_some() => {
             format!("syntax error: Expected: a supported {verb} statement, found: {found}; {remedy}")
         }
         _ => format!("{message}; {remedy}"),

@@ -12,6 +12,9 @@ const INTERVALS_MAX: i64 = 2;
 /// The maximum number of gaps that one scan's warnings list individually.
 const GAP_WARNINGS_MAX: usize = 8;
 
+/// An unknown sample ID of this size is probably a time.
+const EPOCH_LIKE_MIN: u64 = 1_000_000_000;
+
 /// A position in history, as the user specified it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Point {
@@ -107,10 +110,9 @@ pub(super) fn warn_of_gaps(mut gaps: impl Iterator<Item = Gap>) {
 
 /// The error for a point without a sample. `is_after` finds the samples around it.
 fn no_sample(history: &History, cause: String, is_after: impl Fn(&Sample) -> bool) -> Error {
-    let message = with_nearest(history, &cause, &is_after);
-    let nearest = readable(history).rfind(|sample| !is_after(sample)).or_else(|| readable(history).next());
-    Error::Invalid(match nearest {
-        Some(sample) => format!("{message}; use a point that has a sample, such as AS OF SAMPLE {}", sample.id),
+    let message = with_nearest(history, &cause, is_after);
+    Error::Invalid(match readable(history).next() {
+        Some(_) => format!("{message}; use the time or ID of a sample in information_schema.history_samples"),
         None => message,
     })
 }
@@ -136,6 +138,10 @@ pub(crate) fn at(history: &History, point: Point) -> Result<Sample, Error> {
     match point {
         Point::Sample(id) => match history.sample(id) {
             Some(sample) if !sample.is_lost => Ok(*sample),
+            None if id >= EPOCH_LIKE_MIN => Err(Error::Invalid(format!(
+                "sample {id} does not exist, and a number is read as a sample ID; for a time, use \
+                 FROM_UNIXTIME(seconds) or NOW() - INTERVAL 1 HOUR"
+            ))),
             found => {
                 let cause = cause(found, format!("sample {id} does not exist or has expired"));
                 Err(no_sample(history, cause, |sample| sample.id > id))

@@ -18,7 +18,7 @@ pub(crate) fn time(view: &ReadContext, value: &Value<'_>) -> Result<Point, Error
     let utc = value.to_datetime().and_then(|(local, _)| zone?.utc(local));
     utc.map(|utc| Point::Time(utc.and_utc().timestamp_micros())).ok_or_else(|| {
         Error::Invalid(format!(
-            "{} is not a valid time; use '2026-01-31 03:12:00' or an expression such as NOW() - INTERVAL 10 MINUTE",
+            "{} is not a valid time; use '2026-01-31 03:12:00', FROM_UNIXTIME(seconds) or NOW() - INTERVAL 10 MINUTE",
             shown(value)
         ))
     })

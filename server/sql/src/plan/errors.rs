@@ -142,7 +142,9 @@ fn wrong_arguments(signature: &str, message: &str, statement: &Ast) -> Error {
     let (name, types) = signature.split_once('(').unwrap_or((signature, ""));
     let types = types.trim_end_matches(')');
     let types: Vec<&str> = types.split(", ").filter(|name| !name.is_empty()).map(sql_type).collect();
-    let call = first_call(statement, name).unwrap_or_else(|| format!("{name}({})", types.join(", ")));
+    // Rewritten calls contain internal functions, whose names start with #.
+    let call = first_call(statement, name).filter(|call| !call.contains('#'));
+    let call = call.unwrap_or_else(|| format!("{name}({})", types.join(", ")));
     let given = match types.len() {
         0 => "an empty argument list".to_owned(),
         _ => types.join(", "),

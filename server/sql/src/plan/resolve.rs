@@ -26,9 +26,10 @@ pub(super) fn default_schema(session: &SessionState) -> &str {
 /// Resolves a reference to its schema and table names. Fails if it specifies an unknown catalog.
 pub(super) fn resolve<'a>(reference: &'a TableReference, schema: &'a str) -> Result<(&'a str, &'a str), Error> {
     match reference.catalog() {
-        Some(catalog) if catalog != CATALOG => {
-            Err(Error::Invalid(format!("unknown catalog {catalog} in {reference}; the only catalog is {CATALOG}")))
-        }
+        Some(catalog) if catalog != CATALOG => Err(Error::Invalid(format!(
+            "unknown catalog {catalog} in {reference}; Unum has statistics about monitored databases, not their \
+                 own tables: use a table from SHOW TABLES, and choose a database with WHERE node_id = '…'"
+        ))),
         _ => Ok((reference.schema().unwrap_or(schema), reference.table())),
     }
 }

@@ -239,12 +239,7 @@ pub(crate) fn topics() -> impl Iterator<Item = Topic> {
             name,
             spellings: supported.flat_map(|head| head.words).copied().collect(),
             syntax: head.usage.replace("\\|", "|"),
-            description: head
-                .about
-                .replace("](#", "](SQL.md#")
-                .replace("](", " (docs/")
-                .replace("See [", "See ")
-                .replace('`', ""),
+            description: head.about.replace("](#", "](SQL.md#").replace("](", " (docs/").replace(['[', '`'], ""),
             example: EXAMPLES.iter().copied().find(is_own),
         }
     })

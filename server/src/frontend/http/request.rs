@@ -283,7 +283,9 @@ fn value(json: Json) -> Result<Value, Problem> {
         },
         Json::String(text) => Value::Text(text),
         Json::Array(_) | Json::Object(_) => {
-            return Err(Problem::wrong(format!("parameter {json} must be a string, number, boolean or null")));
+            return Err(Problem::wrong(format!(
+                "parameter {json} must be a string, number, boolean or null; for a list, write one ? per item"
+            )));
         }
     })
 }

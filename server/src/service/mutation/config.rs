@@ -311,6 +311,14 @@ fn chosen_nodes<'a>((state, rights): (&'a State, &Rights), chosen: &NodeSelector
     };
     let remedy = match nearest(name, names.iter().copied()) {
         _ if visible().any(|key| key.id.as_str() == name) => format!("to select one node, quote its ID: '{name}'"),
+        _ if visible().any(|key| key.node_type.as_str() == name) => {
+            format!("to select all nodes of a type, omit the quotes: SET CONFIG {name} …")
+        }
+        _ if name.contains(['*', '%', '?', ',', '|']) => {
+            "patterns and lists are not supported here: use an unquoted node type, or UPDATE cluster_config SET value = 'x' \
+             WHERE `key` = 'k' AND node_id LIKE 'db%'"
+                .to_owned()
+        }
         Some(near) => format!("did you mean {near}?"),
         None if (1..=LISTED_NAMES_MAX).contains(&names.len()) => {
             format!("use one of: {}", names.iter().copied().collect::<Vec<_>>().join(", "))

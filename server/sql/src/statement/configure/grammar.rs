@@ -12,7 +12,7 @@ use unum_proto::pki::sealed_secret::Sealed;
 
 use super::change::{Canary, ConfigOperation, NodeSelector, Options, RolloutClause};
 use crate::Error;
-use crate::mysql::{expr, rewrite};
+use crate::mysql::{expr, rewrite, warnings};
 use crate::statement::change_key;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
@@ -137,6 +137,12 @@ impl<'a> ConfigureParser<'a> {
                 text.clone()
             }
             Token::Word(word) if sign.is_empty() && !nested && !word.value.eq_ignore_ascii_case("null") => {
+                // It cannot be rejected, because it is a valid value of settings such as log_error_verbosity.
+                if word.value.eq_ignore_ascii_case("default") {
+                    let warning = "DEFAULT is sent as text and does not reset the setting; to restore the previous \
+                                   value, use ROLLBACK CHANGE id";
+                    warnings::add(warning.to_owned());
+                }
                 word.value.clone()
             }
             _ => return self.cursor.expected("a value: a number, true, false, a word or a quoted string"),
