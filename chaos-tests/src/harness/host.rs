@@ -11,7 +11,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 pub fn missing(root: bool, programs: &[&str]) -> Option<String> {
     match programs.iter().find(|program| !is_installed(program)) {
         Some(program) => Some(format!("{program} is not installed")),
-        None => (root && !is_root()).then(|| "it needs root".to_owned()),
+        None => (root && !is_root()).then(|| "requires root".to_owned()),
     }
 }
 
@@ -85,12 +85,12 @@ pub fn too_few_files(files: u64) -> Option<String> {
     // On failure, the old limit is checked instead.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
     let most = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    (most < files).then(|| format!("{most} files may be open, and it takes {files} (ulimit -n)"))
+    (most < files).then(|| format!("the open file limit is {most}, but {files} are needed (ulimit -n)"))
 }
 
 /// Runs a program to completion. A nonzero exit becomes a `ToolFailed` error.
 pub fn sh(program: &str, args: &[&str]) -> anyhow::Result<()> {
-    let output = Command::new(program).args(args).output().with_context(|| format!("{program} does not start"))?;
+    let output = Command::new(program).args(args).output().with_context(|| format!("cannot start {program}"))?;
     if !output.status.success() {
         let why = String::from_utf8_lossy(&output.stderr);
         bail!(ToolFailed(format!("{program} {}: {why}", args.join(" "))));
