@@ -64,6 +64,7 @@ fn usage_errors_suggest_the_intended_command_and_no_harmful_one() {
     for (line, expected, misleading) in [
         ("member remove pg1", "`unum database`", "plain number"),
         ("rm pg1", "`unum database remove TYPE/ID`", "member remove"),
+        ("remove replica pg2", "`unum database remove TYPE/ID`", "member remove"),
         ("snapshot restore file", "`unumd restore", "backup save"),
         ("cert renew", "`unum cert issue", "revoke"),
         ("get nodes", "`unum node list`", "cert"),
