@@ -190,6 +190,8 @@ async fn host_enrollment_token_authorizes_only_the_nodes_of_that_host() -> anyho
     };
     let host = client(Certificates::read(&state.join("certs"))?)?;
     push(&host, "host", "db1").await?;
+    let renewed = host.renew(&[vec![4], vec![7; 64]].concat()).await?;
+    assert_eq!(renewed.certificates.matches("BEGIN CERTIFICATE").count(), 2);
     for (node_type, id) in [("host", "db2"), ("db", "db2__a"), ("db", "db10__a"), ("db", "db1_a"), ("unum", "unum_1")] {
         assert_denied(id, push(&host, node_type, id).await);
     }
