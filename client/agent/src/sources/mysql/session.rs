@@ -197,9 +197,9 @@ pub(super) fn is_refusal(error: &mysql_async::Error) -> bool {
     matches!(error, mysql_async::Error::Server(_))
 }
 
-/// Whether the error reports denied access or a missing privilege.
+/// Whether the error reports denied access or a missing privilege. 1356 is a view's error for a denied base table.
 pub(super) fn is_forbidden(error: &mysql_async::Error) -> bool {
-    matches!(error, mysql_async::Error::Server(error) if matches!(error.code, 1044 | 1045 | 1142 | 1143 | 1227 | 1370 | 8121))
+    matches!(error, mysql_async::Error::Server(error) if matches!(error.code, 1044 | 1045 | 1142 | 1143 | 1227 | 1356 | 1370 | 8121))
 }
 
 /// Runs `sql` and returns rows keyed by lowercase column name.

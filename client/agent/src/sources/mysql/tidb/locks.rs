@@ -83,8 +83,7 @@ impl Locks {
             }
             Err(error) if is_refusal(&error) => {
                 let grants = METADATA_TABLES.map(|table| format!("GRANT SELECT ON mysql.{table} TO {user};"));
-                let is_view_error = matches!(&error, Error::Server(error) if error.code == ER_VIEW_INVALID);
-                let remedy = if is_forbidden(&error) || is_view_error { grants.join(" ") } else { String::new() };
+                let remedy = if is_forbidden(&error) { grants.join(" ") } else { String::new() };
                 missing.push(Missing::new(
                     TABLE,
                     format!("metadata locks are not visible: {}", error_text(&error)),
@@ -96,9 +95,6 @@ impl Locks {
         Ok(waits)
     }
 }
-
-/// The error for a view whose base tables the reader may not select.
-const ER_VIEW_INVALID: u16 = 1356;
 
 /// The numbers in a column, as an SQL list; none if it is empty.
 fn id_list<'a>(rows: impl IntoIterator<Item = &'a Named>, column: &str) -> Option<String> {
