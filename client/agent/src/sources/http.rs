@@ -188,6 +188,16 @@ impl Http {
     }
 }
 
+/// The error with its causes. With TLS 1.3, a server rejects a client only after the handshake, as a "connection error".
+fn describe(error: &hyper::Error) -> String {
+    let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| (*error).source());
+    let text = causes.map(ToString::to_string).collect::<Vec<_>>().join(": ");
+    if ["CertificateRequired", "BadCertificate", "UnknownCA"].iter().any(|alert| text.ends_with(alert)) {
+        return format!("{text}; set cert and key to a client certificate that the server accepts");
+    }
+    text
+}
+
 async fn exchange<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Answer, String>
 where
     S: hyper::rt::Read + hyper::rt::Write + Unpin + Send + 'static,
@@ -197,7 +207,7 @@ where
         // The request reports connection errors.
         let _ = connection.await;
     }));
-    let answer = sender.send_request(request).await.map_err(|e| e.to_string())?;
+    let answer = sender.send_request(request).await.map_err(|e| describe(&e))?;
     let status = answer.status().as_u16();
     // Following a redirect would send the credentials to an address that was not configured.
     if let Some(location) = answer.headers().get(header::LOCATION).filter(|_| answer.status().is_redirection()) {
