@@ -33,6 +33,10 @@ pub(super) static FORMAT: LogFormat = LogFormat {
         "Truncated incorrect {name} value: {value}",
         "Information schema is changed during the execution of the statement{value}",
         "Column '{name}' cannot be null",
+        "Incorrect {name} value: '{value}' for column '{name}' at row {number}",
+        "Out of range value for column '{name}' at row {number}",
+        "You have an error in your SQL syntax; {value}",
+        "Your query has been cancelled due to exceeding the allowed memory limit for a single SQL query. {value}",
         "Data too long for column '{name}' at row {number}",
         "Deadlock found when trying to get lock; try restarting transaction",
         "Lock wait timeout exceeded; try restarting transaction",
@@ -45,6 +49,7 @@ pub(super) static FORMAT: LogFormat = LogFormat {
         "GC life time is shorter than transaction duration{value}",
         "error-response: Key is locked (will clean up) {value}",
         "expensive_query",
+        REDACTED_SYNTAX_ERROR,
         "Welcome to TiDB.",
         "Welcome to TiKV",
         "Welcome to Placement Driver (PD)",
@@ -59,6 +64,9 @@ const FAILED_STATEMENT: &str = "command dispatched failed";
 
 /// Syntax errors and unknown columns. Their statements can have values outside quotes, which redaction would keep.
 const MISQUOTED: [&str; 3] = ["1054", "1064", "1149"];
+
+/// Replaces a syntax error, including its number, unless `tidb_redact_log` is `OFF`.
+const REDACTED_SYNTAX_ERROR: &str = "fail to parse SQL, and must redact the whole error when enable log redaction";
 
 /// The start of a Go panic's message. It has no error number, but its statement was parsed.
 const PANIC: &str = "runtime error: ";
@@ -188,11 +196,15 @@ fn entry(mut fields: Fields, time: LogTime) -> Option<LogEntry> {
     let mut is_well_formed = true;
     if let Some(error) = fields.get("err").or(fields.get("error")) {
         let mut error = error.split_once("\ngithub.com/").map_or(error.as_str(), |(error, _stack)| error);
+        // A prepared statement precedes its error, and its arguments can contain anything.
+        error = fields.get("sql").and_then(|sql| error.strip_prefix(sql.as_str())?.strip_prefix(": ")).unwrap_or(error);
         is_well_formed = error.starts_with(PANIC);
         // Only a COMMIT or a prepared statement has text before its code. Any other such code may be part of a value.
         let has_statement = error.starts_with("previous statement: ")
             || fields.get("command").is_some_and(|command| command == "Execute");
-        if let Some(found) = pd_error.captures(error) {
+        if error == REDACTED_SYNTAX_ERROR {
+            code = Some("1064".into());
+        } else if let Some(found) = pd_error.captures(error) {
             (error_name, error) = (Some(found[1].to_owned()), &error[found[0].len()..]);
         } else if let Some(found) =
             error_code.captures(error).filter(|found| has_statement || found[0].starts_with('['))
@@ -264,39 +276,59 @@ mod tests {
         records
     }
 
-    /// The layout is that of the logs in pingcap/tidb#47885 and #43244.
+    /// The entries of a recording; see `logs/recorded/README.md`.
+    fn entries(log: &str) -> Vec<LogEntry> {
+        let records = log.lines().flat_map(parse);
+        records.filter_map(|record| if let Record::Log(entry) = record { Some(entry) } else { None }).collect()
+    }
+
     #[test]
-    fn a_failed_statement_has_its_code_session_and_text() {
-        let line = concat!(
-            r#"[2023/10/20 14:32:52.082 +08:00] [INFO] [conn.go:1152] ["command dispatched failed"] [conn=35] "#,
-            r#"[connInfo="id:35, addr:192.0.2.7:31610 status:10, collation:utf8_bin, user:shop"] [command=Query] "#,
-            r#"["a b"="] [sql=x]"] [sql=COMMIT] [err="previous statement: INSERT INTO t VALUES (5): "#,
-            r#"[kv:1062]Duplicate entry '5' for key 't.PRIMARY'\ngithub.com/pingcap/errors.AddStack\n\terrors.go:174"]"#
-        );
-        let [Record::Log(entry)] = &parse(line)[..] else { panic!("not one entry") };
+    fn recorded_failures_have_the_code_that_the_client_received_in_every_format_and_redaction_mode() {
+        let received = [2_097_160, 2_097_162, 2_097_164].map(|session| {
+            ["1062", "1062", "1062", "1064", "1054", "1146"].map(|code| (Some(session), Some(code), Some("shop")))
+        });
+        for log in [include_str!("logs/recorded/tidb-text.txt"), include_str!("logs/recorded/tidb-json.txt")] {
+            let entries = entries(log);
+            let errors = entries.iter().filter(|entry| entry.severity == Severity::Error);
+            let logged = errors.map(|entry| (entry.session_id, entry.code.as_deref(), entry.user.as_deref()));
+            assert_eq!(logged.collect::<Vec<_>>(), received.concat());
+        }
+    }
+
+    #[test]
+    fn a_failed_commit_has_its_code_session_and_text() {
         let expected = LogEntry {
-            time: LogTime::Utc(1_697_783_572_082_000),
+            time: LogTime::Utc(1_798_428_144_202_000),
             severity: Severity::Error,
             code: Some("1062".into()),
-            message: "Duplicate entry '5' for key 't.PRIMARY'".into(),
+            message: "Duplicate entry 'Annabel' for key 'invoices.invoices_code'".into(),
             user: Some("shop".into()),
-            client: Some("192.0.2.7:31610".into()),
-            session_id: Some(35),
+            client: Some("127.0.0.1:53594".into()),
+            session_id: Some(2_097_160),
             statement: Some("COMMIT".into()),
             ..LogEntry::default()
         };
-        assert_eq!(entry, &expected);
+        assert_eq!(entries(include_str!("logs/recorded/tidb-text.txt"))[2], expected);
     }
 
-    /// The layouts are those of published server logs, except the first, which is from TiDB 8.5's `conn_stmt.go`.
+    #[test]
+    fn each_recorded_severity_is_read_and_an_argument_is_not_taken_for_the_code() {
+        let entries = entries(include_str!("logs/recorded/tidb-other.txt"));
+        let found: Vec<_> = entries.iter().map(|entry| (entry.severity, entry.code.as_deref().unwrap())).collect();
+        let expected = [
+            (Severity::Error, "1062"),
+            (Severity::Warning, "expensivequery.go:153"),
+            (Severity::Info, "printer.go:52"),
+            (Severity::Fatal, "terror.go:309"),
+        ];
+        assert_eq!(found, expected);
+    }
+
+    /// These layouts were not recorded. They follow published logs of TiKV, PD and other TiDB versions.
     #[test]
     fn code_message_session_and_statement_are_parsed_from_each_log_layout() {
         for (entry, expected) in [
-            (
-                r#"["command dispatched failed"] [session_alias=] [command=Execute] [sql="DO ? [arguments: 5]"]
-                   [err="DO ? [arguments: 5]: [kv:1062]Duplicate entry"]"#,
-                "1062||Duplicate entry||||DO ? [arguments: 5]",
-            ),
+            (r#"[a] ["b c"="] [sql=x]"] [sql=COMMIT]"#, "a.go:1||a||||COMMIT"),
             (r#"["command dispatched failed"] [sql="DO 1"] [err="[tikv:10000]a"]"#, "10000||a||||DO 1"),
             (r#"["command dispatched failed"] [sql="DO 1"] [err="near: [a:1234]"]"#, "a.go:1||near: [a:1234]||||"),
             (

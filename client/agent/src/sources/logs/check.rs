@@ -62,7 +62,8 @@ pub fn check_logs(input: &[u8]) {
 
 /// An example of each format.
 pub fn log_examples() -> Vec<Vec<u8>> {
-    FORMATS.iter().map(|(_, format)| (format.example)("value").into_bytes()).collect()
+    let examples = FORMATS.iter().map(|(_, format)| (format.example)("value"));
+    examples.chain([mysql::slow_file::example("value")]).map(String::into_bytes).collect()
 }
 
 #[cfg(test)]
@@ -71,6 +72,32 @@ mod tests {
     use proptest::sample::{Index, select};
 
     use super::*;
+    use crate::sources::logs::LINE_BYTES_MAX;
+    use crate::sources::unified_log;
+
+    #[test]
+    fn recorded_tidb_logs_leak_no_literal() {
+        for log in [
+            include_str!("recorded/tidb-text.txt"),
+            include_str!("recorded/tidb-json.txt"),
+            include_str!("recorded/tidb-other.txt"),
+        ] {
+            let records = parse(&unified_log::FORMAT, log.as_bytes(), usize::MAX);
+            let rows = publish(Kind::Mysql, &unified_log::FORMAT, records).to_lowercase();
+            assert!(log.contains("Annabel") && rows.contains("duplicate entry") && !rows.contains("annabel"), "{rows}");
+        }
+    }
+
+    #[test]
+    fn every_format_skips_an_oversized_line_and_reads_the_entries_after_it() {
+        for (_, format) in FORMATS {
+            let (mut lines, mut records, log) = (Lines::new(format), Vec::new(), (format.example)("value"));
+            let oversized = log.lines().next().unwrap().to_owned() + &"a".repeat(LINE_BYTES_MAX);
+            lines.feed(format!("{oversized}\n{log}").as_bytes(), &mut records);
+            lines.idle(&mut records);
+            assert_eq!((lines.oversized, records), (1, parse(format, log.as_bytes(), usize::MAX)), "{}", format.name);
+        }
+    }
 
     #[test]
     fn reading_a_log_from_any_starting_line_leaks_no_literal() {
@@ -97,6 +124,7 @@ mod tests {
             for (position, byte) in damage {
                 *position.get_mut(&mut log) = byte;
             }
+            mysql::slow_file::check(&log, "");
             for (kind, format) in FORMATS {
                 publish(*kind, format, parse(format, &log, 61));
             }

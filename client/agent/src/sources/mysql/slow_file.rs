@@ -103,10 +103,15 @@ fn own_name(name: &str) -> &str {
     }
 }
 
+/// An entry with `value` as a literal.
+pub(in crate::sources) fn example(value: &str) -> String {
+    let literal = value.replace('\\', "\\\\").replace('\'', "\\'");
+    format!("# Time: 2026-12-26T13:35:42Z\n# Query_time: 1\nSELECT '{literal}', '{literal}';\n")
+}
+
 /// Reads `input` as a log, and `value` as a literal in one. Returns the redacted statements with that literal.
 pub(in crate::sources) fn check(input: &[u8], value: &str) -> Vec<String> {
-    let literal = value.replace('\\', "\\\\").replace('\'', "\\'");
-    let log = format!("# Time: 2026-12-26T13:35:42Z\n# Query_time: 1\nSELECT '{literal}', '{literal}';\n");
+    let log = example(value);
     let mut statements = Vec::new();
     for flavor in [Flavor::Mysql, Flavor::Tidb] {
         // Arbitrary input may be rejected, but must not cause a panic.
