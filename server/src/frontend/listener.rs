@@ -6,7 +6,6 @@ use std::os::fd::AsFd;
 
 use tokio::net::{TcpListener, TcpSocket};
 use unum_proto::pki::tls::Certificates;
-use unum_sdk::Invalid;
 
 use super::connections::{Bounds, Connections, MemberAddresses};
 
@@ -23,16 +22,18 @@ fn listen(addr: SocketAddr) -> std::io::Result<TcpListener> {
 }
 
 /// Rejects flags that share a port. Binding them would fail as if another process had it.
-pub(crate) fn check_distinct(flags: &[(&str, SocketAddr)]) -> Result<(), Invalid> {
+pub(crate) fn check_distinct(flags: &[(&str, SocketAddr)]) -> std::io::Result<()> {
     let covers = |a: &SocketAddr, b: &SocketAddr| a == b || (a.ip().is_unspecified() && a.is_ipv4() == b.is_ipv4());
     let overlap =
         |a: &SocketAddr, b: &SocketAddr| a.port() != 0 && a.port() == b.port() && (covers(a, b) || covers(b, a));
     for (index, (flag, addr)) in flags.iter().enumerate() {
         if let Some((earlier, _)) = flags[..index].iter().find(|(_, other)| overlap(addr, other)) {
-            return Err(Invalid::new(
-                format!("{earlier} and {flag} both use port {}", addr.port()),
-                "give each its own port (by default, --peer-listen and --mysql-listen use the --listen port plus 2 and 6)",
-            ));
+            let message = format!(
+                "{earlier} and {flag} both use port {}; give each its own port (by default, --peer-listen and \
+                 --mysql-listen use the --listen port plus 2 and 6)",
+                addr.port()
+            );
+            return Err(std::io::Error::new(ErrorKind::AddrInUse, message));
         }
     }
     Ok(())
