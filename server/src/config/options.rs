@@ -310,6 +310,13 @@ fn certificates(
     if flags.insecure {
         return Err(Invalid::new("--insecure and --certs are mutually exclusive", "specify only one of them"));
     }
+    if dir.is_relative() && matches!(dir.try_exists(), Ok(false)) {
+        return Err(Invalid::new(
+            format!("--certs: {} does not exist in the working directory", dir.display()),
+            "start unumd in the directory that contains it, or use an absolute path (also in the --config file); if \
+             you have no certificates yet, run `unum cert issue`",
+        ));
+    }
     let certificates = Certificates::read(dir).map_err(|wrong| of_flag("--certs", wrong))?;
     let owner = match certificates.own() {
         Some(own) if own.who == Who::Replica(flags.id) => return Ok(Some(certificates)),

@@ -55,8 +55,8 @@ impl Protocol {
         let cause = format!("this is Unum's {port} port");
         let unsupported = |name: &str| {
             format!(
-                "{cause}, and Unum does not speak the {name} protocol; use `unum sql`, or a MySQL client on the \
-                 --mysql-listen port (7406 by default)"
+                "{cause}, and Unum does not speak the {name} protocol; for the database, use its own port, and for Unum, \
+                 use `unum sql` or a MySQL client on the --mysql-listen port (7406 by default)"
             )
         };
         match self {

@@ -10,7 +10,8 @@ use crate::syntax::cursor::Cursor;
 use crate::variables::{AUTOCOMMIT, Context, IN_TRANSACTION, SNAPSHOT_REVISION};
 
 /// The warning for a transaction statement that has no effect.
-pub const NO_TRANSACTIONS: &str = "transactions are not supported; each statement reads one revision";
+pub const NO_TRANSACTIONS: &str = "transactions are not supported; each statement reads one revision and \
+    commits at once, so ROLLBACK undoes nothing: preview SET CONFIG with DRY RUN, and undo it with ROLLBACK CHANGE id";
 
 /// Whether the session is in a snapshot transaction.
 pub fn has_snapshot(session: &SqlSession) -> bool {

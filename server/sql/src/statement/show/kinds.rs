@@ -188,8 +188,14 @@ pub(crate) static WARNINGS: Show = Show {
     warning: None,
 };
 
-const PROCESSLIST_BASE: Show =
-    Show { from: "information_schema.processlist", order: "id", like: "Id", is_status: true, ..METADATA };
+const PROCESSLIST_BASE: Show = Show {
+    from: "information_schema.processlist",
+    order: "id",
+    like: "Id",
+    is_status: true,
+    warning: Some("these are this replica's own queries; for the sessions of databases, read cluster_processlist"),
+    ..METADATA
+};
 
 pub(crate) static PROCESSLIST: Show = Show {
     columns: &[

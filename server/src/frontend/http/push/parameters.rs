@@ -58,7 +58,13 @@ impl Parameters {
             let message = error.to_string();
             let cause = message.trim_start_matches("error: ").split("\n\n").next().unwrap_or_default();
             let cause = cause.split_whitespace().collect::<Vec<_>>().join(" ");
-            Invalid::new(cause, "pass flags as parameters, as in /v1/push?node_type=app&id=web_1&table=backlog")
+            let remedy = "pass flags as parameters, as in /v1/push?node_type=app&id=web_1&table=backlog";
+            let quoting = if query.contains('=') && !query.contains('&') {
+                ", and quote the URL, because a shell cuts it at &"
+            } else {
+                ""
+            };
+            Invalid::new(cause, format!("{remedy}{quoting}"))
         })
     }
 
