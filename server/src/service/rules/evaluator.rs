@@ -73,7 +73,10 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
         tokio::select! {
             biased;
             state = history.next_sample() => start(Round { state, unsampled_at_us: None }),
-            () = ticker::next(POLL_INTERVAL) => {}
+            () = ticker::next(POLL_INTERVAL) => {
+                let latest_id = group.state_reader().newest().history().latest_id();
+                lanes.iter().for_each(|lane| lane.discard_before(latest_id));
+            }
         }
         // A new cluster passes through each feature level. Wait for the newest, so that all built-in rules appear
         // together.
@@ -95,6 +98,12 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
 }
 
 impl Lane {
+    /// Drops a waiting round that a newer sample is about to replace. Otherwise a long analysis would hold a third state
+    /// while that sample is written.
+    fn discard_before(&self, sample_id: u64) {
+        release(self.next.lock().take_if(|round| round.state.history().latest_id() < sample_id));
+    }
+
     async fn run(&self, group: &Group, queries: &QueryService, history: &HistoryService) {
         let mut pending: Option<Round> = None;
         loop {
