@@ -13,7 +13,7 @@ use arrow::compute::FilterBuilder;
 use unum_catalog::KnownSchema;
 use unum_proto::model::{Column, DataType, NodeKey};
 
-use crate::chunk::SEALED_CHUNK_BYTES_MAX;
+use crate::chunk::{SAMPLE_CHUNK_BYTES_MAX, SEALED_CHUNK_BYTES_MAX};
 use crate::columns::{
     CHANGE_FIELDS, Change, INTERNAL_ROW_COLUMNS, READING_FIELDS, Reading, RowHash, Version, has_row_provenance,
     row_fields, row_lifetime, row_provenance,
@@ -21,7 +21,10 @@ use crate::columns::{
 use crate::cursor::Cursor;
 use crate::index::Index;
 use crate::units::{Source, Span};
-use crate::{Error, NodeFilter, Reservation, Result, Store, writer};
+use crate::{Error, Reservation, Result, Store};
+
+/// Selects nodes; `None` selects all.
+pub type NodeFilter = Option<Arc<dyn Fn(&NodeKey) -> bool + Send + Sync>>;
 
 /// The memory for replaying one stored row of an open block, estimated.
 const REPLAY_ROW_BYTES: usize = 100;
@@ -77,7 +80,7 @@ impl SpanReader {
         let columns: Vec<Column> = schema.columns.iter().filter(is_requested).cloned().collect();
         let fields = row_fields(&columns);
         let has_strings = columns.iter().any(|column| matches!(column.data_type, DataType::Text | DataType::Bytes));
-        let chunk_bytes = if span.sources[0].is_sealed() { SEALED_CHUNK_BYTES_MAX } else { writer::CHUNK_BYTES_MAX };
+        let chunk_bytes = if span.sources[0].is_sealed() { SEALED_CHUNK_BYTES_MAX } else { SAMPLE_CHUNK_BYTES_MAX };
         let string_bytes = if has_strings { chunk_bytes } else { 0 };
 
         let mut nodes = BTreeSet::new();

@@ -9,7 +9,7 @@ use unum_catalog::{KnownSchema, columnar};
 use unum_proto::model::{NodeKey, Row, TableName, ValueRef};
 
 use crate::columns::{self, Reading, Version};
-use crate::merge::SpanReader;
+use crate::merge::{NodeFilter, SpanReader};
 use crate::units::Span;
 use crate::{Budget, Error, Reservation, Result, SampleRef, Store};
 
@@ -17,9 +17,6 @@ const NODE_BYTES_DEFAULT: usize = 256 * 1024 * 1024;
 
 /// The capacity of an Arrow string array.
 const NODE_BYTES_MAX: usize = i32::MAX as usize;
-
-/// Selects nodes; `None` selects all.
-pub type NodeFilter = Option<Arc<dyn Fn(&NodeKey) -> bool + Send + Sync>>;
 
 /// What a scan reads.
 #[derive(Clone)]

@@ -10,6 +10,7 @@ use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Hashed, KnownSchema, Node, Provenance, State};
 use unum_proto::model::{NodeKey, PackedRows, TableName};
 
+use crate::chunk::SAMPLE_CHUNK_BYTES_MAX;
 use crate::columns::{CELL_BYTES, Change, Reading, RowHash, StateRow};
 use crate::diff::{difference, hash_row};
 use crate::file::FileWriter;
@@ -17,9 +18,6 @@ use crate::manifest::{Manifest, Section, TableVersion};
 use crate::section::{SectionHeader, SectionWriter};
 use crate::state_rows::{NodeRows, node_rows};
 use crate::{Error, Result, SampleRef, Store, Unit, nodes};
-
-/// The decoded size of a chunk in the file of a sample. A reader holds one chunk for each sample of a block.
-pub(crate) const CHUNK_BYTES_MAX: usize = 1024 * 1024;
 
 /// Writes the samples of one replica. Between samples it keeps 16 bytes per row, but no reference to the catalog state.
 #[derive(Debug)]
@@ -135,7 +133,7 @@ impl SampleWriter {
             first_sample: self.sample,
             last_sample: self.sample,
             is_complete: previous.is_none(),
-            chunk_bytes_max: CHUNK_BYTES_MAX,
+            chunk_bytes_max: SAMPLE_CHUNK_BYTES_MAX,
         };
         let mut section = SectionWriter::new(&mut self.file, header);
         let mut previous = previous.map(|previous| previous.nodes).unwrap_or_default();
