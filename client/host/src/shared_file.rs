@@ -360,7 +360,7 @@ mod tests {
         let why = replace(&path, &now, b"mine").unwrap_err();
         assert!(why.contains("modified by another process"), "{why}");
         assert_eq!(std::fs::read(&path).unwrap(), b"new");
-        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1, "nothing is left behind");
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1, "no temporary file remains");
     }
 
     #[test]

@@ -291,8 +291,12 @@ mod tests {
         let mut again = restored(state).expect("a state restores from its records");
         let outcome = again.apply(state.revision + 1, command.clone()).outcome;
         let applied = state.apply(state.revision + 1, command);
-        assert_eq!((&applied.outcome, state.whole), (&outcome, again.whole), "a restored state goes on as this one");
-        assert_eq!(restored(state).expect("it restores").whole, state.whole, "the hash is that of the records");
+        assert_eq!((&applied.outcome, state.whole), (&outcome, again.whole), "a restored state gives the same result");
+        assert_eq!(
+            restored(state).expect("the state is restorable").whole,
+            state.whole,
+            "the hash matches the records"
+        );
         match applied.outcome {
             Outcome::Changed(changed) => changed,
             other => panic!("{other:?}"),
@@ -305,15 +309,17 @@ mod tests {
         assert_eq!(drop_table(&mut state, "k1", "metrics", false), Ok(Changed::Made));
         assert!(state.tables.is_empty());
         assert_eq!(drop_table(&mut state, "k1", "metrics", false), Ok(Changed::Before));
-        assert!(drop_table(&mut state, "k2", "metrics", false).expect_err("it is gone").contains("cluster_metrics"));
+        assert!(
+            drop_table(&mut state, "k2", "metrics", false).expect_err("already dropped").contains("cluster_metrics")
+        );
         assert_eq!(drop_table(&mut state, "k2", "metrics", true), Ok(Changed::Nothing));
-        assert_eq!(state.change_keys.iter().count(), 1, "what was refused, or was nothing, is not remembered");
+        assert_eq!(state.change_keys.iter().count(), 1, "rejected and no-op changes store no key");
     }
 
     #[test]
     fn dropped_table_is_recreated_with_a_new_schema() {
         let mut state = pushed("metrics");
-        drop_table(&mut state, "k", "metrics", false).expect("it is there");
+        drop_table(&mut state, "k", "metrics", false).expect("the table exists");
         let schema = TableSchema::of("metrics", &[("value", DataType::Text, "")]).expect("a schema");
         let table = TableSnapshot::new(schema.into(), vec![vec!["x".into()]], 0);
         let node = NodeDescription::new(NodeKey::parse("test", "n1").expect("a name"));
@@ -326,7 +332,7 @@ mod tests {
     #[test]
     fn config_table_cannot_be_dropped() {
         let mut state = pushed("config");
-        let refused = drop_table(&mut state, "k", "config", true).expect_err("it is refused");
+        let refused = drop_table(&mut state, "k", "config", true).expect_err("config cannot be dropped");
         assert!(refused.contains("remove the node"), "{refused}");
         assert_eq!(state.tables.len(), 1);
     }
@@ -343,6 +349,6 @@ mod tests {
         assert_eq!(state.change_keys.revision_of("k1"), Some(2));
         assert_eq!(state.change_keys.iter().count(), CHANGE_KEYS_MAX);
         let restored = State::restore(state.revision, state.records().map(|(key, record)| (key, record.to_owned())));
-        assert_eq!(restored.expect("it restores").whole, state.whole);
+        assert_eq!(restored.expect("the state is restorable").whole, state.whole);
     }
 }

@@ -340,12 +340,12 @@ proptest! {
                     (PushOutcome::Accepted { revision, duplicate, refused, .. }, Some(expected)) => {
                         prop_assert_eq!((*revision, *duplicate, !refused.is_empty()), expected, "{:?}", step)
                     }
-                    (outcome, Some(_)) => prop_assert!(false, "{:?} was to be accepted: {:?}", step, outcome),
-                    (outcome, None) => prop_assert!(false, "{:?} was to be refused: {:?}", step, outcome),
+                    (outcome, Some(_)) => prop_assert!(false, "{:?} should be accepted: {:?}", step, outcome),
+                    (outcome, None) => prop_assert!(false, "{:?} should be rejected: {:?}", step, outcome),
                 }
             }
         }
-        prop_assert_eq!(restored(&state).whole, state.whole, "the hash that is kept up to date is that of the parts");
+        prop_assert_eq!(restored(&state).whole, state.whole, "the incremental hash matches the recomputed one");
         prop_assert_eq!(&restored(&state).addresses, &state.addresses);
         prop_assert_eq!(state.tables.len(), usize::from(model.is_table));
         for (node, known) in &model.nodes {

@@ -250,7 +250,7 @@ mod tests {
     #[test]
     fn proposal_accepts_only_the_outcome_type_of_its_own_command() {
         fn outcome<O>(proposal: &Proposal<O>) -> O {
-            State::default().draft(proposal).expect("nobody is named who may not").1
+            State::default().draft(proposal).expect("the proposal is authorized").1
         }
         let node = NodeKey::parse("tikv", "1").unwrap();
         assert!(outcome(&Proposal::pushes(0, Vec::new())).is_empty());

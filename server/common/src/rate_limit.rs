@@ -63,6 +63,6 @@ mod tests {
         assert_eq!((taken("a", start), taken("b", start)), (10, 10));
         assert_eq!(rates.take("a", 10, start), Err(Duration::from_millis(100)));
         assert_eq!(taken("a", start + Duration::from_millis(500)), 5);
-        assert_eq!(taken("a", start + Duration::from_secs(9)), 10, "what was not used is not saved");
+        assert_eq!(taken("a", start + Duration::from_secs(9)), 10, "unused allowance is capped");
     }
 }

@@ -141,6 +141,6 @@ mod tests {
         let mut raw = vec![0; text.len()];
         file.file.read_exact_at(&mut raw, 0).unwrap();
         assert!(memchr::memmem::find(&raw, b"canary").is_none());
-        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "it has no name");
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "the file is unlinked");
     }
 }

@@ -442,7 +442,7 @@ mod tests {
         }
         let before = turns.load(Ordering::Relaxed);
         assert_eq!(crew.spawn(1, async {}).ended().await, Ended::Done);
-        assert!(turns.load(Ordering::Relaxed) - before <= 3, "it waited for all of them");
+        assert!(turns.load(Ordering::Relaxed) - before <= 3, "the new task waited for all busy tasks");
     }
 
     #[tokio::test]

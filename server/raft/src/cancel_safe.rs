@@ -72,7 +72,7 @@ mod tests {
     async fn calls_after_a_cancelled_shutdown_fail_without_panicking() {
         let raft = group_of_one().await.raft;
         let mut stopping = Box::pin(call(&raft, |raft| async move { raft.shutdown().await }));
-        assert!(futures::poll!(&mut stopping).is_pending(), "Raft's task had no turn to end in");
+        assert!(futures::poll!(&mut stopping).is_pending(), "the Raft task has not been polled yet");
         drop(stopping);
         // Calls may succeed until Raft stops. After that they must fail without panicking.
         let ends = async { while raft.with_raft_state(|_| ()).await.is_ok() {} };

@@ -245,7 +245,7 @@ mod tests {
         let store = Store::start(Arc::new(MemoryEngine::default())).unwrap();
         let mut machine = open(&store);
         apply(&mut machine, 1..=9).await;
-        assert_eq!(open(&store).applied(), None, "the log has all of it");
+        assert_eq!(open(&store).applied(), None, "applied entries are stored only in the log");
         let snapshot = machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
         assert_eq!(snapshot.meta.last_log_id, Some(log_id(1, 9)));
         apply(&mut machine, 10..=12).await;

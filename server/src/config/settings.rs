@@ -236,10 +236,10 @@ mod tests {
 
     #[test]
     fn the_file_in_the_docs_has_every_setting_with_its_default() {
-        let docs = std::path::Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"))
+        let docs = std::path::Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("set by Cargo"))
             .join("../docs/SETTINGS.md");
         let docs = std::fs::read_to_string(docs).expect("docs/SETTINGS.md");
-        let file = docs.split("```toml\n").nth(1).and_then(|block| block.split("```").next()).expect("the file in it");
+        let file = docs.split("```toml\n").nth(1).and_then(|block| block.split("```").next()).expect("a TOML block");
         assert_eq!(values(&toml::from_str(file).expect("legal")), values(&File::default()));
         for (key, _) in values(&File::default()) {
             let (section, name) = key.split_once('.').expect("a key in a section");

@@ -176,7 +176,7 @@ mod tests {
             let mut missing = parts.clone();
             let (key, _) = missing.remove(pick);
             let whole = !parts.iter().any(|(other, _)| other != &key && other[..other.len() - 2] == key[..key.len() - 2]);
-            prop_assert_eq!(join(missing).is_ok(), whole, "a record of one part can go unnoticed here, a part cannot");
+            prop_assert_eq!(join(missing).is_ok(), whole, "only the loss of a single-part record goes undetected");
         }
     }
 }

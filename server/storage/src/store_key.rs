@@ -221,9 +221,9 @@ mod tests {
         let former = fs::read(dir.path().join(FILE)).unwrap();
         fs::write(file.path(), format!("{second}{first}")).unwrap();
         assert_eq!(StoreKey::to_read(dir.path(), Some(file.path())).unwrap().unwrap().0, key);
-        assert_eq!(fs::read(dir.path().join(FILE)).unwrap(), former, "a look changes nothing");
+        assert_eq!(fs::read(dir.path().join(FILE)).unwrap(), former, "reading must not rewrite the key");
         assert_eq!(open(&format!("{second}\n{first}")).unwrap(), key);
-        assert_eq!(open(&second).unwrap(), key, "the first line encrypts it now");
+        assert_eq!(open(&second).unwrap(), key, "the key was rewrapped with the first line");
         assert!(refusal(&first).contains("no key in"));
         for text in ["", "hush\n", &format!("{second}AAAA\n")] {
             let told = refusal(text);

@@ -120,7 +120,7 @@ impl Fixture {
         let request = Request { sql, parameters: &[], session: &self.session, own, user: "root", query_id: 7.into() };
         let prepared = self.engine.prepare(&request).unwrap_or_else(|e| panic!("{sql}: {e}"));
         let Action::Command(SqlCommand::Change { change, .. }) = prepared.action else {
-            panic!("{sql} changes nothing")
+            panic!("{sql} is not a catalog change")
         };
         let (mut state, at) = (State::clone(&self.state), self.state.revision + 1);
         let change = Command::Change { at_us: 0, change_key: at.to_string(), change };
@@ -324,7 +324,7 @@ impl Fixture {
         if let Some(found) = looked_up {
             self.lookups += 1;
             assert_eq!((&found.head.schema, &found.head.coverage), (&head.schema, &head.coverage), "{sql}");
-            let Rows::Ready(batches) = found.rows else { panic!("{sql}: the rows of a lookup are there") };
+            let Rows::Ready(batches) = found.rows else { panic!("{sql}: a lookup must not stream its rows") };
             assert_eq!(Answer { batches, ..answer.clone() }.lines(), answer.lines(), "{sql}, looked up");
         }
         Ok(Some(answer))

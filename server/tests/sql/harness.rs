@@ -18,7 +18,7 @@ use unum_client::{NodeDescription, NodeKey, TableSnapshot};
 /// Where the SQL tests are.
 pub(crate) fn dir() -> PathBuf {
     // Read the variable at run time, because checkouts may share a target directory.
-    Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it")).join(match env!("CARGO_PKG_NAME") {
+    Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("set by Cargo")).join(match env!("CARGO_PKG_NAME") {
         "unum-server" => "tests/slt",
         _ => "../server/tests/slt",
     })

@@ -114,7 +114,7 @@ fn document() -> String {
 
 #[test]
 fn the_reference_of_tables_is_up_to_date() {
-    let path = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it")).join("../docs/TABLES.md");
+    let path = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("set by Cargo")).join("../docs/TABLES.md");
     let document = document();
     if std::env::var_os("UNUM_DOCS_UPDATE").is_some() {
         std::fs::write(&path, &document).unwrap();
@@ -128,10 +128,10 @@ const STATEMENTS: [&str; 2] = ["## Statements\n\n", "\n## Parameters"];
 
 #[test]
 fn the_table_of_statements_is_up_to_date() {
-    let path = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it")).join("../docs/SQL.md");
+    let path = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("set by Cargo")).join("../docs/SQL.md");
     let written = std::fs::read_to_string(&path).unwrap();
     let start = written.find(STATEMENTS[0]).expect("the head of the table") + STATEMENTS[0].len();
-    let end = start + written[start..].find(STATEMENTS[1]).expect("what follows the table");
+    let end = start + written[start..].find(STATEMENTS[1]).expect("the end of the table");
     let made = format!("{}{}", heads::documentation(), NOTE);
     if std::env::var_os("UNUM_DOCS_UPDATE").is_some() {
         std::fs::write(&path, format!("{}{made}{}", &written[..start], &written[end..])).unwrap();

@@ -266,11 +266,11 @@ mod tests {
     async fn run_does_not_wait_for_background_processes_holding_the_pipes() {
         let began = Instant::now();
         let ran = ended("sleep 600 & echo \"$!\"; echo said >&2", LONG).await.unwrap();
-        assert!(began.elapsed() < LONG, "it was not waited for");
+        assert!(began.elapsed() < LONG, "the background process must not be awaited");
         assert_eq!((ran.status.code(), ran.error.as_str()), (Some(0), "said"));
         let left: i32 = String::from_utf8(ran.output).unwrap().trim().parse().unwrap();
         let alive = rustix::process::test_kill_process(Pid::from_raw(left).unwrap());
-        assert!(alive.is_ok(), "what a command leaves running on purpose goes on");
+        assert!(alive.is_ok(), "the background process must keep running");
         let _ = rustix::process::kill_process(Pid::from_raw(left).unwrap(), Signal::KILL);
     }
 
@@ -287,7 +287,7 @@ mod tests {
         };
         let began = Instant::now();
         while !is_gone() {
-            assert!(began.elapsed() < LONG, "process {left} lives");
+            assert!(began.elapsed() < LONG, "process {left} is still running");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }

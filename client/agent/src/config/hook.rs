@@ -109,7 +109,9 @@ mod tests {
         assert_eq!(one(ok, LONG).await, ConfigOutcome::Applied);
         assert_eq!(one("echo no >&2; exit 2", LONG).await, ConfigOutcome::Rejected("no".into()));
         assert_eq!(one("exit 3", LONG).await, ConfigOutcome::NeedsRestart);
-        let ConfigOutcome::Failed(why) = one("echo broken >&2; exit 9", LONG).await else { panic!("it failed") };
+        let ConfigOutcome::Failed(why) = one("echo broken >&2; exit 9", LONG).await else {
+            panic!("expected the hook to fail")
+        };
         assert!(why.contains("exited with status 9: broken"), "{why}");
         let late = one("sleep 60", Duration::from_millis(50)).await;
         assert!(matches!(&late, ConfigOutcome::Failed(why) if why.contains("timed out")), "{late:?}");

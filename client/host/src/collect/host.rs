@@ -279,7 +279,7 @@ mod tests {
             let Value::Float64(percent) = value(&row, column) else { panic!("{column} of {row:?}") };
             assert!((0.0..=100.0).contains(&percent), "{column} is {percent}");
         }
-        assert_eq!(value(&row, "disk"), Value::Null, "no disk was asked");
+        assert_eq!(value(&row, "disk"), Value::Null, "no disk was measured");
         assert_eq!(value(&row, "started_at"), Value::Timestamp(7));
     }
 

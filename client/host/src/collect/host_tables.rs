@@ -222,7 +222,7 @@ mod tests {
     #[test]
     fn static_table_is_collected_until_acknowledged_and_again_after_a_change() {
         let mut table = Static { table: hardware::TABLE, rows: None, acknowledged: None, collected: false };
-        assert_eq!(table.due(), None, "nobody has read it");
+        assert_eq!(table.due(), None, "the table has not been collected");
         table.rows = Some(vec![vec!["a".into()]]);
         assert!(table.due().is_some());
         table.acknowledged = table.rows.clone().map(|rows| (rows, Instant::now()));

@@ -142,7 +142,7 @@ mod tests {
         let mut read = || {
             let (node, spaces) = (node.clone(), Vec::new());
             let question = HostRequest::Tables { node, started_at_us: 0, whole: false, spaces, wanted: Wanted::All };
-            let HostResponse::Tables(tables) = reader.answer(question) else { panic!("tables were wanted") };
+            let HostResponse::Tables(tables) = reader.answer(question) else { panic!("expected tables") };
             (tables.hardware.unwrap(), tables.systeminfo.unwrap())
         };
         // Retry, because a setting may change between two reads. A counter would differ on every attempt.
@@ -151,7 +151,7 @@ mod tests {
             let second = read();
             std::mem::replace(&mut first, second.clone()) == second
         });
-        assert!(alike, "something here is no setting: {first:?}");
+        assert!(alike, "a value changed between reads: {first:?}");
         // Both tables have rows on every platform.
         assert!(!first.0.is_empty() && !first.1.is_empty());
     }

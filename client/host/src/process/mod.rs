@@ -84,7 +84,7 @@ mod tests {
         let found: Vec<_> =
             [ProcessSelector::Pid(own, name(own)), ProcessSelector::Child(child.id(), name(own)), by_port]
                 .into_iter()
-                .map(|by| ProcessInspector.answer(by).expect("it runs"))
+                .map(|by| ProcessInspector.answer(by).expect("the process is running"))
                 .collect();
         child.kill().unwrap();
         child.wait().unwrap();

@@ -59,6 +59,6 @@ mod tests {
             log.news(text.as_bytes(), rows).rows.len()
         };
         assert_eq!([news("a\n1\n2\n"), news("a\n1\n2\n3\nx\n"), news("a\n1\n2\n3\nx\n")], [2, 2, 0]);
-        assert_eq!([news("a\n9\n"), news("a\n9\n8\n")], [1, 1], "it was rotated");
+        assert_eq!([news("a\n9\n"), news("a\n9\n8\n")], [1, 1], "the log was rotated");
     }
 }

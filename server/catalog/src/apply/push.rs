@@ -431,7 +431,7 @@ mod tests {
             }
             other => panic!("{other:?}"),
         }
-        assert_eq!(state.whole, before, "a push that is to be whole leaves nothing behind");
+        assert_eq!(state.whole, before, "a rejected atomic push changes nothing");
         let first = apply(&mut state, StampedPush::new(both.clone()));
         let PushOutcome::Accepted { revision, duplicate: false, refused, notes } = first else { panic!("{first:?}") };
         assert_eq!(refused.iter().map(|refused| refused.table.as_str()).collect::<Vec<_>>(), ["one_more"]);
@@ -466,7 +466,10 @@ mod tests {
         let taken = apply_all(&mut state, "new", 2, vec!["one_more".into(), "t1_0".into()]);
         assert!(matches!(&taken, PushOutcome::Accepted { refused, .. } if refused.is_empty()), "{taken:?}");
         assert_eq!(state.tables.len(), TABLES_MAX);
-        assert!(state.tables.contains_key(&"t1_0".parse::<TableName>().unwrap()), "what is pushed is not what goes");
+        assert!(
+            state.tables.contains_key(&"t1_0".parse::<TableName>().unwrap()),
+            "a table in the push must not be evicted"
+        );
         let records = state.records().map(|(key, record)| (key, record.to_owned())).collect::<Vec<_>>();
         assert_eq!(State::restore(state.revision, records).unwrap().whole, state.whole);
     }

@@ -118,14 +118,14 @@ mod tests {
         let delayed = cluster.ask(0, instance("a", "1"), false, Some(0));
         let first = delayed.unwrap();
         let late = Err(NotRegistered::Late(first));
-        assert_eq!(cluster.ask(1, instance("a", "1"), false, Some(0)), late, "what was sent again");
+        assert_eq!(cluster.ask(1, instance("a", "1"), false, Some(0)), late, "a repeated request");
         let second = cluster.ask(1, instance("a", "1"), false, Some(first)).unwrap();
         cluster.push(second, 1).unwrap();
         let late = Err(NotRegistered::Late(second));
         assert_eq!(cluster.ask(2, instance("a", "1"), false, Some(first)), late);
-        assert_eq!(cluster.ask(2, instance("b", "1"), true, Some(first)), late, "it would take over");
+        assert_eq!(cluster.ask(2, instance("b", "1"), true, Some(first)), late, "a late takeover");
         cluster.push(second, 2).unwrap();
-        assert!(cluster.ask(3, instance("a", "1"), false, None).unwrap() > second, "nobody says what it knew");
+        assert!(cluster.ask(3, instance("a", "1"), false, None).unwrap() > second, "an unconditional request");
     }
 
     struct Cluster(State);
@@ -156,7 +156,7 @@ mod tests {
                 Outcome::Pushes(outcomes) => match &outcomes[0] {
                     PushOutcome::Accepted { revision, .. } => Ok(*revision),
                     PushOutcome::Refused { message } => Err(message.clone()),
-                    PushOutcome::RowsNeeded => panic!("it had all rows"),
+                    PushOutcome::RowsNeeded => panic!("the push included all rows"),
                 },
                 other => panic!("{other:?}"),
             }
@@ -219,7 +219,7 @@ mod tests {
         assert_eq!(cluster.apply(release(first)), Outcome::Released(true));
         let second = cluster.register(1, instance("b", "1"), false).unwrap();
         cluster.push(second, 1).unwrap();
-        assert_eq!(cluster.apply(release(first)), Outcome::Released(false), "it is another one's by now");
+        assert_eq!(cluster.apply(release(first)), Outcome::Released(false), "another publisher holds the lease");
         cluster.apply(Command::RemoveNode { at_us: 2, node: key() });
         let told = cluster.push(second, 2).unwrap_err();
         assert!(told.contains("was removed"), "{told}");

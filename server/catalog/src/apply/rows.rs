@@ -406,7 +406,7 @@ mod tests {
             cluster.is_restored();
             outcome
         };
-        assert_eq!(abandon(early), Outcome::Swept { gone: 0 }, "it went on since the leader looked");
+        assert_eq!(abandon(early), Outcome::Swept { gone: 0 }, "the upload has advanced");
         let late = seen(&cluster.state);
         let mut abandon = |abandoned| {
             cluster.state.apply(cluster.state.revision + 1, Command::Abandon { at_us: 9, abandoned }).outcome

@@ -141,7 +141,7 @@ mod tests {
         cluster.push(3, Value::Null);
         assert_eq!((cluster.sweep(1200, Some("b")), cluster.sweep(1299, Some("b"))), (0, 0));
         assert_eq!((cluster.sweep(1300, Some("b")), cluster.columns()), (1, Some(1)));
-        assert!(cluster.revision_of_rows() < cluster.0.revision, "its node has nothing to push again");
+        assert!(cluster.revision_of_rows() < cluster.0.revision, "the node need not resend its rows");
         assert!(cluster.0.unused.is_empty());
         // Sweeping ignores unknown columns, and tables and columns that have values.
         assert_eq!((cluster.sweep(2000, Some("a")), cluster.sweep(9000, Some("a"))), (0, 0));

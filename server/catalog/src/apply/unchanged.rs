@@ -159,7 +159,7 @@ mod tests {
         let before = state.whole;
         let lean = push(2, vec![table(NEW, 1, 1)], vec![unchanged(1, 2)]);
         assert_eq!(apply(&mut state, lean), PushOutcome::RowsNeeded);
-        assert_eq!(state.whole, before, "nothing of it is applied");
+        assert_eq!(state.whole, before, "the push must not be applied");
         let whole = push(2, vec![table(NEW, 1, 1), table(OLD, 7, 2)], Vec::new());
         assert!(matches!(apply(&mut state, whole), PushOutcome::Accepted { .. }), "the same sequence");
     }

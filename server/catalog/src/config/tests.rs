@@ -129,7 +129,7 @@ fn restored(state: &State) -> State {
 fn refusal(outcome: Result<impl std::fmt::Debug, ConfigRefusal>) -> String {
     match outcome {
         Err(ConfigRefusal::Refused(why)) => why,
-        other => panic!("{other:?} is no refusal"),
+        other => panic!("expected a refusal, got {other:?}"),
     }
 }
 
@@ -143,10 +143,10 @@ fn change_reaches_its_nodes_and_records_their_outcomes() {
     let change = cluster.set("log.level", "info", &[1, 2]).unwrap();
     assert_eq!((cluster.wanted(1), cluster.wanted(3)), (vec![pair("log.level", "info")], vec![]));
     assert_eq!(cluster.report(1, change, "log.level", ConfigOutcome::Applied, 1), 1);
-    assert_eq!(cluster.report(1, change, "log.level", ConfigOutcome::Failed("late".into()), 1), 0, "said again");
+    assert_eq!(cluster.report(1, change, "log.level", ConfigOutcome::Failed("late".into()), 1), 0, "a duplicate");
     assert_eq!(cluster.report(2, change, "log.level", ConfigOutcome::Failed("no".into()), 1), 1);
     assert_eq!(cluster.states(change), ["applied", "failed"]);
-    assert_eq!(cluster.wanted(2), vec![], "what failed is tried again by a node that starts again only");
+    assert_eq!(cluster.wanted(2), vec![], "a failed setting is retried only after a restart");
     assert_eq!(cluster.state.config.to_be_set(&node(2), true).len(), 1);
     assert_eq!(cluster.report(2, change, "log.level", ConfigOutcome::Applied, 2), 1);
     cluster.push(1, "info", "4");
@@ -322,7 +322,7 @@ fn secret_is_encrypted_for_each_node_before_it_enters_a_raft_command() {
         }
     }
     let level = assignment("log.level", "info", &[1, 2]);
-    assert_eq!(seal(&cluster.state, false, level.clone()), Ok(level), "what is no secret stays as it is");
+    assert_eq!(seal(&cluster.state, false, level.clone()), Ok(level), "only secrets are encrypted");
     let told = seal(&cluster.state, false, assignment("pool.size", "postgres://me:hush@db/", &[1])).unwrap_err();
     assert!(told.contains("not a valid integer value") && !told.contains("hush"), "{told}");
 
@@ -358,7 +358,7 @@ fn secret_is_encrypted_for_each_node_before_it_enters_a_raft_command() {
     }
     let gone = Command::RemoveNode { at_us: 1, node: node(3) };
     assert_eq!(cluster.apply(gone), Outcome::NodeRemoved(Ok(())));
-    assert_eq!(cluster.state.config.sealing_keys.len(), 2, "its key goes with a node");
+    assert_eq!(cluster.state.config.sealing_keys.len(), 2, "removing a node removes its key");
 }
 
 impl Cluster {

@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(ask(3, "4", used(1, "tikv", 1)), Ok(Changed::Nothing), "the same use");
         assert!(
             ask(3, "5", used(1, "tidb", 1)).unwrap_err().contains("not for node/tidb/1"),
-            "of another node it is none"
+            "the token is invalid for another node"
         );
         assert_eq!(ask(4, "6", used(1, "tikv", 2)), Ok(Changed::Made));
         assert!(ask(5, "7", used(1, "tikv", 3)).unwrap_err().contains("used up"));
@@ -209,6 +209,6 @@ mod tests {
         ask(101, "another", token(3, 1)).unwrap();
         ask(101, "none", CatalogChange::RevokeTokens).unwrap();
         assert!(ask(102, "10", used(3, "tikv", 1)).unwrap_err().contains("or unknown"));
-        assert!(state.tokens.is_empty(), "what is too old is gone, too");
+        assert!(state.tokens.is_empty(), "expired tokens are removed");
     }
 }

@@ -54,7 +54,7 @@ mod tests {
         };
         assert_eq!(smallest(&[]), 1_600);
         assert_eq!(smallest(&[800, 3_200]), 800);
-        assert_eq!(smallest(&[1, 0, 3_200]), 1_600, "one has not said it yet");
+        assert_eq!(smallest(&[1, 0, 3_200]), 1_600, "one voter has not reported its capacity");
         assert_eq!(smallest(&[200, 900, 1_600, 1_600]), 900);
         assert_eq!(Capacity::default().smallest(7), 7);
     }

@@ -110,8 +110,8 @@ mod tests {
             table.difference(&progress)
         };
         assert_eq!(difference(4, 104), None);
-        assert_eq!(difference(5, 1), None, "a revision that is not known here says nothing");
-        let told = difference(9, 104).expect("it differs");
+        assert_eq!(difference(5, 1), None, "an unknown revision is not compared");
+        let told = difference(9, 104).expect("the hashes differ");
         assert!(told.contains("replica 2 has the state hash 0000000000000068 at revision 9"), "{told}");
         assert_eq!(table.all().len(), 1);
     }

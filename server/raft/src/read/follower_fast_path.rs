@@ -78,7 +78,7 @@ mod tests {
         assert!(is_majority_of(&[&[1, 2]], 1, 2));
         assert!(is_majority_of(&[&[1]], 1, 4), "the leader alone");
         assert!(!is_majority_of(&[&[1, 2, 3]], 1, 4), "a learner");
-        assert!(!is_majority_of(&[&[1, 2, 3]], 1, 1), "one and the same");
+        assert!(!is_majority_of(&[&[1, 2, 3]], 1, 1), "the same replica twice");
         assert!(!is_majority_of(&[&[1, 2, 3, 4]], 1, 2));
         assert!(!is_majority_of(&[&[1, 2, 3], &[1, 2, 3, 4, 5]], 1, 2), "the voters change");
         assert!(!is_majority_of(&[&[1, 2, 3], &[3, 4, 5]], 1, 2), "the voters change");
@@ -88,14 +88,11 @@ mod tests {
     fn leader_confirms_reads_only_after_committing_an_entry_of_its_term() {
         let (me, newest) = (ReplicaId::from(1), log_id(3, 10));
         assert!(leads_in(&committed(3, 1), Some(&newest), me, 3));
-        assert!(!leads_in(&committed(3, 1), Some(&newest), me, 2), "the asker is behind");
-        assert!(!leads_in(&committed(3, 1), Some(&newest), me, 4), "the asker has promised more");
-        assert!(!leads_in(&committed(3, 2), Some(&newest), me, 3), "another one leads");
+        assert!(!leads_in(&committed(3, 1), Some(&newest), me, 2), "the follower has an older term");
+        assert!(!leads_in(&committed(3, 1), Some(&newest), me, 4), "the follower has a newer term");
+        assert!(!leads_in(&committed(3, 2), Some(&newest), me, 3), "another replica leads");
         assert!(!leads_in(&Vote::new(3, me), Some(&newest), me, 3), "a candidate");
         let before = log_id(2, 10);
-        assert!(
-            !leads_in(&committed(3, 1), Some(&before), me, 3),
-            "what earlier leaders committed may not be known yet"
-        );
+        assert!(!leads_in(&committed(3, 1), Some(&before), me, 3), "the leader has no entry of its own term yet");
     }
 }

@@ -68,7 +68,7 @@ mod tests {
         let had = |term, last| DurableState { term, last };
         let full = had(5, (4, 100));
         assert!(full.is_in(full) && had(4, (3, 900)).is_in(full));
-        assert!(!full.is_in(had(4, (4, 100))), "it may have voted in term 5");
+        assert!(!full.is_in(had(4, (4, 100))), "the replica may have voted in term 5");
         assert!(!full.is_in(had(5, (4, 99))) && !full.is_in(had(5, (3, 900))));
         assert_eq!(had(5, (3, 1)).and(had(4, (4, 100))), full);
         assert_eq!(DurableState::from_bytes(&full.to_bytes()), Some(full));

@@ -195,15 +195,15 @@ mod tests {
         let standing = VoteGuard::new(3.into(), Part::Votes);
         standing.remembered(1.into(), DurableState { term: 5, last: (4, 100) }, (4, 90), OWN);
         assert!(asks(&standing, 6, (4, 100)) && asks(&standing, 6, (5, 7)));
-        assert!(!asks(&standing, 5, (4, 100)), "it may have voted for another one");
-        assert!(!asks(&standing, 6, (4, 99)), "what was acknowledged would be gone");
+        assert!(!asks(&standing, 5, (4, 100)), "the replica may already have voted in this term");
+        assert!(!asks(&standing, 6, (4, 99)), "acknowledged entries would be lost");
         assert_eq!(standing.follows(4, OWN).unwrap(), Err(Vote::new(5, 3.into())));
         assert!(standing.follows(5, OWN).unwrap().is_ok() && standing.trusted_term(Some(4)).is_none());
         assert!(!standing.may_campaign(OWN) && standing.may_campaign(DurableState { term: 5, last: (5, 1) }));
         standing.remembered(2.into(), DurableState::default(), (4, 110), OWN);
         assert!(
             !asks(&standing, 6, (4, 100)) && asks(&standing, 6, (4, 110)),
-            "it may have had what the other one has"
+            "the replica may have had the peer's entries"
         );
         standing.is_whole();
         assert!(asks(&standing, 5, (1, 1)) && standing.trusted_term(Some(4)) == Some(4));
@@ -229,7 +229,7 @@ mod tests {
         assert!(
             !asks(&standing, 9, (5, 200)) && !standing.may_campaign(OWN) && standing.trusted_term(Some(4)).is_none()
         );
-        assert!(standing.follows(9, OWN).is_ok(), "it hears from where on it is alone");
+        assert!(standing.follows(9, OWN).is_ok(), "appends must reveal where the logs diverge");
     }
 
     #[test]
@@ -240,6 +240,6 @@ mod tests {
         }
         assert!(standing.may_campaign(OWN));
         standing.remembered(5.into(), DurableState { term: u64::MAX, last: (0, 0) }, (0, 0), OWN);
-        assert_eq!(standing.trusted_term(Some(4)), Some(4), "no such term can be");
+        assert_eq!(standing.trusted_term(Some(4)), Some(4), "an implausible term is ignored");
     }
 }

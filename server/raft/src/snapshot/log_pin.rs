@@ -112,7 +112,7 @@ mod tests {
         assert_eq!(sending.oldest_at(ended), Some(7));
         assert_eq!(sending.oldest_at(ended + PIN_GRACE), Some(9));
         drop(sending.begin(3));
-        assert_eq!(sending.oldest(), Some(9), "it was refused");
+        assert_eq!(sending.oldest(), Some(9), "a rejected transfer pins nothing");
         assert!(!second.given_up.is_cancelled());
         sending.give_up();
         assert!(second.given_up.is_cancelled() && sending.oldest().is_none());

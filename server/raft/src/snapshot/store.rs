@@ -217,7 +217,7 @@ mod tests {
         kept.keep(snapshot(12, dir.path())).await.unwrap();
         assert_eq!(found(), Some((Some(log_id(1, 12)), 12)));
         let pieces = store.scan(Tree::Catalog, &keys::saved_piece(0, 0), &keys::saved_piece(2, 0)).unwrap();
-        assert_eq!(pieces.len(), 1, "of those before nothing is left");
+        assert_eq!(pieces.len(), 1, "earlier snapshots are deleted");
 
         let mut batch = Batch::default();
         batch.remove(keys::saved_piece(1, 0));

@@ -169,7 +169,7 @@ mod tests {
     }
 
     fn why(checked: Checked) -> String {
-        checked.expect_err("it cannot be true").to_string()
+        checked.expect_err("the message is invalid").to_string()
     }
 
     #[test]
@@ -181,7 +181,7 @@ mod tests {
             assert!(why(check(&request(term, None, &[]), LEADER)).contains(&format!("term {term} exceeds ")));
         }
         let newcomer = append(&request(8 + TERM_STEP_MAX, None, &[]), LEADER.into(), None);
-        assert_eq!(newcomer, Ok(()), "who knows no term takes any that can be");
+        assert_eq!(newcomer, Ok(()), "a new replica accepts any plausible term");
         let mut candidate = request(8, None, &[]);
         candidate.vote.committed = false;
         assert!(why(check(&candidate, LEADER)).contains("leader-only message"));
@@ -233,7 +233,7 @@ mod tests {
             snapshot(&Vote::new_committed(5, LEADER.into()), &meta(last), LEADER.into(), Some(5), committed)
         };
         assert_eq!(check(Some(id(4, 9)), Some(id(3, 8))), Ok(()));
-        assert_eq!(check(Some(id(3, 7)), Some(id(3, 8))), Ok(()), "an old one is passed over");
+        assert_eq!(check(Some(id(3, 7)), Some(id(3, 8))), Ok(()), "an outdated snapshot is not an error");
         assert!(why(check(Some(id(4, 8)), Some(id(3, 8)))).contains("contradicts"));
         assert!(why(check(Some(id(6, 9)), None)).contains("of term 6 is impossible in term 5"));
         assert!(why(check(None, None)).contains("no last log entry"));

@@ -259,7 +259,7 @@ mod tests {
         let pushes =
             (0..=BATCH_PUSHES).map(|number| queue_sender.enqueue(push(number, limits::LABELS_MAX), 0).outcome());
         let mut pushes = std::pin::pin!(futures::future::join_all(pushes));
-        assert!(pushes.as_mut().now_or_never().is_none(), "all of them wait");
+        assert!(pushes.as_mut().now_or_never().is_none(), "all pushes are pending");
         let mut decided = 0;
         while decided <= BATCH_PUSHES {
             let batch = queue.batch(None, &Gather::default()).await.unwrap();
@@ -319,7 +319,7 @@ mod tests {
         let mut first = queue.pushes.try_recv().unwrap();
         first.since = first.since.checked_sub(WAIT_MAX).unwrap();
         queue.held_back = Some(first);
-        assert!(queue_sender.enqueue(push(2, 0), 0).outcome().now_or_never().is_none(), "its sender goes");
+        assert!(queue_sender.enqueue(push(2, 0), 0).outcome().now_or_never().is_none(), "the push is pending");
         let mut wanted = std::pin::pin!(queue_sender.enqueue(push(3, 0), 0).outcome());
         assert!(wanted.as_mut().now_or_never().is_none());
 
@@ -337,7 +337,7 @@ mod tests {
         assert!(late.as_mut().now_or_never().is_none());
         let retry = tokio::select! {
             retry = late => retry.unwrap_err(),
-            () = queue.reject_expired() => panic!("more can come"),
+            () = queue.reject_expired() => panic!("the queue is still open"),
         };
         assert_eq!(retry.reason, RetryReason::ResourceExhausted);
     }

@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn only_the_latest_unchanged_push_is_written_when_the_flush_delay_ends() {
         let (repeats, start) = (UnchangedPushes::default(), Instant::now());
-        assert!(!repeats.add(&push("a", 1, "t"), start), "nothing of it was written");
+        assert!(!repeats.add(&push("a", 1, "t"), start), "the node has no logged push");
         ["a", "b"].iter().for_each(|id| repeats.written(DeferralWindow::by(&push(id, 1, "t"), start).unwrap()));
         assert!(repeats.add(&push("a", 2, "t"), start));
         assert!(repeats.add(&push("b", 2, "t"), start + FLUSH_DELAY / 2));
@@ -180,6 +180,6 @@ mod tests {
         assert!(repeats.add(&push("a", 2, "t"), start + ttl / 3));
         assert!(!repeats.add(&push("a", 3, "t"), start + ttl / 2));
         assert_eq!(repeats.take_due(start + ttl).len(), 1);
-        assert!(repeats.lock().is_empty(), "nobody is kept for ever");
+        assert!(repeats.lock().is_empty(), "idle nodes are evicted");
     }
 }

@@ -206,11 +206,7 @@ mod tests {
         assert_eq!(poll(&mut watch, &mut state, 3_000), NodeStatus::Down);
         push(&mut state, 2);
         assert_eq!(poll(&mut watch, &mut state, 3_001), NodeStatus::Up);
-        assert_eq!(
-            poll(&mut Watch::default(), &mut state, 9_000),
-            NodeStatus::Up,
-            "a new leader has just begun to look"
-        );
+        assert_eq!(poll(&mut Watch::default(), &mut state, 9_000), NodeStatus::Up, "a new leader restarts the timer");
 
         // Unchanged nodes need no check.
         assert!(!watch.is_due(&state, start + Duration::from_millis(3_002)));

@@ -90,8 +90,8 @@ mod tests {
         part(&mut state, 1);
         assert!(watch.poll(&state, start).is_empty());
         part(&mut state, 2);
-        assert!(watch.poll(&state, start + WAIT).is_empty(), "it went on");
-        assert!(Watch::default().poll(&state, start + 9 * WAIT).is_empty(), "a new leader has just begun to look");
+        assert!(watch.poll(&state, start + WAIT).is_empty(), "the upload has advanced");
+        assert!(Watch::default().poll(&state, start + 9 * WAIT).is_empty(), "a new leader restarts the timer");
         let abandoned = watch.poll(&state, start + 2 * WAIT);
         let outcome = state.apply(state.revision + 1, Command::Abandon { at_us: 0, abandoned }).outcome;
         assert_eq!(outcome, Outcome::Swept { gone: 1 });

@@ -195,7 +195,7 @@ mod tests {
         assert!(own.starts_with("deploy-1 ") && own.len() <= CHANGE_KEY_CHARS_MAX, "{own}");
         assert_eq!(own, key("deploy-1", "ann", "DROP TABLE t "));
         let guess = |password: &str| key("k", "ann", &format!("CREATE USER bob IDENTIFIED BY '{password}'"));
-        assert_eq!(guess("a"), guess("b"), "nobody finds out a password by it");
+        assert_eq!(guess("a"), guess("b"), "the key must not depend on the password");
         for other in [
             key("deploy-1", "eve", "DROP TABLE t"),
             key("deploy-1", "ann", "DROP TABLE u"),

@@ -190,7 +190,7 @@ mod tests {
         assert!(service.next(&node, &mut cursor).await.1.is_empty());
         let before = Arc::downgrade(&group.state_reader().newest());
         let mut next = Box::pin(service.next(&node, &mut cursor));
-        assert!(futures::poll!(&mut next).is_pending(), "nothing is wanted of it");
+        assert!(futures::poll!(&mut next).is_pending(), "the node has no desired settings");
 
         let proposal = Proposal::silences(0, Vec::new());
         let is_written = async { while group.propose(&proposal).await.is_err() {} };

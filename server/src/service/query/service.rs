@@ -251,7 +251,7 @@ mod tests {
 
         threads.reads.close();
         let ended = tokio::time::timeout(Duration::from_millis(100), parts.next()).await;
-        assert!(ended.is_err(), "{ended:?}, before it is known why");
+        assert!(ended.is_err(), "{ended:?} arrived before the cause was known");
         threads.commands.close();
         assert!(matches!(parts.next().await, Err(Error::Stopping { .. })));
     }

@@ -99,7 +99,7 @@ mod tests {
             let signal = EndSignal::default();
             signal.set(end.clone());
             let late = tokio::time::timeout(Duration::from_millis(20), signal.cut_short()).await;
-            assert!(late.is_err(), "{end}: it tells its caller itself");
+            assert!(late.is_err(), "{end}: the query reports this end itself");
         }
     }
 }

@@ -99,7 +99,7 @@ mod tests {
         assert_eq!(find(dir).unwrap(), dir.join("sled"));
         make("sled");
         make("sled.1");
-        assert_eq!(find(dir).unwrap(), dir.join("sled"), "it was not finished");
+        assert_eq!(find(dir).unwrap(), dir.join("sled"), "an unfinished rewrite is ignored");
         assert!(!dir.join("sled.1").exists());
         let new = next(dir).unwrap();
         make("sled.1");
@@ -116,6 +116,6 @@ mod tests {
             assert!(is_corrupt(), "{damaged:?}");
         }
         std::fs::remove_file(dir.join(FILE)).unwrap();
-        assert!(is_corrupt() && new.exists(), "nothing is removed that may be the store");
+        assert!(is_corrupt() && new.exists(), "a possible store must not be deleted");
     }
 }

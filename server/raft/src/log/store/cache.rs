@@ -240,12 +240,12 @@ mod tests {
         push(&mut log, 4);
         assert_eq!(log.first_cached(5), 0);
         log.cool();
-        assert_eq!(log.first_cached(5), 3, "the store may not have it yet");
+        assert_eq!(log.first_cached(5), 3, "the entry may not be stored yet");
         log.evict(5);
         log.truncate(Some((log_id(1, 3), 0)));
         push(&mut log, 4);
         log.cool();
-        assert_eq!(log.first_cached(5), 4, "it is another one");
+        assert_eq!(log.first_cached(5), 4, "the entry was replaced");
         log.evict(5);
         log.cool();
         assert_eq!((log.first_cached(5), log.cache_bytes), (5, 0));

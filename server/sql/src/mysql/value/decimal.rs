@@ -331,12 +331,12 @@ mod tests {
                 '/' => a.div(b, 9),
                 _ => a.rem(b),
             };
-            assert_eq!(result.expect("it fits").to_string(), expected);
+            assert_eq!(result.expect("no overflow").to_string(), expected);
         }
         for (text, scale, expected) in
             [("1.005", 2, "1.01"), ("2.5", 0, "3"), ("-2.5", 0, "-3"), ("1.4999", 0, "1"), ("12", 2, "12.00")]
         {
-            assert_eq!(decimal(text).rescaled(scale).expect("it fits").to_string(), expected);
+            assert_eq!(decimal(text).rescaled(scale).expect("no overflow").to_string(), expected);
         }
         assert_eq!(decimal("1e3").to_string(), "1000");
         assert_eq!(decimal("-.5").to_string(), "-0.5");

@@ -112,7 +112,7 @@ mod tests {
         let (admitted, first_on_their_way) = admit(&state, &first);
         assert_eq!(admitted, 2);
         let (admitted, second_on_their_way) = admit(&state, &second);
-        assert_eq!(admitted, 3, "n3, n4, and n1 that is on its way");
+        assert_eq!(admitted, 3, "n3, n4, and n1, which is in flight");
         drop(second_on_their_way);
         // Nodes that are both applied and reserved count once.
         let pushes = first.into_iter().map(StampedPush::new).collect();

@@ -102,10 +102,10 @@ impl Reader<'_> {
                     let (clock, digits) = parse_time(&text).unwrap();
                     known(Type::Time(digits), Value::Time(clock, digits))
                 }
-                other => panic!("{other} is no literal"),
+                other => panic!("{other} is not a literal"),
             };
         }
-        let definition = find(word).unwrap_or_else(|| panic!("{word} is no function"));
+        let definition = find(word).unwrap_or_else(|| panic!("{word} is not a function"));
         let mut arguments = Vec::new();
         self.skip('(');
         while !self.skip(')') {
@@ -118,7 +118,7 @@ impl Reader<'_> {
         let call = Call { name: word, args: &values, returns, memo: &Memo::default() };
         match (definition.eval)(&call) {
             Ok(value) => {
-                assert!(fits(&value, returns), "{word} is {value:?}, which is no {returns:?}");
+                assert!(fits(&value, returns), "{word} returned {value:?}, expected {returns:?}");
                 Ok(Argument { data_type: returns, constant: Some(value) })
             }
             Err(Stop::Null) => Ok(Argument { data_type: returns, constant: Some(Value::Null) }),
