@@ -6,6 +6,7 @@ mod mock_only;
 mod server;
 
 use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, run, until};
+use unum_chaos_tests::harness::host::skip_unless;
 use unum_chaos_tests::harness::markers::assert_absent;
 use unum_client::Client;
 
@@ -129,7 +130,7 @@ async fn locks_errors_and_plans_are_published_with_literals_redacted() -> anyhow
         ),
         ("code, error_count FROM cluster_database_errors WHERE `user` = 'shop'", "1062|1\n1213|1"),
         (
-            "message, digest_text FROM cluster_database_log WHERE code = '1062' AND `user` = 'shop'",
+            "DISTINCT message, digest_text FROM cluster_database_log WHERE code = '1062' AND digest_text LIKE '%INTO invoices%'",
             "Duplicate entry '?' for key 'invoices.invoices_code'|INSERT INTO invoices (id, code) VALUES (?, ?)",
         ),
         ("query FROM cluster_slow_query WHERE query LIKE '%AS document%'", "SELECT SLEEP(?), ? AS document"),
@@ -173,9 +174,9 @@ async fn statement_totals_keep_accumulating_across_tidb_summary_windows() -> any
 async fn set_config_respects_the_scope_of_each_variable() -> anyhow::Result<()> {
     let Some(server) = Server::start().await? else { return Ok(()) };
     let monitor = Monitor::of(&server, "").await?;
-    let info =
-        "SELECT instance, status_address, LENGTH(git_hash) FROM information_schema.cluster_info WHERE type = 'tidb'";
-    monitor.expect(info, &format!("127.0.0.1:{}|127.0.0.1:{}|40", server.port, server.status_port)).await;
+    let info = "SELECT instance, status_address, git_hash FROM information_schema.cluster_info WHERE type = 'tidb'";
+    let hash = server.value("SELECT GIT_HASH FROM information_schema.CLUSTER_INFO WHERE TYPE = 'tidb'").await?;
+    monitor.expect(info, &format!("127.0.0.1:{}|127.0.0.1:{}|{hash}", server.port, server.status_port)).await;
     let before = monitor.sample().await?;
     for (change, parts) in [
         ("tidb_index_lookup_size = 1 CANARY 1", &["a canary would change them all"][..]),
@@ -185,6 +186,10 @@ async fn set_config_respects_the_scope_of_each_variable() -> anyhow::Result<()> 
         ("tidb_txn_mode = 'sideways'", &["rejected", "can't be set to the value of 'sideways'"]),
         ("instance.max_connections = 12", &["rejected", "set max_connections"]),
         ("log.level = 'warn'", &["applied"]),
+        ("`pessimistic-txn.deadlock-history-capacity` = 30", &["applied", "will be lost"]),
+        ("`pessimistic-txn.deadlock-history-collect-retryable` = true", &["applied"]),
+        ("`transaction-summary.transaction-summary-capacity` = 300", &["applied"]),
+        ("`transaction-summary.transaction-id-digest-min-duration` = 2000", &["applied"]),
         ("log.level = 'loud'", &["rejected", "unrecognized level"]),
     ] {
         monitor.assert_mentions(&format!("SET CONFIG '127.0.0.1:{}' {change} WAIT 20s", server.port), parts).await;
@@ -200,5 +205,55 @@ async fn set_config_respects_the_scope_of_each_variable() -> anyhow::Result<()> 
     let report = monitor.report(&before, &monitor.sample().await?)?;
     let changes = report["changes"].as_array().unwrap().iter().map(|change| change["text"].to_string());
     assert_eq!(changes.filter(|text| text.contains("tidb_slow_log_threshold")).count(), 1, "{}", report["changes"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_queries_keep_arriving_when_the_time_zone_is_east_of_the_host() -> anyhow::Result<()> {
+    let Some(server) = Server::start().await? else { return Ok(()) };
+    let monitor = Monitor::of(&server, "local = false").await?;
+    // The agent filters by time only after the first entry.
+    for count in ["1", "2"] {
+        server.run_slow_query().await?;
+        monitor
+            .expect("SELECT COUNT(*) FROM cluster_slow_query WHERE node_id = 'a' AND query LIKE '%AS east%'", count)
+            .await;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn database_add_lists_every_grant_for_metadata_locks() -> anyhow::Result<()> {
+    let Some(server) = Server::start().await? else { return Ok(()) };
+    let (cluster, url) = (Cluster::start(1).await?, format!("mysql://bare@127.0.0.1:{}", server.port));
+    let file = cluster.dir().join("agent.toml").display().to_string();
+    let args = ["database", "add", &url, "--config", &file, "--endpoints", &cluster.member(1).addr];
+    let added = run(&binary("unum")?, &args, "")?;
+    for object in ["*.*", "mysql.tidb_mdl_view", "mysql.tidb_mdl_info", "mysql.tidb_ddl_job"] {
+        assert!(added.stdout.contains(&format!(" ON {object} TO `bare`@`%`;")), "{object}: {added:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn discovered_status_port_is_read_with_mutual_tls() -> anyhow::Result<()> {
+    if skip_unless(&["openssl", "version"]) {
+        return Ok(());
+    }
+    let Some(server) = Server::with_status_tls().await? else { return Ok(()) };
+    let (at, source) = (server.dir.path().display(), sql_source(&server, ""));
+    let node = |identity: &str| {
+        format!(
+            "type = 'tidb_cluster'\nid = 'shop'\ndiscover = true\nstatus_tls = {{ ca = '{at}/ca.pem'{identity} }}\n{source}"
+        )
+    };
+    let state = "SELECT state FROM cluster_sources WHERE kind = 'tidb'";
+    Monitor::start(&node(&format!(", cert = '{at}/member.pem', key = '{at}/member.key'")))
+        .await?
+        .expect(state, "ok")
+        .await;
+    // The mock closes the connection without a TLS alert.
+    let remedy = if server.is_real { "set cert and key" } else { "" };
+    Monitor::start(&node("")).await?.expect(&format!("{state} AND message LIKE '%{remedy}%'"), "failing").await;
     Ok(())
 }

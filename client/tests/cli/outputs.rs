@@ -189,15 +189,15 @@ fn common_tool_outputs_parse_without_preprocessing() {
         case(
             "tidb-slow.log",
             Format::SlowLog,
-            "time TIMESTAMP, txn_start_ts BIGINT, user_host TEXT, conn_id BIGINT, query_time DOUBLE, parse_time DOUBLE, compile_time DOUBLE, rewrite_time DOUBLE, optimize_time DOUBLE, wait_ts DOUBLE, lockkeys_time DOUBLE, db TEXT, is_internal BOOLEAN, digest TEXT, stats TEXT, num_cop_tasks BIGINT, mem_max BIGINT, prepared BOOLEAN, plan_from_cache BOOLEAN, plan_from_binding BOOLEAN, has_more_results BOOLEAN, kv_total BIGINT, pd_total DOUBLE, backoff_total BIGINT, write_sql_response_total DOUBLE, result_rows BIGINT, succ BOOLEAN, isexplicittxn BOOLEAN, issyncstatsfailed BOOLEAN, plan_digest TEXT, binary_plan TEXT, resource_group TEXT, request_unit_write DOUBLE, query TEXT, warnings TEXT, cop_time DOUBLE, request_count BIGINT, index_names TEXT, cop_proc_avg BIGINT, cop_proc_addr TEXT, cop_wait_avg BIGINT, cop_wait_addr TEXT, request_unit_read DOUBLE",
-            3,
-            // The values are those of the recorded SLOW_QUERY table, from which the file was made.
+            "time TIMESTAMP, txn_start_ts BIGINT, user_host TEXT, conn_id BIGINT, query_time DOUBLE, parse_time DOUBLE, compile_time DOUBLE, rewrite_time DOUBLE, optimize_time DOUBLE, wait_ts DOUBLE, db TEXT, is_internal BOOLEAN, digest TEXT, num_cop_tasks BIGINT, mem_max BIGINT, prepared BOOLEAN, plan_from_cache BOOLEAN, plan_from_binding BOOLEAN, has_more_results BOOLEAN, kv_total BIGINT, pd_total DOUBLE, backoff_total BIGINT, write_sql_response_total DOUBLE, result_rows BIGINT, warnings TEXT, succ BOOLEAN, isexplicittxn BOOLEAN, issyncstatsfailed BOOLEAN, plan TEXT, plan_digest TEXT, binary_plan TEXT, resource_group TEXT, query TEXT, cop_time DOUBLE, request_count BIGINT, prewrite_time DOUBLE, commit_time DOUBLE, get_commit_ts_time DOUBLE, slowest_prewrite_rpc_detail TEXT, commit_primary_rpc_detail TEXT, write_keys BIGINT, write_size BIGINT, prewrite_region BIGINT, index_names TEXT, stats TEXT, cop_proc_avg BIGINT, cop_proc_p90 BIGINT, cop_proc_max BIGINT, cop_proc_addr TEXT, cop_wait_avg BIGINT, cop_wait_p90 BIGINT, cop_wait_max BIGINT, cop_wait_addr TEXT, request_unit_read DOUBLE, request_unit_write DOUBLE",
+            6,
+            // The values are those of the same server's SLOW_QUERY table.
             &[
-                (0, "time", "2026-12-26 13:35:40.437635"),
-                (0, "query", "UPDATE invoices SET paid=8 WHERE id=3;"),
-                (1, "prepared", "1"),
-                (1, "request_count", "NULL"),
-                (2, "cop_proc_addr", "store1"),
+                (0, "time", "2026-12-28 03:22:24.609864"),
+                (0, "prepared", "1"),
+                (0, "request_count", "NULL"),
+                (1, "query", "UPDATE invoices SET paid = SLEEP(0.4) WHERE code LIKE 'Annabel2%';"),
+                (1, "cop_proc_addr", "store1"),
             ],
         ),
         case(

@@ -54,8 +54,6 @@ async fn recorded_tidb_responses_are_published_in_tidb_compatible_tables() -> an
         async || server.process.log().lines().filter(|line| line.contains("`SLOW_QUERY`")).nth(1).map(str::to_owned);
     let poll = until("the slow log is polled again", second_poll).await?;
     assert!(poll.starts_with("0 rows") && poll.contains("Time <="), "{poll}");
-    server.run("INSERT INTO SLOW_QUERY (Time, Query) VALUES ('2026-12-26 13:35:42.364726', 'SELECT 1')").await?;
-    monitor.expect("SELECT COUNT(*) FROM cluster_slow_query WHERE node_id = 'a'", "8").await;
 
     server.run("DENY;; UPDATE PROCESSLIST SET ID = 999998 WHERE ID = 2097156").await?;
     let remedy =
@@ -66,7 +64,7 @@ async fn recorded_tidb_responses_are_published_in_tidb_compatible_tables() -> an
     monitor.assert_mentions("KILL 999998 ON NODE 'a'", &["KILL remote connection failed"]).await;
     monitor.client.query(&format!("KILL QUERY 2097162 ON NODE '127.0.0.1:{}'", server.port)).await?;
     // The mock rejects one session variable, which must not cost the others.
-    for sent in ["KILL TIDB QUERY 2097162", "autocommit = 1", "max_execution_time = 5000", "time_zone = 'SYSTEM'"] {
+    for sent in ["KILL TIDB QUERY 2097162", "autocommit = 1", "max_execution_time = 5000"] {
         assert!(server.process.log().contains(sent), "{sent}");
     }
     Ok(())
@@ -95,6 +93,7 @@ async fn one_address_monitors_the_cluster_and_the_report_names_causes_on_other_n
     let (Some(a), Some(b)) = tokio::try_join!(Server::mock(), Server::mock())? else { return Ok(()) };
     form_cluster(&a, &b).await?;
     a.stage_window("1-before").await?;
+    a.run("LOAD statements/slow-log-rows").await?;
     let slow = include_str!("../../../../client/tests/outputs/tidb-slow.log");
     std::fs::write(b.dir.path().join("tidb-slow.log"), slow)?;
     let monitor =
@@ -111,8 +110,8 @@ async fn one_address_monitors_the_cluster_and_the_report_names_causes_on_other_n
             &format!("{on_a}|METADATA|127.0.0.1:{0}\n{on_a}|X|127.0.0.1:{0}", b.port),
         ),
         (
-            &format!("`time`, `user`, succ, query FROM cluster_slow_query WHERE node_id = '{on_b}' AND prepared"),
-            "2026-12-26 13:35:41.488791|shop|true|SELECT SLEEP(?), ? AS document",
+            &format!("`time`, `user`, succ, query FROM cluster_slow_query WHERE node_id = '{on_b}' ORDER BY 1 LIMIT 1"),
+            "2026-12-28 03:22:24.609864|shop|true|SELECT SLEEP(?), ? AS document",
         ),
     ] {
         monitor.expect(&format!("SELECT {sql}"), expected).await;
@@ -168,15 +167,14 @@ async fn one_address_monitors_the_cluster_and_the_report_names_causes_on_other_n
     Ok(())
 }
 
-/// The file has three of the recorded rows, in the layout of TiDB's `SlowLogFormat`. The mock shifts the table's times.
+/// The file and the table were recorded from the same server. The mock shifts the table's times.
 async fn assert_slow_file_equals_table(monitor: &Monitor, file_node: &str, table_node: &str) -> anyhow::Result<()> {
     let recorded: Json = serde_json::from_slice(&std::fs::read(file("recorded/tables/slow_query.json"))?)?;
     let columns: Vec<_> = recorded["columns"].as_array().unwrap().iter().skip(1).filter_map(Json::as_str).collect();
     let select = format!("SELECT `{}` FROM cluster_slow_query WHERE node_id =", columns.join("`, `"));
     let from_file = monitor.text(&format!("{select} '{file_node}'")).await;
-    assert_eq!(from_file.lines().count(), 3, "{from_file}");
-    let same = format!("query_time IN (SELECT query_time FROM cluster_slow_query WHERE node_id = '{file_node}')");
-    monitor.expect(&format!("{select} '{table_node}' AND {same}"), &from_file).await;
+    assert_eq!(from_file.lines().count(), 6, "{from_file}");
+    monitor.expect(&format!("{select} '{table_node}'"), &from_file).await;
     Ok(())
 }
 

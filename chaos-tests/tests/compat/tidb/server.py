@@ -8,6 +8,8 @@ A test changes the state with SQLite's statements, separated by `;;`, and these:
     AFTER seconds  advances the clock
     DENY, ALLOW    withholds or gives the grant for metadata locks
 
+The user `bare` has no privileges. If DIRECTORY has `ca.pem`, the status port requires mutual TLS.
+
 Usage: server.py SQL_PORT STATUS_PORT DIRECTORY
 """
 
@@ -16,11 +18,12 @@ import json
 import re
 import socket
 import sqlite3
+import ssl
 import sys
 import time
 from datetime import UTC, datetime
 from pathlib import Path
-from urllib.parse import parse_qsl, urlsplit
+from urllib.parse import urlsplit
 
 from mysql_mimic import MysqlServer, Session
 from mysql_mimic.connection import Connection
@@ -108,6 +111,8 @@ def prepare():
 REFUSALS = [result for result in results("statements/refusals-and-warnings") if "PROCESS" in result["user"]]
 REPLAYED = {result["sql"]: result for result in results("statements/connect") if "Uptime" not in result["sql"]}
 REPLAYED |= {result["sql"]: result for result in REFUSALS if "error" in result or "warnings" in result}
+WITHOUT_GRANTS = {result["sql"]: result for result in results("statements/without-grants")}
+SLOW_QUERIES_IN_EASTERN_ZONE = results("statements/slow-query-time-zones")[0]
 
 # TiDB's statements in SQLite's dialect.
 REWRITES = [
@@ -147,12 +152,18 @@ def execute(sql):
 
 class Tidb(Session):
     warnings = ()
+    has_system_zone = False
 
     async def handle_query(self, sql, attrs):
         if sql == "SHOW WARNINGS":
             return self.warnings, ["Level", "Code", "Message"]
         is_denied = state["is_denied"] and "mysql.tidb_mdl_view" in sql
         result = REPLAYED.get("SELECT * FROM mysql.tidb_mdl_view" if is_denied else sql.replace("`", ""), {})
+        self.has_system_zone |= "time_zone = 'SYSTEM'" in sql
+        if "`SLOW_QUERY` WHERE" in sql and not self.has_system_zone:
+            result = SLOW_QUERIES_IN_EASTERN_ZONE
+        if self.username == "bare":
+            result = WITHOUT_GRANTS.get(sql, result)
         self.warnings = result.get("warnings", ())
         if "error" in result:
             raise MysqlError(result["message"], code=result["error"])
@@ -173,11 +184,13 @@ SETTINGS = json.loads(page("settings")[1])
 
 def respond(method, url):
     if method == "POST":
-        level = dict(parse_qsl(url.query)).get("log_level")
-        if level in ("debug", "info", "warn", "error", "fatal"):
-            SETTINGS["log"]["level"] = level
-            return page("settings-post-log-level")
-        return page("settings-post-illegal" if level else "settings-post-unknown")
+        for effect in results("status-port/settings-post-effects"):
+            if effect["form"] == url.query:
+                for key, value in effect["changed"].items():
+                    section, name = key.split(".")
+                    SETTINGS[section][name] = value
+                return page("settings-post-log-level")
+        return page("settings-post-illegal" if url.query == "log_level=loud" else "settings-post-unknown")
     if url.path in ("/settings", "/config"):
         name = "tidb_slow_log_threshold"
         SETTINGS["instance"][name] = int(execute(f"SELECT @@{name}")[0][0][0])
@@ -193,12 +206,21 @@ async def serve_status(reader, writer):
     writer.close()
 
 
+def status_tls():
+    if not Path(DIRECTORY, "ca.pem").exists():
+        return None
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=f"{DIRECTORY}/ca.pem")
+    context.load_cert_chain(f"{DIRECTORY}/member.pem", f"{DIRECTORY}/member.key")
+    context.verify_mode = ssl.CERT_REQUIRED
+    return context
+
+
 async def main():
     prepare()
     # mysql-mimic has no interface for the number of warnings.
     ok = Connection.ok
     Connection.ok = lambda self, **fields: ok(self, **fields | {"warnings": len(self.session.warnings)})
-    async with await asyncio.start_server(serve_status, "127.0.0.1", int(STATUS_PORT)):
+    async with await asyncio.start_server(serve_status, "127.0.0.1", int(STATUS_PORT), ssl=status_tls()):
         await MysqlServer(session_factory=Tidb, host="127.0.0.1", port=int(SQL_PORT)).serve_forever()
 
 

@@ -6,16 +6,22 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 use tempfile::TempDir;
 use unum_chaos_tests::harness::cluster::{Process, ports, run, until};
-use unum_chaos_tests::harness::host::skip;
+use unum_chaos_tests::harness::host::{sh, skip};
 
-/// The grants of the manual, and the recorded schema.
-const SETUP: &str = "CREATE USER unum, shop; CREATE DATABASE app; USE app; GRANT ALL ON app.* TO shop;
+/// The grants of the manual, the recorded schema, and a time zone east of the host's.
+const SETUP: &str = "CREATE USER unum, shop, bare; CREATE DATABASE app; USE app; GRANT ALL ON app.* TO shop;
     GRANT PROCESS, SYSTEM_VARIABLES_ADMIN ON *.* TO unum; GRANT SELECT ON app.* TO unum;
     GRANT SELECT ON mysql.tidb_mdl_view TO unum; GRANT SELECT ON mysql.tidb_mdl_info TO unum;
     GRANT SELECT ON mysql.tidb_ddl_job TO unum; SET GLOBAL innodb_lock_wait_timeout = 600;
     CREATE TABLE orders (id INT PRIMARY KEY, total INT, note TEXT, KEY orders_unused (total));
     CREATE TABLE invoices (id INT PRIMARY KEY, paid INT, code VARCHAR(20), UNIQUE KEY invoices_code (code));
-    CREATE TABLE no_key (a INT); INSERT INTO invoices (id) VALUES (1), (2), (3)";
+    CREATE TABLE no_key (a INT); INSERT INTO invoices (id) VALUES (1), (2), (3); SET GLOBAL time_zone = '+14:00'";
+
+/// Creates a CA and a certificate for both ends of a connection, in the directory `$0`.
+const CERTIFICATES: &str = "cd \"$0\"; new='openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256'
+    $new -subj /CN=ca -keyout ca.key -out ca.pem -addext keyUsage=keyCertSign
+    $new -subj /CN=member -keyout member.key -out member.pem -CA ca.pem -CAkey ca.key \
+        -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1";
 
 pub(super) struct Server {
     pub process: Process,
@@ -31,22 +37,36 @@ pub(super) fn file(name: &str) -> String {
 
 impl Server {
     pub(super) async fn start() -> anyhow::Result<Option<Self>> {
-        Self::start_program(std::env::var("UNUM_TIDB_SERVER").ok()).await
+        Self::start_program(std::env::var("UNUM_TIDB_SERVER").ok(), false).await
+    }
+
+    /// The status port requires the certificate `member.pem` in `dir`.
+    pub(super) async fn with_status_tls() -> anyhow::Result<Option<Self>> {
+        Self::start_program(std::env::var("UNUM_TIDB_SERVER").ok(), true).await
     }
 
     /// Reports a skip if the mock cannot run.
     pub(super) async fn mock() -> anyhow::Result<Option<Self>> {
-        Self::start_program(None).await
+        Self::start_program(None, false).await
     }
 
-    async fn start_program(real: Option<String>) -> anyhow::Result<Option<Self>> {
+    async fn start_program(real: Option<String>, has_status_tls: bool) -> anyhow::Result<Option<Self>> {
         let (dir, port, status_port) = (tempfile::tempdir()?, ports::free()?, ports::free()?);
         let (program, at) = (Path::new(real.as_deref().unwrap_or("python3")), dir.path().display());
+        let mut config = format!("enable-telemetry = false\ntmp-storage-path = '{at}/spill'\n");
+        if has_status_tls {
+            sh("sh", &["-ec", CERTIFICATES, &at.to_string()])?;
+            config += &format!(
+                "[security]\ncluster-ssl-ca = '{at}/ca.pem'\ncluster-ssl-cert = '{at}/member.pem'\n\
+                 cluster-ssl-key = '{at}/member.key'\ncluster-verify-cn = ['member']\n"
+            );
+        }
         let args: Vec<String> = if real.is_some() {
+            std::fs::write(dir.path().join("tidb.toml"), config)?;
             let flags = format!(
                 "--store=unistore --host=127.0.0.1 --status-host=127.0.0.1 --advertise-address=127.0.0.1 -P={port} \
                  --status={status_port} --path={at}/data --socket={at}/socket --temp-dir={at}/tmp \
-                 --log-file={at}/tidb.log --log-slow-query={at}/tidb-slow.log"
+                 --config={at}/tidb.toml --log-file={at}/tidb.log --log-slow-query={at}/tidb-slow.log"
             );
             flags.split(' ').map(str::to_owned).collect()
         } else if run(program, &["-c", "import mysql_mimic"], "").is_ok_and(|ended| ended.code == Some(0)) {
@@ -59,7 +79,11 @@ impl Server {
         let server = Self { process, port, status_port, is_real: real.is_some(), dir };
         until("TiDB accepts connections", async || server.connect("root").await.ok()).await?;
         if server.is_real {
-            server.run(SETUP).await?;
+            // In a batch, TiDB would keep the separators in each statement's text.
+            let mut conn = server.connect("root").await?;
+            for statement in SETUP.split(';') {
+                conn.query_drop(statement.trim()).await?;
+            }
         }
         Ok(Some(server))
     }
@@ -73,10 +97,22 @@ impl Server {
         Ok(self.connect("root").await?.query_drop(sql).await?)
     }
 
+    pub(super) async fn value(&self, sql: &str) -> anyhow::Result<String> {
+        Ok(self.connect("root").await?.query_first(sql).await?.expect("a row"))
+    }
+
+    /// Adds an entry to the slow log.
+    pub(super) async fn run_slow_query(&self) -> anyhow::Result<()> {
+        let sql = "SELECT SLEEP(0.4) AS east";
+        let time = "FROM_UNIXTIME(UNIX_TIMESTAMP(MAX(Time)) + 0.000001)";
+        let insert = format!("INSERT INTO SLOW_QUERY (Time, Query) SELECT {time}, '{sql}' FROM SLOW_QUERY");
+        self.run(if self.is_real { sql } else { &insert }).await
+    }
+
     /// The IDs of an idle row lock holder, its waiter, and an `ALTER TABLE` that waits for both.
     pub(super) async fn stage_locks(&self) -> anyhow::Result<[u64; 3]> {
         let mut ids = [2097160, 2097162, 2097164];
-        let update = "BEGIN; UPDATE invoices SET paid=8 WHERE id=3";
+        let update = "BEGIN;UPDATE invoices SET paid=8 WHERE id=3";
         let steps = [
             (update, "STATE = 'Idle' AND MEM_BUFFER_KEYS > 0"),
             (update, "STATE = 'LockWaiting'"),
@@ -132,16 +168,10 @@ impl Server {
              UPDATE STATEMENTS_SUMMARY_HISTORY SET SUMMARY_END_TIME = SUMMARY_BEGIN_TIME"
         ))
         .await?;
-        // No log was recorded. This line has the layout of pingcap/tidb#47885.
-        let now: String =
-            self.connect("root").await?.query_first("SELECT STRFTIME('%Y/%m/%d %H:%M:%f')").await?.unwrap();
-        let line = format!(
-            "[{now} +00:00] [INFO] [conn.go:1152] [\"command dispatched failed\"] [conn=3] \
-             [connInfo=\"id:3, addr:127.0.0.1:55984 status:10, collation:utf8_bin, user:shop\"] [command=Query] \
-             [sql=\"INSERT INTO invoices (id, code) VALUES (13, '{marker}')\"] \
-             [err=\"[kv:1062]Duplicate entry '{marker}' for key 'invoices.invoices_code'\"]\n"
-        );
-        Ok(std::fs::write(self.dir.path().join("tidb.log"), line)?)
+        let recorded = include_str!("../../../../client/agent/src/sources/logs/recorded/tidb-text.txt");
+        let now = self.value("SELECT STRFTIME('%Y/%m/%d %H:%M:%f')").await?;
+        let entries = recorded.lines().filter_map(|line| Some(format!("[{now} +00:00]{}\n", line.split_once(']')?.1)));
+        Ok(std::fs::write(self.dir.path().join("tidb.log"), entries.collect::<String>().replace("Annabel", marker))?)
     }
 
     /// Reaches a state of `recorded/rollover`.
