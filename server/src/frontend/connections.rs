@@ -363,7 +363,7 @@ pub(super) enum Opening {
 impl Connection {
     /// Peeks at the first bytes. Fails if the connection is closed or evicted first.
     pub(super) async fn opening(&self) -> Result<Opening> {
-        let mut first = [0; 8];
+        let mut first = [0; FIRST_BYTES];
         let peek =
             std::future::poll_fn(|context| match self.stream.poll_peek(context, &mut ReadBuf::new(&mut first)) {
                 Poll::Pending if self.slot.poll_evicted(context) => {

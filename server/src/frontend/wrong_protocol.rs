@@ -12,6 +12,9 @@ const DRAINED_BYTES_MAX: u64 = 64 * 1024;
 /// PostgreSQL's GSSENCRequest and SSLRequest, which can precede the startup message.
 const ENCRYPTION_REQUESTS: [[u8; 8]; 2] = [[0, 0, 0, 8, 4, 210, 22, 48], [0, 0, 0, 8, 4, 210, 22, 47]];
 
+/// The SDK's probe for a wrong port. Released clients conclude from any HTTP reply that this is the HTTP port.
+const SDK_PROBE: &[u8] = b"GET /healthz HTTP/1.0\r\n\r\n";
+
 const ER_HANDSHAKE_ERROR: u16 = 1043;
 
 /// A protocol that users try on the wrong port.
@@ -25,10 +28,11 @@ pub(super) enum Protocol {
 }
 
 impl Protocol {
-    /// Recognizes a client by its first eight bytes.
+    /// Recognizes a client by its first bytes.
     pub(super) fn detect(first: &[u8]) -> Option<Self> {
         match first {
-            [0, 0, 0, 8, 4, 210, 22, 47 | 48] | [0, 0, _, _, 0, 3, 0, _] => Some(Self::Postgres),
+            SDK_PROBE => None,
+            [0, 0, 0, 8, 4, 210, 22, 47 | 48, ..] | [0, 0, _, _, 0, 3, 0, _, ..] => Some(Self::Postgres),
             [b'*', b'1'..=b'9', b'\r', b'\n', ..] => Some(Self::Redis),
             _ => {
                 let methods = ["GET /", "HEAD /", "POST /", "PUT /"];
@@ -111,5 +115,6 @@ mod tests {
         ] {
             assert_eq!(Protocol::detect(first), expected, "{first:?}");
         }
+        assert_eq!(Protocol::detect(b"GET /healthz HTTP/1.0\r\n\r\n"), None);
     }
 }
