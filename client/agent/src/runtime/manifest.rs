@@ -182,7 +182,7 @@ fn describe_parse_error(text: &str, error: &toml::de::Error) -> String {
     }
     let key = line.split('=').next().unwrap_or_default().trim();
     // On a line without `=`, `key` includes the value.
-    let name = key.trim_start_matches(['"', '\'']);
+    let name = key.trim_start_matches(['"', '\'', '[']);
     let name = name.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default();
     // In an inline table, `password` need not be the first key of the line.
     let assigned = text.get(..at).and_then(|before| before.trim_end().strip_suffix('='));

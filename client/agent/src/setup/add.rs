@@ -275,6 +275,11 @@ impl Addition<'_> {
         let login = self.login(spec, admin, admin_password.as_deref())?;
         let accounts = self.explained(spec, accounts(&login, &Options::default(), program)).await?;
         let exists = match within(spec.timeout, accounts.exists(user)).await {
+            Err(why) if remedies::uses_system_user(&why) => Err(Error::Refused(format!(
+                "cannot log in as {admin}: {why}; this login is authenticated by its system user, not by a password. \
+                 Use an administrator with a password over TCP, or omit --admin after running in the database's client: {}",
+                self.create_statement()
+            ))),
             Err(why) if remedies::is_rejected_login(&why) => Err(Error::Refused(format!(
                 "cannot log in as {admin}: {why}; check the name, and enter its password at the prompt or set {ADMIN_PASSWORD_VARIABLE}. \
                  Otherwise, omit --admin after running: {}",

@@ -33,6 +33,11 @@ pub(super) fn is_rejected_login(why: &str) -> bool {
     mentions(why, REJECTED_LOGIN) || (why.starts_with("role ") && why.contains(" does not exist"))
 }
 
+/// Whether a login failed under socket, peer or ident authentication, where no password helps.
+pub(super) fn uses_system_user(why: &str) -> bool {
+    mentions(why, &["(1698)", "peer authentication", "ident authentication"])
+}
+
 /// Appends a remedy to the error of a source that has never worked.
 pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
     let has = |phrases: &[&str]| mentions(&why, phrases);
@@ -71,10 +76,12 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         Kind::Redis if is_rejected_login(&why) && url.is_some_and(|url| url.username().is_empty()) => {
             "check the password; for an ACL user, put its name in the URL, as in redis://unum@HOST:6379"
         }
-        Kind::Postgres if has(&["peer authentication", "ident authentication"]) => {
+        Kind::Postgres if uses_system_user(&why) => {
             "run as the system user of that name, or connect over TCP with a scram-sha-256 line in pg_hba.conf"
         }
-        Kind::Mysql if has(&["(1698)"]) => "the account uses socket authentication, so use one that has a password",
+        Kind::Mysql if uses_system_user(&why) => {
+            "the account uses socket authentication, so use one that has a password"
+        }
         Kind::Mysql if has(&["(1045)"]) => {
             "check the user name and the password, the account's host, and whether it needs ?ssl-mode=REQUIRED"
         }

@@ -206,6 +206,14 @@ impl Connection {
 
     /// Loads the TLS files. With password authentication, loads only the trusted CA.
     pub(crate) fn certificates(&self) -> Result<Option<Certificates>, Error> {
+        let lacks_ca = |dir: &&Path| matches!(dir.join(REPLICAS_AUTHORITY_FILE).try_exists(), Ok(false));
+        if let Some(dir) = self.certs.as_deref().filter(lacks_ca) {
+            return Err(Error::Refused(format!(
+                "{} does not exist; --certs takes the directory of one identity, from `unum cert issue --out DIR`. \
+                 After `unum setup`, administrators use its --profile (named default) instead",
+                dir.join(REPLICAS_AUTHORITY_FILE).display()
+            )));
+        }
         let read = if self.user.is_some() { Certificates::believed } else { Certificates::read };
         Ok(self.certs.as_deref().map(read).transpose()?)
     }

@@ -142,7 +142,7 @@ pub(crate) fn suggest_enrolling(error: Error) -> Error {
         Error::NotPermitted(why) => {
             // The replica cannot know that its client is an agent, which has no profiles.
             let why = why.replace(" or --profile NAME", "");
-            Error::NotPermitted(format!("{why}\nTo enroll this host, {USE_HOST_TOKEN}."))
+            Error::NotPermitted(format!("{why}. To enroll this host, {USE_HOST_TOKEN}."))
         }
         error => error,
     }

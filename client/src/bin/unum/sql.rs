@@ -51,8 +51,14 @@ pub(crate) fn parse_consistency(text: &str) -> Result<Consistency, Invalid> {
 pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
     if !args.positional.is_empty() {
         // The argument is not echoed: a statement can contain a password.
-        let why = "unexpected positional argument; use -e 'SQL' (in quotes) to run a statement, -f FILE to run a \
-                   script, or --endpoints HOST:PORT,HOST:PORT (without spaces) to choose servers\n";
+        let remedy = if args.execute.is_empty() {
+            "use -e 'SQL' (in quotes) to run a statement, -f FILE to run a script, or --endpoints HOST:PORT,HOST:PORT \
+             (without spaces) to choose servers"
+        } else {
+            "the shell may have split the statement: put all of it in quotes, and in double quotes if it contains \
+             'strings'. Choose servers with --endpoints HOST:PORT,HOST:PORT, and a database with WHERE node_id = '…'"
+        };
+        let why = format!("unexpected positional argument; {remedy}\n");
         clap::Error::raw(ErrorKind::UnknownArgument, why).exit();
     }
     if let Some(name) = args.output.as_deref().and_then(Path::to_str)

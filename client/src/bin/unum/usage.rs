@@ -20,7 +20,10 @@ pub(crate) fn exit(mut error: Error, root: &Command) -> ! {
         ErrorKind::DisplayHelp => {
             // As in `Error::exit`, a closed pipe is not an error.
             let _ = error.print();
-            if let Some(tip) = line.host_flag_tip() {
+            if let Some(flag) = line.unquoted_command() {
+                let _ =
+                    writeln!(std::io::stderr(), "\ntip: -h prints the help; put the whole value of {flag} in quotes");
+            } else if let Some(tip) = line.host_flag_tip() {
                 let _ = writeln!(std::io::stderr(), "\ntip: -h prints the help and takes no host; {tip}");
             }
             std::process::exit(error.exit_code())
@@ -107,6 +110,9 @@ impl<'a> CommandLine<'a> {
         if let Some(tips) = self.verb_tips() {
             return tips;
         }
+        if let Some(flag) = self.unquoted_command() {
+            return vec![format!("if it belongs to the command of {flag}, put that whole value in quotes")];
+        }
         if let Some(tip) = usage::equivalent(&typed, &flags) {
             error.remove(ContextKind::SuggestedArg);
             return vec![tip.to_owned()];
@@ -115,6 +121,21 @@ impl<'a> CommandLine<'a> {
         let is_listing = !is_misspelled && matches!(self.path.last(), Some(&("list" | "status")));
         let example = if is_listing { Some(USE_SQL.to_owned()) } else { self.example() };
         general.into_iter().chain(example).collect()
+    }
+
+    /// The flag whose shell command is a single word that a short flag follows, as in `--table disks=df -P`.
+    fn unquoted_command(&self) -> Option<&str> {
+        let takes_command = |flag: &str| {
+            let argument = self.command.get_arguments().find(|argument| argument.get_long() == flag.strip_prefix("--"));
+            argument
+                .and_then(Arg::get_value_names)
+                .is_some_and(|names| names.iter().any(|name| name.ends_with("COMMAND")))
+        };
+        let is_short = |word: &str| word.starts_with('-') && !word.starts_with("--");
+        let mut triples = self.arguments.windows(3);
+        triples
+            .find(|words| takes_command(&words[0]) && !words[1].contains(' ') && is_short(&words[2]))
+            .map(|words| words[0].as_str())
     }
 
     /// For an error that has only a cause: a remedy, and the argument's help.
