@@ -19,9 +19,10 @@ const DDL_JOBS: &str = "SELECT JOB_ID AS id, DB_NAME AS db, CONCAT_WS('.', DB_NA
     UNIX_TIMESTAMP(COALESCE(END_TIME, NOW(6))) - UNIX_TIMESTAMP(START_TIME) AS seconds, LEFT(`QUERY`, 16384) AS statement \
     FROM information_schema.DDL_JOBS LIMIT 64";
 
+/// After a change of the global time zone, TiDB can report a start time in the future.
 const ANALYZE_JOBS: &str = "SELECT 'ANALYZE' AS operation, CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS object, STATE AS phase, \
-    UNIX_TIMESTAMP(NOW(6)) - UNIX_TIMESTAMP(START_TIME) AS seconds FROM information_schema.ANALYZE_STATUS \
-    WHERE STATE = 'running' LIMIT 64";
+    CASE WHEN START_TIME <= NOW(6) THEN UNIX_TIMESTAMP(NOW(6)) - UNIX_TIMESTAMP(START_TIME) END AS seconds \
+    FROM information_schema.ANALYZE_STATUS WHERE STATE = 'running' LIMIT 64";
 
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
