@@ -12,7 +12,7 @@ use crate::sources::redact::{self, Dialect};
 use crate::sources::rows::{Named, number, text, text_ref};
 
 /// The cumulative columns, starting with the count and the time.
-const COUNTERS: [&str; 9] = [
+const COUNTERS: [&str; 10] = [
     "exec_count",
     "sum_latency",
     "sum_errors",
@@ -22,7 +22,14 @@ const COUNTERS: [&str; 9] = [
     "sum_exec_retry_time",
     "sum_backoff_times",
     "plan_cache_hits",
+    CPU_TIME,
 ];
+
+/// TiDB has no such column, so it is derived from [`CPU_AVERAGES`].
+const CPU_TIME: &str = "sum_cpu_time";
+
+/// Nanoseconds per execution. They are 0 unless Top SQL is active, and older versions lack them.
+const CPU_AVERAGES: [&str; 2] = ["avg_tidb_cpu_time", "avg_tikv_cpu_time"];
 
 /// The columns that a series keeps from its first row.
 const IDENTITY: [&str; 7] =
@@ -65,6 +72,10 @@ pub(super) struct Windows {
 
 /// Whether [`Windows::add`] needs this column.
 pub(super) fn is_needed(column: &str) -> bool {
+    is_from_series(column) || CPU_AVERAGES.contains(&column)
+}
+
+fn is_from_series(column: &str) -> bool {
     COUNTERS.contains(&column) || IDENTITY.contains(&column)
 }
 
@@ -78,6 +89,12 @@ fn key(row: &Named) -> Option<String> {
     let previous = text_ref(row, "prev_sample_text").filter(|text| !text.is_empty());
     let previous = previous.map(|text| redact::digest(text, Dialect::MySql)).unwrap_or_default();
     Some(IDENTITY[..4].iter().fold(previous, |key, column| key + "\0" + text_ref(row, column).unwrap_or_default()))
+}
+
+fn counts_of(row: &Named) -> Counts {
+    let cell = |name: &str| -> u64 { text_ref(row, name).and_then(|text| text.parse().ok()).unwrap_or(0) };
+    let cpu_time = cell(CPU_AVERAGES[0]).saturating_add(cell(CPU_AVERAGES[1])).saturating_mul(cell("exec_count"));
+    COUNTERS.map(|name| if name == CPU_TIME { cpu_time } else { cell(name) })
 }
 
 fn plus(a: Counts, b: Counts) -> Counts {
@@ -95,8 +112,7 @@ fn listings(rows: &[Named]) -> Vec<(Option<String>, &Named, Listing)> {
         let (window, first_seen) = (window(row), text(row, "first_seen"));
         let empty = || (row, Listing { window, first_seen: first_seen.clone(), ..Listing::default() });
         let (_, listing) = merged.entry((window, key(row))).or_insert_with(empty);
-        let counts = COUNTERS.map(|name| text_ref(row, name).and_then(|text| text.parse().ok()).unwrap_or(0));
-        listing.counts = plus(listing.counts, counts);
+        listing.counts = plus(listing.counts, counts_of(row));
         listing.first_seen = listing.first_seen.take().min(first_seen);
     }
     let mut listings: Vec<_> = merged.into_iter().map(|((_, key), (row, listing))| (key, row, listing)).collect();
@@ -117,7 +133,7 @@ impl Windows {
     pub(super) fn add(&mut self, rows: &[Named], current: Option<i64>, now: Instant) {
         let is_history = self.ended(current).is_some();
         let [mut grown, mut overflow, mut evicted] = [Counts::default(); 3];
-        for (key, row, listing) in listings(rows) {
+        for (key, row, mut listing) in listings(rows) {
             let is_overflow = key.is_none();
             let series = self.series.entry(key).or_insert_with(|| Series {
                 identity: row.iter().filter(|(name, _)| IDENTITY.contains(&name.as_str())).cloned().collect(),
@@ -133,9 +149,12 @@ impl Windows {
                 continue;
             } else if listing.window == series.last.window {
                 let is_same = is_overflow || listing.first_seen == series.last.first_seen;
-                match is_same && listing.counts[0] >= series.last.counts[0] {
-                    true => increase = minus(listing.counts, series.last.counts),
-                    false => evicted = plus(evicted, series.last.counts),
+                if is_same && listing.counts[0] >= series.last.counts[0] {
+                    increase = minus(listing.counts, series.last.counts);
+                    // Rounded averages make the CPU time fluctuate. Keeping its maximum counts each rise once.
+                    listing.counts = plus(series.last.counts, increase);
+                } else {
+                    evicted = plus(evicted, series.last.counts);
                 }
             }
             match is_overflow {
@@ -172,7 +191,7 @@ impl Windows {
         let latest: HashMap<_, _> = rows.into_iter().map(|row| (key(&row), row)).collect();
         let with_totals = |(key, mut row): (Option<String>, Named)| {
             let series = self.series.get(&key)?;
-            row.retain(|(name, _)| !is_needed(name));
+            row.retain(|(name, _)| !is_from_series(name));
             row.extend(series.cells(COUNTERS.len()));
             row.push(("avg_latency".into(), series.total[1].checked_div(series.total[0]).into()));
             Some(row)
@@ -193,8 +212,8 @@ impl Windows {
 
 impl Series {
     fn cells(&self, counters: usize) -> impl Iterator<Item = (String, Value)> {
-        let totals =
-            COUNTERS.iter().zip(self.total).map(|(name, total)| ((*name).to_owned(), total.to_string().into()));
+        let measured = COUNTERS.into_iter().zip(self.total).filter(|&(name, total)| name != CPU_TIME || total > 0);
+        let totals = measured.map(|(name, total)| (name.to_owned(), Value::from(total.to_string())));
         self.identity.iter().cloned().chain(totals.take(counters))
     }
 }
@@ -227,6 +246,19 @@ mod tests {
         assert_eq!(executions(&[before, &[(10, "", 11, 7)]]), 7.0);
         assert_eq!(executions(&[before, &[(10, "", 11, 7)], &[(10, "", 11, 7), (10, "a", 15, 6)]]), 13.0);
         assert_eq!(executions(&[before, &[(10, "", 11, 7), (10, "a", 15, 6)]]), 13.0);
+    }
+
+    #[test]
+    fn rounded_cpu_averages_do_not_inflate_the_total() {
+        let mut windows = Windows::default();
+        // The true total stays at 100 ns in TiDB and 20 ns in TiKV.
+        for count in 1..=10_u64 {
+            let names = ["digest", "exec_count", "avg_tidb_cpu_time", "avg_tikv_cpu_time"].map(str::to_owned);
+            let cells = [1, count, 100 / count, 20 / count].map(|cell| Value::from(cell.to_string()));
+            let rows: Vec<Named> = vec![names.into_iter().zip(cells).collect()];
+            windows.add(&rows, Some(0), Instant::now());
+            assert_eq!(number(&windows.continued(rows)[0], CPU_TIME), Some(120.0));
+        }
     }
 
     #[test]
