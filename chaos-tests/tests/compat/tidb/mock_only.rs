@@ -9,6 +9,11 @@ use super::{EXECUTIONS, Monitor, sql_source};
 #[tokio::test(flavor = "multi_thread")]
 async fn recorded_tidb_responses_are_published_in_tidb_compatible_tables() -> anyhow::Result<()> {
     let Some(server) = Server::mock().await? else { return Ok(()) };
+    // Only a server with TiKV has this variable. Its name and format are from the source code of TiDB's GC worker.
+    let safe_point = "20261226-13:25:24.123 +0000";
+    server
+        .run(&format!("INSERT INTO status VALUES ('tidb_gc_safe_point', '{safe_point}');; LOAD jobs/analyze"))
+        .await?;
     let monitor = Monitor::of(&server, "redact = false\nallow_kill = true").await?;
     // The definitions of TiDB 8.5.6, which has more columns than the recorded version.
     let definitions = std::fs::read_to_string(file("columns.tsv"))?.to_lowercase();
@@ -48,6 +53,16 @@ async fn recorded_tidb_responses_are_published_in_tidb_compatible_tables() -> an
     monitor.expect("SELECT table_name, remaining FROM cluster_sequence_usage", "tiny|7").await;
     // The start time of `/info`, which is 7 s after that of `/metrics`.
     monitor.expect("SELECT started_at FROM cluster_node_info WHERE node_id = 'a'", "2026-12-26 13:35:24.000000").await;
+    monitor.expect("SELECT value FROM cluster_status WHERE name = 'tidb_gc_safe_point'", safe_point).await;
+
+    // The job's recorded start is after the mock's clock.
+    let analyze =
+        "SELECT object, phase, FLOOR(seconds) = 40 FROM cluster_maintenance_progress WHERE operation = 'ANALYZE'";
+    monitor.expect(analyze, "app.orders|running|NULL").await;
+    server.run("UPDATE ANALYZE_STATUS SET START_TIME = '2026-12-26 13:35:00'").await?;
+    monitor.expect(analyze, "app.orders|running|1").await;
+    server.run("LOAD tables/analyze_status").await?;
+    monitor.expect(analyze, "").await;
 
     // A poll must not match the last slow query again, or TiDB reads its whole log.
     let second_poll =
@@ -66,6 +81,28 @@ async fn recorded_tidb_responses_are_published_in_tidb_compatible_tables() -> an
     // The mock rejects one session variable, which must not cost the others.
     for sent in ["KILL TIDB QUERY 2097162", "autocommit = 1", "max_execution_time = 5000"] {
         assert!(server.process.log().contains(sent), "{sent}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn statement_totals_include_evicted_statements_and_cpu_time() -> anyhow::Result<()> {
+    let Some(server) = Server::mock().await? else { return Ok(()) };
+    server.run("DELETE FROM STATEMENTS_SUMMARY_HISTORY;; LOAD eviction/1").await?;
+    let monitor = Monitor::of(&server, "").await?;
+    let totals = "SELECT SUM(exec_count), MAX(sum_cpu_time) FROM cluster_statements_summary WHERE node_id = 'a'";
+    let cpu = "SELECT avg_tidb_cpu_time, sum_cpu_time FROM cluster_statements_summary \
+        WHERE node_id = 'a' AND digest_text LIKE '%benchmark%'";
+    for (recording, sql, expected) in [
+        ("eviction/1", totals, "6|NULL"),
+        ("eviction/2", totals, "17|NULL"),
+        ("eviction/3", totals, "27|NULL"),
+        ("cpu/1", cpu, "1695000000|3390000000"),
+        // TiDB sampled none of the 300 further executions.
+        ("cpu/2", cpu, "11225165|3390000000"),
+    ] {
+        server.run(&format!("LOAD {recording}")).await?;
+        monitor.expect(sql, expected).await;
     }
     Ok(())
 }
@@ -178,7 +215,7 @@ async fn assert_slow_file_equals_table(monitor: &Monitor, file_node: &str, table
     Ok(())
 }
 
-/// Replays the recorded change of plan, with a higher cost and a DDL job as its cause.
+/// Replays the recorded change of plan, with a higher cost and with the recorded `DROP INDEX` job moved to the present.
 async fn report_of_a_dropped_index(monitor: &Monitor, server: &Server) -> anyhow::Result<Json> {
     let mut times = Vec::new();
     for (sql, total) in [
@@ -186,8 +223,8 @@ async fn report_of_a_dropped_index(monitor: &Monitor, server: &Server) -> anyhow
         ("LOAD rollover/3-after", 32),
         (
             "LOAD rollover/4-second-plan;; UPDATE STATEMENTS_SUMMARY SET SUM_LATENCY = 9000000000 WHERE EXEC_COUNT = 2;;
-             INSERT INTO DDL_JOBS (JOB_ID, DB_NAME, TABLE_NAME, JOB_TYPE, STATE, END_TIME, QUERY) VALUES
-               (121, 'app', 'orders', 'drop index', 'synced', FROM_UNIXTIME(UNIXEPOCH() + 1), 'DROP INDEX orders_unused ON orders')",
+             LOAD jobs/drop-index;;
+             UPDATE DDL_JOBS SET START_TIME = FROM_UNIXTIME(UNIXEPOCH()), END_TIME = FROM_UNIXTIME(UNIXEPOCH() + 1)",
             34,
         ),
     ] {
