@@ -137,7 +137,12 @@ impl Source {
     fn read(&mut self, stretch: &Stretch) -> Result<Option<Part>, Error> {
         let mut reader = match self.reader.take() {
             Some(Reader::Stored(reader)) => reader,
-            _ => Box::new(PartReader::open(&self.access.store, &self.selection, stretch, &Reservation::new(self.access.budget.clone()))?),
+            _ => Box::new(PartReader::open(
+                &self.access.store,
+                &self.selection,
+                stretch,
+                &Reservation::new(self.access.budget.clone()),
+            )?),
         };
         while let Some(node) = self.nodes.get(self.node) {
             let part = reader.read(node, self.known.as_ref().and_then(|known| known.get(node)))?;

@@ -151,7 +151,12 @@ pub(super) struct PartReader {
 }
 
 impl PartReader {
-    pub(super) fn open(store: &Store, selection: &Selection, stretch: &Stretch, memory: &Reservation) -> Result<Self, Error> {
+    pub(super) fn open(
+        store: &Store,
+        selection: &Selection,
+        stretch: &Stretch,
+        memory: &Reservation,
+    ) -> Result<Self, Error> {
         let file = DerivedReader::open(store, &stretch.file)?;
         let (labels, records, last_column) = match (selection.grain, stretch.is_totals, selection.has_peaks) {
             (Grain::Node, ..) => (NODE_LABELS, NODE_INCREASES, Records::FLAGS),
