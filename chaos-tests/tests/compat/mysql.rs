@@ -53,7 +53,8 @@ const REFUSED: [(u16, &str); 35] = [
     (1064, "SHOW PROFILE is not supported"),
     (1064, "syntax error: Expected: an SQL statement, found: "),
     (1064, "HELP is not supported"),
-    (1290, "CALL `p`(@_p_0) is not supported"),
+    (1064, "CHECK is not supported"),
+    (1290, "CALL is not supported"),
     (1064, "syntax error: Expected: = and a value, found: SQL_SELECT_LIMIT"),
     // EXPLAIN supports only DataFusion's plan format.
     (1064, "syntax error: Expected: end of statement, found: * at Line: 1, Column: 25"),

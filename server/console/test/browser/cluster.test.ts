@@ -326,7 +326,7 @@ test('a reader can change nothing, and is logged out when the account is dropped
     assert.deepEqual(await reader.page.getByRole('alert').allInnerTexts(), [], path);
   }
   await sees(reader.panel('Sessions'), 'Not permitted');
-  await sees(reader.panel('Diagnosis'), 'need more privileges');
+  await sees(reader.panel('Diagnosis'), 'This diagnosis is incomplete: bob may not read');
   await reader.go('rules/node_down');
   for (const name of ['Disable', 'Save']) await assertDisabled(reader, name, /NODE_ADMIN/);
   await reader.go('configuration');
