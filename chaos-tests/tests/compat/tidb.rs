@@ -182,7 +182,6 @@ async fn set_config_respects_the_scope_of_each_variable() -> anyhow::Result<()> 
         ("tidb_index_lookup_size = 1 CANARY 1", &["a canary would change them all"][..]),
         ("tidb_index_lookup_size = 12345", &["applied", "all servers of the cluster"]),
         ("innodb_buffer_pool_size = 8GiB", &["rejected", "TiDB ignores"]),
-        ("tidb_slow_log_threshold = 31000", &["applied"]),
         ("tidb_txn_mode = 'sideways'", &["rejected", "can't be set to the value of 'sideways'"]),
         ("instance.max_connections = 12", &["rejected", "set max_connections"]),
         ("log.level = 'warn'", &["applied"]),
@@ -191,6 +190,8 @@ async fn set_config_respects_the_scope_of_each_variable() -> anyhow::Result<()> 
         ("`transaction-summary.transaction-summary-capacity` = 300", &["applied"]),
         ("`transaction-summary.transaction-id-digest-min-duration` = 2000", &["applied"]),
         ("log.level = 'loud'", &["rejected", "unrecognized level"]),
+        // This change is last, because the report lists only the latest ones.
+        ("tidb_slow_log_threshold = 31000", &["applied"]),
     ] {
         monitor.assert_mentions(&format!("SET CONFIG '127.0.0.1:{}' {change} WAIT 20s", server.port), parts).await;
     }
