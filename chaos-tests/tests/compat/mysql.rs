@@ -19,7 +19,7 @@ use unum_chaos_tests::harness::third_party;
 const STATEMENTS: &str = include_str!("mysql_clients/statements.tsv");
 
 /// Expected rejections, by error number and message prefix.
-const REFUSED: [(u16, &str); 35] = [
+const REFUSED: [(u16, &str); 36] = [
     // System tables and variables specific to MySQL or MariaDB.
     (1049, "unknown schema mysql"),
     (1146, "unknown table mysql."),
