@@ -69,6 +69,32 @@ impl Bounds {
     }
 }
 
+/// What has happened since the last snapshot.
+#[derive(Debug, Clone, Copy)]
+struct Growth {
+    /// See [`Bounds::percent_reached`].
+    percent: u64,
+    age: Duration,
+    catalog_bytes: u64,
+    catalog_bytes_at_snapshot: u64,
+    /// None while history is paused.
+    sample_interval: Option<Duration>,
+    /// Whether a history sample has started since the last check.
+    is_at_sample: bool,
+}
+
+impl Growth {
+    fn needs_snapshot(&self, staggered_percent: u64) -> bool {
+        let is_full = match self.sample_interval.filter(|_| self.catalog_bytes >= ALIGNED_CATALOG_BYTES_MIN) {
+            Some(interval) => {
+                self.percent >= 100 || self.is_at_sample && fills_within(self.percent, self.age, interval)
+            }
+            None => self.percent >= staggered_percent,
+        };
+        is_full || self.catalog_bytes_at_snapshot > 2 * self.catalog_bytes + SHRUNK_BYTES
+    }
+}
+
 /// Whether a log that has reached `percent` of its threshold in `age` is expected to reach all of it within `ahead`.
 fn fills_within(percent: u64, age: Duration, ahead: Duration) -> bool {
     // The lower bound keeps the number of snapshots from more than doubling.
@@ -110,20 +136,19 @@ pub(crate) async fn run(
         let Some(applied) = applied else { continue };
         let bytes = log.bytes_after(snapshot.unwrap_or(0));
         let entries = applied.saturating_sub(snapshot.unwrap_or(0));
-        let (encoded, had) =
+        let (encoded, catalog_bytes_at_snapshot) =
             saved.newest().map_or((0, 0), |newest| (newest.content.bytes(), newest.content.state_bytes()));
-        let percent = bounds.percent_reached(entries, bytes, encoded);
-        let due = {
+        let growth = {
             let state = newest.state();
             let (policy, sample) = (state.history().policy(), state.history().latest_id());
-            let is_at_sample = std::mem::replace(&mut seen_sample, sample) != sample;
-            let is_full = if state.bytes() >= ALIGNED_CATALOG_BYTES_MIN && !policy.is_paused {
-                let age = asked.map_or(started, |(_, at)| at).elapsed();
-                percent >= 100 || is_at_sample && fills_within(percent, age, Duration::from_secs(policy.interval_s))
-            } else {
-                percent >= due_percent
-            };
-            is_full || had > 2 * state.bytes() + SHRUNK_BYTES
+            Growth {
+                percent: bounds.percent_reached(entries, bytes, encoded),
+                age: asked.map_or(started, |(_, at)| at).elapsed(),
+                catalog_bytes: state.bytes(),
+                catalog_bytes_at_snapshot,
+                sample_interval: (!policy.is_paused).then(|| Duration::from_secs(policy.interval_s)),
+                is_at_sample: std::mem::replace(&mut seen_sample, sample) != sample,
+            }
         };
         // A transfer needs its snapshot and the log after it.
         if sending.oldest().is_some_and(|last| log.bytes_after(last) > SENDING_LOG_BYTES_MAX) {
@@ -131,7 +156,7 @@ pub(crate) async fn run(
         }
         let sent = sending.oldest();
         let is_building = asked.is_some_and(|(index, at)| Some(index) > snapshot && at.elapsed() < TRIGGER_RETRY);
-        if due && !is_building && sent.is_none() {
+        if growth.needs_snapshot(due_percent) && !is_building && sent.is_none() {
             asked = Some((applied, Instant::now()));
             due_percent = rand::random_range(STAGGER_PERCENT);
             metrics::counter!("unum_raft_snapshots_asked_total").increment(1);
@@ -155,6 +180,31 @@ pub(crate) async fn run(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_large_sampled_catalogs_wait_for_a_sample_before_a_snapshot() {
+        let large = Growth {
+            percent: 90,
+            age: Duration::from_secs(120),
+            catalog_bytes: 200 << 20,
+            catalog_bytes_at_snapshot: 0,
+            sample_interval: Some(Duration::from_secs(60)),
+            is_at_sample: false,
+        };
+        let small = Growth { catalog_bytes: 1 << 20, ..large };
+        for (growth, expected) in [
+            (large, false),
+            (Growth { is_at_sample: true, ..large }, true),
+            (Growth { percent: 100, ..large }, true),
+            (Growth { sample_interval: None, ..large }, true),
+            (small, true),
+            (Growth { percent: 84, is_at_sample: true, ..small }, false),
+            (Growth { percent: 0, catalog_bytes_at_snapshot: 3 << 20, ..small }, false),
+            (Growth { percent: 0, catalog_bytes_at_snapshot: 4 << 20, ..small }, true),
+        ] {
+            assert_eq!(growth.needs_snapshot(85), expected, "{growth:?}");
+        }
+    }
 
     #[test]
     fn a_snapshot_starts_early_only_if_the_log_would_fill_before_the_next_sample() {

@@ -135,9 +135,18 @@ impl Lane {
         }
     }
 
-    fn due<'a>(&self, rules: &'a Rules, round: &Round) -> Vec<(&'a str, &'a Rule)> {
-        let mut due = due(rules, round);
-        due.retain(|(_, rule)| follows_incidents(rule) == self.is_for_analyses);
+    /// This lane's enabled rules that existed at the round's revision and have not been evaluated on it, longest-waiting
+    /// first.
+    fn due<'a>(&self, rules: &'a Rules, Round { state, unsampled_at_us }: &Round) -> Vec<(&'a str, &'a Rule)> {
+        let is_due = |rule: &Rule| {
+            !rule.is_disabled
+                && rule.version <= state.revision
+                && rule.evaluated_revision < state.revision
+                && (unsampled_at_us.is_some() || rule.sample_id < state.history().latest_id())
+                && follows_incidents(rule) == self.is_for_analyses
+        };
+        let mut due: Vec<_> = rules.all().filter(|(_, rule)| is_due(rule)).collect();
+        due.sort_by_key(|(_, rule)| (rule.evaluated_revision, rule.sample_id));
         due
     }
 }
@@ -153,18 +162,6 @@ fn is_sample_overdue(state: &State, since_last_round: Duration) -> bool {
     let policy = state.history().policy();
     let grace = if policy.is_paused { Duration::ZERO } else { SAMPLE_GRACE };
     state.level() >= FeatureLevel::V3 && since_last_round >= Duration::from_secs(policy.interval_s) + grace
-}
-
-/// The enabled rules that existed at the revision of `state` and have not been evaluated on it, longest-waiting first.
-fn due<'a>(rules: &'a Rules, Round { state, unsampled_at_us }: &Round) -> Vec<(&'a str, &'a Rule)> {
-    let is_due = |rule: &Rule| {
-        rule.version <= state.revision
-            && rule.evaluated_revision < state.revision
-            && (unsampled_at_us.is_some() || rule.sample_id < state.history().latest_id())
-    };
-    let mut due: Vec<_> = rules.all().filter(|(_, rule)| !rule.is_disabled && is_due(rule)).collect();
-    due.sort_by_key(|(_, rule)| (rule.evaluated_revision, rule.sample_id));
-    due
 }
 
 async fn evaluate(group: &Group, queries: &QueryService, rules: Vec<(&str, &Rule)>, round: &Round) {
