@@ -25,8 +25,6 @@ use tonic::transport::server::{Connected, TcpConnectInfo};
 use unum_common::fair_share::share;
 use unum_common::log_throttle::LogThrottle;
 
-use super::wrong_protocol::Protocol;
-
 /// Timeout for a new connection's first bytes.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -346,37 +344,14 @@ pub struct Connection {
     slot: Slot,
 }
 
-/// The first byte of a TLS connection: the handshake record type.
-const TLS_HANDSHAKE: u8 = 0x16;
-
-/// The protocol that a client's first bytes indicate.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Opening {
-    Tls,
-    Plain(Protocol),
-    /// HTTP/2, or an unknown protocol.
-    Other,
-    /// The client sent nothing in time.
-    Silent,
-}
-
 impl Connection {
-    /// Peeks at the first bytes. Fails if the connection is closed or evicted first.
-    pub(super) async fn opening(&self) -> Result<Opening> {
-        let mut first = [0; FIRST_BYTES];
-        let peek =
-            std::future::poll_fn(|context| match self.stream.poll_peek(context, &mut ReadBuf::new(&mut first)) {
-                Poll::Pending if self.slot.poll_evicted(context) => {
-                    Poll::Ready(Err(ErrorKind::ConnectionAborted.into()))
-                }
-                peeked => peeked,
-            });
-        let Ok(read) = tokio::time::timeout(FIRST_BYTES_TIMEOUT, peek).await else { return Ok(Opening::Silent) };
-        match &first[..read?] {
-            [] => Err(ErrorKind::UnexpectedEof.into()),
-            [TLS_HANDSHAKE, ..] => Ok(Opening::Tls),
-            first => Ok(Protocol::detect(first).map_or(Opening::Other, Opening::Plain)),
-        }
+    /// Peeks at the first bytes. Fails if the connection times out or is evicted first.
+    pub(super) async fn peek(&self, first: &mut [u8]) -> Result<usize> {
+        let peek = std::future::poll_fn(|context| match self.stream.poll_peek(context, &mut ReadBuf::new(first)) {
+            Poll::Pending if self.slot.poll_evicted(context) => Poll::Ready(Err(ErrorKind::ConnectionAborted.into())),
+            peeked => peeked,
+        });
+        tokio::time::timeout(FIRST_BYTES_TIMEOUT, peek).await?
     }
 
     /// Returns a handle that can close this connection.

@@ -1,9 +1,11 @@
-//! Answers a client that speaks the wrong protocol for a port with an error in its own protocol.
+//! Detects a client's protocol, and answers a client on the wrong port with an error in its own protocol.
 
-use std::io::Result;
+use std::io::{ErrorKind, Result};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+use super::connections::Connection;
 
 /// Limits on reading the rest of a request. Closing with unread data would reset the connection and lose the error.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -17,6 +19,36 @@ const SDK_PROBE: &[u8] = b"GET /healthz HTTP/1.0\r\n\r\n";
 
 const ER_HANDSHAKE_ERROR: u16 = 1043;
 
+/// The first byte of a TLS connection: the handshake record type.
+const TLS_HANDSHAKE: u8 = 0x16;
+
+/// The protocol that a client's first bytes indicate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Opening {
+    Tls,
+    Plain(Protocol),
+    /// HTTP/2, or an unknown protocol.
+    Other,
+    /// The client sent nothing in time.
+    Silent,
+}
+
+impl Opening {
+    /// Waits for the first bytes, without consuming them. Fails if the connection is closed or evicted first.
+    pub(super) async fn of(connection: &Connection) -> Result<Self> {
+        let mut first = [0; SDK_PROBE.len() + 1];
+        let read = match connection.peek(&mut first).await {
+            Err(error) if error.kind() == ErrorKind::TimedOut => return Ok(Self::Silent),
+            read => read?,
+        };
+        match &first[..read] {
+            [] => Err(ErrorKind::UnexpectedEof.into()),
+            [TLS_HANDSHAKE, ..] => Ok(Self::Tls),
+            first => Ok(Protocol::detect(first).map_or(Self::Other, Self::Plain)),
+        }
+    }
+}
+
 /// A protocol that users try on the wrong port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Protocol {
@@ -29,7 +61,7 @@ pub(super) enum Protocol {
 
 impl Protocol {
     /// Recognizes a client by its first bytes.
-    pub(super) fn detect(first: &[u8]) -> Option<Self> {
+    fn detect(first: &[u8]) -> Option<Self> {
         match first {
             SDK_PROBE => None,
             [0, 0, 0, 8, 4, 210, 22, 47 | 48, ..] | [0, 0, _, _, 0, 3, 0, _, ..] => Some(Self::Postgres),

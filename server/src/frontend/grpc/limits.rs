@@ -11,11 +11,11 @@ use unum_proto::pki::tls::Callers;
 
 use super::reject::Rejections;
 use crate::frontend::connection_limits;
-use crate::frontend::connections::{self, Connection, MemberAddresses, Opening};
+use crate::frontend::connections::{self, Connection, MemberAddresses};
 use crate::frontend::listener::Listener;
 use crate::frontend::revocations::Revocations;
 use crate::frontend::tls::Secured;
-use crate::frontend::wrong_protocol::Protocol;
+use crate::frontend::wrong_protocol::{Opening, Protocol};
 
 /// The role of a gRPC port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub(super) fn connections(
         let (certificates, turned, revocations) = (certificates.clone(), turned.clone(), revocations.clone());
         async move {
             let connection = connection.ok()?;
-            match connection.opening().await.ok()? {
+            match Opening::of(&connection).await.ok()? {
                 Opening::Plain(protocol) => protocol.reject(connection, "gRPC").await,
                 Opening::Silent => Protocol::MySql.reject(connection, "gRPC").await,
                 Opening::Other if certificates.is_some() => turned.reject_unauthenticated(connection.into_stream()),

@@ -44,11 +44,11 @@ pub use self::auth::Trusted;
 use self::auth::{Caller, untrusted_host};
 pub use self::probes::Probes;
 use self::problem::Problem;
-use super::connections::{Accepted, Bounds, Connection, MemberAddresses, Opening};
+use super::connections::{Accepted, Bounds, Connection, MemberAddresses};
 use super::listener::Listener;
 use super::revocations::Revocations;
 use super::tls::secure;
-use super::wrong_protocol::Protocol;
+use super::wrong_protocol::{Opening, Protocol};
 use crate::service::cluster::init::InitialMember;
 use crate::service::ingest::upload::UploadService;
 
@@ -150,7 +150,7 @@ async fn serve_one(
     stop: CancellationToken,
 ) -> std::io::Result<()> {
     let mut caller = Caller::new(&connection.connect_info(), &server.trusted);
-    let Some(opening) = stop.run_until_cancelled(connection.opening()).await else { return Ok(()) };
+    let Some(opening) = stop.run_until_cancelled(Opening::of(&connection)).await else { return Ok(()) };
     let stream = match (opening?, certificates) {
         // Browsers open connections in advance, and could take an error for MySQL clients as a response.
         (Opening::Silent, _) => return Err(std::io::ErrorKind::TimedOut.into()),

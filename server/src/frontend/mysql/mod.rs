@@ -29,8 +29,9 @@ pub use self::session::Services;
 use self::session::Session;
 use self::wire::{ConnectionError, Wire};
 use super::connection_limits;
-use super::connections::{Accepted, Connection, MemberAddresses, Opening};
+use super::connections::{Accepted, Connection, MemberAddresses};
 use super::listener::Listener;
+use super::wrong_protocol::Opening;
 use crate::service::cluster::init::InitialMember;
 
 /// How long the greeting is held back to recognize clients that speak first, such as psql, which cannot read an error
@@ -88,7 +89,7 @@ pub async fn serve_founder(listener: Listener, founder: InitialMember, stop: Can
 }
 
 async fn one(connection: Connection, services: &Services, stop: &CancellationToken) -> Result<(), ConnectionError> {
-    if let Ok(Ok(Opening::Plain(protocol))) = tokio::time::timeout(GREETING_DELAY, connection.opening()).await {
+    if let Ok(Ok(Opening::Plain(protocol))) = tokio::time::timeout(GREETING_DELAY, Opening::of(&connection)).await {
         protocol.reject(connection, "MySQL").await;
         return Ok(());
     }
