@@ -16,7 +16,6 @@ mod wire;
 
 use std::io::Write;
 use std::net::IpAddr;
-use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -31,12 +30,7 @@ use self::wire::{ConnectionError, Wire};
 use super::connection_limits;
 use super::connections::{Accepted, Connection, MemberAddresses};
 use super::listener::Listener;
-use super::wrong_protocol::Opening;
 use crate::service::cluster::init::InitialMember;
-
-/// How long the greeting is held back to recognize clients that speak first, such as psql, which cannot read an error
-/// after it. Every MySQL connection pays this delay, so it is short and misses slow clients.
-const GREETING_DELAY: Duration = Duration::from_millis(2);
 
 /// Serves MySQL clients until `stop`, then drains requests in progress.
 pub async fn serve(listener: Listener, services: Services, stop: CancellationToken) {
@@ -89,10 +83,6 @@ pub async fn serve_founder(listener: Listener, founder: InitialMember, stop: Can
 }
 
 async fn one(connection: Connection, services: &Services, stop: &CancellationToken) -> Result<(), ConnectionError> {
-    if let Ok(Ok(Opening::Plain(protocol))) = tokio::time::timeout(GREETING_DELAY, Opening::of(&connection)).await {
-        protocol.reject(connection, "MySQL").await;
-        return Ok(());
-    }
     let host = connection.connect_info().remote_addr().map_or(IpAddr::from([0, 0, 0, 0]), |from| from.ip());
     let (doorkeeper, open) = (&services.doorkeeper, services.queries.connect());
     let mut wire = Wire::new(connection);
