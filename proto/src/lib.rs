@@ -11,6 +11,8 @@
 
 #![warn(missing_docs)]
 
+#[doc(hidden)]
+pub mod io_error;
 pub mod model;
 pub mod net;
 #[doc(hidden)]

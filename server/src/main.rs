@@ -19,6 +19,7 @@ use std::time::Duration;
 use rustix::fs::Mode;
 use unum_host::log_writer::LogLines;
 use unum_host::{Program, terminal};
+use unum_proto::io_error;
 use unum_proto::model::ReplicaId;
 use unum_raft::{Failure, StopReason};
 use unum_sdk::Invalid;
@@ -80,7 +81,11 @@ pub(crate) fn main() -> ExitCode {
     let code = match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            let message = unum_host::remedy::add(format!("{error:#}"));
+            let of_system = error.root_cause().downcast_ref::<io::Error>().filter(|io| io.raw_os_error().is_some());
+            let message = match of_system.and_then(io_error::remedy) {
+                Some(remedy) => format!("{error:#}; {remedy}"),
+                None => format!("{error:#}"),
+            };
             log.last_line(&format!("error: {}", terminal::shown(&message)), LOG_TIMEOUT);
             return ExitCode::from(exit_code(&error, serves));
         }

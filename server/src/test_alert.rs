@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
-use unum_host::{remedy, terminal};
+use unum_host::terminal;
 use unum_sdk::Invalid;
 
 use crate::config::File;
@@ -23,7 +23,7 @@ pub async fn run(config: &Path) -> anyhow::Result<()> {
     for (name, outcome) in &outcomes {
         let line = match outcome {
             Ok(()) => format!("ok      {name}"),
-            Err(error) => remedy::add_for_http(format!("FAILED  {name}: {error:#}")),
+            Err(error) => format!("FAILED  {name}: {error:#}"),
         };
         writeln!(std::io::stdout(), "{}", terminal::shown(&line))?;
     }

@@ -21,7 +21,7 @@ pub(crate) fn edit(text: &str) -> Result<String, Error> {
     let status = Command::new("sh").args(["-c", &line, "sh"]).arg(file.path()).status();
     let status = status.map_err(|e| failed("cannot start the editor", &e))?;
     if !status.success() {
-        return Err(failed(&format!("the editor {editor} failed"), &status));
+        return Err(Error::Refused(format!("the editor {editor} failed: {status}; set VISUAL to an installed editor")));
     }
     // Read by path, because the editor may have replaced the file.
     let mut edited = String::new();

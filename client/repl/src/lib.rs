@@ -34,7 +34,7 @@ use std::time::Instant;
 
 pub use format::{Format, OutputFormat};
 pub use prompt::{run_interactive, run_interactive_as};
-use unum_host::{remedy, terminal};
+use unum_host::terminal;
 use unum_sdk::{Client, Error};
 
 use self::runner::{Flow, Runner};
@@ -163,5 +163,5 @@ pub async fn show(client: &Client, sql: &str, out: &mut dyn Write) -> Result<(),
 
 fn report(error: &Error) {
     // A failed write to stderr cannot be reported.
-    let _ = writeln!(std::io::stderr(), "error: {}", terminal::escape_message(&remedy::add(error.to_string())));
+    let _ = writeln!(std::io::stderr(), "error: {}", terminal::escape_message(&error.to_string()));
 }

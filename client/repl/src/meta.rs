@@ -110,7 +110,9 @@ pub(crate) fn parse(line: &str) -> Result<Meta, Error> {
     let (typed, argument) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
     let argument = argument.trim();
     let some = || (!argument.is_empty()).then(|| argument.to_owned());
-    let needed = |what: &str| some().ok_or_else(|| Error::Refused(format!("{typed} requires {what}")));
+    let needed = |what: &str| {
+        some().ok_or_else(|| Error::Refused(format!("{typed} requires {what}; write it after the command (see \\?)")))
+    };
     let name = SPELLINGS.iter().find(|(spelling, _)| *spelling == typed).map_or(typed, |(_, name)| *name);
     Ok(match name {
         "\\d" => Meta::Sql(tables(typed, argument)?),

@@ -6,6 +6,7 @@ use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::time::{Duration, Instant};
 
+use unum_proto::io_error;
 use unum_proto::model::Value;
 use unum_sdk::{Client, Error};
 
@@ -74,8 +75,9 @@ impl<'a> Runner<'a> {
 
     /// Redirects all further results to a file.
     pub(crate) fn write_to(&mut self, path: &str) -> Result<(), Error> {
-        self.file =
-            Some(File::create(path).map_err(|e| Error::Refused(format!("the file {path} cannot be written: {e}")))?);
+        self.file = Some(File::create(path).map_err(|e| {
+            Error::Refused(format!("the file {path} cannot be written: {}", io_error::explain_at(path, &e)))
+        })?);
         Ok(())
     }
 
@@ -120,7 +122,7 @@ impl<'a> Runner<'a> {
         // At the prompt, the footer counts them and SHOW WARNINGS lists them. A script has no such chance.
         let is_quiet = self.interactive && !rollout::is_change(&statement.sql);
         let written = written.and_then(|()| if is_quiet { Ok(()) } else { warn(&result.warnings) });
-        written.map_err(|e| Error::Refused(format!("the result cannot be written: {e}")))?;
+        written.map_err(|e| Error::Refused(format!("the result cannot be written: {}", io_error::explain(&e))))?;
         failure.map_or(Ok(()), Err)
     }
 
@@ -145,7 +147,9 @@ impl<'a> Runner<'a> {
                 Ok(()) => {}
                 // The reader has seen enough, as in `| head`.
                 Err(e) if e.kind() == ErrorKind::BrokenPipe => return Ok(()),
-                Err(e) => return Err(Error::Refused(format!("the result cannot be written: {e}"))),
+                Err(e) => {
+                    return Err(Error::Refused(format!("the result cannot be written: {}", io_error::explain(&e))));
+                }
             }
         }
     }
@@ -212,9 +216,11 @@ impl<'a> Runner<'a> {
     async fn read(&mut self, path: &str) -> Result<Flow, Error> {
         let refused = |why: String| Error::Refused(format!("the file {path} cannot be read: {why}"));
         if self.reads == READS_NESTED_MAX {
-            return Err(refused(format!("includes are nested more than {READS_NESTED_MAX} levels deep")));
+            return Err(refused(format!(
+                "includes are nested more than {READS_NESTED_MAX} levels deep; remove the cycle"
+            )));
         }
-        let text = std::fs::read_to_string(path).map_err(|e| refused(e.to_string()))?;
+        let text = std::fs::read_to_string(path).map_err(|e| refused(io_error::explain_text_at(path, &e)))?;
         self.reads += 1;
         let flow = Box::pin(self.all(&text)).await;
         self.reads -= 1;

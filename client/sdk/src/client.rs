@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use unum_proto::io_error;
 use unum_proto::model::{
     Change, ChangeRequest, Consistency, FeatureLevel, NodeDescription, Principal, Query, ReplicaStatus, SqlSession,
     UpgradeStatus, Value,
@@ -307,7 +308,9 @@ impl Client {
             transport::backup(&endpoint, stale, history, time.share).await
         };
         let mut backup = retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await?;
-        let failed = |error: std::io::Error| Error::Refused(format!("the backup cannot be written: {error}"));
+        let failed = |error: std::io::Error| {
+            Error::Refused(format!("the backup cannot be written: {}", io_error::explain(&error)))
+        };
         let mut writer = Writer::begin(to, &backup.header).map_err(failed)?;
         while let Some(piece) = backup.pieces.next(self.timeout.max(BACKUP_PIECE_TIMEOUT)).await? {
             writer.block(&piece.data).map_err(failed)?;

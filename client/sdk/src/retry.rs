@@ -30,7 +30,7 @@ const ATTEMPT_MIN: Duration = Duration::from_millis(400);
 const RETRY_ONCE_MIN: Duration = Duration::from_millis(100);
 
 /// The error message if no attempt was made.
-const NO_TIME: &str = "the timeout was too short to send the request";
+const NO_TIME: &str = "the timeout was too short to send the request; raise it (--timeout)";
 
 /// Why one attempt at one endpoint failed.
 #[derive(Debug)]

@@ -62,7 +62,8 @@ impl Host {
         };
         // Spawn the lookup so that it still updates the cache after the caller stops waiting.
         let asked = tokio::spawn(async move {
-            let found: Vec<_> = tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
+            let unresolved = |error: Error| Error::new(error.kind(), format!("{error}; check the host name"));
+            let found: Vec<_> = tokio::net::lookup_host((name.as_str(), 0)).await.map_err(unresolved)?.collect();
             if found.is_empty() {
                 return Err(not_found(&name));
             }
@@ -81,7 +82,7 @@ impl Host {
 }
 
 fn not_found(name: &str) -> Error {
-    Error::new(ErrorKind::NotFound, format!("cannot resolve host {name}"))
+    Error::new(ErrorKind::NotFound, format!("cannot resolve host {name}; check the host name"))
 }
 
 /// Resolves the host of `addr` (`host:port`) in advance, so that it has fallback addresses if DNS fails later.

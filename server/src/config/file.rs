@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use unum_catalog::{NODES_MAX, TABLES_MAX};
+use unum_proto::io_error;
 use unum_proto::model::Invalid;
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
 
@@ -166,7 +167,8 @@ impl File {
     /// Reads and parses the file, without validating its values.
     pub fn read(path: &Path) -> Result<Self, Invalid> {
         let text = std::fs::read_to_string(path).map_err(|e| {
-            Invalid::new(format!("the config file {} cannot be read: {e}", path.display()), "check --config")
+            let remedy = io_error::path_remedy(path, &e).unwrap_or("set --config to a TOML file in UTF-8");
+            Invalid::new(format!("the config file {} cannot be read: {e}", path.display()), remedy)
         })?;
         toml::from_str(&text).map_err(|e| {
             Invalid::new(

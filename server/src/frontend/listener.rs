@@ -61,7 +61,7 @@ impl Listener {
                 ErrorKind::PermissionDenied if addr.port() < 1024 => format!("give {flag} a port above 1023"),
                 _ => format!("choose another {flag}"),
             };
-            anyhow::Error::new(error).context(format!("cannot listen on {addr}; {remedy}"))
+            std::io::Error::new(error.kind(), format!("cannot listen on {addr}: {error}; {remedy}"))
         })?;
         let addr = socket.local_addr()?;
         Ok(Self { socket, addr, certificates: None })

@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+use unum_proto::io_error;
 use unum_proto::model::{ClusterId, FeatureLevel, ReplicaId};
 
 use crate::encrypted::EncryptedEngine;
@@ -128,8 +129,13 @@ impl DataDir {
         formats: RangeInclusive<u32>,
         store_key: impl FnOnce(&Path, Option<&Path>) -> Result<Option<StoreKey>, Error> + Send + 'static,
     ) -> Result<Self, Error> {
-        std::fs::create_dir_all(path)
-            .map_err(|e| Error::Refused(format!("cannot create the data directory {}: {e}", path.display())))?;
+        std::fs::create_dir_all(path).map_err(|e| {
+            Error::Refused(format!(
+                "cannot create the data directory {}: {}",
+                path.display(),
+                io_error::explain_at(path, &e)
+            ))
+        })?;
         // Published data is private. If we may not change the mode, assume that the operator has set it.
         let _ = std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o700));
         let lock = lock(path)?;
@@ -147,7 +153,7 @@ impl DataDir {
             .map_err(|e| Error::Corrupt(format!("{}: cannot open sled: {e}", path.display())))??;
         let store = Store::start(engine)?;
         let identity = read_identity(&store, path, formats)?;
-        let file = lock.metadata().map_err(|e| refused(path, format!("LOCK: {e}")))?;
+        let file = lock.metadata().map_err(|e| refused(path, format!("LOCK: {}", io_error::explain(&e))))?;
         let made = file.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         let made_ns = made.map_or(0, |made| u64::try_from(made.as_nanos()).unwrap_or(0));
         let place = DirectoryId { inode: file.ino(), made_ns };
@@ -297,7 +303,7 @@ fn lock(path: &Path) -> Result<File, Error> {
         .read(true)
         .write(true)
         .open(path.join("LOCK"))
-        .map_err(|e| refused(format!("LOCK: {e}")))?;
+        .map_err(|e| refused(format!("LOCK: {}", io_error::explain(&e))))?;
     match file.try_lock() {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {
@@ -308,12 +314,12 @@ fn lock(path: &Path) -> Result<File, Error> {
                 path.display()
             )));
         }
-        Err(TryLockError::Error(e)) => return Err(refused(format!("LOCK: {e}"))),
+        Err(TryLockError::Error(e)) => return Err(refused(format!("LOCK: {}", io_error::explain(&e)))),
     }
     // The process id is only for the error message above; the kernel enforces the lock.
     file.set_len(0)
         .and_then(|()| writeln!(file, "{}", std::process::id()))
-        .map_err(|e| refused(format!("LOCK: {e}")))?;
+        .map_err(|e| refused(format!("LOCK: {}", io_error::explain(&e))))?;
     Ok(file)
 }
 

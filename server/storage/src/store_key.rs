@@ -13,6 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use ring::hkdf::{HKDF_SHA256, Salt};
+use unum_proto::io_error;
 
 use crate::Error;
 
@@ -50,7 +51,10 @@ impl KeyFile {
                 path.display()
             ))
         };
-        let text = fs::read_to_string(path).map_err(|e| refused(e.to_string()))?;
+        let text = fs::read_to_string(path).map_err(|e| match io_error::path_remedy(path, &e) {
+            Some(remedy) => refused(format!("{e}; {remedy}")),
+            None => refused(e.to_string()),
+        })?;
         let lines = text.lines().map(str::trim).enumerate().filter(|(_, line)| !line.is_empty());
         let key = |(at, line): (usize, &str)| {
             let key = STANDARD.decode(line).ok().and_then(|bytes| bytes.try_into().ok());

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use rcgen::{Issuer, KeyPair};
+use unum_proto::io_error;
 use unum_proto::model::{AuthorityId, Identity, Invalid, Who};
 use unum_proto::pki::issuer::{self, IssuerKind};
 use unum_proto::pki::tls::{
@@ -19,7 +20,7 @@ const REPLICAS_KEY_FILE: &str = "replicas-authority.key";
 const CLIENTS_KEY_FILE: &str = "clients-authority.key";
 
 fn path_error(path: &Path) -> impl Fn(std::io::Error) -> String {
-    move |error| format!("{}: {error}", path.display())
+    move |error| format!("{}: {}", path.display(), io_error::explain_at(path, &error))
 }
 
 fn of_rcgen(error: rcgen::Error) -> String {
@@ -61,7 +62,9 @@ pub fn finish_rotation(dir: &Path) -> Result<String, String> {
     check_authority(dir)?;
     for file in [REPLICAS_AUTHORITY_FILE, CLIENTS_AUTHORITY_FILE] {
         let trusted = read_file(dir, file)?;
-        let (own, _) = trusted.split_once(END).ok_or_else(|| format!("{file} contains no certificate"))?;
+        let (own, _) = trusted
+            .split_once(END)
+            .ok_or_else(|| format!("{file} contains no certificate; restore it from a backup"))?;
         write(dir, &[(file, format!("{own}{END}\n"))])?;
     }
     Ok(format!(

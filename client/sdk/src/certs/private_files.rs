@@ -6,10 +6,10 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
-use unum_proto::owner_only;
+use unum_proto::{io_error, owner_only};
 
 fn path_error(path: &Path) -> impl Fn(io::Error) -> String {
-    move |error| format!("{}: {error}", path.display())
+    move |error| format!("{}: {}", path.display(), io_error::explain_at(path, &error))
 }
 
 /// Writes `(name, contents)` pairs to `dir` with mode 0600, replacing each file atomically.

@@ -8,7 +8,7 @@ use unum_proto::wire;
 use unum_proto::wire::access_client::AccessClient;
 
 use super::Endpoint;
-use super::status::to_attempt;
+use super::status::{no_answer, to_attempt};
 use crate::retry::Attempt;
 
 /// A request for a certificate.
@@ -28,7 +28,7 @@ pub(crate) enum SigningRequest {
 }
 
 fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
-    Attempt::Unknown(format!("{}: no answer within {} ms", endpoint.addr, time.as_millis()))
+    Attempt::Unknown(no_answer(&endpoint.addr, time))
 }
 
 /// Requests a certificate and the CA certificates to trust.

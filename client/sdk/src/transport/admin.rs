@@ -13,7 +13,7 @@ use unum_proto::wire::upgrade_client::UpgradeClient;
 use super::Endpoint;
 use super::channel::Channel;
 use super::download::Download;
-use super::status::{to_attempt, to_attempt_if_served};
+use super::status::{no_answer, to_attempt, to_attempt_if_served};
 use crate::Error;
 use crate::backup::Header;
 use crate::retry::Attempt;
@@ -23,7 +23,7 @@ fn client(endpoint: &Endpoint) -> AdminClient<Channel> {
 }
 
 pub(super) fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
-    Attempt::Unknown(format!("{}: no answer within {} ms", endpoint.addr, time.as_millis()))
+    Attempt::Unknown(no_answer(&endpoint.addr, time))
 }
 
 /// Returns the replica's view of its cluster.

@@ -11,7 +11,7 @@ use unum_proto::wire;
 use unum_proto::wire::config_client::ConfigClient;
 
 use super::Endpoint;
-use super::status::to_attempt;
+use super::status::{no_answer, to_attempt};
 use crate::Error;
 use crate::retry::Attempt;
 
@@ -37,7 +37,7 @@ impl ConfigWatch {
         let mut client = ConfigClient::new(endpoint.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let opened = tokio::time::timeout(time, client.watch(request)).await;
         let opened = opened
-            .map_err(|_| Attempt::Retry(format!("{}: no answer within {} ms", endpoint.addr, time.as_millis())))?
+            .map_err(|_| Attempt::Retry(no_answer(&endpoint.addr, time)))?
             .map_err(|status| to_attempt(&endpoint.addr, &status))?;
         Ok(Self { addr: endpoint.addr.clone(), desired: opened.into_inner(), removals: HashSet::new() })
     }
@@ -66,7 +66,7 @@ pub(crate) async fn report_config(
     }
     let mut client = ConfigClient::new(endpoint.channel.clone());
     let reported = tokio::time::timeout(time, client.report(request)).await;
-    let late = || Attempt::Unknown(format!("{}: no answer within {} ms", endpoint.addr, time.as_millis()));
+    let late = || Attempt::Unknown(no_answer(&endpoint.addr, time));
     reported.map_err(|_| late())?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
     Ok(())
 }

@@ -11,6 +11,7 @@ use unum_proto::net::connector::Secured;
 use unum_proto::pki::tls::Certificates;
 
 use super::login::LogIn;
+use super::status::connect_failure;
 use crate::Error;
 
 /// Keeps an unreachable address from consuming the whole timeout of a call.
@@ -56,7 +57,12 @@ impl Dialer {
 
     /// Checks that `addr` (`host:port`) accepts a TCP connection.
     pub(crate) async fn probe(&self, addr: &str) -> Result<(), String> {
-        let connected = tokio::time::timeout(self.connect_timeout, tokio::net::TcpStream::connect(addr)).await;
-        connected.map_err(|_| "the connection timed out".to_owned())?.map(drop).map_err(|e| e.to_string())
+        let connect = async {
+            let found = tokio::net::lookup_host(addr).await.map_err(|error| format!("{error}; check the host name"))?;
+            let found: Vec<_> = found.collect();
+            tokio::net::TcpStream::connect(&found[..]).await.map(drop).map_err(|error| connect_failure(&error))
+        };
+        let connected = tokio::time::timeout(self.connect_timeout, connect).await;
+        connected.map_err(|_| "the connection timed out; check the address and the firewall".to_owned())?
     }
 }

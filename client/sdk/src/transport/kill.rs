@@ -9,7 +9,7 @@ use unum_proto::wire;
 use unum_proto::wire::sessions_client::SessionsClient;
 
 use super::Endpoint;
-use super::status::to_attempt;
+use super::status::{no_answer, to_attempt};
 use crate::retry::Attempt;
 
 /// An open stream of a node's kill requests.
@@ -20,7 +20,7 @@ pub(crate) struct KillWatch {
 }
 
 fn no_answer(endpoint: &Endpoint, time: Duration) -> String {
-    format!("{}: no answer within {} ms", endpoint.addr, time.as_millis())
+    no_answer(&endpoint.addr, time)
 }
 
 impl KillWatch {

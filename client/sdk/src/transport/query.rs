@@ -19,7 +19,7 @@ use super::arrow_result::Schemas;
 use super::lookups::Answer;
 use super::raw_result::{RawResult, Rows};
 use super::replies::Replies;
-use super::status::to_attempt_at_statement;
+use super::status::{no_answer, to_attempt_at_statement};
 use super::unplanned::Planning;
 use super::{Endpoint, arrow_result};
 use crate::Error;
@@ -112,7 +112,7 @@ async fn run(endpoint: &Endpoint, query: &Query, time: Time, number: &AtomicU32)
 
 /// The outcome is unknown, because only the replica can tell whether the statement makes changes.
 fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
-    Attempt::Unknown(format!("{}: no answer within {} ms", endpoint.addr, time.as_millis()))
+    Attempt::Unknown(no_answer(&endpoint.addr, time))
 }
 
 async fn run_execute(

@@ -1,11 +1,16 @@
 //! Classification of gRPC statuses into `Attempt` outcomes, which determine whether to retry.
 
+use std::io::{self, ErrorKind};
+use std::time::Duration;
+
 use rustls::CertificateError;
 use tonic::{Code, ConnectError, Status};
 
 use super::channel::{OtherCluster, TokenRejected};
 use crate::Error;
 use crate::retry::Attempt;
+
+const CHECK_PORT: &str = "check that --endpoints has the client port (7400 by default) of a running replica";
 
 /// Classifies a failed call to `addr` for the retry loop.
 pub(super) fn to_attempt(addr: &str, status: &Status) -> Attempt {
@@ -86,13 +91,39 @@ fn innermost(status: &Status) -> String {
     while let Some(source) = error.source() {
         error = source;
     }
-    error.to_string()
+    match error.downcast_ref::<io::Error>() {
+        Some(error) if not_connected(status) => connect_failure(error),
+        _ => format!("{error}; {CHECK_PORT}"),
+    }
+}
+
+/// Describes a failure to connect. The resolver and the TLS handshake explain the other kinds of errors themselves.
+pub(super) fn connect_failure(error: &io::Error) -> String {
+    let remedy = match error.kind() {
+        ErrorKind::ConnectionRefused => {
+            "check that `unumd serve` is running, and that --endpoints or --profile has its --listen address"
+        }
+        ErrorKind::TimedOut | ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => {
+            "check the address and the firewall"
+        }
+        kind if kind == ErrorKind::UnexpectedEof || error.raw_os_error().is_some() => CHECK_PORT,
+        _ => return error.to_string(),
+    };
+    format!("{error}; {remedy}")
+}
+
+/// Describes a request that `addr` did not answer in `time`.
+pub(super) fn no_answer(addr: &str, time: Duration) -> String {
+    format!(
+        "{addr}: no answer within {} ms; raise --timeout, or check --endpoints with `unum doctor`",
+        time.as_millis()
+    )
 }
 
 /// Describes the certificate failures that `Certificates::connect` does not already explain.
 fn certificate_failure(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     const REMEDY: &str = "check that --certs or --profile refers to certificates issued by this cluster's CA";
-    let inner = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
+    let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
     if let Some(rustls::Error::InvalidCertificate(invalid)) = inner.and_then(|e| e.downcast_ref::<rustls::Error>()) {
         let why = match invalid {
             CertificateError::Other(why) => format!("{why}; {REMEDY}"),

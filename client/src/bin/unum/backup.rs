@@ -5,6 +5,7 @@ use std::io::{BufReader, BufWriter, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use unum_proto::io_error;
 use unum_sdk::backup::{HISTORY_MAGIC, Header, Reader};
 use unum_sdk::{Client, Error};
 
@@ -34,7 +35,7 @@ pub(crate) enum BackupCommand {
 
 fn failed(path: &Path) -> impl Fn(std::io::Error) -> Error {
     let path = path.display().to_string();
-    move |error| Error::Refused(format!("{path}: {error}"))
+    move |error| Error::Refused(format!("{path}: {}", io_error::explain_at(&path, &error)))
 }
 
 fn described(header: &Header) -> String {

@@ -112,9 +112,10 @@ pub(crate) fn issue(who: Who, out: &Path, hosts: Vec<String>, dir: &Path, days: 
 
 fn show(dir: &Path) -> Result<String, String> {
     let path = dir.join(CERTIFICATE_FILE);
+    let identity = Certificates::read(dir).map_err(|e| e.to_string())?.own().ok_or_else(|| {
+        format!("{} does not exist; use a directory that `unum cert issue --out` created", path.display())
+    })?;
     let certificate = &certificates_in(&path)?[0];
-    let identity =
-        Certificates::read(dir).map_err(|e| e.to_string())?.own().ok_or("the certificate contains no Unum identity")?;
     let read = x509_cert::Certificate::from_der(certificate).map_err(|e| format!("{}: {e}", path.display()))?;
     let until = read.tbs_certificate.validity.not_after.to_date_time();
     let hosts = hosts_of(certificate).map_err(|e| format!("{}: {e}", path.display()))?;

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use clap::Command;
 use clap_complete::Shell;
+use unum_proto::io_error;
 use unum_sdk::Error;
 
 pub(crate) fn completions(mut command: Command, shell: Shell) -> Result<(), Error> {
@@ -16,5 +17,7 @@ pub(crate) fn completions(mut command: Command, shell: Shell) -> Result<(), Erro
 
 pub(crate) fn man_pages(command: Command, dir: &Path) -> Result<(), Error> {
     let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command, dir));
-    written.map_err(|e| Error::Refused(format!("cannot write the man pages to {}: {e}", dir.display())))
+    written.map_err(|e| {
+        Error::Refused(format!("cannot write the man pages to {}: {}", dir.display(), io_error::explain_at(dir, &e)))
+    })
 }

@@ -14,6 +14,7 @@ use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, RetryConfig};
 use tokio::io::AsyncWriteExt;
+use unum_proto::io_error;
 use unum_sdk::Error;
 use unum_sdk::export::Export;
 
@@ -22,10 +23,12 @@ use crate::{Connection, print};
 /// Retries of one S3 request. The default of 10 takes minutes to report a wrong endpoint.
 const S3_RETRIES_MAX: usize = 5;
 
+const S3_REMEDY: &str = "check the bucket, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT";
+
 /// Causes as the HTTP client words them, and their remedies.
 const REMEDIES: [(&str, &str); 2] = [
     ("UnknownIssuer", "install the ca-certificates package, or set SSL_CERT_FILE to the server's CA certificate"),
-    ("URL scheme is not allowed", "use an https:// endpoint, or set AWS_ALLOW_HTTP=true"),
+    ("URL scheme is not allowed", "use an https:// endpoint, or set AWS_ALLOW_HTTP=true on a trusted network"),
 ];
 
 #[derive(Debug, Subcommand)]
@@ -78,7 +81,11 @@ fn failed(name: &str, error: impl Into<Box<dyn std::error::Error>>) -> Error {
             message.extend([": ", &cause]);
         }
     }
-    if let Some((_, remedy)) = REMEDIES.iter().find(|(cause, _)| message.contains(cause)) {
+    let of_s3 = (name.starts_with("s3://") && error.is::<object_store::Error>()).then_some(S3_REMEDY);
+    let of_system = std::iter::successors(Some(&*error), |cause| (*cause).source())
+        .find_map(|cause| io_error::remedy(cause.downcast_ref()?));
+    let known = REMEDIES.iter().find(|(cause, _)| message.contains(cause)).map(|(_, remedy)| *remedy);
+    if let Some(remedy) = known.or(of_s3).or(of_system) {
         message.extend(["; ", remedy]);
     }
     Error::Refused(message)
@@ -103,7 +110,10 @@ impl Destination {
                 // The files contain every table.
                 #[cfg(unix)]
                 std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-                builder.recursive(true).create(&name).map_err(|error| failed(&name, error))?;
+                builder
+                    .recursive(true)
+                    .create(&name)
+                    .map_err(|error| failed(&name, io_error::explain_at(&name, &error)))?;
                 let store = LocalFileSystem::new_with_prefix(&name).map_err(|error| failed(&name, error))?;
                 (Arc::new(store), Some(PathBuf::from(&name)))
             }

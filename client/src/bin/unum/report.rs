@@ -8,6 +8,7 @@ use chrono::{Local, Utc};
 use clap::error::ErrorKind;
 use clap::{Args, ValueEnum};
 use unum_host::terminal;
+use unum_proto::io_error;
 use unum_report::model::Status;
 use unum_report::{Format, Nodes, Progress, Reference, Request, TimeError, Timestamp, When};
 use unum_sdk::Error;
@@ -123,7 +124,9 @@ pub(crate) async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
     let text = unum_report::render(&report, format, Local).map_err(|error| Error::Refused(error.to_string()))?;
     match &args.output {
         Some(path) => {
-            std::fs::write(path, text).map_err(|e| Error::Refused(format!("cannot write {}: {e}", path.display())))?;
+            std::fs::write(path, text).map_err(|e| {
+                Error::Refused(format!("cannot write {}: {}", path.display(), io_error::explain_at(path, &e)))
+            })?;
             let count = report.findings.len();
             let path = terminal::shown(&path.display().to_string());
             let mut tables = report.sections.iter().flat_map(|section| &section.tables);

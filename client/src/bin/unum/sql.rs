@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{Args, ValueEnum};
+use unum_proto::io_error;
 use unum_repl::{OutputFormat, Script, Verdict};
 use unum_sdk::{Consistency, Error, Invalid};
 
@@ -71,8 +72,13 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
     let format = if args.csv_safe { OutputFormat::CsvSafe } else { args.format };
     let client = args.connection.open().await?.with_consistency(args.consistency).with_user(user);
     let text = if let Some(path) = file {
-        std::fs::read_to_string(path)
-            .map_err(|e| Error::Refused(format!("the file {} cannot be read: {e}", path.display())))?
+        std::fs::read_to_string(path).map_err(|e| {
+            Error::Refused(format!(
+                "the file {} cannot be read: {}",
+                path.display(),
+                io_error::explain_text_at(path, &e)
+            ))
+        })?
     } else if !args.execute.is_empty() {
         // Each -e is a statement of its own, with or without its semicolon. The line break ends a trailing comment.
         args.execute.join("\n;\n")
@@ -80,9 +86,9 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         return unum_repl::run_interactive_as(&client, format, !args.no_rc).await.map(|()| ExitCode::SUCCESS);
     } else {
         let mut text = String::new();
-        std::io::stdin()
-            .read_to_string(&mut text)
-            .map_err(|e| Error::Refused(format!("standard input cannot be read: {e}")))?;
+        std::io::stdin().read_to_string(&mut text).map_err(|e| {
+            Error::Refused(format!("standard input cannot be read: {}", io_error::explain_text_at("-", &e)))
+        })?;
         text
     };
     let script = Script { bail: args.bail, output: args.output.as_deref(), file, ..Script::default() };

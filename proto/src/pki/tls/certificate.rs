@@ -5,12 +5,13 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use sha2::{Digest, Sha256};
 use x509_cert::der::Decode;
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
+use crate::io_error;
 use crate::model::{Identity, Invalid};
 
 /// Reads all certificates from a PEM file.
@@ -18,10 +19,26 @@ use crate::model::{Identity, Invalid};
 /// # Errors
 /// If the file cannot be read or contains no certificate.
 pub fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let to_error = |e: rustls::pki_types::pem::Error| format!("{}: {e}", path.display());
+    read_certificates(path).map_err(|invalid| invalid.to_string())
+}
+
+pub(super) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Invalid> {
+    let to_error = |error| pem_error(path, "certificate", error);
     let all =
         CertificateDer::pem_file_iter(path).map_err(to_error)?.collect::<Result<Vec<_>, _>>().map_err(to_error)?;
-    if all.is_empty() { Err(format!("{}: no certificate found", path.display())) } else { Ok(all) }
+    if all.is_empty() { Err(to_error(pem::Error::NoItemsFound)) } else { Ok(all) }
+}
+
+/// Explains why the PEM file at `path` yielded no `item`.
+pub(super) fn pem_error(path: &Path, item: &str, error: pem::Error) -> Invalid {
+    let (cause, remedy) = match error {
+        pem::Error::Io(error) => (error.to_string(), io_error::path_remedy(path, &error)),
+        pem::Error::NoItemsFound => (format!("no {item} found"), None),
+        // The parser's message can quote a line of a key.
+        _ => ("malformed PEM".to_owned(), None),
+    };
+    let use_pem = || format!("use a complete, unencrypted PEM file that has a BEGIN {} line", item.to_uppercase());
+    Invalid::new(format!("{}: {cause}", path.display()), remedy.map_or_else(use_pem, str::to_owned))
 }
 
 /// Returns the identity in a certificate from the built-in CA.

@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::SigningKey;
 use rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
 
-use super::certificate::{Validity, certificates_in, holds};
+use super::certificate::{Validity, holds, pem_error, read_certificates};
 use super::config::{client_config, provider, server_config};
 use super::identity_map::{IDENTITIES_FILE, IdentityMap};
 use super::verifier::{ServerVerifier, TrustStore};
@@ -58,27 +58,35 @@ pub(super) struct Loaded {
 impl Loaded {
     pub(super) fn read(dir: &Path, presents_certificate: bool) -> Result<Self, Invalid> {
         let to_error = |why: String| Invalid::new(why, "create a certificate directory with `unum cert issue`");
+        let existing = |name: &str| match dir.join(name) {
+            _ if dir.is_file() => Err(to_error(format!("{} is a file, not a directory", dir.display()))),
+            path if matches!(path.try_exists(), Ok(false)) => Err(Invalid::new(
+                format!("{} does not exist", path.display()),
+                "use the whole --out directory of `unum cert issue` (for a replica from `unum setup`, replica-N/certs)",
+            )),
+            path => Ok(path),
+        };
         let path = dir.join(CERTIFICATE_FILE);
         // Record the times before reading, so that the next poll detects a concurrent change.
         let as_of = changed_at(dir);
         // If either the certificate or the key exists, require both, so that a lost file is reported.
         let is_shown = presents_certificate && (path.exists() || dir.join(KEY_FILE).exists());
-        let chain = if is_shown { certificates_in(&path).map_err(to_error)? } else { Vec::new() };
+        let chain = if is_shown { read_certificates(&existing(CERTIFICATE_FILE)?)? } else { Vec::new() };
         let key = || {
-            let path = dir.join(KEY_FILE);
-            PrivateKeyDer::from_pem_file(&path).map_err(|e| to_error(format!("{}: {e}", path.display())))
+            let path = existing(KEY_FILE)?;
+            PrivateKeyDer::from_pem_file(&path).map_err(|error| pem_error(&path, "private key", error))
         };
         let authority = |name: &str| -> Result<Arc<RootCertStore>, Invalid> {
-            let path = dir.join(name);
+            let path = existing(name)?;
             let mut roots = RootCertStore::empty();
-            for certificate in certificates_in(&path).map_err(to_error)? {
+            for certificate in read_certificates(&path)? {
                 roots.add(certificate).map_err(|e| to_error(format!("{}: {e}", path.display())))?;
             }
             Ok(Arc::new(roots))
         };
         let wrong = |e: Error| to_error(format!("the certificates and keys in {} do not match: {e}", dir.display()));
         let replicas = authority(REPLICAS_AUTHORITY_FILE)?;
-        let replicas_authority = certificates_in(&dir.join(REPLICAS_AUTHORITY_FILE)).map_err(to_error)?;
+        let replicas_authority = read_certificates(&dir.join(REPLICAS_AUTHORITY_FILE))?;
         let naming = Arc::new(IdentityMap::in_dir(dir, &replicas_authority[0])?);
         let own = chain.first().map(|own| naming.identity_of(own)).transpose()?;
         let text = |name: &str| -> Result<Arc<str>, Invalid> {

@@ -176,7 +176,7 @@ impl Rights {
             _ if self.has_statements(table) => format!("both PROCESS and SELECT ON *, or SELECT ON {shown_as}"),
             _ => format!("SELECT ON {shown_as}"),
         };
-        Denied(format!("{who} may not read {shown_as}; this requires {needs}"))
+        Denied(format!("{who} may not read {shown_as}; ask an administrator to GRANT {needs}"))
     }
 
     /// Whether `CONFIG` is held on `node`.

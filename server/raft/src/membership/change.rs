@@ -235,7 +235,11 @@ impl Group {
                 others
                     .max_by_key(|member| (self.is_eligible_leader(member.id), member.last_log))
                     .map(|member| member.id)
-                    .ok_or_else(|| refused("no other voter can take over leadership".into()))?
+                    .ok_or_else(|| {
+                        refused(
+                            "no other voter can take over leadership; start or add one (see `unum member list`)".into(),
+                        )
+                    })?
             }
         };
         let unknown = |e: &dyn std::fmt::Display| ProposeError::OutcomeUnknown(e.to_string());

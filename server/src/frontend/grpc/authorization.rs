@@ -122,7 +122,10 @@ impl<S> Authorization<S> {
             Some(Principal::Anybody) => Ok(()),
             Some(Principal::LoggedIn { user, .. }) if may_call(&Who::User(user.clone()), path) => Ok(()),
             Some(Principal::Known(who)) if may_call(who, path) => Ok(()),
-            Some(who) => Err(Status::permission_denied(format!("{who} may not call {}", path.trim_start_matches('/')))),
+            Some(who) => Err(Status::permission_denied(format!(
+                "{who} may not call {}; connect as a user, with --profile or --user",
+                path.trim_start_matches('/')
+            ))),
             None if OPEN.contains(&path) => Ok(()),
             None => Err(Status::unauthenticated(
                 "authentication required: the client certificate is missing or was revoked; pass --certs DIR with a \

@@ -5,12 +5,14 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use chrono::DateTime;
 use reqwest::header::{CONTENT_TYPE, DATE};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde_json::Value;
 use tokio::time::Instant;
+use tokio_rustls::rustls;
+use unum_proto::io_error;
 use url::Url;
 
 use crate::service::cluster::remote_clock::RemoteClock;
@@ -57,10 +59,42 @@ pub(super) enum Credentials {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("status {status}: {body}")]
+#[error("status {status}: {body}; {}", status_remedy(*.status))]
 pub(super) struct Rejected {
     pub(super) status: StatusCode,
     body: String,
+}
+
+fn status_remedy(status: StatusCode) -> &'static str {
+    match status.as_u16() {
+        300..400 => "redirects are not followed, so use the final URL",
+        401 | 403 => "check user and password_file, bearer_token_file, or the token in the URL",
+        404 | 405 | 410 => "check the URL's path and port",
+        400 | 415 | 422 => "check the URL's scheme and the format: chat services need format = \"slack\"",
+        _ => "check the destination's log",
+    }
+}
+
+/// Explains a request that got no response.
+fn unanswered(error: reqwest::Error) -> anyhow::Error {
+    let is_unreachable = error.is_connect() || error.is_timeout();
+    let error = anyhow::Error::new(error.without_url());
+    let remedy = match error.chain().find_map(tls_error) {
+        Some(rustls::Error::InvalidMessage(_)) => {
+            "this port does not use TLS, so choose the HTTPS port, or use http:// on a trusted network"
+        }
+        Some(rustls::Error::InvalidCertificate(_)) => {
+            "set ca_file to the destination's CA certificate, and use a host name that its certificate lists"
+        }
+        _ if is_unreachable => "check the URL's host and port, the firewall, and that the destination is running",
+        _ => "check the URL's port, and whether it needs https://",
+    };
+    anyhow!("{error:#}; {remedy}")
+}
+
+/// Unwraps nested I/O errors, whose `source` skips the error that they contain.
+fn tls_error<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a rustls::Error> {
+    error.downcast_ref().or_else(|| tls_error(error.downcast_ref::<std::io::Error>()?.get_ref()?))
 }
 
 pub(super) fn parse_url(text: &str) -> Option<Url> {
@@ -72,7 +106,7 @@ pub(super) fn parse_url(text: &str) -> Option<Url> {
 fn read(path: &Path) -> anyhow::Result<String> {
     let mut text = String::new();
     let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text));
-    let bytes = read.with_context(|| format!("cannot read {}", path.display()))?;
+    let bytes = read.map_err(|e| anyhow!("cannot read {}: {}", path.display(), io_error::explain_text_at(path, &e)))?;
     ensure!(bytes as u64 <= FILE_BYTES_MAX, "{} exceeds {FILE_BYTES_MAX} bytes", path.display());
     Ok(text.trim_end_matches(['\r', '\n']).trim_start_matches('\u{feff}').to_owned())
 }
@@ -98,7 +132,9 @@ impl Endpoint {
         if let Some(path) = &self.ca_file {
             let bundle =
                 reqwest::Certificate::from_pem_bundle(read(path)?.as_bytes()).ok().filter(|all| !all.is_empty());
-            let bundle = bundle.with_context(|| format!("{} contains no PEM certificate", path.display()))?;
+            let bundle = bundle.with_context(|| {
+                format!("{} contains no PEM certificate; set ca_file to a CA certificate", path.display())
+            })?;
             client = bundle.into_iter().fold(client, reqwest::ClientBuilder::add_root_certificate);
         }
         let request = client.build()?.request(method, url);
@@ -149,7 +185,7 @@ impl Client {
         let endpoint = self.endpoint.clone();
         let request = tokio::task::spawn_blocking(move || endpoint.request(method)).await??;
         let started = Instant::now();
-        let mut response = complete(request).send().await.map_err(reqwest::Error::without_url)?;
+        let mut response = complete(request).send().await.map_err(unanswered)?;
         let status = response.status();
         if !status.is_success() {
             let start = response.chunk().await.ok().flatten().unwrap_or_default();

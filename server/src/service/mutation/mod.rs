@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
-use unum_catalog::rbac::ActiveRoles;
+use unum_catalog::rbac::{ActiveRoles, Denied};
 use unum_catalog::{Proposal, State};
 use unum_common::clock;
 use unum_common::text::hex;
@@ -168,6 +168,10 @@ impl<'a> AttemptLog<'a> {
             (error @ (Error::ChangeRefused(_) | Error::Sql(unum_sql::Error::Denied(_))), Some(unanswered)) => {
                 let why = format!("one attempt got no response ({unanswered}) and a retry was rejected ({error})");
                 Error::ChangeUnknown(why)
+            }
+            // The state machine's own text is stored, so it cannot carry the remedy.
+            (Error::Sql(unum_sql::Error::Denied(denied)), None) => {
+                unum_sql::Error::from(Denied(format!("{denied}; ask an administrator to run the statement"))).into()
             }
             (error, _) => error,
         }

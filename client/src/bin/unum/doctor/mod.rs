@@ -22,7 +22,10 @@ pub(crate) async fn run(connection: Connection) -> Result<(), Error> {
     let valid = certificates.iter().try_for_each(Certificates::check_validity);
     valid.map_err(|invalid| Error::NotPermitted(invalid.to_string()))?;
     if survey.replicas.is_empty() {
-        return Err(Error::Unreachable { endpoints: connection.endpoints, last: "no check could run".into() });
+        return Err(Error::Unreachable {
+            endpoints: connection.endpoints,
+            last: "no check could run; apply the remedy above".into(),
+        });
     }
     let count = |verdict| checks.iter().filter(|check| check.has(verdict)).count();
     let (failed, unknown) = (count(Verdict::Failed), count(Verdict::Unknown));

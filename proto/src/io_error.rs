@@ -1,0 +1,76 @@
+//! Operating system errors with their remedies. Internal to Unum; no stability guarantee.
+
+use std::io::{Error, ErrorKind};
+use std::path::Path;
+
+/// The error's message, and a remedy if its kind has one.
+pub fn explain(error: &Error) -> String {
+    remedy(error).map_or_else(|| error.to_string(), |remedy| format!("{error}; {remedy}"))
+}
+
+/// Like [`explain`], for a path that the user wrote. The result does not include the path.
+pub fn explain_at(path: impl AsRef<Path>, error: &Error) -> String {
+    match path_remedy(path.as_ref(), error) {
+        Some(remedy) => format!("{error}; {remedy}"),
+        None => error.to_string(),
+    }
+}
+
+/// Like [`explain_at`], for an error of `read_to_string`.
+pub fn explain_text_at(path: impl AsRef<Path>, error: &Error) -> String {
+    match error.kind() {
+        ErrorKind::InvalidData => format!("{error}; use uncompressed UTF-8 text, converted with iconv if necessary"),
+        _ => explain_at(path, error),
+    }
+}
+
+/// Like [`remedy`], but recognizes values that are not meant as a literal path.
+pub fn path_remedy(path: &Path, error: &Error) -> Option<&'static str> {
+    let path = path.to_string_lossy();
+    Some(match error.kind() {
+        kind if kind != ErrorKind::NotFound => return remedy(error),
+        _ if path.starts_with('@') => "write the path without @",
+        _ if path.starts_with(['{', '[']) => {
+            "this is data, not a path: save it to a file, or pipe it to `unum push --file -`"
+        }
+        _ if path.contains("://") => "use a local path, not a URL, and download or upload the file separately",
+        _ if path.starts_with('~') || path.contains('$') => {
+            "~ and variables are not expanded here, so use an absolute path"
+        }
+        _ if path.to_lowercase().starts_with("select ") => "specify a path here, or run a statement with `unum sql -e`",
+        _ if path.contains('*') => "wildcards are not expanded, so specify one file",
+        _ => return remedy(error),
+    })
+}
+
+/// The remedy for the error's kind.
+pub fn remedy(error: &Error) -> Option<&'static str> {
+    Some(match error.kind() {
+        ErrorKind::NotFound => "check the path, and that its directory exists",
+        ErrorKind::PermissionDenied => {
+            "run the command as the path's owner, or choose a path that this user can access"
+        }
+        ErrorKind::IsADirectory => "specify a file",
+        ErrorKind::NotADirectory => "specify a directory",
+        ErrorKind::AlreadyExists => "choose another path",
+        ErrorKind::ReadOnlyFilesystem => "choose a path on a writable file system",
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "free disk space, or choose another file system",
+        ErrorKind::ConnectionRefused => "check the address, and that the server is running",
+        ErrorKind::TimedOut | ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => {
+            "check the address and the firewall"
+        }
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_path_gets_a_remedy_for_its_spelling() {
+        assert!(explain_at("~/a", &ErrorKind::NotFound.into()).ends_with("use an absolute path"));
+        assert!(explain_at("~/a", &ErrorKind::IsADirectory.into()).ends_with("; specify a file"));
+        assert_eq!(explain_at("~/a", &Error::other("cause")), "cause");
+    }
+}
