@@ -8,6 +8,7 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 
 use chrono::DateTime;
 use regex::Regex;
+use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::Value as Json;
 use unum_proto::schemas::evidence::LOG;
 
@@ -48,11 +49,17 @@ pub(super) static FORMAT: LogFormat = LogFormat {
         "PD server timeout{value}",
         "GC life time is shorter than transaction duration{value}",
         "error-response: Key is locked (will clean up) {value}",
+        "error-response: Region error (will back off and retry) {value}",
+        "txn record found but not expected: {value}",
         "expensive_query",
         REDACTED_SYNTAX_ERROR,
         "Welcome to TiDB.",
         "Welcome to TiKV",
         "Welcome to Placement Driver (PD)",
+        // TiKV quotes the operating system's errors, so they would be taken for values.
+        "{value}No space left on device{value}",
+        "{value}Too many open files{value}",
+        "{value}Input/output error{value}",
     ],
     example,
 };
@@ -145,9 +152,26 @@ impl LogParser for Parser {
 }
 
 fn json_fields(line: &str) -> Option<Fields> {
-    let fields: BTreeMap<String, Json> = serde_json::from_str(line).ok()?;
-    let text = |value: Json| if let Json::String(text) = value { text } else { value.to_string() };
-    Some(fields.into_iter().map(|(name, value)| (name, text(value))).collect())
+    serde_json::Deserializer::from_str(line).deserialize_map(FirstValues).ok()
+}
+
+/// Keeps the first value of a repeated name. The header comes first, and a field may also be called `message` or `time`.
+struct FirstValues;
+
+impl<'de> Visitor<'de> for FirstValues {
+    type Value = Fields;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("a JSON object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Fields, A::Error> {
+        let mut fields = Fields::new();
+        while let Some((name, value)) = map.next_entry::<String, Json>()? {
+            fields.entry(name).or_insert(if let Json::String(text) = value { text } else { value.to_string() });
+        }
+        Ok(fields)
+    }
 }
 
 /// The header, and the fields before the first malformed one.
@@ -190,9 +214,13 @@ fn entry(mut fields: Fields, time: LogTime) -> Option<LogEntry> {
         "INFO" if message.starts_with("Welcome to ") => Severity::Info,
         _ => return None,
     };
+    // The caller of every TiKV panic is the panic hook.
+    let panicked_at = fields.get("location").filter(|_| severity == Severity::Fatal);
+    let panicked_at = panicked_at.and_then(|path| path.rsplit('/').next()).map(str::to_owned);
     // The source location identifies a message that has no error number, whatever redaction leaves of it.
-    let mut code = fields.remove("caller").filter(|location| caller.is_match(location));
-    let mut error_name = fields.remove("err_code");
+    let mut code = panicked_at.into_iter().chain(fields.remove("caller")).find(|location| caller.is_match(location));
+    let mut error_name =
+        fields.remove("err_code").or(fields.remove("error_code").filter(|name| name.starts_with("KV:")));
     let mut is_well_formed = true;
     if let Some(error) = fields.get("err").or(fields.get("error")) {
         let mut error = error.split_once("\ngithub.com/").map_or(error.as_str(), |(error, _stack)| error);
@@ -261,7 +289,7 @@ fn example(value: &str) -> String {
          {failed} [command=Query] [sql={misquoted}] [err={value}]\n\
          {failed} [command=\"Long Data\"] [sql={value}] [err={error}]\n\
          [{time}] [WARN] [endpoint.rs:850] [error-response] [err={locked}] [key={value}]\n\
-         [{time}] [FATAL] [lib.rs:480] [{value}]\n\
+         [{time}] [FATAL] [lib.rs:480] [{value}] [location={value}]\n\
          {{\"level\":\"WARN\",\"time\":\"{time}\",\"message\":\"commit failed\",\"error\":{error},\"sql\":{sql}}}\n"
     )
 }
@@ -269,6 +297,7 @@ fn example(value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sources::redact;
 
     fn parse(line: &str) -> Vec<Record> {
         let mut records = Vec::new();
@@ -347,6 +376,56 @@ mod tests {
             let session = log.session_id.map(|id| id.to_string());
             let parts = [log.code, log.error_name, Some(log.message), session, log.user, log.schema, log.statement];
             assert_eq!(parts.map(Option::unwrap_or_default).join("|"), expected);
+        }
+    }
+
+    /// These lines were not recorded. They follow TiKV's formatter, panic hook and logging calls.
+    #[test]
+    fn tikv_entries_keep_their_cause_and_origin_but_no_keys_or_rows() {
+        let (time, key) = ("2026/12/26 13:35:35.276 +00:00", "7480000000000000415F7201416E6E6162656C00FE");
+        let record = format!(
+            r#"txn record found but not expected: Write {{ short_value: "{key}" }} Lock {{ primary_key: {key} }}"#
+        );
+        let disk_full =
+            r#"called `Result::unwrap()` on an `Err` value: Os { code: 28, message: "No space left on device" }"#;
+        let outside = format!(r#"Region error (will back off and retry) message: "key {key} is not in region""#);
+        let (request, range) =
+            (format!("target {{ start_key: {key} }}"), format!("key {key} is out of [{key}, {key})"));
+        for (level, message, fields, expected) in [
+            (
+                "FATAL",
+                record.as_str(),
+                &[("backtrace", "   0: a\n   1: b"), ("location", "src/storage/txn/commit.rs:70")][..],
+                "commit.rs:70||txn record found but not expected: ?",
+            ),
+            ("FATAL", disk_full, &[("location", "<unknown>")], "lib.rs:1||?No space left on device?"),
+            ("FATAL", &range, &[], "lib.rs:1||key ? is out of ?"),
+            (
+                "WARN",
+                "error-response",
+                &[("err", &outside)],
+                "lib.rs:1||error-response: Region error (will back off and retry) ?",
+            ),
+            (
+                "WARN",
+                "failed to propose merge",
+                &[("error_code", "KV:Raftstore:StaleCommand"), ("err", "stale command"), ("message", &request)],
+                "lib.rs:1|KV:Raftstore:StaleCommand|failed to propose merge: stale command",
+            ),
+            ("WARN", "slow", &[("time", "2s"), ("level", "6")], "lib.rs:1||slow"),
+        ] {
+            let message = Json::from(message);
+            let mut text = format!("[{time}] [{level}] [lib.rs:1] [{message}]");
+            let mut json = format!(r#"{{"level":"{level}","caller":"lib.rs:1","message":{message},"time":"{time}""#);
+            for (name, value) in fields {
+                text += &format!(" [{name}={}]", Json::from(*value));
+                json += &format!(r#","{name}":{}"#, Json::from(*value));
+            }
+            for line in [text, json + "}"] {
+                let entry = entries(&line).pop().expect(&line);
+                let parts = [entry.code, entry.error_name, Some(redact::message(&entry.message, FORMAT.templates))];
+                assert_eq!(parts.map(Option::unwrap_or_default).join("|"), expected, "{line}");
+            }
         }
     }
 
