@@ -213,3 +213,22 @@ async fn mariadb_source_works_with_the_suggested_grants_and_persists_settings_in
     assert_eq!(std::fs::read_to_string(&own)?, original);
     monitor.finish()
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mysql_settings_survive_a_restart_despite_option_files_and_the_command_line() -> anyhow::Result<()> {
+    let Some((mut server, url)) = start(Kind::Mysql, &[]).await? else { return Ok(()) };
+    let [own, later] = ["my.cnf", "later.cnf"].map(|name| server.path(name));
+    std::fs::write(&own, format!("[mysqld]\nmax_connections = 100\n!include {later}\n"))?;
+    std::fs::write(&later, "[server]\nmax_connections = 120\nnet_read_timeout = 40\n")?;
+    let mut monitor = Monitor::start(&node("n", &url, "tables = ['config']")).await?;
+    monitor.expect("SELECT COUNT(*) > 100 AS many FROM cluster_config WHERE node_id = 'n'", "1").await;
+    monitor.client.query("SET CONFIG 'n' max_connections = 333, long_query_time = 50").await?;
+    monitor.expect("SELECT DISTINCT state, error FROM config_change_nodes", "applied NULL").await;
+    monitor.finish()?;
+
+    server.kill()?;
+    server.serve(&["--long-query-time=2"]).await?;
+    // The last value shows that the server read the files.
+    assert_eq!(server.query("SELECT @@max_connections, @@long_query_time, @@net_read_timeout")?, "333\t50.000000\t40");
+    Ok(())
+}

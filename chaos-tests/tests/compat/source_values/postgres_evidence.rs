@@ -89,17 +89,19 @@ async fn errors(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()> 
 
 async fn plans(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()> {
     let select = format!("SELECT id FROM t WHERE v = '{MARKER}' AND id < {NUMBER}");
+    let mut sampled = Vec::new();
     for settings in ["SET auto_explain.log_format = json", "SET enable_indexscan = off; SET enable_bitmapscan = off"] {
         let logged = format!("{settings}; SET auto_explain.log_min_duration = 0");
         assert!(server.interactive_client().args(["-c", &logged, "-c", &select]).output()?.status.success());
         let explained = server.query(&format!("{settings}; EXPLAIN (COSTS OFF) {select}"))?;
-        expect_in_all(
-            monitor,
-            "SELECT plan FROM cluster_statement_plans WHERE is_current",
-            explained.lines().next().unwrap(),
-        )
-        .await;
+        let plan = explained.lines().next().unwrap();
+        expect_in_all(monitor, "SELECT plan FROM cluster_statement_plans WHERE is_current", plan).await;
+        monitor.client.query("CREATE SAMPLE").await?;
+        sampled.push(plan.to_owned());
     }
+    let history = "SELECT plan FROM history.statement_plans WHERE is_current AND node_id = 'discovered' \
+        GROUP BY plan ORDER BY MIN(sample_id)";
+    monitor.expect(history, &sampled.join("\n")).await;
     expect_in_all(monitor, "SELECT COUNT(*) FROM cluster_database_events WHERE kind = 'plan_change'", "1").await;
     Ok(())
 }
@@ -143,6 +145,7 @@ async fn failover_shows_in_topology_and_events() -> anyhow::Result<()> {
     monitor.expect(&links("n"), "primary 1 downstream NULL true true").await;
     monitor.expect(&links("r"), &format!("replica 1 upstream {} NULL true", server.port)).await;
     monitor.expect("SELECT state FROM cluster_sources", "ok\nok").await;
+    standby_holds_back_vacuum(&server, &standby, &monitor).await?;
 
     stop(&server, "-QUIT").await?;
     monitor.expect(&links("r"), &format!("replica 1 upstream {} NULL false", server.port)).await;
@@ -151,5 +154,47 @@ async fn failover_shows_in_topology_and_events() -> anyhow::Result<()> {
     monitor.expect(&links("r"), "primary 2 NULL NULL NULL NULL").await;
     let events = "SELECT node_id, kind FROM cluster_database_events WHERE kind IN ('crash', 'promotion') ORDER BY 1";
     monitor.expect(events, "n crash\nr promotion").await;
+    monitor.finish()
+}
+
+async fn standby_holds_back_vacuum(primary: &Database, standby: &Database, monitor: &Monitor) -> anyhow::Result<()> {
+    let _reader = standby.begin("SELECT pg_sleep(600)")?;
+    let snapshot = "SELECT backend_xmin FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    let xmin =
+        until("the reader has a snapshot", async || standby.query(snapshot).ok().filter(|xmin| !xmin.is_empty()))
+            .await?;
+    standby.query("ALTER SYSTEM SET hot_standby_feedback = on")?;
+    standby.query("SELECT pg_reload_conf()")?;
+    primary.query(&"BEGIN; SELECT txid_current(); COMMIT;".repeat(3))?;
+    // Autovacuum can use further transaction IDs at any time.
+    until("the age of the reader's snapshot is published", async || {
+        let published = monitor.text("SELECT xmin_age FROM cluster_replication_topology WHERE node_id = 'n'").await;
+        (published == primary.query(&format!("SELECT age('{xmin}'::xid)")).unwrap()).then_some(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn log_is_followed_to_a_new_file_unless_the_source_is_not_local() -> anyhow::Result<()> {
+    let Some((server, url)) = start(&["--logging_collector=on", "--log_destination=csvlog"]).await? else {
+        return Ok(());
+    };
+    let mut monitor = Monitor::start(&(node("n", &url, "") + &node("tunnel", &url, "local = false"))).await?;
+    monitor.expect("SELECT state FROM cluster_sources", "ok\nok").await;
+    let host = "SELECT id, disk IS NOT NULL AS has_disk, process_memory IS NOT NULL AS has_process \
+        FROM cluster_node_infos WHERE node_type = 'db' ORDER BY id";
+    monitor.expect(host, "n 1 1\ntunnel 0 0").await;
+
+    let fail = || assert!(server.query("SELECT 1 / 0").unwrap_err().to_string().contains("division by zero"));
+    // Names with a weekday do not sort by time.
+    for (file, expected) in [("Thu", "n 2"), ("Fri", "n 4")] {
+        fail();
+        server.query(&format!("ALTER SYSTEM SET log_filename = 'postgresql-{file}.log'"))?;
+        server.query("SELECT pg_reload_conf()")?;
+        let current = "SELECT pg_current_logfile('csvlog')";
+        until("the log is rotated", async || server.query(current).ok().filter(|path| path.contains(file))).await?;
+        fail();
+        monitor.expect("SELECT node_id, error_count FROM cluster_database_errors WHERE code = '22012'", expected).await;
+    }
     monitor.finish()
 }

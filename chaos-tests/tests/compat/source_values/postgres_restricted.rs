@@ -1,9 +1,12 @@
-//! PostgreSQL with missing grants, behind a real PgBouncer, and as an imitation of managed services.
+//! PostgreSQL with missing grants or many databases, behind a real PgBouncer, and as an imitation of managed services.
 
 use std::path::Path;
+use std::time::Duration;
 
-use unum_chaos_tests::harness::cluster::{Process, ports, until};
+use unum_chaos_tests::harness::cluster::{Process, binary, ports, until};
 use unum_chaos_tests::harness::host::{is_root, skip_unless};
+use unum_client::Program;
+use unum_client::sources::{self, Kind, SourceSpec, TableSelection};
 
 use super::postgres::{start, stop};
 use super::{Monitor, check, node};
@@ -89,6 +92,11 @@ async fn slow_locked_or_forbidden_objects_do_not_block_the_rows_of_other_objects
     monitor.expect(sizes, &format!("locked NULL\nparent {size}")).await;
     let sequences = "SELECT sequence_name, column_name, remaining FROM cluster_sequence_usage ORDER BY 1";
     monitor.expect(sequences, "b_id_seq b_id 7\nhidden NULL NULL\nshared narrow 47483647").await;
+    let rule = "FROM inspection.rules WHERE name = 'sequence_near_limit'";
+    monitor.expect(&format!("SELECT COUNT(*) {rule}"), "1").await;
+    let rule = monitor.text(&format!("SELECT definition {rule}")).await;
+    let findings = "public.b_id_seq 100% used, 7 left\npublic.shared 98% used, 47483647 left";
+    monitor.expect(&format!("SELECT item, value FROM ({rule}) findings ORDER BY 1"), findings).await;
     monitor
         .expect("SELECT name FROM cluster_status WHERE name = 'connections' OR name LIKE 'archiver%'", "connections")
         .await;
@@ -161,4 +169,38 @@ async fn source_works_through_pgbouncer_in_transaction_mode() -> anyhow::Result<
     assert_eq!(server.query("SHOW work_mem")?, "9MB");
     monitor.expect("SELECT kind FROM cluster_database_events WHERE kind <> 'outage'", "restart").await;
     monitor.finish()
+}
+
+/// Calls the source directly, because the agent reads table sizes only once a minute.
+#[tokio::test(flavor = "multi_thread")]
+async fn each_reading_continues_with_the_database_at_which_the_last_one_stopped() -> anyhow::Result<()> {
+    const FIRST_READING: usize = 12;
+    let Some((server, url)) = start(&["--log_connections=on"]).await? else { return Ok(()) };
+    let names: Vec<_> = (0..=FIRST_READING).map(|number| format!("d{number:02}")).collect();
+    server.query_in("template1", "CREATE TABLE t (id INT)")?;
+    for name in &names {
+        server.query(&format!("CREATE DATABASE {name}"))?;
+    }
+    let spec = SourceSpec { url: Some(url), timeout: Duration::from_secs(600), ..SourceSpec::new(Kind::Postgres) };
+    let source = sources::open(&spec, &Program::at(binary("unum")?)).unwrap();
+    let sizes = TableSelection::of(Kind::Postgres, Some(&["table_sizes".into()])).unwrap();
+    // Returns all visits so far, from the server's log.
+    let read = async || {
+        let reading = source.read(&sizes).await.unwrap();
+        let log = std::fs::read_to_string(server.path("log")).unwrap();
+        let logins =
+            log.lines().filter_map(|line| line.split_once("authorized: user=unum database=")?.1.split(' ').next());
+        let visits: Vec<_> = logins.filter(|name| *name != "postgres").map(str::to_owned).collect();
+        assert!(visits.iter().eq(names.iter().cycle().take(visits.len())), "{visits:?}");
+        // A database keeps its rows between visits.
+        assert_eq!(reading.tables[0].rows.len(), visits.len().min(names.len()));
+        assert_eq!(reading.missing.is_empty(), visits.len() >= names.len(), "{:?}", reading.missing);
+        visits
+    };
+    assert_eq!(read().await, names[..FIRST_READING]);
+    until("the second round has begun", async || {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        (read().await.len() > names.len()).then_some(())
+    })
+    .await
 }
