@@ -2,8 +2,9 @@
 //!
 //! Each server has 300 tables and 600 distinct statements, of which one session runs 20 a second. The database's cost is
 //! the difference to a period without the agent. The agent's period covers one poll of the least frequent tables.
+//! Logs and plans are collected, and another session causes one error a second.
 
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
@@ -21,22 +22,47 @@ const TABLES: usize = 300;
 const PAUSE: Duration = Duration::from_millis(50);
 const BASELINE: Duration = Duration::from_secs(60);
 const MONITORED: Duration = Duration::from_secs(300);
+const ERROR_PAUSE: Duration = Duration::from_secs(1);
+
+/// The limit for the agent and for the database, in percent of one core.
+const COST_MAX: f64 = 1.0;
 
 async fn overhead_measured(_: u64) -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let mut servers = Vec::new();
     for kind in [Kind::Mariadb, Kind::Mysql, Kind::Postgres, Kind::Redis] {
-        let server = Database::start_current(kind, &[]).await?;
+        let server = Database::start_current(kind, evidence_options(kind)).await?;
         cannot_run(server.is_none().then(|| "run .ci/databases".to_owned()))?;
         servers.extend(server.map(|server| prepare(kind, &server).map(|url| (kind, server, url))).transpose()?);
     }
     let measured = servers.iter().map(async |(kind, server, url)| {
         tokio::select! {
             failed = load(*kind, server) => failed,
+            failed = cause_errors(*kind, server) => failed,
             measured = measure(&cluster, *kind, server, url) => measured,
         }
     });
-    futures::future::try_join_all(measured).await.map(drop)
+    futures::future::join_all(measured).await.into_iter().collect()
+}
+
+/// The server options for logs, error codes and plans.
+fn evidence_options(kind: Kind) -> &'static [&'static str] {
+    match kind {
+        Kind::Mariadb | Kind::Mysql => &[
+            "--log-error=error.log",
+            "--performance-schema-consumer-events-statements-current",
+            "--performance-schema-consumer-events-statements-history",
+        ],
+        Kind::Postgres => &[
+            "--logging_collector=on",
+            "--log_destination=csvlog",
+            "--session_preload_libraries=auto_explain",
+            // No statement is slow, so log one plan a second.
+            "--auto_explain.log_min_duration=0",
+            "--auto_explain.sample_rate=0.05",
+        ],
+        Kind::Redis => &["--logfile", "redis.log"],
+    }
 }
 
 /// The workload's statement with index `number`.
@@ -70,12 +96,24 @@ pub(super) fn prepare(kind: Kind, server: &Database) -> anyhow::Result<String> {
 
 /// Runs statements until it is dropped.
 pub(super) async fn load(kind: Kind, server: &Database) -> anyhow::Result<()> {
-    let mut client = tokio::process::Command::from(server.interactive_client());
+    repeat(server.interactive_client(), PAUSE, |number| statement(kind, number)).await
+}
+
+/// Runs failing statements until it is dropped.
+async fn cause_errors(kind: Kind, server: &Database) -> anyhow::Result<()> {
+    let mut client = server.interactive_client();
+    client.args(matches!(kind, Kind::Mariadb | Kind::Mysql).then_some("--force")).stderr(Stdio::null());
+    let failing = if kind == Kind::Redis { "INCRBY t0 a\n" } else { "INSERT INTO app.t0 VALUES (1, 1);\n" };
+    repeat(client, ERROR_PAUSE, |_| failing.to_owned()).await
+}
+
+async fn repeat(client: Command, pause: Duration, statement: impl Fn(usize) -> String) -> anyhow::Result<()> {
+    let mut client = tokio::process::Command::from(client);
     let mut client = client.stdin(Stdio::piped()).stdout(Stdio::null()).kill_on_drop(true).spawn()?;
-    let (mut input, mut ticks) = (client.stdin.take().context("no pipe")?, tokio::time::interval(PAUSE));
+    let (mut input, mut ticks) = (client.stdin.take().context("no pipe")?, tokio::time::interval(pause));
     for number in 0.. {
         ticks.tick().await;
-        input.write_all(statement(kind, number).as_bytes()).await?;
+        input.write_all(statement(number).as_bytes()).await?;
     }
     Ok(())
 }
@@ -92,9 +130,14 @@ async fn rows(cluster: &Cluster, kind: Kind) -> Option<u64> {
 
 /// Starts the agent of the node `db/<kind>`, and waits for its first reading.
 pub(super) async fn start_agent(cluster: &Cluster, kind: Kind, url: &str) -> anyhow::Result<Process> {
+    start_agent_with(cluster, kind, url, "").await
+}
+
+/// `keys` are added to the source.
+async fn start_agent_with(cluster: &Cluster, kind: Kind, url: &str, keys: &str) -> anyhow::Result<Process> {
     let (id, source) = (node_id(kind), url.split(':').next().unwrap_or_default());
     let (file, endpoints) = (cluster.dir().join(format!("{id}.toml")), cluster.endpoints());
-    let node = format!("[[node]]\ntype = 'db'\nid = '{id}'\n[[node.source]]\nkind = '{source}'\nurl = '{url}'");
+    let node = format!("[[node]]\ntype = 'db'\nid = '{id}'\n[[node.source]]\nkind = '{source}'\nurl = '{url}'\n{keys}");
     std::fs::write(&file, format!("endpoints = {endpoints:?}\nstate_dir = {:?}\n{node}", cluster.dir().join(&id)))?;
     let args = ["agent".into(), "--config".into(), file.display().to_string()];
     let agent = Process::spawn(&binary("unum")?, &args, &file.with_extension("log"))?;
@@ -105,7 +148,8 @@ pub(super) async fn start_agent(cluster: &Cluster, kind: Kind, url: &str) -> any
 async fn measure(cluster: &Cluster, kind: Kind, server: &Database, url: &str) -> anyhow::Result<()> {
     let database = server.process_id().context("the database is not running")?;
     let baseline = percent(database, BASELINE).await?;
-    let (id, agent) = (node_id(kind), start_agent(cluster, kind, url).await?);
+    let keys = if kind == Kind::Redis { "" } else { "plans = true" };
+    let (id, agent) = (node_id(kind), start_agent_with(cluster, kind, url, keys).await?);
     let (in_agent, in_database) = tokio::try_join!(percent(agent.id(), MONITORED), percent(database, MONITORED))?;
     let rows = rows(cluster, kind).await;
     ensure!(rows.is_some(), "{id} is no longer ok: {}", agent.log());
@@ -114,6 +158,8 @@ async fn measure(cluster: &Cluster, kind: Kind, server: &Database, url: &str) ->
         rows.unwrap_or(0),
         in_database - baseline
     ));
+    ensure!(in_database - baseline <= COST_MAX, "monitoring costs {id} over {COST_MAX}% of a core");
+    ensure!(cfg!(debug_assertions) || in_agent <= COST_MAX, "the agent of {id} uses over {COST_MAX}% of a core");
     Ok(())
 }
 
