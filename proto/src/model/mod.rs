@@ -37,7 +37,7 @@ mod widen;
 
 pub use address::Address;
 pub use admin::{Change, ChangeRequest, MemberStatus, ReplicaStatus};
-pub use cells::{Cells, CellsWriter, ValueRef};
+pub use cells::{Cells, CellsWriter};
 pub use config::{
     CONFIG_COLUMNS, CONFIG_TABLE, ConfigOutcome, ConfigReport, ConfigReports, ConfigType, ConfigValue, DesiredValue,
     MASK, ReportDetails,
@@ -67,4 +67,4 @@ pub use query::{Consistency, Query, ResultFooter, ResultHeader, SqlSession};
 pub use schema::{Column, TableSchema};
 pub use schema_cache::{SchemasSeen, SchemasSent};
 pub use upgrade::{Build, FeatureLevel, MemberVersion, UpgradeStatus};
-pub use value::{Row, Value};
+pub use value::{Row, Value, ValueRef};
