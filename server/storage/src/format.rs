@@ -4,34 +4,14 @@
 //! of a higher feature level is stored, so an older binary refuses to start instead of misreading it.
 
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use unum_proto::model::FeatureLevel;
 
-use crate::record::PartSize;
+use crate::known_format::of_level;
 use crate::{Batch, Durability, Error, Store, Tree, keys};
 
 /// The formats that a replica can run on.
 pub(super) const SUPPORTED: RangeInclusive<u32> = of_level(FeatureLevel::V1)..=of_level(FeatureLevel::NEWEST);
-
-const fn of_level(level: FeatureLevel) -> u32 {
-    3 + level.get()
-}
-
-/// A lower bound of a store's format, as last seen by [`raise`].
-#[derive(Debug, Default)]
-pub(super) struct KnownFormat(AtomicU32);
-
-impl KnownFormat {
-    fn supports(&self, level: FeatureLevel) -> bool {
-        self.0.load(Ordering::Acquire) >= of_level(level)
-    }
-
-    /// Binaries of levels 1 and 2 would report the spacers of a large part as corruption.
-    pub(super) fn part_size(&self) -> PartSize {
-        if self.supports(FeatureLevel::V3) { PartSize::Large } else { PartSize::Small }
-    }
-}
 
 /// The store's format; none if the store is new.
 pub(super) fn read(store: &Store) -> Result<Option<u32>, Error> {
@@ -58,6 +38,6 @@ pub async fn raise(store: &Store, level: FeatureLevel) -> Result<(), Error> {
         batch.put(keys::FORMAT.to_vec(), of_level(level).to_le_bytes().to_vec());
         store.write_as(Tree::Meta, batch, Durability::Synced).await?;
     }
-    store.known_format().0.fetch_max(stored.max(of_level(level)), Ordering::Release);
+    store.known_format().raise_to(stored.max(of_level(level)));
     Ok(())
 }

@@ -19,6 +19,7 @@ mod engine;
 pub mod format;
 mod high_water;
 pub mod keys;
+mod known_format;
 mod memory;
 mod record;
 mod sled;

@@ -11,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::engine::{DefragStep, Engine, Error, Pairs, Tree};
-use crate::format::KnownFormat;
+use crate::known_format::KnownFormat;
 use crate::record::PartSize;
 use crate::write_latency::WriteLatency;
 use crate::{Batch, record};
