@@ -33,6 +33,7 @@ mod invariants;
 pub mod kills;
 #[cfg(test)]
 mod model_tests;
+mod node;
 mod proposal;
 mod publisher;
 pub mod rbac;
@@ -53,14 +54,15 @@ pub use command::{Command, DecodeError, LivenessChange, Outcome, StampedPush, To
 pub use delta::Deltas;
 pub use encoding::format_1;
 pub use encoding::record::{Record, RecordError, RecordKey, RecordRef};
-pub use encoding::state_hash::{Hashed, ROW_BYTES};
+pub use encoding::state_hash::Hashed;
+pub use node::{Node, NodeStatus, Repeated, TTLS_UNTIL_DOWN};
 pub use proposal::Proposal;
 pub use publisher::{Publisher, Rival};
 pub use refusal::reworded;
 pub use schema::{ColumnFacts, KnownSchema, Widened};
 pub use segments::{Abandoned, PackedRun, Piece, Pieces, Provenance, Run, Unfinished, UploadProgress};
-pub use state::{NODES_MAX, Node, NodeStatus, Repeated, Snapshot, State, TABLES_MAX, TTLS_UNTIL_DOWN, Table};
-pub use stored::{StoredRow, StoredRows};
+pub use state::{NODES_MAX, Snapshot, State, TABLES_MAX, Table};
+pub use stored::{ROW_BYTES, StoredRow, StoredRows};
 pub use unused::{SchemaObject, Unused};
 pub use usage::QuotaUsage;
 

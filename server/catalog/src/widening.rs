@@ -6,10 +6,11 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::{DataType, FeatureLevel, NodeKey, TableName, ValueRef};
+use unum_proto::model::{DataType, FeatureLevel, NodeKey, TableName};
 
 use crate::apply::Transition;
-use crate::{ColumnFacts, Hashed, KnownSchema, State, StoredRow, Widened};
+use crate::stored::first_string;
+use crate::{ColumnFacts, Hashed, KnownSchema, State, Widened};
 
 impl ColumnFacts {
     /// The last widening of a column whose type is now `current`.
@@ -26,14 +27,6 @@ impl KnownSchema {
             Some((position, widened.from))
         })
     }
-}
-
-/// The first string in a column of these rows.
-pub(crate) fn first_string<'a>(rows: impl IntoIterator<Item = StoredRow<'a>>, position: usize) -> Option<&'a str> {
-    rows.into_iter().find_map(|row| match row.value(position) {
-        ValueRef::Text(text) => Some(text),
-        _ => None,
-    })
 }
 
 impl State {

@@ -29,13 +29,15 @@ mod push;
 mod registration;
 mod rows;
 mod sweep;
+mod transition;
 mod unchanged;
 
 use std::sync::Arc;
 
-use unum_proto::model::{NodeKey, TableName, UserName};
+use unum_proto::model::{NodeKey, TableName};
 
 pub(super) use self::alter_table::ResendScope;
+pub(super) use self::transition::Transition;
 use crate::encoding::state_hash::Part;
 use crate::{Command, DecodeError, Deltas, Hashed, Node, Outcome, State, Table};
 
@@ -46,16 +48,6 @@ pub struct Applied {
     pub outcome: Outcome,
     /// Whether some node's desired configuration or a kill request may have changed.
     pub wanted_changed: bool,
-}
-
-/// The context in which one command is applied.
-pub(super) struct Transition<'a> {
-    pub(super) state: &'a mut State,
-    /// The leader's wall clock when it proposed the command, microseconds since the epoch.
-    pub(super) at_us: i64,
-    /// The requesting user, if authentication is enabled.
-    pub(super) by: Option<UserName>,
-    pub(super) wanted_changed: bool,
 }
 
 impl State {

@@ -17,7 +17,7 @@ use imbl::OrdMap;
 use unum_proto::model::NodeKey;
 
 use super::{build_column, columns, node_columns, provenance_at};
-use crate::widening::first_string;
+use crate::stored::first_string;
 use crate::{Hashed, NodeStatus, PackedRun, Pieces, Snapshot, State, Table};
 
 /// Chunks with more nodes are split. This bounds how much the next query must rebuild after a push.

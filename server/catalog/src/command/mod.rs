@@ -1,20 +1,19 @@
 //! Commands, the payload of Raft log entries, and their outcomes.
 
 mod encoding;
+mod stamped_push;
 
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{
-    ChangeId, ConfigReport, FeatureLevel, Invalid, NodeKey, Push, PushOutcome, Registered, Registration, UserName,
-    limits,
+    ChangeId, ConfigReport, FeatureLevel, Invalid, NodeKey, PushOutcome, Registered, Registration, UserName, limits,
 };
 use unum_proto::stored;
 use unum_proto::stored::change::Kind as ChangeKind;
-use xxhash_rust::xxh3::xxh3_64;
 
 pub use self::encoding::{DecodeError, TooLarge};
+pub use self::stamped_push::StampedPush;
 use crate::change::{CatalogChange, Changed};
 use crate::config::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
-use crate::encoding::push_encoding;
 use crate::rbac::ActiveRoles;
 use crate::{Abandoned, Deltas, NodeStatus, SchemaObject};
 
@@ -272,15 +271,6 @@ pub enum Outcome {
     Denied(String),
 }
 
-/// A push and the hash of its content, computed once by the leader.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct StampedPush {
-    /// The push as the node sent it.
-    pub push: Push,
-    /// XXH3-64 of the encoded tables and description. Distinguishes a retry from another push with the same sequence.
-    pub content_hash: u64,
-}
-
 impl Command {
     /// Replaces the timestamp. The leader uses this to apply its own clock to forwarded commands.
     pub fn stamped(mut self, now_us: i64) -> Self {
@@ -381,21 +371,5 @@ impl Command {
             return Err(Invalid::new(what, format!("use 1 to {}", limits::CHANGE_KEY_CHARS_MAX)));
         }
         Ok(())
-    }
-}
-
-impl StampedPush {
-    /// Stamps a push with the hash of its content.
-    pub fn new(push: Push) -> Self {
-        let content = (&push.node, &push.tables, &push.refused, push.whole);
-        let mut content = postcard::to_stdvec(&content).expect("model types always encode");
-        let placements = push_encoding::placements(std::iter::once(&push));
-        if !placements.is_empty() {
-            content = postcard::to_extend(&placements, content).expect("model types always encode");
-        }
-        if !push.unchanged.is_empty() {
-            content = postcard::to_extend(&push.unchanged, content).expect("model types always encode");
-        }
-        Self { push, content_hash: xxh3_64(&content) }
     }
 }

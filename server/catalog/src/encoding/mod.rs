@@ -4,5 +4,6 @@ pub(crate) mod compression;
 pub mod format_1;
 pub(crate) mod push_encoding;
 pub(crate) mod record;
+pub(crate) mod record_kind;
 mod snapshot_records;
 pub(crate) mod state_hash;

@@ -12,6 +12,10 @@ use unum_proto::model::{ChangeId, NodeDescription, NodeKey, PackedRows, TableNam
 use unum_proto::stored::{Kill, Level, Refusals, Rollout, TargetDetails, View};
 
 use crate::config::{ConfigRecord, ConfigRecordKey, Setting};
+use crate::encoding::record_kind::{
+    ACCOUNT, CHANGE_KEY, CONFIG, HISTORY, KILL, LEVEL, NODE, PIECE, PUBLISHER, REFUSALS, REVOKED, ROLLOUT, RULES,
+    SCHEMA, SNAPSHOT, TARGET_DETAILS, TOKEN, UNFINISHED, UNUSED, VIEW,
+};
 use crate::encoding::state_hash::Hashed;
 use crate::history::{HistoryKey, HistoryRecord};
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
@@ -28,27 +32,6 @@ const VERSION_PROTOBUF: u8 = 3;
 
 /// A table snapshot that is stored by column.
 const VERSION_COLUMNS: u8 = 4;
-
-const NODE: u8 = b'n';
-const SCHEMA: u8 = b's';
-const SNAPSHOT: u8 = b't';
-const CONFIG: u8 = b'c';
-const TARGET_DETAILS: u8 = b'g';
-const CHANGE_KEY: u8 = b'k';
-const PUBLISHER: u8 = b'p';
-const UNUSED: u8 = b'u';
-const PIECE: u8 = b'r';
-const UNFINISHED: u8 = b'f';
-const ACCOUNT: u8 = b'a';
-const REVOKED: u8 = b'x';
-const TOKEN: u8 = b'e';
-const LEVEL: u8 = b'l';
-const REFUSALS: u8 = b'q';
-const VIEW: u8 = b'v';
-const KILL: u8 = b'z';
-const ROLLOUT: u8 = b'o';
-pub(crate) const HISTORY: u8 = b'h';
-pub(crate) const RULES: u8 = b'i';
 
 fn prefix(kind: u8) -> [u8; 2] {
     [kind, b'/']

@@ -11,9 +11,6 @@ use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 use crate::StoredRows;
 
-/// The memory overhead charged per row.
-pub const ROW_BYTES: u64 = 24;
-
 /// The contribution of one or more records to the state's hash and size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Part {

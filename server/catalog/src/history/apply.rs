@@ -1,4 +1,4 @@
-//! How commands change the history index. Everything here, including defaults and limits, is part of the data format.
+//! How commands change the history index. Everything here, including the limits, is part of the data format.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -10,7 +10,7 @@ use unum_proto::stored::history_change::Kind as Change;
 use unum_proto::stored::history_step::Kind as Step;
 use unum_proto::stored::{AlterHistory, CreateBaseline, DropBaseline, HistoryChange, SampleRange};
 
-use super::{BLOCK_SAMPLES, Baseline, History, HistoryKey, HistoryRecord, Policy, Sample, block_of, samples_of};
+use super::{BLOCK_SAMPLES, Baseline, DAY_S, History, HistoryKey, HistoryRecord, Policy, Sample, block_of, samples_of};
 use crate::TABLES_MAX;
 use crate::apply::Transition;
 use crate::change::Changed;
@@ -30,20 +30,9 @@ pub const LOST_PER_COMMAND_MAX: u64 = 10_000;
 
 const BASELINE_NAME_BYTES_MAX: usize = 64;
 
-const DAY_S: u64 = 24 * 3600;
 const INTERVAL_S: RangeInclusive<u64> = 1..=DAY_S;
 const RETENTION_S: RangeInclusive<u64> = 1..=3650 * DAY_S;
 const BYTES: RangeInclusive<u64> = 1 << 10..=1 << 50;
-
-pub(super) fn default_policy() -> Policy {
-    Policy {
-        is_paused: false,
-        interval_s: 60,
-        retention_s: 7 * DAY_S,
-        bytes_max: 10 << 30,
-        excluded_tables: Vec::new(),
-    }
-}
 
 impl Transition<'_> {
     /// Applies a decision of a replica's background tasks.

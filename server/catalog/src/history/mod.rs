@@ -3,7 +3,7 @@
 //! A sample is a marker in the log. Each replica writes its own state at that revision to files, which are not part
 //! of the catalog. The index says what those files must contain, so queries are planned without reading them.
 //!
-//! - `apply`: how commands change the index. Its defaults and limits are part of the data format.
+//! - `apply`: how commands change the index. Its limits are part of the data format.
 //! - `record`: the index as records of Raft snapshots and backups.
 
 mod apply;
@@ -29,6 +29,19 @@ pub const FEATURE: &str = "history";
 
 /// Consecutive samples that are sealed and expired together.
 pub const BLOCK_SAMPLES: u64 = 60;
+
+const DAY_S: u64 = 24 * 3600;
+
+/// Part of the data format.
+fn default_policy() -> Policy {
+    Policy {
+        is_paused: false,
+        interval_s: 60,
+        retention_s: 7 * DAY_S,
+        bytes_max: 10 << 30,
+        excluded_tables: Vec::new(),
+    }
+}
 
 /// The block of a sample. Sample IDs start at 1, and blocks at 0.
 pub const fn block_of(sample: u64) -> u64 {
@@ -105,7 +118,7 @@ impl State {
 impl History {
     /// The policy in force.
     pub fn policy(&self) -> Policy {
-        self.policy.as_deref().cloned().unwrap_or_else(apply::default_policy)
+        self.policy.as_deref().cloned().unwrap_or_else(default_policy)
     }
 
     /// The last sample taken. It never expires.

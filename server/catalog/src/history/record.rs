@@ -117,7 +117,7 @@ impl HistoryRecord {
 
     /// Its contribution to the state hash.
     pub(crate) fn part(&self, key: &HistoryKey) -> Part {
-        part_of(crate::encoding::record::HISTORY, &(key.name(), self.body()))
+        part_of(crate::encoding::record_kind::HISTORY, &(key.name(), self.body()))
     }
 
     pub(crate) fn belongs_to(&self, key: &HistoryKey) -> bool {

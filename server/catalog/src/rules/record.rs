@@ -86,7 +86,7 @@ impl RuleRecord {
 
     /// Its contribution to the state hash.
     pub(crate) fn part(&self, key: &RuleKey) -> Part {
-        part_of(crate::encoding::record::RULES, &(key.name(), self.body()))
+        part_of(crate::encoding::record_kind::RULES, &(key.name(), self.body()))
     }
 
     pub(crate) fn belongs_to(&self, key: &RuleKey) -> bool {

@@ -23,7 +23,11 @@ use xxhash_rust::xxh3::Xxh3Default;
 use self::columns::{Columns, Positioned};
 use self::row::Location;
 pub use self::row::StoredRow;
-use crate::{ROW_BYTES, columnar};
+pub(crate) use self::row::first_string;
+use crate::columnar;
+
+/// The memory overhead charged per row.
+pub const ROW_BYTES: u64 = 24;
 
 /// A sequence of rows.
 ///

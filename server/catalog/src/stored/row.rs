@@ -84,3 +84,11 @@ impl<'a> FromIterator<StoredRow<'a>> for PackedRows {
         builder.finish()
     }
 }
+
+/// The first string in a column of these rows.
+pub(crate) fn first_string<'a>(rows: impl IntoIterator<Item = StoredRow<'a>>, position: usize) -> Option<&'a str> {
+    rows.into_iter().find_map(|row| match row.value(position) {
+        ValueRef::Text(text) => Some(text),
+        _ => None,
+    })
+}

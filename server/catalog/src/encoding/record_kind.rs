@@ -1,0 +1,22 @@
+//! The letter of each kind of record, which starts its key and is part of its hash.
+
+pub(super) const NODE: u8 = b'n';
+pub(super) const SCHEMA: u8 = b's';
+pub(super) const SNAPSHOT: u8 = b't';
+pub(super) const CONFIG: u8 = b'c';
+pub(super) const TARGET_DETAILS: u8 = b'g';
+pub(super) const CHANGE_KEY: u8 = b'k';
+pub(super) const PUBLISHER: u8 = b'p';
+pub(super) const UNUSED: u8 = b'u';
+pub(super) const PIECE: u8 = b'r';
+pub(super) const UNFINISHED: u8 = b'f';
+pub(super) const ACCOUNT: u8 = b'a';
+pub(super) const REVOKED: u8 = b'x';
+pub(super) const TOKEN: u8 = b'e';
+pub(super) const LEVEL: u8 = b'l';
+pub(super) const REFUSALS: u8 = b'q';
+pub(super) const VIEW: u8 = b'v';
+pub(super) const KILL: u8 = b'z';
+pub(super) const ROLLOUT: u8 = b'o';
+pub(crate) const HISTORY: u8 = b'h';
+pub(crate) const RULES: u8 = b'i';
