@@ -40,6 +40,7 @@ mod seal;
 mod section;
 mod state_rows;
 mod store;
+mod suspects;
 #[cfg(test)]
 mod tests;
 mod transfer;

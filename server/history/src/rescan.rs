@@ -1,49 +1,16 @@
 //! Follows outside changes to the directory: files that disappear, and files that are copied in.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::file::{self, UnitFile};
+use crate::suspects::{Suspect, stamp};
 use crate::{Error, Result, SampleRef, Store, Unit};
-
-/// An unreadable file may be an unfinished copy, so it is deleted only after it has been unchanged for this long.
-const UNREADABLE_KEPT: Duration = Duration::from_secs(3600);
-
-const IO_RETRY_AFTER: Duration = Duration::from_secs(60);
-
-/// The files that failed a read, so that they are not read in every scan.
-pub(crate) type Suspects = BTreeMap<PathBuf, Suspect>;
-
-#[derive(Debug)]
-pub(crate) struct Suspect {
-    stamp: Option<Stamp>,
-    since: Instant,
-    error: Option<Error>,
-}
-
-impl Suspect {
-    fn needs_retry(&self, path: &Path) -> bool {
-        let may_be_over = matches!(self.error, Some(Error::Io { .. })) && self.since.elapsed() > IO_RETRY_AFTER;
-        may_be_over || self.stamp.is_none() || stamp(path) != self.stamp
-    }
-
-    fn is_abandoned(&self) -> bool {
-        matches!(self.error, Some(Error::Corrupt { .. })) && self.since.elapsed() > UNREADABLE_KEPT
-    }
-}
-
-/// The size and the change time of a file.
-type Stamp = (u64, i64, i64);
-
-fn stamp(path: &Path) -> Option<Stamp> {
-    path.metadata().ok().map(|file| (file.len(), file.ctime(), file.ctime_nsec()))
-}
 
 /// A file in the directory that the store does not use, or has found corrupt.
 pub(crate) struct Candidate {

@@ -16,7 +16,7 @@ use crate::derived::{self, DerivedFile, DerivedIndex};
 use crate::file::{self, FileWriter, StagedFile, TEMPORARY_EXTENSION, UnitFile};
 use crate::index::Index;
 use crate::index_cache::IndexCache;
-use crate::rescan::Suspects;
+use crate::suspects::Suspects;
 use crate::units::Units;
 use crate::{Error, Result, SampleRef, Unit, UnitInfo};
 

@@ -4,51 +4,20 @@
 //! columns, and decides which files are still valid. They use the same frames and chunks as samples, so they have the
 //! same checksums and encryption.
 
+mod directory;
 mod file;
 mod reader;
 mod writer;
 
-use std::collections::HashSet;
-use std::fs;
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use unum_storage::StoreKey;
-
+pub(crate) use self::directory::load;
+use self::directory::{EXTENSION, paths};
 pub(crate) use self::file::Index as DerivedIndex;
 pub use self::file::{Content, DerivedFile, Header};
 pub use self::reader::{DerivedReader, SeriesReader};
 pub use self::writer::{DerivedWriter, StagedDerived};
 use crate::{Error, Result, Store};
-
-/// The subdirectory of the history directory.
-const DIRECTORY: &str = "derived";
-
-const EXTENSION: &str = "derived";
-
-fn paths(history_directory: &Path) -> Result<HashSet<PathBuf>> {
-    let directory = history_directory.join(DIRECTORY);
-    match fs::read_dir(&directory) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(HashSet::new()),
-        entries => entries.and_then(|all| all.map(|entry| Ok(entry?.path())).collect()).map_err(Error::io(&directory)),
-    }
-}
-
-/// Opens the files of a history directory, and deletes those that are unfinished or unreadable.
-pub(crate) fn load(history_directory: &Path, key: Option<&StoreKey>) -> Result<Vec<Arc<DerivedFile>>> {
-    let mut files = Vec::new();
-    for path in paths(history_directory)? {
-        match DerivedFile::open(&path, key) {
-            Ok(file) => files.push(Arc::new(file)),
-            Err(error) => {
-                tracing::debug!(%error, "deleting an unreadable derived file");
-                crate::file::remove(&path);
-            }
-        }
-    }
-    Ok(files)
-}
 
 impl Store {
     /// The derived files that have not been discarded, in no particular order. Does no I/O.

@@ -8,8 +8,8 @@ use arrow::datatypes::Fields;
 use unum_proto::model::NodeKey;
 use unum_storage::StoreKey;
 
+use super::directory::{DIRECTORY, EXTENSION};
 use super::file::{DerivedFile, Header, Index};
-use super::{DIRECTORY, EXTENSION};
 use crate::columns::{CELL_BYTES, concatenate, memory_bytes};
 use crate::file::{Cleanup, TEMPORARY_EXTENSION};
 use crate::frames::FrameWriter;
