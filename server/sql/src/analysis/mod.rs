@@ -5,6 +5,7 @@
 //! and deadline.
 
 mod call;
+mod caller;
 mod nested;
 
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use unum_proto::model::Row;
 use unum_proto::stored::RuleStatus;
 
 pub(crate) use self::call::{CURRENT_INCIDENTS, Call, exists};
-pub use self::nested::Caller;
+pub use self::caller::Caller;
 use crate::Error;
 use crate::tables::read_context::SystemTable;
 
