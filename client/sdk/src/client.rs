@@ -11,10 +11,11 @@ use unum_proto::model::{
     UpgradeStatus, Value,
 };
 
+use crate::attempt::{Attempt, Time};
 use crate::backup::{Header, Writer};
 use crate::error_code::{ErrorCode, QueryError};
 use crate::result::QueryResult;
-use crate::retry::{Attempt, Repeat, Time};
+use crate::retry::Repeat;
 use crate::session::Session;
 use crate::transport::{self, Dialer, Endpoint, Endpoints};
 use crate::{Error, Publisher, retry};

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use crate::retry::{self, Repeat, Time};
+use crate::attempt::Time;
+use crate::retry::{self, Repeat};
 use crate::transport::{self, Endpoint};
 use crate::{Client, Error};
 

@@ -11,7 +11,8 @@ use unum_proto::model::kill::{ACT_WITHIN, KillReport};
 pub use unum_proto::model::kill::{KillOutcome, SessionKill};
 
 use crate::Error;
-use crate::retry::{self, Attempt, Repeat, Time};
+use crate::attempt::{Attempt, Time};
+use crate::retry::{self, Repeat};
 use crate::transport::{self, Endpoint, Endpoints, KillWatch};
 
 /// Requests that one node handles at a time.

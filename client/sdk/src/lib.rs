@@ -14,6 +14,7 @@
 
 #![warn(missing_docs)]
 
+mod attempt;
 pub mod backup;
 mod builder;
 pub mod certs;

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use unum_proto::pki::tls::Certificates;
 
 use crate::Error;
+use crate::attempt::{Attempt, NO_TIME, Time};
 use crate::transport::{Endpoint, Endpoints, explain_wrong_port};
 
 /// The initial backoff after all endpoints have failed. It doubles after each round.
@@ -29,54 +30,6 @@ const ATTEMPT_MIN: Duration = Duration::from_millis(400);
 /// a known failure with an unknown outcome.
 const RETRY_ONCE_MIN: Duration = Duration::from_millis(100);
 
-/// The error message if no attempt was made.
-const NO_TIME: &str = "the timeout was too short to send the request; raise it (--timeout)";
-
-/// Why one attempt at one endpoint failed.
-#[derive(Debug)]
-pub(crate) enum Attempt {
-    /// A non-retryable error. An earlier unanswered attempt may still have taken effect.
-    Final(Error),
-    /// Too little time remained to send the request. The result of the earlier attempts is reported.
-    TooLate,
-    /// No connection could be established; try another endpoint.
-    NotReached(String),
-    /// A transient failure with no effect; retry later or on another replica.
-    Retry(String),
-    /// A replica of another cluster was reached, and did nothing.
-    OtherCluster(String),
-    /// The replica runs a version without this request, and did nothing.
-    Unsupported(String),
-    /// The replica is busy and the request had no effect; retry after the given delay.
-    Busy { why: String, retry_after: Duration },
-    /// A non-retryable error which proves that earlier attempts had no effect either.
-    Certain(Error),
-    /// The request may have taken effect.
-    Unknown(String),
-    /// The request may have taken effect, but was cancelled deliberately and must not be retried.
-    Ended(String),
-    /// The request may have taken effect, and may have caused the replica's process to exit.
-    Died(String),
-}
-
-impl Attempt {
-    /// Returns the error message.
-    pub(crate) fn into_message(self) -> String {
-        match self {
-            Self::Final(error) | Self::Certain(error) => error.to_string(),
-            Self::TooLate => NO_TIME.to_owned(),
-            Self::NotReached(why)
-            | Self::Retry(why)
-            | Self::OtherCluster(why)
-            | Self::Unsupported(why)
-            | Self::Busy { why, .. }
-            | Self::Unknown(why)
-            | Self::Ended(why)
-            | Self::Died(why) => why,
-        }
-    }
-}
-
 /// Whether a request can be retried after an unknown outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Repeat {
@@ -86,17 +39,6 @@ pub(crate) enum Repeat {
     Idempotent,
     /// The request must not be resent once it may have taken effect.
     Once,
-}
-
-/// The time budget of one attempt.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Time {
-    /// How long to wait for the replica's first response before failing over.
-    pub(crate) share: Duration,
-    /// The time until the call's deadline, all of which is available once the replica has responded.
-    pub(crate) rest: Duration,
-    /// Whether a replica died during an earlier attempt. If so, this attempt runs with a lower memory limit.
-    pub(crate) after_death: bool,
 }
 
 /// Runs `attempt` on each endpoint in turn until it succeeds, fails permanently or `timeout` expires.

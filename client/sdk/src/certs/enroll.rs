@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use unum_proto::pki::enrollment::{CertificateRequest, EnrollmentScope, IssuedCertificate};
 
-use crate::retry::{self, Repeat, Time};
+use crate::attempt::Time;
+use crate::retry::{self, Repeat};
 use crate::transport::{self, Endpoint, SigningRequest};
 use crate::{Client, Error};
 

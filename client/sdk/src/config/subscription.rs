@@ -14,7 +14,8 @@ use unum_proto::model::{
 };
 use unum_proto::pki::sealed_secret::OpeningKey;
 
-use crate::retry::{Attempt, Repeat, Time};
+use crate::attempt::{Attempt, Time};
+use crate::retry::Repeat;
 use crate::transport::{self, ConfigWatch, Endpoint, Endpoints};
 use crate::{Error, retry};
 

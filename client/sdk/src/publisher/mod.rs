@@ -26,9 +26,10 @@ use unum_proto::model::{FeatureLevel, Instance, NodeDescription, TableRefusal, T
 
 use self::bases::Bases;
 use self::send::Prepared;
+use crate::attempt::Time;
 use crate::config::{ConfigOutcome, ConfigRequest, ConfigUpdate, ReportDetails, Subscription};
 use crate::kill::{KillOutcome, KillServer, SessionKill};
-use crate::retry::{Repeat, Time};
+use crate::retry::Repeat;
 use crate::session::Session;
 use crate::transport::{self, Endpoint, Endpoints, PublishStream};
 use crate::{Error, retry};

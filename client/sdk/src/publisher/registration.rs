@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::Instant;
 use unum_proto::model::{Instance, NodeKey, NotRegistered, Registration};
 
-use crate::retry::{Attempt, Repeat, Time};
+use crate::attempt::{Attempt, Time};
+use crate::retry::Repeat;
 use crate::transport::{self, Endpoint, Endpoints};
 use crate::{Error, retry};
 

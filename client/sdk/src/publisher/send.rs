@@ -9,7 +9,8 @@ use unum_proto::model::{DeltaPush, Push, PushOutcome, TableName, TableRefusal, T
 
 use super::bases::{Fallback, Plan};
 use super::{Ack, Publisher, parts};
-use crate::retry::{Attempt, Repeat, Time};
+use crate::attempt::{Attempt, Time};
+use crate::retry::Repeat;
 use crate::transport::{Endpoint, PublishStream};
 use crate::{Error, retry};
 

@@ -9,7 +9,7 @@ use unum_proto::wire::access_client::AccessClient;
 
 use super::Endpoint;
 use super::status::{no_answer, to_attempt};
-use crate::retry::Attempt;
+use crate::attempt::Attempt;
 
 /// A request for a certificate.
 #[derive(Debug, Clone)]

@@ -15,8 +15,8 @@ use super::channel::Channel;
 use super::download::Download;
 use super::status::{no_answer, to_attempt, to_attempt_if_served};
 use crate::Error;
+use crate::attempt::Attempt;
 use crate::backup::Header;
-use crate::retry::Attempt;
 
 fn client(endpoint: &Endpoint) -> AdminClient<Channel> {
     AdminClient::new(endpoint.channel.clone())

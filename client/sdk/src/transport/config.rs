@@ -13,7 +13,7 @@ use unum_proto::wire::config_client::ConfigClient;
 use super::Endpoint;
 use super::status::{no_answer, to_attempt};
 use crate::Error;
-use crate::retry::Attempt;
+use crate::attempt::Attempt;
 
 /// An open stream of a node's desired configuration values.
 #[derive(Debug)]

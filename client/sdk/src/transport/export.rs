@@ -12,7 +12,7 @@ use super::admin::late;
 use super::channel::Channel;
 use super::download::Download;
 use super::status::to_attempt_if_served;
-use crate::retry::Attempt;
+use crate::attempt::Attempt;
 
 pub(crate) type ExportStream = Download<wire::ExportPiece>;
 

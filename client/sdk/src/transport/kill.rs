@@ -10,7 +10,7 @@ use unum_proto::wire::sessions_client::SessionsClient;
 
 use super::Endpoint;
 use super::status::{no_answer, to_attempt};
-use crate::retry::Attempt;
+use crate::attempt::Attempt;
 
 /// An open stream of a node's kill requests.
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use super::Endpoint;
 use super::shared_pushes::{Participant, client};
 use super::status::{no_answer, to_attempt};
 use crate::Error;
-use crate::retry::Attempt;
+use crate::attempt::Attempt;
 
 /// Larger deltas stay off the shared stream, where they would delay other publishers and save little.
 const SHARED_BYTES_MAX: usize = 2048;

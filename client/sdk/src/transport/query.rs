@@ -23,7 +23,7 @@ use super::status::{no_answer, to_attempt_at_statement};
 use super::unplanned::Planning;
 use super::{Endpoint, arrow_result};
 use crate::Error;
-use crate::retry::{Attempt, Time};
+use crate::attempt::{Attempt, Time};
 
 /// Lets the replica time out first, because its error names the cause.
 const GRACE: Duration = Duration::from_millis(300);

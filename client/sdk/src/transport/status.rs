@@ -8,7 +8,7 @@ use tonic::{Code, ConnectError, Status};
 
 use super::channel::{OtherCluster, TokenRejected};
 use crate::Error;
-use crate::retry::Attempt;
+use crate::attempt::Attempt;
 
 const CHECK_PORT: &str = "check that --endpoints has the client port (7400 by default) of a running replica";
 

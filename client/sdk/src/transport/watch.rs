@@ -17,8 +17,8 @@ use super::arrow_result::Pieces;
 use super::query::is_dead;
 use super::status::{to_attempt, to_attempt_if_served};
 use crate::Error;
+use crate::attempt::{Attempt, Time};
 use crate::multiset::Multiset;
-use crate::retry::{Attempt, Time};
 
 /// Extra time for the replica's own timeout error to arrive.
 const GRACE: Duration = Duration::from_millis(300);

@@ -10,9 +10,10 @@ use std::time::Duration;
 use tokio::sync::watch::Sender;
 use unum_proto::model::{Query, ResultFooter, ResultHeader};
 
+use crate::attempt::{Attempt, Time};
 use crate::error_code::SCHEMA_CHANGED;
 use crate::multiset::Multiset;
-use crate::retry::{self, Attempt, Repeat, Time};
+use crate::retry::{self, Repeat};
 use crate::transport::{Endpoint, Endpoints, RawBatch, Update, WatchStream};
 use crate::{Error, QueryError};
 
