@@ -11,8 +11,8 @@ use super::discovery::Membership;
 use super::manifest::Manifest;
 use super::poll::{self, Abort, Numbered};
 use crate::setup::remedies;
-use crate::sources::grants::{accounts, native_client};
-use crate::sources::{Reading, SourceSpec};
+use crate::sources::grants::native_client;
+use crate::sources::{Reading, SourceSpec, accounts};
 
 /// Finding the missing privileges visits every database of a PostgreSQL server.
 pub(crate) const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);

@@ -17,8 +17,8 @@ use super::target::{REDIS_DEFAULT_USER, Target, sanitize};
 use crate::runtime::check::{self, Print, SCRIPT_TIMEOUT, within};
 use crate::runtime::manifest::{File, NodeSpec};
 use crate::sources::context::Options;
-use crate::sources::grants::{Accounts, Script, accounts, native_client, random_bytes};
-use crate::sources::{Kind, Missing, Secret, SourceSpec};
+use crate::sources::grants::{Accounts, Script, native_client, random_bytes};
+use crate::sources::{Kind, Missing, Secret, SourceSpec, accounts};
 
 const PASSWORD_VARIABLE: &str = "UNUM_DB_PASSWORD";
 const ADMIN_PASSWORD_VARIABLE: &str = "UNUM_ADMIN_PASSWORD";

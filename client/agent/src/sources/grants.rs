@@ -1,11 +1,9 @@
 //! The privileges that a monitoring account needs, as one script.
 
 use async_trait::async_trait;
-use unum_host::Program;
 
-use super::context::{Context, Options};
-use super::spec::{Kind, SourceSpec};
-use super::{mysql, postgres, redis};
+use super::postgres;
+use super::spec::Kind;
 
 /// Starts a MariaDB statement that contains semicolons.
 pub(super) const COMPOUND: &str = "BEGIN NOT ATOMIC";
@@ -64,16 +62,6 @@ pub(crate) trait Accounts: Send + Sync {
 
     /// Runs a statement of a script. Returns a warning if its effect is temporary.
     async fn execute(&self, statement: &Statement) -> Result<Option<String>, String>;
-}
-
-pub(crate) fn accounts(spec: &SourceSpec, options: &Options, program: &Program) -> Result<Box<dyn Accounts>, String> {
-    let context = Context::new(spec, options.clone());
-    match spec.kind {
-        Kind::Mysql => Ok(Box::new(mysql::MysqlAccounts { spec: spec.clone(), options: options.clone() })),
-        Kind::Postgres => Ok(Box::new(postgres::Postgres::new(spec, program, context)?)),
-        Kind::Redis => Ok(Box::new(redis::Redis::new(spec, program, context)?)),
-        kind => Err(format!("a {kind} source has no accounts")),
-    }
 }
 
 /// The program that runs the scripts of a kind of source, if it has accounts.

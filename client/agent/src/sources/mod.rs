@@ -43,6 +43,7 @@ pub use unum_host::process::{ProcessFacts, ProcessWatch};
 pub use unum_proto::schemas as tables;
 
 use self::context::{Context, Options};
+use self::grants::Accounts;
 pub(crate) use self::metrics::matches as matches_pattern;
 pub(crate) use self::mysql::tidb::{MEMBERS_MAX, Member, members};
 pub(crate) use self::redis::is_read_at_startup_only as is_redis_startup_setting;
@@ -75,6 +76,16 @@ pub(crate) fn open_with(spec: &SourceSpec, program: &Program, context: Context) 
         Kind::Prometheus => Box::new(prometheus::Prometheus::new(spec)?),
         Kind::Command | Kind::File => Box::new(file::TextSource::new(spec, program)?),
     })
+}
+
+pub(crate) fn accounts(spec: &SourceSpec, options: &Options, program: &Program) -> Result<Box<dyn Accounts>, String> {
+    let context = Context::new(spec, options.clone());
+    match spec.kind {
+        Kind::Mysql => Ok(Box::new(mysql::MysqlAccounts { spec: spec.clone(), options: options.clone() })),
+        Kind::Postgres => Ok(Box::new(postgres::Postgres::new(spec, program, context)?)),
+        Kind::Redis => Ok(Box::new(redis::Redis::new(spec, program, context)?)),
+        kind => Err(format!("a {kind} source has no accounts")),
+    }
 }
 
 // Names of earlier releases.

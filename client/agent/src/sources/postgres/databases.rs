@@ -9,7 +9,8 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tokio_postgres::Error;
 
-use super::gaps::{Gap, identifier};
+use super::gaps::Gap;
+use super::quoting::identifier;
 use super::session::{APPLICATION, OpenError, Server, Session, error_text};
 use super::{Postgres, queries, workload};
 use crate::sources::metrics::matches;

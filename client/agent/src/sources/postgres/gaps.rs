@@ -3,6 +3,7 @@
 use tokio_postgres::Error;
 use tokio_postgres::error::{Severity, SqlState};
 
+use super::quoting::identifier;
 use super::session::{Session, error_text};
 use crate::sources::source::Missing;
 
@@ -79,11 +80,4 @@ fn grant(message: &str, user: &str) -> Option<String> {
         _ => return None,
     };
     Some(format!("GRANT {privilege} {} TO {user};", identifier(name)))
-}
-
-/// Quotes an identifier, if necessary, for a statement that the user may paste.
-pub(super) fn identifier(name: &str) -> String {
-    let is_plain = name.starts_with(|c: char| c.is_ascii_lowercase())
-        && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');
-    if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }

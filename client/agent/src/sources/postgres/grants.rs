@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
 
 use super::Postgres;
-use super::gaps::identifier;
+use super::quoting::quoted;
 use super::session::{OpenError, Session, error_text};
 use crate::sources::grants::{Accounts, Script, Statement, random_bytes};
 use crate::sources::rows::{text, text_ref};
@@ -25,19 +25,6 @@ const FACTS: &str = "SELECT pg_has_role('pg_signal_backend', 'USAGE') AS may_kil
 const UNREADABLE_SCHEMAS: &str = "SELECT string_agg(DISTINCT relnamespace::regnamespace::text, ', ') AS schemas \
     FROM pg_sequence JOIN pg_class c ON c.oid = seqrelid \
     WHERE relpersistence <> 't' AND NOT has_sequence_privilege(seqrelid, 'SELECT,USAGE')";
-
-/// psql reads a database name that contains `=` as a connection string, so unusual names are wrapped in one.
-pub(in crate::sources) fn connect_command(database: &str) -> String {
-    if identifier(database) == database {
-        return format!("\\connect {database}");
-    }
-    let name = database.replace('\\', "\\\\").replace('\'', "\\'");
-    format!("\\connect -reuse-previous=on {}", quoted(&format!("dbname='{name}'")))
-}
-
-fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
 
 fn literal(text: &str) -> String {
     format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
