@@ -22,6 +22,7 @@ pub mod model;
 mod nodes;
 mod range;
 mod render;
+mod request;
 mod rules;
 mod scope;
 mod sections;
@@ -37,36 +38,13 @@ pub use self::diagnosis::{TABLES, statement_shape};
 pub use self::model::{Diagnosis, Report};
 pub use self::nodes::Nodes;
 pub use self::render::{Format, RenderError, render};
+pub use self::request::{Reference, Request};
 pub use self::sql::{Cell, Failure, Record, Rows, Sql};
 pub use self::time::{TimeError, Timestamp, When};
 
 /// The maximum number of findings and changes on the first page.
 const FINDINGS_MAX: usize = 12;
 const CHANGES_MAX: usize = 8;
-
-/// What to report on.
-#[derive(Debug, Clone)]
-pub struct Request {
-    /// Start of the range.
-    pub from: Timestamp,
-    /// End of the range.
-    pub to: Timestamp,
-    /// The nodes to include.
-    pub nodes: Nodes,
-    /// The range to compare with.
-    pub reference: Reference,
-}
-
-/// The range that shows normal behavior.
-#[derive(Debug, Clone)]
-pub enum Reference {
-    /// The hour before the range or, if history has no earlier samples, the first quarter of the range.
-    Preceding,
-    /// A start and an end.
-    Range(Timestamp, Timestamp),
-    /// The name of a baseline.
-    Baseline(String),
-}
 
 /// The step that [`collect`] is starting.
 #[derive(Debug, Clone, Copy)]

@@ -18,6 +18,7 @@ mod history;
 mod identity;
 mod init;
 mod mcp;
+mod output;
 #[cfg(unix)]
 mod pid1;
 mod push;
@@ -45,6 +46,7 @@ use unum_host::{Program, remedy, terminal};
 use unum_sdk::Error;
 
 use self::connection::Connection;
+use self::output::print;
 
 /// With the system allocator, small short-lived allocations across threads take a third of a small query's time.
 #[global_allocator]
@@ -242,10 +244,4 @@ async fn start(program: Program) -> ExitCode {
             ExitCode::from(error.exit_code())
         }
     }
-}
-
-/// Prints a line that may contain untrusted text.
-fn print(line: &str) -> Result<(), Error> {
-    writeln!(std::io::stdout(), "{}", terminal::escape_message(line))
-        .map_err(|e| Error::Refused(format!("cannot write to standard output: {e}")))
 }
