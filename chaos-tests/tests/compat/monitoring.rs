@@ -51,9 +51,8 @@ async fn metrics_pass_the_promtool_linter() -> anyhow::Result<()> {
     assert_fails(client.query("SELECT * FROM absent").await, "absent");
     until("the rules have run", async || cluster.metric(1, "unum_rules_round_seconds_count")).await?;
 
-    let response = cluster.http_get(1, "/metrics")?;
-    let (_, metrics) = response.split_once("\r\n\r\n").context("the response has a body")?;
-    let done = run(Path::new("promtool"), &["check", "metrics"], metrics)?;
+    let metrics = cluster.http_get(1, "/metrics")?.text();
+    let done = run(Path::new("promtool"), &["check", "metrics"], &metrics)?;
     assert_eq!(done.code, Some(0), "{}{}", done.stdout, done.stderr);
     Ok(())
 }

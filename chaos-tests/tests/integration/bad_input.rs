@@ -184,27 +184,27 @@ async fn catalog_limit_errors_name_the_setting() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn http_port_serves_health_readiness_and_metrics() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
-    assert!(cluster.http_get(3, "/healthz")?.starts_with("HTTP/1.1 200"));
-    assert!(cluster.http_get(3, "/readyz")?.starts_with("HTTP/1.1 200"));
-    let metrics = cluster.http_get(3, "/metrics")?;
+    assert_eq!(cluster.http_get(3, "/healthz")?.status, 200);
+    assert_eq!(cluster.http_get(3, "/readyz")?.status, 200);
+    let metrics = cluster.http_get(3, "/metrics")?.text();
     for name in ["unum_revision{replica=\"3\"}", "unum_read_rounds_total", "unum_queries_total"] {
         assert!(metrics.contains(name), "{name} is not in {metrics}");
     }
     for name in metrics.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()) {
         assert!(metrics.contains(&format!("# HELP {name} ")), "{name} has no description");
     }
-    assert!(cluster.http_get(3, "/livez")?.starts_with("HTTP/1.1 200"));
-    let parts = cluster.http_get(3, "/readyz?verbose")?;
+    assert_eq!(cluster.http_get(3, "/livez")?.status, 200);
+    let parts = cluster.http_get(3, "/readyz?verbose")?.text();
     for part in ["[+]leader: replica ", "[+]barrier: ", "[+]admission: ", "[+]disk: ", "[+]version: ", "\nready\n"] {
         assert!(parts.contains(part), "{part} is not in {parts}");
     }
     cluster.kill(1)?;
     cluster.kill(2)?;
-    assert!(cluster.http_get(3, "/healthz")?.starts_with("HTTP/1.1 200"));
+    assert_eq!(cluster.http_get(3, "/healthz")?.status, 200);
     let not_ready = cluster.http_get(3, "/readyz")?;
-    assert!(not_ready.starts_with("HTTP/1.1 503") && not_ready.contains("not ready: replica 3"), "{not_ready}");
+    assert!(not_ready.status == 503 && not_ready.text().contains("not ready: replica 3"), "{not_ready}");
     let parts = cluster.http_get(3, "/readyz?verbose")?;
-    assert!(parts.starts_with("HTTP/1.1 503") && parts.contains("[-]barrier: replica 3"), "{parts}");
+    assert!(parts.status == 503 && parts.text().contains("[-]barrier: replica 3"), "{parts}");
     Ok(())
 }
 

@@ -10,9 +10,10 @@ use unum_client::Error;
 
 /// Waits until a replica is running and awaiting bootstrap.
 async fn until_waits(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
-    let waits = async || cluster.http_get(id, "/readyz").ok().filter(|ready| ready.contains("run `unum init` once"));
+    let waits =
+        async || cluster.http_get(id, "/readyz").ok().filter(|ready| ready.text().contains("run `unum init` once"));
     let ready = until("the replica waits for bootstrap", waits).await?;
-    assert!(ready.starts_with("HTTP/1.1 503"), "{ready}");
+    assert_eq!(ready.status, 503, "{ready}");
     Ok(())
 }
 
@@ -22,7 +23,7 @@ async fn cluster_bootstraps_once_and_late_initial_members_join() -> anyhow::Resu
     let mut cluster = Cluster::prepare(3, "")?;
     cluster.spawn(1)?;
     until_waits(&cluster, 1).await?;
-    assert!(cluster.http_get(1, "/livez")?.starts_with("HTTP/1.1 200"));
+    assert_eq!(cluster.http_get(1, "/livez")?.status, 200);
     let alone = cluster.unum(&["init", "--timeout", "3s"])?;
     assert!(alone.code == Some(5) && alone.stderr.contains("but reached only replica 1 ("), "{alone:?}");
     let asked = cluster.unum(&["sql", "--timeout", "3s", "-e", "SELECT 1"])?;

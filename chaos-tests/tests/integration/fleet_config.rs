@@ -478,7 +478,7 @@ async fn secrets_appear_in_no_table_log_or_metric() -> anyhow::Result<()> {
     sinks.push(("the replica's log".into(), cluster.process(1)?.log()));
     sinks.push(("the agent's log".into(), tikv.log()));
     sinks.push(("the other agent's log".into(), pd.log()));
-    sinks.push(("the metrics".into(), cluster.http_get(1, "/metrics")?));
+    sinks.push(("the metrics".into(), cluster.http_get(1, "/metrics")?.text()));
     for (name, text) in &sinks {
         for canary in CANARIES {
             assert!(!text.contains(canary), "{canary} in {name}: {text}");

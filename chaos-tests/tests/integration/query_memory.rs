@@ -253,7 +253,8 @@ async fn query_errors_are_counted_once_for_every_protocol() -> anyhow::Result<()
     const WRONG: &str = "SELECT * FROM absent";
     let cluster = start(Setup::plain(1, "")).await?;
     let errors = |code: &str| -> anyhow::Result<u64> {
-        let (page, series) = (cluster.http_get(1, "/metrics")?, format!("unum_query_errors_total{{code=\"{code}\"}} "));
+        let (page, series) =
+            (cluster.http_get(1, "/metrics")?.text(), format!("unum_query_errors_total{{code=\"{code}\"}} "));
         Ok(page.lines().find_map(|line| line.strip_prefix(&series)).context("no such series")?.parse()?)
     };
     assert_eq!((errors("Internal")?, errors("ResourceExhausted")?, errors("DeadlineExceeded")?), (0, 0, 0));

@@ -182,7 +182,9 @@ async fn rules_are_evaluated_at_the_sample_time_and_within_resource_limits() -> 
             .filter(|all| all.len() > 1)
     };
     assert_eq!(until("both alarms are raised", alarms).await?, ["rule_failing", "rule_truncated"]);
-    assert!(cluster.http_get(1, "/metrics")?.contains(r#"unum_rules_unhealthy{replica="1",status="truncated"} 1"#));
+    assert!(
+        cluster.http_get(1, "/metrics")?.text().contains(r#"unum_rules_unhealthy{replica="1",status="truncated"} 1"#)
+    );
     client.query("DROP RULE slow").await?;
     evaluate(&client).await?;
     let summary = "SELECT rule, COUNT(*), MAX(CASE rule WHEN 'now' THEN CAST(value AS DATETIME(6)) = last_seen_at \

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value as Json, json};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::time::timeout;
 use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, run, until};
+use unum_chaos_tests::harness::http::{Body, Http, Response};
 use unum_chaos_tests::harness::terminal::Terminal;
 use unum_chaos_tests::violation::Violation;
 use unum_client::{Client, DataType, Error, ErrorCode, QueryError, Table, TableSnapshot, Watch, WatchBatch};
@@ -68,8 +68,8 @@ impl Watcher {
     }
 }
 
-/// A response of `/v1/watch`. HTTP/1.0 avoids chunked encoding.
-struct Events(Lines<BufReader<TcpStream>>);
+/// A response of `/v1/watch`.
+struct Events(Body);
 
 #[derive(Debug, Default)]
 struct Event {
@@ -86,27 +86,26 @@ impl Events {
         target: &str,
         last_id: &str,
         body: &str,
-    ) -> Result<(String, Self)> {
-        let mut stream = TcpStream::connect(&cluster.member(replica).http_addr).await?;
-        let headers =
-            format!("Accept: text/event-stream\r\nLast-Event-ID: {last_id}\r\nContent-Length: {}", body.len());
-        stream.write_all(format!("{target} HTTP/1.0\r\nHost: x\r\n{headers}\r\n\r\n{body}").as_bytes()).await?;
-        let (mut head, mut events) = (String::new(), Self(BufReader::new(stream).lines()));
-        while let Some(line) = events.line().await?.filter(|line| !line.is_empty()) {
-            head += &(line + "\n");
-        }
-        Ok((head, events))
+    ) -> Result<(Response, Self)> {
+        let http = Http::new(&cluster.member(replica).http_addr).with("Host", "x");
+        let http = http.with("Accept", "text/event-stream").with("Last-Event-ID", last_id);
+        let (head, body) = timeout(WAIT_TIMEOUT, http.open(target, body)).await??;
+        Ok((head, Self(body)))
     }
 
     async fn open(cluster: &Cluster, replica: u64, sql: &str, last_id: &str) -> Result<Self> {
         let body = json!({"sql": sql, "interval_ms": 100}).to_string();
         let (head, events) = Self::request(cluster, replica, "POST /v1/watch", last_id, &body).await?;
-        ensure!(head.contains(" 200 ") && head.contains("content-type: text/event-stream"), "{head}");
+        ensure!(
+            head.status == 200
+                && head.header("content-type").is_some_and(|media| media.starts_with("text/event-stream")),
+            "{head}"
+        );
         Ok(events)
     }
 
     async fn line(&mut self) -> Result<Option<String>> {
-        Ok(timeout(WAIT_TIMEOUT, self.0.next_line()).await??)
+        timeout(WAIT_TIMEOUT, self.0.line()).await?
     }
 
     async fn next(&mut self) -> Result<Event> {
@@ -292,7 +291,7 @@ async fn watch_event_stream_resumes_on_another_replica() -> Result<()> {
     ] {
         let (head, mut body) = Events::request(&cluster, 1, &format!("GET /v1/watch?{target}"), &last_id, "").await?;
         let problem = body.line().await?.unwrap_or_default();
-        assert!(head.contains(" 400 ") && problem.contains(expected), "{target} {last_id}: {head}{problem}");
+        assert!(head.status == 400 && problem.contains(expected), "{target} {last_id}: {head}{problem}");
     }
     Ok(())
 }
@@ -420,7 +419,7 @@ async fn only_selects_of_current_data_within_the_limits_can_be_watched() -> Resu
     until_no_watch(&client).await?;
     let mut watches = futures::future::try_join_all((0..32).map(|_| client.watch(COUNTER))).await?;
     let (head, mut body) = Events::request(&cluster, 1, "POST /v1/watch", "", COUNTER).await?;
-    assert!(head.contains(" 429 ") && body.line().await?.is_some_and(|body| body.contains("32 watches")), "{head}");
+    assert!(head.status == 429 && body.line().await?.is_some_and(|body| body.contains("32 watches")), "{head}");
     assert_eq!(cluster.metric(1, "unum_watches"), Some(32.0));
     watches.pop();
     client.watch(COUNTER).await?;

@@ -1,7 +1,5 @@
 //! Clients of a test cluster, and requests that inspect its health and leadership.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
@@ -12,6 +10,7 @@ use super::authority::Authority;
 use super::binaries::binary;
 use super::process::{Finished, run};
 use super::wait::{POLL_MIN, WAIT_TIMEOUT, until};
+use crate::harness::http::{Http, Response};
 use crate::harness::query;
 
 /// Timeout for requests that are expected to succeed.
@@ -71,20 +70,16 @@ impl Cluster {
         }
     }
 
-    /// Returns the raw HTTP response, including the status line and headers.
-    pub fn http_get(&self, id: u64, path: &str) -> anyhow::Result<String> {
-        let addr = self.member(id).http_addr.parse().context("an address")?;
-        let mut stream = TcpStream::connect_timeout(&addr, ANSWER_TIMEOUT)?;
-        stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
-        write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")?;
-        let mut reply = String::new();
-        stream.read_to_string(&mut reply)?;
-        Ok(reply)
+    pub fn http_get(&self, id: u64, path: &str) -> anyhow::Result<Response> {
+        Http::new(&self.member(id).http_addr)
+            .with("Host", "x")
+            .with_timeout(ANSWER_TIMEOUT)
+            .send(&format!("GET {path}"), "")
     }
 
     /// Reads a metric. Returns `None` if the replica is unreachable or has not recorded it yet.
     pub fn metric(&self, id: u64, name: &str) -> Option<f64> {
-        let metrics = self.http_get(id, "/metrics").ok()?;
+        let metrics = self.http_get(id, "/metrics").ok()?.text();
         let line = metrics.lines().find(|line| line.split([' ', '{']).next() == Some(name))?;
         line.rsplit(' ').next()?.parse().ok()
     }

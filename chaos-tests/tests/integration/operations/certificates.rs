@@ -43,7 +43,7 @@ async fn expiry_closes_connections_and_fails_readiness_until_the_replica_renews(
     let before = expiry(&cluster).await?;
     cluster.set_clock(1, 366 * DAY_MINUTES)?;
     let ready = until("/readyz responds", async || cluster.http_get(1, "/readyz").ok()).await?;
-    assert!(ready.contains("503") && ready.contains("certificate expired at"), "{ready}");
+    assert!(ready.status == 503 && ready.text().contains("certificate expired at"), "{ready}");
 
     // A replica checks at startup and every ten minutes.
     cluster.kill(1)?;
@@ -54,7 +54,7 @@ async fn expiry_closes_connections_and_fails_readiness_until_the_replica_renews(
     authority.issue_for("user/root", 1000)?;
     cluster.set_clock(1, 400 * DAY_MINUTES)?;
     cluster.wait_until_answers(1).await?;
-    until("the replica is ready", async || cluster.http_get(1, "/readyz").ok()?.contains("200 OK").then_some(())).await
+    until("the replica is ready", async || (cluster.http_get(1, "/readyz").ok()?.status == 200).then_some(())).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

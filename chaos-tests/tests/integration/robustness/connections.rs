@@ -57,7 +57,7 @@ async fn idle_connections_do_not_lock_out_clients() -> anyhow::Result<()> {
         }
         // The replica serves requests while the idle connections stay open.
         cluster.client(1)?.with_timeout(WAIT_TIMEOUT).query("SELECT COUNT(*) FROM nodes").await?;
-        let is_ready = async || cluster.http_get(1, "/readyz").ok().filter(|told| told.starts_with("HTTP/1.1 200"));
+        let is_ready = async || cluster.http_get(1, "/readyz").ok().filter(|response| response.status == 200);
         until("the replica is ready", is_ready).await?;
         drop(silent);
     }

@@ -80,7 +80,7 @@ async fn queries_waiting_for_a_future_revision_hold_no_slots() -> anyhow::Result
         client.query("SHOW PROCESSLIST").await?;
         client.query("SET CONFIG unum sql.queries_max = 300").await?;
         client.query("SELECT COUNT(*) FROM nodes").await?;
-        assert!(cluster.http_get(1, "/readyz")?.starts_with("HTTP/1.1 200"));
+        assert_eq!(cluster.http_get(1, "/readyz")?.status, 200);
     }
     for status in waiting.await? {
         assert!(status.message().contains("was recreated"), "{status}");

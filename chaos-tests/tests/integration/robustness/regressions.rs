@@ -22,7 +22,7 @@ async fn wait_for_free_threads(cluster: &Cluster) -> anyhow::Result<()> {
     let client = cluster.client(1)?;
     let running = "SELECT COUNT(*) AS n FROM processlist";
     until("the query threads are free", async || {
-        let ready = cluster.http_get(1, "/readyz").ok()?.starts_with("HTTP/1.1 200");
+        let ready = cluster.http_get(1, "/readyz").ok()?.status == 200;
         (ready && client.query(running).await.is_ok()).then_some(())
     })
     .await
