@@ -5,6 +5,7 @@
 
 mod add_database;
 mod alertmanager;
+mod built_in_table;
 mod config_files;
 mod console;
 mod export;

@@ -20,6 +20,8 @@ use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType, config_table};
 use unum_client::kill::{KillOutcome, SessionKill};
 use unum_client::{Client, DataType, NodeDescription, NodeKey, Publisher, Table, TableSnapshot, Value};
 
+use crate::built_in_table::built_in;
+
 /// A spreadsheet formula, markup, and the quotes of SQL and CSV.
 pub(super) const HOSTILE: &str = r#"=1+1,"<img src=x onerror=alert(1)>'); -- \' ?"#;
 
@@ -46,8 +48,6 @@ const DETAIL_TABLES: [&str; 13] = [
     "maintenance_progress",
 ];
 
-type Cells = Vec<(&'static str, Value)>;
-
 struct Database {
     node_type: &'static str,
     id: &'static str,
@@ -56,16 +56,6 @@ struct Database {
     pushes: u64,
     latency_ms: u64,
     slow_query_at_us: Option<i64>,
-}
-
-/// A built-in table. Columns that a row omits are NULL.
-fn table(name: &str, rows: impl IntoIterator<Item = Cells>) -> TableSnapshot {
-    let columns = unum_proto::schemas::current::table(name).unwrap().columns;
-    let add = |table: Table, row: Cells| {
-        let value = |name: &str| row.iter().find(|(own, _)| *own == name).map_or(Value::Null, |cell| cell.1.clone());
-        table.row(columns.iter().map(|(name, ..)| value(name)))
-    };
-    rows.into_iter().fold(Table::new(name, columns).unwrap(), add).snapshot()
 }
 
 fn node_info(node_type: &str, id: &str) -> TableSnapshot {
@@ -132,11 +122,11 @@ impl Database {
         let settings = self.settings.iter().map(|(key, value)| ConfigEntry::new(key, value, ConfigType::Text));
         let mut tables = vec![
             node_info(self.node_type, self.id),
-            table("sources", [source]),
-            table("statements_summary", [statement]),
-            table("slow_query", self.slow_query_at_us.map(slow_query)),
-            table("processlist", sessions.into_iter().filter(|_| self.is_blocked).map(session)),
-            table("lock_waits", [(3, 2), (2, HOLDER)].into_iter().filter(|_| self.is_blocked).map(wait)),
+            built_in("sources", [source]),
+            built_in("statements_summary", [statement]),
+            built_in("slow_query", self.slow_query_at_us.map(slow_query)),
+            built_in("processlist", sessions.into_iter().filter(|_| self.is_blocked).map(session)),
+            built_in("lock_waits", [(3, 2), (2, HOLDER)].into_iter().filter(|_| self.is_blocked).map(wait)),
             config_table(settings).unwrap(),
         ];
         if self.id == "hostile" {

@@ -9,6 +9,7 @@ use unum_client::config::{ConfigEntry, ConfigType, config_table};
 use unum_client::{Client, DataType, NodeDescription, NodeKey, Publisher, Table, TableSnapshot, Value};
 
 use super::{Reporter, check_cited_sql, has, list, only, sample, table, without_sql};
+use crate::built_in_table::{Cells, built_in};
 
 /// Exceeds the row limit of a report table.
 const SHARDS: u64 = 25;
@@ -16,18 +17,6 @@ const SHARDS: u64 = 25;
 const HOSTILE_DIGEST: &str = "x\\') OR ('\n";
 
 const SECOND_NS: u64 = 1_000_000_000;
-
-type Cells = Vec<(&'static str, Value)>;
-
-/// A built-in table. Columns that a row omits are NULL.
-fn built_in(name: &str, rows: impl IntoIterator<Item = Cells>) -> TableSnapshot {
-    let columns = unum_proto::schemas::current::table(name).unwrap().columns;
-    let add = |table: Table, row: Cells| {
-        let value = |name: &str| row.iter().find(|(own, _)| *own == name).map_or(Value::Null, |cell| cell.1.clone());
-        table.row(columns.iter().map(|(name, ..)| value(name)))
-    };
-    rows.into_iter().fold(Table::new(name, columns).unwrap(), add).snapshot()
-}
 
 fn statement(digest: &str, executions: u64, seconds: u64) -> Cells {
     vec![

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 use unum_chaos_tests::harness::cluster::until;
 use unum_chaos_tests::harness::databases::{Database, Kind};
+use unum_chaos_tests::harness::proxy::{self, Pipe};
 
 use super::mysql::start;
 use super::{Monitor, check, node};
@@ -26,21 +26,19 @@ type Queries = Arc<Mutex<Vec<String>>>;
 
 /// Starts a proxy and returns its URL.
 async fn proxy(server: &Database, rewrites: &'static [Rewrite]) -> anyhow::Result<(String, Queries)> {
-    let (listener, port, queries) = (TcpListener::bind("127.0.0.1:0").await?, server.port, Queries::default());
-    let (url, recorded) = (format!("mysql://unum:hush@{}", listener.local_addr()?), queries.clone());
-    tokio::spawn(async move {
-        while let Ok((client, _)) = listener.accept().await {
-            tokio::spawn(forward(client, port, rewrites, recorded.clone()));
-        }
-    });
-    Ok((url, queries))
+    let queries = Queries::default();
+    let recorded = queries.clone();
+    let handle = move |requests: Pipe, replies: Pipe| {
+        tokio::spawn(forward(requests, rewrites, recorded.clone()));
+        tokio::spawn(replies.copy());
+    };
+    let address = proxy::start(format!("127.0.0.1:{}", server.port), handle).await?;
+    Ok((format!("mysql://unum:hush@{address}"), queries))
 }
 
-async fn forward(client: TcpStream, port: u16, rewrites: &[Rewrite], until_kill: Queries) -> std::io::Result<()> {
-    client.set_nodelay(true)?;
-    let (mut from_client, mut to_client) = client.into_split();
-    let (mut from_server, mut to_server) = TcpStream::connect(("127.0.0.1", port)).await?.into_split();
-    tokio::spawn(async move { tokio::io::copy(&mut from_server, &mut to_client).await });
+async fn forward(requests: Pipe, rewrites: &[Rewrite], until_kill: Queries) -> std::io::Result<()> {
+    let Pipe { from: mut from_client, to: mut to_server } = requests;
+    from_client.as_ref().set_nodelay(true)?;
     let mut queries = Vec::new();
     loop {
         let header = from_client.read_u32_le().await?;
