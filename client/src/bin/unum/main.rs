@@ -43,7 +43,6 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use unum_host::log_writer::LogLines;
 use unum_host::{Program, remedy, terminal};
-use unum_sdk::Error;
 
 use self::connection::Connection;
 use self::output::print;
