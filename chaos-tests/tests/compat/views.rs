@@ -191,6 +191,6 @@ async fn changing_a_view_requires_a_privilege() -> anyhow::Result<()> {
     root.query("GRANT NODE_ADMIN TO ann").await?;
     ann.query("DROP VIEW v").await?;
     let error = ann.query("CREATE VIEW v AS SELECT * FROM cluster_audit_log").await.unwrap_err().to_string();
-    assert!(error.contains("this requires AUDIT"), "{error}");
+    assert!(error.contains("GRANT AUDIT"), "{error}");
     Ok(())
 }

@@ -78,6 +78,7 @@ async fn test_alert_reports_each_destination_and_hides_its_url() -> anyhow::Resu
         (format!("[[webhook]]\nname = 'b'\nurl_file = '{secret}'"), 78, "url_file must be a path"),
         (format!("[[webhook]]\nname = 'b'\nulr = '{secret}'"), 78, "unknown field `ulr`"),
         (format!("webhook = '{secret}'"), 78, "invalid type"),
+        ("[[webhook]]\npassword = 's3cr3t'".to_owned(), 78, "unknown field `password`"),
         (String::new(), 78, "has no alert destination"),
     ] {
         std::fs::write(&config, text)?;

@@ -68,7 +68,7 @@ const FLAGS: &[(&str, &str, &str)] = &[
 
 #[rustfmt::skip]
 const VALUES: Remedies = &[
-    (&["invalid socket address"], "use IP:PORT, such as 127.0.0.1:7400, or 0.0.0.0:7400 for all interfaces"),
+    (&["invalid socket address"], "use IP:PORT, such as 127.0.0.1:7400 for localhost; to serve other hosts, first enable authentication with `unum setup`"),
     (&["invalid digit found", "invalid float literal"], "use a plain number, without a unit or a name"),
     (&["expected number at", "invalid character at"], "use a duration such as 30s, 5m or 7d"),
     (&["not a valid replica address"], "list each replica's address, separated with commas and no spaces"),

@@ -124,8 +124,8 @@ impl ClientBuilder {
             return Err(Error::Refused(why));
         }
         if self.dialer.log_in.is_some() && self.dialer.certificates.is_none() {
-            let why = "password authentication requires TLS; pass --certs with a directory that contains replicas-authority.pem, \
-                       or omit --user if authentication is disabled";
+            let why = "password authentication requires TLS; copy replicas-authority.pem to a new directory and pass \
+                       that as --certs, or omit --user if authentication is disabled";
             return Err(Error::Refused(why.into()));
         }
         let endpoints = Endpoints::parse(self.endpoints, &self.dialer)?;

@@ -40,9 +40,19 @@ impl Address {
     /// # Errors
     /// If the host is not a valid DNS name or IP address, or the port is missing or outside 1 to 65535.
     pub fn parse(text: &str) -> Result<Self, Invalid> {
+        // A URL can contain a password, so it is not quoted.
+        if text.contains("://") || text.rsplit_once('@').is_some_and(|(user, _)| user.contains(':')) {
+            return Err(Invalid::new(
+                "a URL is not a valid replica address",
+                "use HOST:PORT without a scheme or path, with Unum's client port (7400 by default, or 7402 between \
+                 replicas), not the HTTP port (7401) or a database's",
+            ));
+        }
         let parse = || {
-            if text.contains("://") {
-                return Err("a URL scheme is not allowed".to_owned());
+            match text.trim() {
+                "" => return Err("it is empty (check for an unset variable or an extra comma)".to_owned()),
+                trimmed if trimmed != text => return Err("spaces are not allowed".to_owned()),
+                _ => {}
             }
             let (host, port) = text.rsplit_once(':').filter(|_| !text.ends_with(']')).ok_or("the port is missing")?;
             Ok(Self { host: Host::parse(host)?, port: parse_port(port)? })
@@ -139,11 +149,19 @@ mod tests {
     }
 
     #[test]
+    fn url_error_names_the_port_and_omits_the_password() {
+        for text in ["http://db-1:7401/", "postgres://ann:s3cr3t@db-1/shop", "ann:s3cr3t@db-1"] {
+            let error = Address::parse(text).unwrap_err().to_string();
+            assert!(error.contains("client port") && !error.contains("s3cr3t"), "{error}");
+        }
+    }
+
+    #[test]
     fn invalid_address_error_includes_the_input_and_cause() {
         for (text, why) in [
-            ("", "port is missing"),
+            ("", "is empty"),
             ("db-1", "port is missing"),
-            ("http://db-1:7400", "a URL scheme"),
+            (" db-1:7400", "spaces"),
             ("::1:23010", "in brackets"),
             ("::1", "in brackets"),
             ("db-1:7400:7400", "in brackets"),

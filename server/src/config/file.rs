@@ -132,9 +132,14 @@ settings! {
     }
 }
 
-/// A parser error quotes the line, and a webhook's URL is a secret.
-fn without_urls(error: &toml::de::Error) -> String {
+/// A parser error quotes the line, which can have a password, a token or a webhook's secret URL.
+fn without_secrets(error: &toml::de::Error) -> String {
+    let is_secret = |line: &str| {
+        let words = ["pass", "token", "secret", "auth", "_key"];
+        line.contains(" | ") && words.iter().any(|word| line.to_lowercase().contains(word))
+    };
     let hide = |line: &str| match line.split_once("://") {
+        _ if is_secret(line) => format!("{} ***", line.split_inclusive(['=', ':']).next().unwrap_or_default()),
         Some((before, _)) if before.contains(" | ") || before.contains('"') => format!("{before}://***"),
         _ => line.to_owned(),
     };
@@ -172,7 +177,7 @@ impl File {
         })?;
         toml::from_str(&text).map_err(|e| {
             Invalid::new(
-                format!("the config file {} is not valid: {}", path.display(), without_urls(&e)),
+                format!("the config file {} is not valid: {}", path.display(), without_secrets(&e)),
                 format!("{}, and see docs/SETTINGS.md for the valid keys", remedy(e.message())),
             )
         })

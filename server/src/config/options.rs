@@ -302,13 +302,13 @@ fn certificates(
         return match listeners.into_iter().find(|(_, addr)| !addr.ip().is_loopback()) {
             Some((flag, addr)) if !flags.insecure => Err(Invalid::new(
                 format!("{flag} {addr} is reachable from other hosts, but authentication is disabled"),
-                "pass --certs DIR (see docs/SECURITY.md), or --insecure to give every client full access",
+                "listen on 127.0.0.1, or create certificates with `unum setup` and pass --certs DIR (docs/SECURITY.md)",
             )),
             _ => Ok(None),
         };
     };
     if flags.insecure {
-        return Err(Invalid::new("--insecure and --certs are mutually exclusive", "specify only one of them"));
+        return Err(Invalid::new("--insecure and --certs are mutually exclusive", "omit --insecure"));
     }
     if dir.is_relative() && matches!(dir.try_exists(), Ok(false)) {
         return Err(Invalid::new(
@@ -321,7 +321,12 @@ fn certificates(
     let owner = match certificates.own() {
         Some(own) if own.who == Who::Replica(flags.id) => return Ok(Some(certificates)),
         Some(other) => other.who.to_string(),
-        None => "no identity".to_owned(),
+        None => {
+            let cause = format!("--certs {} has no certificate.pem", dir.display());
+            let remedy =
+                format!("use replica-{0}/certs from `unum setup`, or run `unum cert issue replica/{0}`", flags.id);
+            return Err(Invalid::new(cause, remedy));
+        }
     };
     Err(Invalid::new(
         format!("--certs {}: the certificate was issued to {owner}, but this is replica {}", dir.display(), flags.id),
@@ -372,7 +377,7 @@ fn own_address(flags: &Flags) -> Result<Address, Invalid> {
             Address::of_peer(&listen.to_string()).map_err(|_| {
                 Invalid::new(
                     format!("the other replicas cannot reach {listen}"),
-                    "specify a reachable address with --advertise HOST:PORT",
+                    "specify this host's address and that port with --advertise HOST:PORT",
                 )
             })
         }

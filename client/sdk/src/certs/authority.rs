@@ -155,6 +155,12 @@ pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16
     write(out, &files)
 }
 
+/// Whether `dir` contains a CA's signing key.
+#[doc(hidden)]
+pub fn has_signing_key(dir: &Path) -> bool {
+    dir.join(CLIENTS_KEY_FILE).exists()
+}
+
 /// Fails if `dir` is not a CA directory, and suggests the one from `unum setup` if it is nearby.
 fn check_authority(dir: &Path) -> Result<(), String> {
     let id_file = dir.join(ID_FILE);

@@ -13,6 +13,7 @@ use unum_sdk::certs::authority;
 use unum_sdk::{Certificates, Error};
 use x509_cert::der::Decode;
 
+use crate::output::warn;
 use crate::{Connection, print};
 
 #[derive(Debug, Subcommand)]
@@ -83,7 +84,7 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
             let force = if force { " FORCE" } else { "" };
             // `who` cannot contain quotes, so it needs no escaping.
             let result = connection.open().await?.query(&format!("REVOKE CERTIFICATES OF '{who}'{force}")).await?;
-            result.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+            result.warnings.iter().for_each(|warning| warn(warning));
             // Issue times have one-second resolution. Wait so that any new certificate postdates the revocation.
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
             Ok(format!(
@@ -91,7 +92,15 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
             ))
         }
         CertCommand::Init { authority } => init(&authority),
-        CertCommand::Issue { who, out, hosts, authority, days } => issue(who, &out, hosts, &authority, days),
+        CertCommand::Issue { who, out, hosts, authority, days } => {
+            if authority::has_signing_key(&out) {
+                warn("--out contains the CA's keys, so do not hand it out; repeat the command with a new directory");
+            }
+            if matches!(who, Who::Replica(_)) && hosts.is_empty() && !out.join(CERTIFICATE_FILE).exists() {
+                warn("browsers cannot verify a certificate without a host name; repeat the command with --host HOST");
+            }
+            issue(who, &out, hosts, &authority, days)
+        }
         CertCommand::Rotate { authority, out } => authority::rotate(&authority, &out),
         CertCommand::FinishRotation { authority } => authority::finish_rotation(&authority),
         CertCommand::Show { dir } => show(&dir),

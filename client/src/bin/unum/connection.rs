@@ -10,7 +10,13 @@ use clap::{ArgMatches, Args, FromArgMatches};
 use serde::{Deserialize, Serialize};
 use unum_host::user_path;
 use unum_proto::pki::tls::{CERTIFICATE_FILE, REPLICAS_AUTHORITY_FILE};
+use unum_sdk::certs::authority::has_signing_key;
 use unum_sdk::{Certificates, Client, ClientBuilder, ClusterId, Error};
+
+use crate::output::warn;
+
+const INSTEAD_OF_CA: &str = "use --profile, a directory from `unum cert issue --out DIR`, or --user with a new directory \
+                             that has only a copy of replicas-authority.pem";
 
 /// The default endpoint.
 const ENDPOINT: &str = "127.0.0.1:7400";
@@ -100,7 +106,12 @@ impl Profile {
 impl WithProfile {
     fn read(self) -> Result<Connection, String> {
         if let Some(file) = self.named.certs.as_ref().filter(|certs| certs.is_file()) {
-            return Err(format!("--certs {} is a file; specify the directory that contains it", file.display()));
+            let is_identity = |dir: &Path| dir.join(CERTIFICATE_FILE).exists() && !has_signing_key(dir);
+            let remedy = match file.parent().is_some_and(is_identity) {
+                true => "specify the directory that contains it",
+                false => INSTEAD_OF_CA,
+            };
+            return Err(format!("--certs {} is a file, not a directory; {remedy}", file.display()));
         }
         let dir = match self.profile.as_deref() {
             // An empty `UNUM_PROFILE` disables profiles.
@@ -213,6 +224,9 @@ impl Connection {
                  After `unum setup`, administrators use its --profile (named default) instead",
                 dir.join(REPLICAS_AUTHORITY_FILE).display()
             )));
+        }
+        if self.certs.as_deref().is_some_and(has_signing_key) {
+            warn(&format!("--certs is the CA's directory, whose keys must stay private; {INSTEAD_OF_CA}"));
         }
         let read = if self.user.is_some() { Certificates::believed } else { Certificates::read };
         Ok(self.certs.as_deref().map(read).transpose()?)

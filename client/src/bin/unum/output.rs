@@ -10,3 +10,9 @@ pub(crate) fn print(line: &str) -> Result<(), Error> {
     writeln!(std::io::stdout(), "{}", terminal::escape_message(line))
         .map_err(|e| Error::Refused(format!("cannot write to standard output: {e}")))
 }
+
+/// Warns about input that is accepted but probably a mistake.
+pub(crate) fn warn(message: &str) {
+    // A failed write to stderr cannot be reported.
+    let _ = writeln!(std::io::stderr(), "warning: {}", terminal::escape_message(message));
+}

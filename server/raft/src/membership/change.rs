@@ -351,7 +351,7 @@ impl Group {
             if !silent.is_empty() {
                 return Err(refused(format!(
                     "this membership change would lose quorum: the voters {are} {} (quorum: {majority}), and \
-                     the leader cannot reach {}; start or remove the unreachable replicas first, or pass --force",
+                     the leader cannot reach {}; start or remove the unreachable replicas first",
                     listed(&voters),
                     listed(&silent),
                 )));
@@ -363,7 +363,9 @@ impl Group {
     async fn require_reachable(&self, members: &BTreeSet<ReplicaId>) -> Result<(), ProposeError> {
         match self.unreachable_members(members, members.len()).await? {
             silent if silent.is_empty() => Ok(()),
-            silent => Err(refused(format!("the leader cannot reach {}; start it or pass --force", listed(&silent)))),
+            silent => {
+                Err(refused(format!("the leader cannot reach {}; start it and open its peer port", listed(&silent))))
+            }
         }
     }
 

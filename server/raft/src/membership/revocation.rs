@@ -35,7 +35,7 @@ impl Group {
         let names = |ids: Vec<ReplicaId>| if ids.is_empty() { "none".to_owned() } else { listed(&ids) };
         Err(format!(
             "revoking replica/{id} would lose quorum (affected: {}; unreachable: {}); replace those members or reissue \
-             their certificates first, or pass --force (FORCE in SQL)",
+             their certificates first, or pass --force (FORCE in SQL) to accept an outage",
             names(with(Some(true))),
             names(with(None)),
         ))

@@ -106,7 +106,7 @@ impl QueryApi {
         if self.local_only && !caller.is_local {
             return Err(Problem::forbidden(format!(
                 "the request from {} is rejected because authentication is disabled; connect from the replica's host, \
-                 or start unumd with --certs DIR (or with --insecure to give every host full access)",
+                 or start unumd with --certs DIR from `unum setup`",
                 caller.host,
             )));
         }

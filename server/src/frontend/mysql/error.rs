@@ -59,7 +59,8 @@ impl Failure {
 
     /// The client did not use TLS, which the cluster requires.
     pub fn insecure() -> Self {
-        let why = "this cluster requires TLS; connect with --ssl-mode=REQUIRED (mysql) or --ssl (mariadb)";
+        let why = "this cluster requires TLS; connect with --ssl-ca=replicas-authority.pem and --ssl-mode=VERIFY_CA \
+             (mysql) or --ssl-verify-server-cert (mariadb)";
         Self::new(3159, GENERAL, why.to_owned())
     }
 

@@ -263,7 +263,7 @@ impl InitialMember {
             if let Some(other) = status.cluster_id.filter(|other| *other != own) {
                 return Err(Error::Refused(format!(
                     "replica {} bootstrapped cluster {own}, which no other replica joined, and replica {} is in \
-                     cluster {other}; empty the data directory of this replica and restart it",
+                     cluster {other}; move aside the data directory of this replica and restart it",
                     self.0.me, status.replica,
                 )));
             }
@@ -282,7 +282,7 @@ impl InitialMember {
                     // One of these clusters was bootstrapped but never became operational.
                     let clusters: Vec<_> = clusters.iter().map(ClusterId::to_string).collect();
                     return Err(Error::Refused(format!(
-                        "the other initial members are in different clusters, {}; empty the data directories of the \
+                        "the other initial members are in different clusters, {}; move aside the data directories of the \
                          members whose cluster has no data",
                         clusters.join(" and ")
                     )));
