@@ -21,7 +21,7 @@ use unum_proto::io_error;
 use unum_proto::model::{ClusterId, FeatureLevel, Invalid, ReplicaId};
 use unum_raft::{Content, Contents, format_1, seed};
 use unum_sdk::backup::Reader;
-use unum_storage::{DataDir, Identity, Tree, keys};
+use unum_storage::{DataDir, Identity, SledEngine, Tree, keys};
 
 use super::restore_history::HistorySource;
 use super::restore_target::Target;
@@ -90,15 +90,16 @@ pub(crate) struct Inspected {
 
 /// Reads a directory of any released format.
 pub(crate) async fn inspect(path: &Path, key_file: Option<&Path>) -> anyhow::Result<Inspected> {
-    anyhow::ensure!(path.is_dir(), "no such directory");
+    anyhow::ensure!(path.is_dir(), "no such directory; use the --data-dir of `unumd serve`");
+    let no_data = || format!("{} contains no replica data; use the --data-dir of `unumd serve`", path.display());
+    // Opening another program's directory would create a store in it and change its mode.
+    anyhow::ensure!(path.join("LOCK").exists() || !SledEngine::is_new(path)?, no_data());
     let copy = format_1::is_directory(path).then(tempfile::tempdir).transpose()?;
     let dir = match &copy {
         Some(copy) => DataDir::open_copy_of_format_1(path, copy.path()).await?,
         None => DataDir::open_to_read(path, key_file).await?,
     };
-    let identity = dir
-        .identity()
-        .with_context(|| format!("{} contains no replica data; use the --data-dir of `unumd serve`", path.display()))?;
+    let identity = dir.identity().with_context(no_data)?;
     let (is_secured, is_left_behind) = (dir.is_secured()?, dir.store.contains(Tree::Meta, keys::CONTRADICTED)?);
     let history = HistorySource::Directory(path.to_owned(), dir.store_key().cloned());
     let inspected = if copy.is_some() {

@@ -9,6 +9,7 @@ use unum_proto::io_error;
 use unum_sdk::backup::{HISTORY_MAGIC, Header, Reader};
 use unum_sdk::{Client, Error};
 
+use crate::output::warn;
 use crate::{Connection, print};
 
 #[derive(Debug, Subcommand)]
@@ -69,7 +70,7 @@ async fn write<W: Write>(client: &Client, stale: bool, history: bool, to: W) -> 
 
 async fn save(path: &Path, stale: bool, history: bool, connection: &Connection) -> Result<(), Error> {
     let client = connection.builder()?.connect().await?;
-    if path == Path::new("-") {
+    if path == Path::new("-") || path == Path::new("/dev/stdout") {
         let out = std::io::stdout();
         if out.is_terminal() {
             return Err(Error::Refused(
@@ -78,13 +79,33 @@ async fn save(path: &Path, stale: bool, history: bool, connection: &Connection) 
         }
         return write(&client, stale, history, BufWriter::new(out)).await.map(drop);
     }
+    if path.metadata().is_ok_and(|found| !found.is_file()) {
+        let why = format!("{} is not a regular file; specify a file, or - for standard output", path.display());
+        return Err(Error::Refused(why));
+    }
     // Write to a temporary file, so that `path` never holds a partial backup.
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let file = tempfile::NamedTempFile::new_in(directory).map_err(failed(path))?;
     let (header, written) = write(&client, stale, history, BufWriter::new(file)).await?;
     let mut file = written.into_inner().map_err(|e| failed(path)(e.into_error()))?;
     file.flush().and_then(|()| file.as_file().sync_all()).map_err(failed(path))?;
+    keep_other_file(path)?;
     file.persist(path).map_err(|e| failed(path)(e.error))?;
     File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed(path))?;
     print(&described(&header))
+}
+
+/// Renames the file at `path` unless it is empty or a backup, so that a mistyped name loses nothing.
+fn keep_other_file(path: &Path) -> Result<(), Error> {
+    let has_data = path.metadata().is_ok_and(|found| found.len() > 0);
+    if !has_data || File::open(path).and_then(Reader::begin).is_ok() {
+        return Ok(());
+    }
+    let mut names = (1..=u32::MAX).map(|number| path.with_added_extension(format!("~{number}~")));
+    let kept = names.find(|name| name.symlink_metadata().is_err());
+    let kept = kept.ok_or_else(|| failed(path)(std::io::ErrorKind::AlreadyExists.into()))?;
+    std::fs::rename(path, &kept).map_err(failed(path))?;
+    let (path, kept) = (path.display(), kept.display());
+    warn(&format!("{path} was not a readable backup, and is kept as {kept}; if you need it, rename both files"));
+    Ok(())
 }
