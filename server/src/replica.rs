@@ -428,7 +428,7 @@ impl Replica {
 
     /// Transfers leadership before shutdown, so that clients need not wait for an election.
     async fn hand_over(&self) {
-        if !self.group.leads() {
+        if !self.group.leads() || self.group.members().members.len() == 1 {
             return;
         }
         match self.group.hand_over().await {

@@ -79,6 +79,7 @@ async fn resolve(flags: Flags, auto: Option<&AutoId>, file: File) -> anyhow::Res
         join::enroll(enrolment, &endpoints).await?;
     }
     let mut options = config::build(flags, file)?;
+    options.log_warnings();
     join::select_endpoint(&mut options, &endpoints).await?;
     Ok(options)
 }

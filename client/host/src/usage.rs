@@ -38,7 +38,7 @@ const FLAGS: &[(&str, &str, &str)] = &[
     ("user", "-u -U --username", "use --user NAME"),
     ("user", "-W --password", "with --user, enter the password at the prompt or set UNUM_PASSWORD"),
     ("user", "-p", "use --endpoints HOST:PORT for a port, or --user NAME to be prompted for a password"),
-    ("certs", "--tls --ssl --sslmode --ssl-ca --cacert --ca --key", "use --certs DIR"),
+    ("certs", "--tls --ssl --sslmode --ssl-ca --cacert --ca --key --ca-file --cert-file --tls-cert --tls-key --ssl-cert --ssl-key", "use --certs DIR, with a directory from `unum cert issue`"),
     ("endpoints", "-k --insecure --insecure-skip-tls-verify --server-insecure-tls", "omit it; a cluster that uses TLS needs --certs DIR, and is always verified"),
     ("format", "--json --csv --tsv --html --markdown --output-format", "use --format FORMAT"),
     ("from", "--since --start --last --begin", "use --from TIME, such as --from -1h"),
@@ -53,6 +53,9 @@ const FLAGS: &[(&str, &str, &str)] = &[
     ("check", "--dry-run --test --validate", "use --check"),
     ("data-dir", "-D --datadir --dir --store", "use --data-dir DIR"),
     ("listen", "-p -P --port --host --bind --bind-address", "use --listen IP:PORT, and --http-listen IP:PORT for the console"),
+    ("listen", "--http-port --web-port --console-port --metrics-port --web.listen-address", "use --http-listen 127.0.0.1:PORT"),
+    ("listen", "--peers --seeds --endpoints", "use --join HOST:PORT for a running cluster, or `unum setup` for a new one"),
+    ("scenario", "--listen --http-listen --port --data-dir", "the demo chooses its ports and keeps no data; use `unumd serve --single --data-dir DIR`"),
     ("listen", "--retention", "set it in SQL, as in ALTER HISTORY RETENTION 14 DAY"),
     ("listen", "--user --password --auth", "enable authentication with `unum setup`, and add logins with CREATE USER"),
     ("config", "-d --daemon --daemonize --detach --background", "run it in the background with systemd (see docs/INSTALL.md)"),
@@ -149,6 +152,16 @@ pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
         }
         "" => format!("the command takes no further value without a flag; {}", list()),
         _ => format!("if it is part of the value of {previous}, quote the whole value; {}", list()),
+    }
+}
+
+/// Whether one name starts with the other, or they differ by one letter or by two swapped letters.
+pub fn is_correction(typed: &str, name: &str) -> bool {
+    let common = typed.bytes().zip(name.bytes()).take_while(|(a, b)| a == b).count();
+    match (&typed.as_bytes()[common..], &name.as_bytes()[common..]) {
+        ([], _) | (_, []) => true,
+        ([a, b, typed @ ..], [c, d, name @ ..]) if (a, b, typed) == (d, c, name) => true,
+        (typed, name) => typed[1..] == name[1..] || typed[1..] == *name || *typed == name[1..],
     }
 }
 

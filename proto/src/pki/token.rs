@@ -49,9 +49,15 @@ impl Certificates {
         if token.len() > TOKEN_CHARS_MAX {
             return Err(no_token(format!("too long ({} characters)", token.len())));
         }
-        let bytes = URL_SAFE_NO_PAD.decode(token).map_err(|e| no_token(e.to_string()))?;
+        let malformed = || {
+            Invalid::new(
+                "the token is not valid for this cluster: it is not a login token",
+                "log in with a user and password or a certificate; tokens from `unum token create` only enroll hosts",
+            )
+        };
+        let bytes = URL_SAFE_NO_PAD.decode(token).map_err(|_| malformed())?;
         let (Token { said, certificate, signature }, rest) =
-            postcard::take_from_bytes(&bytes).map_err(|e| no_token(e.to_string()))?;
+            postcard::take_from_bytes(&bytes).map_err(|_| malformed())?;
         let mut chain = vec![CertificateDer::from(certificate)];
         if !rest.is_empty() {
             let mut signers = SliceReader::new(rest).map_err(|e| no_token(e.to_string()))?;

@@ -64,6 +64,11 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The cluster that the replica there belongs to, and its members.
 pub(crate) async fn group_at(seed_member: SeedMember<'_>) -> anyhow::Result<(ClusterId, Vec<KnownMember>)> {
+    // A short first attempt, so that a wrong address does not look like a hang.
+    match members_at(seed_member.client()?.with_timeout(REFRESH_TIMEOUT), seed_member.endpoint).await {
+        Ok(found) => return Ok(found),
+        Err(error) => tracing::warn!(error = format!("{error:#}"), "joining failed; retrying"),
+    }
     members_at(seed_member.client()?, seed_member.endpoint).await
 }
 
@@ -98,6 +103,10 @@ pub(crate) async fn join(group: &Group, seed_member: SeedMember<'_>, advertise: 
     let (replica, endpoint) = (group.replica(), seed_member.endpoint);
     // The local log may be empty or lack newer members, whose messages would then be rejected.
     match members_at(seed_member.client()?.with_timeout(REFRESH_TIMEOUT), endpoint).await {
+        Ok((cluster_id, _)) if cluster_id != group.cluster_id() => tracing::warn!(
+            "the data directory belongs to another cluster than --join {endpoint}; to join that one, use a new \
+             --data-dir and an unused --id"
+        ),
         Ok((_, members)) => group.trust_members(members),
         Err(error) => tracing::debug!(%error, "cannot fetch the member list; using the membership in the local log"),
     }

@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::path::Path;
 
-use clap::error::{ContextKind, ErrorKind};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory, FromArgMatches};
 use unum_host::usage;
@@ -18,10 +18,19 @@ use super::{AUTO, Cli};
 
 const SERVE: &str = "serve";
 
+/// `serve` has none, because --single would give a joining replica a cluster of its own.
+const EXAMPLES: [&str; 5] = [
+    "check --data-dir DIR",
+    "restore FILE --id 1 --data-dir NEW_DIR --initial-cluster 1=HOST:7402",
+    "recover --data-dir DIR",
+    "test-alert --config unumd.toml",
+    "demo --scenario incident",
+];
+
 /// Parses the arguments of this process. Prints the help or the error if there is nothing to run.
 pub(in super::super) fn parse() -> Result<Cli, clap::Error> {
     let mut variables = Vec::new();
-    parse_layers(&mut variables).inspect_err(|error| {
+    parse_layers(&mut variables).map_err(with_tip).inspect_err(|error| {
         // The output streams may be closed.
         let _ = error.print();
         if error.kind() == ErrorKind::MissingRequiredArgument && error.to_string().contains("\n  --id <ID|auto>") {
@@ -32,12 +41,9 @@ pub(in super::super) fn parse() -> Result<Cli, clap::Error> {
             };
             let _ = writeln!(std::io::stderr(), "{hint}");
         }
-        if let Some(remedy) = tip(error).filter(|_| error.use_stderr()) {
-            let _ = writeln!(std::io::stderr(), "tip: {remedy}");
-        }
-        let is_unknown = matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
+        let is_unknown = matches!(error.kind(), ErrorKind::MissingSubcommand | ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
         if is_unknown && subcommand().is_none() {
-            let hint = "Start a replica with `unumd serve --single --data-dir DIR [--listen HOST:PORT]`. \
+            let hint = "Start a replica with `unumd serve --single --data-dir DIR [--listen IP:PORT]`. \
                         The SQL shell, the agent and administration are commands of `unum`.";
             let _ = writeln!(std::io::stderr(), "{hint}");
         }
@@ -51,16 +57,34 @@ fn subcommand() -> Option<Command> {
     std::env::args_os().skip(1).find_map(|word| Cli::command().find_subcommand(word).cloned())
 }
 
-fn tip(error: &clap::Error) -> Option<String> {
-    if error.kind() != ErrorKind::UnknownArgument {
-        return usage::remedy(&error.to_string()).map(str::to_owned);
-    }
-    let (command, typed) = (subcommand()?, error.get(ContextKind::InvalidArg)?.to_string());
-    let flags: Vec<_> = command.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(Arg::get_long).collect();
-    let general = || {
-        error.get(ContextKind::SuggestedArg).is_none().then(|| usage::unexpected(&typed, &usage::arguments(), &flags))
+/// Adds a remedy and an example to the parser's error.
+fn with_tip(mut error: clap::Error) -> clap::Error {
+    let Some(command) = subcommand().filter(|_| error.use_stderr()) else { return error };
+    let example = EXAMPLES.iter().find(|example| example.starts_with(command.get_name()));
+    let example = example.map(|example| format!("for example, run `unumd {example}`"));
+    let tips = match error.kind() {
+        ErrorKind::UnknownArgument => [argument_tip(&mut error, &command), example],
+        ErrorKind::MissingRequiredArgument => [Some("add them to the command".to_owned()), example],
+        _ => [usage::remedy(&error.to_string()).map(str::to_owned), None],
     };
-    usage::equivalent(&typed, &flags).map(str::to_owned).or_else(general)
+    let tips: Vec<_> = tips.into_iter().flatten().map(Into::into).collect();
+    if !tips.is_empty() {
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
+    }
+    error
+}
+
+fn argument_tip(error: &mut clap::Error, command: &Command) -> Option<String> {
+    let typed = error.get(ContextKind::InvalidArg)?.to_string();
+    let flags: Vec<_> = command.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(Arg::get_long).collect();
+    // The parser's guess is loose, and its usage line includes it.
+    error.remove(ContextKind::Usage);
+    let guess = error.remove(ContextKind::SuggestedArg).map(|guess| guess.to_string());
+    Some(match (usage::equivalent(&typed, &flags), guess) {
+        (Some(tip), _) => tip.to_owned(),
+        (None, Some(guess)) if usage::is_correction(&typed, &guess) => format!("did you mean {guess}?"),
+        (None, _) => usage::unexpected(&typed, &usage::arguments(), &flags),
+    })
 }
 
 /// Records the names of the environment variables that it uses in `variables`.
@@ -100,14 +124,19 @@ fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
         words.push(word);
     }
 
+    warn_of_unknown_variables(serve);
     let matches = command.clone().try_get_matches_from(&words)?;
     let named = matches.subcommand_matches(SERVE).unwrap_or(named);
     for (key, value) in file {
         let is_it = |flag: &&Arg| flag.get_id() == key.as_str() && !flag.is_global_set();
         let Some(flag) = serve.get_arguments().find(is_it).filter(|_| key != "config" && key != "help") else {
-            let why = format!(
-                "unknown key {key:?} in [replica] of the config file: `unumd serve` has no such flag; use a flag from `unumd serve --help`, such as listen or data_dir"
-            );
+            let remedy = match key.as_str() {
+                "log" | "log_level" | "log_format" => {
+                    "pass --log and --log-format, or set UNUMD_LOG and UNUMD_LOG_FORMAT"
+                }
+                _ => "use a flag from `unumd serve --help` with _ for -, such as listen or data_dir",
+            };
+            let why = format!("unknown key {key:?} in [replica] of the config file; {remedy}");
             return Err(command.error(ErrorKind::UnknownArgument, why));
         };
         // A switch that its variable turned off is not on the command line.
@@ -118,6 +147,20 @@ fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
         command = command.mut_subcommand(SERVE, |serve| serve.mut_arg(&key, |flag| flag.default_value(text)));
     }
     Cli::from_arg_matches(&command.try_get_matches_from(words)?)
+}
+
+fn warn_of_unknown_variables(serve: &Command) {
+    // Kubernetes sets many such variables for a Service named unumd.
+    if env("service_host").is_some() {
+        return;
+    }
+    let is_known = |name: &str| serve.get_arguments().any(|flag| variable(flag.get_id().as_str()) == name);
+    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    for name in names.filter(|name| name.starts_with(&variable("")) && !is_known(name)) {
+        let remedy = "name it after a flag of `unumd serve --help`, as in UNUMD_LISTEN";
+        // Standard error may be closed.
+        let _ = writeln!(std::io::stderr(), "warning: the variable {name} is ignored; {remedy}");
+    }
 }
 
 /// A replica with a fixed ID either bootstraps or joins.

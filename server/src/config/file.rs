@@ -155,9 +155,18 @@ fn remedy(error: &str) -> &'static str {
         Some("node" | "source" | "database" | "databases" | "endpoints") if is_section => {
             "databases are configured in the agent: use `unum database add` or `unum agent --config`"
         }
-        Some("slack" | "email" | "smtp" | "pagerduty") => "use [[webhook]] or [alertmanager] (docs/ALERTS.md)",
+        Some("webhooks" | "alerting" | "slack" | "email" | "smtp" | "pagerduty") => {
+            "use [[webhook]] or [alertmanager] (docs/ALERTS.md)"
+        }
+        Some("log" | "logging" | "log_level") => "pass --log LEVEL, or set UNUMD_LOG",
+        Some("tls" | "ssl" | "auth" | "security") if is_section => "run `unum setup`, which sets certs in [replica]",
         Some(_) if is_section => "put flags such as listen and data_dir under [replica]",
-        _ if error.contains("map, expected a sequence") => "use double brackets, as in [[webhook]]",
+        Some("password" | "token" | "bearer_token" | "headers") => "keep secrets in password_file or bearer_token_file",
+        Some(_) => "use one of those keys or move it to its own section",
+        _ if error.starts_with("unknown variant") => "use one of those values",
+        _ if error.contains("invalid type: map") && !error.contains("a string") => {
+            "use double brackets for [[webhook]], and single ones for other sections"
+        }
         _ if error.contains("expected a sequence") => "write a list in brackets",
         _ if error.starts_with("missing field") => "add that key",
         _ => unum_host::remedy::for_toml(error).unwrap_or("correct that entry"),

@@ -7,6 +7,7 @@ mod file;
 mod options;
 pub mod settings;
 mod tunables;
+mod warnings;
 
 pub use file::File;
 pub use options::{Enrolment, Entry, Flags, Options, Served, build, enrolment};

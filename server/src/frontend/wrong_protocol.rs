@@ -4,6 +4,7 @@ use std::io::{ErrorKind, Result};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use unum_common::log_throttle::LogThrottle;
 
 use super::connections::Connection;
 
@@ -113,6 +114,27 @@ impl Protocol {
             }
             Self::Redis => format!("-ERR {}\r\n", unsupported("Redis")).into_bytes(),
         }
+    }
+}
+
+/// Logs an HTTPS client on a port without TLS. A TLS handshake cannot carry a message.
+pub(super) fn log_unexpected_tls(from: &str) {
+    static THROTTLE: LogThrottle = LogThrottle::new();
+    if let Some(before) = THROTTLE.now() {
+        tracing::warn!(
+            from,
+            before,
+            "a client tried HTTPS, but TLS is disabled; use http://, or enable it with --certs"
+        );
+    }
+}
+
+/// Logs a silent client on the HTTP port. Browsers connect in advance, and would take a MySQL error for a response.
+pub(super) fn log_silence(from: &str) {
+    static THROTTLE: LogThrottle = LogThrottle::new();
+    if let Some(before) = THROTTLE.now() {
+        let remedy = "if it is a MySQL client, use the --mysql-listen port (7406 by default)";
+        tracing::info!(from, before, "a client sent nothing to the HTTP port; {remedy}");
     }
 }
 

@@ -84,7 +84,7 @@ pub(crate) struct Profile {
 /// Validates a profile name and returns its directory.
 pub(crate) fn profile_directory(name: &str) -> Result<PathBuf, String> {
     if Path::new(name).file_name() != Some(OsStr::new(name)) {
-        return Err(format!("invalid profile name {name:?}; use letters and digits"));
+        return Err(format!("invalid profile name {name:?}; use a name in ~/.config/unum/profiles, not a path"));
     }
     let profiles = user_path("XDG_CONFIG_HOME", ".config", "profiles");
     profiles
@@ -96,10 +96,20 @@ impl Profile {
     fn read(dir: &Path) -> Result<Self, String> {
         let path = dir.join(PROFILE_FILE);
         let text = std::fs::read_to_string(&path).map_err(|e| {
-            let remedy = "check the name, create it with `unum setup --profile NAME`, or use --endpoints instead";
+            let siblings = dir.parent().and_then(|all| all.read_dir().ok()).into_iter().flatten().flatten();
+            let names: Vec<_> = siblings
+                .filter(|other| other.path() != dir)
+                .map(|other| other.file_name().display().to_string())
+                .collect();
+            let remedy = match names.is_empty() {
+                true => "use --endpoints and --certs, or create a new cluster with `unum setup --profile NAME`".into(),
+                false => format!("use --endpoints and --certs, or one of the profiles: {}", names.join(", ")),
+            };
             format!("the profile {} cannot be read: {e}; {remedy}", path.display())
         })?;
-        toml::from_str(&text).map_err(|e| format!("the profile {} is not valid: {}", path.display(), e.message()))
+        toml::from_str(&text).map_err(|e| {
+            format!("the profile {} is not valid: {}; write endpoints = [\"HOST:PORT\"]", path.display(), e.message())
+        })
     }
 }
 
@@ -135,6 +145,10 @@ impl WithProfile {
 impl From<Named> for Connection {
     fn from(Named { mut endpoints, timeout, certs, user, cluster_id }: Named) -> Self {
         if endpoints.is_empty() {
+            let guesses = ["UNUM_ENDPOINT", "UNUM_HOST", "UNUM_URL", "UNUM_SERVER", "UNUM_ADDR"];
+            if let Some(name) = guesses.into_iter().find(|name| std::env::var_os(name).is_some()) {
+                warn(&format!("{name} is ignored, so the endpoint is {ENDPOINT}; set UNUM_ENDPOINTS=HOST:PORT"));
+            }
             endpoints.push(ENDPOINT.to_owned());
         }
         Self { endpoints, timeout, certs, user, cluster_id }
@@ -201,6 +215,10 @@ impl Connection {
         certificates: Option<Certificates>,
     ) -> Result<impl Fn(Vec<String>) -> ClientBuilder, Error> {
         let login = match &self.user {
+            Some(user) if user.contains(':') => {
+                let why = "--user takes only a name; enter the password at the prompt, or set UNUM_PASSWORD";
+                return Err(Error::NotPermitted(why.into()));
+            }
             Some(user) => Some((user.clone(), password_of(user)?)),
             None => None,
         };

@@ -27,6 +27,9 @@ pub(crate) async fn run(InitArgs { admin, connection }: InitArgs) -> Result<(), 
         return Err(Error::Refused(format!("the name {admin} is built in; choose another, such as --admin dba")));
     }
     let password = new_password(&admin)?.replace('\\', "\\\\").replace('\'', "''");
+    if password.is_empty() {
+        return Err(Error::Refused("the password is empty; enter one at the prompt or in UNUM_PASSWORD".into()));
+    }
     // An earlier attempt may have failed after the bootstrap.
     if client.status().await?.cluster_id.is_none() {
         print(&client.init().await?)?;

@@ -3,7 +3,7 @@
 //! It contacts no host and starts nothing. The operator copies each replica's directory to its host.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -14,6 +14,7 @@ use unum_sdk::certs::private_files::{make_dir, write};
 use unum_sdk::{Address, Error};
 
 use crate::connection::{DEFAULT_PROFILE, PROFILE_FILE, Profile, profile_directory};
+use crate::output::warn;
 use crate::{cert, print};
 
 /// The configuration and data directories on a replica's host.
@@ -106,6 +107,7 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), Error> {
 fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
     let places: Vec<ReplicaAddress> = args.replicas.iter().map(ReplicaAddress::of).collect::<Result<_, _>>()?;
     check_conflicts(&places)?;
+    warn_of_layout(&places);
     let profile = profile_directory(&args.profile)?;
     for (taken, flag) in [(&args.out, "--out"), (&profile, "--profile")] {
         if taken.exists() {
@@ -129,6 +131,24 @@ fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
     Ok(told)
 }
 
+/// Warns about replicas that are valid but probably not intended.
+fn warn_of_layout(places: &[ReplicaAddress]) {
+    const AGAIN: &str = "repeat the command with a new --out and --profile";
+    let is_local = |place: &ReplicaAddress| {
+        place.host == "localhost"
+            || place.host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    };
+    if places.len() == 2 {
+        warn(&format!("two replicas stop when either one fails; to list one or three, {AGAIN}"));
+    }
+    if places.iter().any(is_local) && !places.iter().all(is_local) {
+        warn(&format!("other hosts cannot reach a loopback address; to list this host's own address, {AGAIN}"));
+    }
+    if places.iter().any(|place| matches!(place.port, 3306 | 5432 | 6379)) {
+        warn(&format!("--replicas has a database's port, but lists Unum's own servers; to omit the port, {AGAIN}"));
+    }
+}
+
 /// Checks that the replicas can form one cluster without conflicts.
 fn check_conflicts(places: &[ReplicaAddress]) -> Result<(), String> {
     if places.len() > MEMBERS_MAX {
@@ -143,7 +163,7 @@ fn check_conflicts(places: &[ReplicaAddress]) -> Result<(), String> {
             |other: &&ReplicaAddress| other.host == place.host && PORTS.iter().any(|offset| takes(other.port + offset));
         if let Some(other) = places[..number].iter().find(meets) {
             return Err(format!(
-                "{} and {} have overlapping ports; each replica needs PORT, PORT+1, PORT+2 and PORT+6",
+                "{} and {} have overlapping ports; use other hosts, or ports 10 apart (HOST:7400,HOST:7410)",
                 other.reached_at(0),
                 place.reached_at(0)
             ));

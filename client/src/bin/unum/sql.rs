@@ -11,6 +11,7 @@ use unum_repl::{OutputFormat, Script, Verdict};
 use unum_sdk::{Consistency, Error, Invalid};
 
 use crate::Connection;
+use crate::output::warn;
 
 #[derive(Debug, Args)]
 pub(crate) struct SqlArgs {
@@ -62,11 +63,7 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         let why = format!("unexpected positional argument; {remedy}\n");
         clap::Error::raw(ErrorKind::UnknownArgument, why).exit();
     }
-    if let Some(name) = args.output.as_deref().and_then(Path::to_str)
-        && <OutputFormat as ValueEnum>::from_str(name, true).is_ok()
-    {
-        eprintln!("warning: -o writes to a file named {name}; to choose the format, use --format {name}");
-    }
+    warn_of_output(&args);
     let file = args.file.as_deref().filter(|path| *path != Path::new("-"));
     let user = args.connection.user.clone().or_else(|| std::env::var("USER").ok()).unwrap_or_default();
     let format = if args.csv_safe { OutputFormat::CsvSafe } else { args.format };
@@ -83,6 +80,9 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         // Each -e is a statement of its own, with or without its semicolon. The line break ends a trailing comment.
         args.execute.join("\n;\n")
     } else if std::io::stdin().is_terminal() {
+        if args.output.is_some() {
+            warn("the interactive shell ignores -o; type \\o FILE, or pass the statement with -e");
+        }
         return unum_repl::run_interactive_as(&client, format, !args.no_rc).await.map(|()| ExitCode::SUCCESS);
     } else {
         let mut text = String::new();
@@ -91,9 +91,28 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         })?;
         text
     };
+    if text.trim().is_empty() {
+        warn("there is no statement to run; pass one with -e 'SQL', or use a terminal (docker exec -it, ssh -t)");
+    }
     let script = Script { bail: args.bail, output: args.output.as_deref(), file, ..Script::default() };
     Ok(match unum_repl::run_script_as(&client, &text, script, format, &mut std::io::stdout()).await? {
         Verdict::Done => ExitCode::SUCCESS,
         Verdict::Failed { exit_code } => ExitCode::from(exit_code),
     })
+}
+
+/// Warns if -o was probably meant to choose the format.
+fn warn_of_output(args: &SqlArgs) {
+    let Some(name) = args.output.as_deref().and_then(Path::to_str) else { return };
+    let is_format = |name: &str| <OutputFormat as ValueEnum>::from_str(name, true).is_ok();
+    let is_table = matches!(args.format, OutputFormat::Table) && !args.csv_safe;
+    match name.rsplit_once('.') {
+        None if is_format(name) => {
+            warn(&format!("-o writes to a file named {name}; to choose the format, use --format {name}"));
+        }
+        Some((_, format)) if is_table && format != "table" && is_format(format) => {
+            warn(&format!("{name} gets an aligned table, whatever its extension; add --format {format}"));
+        }
+        _ => {}
+    }
 }

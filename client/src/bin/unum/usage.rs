@@ -4,7 +4,7 @@ use std::io::Write;
 
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 use clap::{Arg, Command};
-use unum_host::usage::{self, lists};
+use unum_host::usage::{self, is_correction, lists};
 
 use crate::tasks;
 
@@ -30,7 +30,9 @@ pub(crate) fn exit(mut error: Error, root: &Command) -> ! {
         }
         ErrorKind::InvalidSubcommand => line.command_tips(&mut error),
         ErrorKind::UnknownArgument => line.argument_tips(&mut error),
-        ErrorKind::MissingRequiredArgument => line.example().into_iter().collect(),
+        ErrorKind::MissingRequiredArgument => {
+            ["add them to the command".to_owned()].into_iter().chain(line.example()).collect()
+        }
         _ => line.verb_tips().unwrap_or_else(|| line.value_tips(&error)),
     };
     if !tips.is_empty() {
@@ -113,6 +115,11 @@ impl<'a> CommandLine<'a> {
         if let Some(flag) = self.unquoted_command() {
             return vec![format!("if it belongs to the command of {flag}, put that whole value in quotes")];
         }
+        if self.path == ["mcp"] && lists("--port --listen --transport --http --sse --stdio --read-only", &typed) {
+            return vec![
+                "omit it: MCP is read-only, on standard input and output; --endpoints selects the cluster".into(),
+            ];
+        }
         if let Some(tip) = usage::equivalent(&typed, &flags) {
             error.remove(ContextKind::SuggestedArg);
             return vec![tip.to_owned()];
@@ -175,14 +182,4 @@ fn keep_corrections(error: &mut Error, kind: ContextKind, typed: &str) -> bool {
         error.insert(kind, ContextValue::String(name.to_owned()));
     }
     correction.is_some()
-}
-
-/// Whether one name starts with the other, or they differ by one letter or by two swapped letters.
-fn is_correction(typed: &str, name: &str) -> bool {
-    let common = typed.bytes().zip(name.bytes()).take_while(|(a, b)| a == b).count();
-    match (&typed.as_bytes()[common..], &name.as_bytes()[common..]) {
-        ([], _) | (_, []) => true,
-        ([a, b, typed @ ..], [c, d, name @ ..]) if (a, b, typed) == (d, c, name) => true,
-        (typed, name) => typed[1..] == name[1..] || typed[1..] == *name || *typed == name[1..],
-    }
 }

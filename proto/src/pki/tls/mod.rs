@@ -290,7 +290,7 @@ impl Certificates {
             match inner {
                 Some(Error::InvalidMessage(_)) => io::Error::other(
                     "the server does not use TLS on this port; check the address, or connect without \
-                     certificates if authentication is disabled",
+                     certificates if authentication is disabled (--endpoints without --certs or --profile)",
                 ),
                 _ => error,
             }

@@ -48,7 +48,7 @@ use super::connections::{Accepted, Bounds, Connection, MemberAddresses};
 use super::listener::Listener;
 use super::revocations::Revocations;
 use super::tls::secure;
-use super::wrong_protocol::{Opening, Protocol};
+use super::wrong_protocol::{self, Opening, Protocol};
 use crate::service::cluster::init::InitialMember;
 use crate::service::ingest::upload::UploadService;
 
@@ -152,8 +152,15 @@ async fn serve_one(
     let mut caller = Caller::new(&connection.connect_info(), &server.trusted);
     let Some(opening) = stop.run_until_cancelled(Opening::of(&connection)).await else { return Ok(()) };
     let stream = match (opening?, certificates) {
-        // Browsers open connections in advance, and could take an error for MySQL clients as a response.
-        (Opening::Silent, _) => return Err(std::io::ErrorKind::TimedOut.into()),
+        (Opening::Silent, _) => {
+            wrong_protocol::log_silence(&caller.host());
+            return Ok(());
+        }
+        (Opening::Tls, None) => {
+            wrong_protocol::log_unexpected_tls(&caller.host());
+            // Clients recognize the plaintext 400 response that follows.
+            Either::Left(connection)
+        }
         (Opening::Plain(protocol), _) if protocol != Protocol::Http1 => {
             protocol.reject(connection, "HTTP").await;
             return Ok(());

@@ -72,7 +72,7 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
     let version = head.version;
     let ParsedRequest { query, format, bigint, interval_ms } = ParsedRequest::read(&head, body, user).await?;
     if interval_ms.is_some() {
-        return Err(Problem::wrong("interval_ms applies only to /v1/watch"));
+        return Err(Problem::wrong("interval_ms applies only to /v1/watch; omit it"));
     }
     let requester = Requester { who, host: caller.host(), connection: None };
     let (head, mut parts) = api.queries.execute(query, requester).await?.head().await?;

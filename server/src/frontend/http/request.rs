@@ -84,6 +84,8 @@ impl ParsedRequest {
                 Problem::wrong(format!("the body is not a valid JSON object: {why}; send {{\"sql\": \"…\"}}"))
             })?;
             more.into_iter().try_for_each(|(name, value)| add(&mut said, name, value))?;
+        } else if body.starts_with("--") && body.lines().nth(1).is_some_and(is_form_part) {
+            return Err(Problem::wrong("the body is a multipart form; send only the statement (curl -d, not -F)"));
         } else if !body.is_empty() {
             add(&mut said, "sql".to_owned(), Json::String(body))?;
         }
@@ -122,6 +124,10 @@ impl ParsedRequest {
     }
 }
 
+fn is_form_part(line: &str) -> bool {
+    line.starts_with("Content-Disposition: form-data")
+}
+
 /// The key of a change, if there is one.
 pub(super) fn change_key(headers: &HeaderMap) -> Result<Option<&[u8]>, Problem> {
     let mut keys = headers.get_all(CHANGE_KEY).iter().map(HeaderValue::as_bytes);
@@ -149,7 +155,10 @@ pub(super) async fn whole(head: &Parts, body: Body, bytes_max: usize, remedy: &s
         let why = format!("unsupported Content-Encoding {encoding:?}; send the body uncompressed");
         return Err(Problem::wrong(why).with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE));
     }
-    let late = |_| Problem::wrong("timed out reading the request body").with_status(StatusCode::REQUEST_TIMEOUT);
+    let late = |_| {
+        Problem::wrong("timed out reading the request body; check Content-Length")
+            .with_status(StatusCode::REQUEST_TIMEOUT)
+    };
     let read = tokio::time::timeout(BODY_TIMEOUT, read(body, bytes_max)).await.map_err(late)?;
     // A truncated statement could have a different meaning.
     let bytes = read.map_err(|error| Problem::wrong(format!("the request body is incomplete: {error}")))?;
@@ -258,12 +267,13 @@ fn add(said: &mut Map<String, Json>, name: String, value: Json) -> Result<(), Pr
 fn in_query(query: &str) -> Result<Map<String, Json>, Problem> {
     let mut said = Map::new();
     if percent_encoding::percent_decode_str(query).decode_utf8().is_err() {
-        return Err(Problem::wrong("the query string is not valid UTF-8"));
+        return Err(Problem::wrong("the query string is not valid UTF-8; percent-encode it as UTF-8"));
     }
     for (name, text) in url::form_urlencoded::parse(query.as_bytes()) {
         let value = match name.as_ref() {
-            "params" | "min_revision" | "timeout_ms" | "interval_ms" => read_json(&text)
-                .map_err(|why| Problem::wrong(format!("{name} must be valid JSON, got {text:?}: {why}")))?,
+            "params" | "min_revision" | "timeout_ms" | "interval_ms" => read_json(&text).map_err(|why| {
+                Problem::wrong(format!("{name} must be valid JSON, got {text:?}: {why}; use values as in {EXAMPLE}"))
+            })?,
             _ => Json::String(text.into_owned()),
         };
         add(&mut said, name.into_owned(), value)?;
@@ -279,7 +289,7 @@ fn value(json: Json) -> Result<Value, Problem> {
             (Some(number), ..) => Value::Int64(number),
             (_, Some(number), _) => Value::UInt64(number),
             (.., Some(number)) => Value::Float64(number),
-            _ => return Err(Problem::wrong(format!("parameter {number} is out of range"))),
+            _ => return Err(Problem::wrong(format!("parameter {number} is out of range; send it as a string"))),
         },
         Json::String(text) => Value::Text(text),
         Json::Array(_) | Json::Object(_) => {

@@ -257,7 +257,8 @@ impl Authenticator {
             return Err(Refused::Told(Failure::denied(
                 user,
                 host,
-                "a password or a client certificate for this user is required",
+                "a password or a client certificate for this user is required; pass -u NAME -p for a user from \
+                 CREATE USER or `unum init --admin`",
             )));
         }
         let scramble = Scramble { salt, answer };

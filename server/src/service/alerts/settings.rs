@@ -203,6 +203,7 @@ impl TryFrom<Vec<WebhookKeys>> for WebhookSections {
 
 fn webhook(name: &str, keys: WebhookKeys) -> Result<Destination, &'static str> {
     let address = match (keys.url, keys.url_file) {
+        (Some(url), None) if url.starts_with('$') => return Err("variables in url are not expanded; use url_file"),
         (Some(url), None) => Address::Secret(parse_url(&url).ok_or("url must be a complete HTTP or HTTPS URL")?),
         (None, Some(path)) if path.to_string_lossy().contains("://") => return Err("url_file must be a path; use url"),
         (None, Some(path)) => Address::File(path),

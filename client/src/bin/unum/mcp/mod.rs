@@ -3,6 +3,7 @@
 mod result;
 mod tools;
 
+use std::io::IsTerminal;
 use std::os::fd::AsFd;
 
 use rmcp::model::{
@@ -16,12 +17,16 @@ use tokio::sync::Semaphore;
 use unum_sdk::{Client, Error};
 
 use crate::Connection;
+use crate::output::warn;
 
 /// Tool calls that run at a time. Others wait.
 const CALLS_MAX: usize = 4;
 
 /// Serves one assistant until it closes standard input. An unreachable cluster fails the calls, not the server.
 pub(crate) async fn run(connection: Connection) -> Result<(), Error> {
+    if std::io::stdin().is_terminal() {
+        warn("waiting for MCP messages; press Ctrl-C, and let an assistant start this command (docs/MCP.md)");
+    }
     let server = Server { client: connection.long_lived()?, slots: Semaphore::new(CALLS_MAX) };
     let transport = (duplicate(std::io::stdin())?, duplicate(std::io::stdout())?);
     let running = server.serve(transport).await.map_err(|error| {
