@@ -19,15 +19,12 @@ pub(crate) struct KillWatch {
     requests: Streaming<wire::SessionKill>,
 }
 
-fn no_answer(endpoint: &Endpoint, time: Duration) -> String {
-    no_answer(&endpoint.addr, time)
-}
-
 impl KillWatch {
     pub(crate) async fn open(endpoint: &Endpoint, node: &NodeKey, time: Duration) -> Result<Self, Attempt> {
         let mut client = SessionsClient::new(endpoint.channel.clone());
         let opened = client.watch_kills(wire::WatchKillsRequest { node: Some(node.into()) });
-        let opened = tokio::time::timeout(time, opened).await.map_err(|_| Attempt::Retry(no_answer(endpoint, time)))?;
+        let opened =
+            tokio::time::timeout(time, opened).await.map_err(|_| Attempt::Retry(no_answer(&endpoint.addr, time)))?;
         let requests = opened.map_err(|status| to_attempt(&endpoint.addr, &status))?.into_inner();
         Ok(Self { endpoint: endpoint.clone(), requests })
     }
@@ -44,6 +41,6 @@ impl KillWatch {
 pub(crate) async fn report_kill(endpoint: &Endpoint, report: &KillReport, time: Duration) -> Result<bool, Attempt> {
     let mut client = SessionsClient::new(endpoint.channel.clone());
     let reply = tokio::time::timeout(time, client.report_kill(wire::KillReport::from(report))).await;
-    let reply = reply.map_err(|_| Attempt::Unknown(no_answer(endpoint, time)))?;
+    let reply = reply.map_err(|_| Attempt::Unknown(no_answer(&endpoint.addr, time)))?;
     Ok(reply.map_err(|status| to_attempt(&endpoint.addr, &status))?.into_inner().accepted)
 }
