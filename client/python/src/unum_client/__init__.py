@@ -3,17 +3,30 @@
 from ._client import Ack, Client, Result
 from ._values import Column, Row
 from ._watch import Batch
-from .errors import Error, OperationalError, OutcomeUnknownError, ProgrammingError
+from .dbapi import connect
+from .errors import (
+    DatabaseError,
+    DataError,
+    Error,
+    InterfaceError,
+    OperationalError,
+    OutcomeUnknownError,
+    ProgrammingError,
+)
 
 __all__ = [
     "Ack",
     "Batch",
     "Client",
     "Column",
+    "DataError",
+    "DatabaseError",
     "Error",
+    "InterfaceError",
     "OperationalError",
     "OutcomeUnknownError",
     "ProgrammingError",
     "Result",
     "Row",
+    "connect",
 ]

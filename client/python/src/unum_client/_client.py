@@ -7,6 +7,7 @@ import ssl
 import uuid
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Self
 from urllib.parse import urlencode
 
 from ._transport import Attempts, Transport, read_json
@@ -42,6 +43,7 @@ class Result(AttributeHint):
     def __len__(self) -> int:
         return len(self.rows)
 
+    @example('result[0]["id"], or [row["id"] for row in result]')
     def __getitem__(self, index: int) -> Row:
         return self.rows[index]
 
@@ -64,7 +66,7 @@ class Client(AttributeHint):
     SSL context. `timeout` limits one attempt, and no attempt starts after `retry_for`; both are in seconds.
     """
 
-    _hint = "use query, push or watch, or unum_client.dbapi.connect for cursors; a Client needs no closing"
+    _hint = "use query, push or watch, or unum_client.connect for cursors and pandas.read_sql"
 
     @example('Client("HOST:7401"), or with TLS Client("HOST:7401", certs="DIR", user="NAME", password="PASSWORD")')
     def __init__(
@@ -80,13 +82,25 @@ class Client(AttributeHint):
     ) -> None:
         if not isinstance(timeout, int | float) or not 0 < timeout < math.inf:
             raise InterfaceError(f"invalid timeout {timeout!r}; pass a positive number of seconds")
+        if not isinstance(retry_for, int | float):
+            raise InterfaceError(f"invalid retry_for {retry_for!r}; pass a number of seconds, or 0 for no retries")
         addresses = endpoints.split(",") if isinstance(endpoints, str) else endpoints
         self._transport = Transport(addresses, certs, user, password)
         self._consistency, self._timeout, self._retry_for = consistency, timeout, retry_for
 
+    def close(self) -> None:
+        """Has no effect, because each call closes its own connection."""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
     @example('client.query("SELECT * FROM nodes WHERE id = ?", ["web_1"])')
     def query(self, sql: str, parameters: Sequence[object] = ()) -> Result:
         """Runs one statement, binding `parameters` to its `?` placeholders. A change is applied once."""
+        _check_statement(sql, parameters)
         body = self._statement(sql, parameters, consistency=self._consistency)
         headers = {"Idempotency-Key": uuid.uuid4().hex}
         attempts = Attempts(self._transport, self._retry_for, writes=not _READ.match(sql))
@@ -142,12 +156,19 @@ class Client(AttributeHint):
             else:
                 return Ack(ack["revision"], ack["rows"], ack["duplicate"], ack["notes"], ack["warnings"])
 
+    @example('for batch in client.watch("SELECT * FROM nodes", interval=5): print(batch.rows)')
     def watch(
         self, sql: str, parameters: Sequence[object] = (), *, interval: float = 1
     ) -> Generator[Batch, None, None]:
         """Yields the result of a SELECT every `interval` seconds, changed or not, until the generator is closed."""
         if not isinstance(interval, int | float) or not 0 < interval < math.inf:
             raise ProgrammingError(f"invalid interval {interval!r}; pass a positive number of seconds")
+        if callable(parameters):
+            raise ProgrammingError("watch takes no callback; iterate over it: for batch in client.watch(sql)")
+        _check_statement(sql, parameters)
+        return self._batches(sql, parameters, interval)
+
+    def _batches(self, sql: str, parameters: Sequence[object], interval: float) -> Generator[Batch, None, None]:
         body = self._statement(sql, parameters, interval_ms=round(interval * 1000))
         follower, timeout = Follower(), self._timeout + interval
         attempts: Attempts | None = None
@@ -166,7 +187,12 @@ class Client(AttributeHint):
                 attempts.failed(error)
 
     def _statement(self, sql: str, parameters: Sequence[object], **options: object) -> bytes:
-        if isinstance(parameters, str | bytes | Mapping | set | frozenset) or not isinstance(parameters, Iterable):
-            raise ProgrammingError("parameters must be a list or tuple, with one value for each ?")
         options |= {"min_revision": self._transport.revision, "timeout_ms": math.ceil(self._timeout * 1000)}
         return encode({"sql": sql, "params": list(parameters), "bigint": "string", **options})
+
+
+def _check_statement(sql: object, parameters: object) -> None:
+    if not isinstance(sql, str):
+        raise ProgrammingError(f"the statement must be a str, not {type(sql).__name__}; pass its SQL text")
+    if isinstance(parameters, str | bytes | Mapping | set | frozenset) or not isinstance(parameters, Iterable):
+        raise ProgrammingError("parameters must be a list or tuple, with one value for each ?")

@@ -66,6 +66,9 @@ def _address(endpoint: str, has_tls: bool) -> tuple[str, int]:
         (url.hostname or "").encode("idna")
     except ValueError as error:
         raise errors.InterfaceError(f"invalid endpoint: {error}; use HOST:PORT") from None
+    if url.scheme not in ("", "http", "https"):
+        remedy = f"use the HTTP address of a Unum replica, as in HOST:{DEFAULT_PORT}"
+        raise errors.InterfaceError(f"invalid endpoint scheme {url.scheme}://; {remedy}")
     if not url.hostname or re.search(r"[\0- \x7f@]", url.netloc) or url.path.strip("/") or url.query:
         raise errors.InterfaceError("invalid endpoint; use HOST:PORT, without credentials or a path")
     if url.scheme not in ("", "https" if has_tls else "http"):
@@ -74,15 +77,27 @@ def _address(endpoint: str, has_tls: bool) -> tuple[str, int]:
 
 
 def _tls_context(directory: Path, with_identity: bool) -> ssl.SSLContext:
+    directory = directory.expanduser()
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     try:
         context.load_verify_locations(directory / "replicas-authority.pem")
         if with_identity:
             context.load_cert_chain(directory / "certificate.pem", directory / "key.pem")
     except OSError as error:
-        remedy = "it needs replicas-authority.pem and, without a user, certificate.pem and key.pem"
+        remedy = (
+            "pass a directory from `unum cert issue user/NAME --out DIR`: "
+            "it needs replicas-authority.pem and, without a user, certificate.pem and key.pem"
+        )
         raise errors.InterfaceError(f"cannot load certificates from {directory}: {error}; {remedy}") from error
     return context
+
+
+def _connect_remedy(error: OSError) -> str:
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return "use this cluster's certs, and a host name that the replica's certificate lists"
+    if isinstance(error, ssl.SSLError):
+        return "check the port, and pass certs only for a cluster that uses TLS"
+    return f"check that `unumd serve` is running, and that this is its --http-listen address (port {DEFAULT_PORT})"
 
 
 class Transport:
@@ -123,7 +138,7 @@ class Transport:
             try:
                 connection.connect()
             except OSError as error:
-                remedy = "check the address, that the replica runs, and that certs matches its TLS setup"
+                remedy = _connect_remedy(error)
                 raise NotConnectedError(f"cannot connect to {host}:{port}: {error}; {remedy}") from error
             try:
                 connection.sock.settimeout(timeout + GRACE_S)
@@ -142,11 +157,16 @@ class Transport:
         if response.status == 200:
             return
         if response.headers.get_content_type() == "application/problem+json":
-            raise error_of(json.loads(response.read(PROBLEM_BYTES_MAX)))
+            error = error_of(json.loads(response.read(PROBLEM_BYTES_MAX)))
+            if response.status == 401 and not self._tls:
+                error.add_note('pass certs="DIR", a directory from `unum cert issue user/NAME --out DIR`')
+            raise error
         detail = f"HTTP status {response.status} {response.reason}"
         if response.status == 400 and response.headers.get_content_type() == "text/plain":
             # A replica's other ports name the right one.
             detail += f": {response.read1(REASON_BYTES_MAX).decode(errors='replace').strip()!r}"
+        else:
+            detail += f"; check that the endpoint leads to a replica's HTTP port ({DEFAULT_PORT} by default)"
         # A proxy may have forwarded the request before it failed.
         raise NoResponseError(detail) if response.status >= 500 else errors.InterfaceError(detail)
 

@@ -1,5 +1,6 @@
 """Conversion between Python values and the JSON of the HTTP API."""
 
+import io
 import json
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -78,6 +79,12 @@ def encode(value: object) -> bytes:
 
 def encode_rows(rows: Iterable[Mapping[str, object]]) -> bytes:
     """Encodes rows as a JSON array with one row per line, so that an error's line number is the row number."""
+    if isinstance(rows, Mapping):
+        raise DataError('rows is a single dict; pass a list of dicts, one per row, as in [{"ok": 1}]')
+    if isinstance(rows, io.IOBase):
+        raise DataError("rows is an open file; pass its contents with file.read()")
+    if hasattr(rows, "to_csv"):
+        raise DataError(f"rows is a {type(rows).__name__}; pass rows.to_csv(index=False)")
     lines = []
     for row in rows:
         if not isinstance(row, Mapping):

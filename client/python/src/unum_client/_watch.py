@@ -7,20 +7,26 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._transport import NoResponseError, error_of
+from ._usage import AttributeHint
 from ._values import Column, Row, decode_columns, decode_rows
 
 SCHEMA_CHANGED = 1412
 
 
 @dataclass(frozen=True)
-class Batch:
+class Batch(AttributeHint):
     """A query's unordered `rows` at a revision, and the signed row counts by which they differ from the last batch."""
+
+    _hint = "use its rows, a list of dicts, or its changes"
 
     columns: list[Column]
     rows: list[Row]
     changes: list[tuple[int, Row]]
     revision: int
     warnings: list[str]
+
+    def __iter__(self) -> Iterator[Row]:
+        return iter(self.rows)
 
 
 class Follower:

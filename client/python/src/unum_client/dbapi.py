@@ -71,7 +71,8 @@ class _Closable:
 
     def _check_open(self) -> None:
         if self._is_closed:
-            raise InterfaceError(f"the {type(self).__name__.lower()} is closed")
+            name = type(self).__name__.lower()
+            raise InterfaceError(f"the {name} is closed; use it inside its with block, or open a new one")
 
     def __enter__(self) -> Self:
         return self
@@ -83,7 +84,7 @@ class _Closable:
 class Connection(_Closable, AttributeHint):
     """A `Client` as a DB-API connection."""
 
-    _hint = "run statements with cursor().execute(sql)"
+    _hint = "run statements with cursor().execute(sql), or use its client attribute to query, push and watch"
 
     def __init__(self, client: Client) -> None:
         self.client = client
@@ -101,8 +102,10 @@ class Connection(_Closable, AttributeHint):
         self._check_open()
 
 
-class Cursor(_Closable):
+class Cursor(_Closable, AttributeHint):
     """Runs statements and holds the whole result of the last one."""
+
+    _hint = "use execute, then fetchone, fetchmany or fetchall; description has the column names"
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
@@ -111,6 +114,7 @@ class Cursor(_Closable):
         self.description: list[tuple[str, str, None, None, None, None, None]] | None = None
         self._rows: Iterator[tuple[Any, ...]] = iter(())
 
+    @example('cursor.execute("SELECT * FROM nodes WHERE id = ?", ["web_1"])')
     def execute(self, operation: str, parameters: Sequence[object] | None = None) -> Self:
         self._check_open()
         self.description, self.rowcount = None, -1

@@ -1,0 +1,59 @@
+"""Calls in the style of other libraries either work or name the right call."""
+
+import io
+
+import pytest
+
+import unum_client
+
+
+def test_client_is_a_context_manager(client):
+    with client as entered:
+        assert entered.query("SELECT 1 AS n").rows == [{"n": 1}]
+
+
+def test_package_exports_connect(endpoint, certs):
+    with unum_client.connect(endpoint, certs=certs) as connection:
+        assert connection.cursor().execute("SELECT 1").fetchall() == [(1,)]
+
+
+def test_iterating_over_a_batch_yields_its_rows(client):
+    assert list(next(client.watch("SELECT 1 AS n"))) == [{"n": 1}]
+
+
+@pytest.mark.parametrize(
+    ("rows", "message"),
+    [
+        ({"ok": 1}, "single dict; pass a list"),
+        ({}, "single dict; pass a list"),
+        (io.StringIO(), "pass its contents"),
+    ],
+)
+def test_rows_of_the_wrong_type_name_the_conversion(client, rows, message):
+    with pytest.raises(unum_client.DataError, match=message):
+        client.push("app/usage", "usage", rows)
+
+
+def test_watch_rejects_a_callback_without_being_iterated(client):
+    with pytest.raises(unum_client.ProgrammingError, match="for batch in"):
+        client.watch("SELECT 1", print)
+
+
+def test_database_url_is_rejected_without_its_password():
+    with pytest.raises(unum_client.InterfaceError, match="HOST:7401") as rejected:
+        unum_client.connect("postgres://app:hush@db/shop")
+    assert "hush" not in str(rejected.value)
+
+
+def test_data_frame_names_a_conversion_that_works(client):
+    import pandas
+
+    frame = pandas.DataFrame({"ok": [1, None], "n": [1, 2]})
+    with pytest.raises(unum_client.DataError, match="DataFrame; pass rows.to_csv"):
+        client.push("app/usage", "frame", frame)
+    assert client.push("app/usage", "frame", frame.to_csv(index=False)).rows == 2
+
+
+def test_missing_certs_names_the_argument(endpoint):
+    with pytest.raises(unum_client.OperationalError, match='pass certs="DIR"'):
+        unum_client.Client(endpoint).query("SELECT 1")
