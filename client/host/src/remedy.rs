@@ -78,9 +78,6 @@ pub fn add(message: String) -> String {
         {
             format!("{message}; ask an administrator to GRANT it")
         }
-        _ if message.starts_with("standard input: cannot detect the input format") => {
-            format!("{message}; for bare values, use --format csv --no-header --schema 'value DOUBLE'")
-        }
         Some(remedy) if !message.contains([';', '\n']) => format!("{message}; {remedy}"),
         _ => message,
     }

@@ -27,7 +27,9 @@ impl std::str::FromStr for Format {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        <Self as clap::ValueEnum>::from_str(text, true)
+        <Self as clap::ValueEnum>::from_str(text, true).map_err(|_| {
+            format!("unknown format {text:?}; use csv, tsv, ndjson, json, columns, prometheus, slow-log or logfmt")
+        })
     }
 }
 

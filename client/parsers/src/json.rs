@@ -68,7 +68,13 @@ pub(super) fn read(text: &str, path: Option<&Path>, sheet: &mut Sheet) -> Result
         let document = document.map_err(|e| {
             let remedy = match e.is_eof() {
                 true => "provide a complete document, or one object per line",
-                false => "put keys and strings in double quotes, and remove comments, trailing commas and other text",
+                false if !text.trim_start().starts_with(['{', '[']) => {
+                    "remove any text before the JSON, or name the actual format, as in --format csv"
+                }
+                false => {
+                    "put keys and strings in double quotes, write null for NaN and None, and remove comments, \
+                     trailing commas and other text"
+                }
             };
             Invalid::new(format!("invalid JSON: {e}"), remedy)
         })?;
@@ -104,7 +110,11 @@ impl Reader<'_> {
         let line = self.line_of(json);
         if !json.is_object() {
             let what = format!("row {}: {} is not a JSON object", self.sheet.rows() + 1, quoted(json.text()));
-            return Err(at(line, what, "select the row objects, for example with --path .items[]"));
+            return Err(at(
+                line,
+                what,
+                "write rows as [{\"name\": 1}], or select them, for example with --path .items[]",
+            ));
         }
         ndjson::add_object(json, line, KeyOrder::Sorted, self.sheet)
     }

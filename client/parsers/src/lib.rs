@@ -40,6 +40,7 @@ mod schema;
 mod sheet;
 mod slow_log;
 mod types;
+mod unsupported;
 
 use std::path::Path;
 
@@ -178,7 +179,10 @@ impl Reading {
         if matches!(known, None | Some(Format::Csv | Format::Tsv | Format::Columns)) {
             csv::boxed::check_vertical(text)?;
         }
-        let format = match known.or_else(|| if is_delimited { Some(Format::Csv) } else { Format::of_text(text) }) {
+        let format = known.or_else(|| if is_delimited { Some(Format::Csv) } else { Format::of_text(text) });
+        let misread = unsupported::recognize(text, format).filter(|_| !options.no_header);
+        sheet.report.warnings.extend(misread.as_ref().map(Invalid::to_string));
+        let format = match format {
             // With a path, each line is one of several documents.
             Some(Format::Ndjson) if self.path.is_some() => Format::Json,
             Some(Format::Columns) if text.trim().is_empty() => {
@@ -191,8 +195,8 @@ impl Reading {
                 return Err(Invalid::new("the input is empty", remedy));
             }
             None => {
-                let remedy = "specify --format csv, tsv, ndjson, json, columns, prometheus, slow-log or logfmt";
-                return Err(Invalid::new("cannot detect the input format", remedy));
+                let undetected = || Invalid::new("cannot detect the input format", unsupported::remedy(text));
+                return Err(misread.unwrap_or_else(undetected));
             }
         };
         if matches!(format, Format::Columns | Format::Prometheus | Format::Logfmt) {
@@ -201,6 +205,9 @@ impl Reading {
         }
         if format == Format::Ndjson && known.is_none() {
             ndjson::check_detected(text, &mut sheet.report);
+        }
+        if self.path.is_some() && format != Format::Json {
+            sheet.report.warnings.push("--path is ignored because the input is not JSON; remove it".to_owned());
         }
         sheet.stated_rows = stated_rows;
         let (schema, any) = (self.columns.as_ref(), &csv::layout::DELIMITERS[..]);
@@ -216,7 +223,8 @@ impl Reading {
             Format::Prometheus => prometheus::read(text, sheet),
             Format::SlowLog => slow_log::read(text, sheet),
             Format::Logfmt => logfmt::read(text, sheet),
-        }?;
+        }
+        .map_err(|error| misread.filter(|_| !sheet.is_over_limit).unwrap_or(error))?;
         sheet.check_stated_rows();
         Ok(Some(format))
     }

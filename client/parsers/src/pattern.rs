@@ -44,6 +44,9 @@ pub(super) fn read(text: &str, LinePattern(regex): &LinePattern, sheet: &mut She
         let cell = |name: &str| Cell::untyped(found.name(name)?.as_str().trim());
         sheet.add_members(line, names.iter().map(|name| (name, cell(name))))?;
     }
+    if others > 0 && sheet.rows() == 0 {
+        sheet.report.warnings.push("no line matches the pattern; compare it with a line of the input".to_owned());
+    }
     if others > 0 {
         sheet.report.notes.push(format!("skipped {others} lines that do not match the pattern"));
     }

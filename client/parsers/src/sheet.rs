@@ -117,7 +117,11 @@ impl Sheet {
         let position = self.columns.len();
         if position == COLUMNS_MAX {
             let what = format!("too many columns at {} (field {})", quoted(header), position + 1);
-            return Err(at(line, what, format!("the limit is {COLUMNS_MAX}")));
+            return Err(at(
+                line,
+                what,
+                format!("the limit is {COLUMNS_MAX}: push fewer columns, or turn them into rows"),
+            ));
         }
         let name = names::legal(header, position, &self.positions);
         self.positions.insert(name.clone(), position);

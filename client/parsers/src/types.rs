@@ -89,9 +89,9 @@ fn remedy(data_type: DataType, text: &str) -> &'static str {
         {
             "specify the decimal separator with --decimal point or --decimal comma, and check the column's type"
         }
-        DataType::Int64 => "use a signed 64-bit integer",
-        DataType::UInt64 => "use an unsigned 64-bit integer",
-        DataType::Float64 => "use a finite number",
+        DataType::Int64 => "use a signed 64-bit integer, change the type in --schema, or list the text in --null",
+        DataType::UInt64 => "use an unsigned 64-bit integer, change the type in --schema, or list the text in --null",
+        DataType::Float64 => "use a finite number, change the type in --schema, or list the text in --null",
         DataType::Timestamp if datetime::is_date(text) => "specify --date-order dmy or --date-order mdy",
         DataType::Timestamp => {
             "use the form 2026-01-31 23:59:59.123456 (UTC), optionally followed by Z or an offset such as +02:00"

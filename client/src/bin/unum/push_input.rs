@@ -1,9 +1,9 @@
 //! The input of `unum push`: reads a file or standard input and parses it within the cluster's limits.
 
-use std::io::Read;
+use std::io::{IsTerminal, Read};
 use std::sync::Arc;
 
-use unum_agent::parsers::{Columns, Options, ParseError, Parsed, Reading};
+use unum_agent::parsers::{Columns, Format, Options, ParseError, Parsed, Reading};
 use unum_host::{SharedFile, Stamp, TEXT_BYTES_MAX};
 use unum_proto::model::TableSchema;
 use unum_sdk::{Client, Error, Table, TableName, TableSnapshot};
@@ -80,12 +80,16 @@ impl Input {
                 Err(error) => tracing::warn!(%error, "cannot read the cluster's limits; assuming the defaults"),
             }
         }
+        let has_header = parsed.as_ref().is_ok_and(|parsed| matches!(parsed.format, Some(Format::Csv | Format::Tsv)));
         let table = match parsed {
             Ok(parsed) => Some(parsed.table),
             Err(ParseError::EmptyList) => self.empty_table(client).await?,
             Err(error) => return Err(self.refused(&error)),
         };
         let Some(rows) = table.map(Table::snapshot) else { return Ok(Some(Vec::new())) };
+        if has_header && rows.rows.is_empty() && self.schema.is_none() && self.reading.columns.is_none() {
+            tracing::warn!("{}: the input has only a header; if that line is data, pass --no-header", self.name());
+        }
         self.schema = Some(Arc::clone(&rows.schema));
         Ok(Some(vec![match &mut self.log {
             Some(log) => log.news(&bytes, rows),
@@ -175,6 +179,9 @@ async fn cluster_limits(client: &Client) -> Result<Limits, Error> {
 }
 
 async fn stdin() -> std::io::Result<Vec<u8>> {
+    if std::io::stdin().is_terminal() {
+        tracing::warn!("waiting for rows from the terminal; end them with Ctrl-D, or pass --file PATH");
+    }
     let read = || {
         let mut bytes = Vec::new();
         std::io::stdin().lock().take(TEXT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;

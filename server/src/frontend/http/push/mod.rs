@@ -166,7 +166,8 @@ impl Input {
         let is_json = matches!(body.trim_ascii_end().last(), None | Some(b']' | b'}'));
         if rows == 0 && !is_json && !body.contains(&b'\n') {
             return Err(Problem::wrong(
-                "the body has no rows or line breaks; with curl, use --data-binary instead of -d, and @ before a file name",
+                "the body has no rows or line breaks; send the file's contents, not its name: with curl, use --data-binary instead \
+                 of -d, and @ before a file name",
             ));
         }
         let mut upload = Upload::new(node, table).map_err(invalid)?;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
 use unum_parsers::args::{AppendArgs, InputArgs};
 use unum_proto::model::limits::{LABELS_MAX, TTL_MS_MAX};
@@ -58,6 +59,13 @@ impl Parameters {
             let message = error.to_string();
             let cause = message.trim_start_matches("error: ").split("\n\n").next().unwrap_or_default();
             let cause = cause.split_whitespace().collect::<Vec<_>>().join(" ");
+            if error.kind() != ErrorKind::MissingRequiredArgument {
+                let remedy = unum_host::usage::remedy(&cause).unwrap_or("correct this parameter");
+                return Invalid::new(cause, remedy);
+            }
+            if cause.contains("--append") {
+                return Invalid::new(cause, "keep applies only to appended rows, so add append=true");
+            }
             let remedy = "pass flags as parameters, as in /v1/push?node_type=app&id=web_1&table=backlog";
             let quoting = if query.contains('=') && !query.contains('&') {
                 ", and quote the URL, because a shell cuts it at &"
