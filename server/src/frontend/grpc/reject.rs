@@ -54,7 +54,8 @@ impl Rejections {
 
     /// Rejects an unauthenticated connection.
     pub(super) fn reject_unauthenticated(&self, stream: TcpStream) {
-        const MESSAGE: &str = "authentication required: pass --certs DIR or --profile NAME, or set UNUM_CERTS";
+        const MESSAGE: &str = "authentication required: pass --certs DIR or --profile NAME, or set UNUM_CERTS; \
+                               for an agent, pass --enroll with a token from `unum token create --host NAME`";
         self.reject(ready(Ok(stream)), Status::unauthenticated(MESSAGE));
     }
 
