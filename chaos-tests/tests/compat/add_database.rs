@@ -30,6 +30,7 @@ impl Host {
         let mut command = Command::new(binary("unum")?);
         command.args(arguments.split(' ')).env_clear().env("UNUM_DB_PASSWORD", password);
         command.env("UNUM_STATE_DIR", self.state.path()).env("UNUM_ENDPOINTS", &self.cluster.member(1).addr);
+        command.env("UNUM_ADMIN_PASSWORD", if arguments.ends_with("--admin bare") { PASSWORD } else { "" });
         let output = command.output()?;
         let (stdout, stderr) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
         ensure!(!stdout.contains("hush") && !stderr.contains("hush"), "{stdout}{stderr}");
@@ -60,6 +61,8 @@ impl Host {
     async fn adds(&self, database: &Database, node_type: &str, admin: &str, proofs: &[&str]) -> Result<()> {
         let address = format!("127.0.0.1:{}", database.port);
         self.rejects(&format!("bare@{address}"), "wrong", "pass --admin USER")?;
+        let remedy = "pass an administrator's account";
+        self.rejects(&format!("{node_type}://unused@{address} --admin bare"), PASSWORD, remedy)?;
         assert_eq!(self.succeeds("database list", "")?, "");
         let add = format!("database add bare@{address} --id script --allow-kill");
         let script = self.succeeds(&add, PASSWORD)?;
@@ -128,6 +131,7 @@ async fn mysql_family(kind: Kind, node_type: &str, more: &str) -> Result<()> {
     ))?;
     let host = Host::start().await?;
     host.rejects(&format!("postgres://127.0.0.1:{}", database.port), "", "is a mysql server")?;
+    host.rejects(&format!("mysql://bare@127.0.0.1:{}", database.port), "wrong", "CREATE USER 'bare'@'")?;
     let proofs = [
         "cluster_table_sizes WHERE table_name = 't'",
         "cluster_index_usage WHERE index_name = 'by_a'",

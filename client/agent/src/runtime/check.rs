@@ -10,9 +10,10 @@ use unum_sdk::{Error, NodeKey};
 use super::discovery::Membership;
 use super::manifest::Manifest;
 use super::poll::{self, Abort, Numbered};
+use super::warnings;
 use crate::setup::remedies;
 use crate::sources::grants::native_client;
-use crate::sources::{Reading, SourceSpec, accounts};
+use crate::sources::{Reading, accounts};
 
 /// Finding the missing privileges visits every database of a PostgreSQL server.
 pub(crate) const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -24,7 +25,12 @@ pub type Print = fn(&str) -> Result<(), Error>;
 pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result<(), Error> {
     let mut sources = Vec::new();
     let mut failing = 0;
+    if manifest.file.nodes.is_empty() {
+        let path = manifest.shared.path().display();
+        print(&format!("warning: {path} has no nodes; run `unum database add URL`, or pass --config PATH"))?;
+    }
     for declared in &manifest.file.nodes {
+        warnings::of_node(declared).iter().try_for_each(|warning| print(&format!("warning: {warning}")))?;
         let mut membership = Membership::default();
         if declared.discover
             && let Err(why) = membership.refresh(&declared.sources[0].spec).await
@@ -41,15 +47,10 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
     let mut incomplete = Vec::new();
     for (source, reading) in sources.iter().zip(readings) {
         let title = format!("{} {} {}", source.node, source.name, source.spec.address());
-        let SourceSpec { kind, table, command, path, .. } = &source.spec;
-        if native_client(*kind).is_some() && (table.is_some() || command.is_some() || path.is_some()) {
-            print(&format!(
-                "warning: {title} ignores table, command and path; put them in a source of kind \"command\" or \"file\""
-            ))?;
-        }
         match reading {
             Err(why) => {
                 failing += 1;
+                incomplete.extend(remedies::is_denied(&why).then_some(source));
                 print(&format!("{title}: FAILS: {}", remedies::after_probing(&source.spec, why).await))?;
             }
             Ok(reading) => {

@@ -1,5 +1,6 @@
 //! Tables parsed from command output: `unum agent --table NAME='command'`.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
@@ -40,7 +41,14 @@ fn parse_table(text: &str) -> Result<(TableName, String), String> {
 
 /// Starts a separate feed for each table command, so that a hung command does not block the others.
 pub fn start(args: TablesArgs, program: &Program, node: &mut Node) -> Result<(), Error> {
+    if args.every.is_zero() {
+        tracing::warn!("--every 0s repeats the commands without a pause; raise it, or publish once with `unum push`");
+    }
+    let mut names = BTreeSet::new();
     for (name, command) in args.tables {
+        if !names.insert(name.to_string()) {
+            tracing::warn!("several commands overwrite the table {name}; give each --table its own name");
+        }
         if matches!(command.split_whitespace().next(), Some("SELECT" | "select" | "SHOW" | "WITH")) {
             tracing::warn!("--table runs a shell command, not SQL; use a client, as in {name}='psql --csv -c QUERY'");
         }

@@ -304,7 +304,8 @@ struct Listed {
 
 fn parse(line: &str) -> Result<ConfigEntry, String> {
     if !line.starts_with('{') {
-        let (key, value) = line.split_once('=').ok_or("expected key=value or a JSON object")?;
+        let (key, value) =
+            line.split_once('=').ok_or("expected key=value or a JSON object; print only settings, one per line")?;
         return Ok(ConfigEntry::new(key.trim(), value.trim(), ConfigType::Text));
     }
     let Listed { key, value, data_type, default_value, dynamic, secret, description } =

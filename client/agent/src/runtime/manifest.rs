@@ -151,7 +151,7 @@ fn warn_of_readers(_path: &Path, _text: &[u8]) {}
 
 impl File {
     pub(crate) fn parse(text: &[u8]) -> Result<Self, String> {
-        let text = std::str::from_utf8(text).map_err(|e| format!("the file is not UTF-8: {e}"))?;
+        let text = std::str::from_utf8(text).map_err(|e| format!("the file is not UTF-8: {e}; save it as UTF-8"))?;
         let file: Self = toml::from_str(text).map_err(|e| describe_parse_error(text, &e))?;
         let mut keys = Vec::new();
         for node in &file.nodes {
@@ -193,11 +193,11 @@ fn describe_parse_error(text: &str, error: &toml::de::Error) -> String {
             "line {number}: password must be {{ file = \"PATH\" }}, {{ env = \"NAME\" }} or \
              {{ credential = \"NAME\" }}, set once in a [[node.source]] section"
         ),
-        true => format!(
+        true if !remedies::is_unknown_key(name, error.message()) => format!(
             "line {number}: invalid entry for {name}; {} (the value is hidden because it may contain a secret)",
             remedy.as_deref().unwrap_or("check the key name and the quoting")
         ),
-        false => {
+        _ => {
             let remedy = remedy.map_or_else(String::new, |remedy| format!("; {remedy}"));
             format!("line {number}: {}{remedy}", error.message().trim_end().replace('\n', ", "))
         }
@@ -263,7 +263,9 @@ impl NodeSpec {
                 if let Some(other) = filled.insert(table.clone(), name.clone()) {
                     let remedy = match spec.table {
                         Some(_) => "choose a different table name",
-                        None => "select the tables of each source with tables = [\"…\"]",
+                        None => {
+                            "give each database its own [[node]], or select the tables of each source with tables = [\"…\"]"
+                        }
                     };
                     let why = format!("{other} already publishes the table {table}; {remedy}");
                     return Err(to_error(why));
@@ -418,6 +420,7 @@ mod tests {
             ("password = \"hush\"", "line 6: password must be { file = \"PATH\" }, { env = "),
             ("password: \"hush\"", "line 6: password must be"),
             ("url \"mysql://root:hush@127.0.0.1\"", "line 6: invalid entry for url; write TOML"),
+            ("urll = \"mysql://root:hush@127.0.0.1\"", "line 6: unknown field `urll`, expected one of"),
             ("intervall = \"5s\"", "line 6: unknown field `intervall`"),
         ] {
             let why = File::parse(file(line).as_bytes()).unwrap_err();

@@ -23,7 +23,7 @@ use super::poll::Numbered;
 use super::push_loop::{Node, ttl_of};
 use super::settings::{self, Settings};
 use super::source::{self, Shared};
-use super::{host, kill, node_info};
+use super::{host, kill, node_info, warnings};
 use crate::config::SettableKeys;
 use crate::runtime::lease::{Kind, publisher, state_answers};
 use crate::sources::ProcessWatch;
@@ -69,6 +69,7 @@ pub async fn run(
         host,
         clusters: TaskTracker::new(),
     };
+    log_warnings(&file);
     let mut nodes = BTreeMap::new();
     let (mut declared, mut discoveries) = (file.nodes.clone(), Discoveries::default());
     let mut applied = discoveries.nodes(&declared);
@@ -89,6 +90,7 @@ pub async fn run(
                     // An editor or a full disk may have truncated it.
                     Ok(_) if contents.bytes.is_empty() => log_failure(Err("the file is empty".into()), &path),
                     Ok(changed) => {
+                        log_warnings(&changed);
                         if changed.endpoints != file.endpoints
                             || changed.state_dir != file.state_dir
                             || changed.config_keys != file.config_keys
@@ -129,6 +131,10 @@ pub async fn run(
     common.clusters.wait().await;
     reads_host.abort();
     Ok(())
+}
+
+fn log_warnings(file: &File) {
+    file.nodes.iter().flat_map(warnings::of_node).for_each(|warning| tracing::warn!("{warning}"));
 }
 
 fn log_failure(applied: Result<(), String>, path: &Path) {

@@ -16,6 +16,7 @@ use super::remedies;
 use super::target::{REDIS_DEFAULT_USER, Target, sanitize};
 use crate::runtime::check::{self, Print, SCRIPT_TIMEOUT, within};
 use crate::runtime::manifest::{File, NodeSpec};
+use crate::runtime::warnings;
 use crate::sources::context::Options;
 use crate::sources::grants::{Accounts, Script, native_client, random_bytes};
 use crate::sources::{Kind, Missing, Secret, SourceSpec, accounts};
@@ -112,13 +113,18 @@ impl Addition<'_> {
     async fn run(&self) -> Result<(), Error> {
         let Environment { file, note, program, .. } = self.environment;
         let id = self.id()?;
-        for (name, _) in self.args.labels.iter().filter(|(_, value)| value.contains(',') && value.contains('=')) {
-            note(&format!(
-                "warning: the value of the label {name} includes the commas; repeat --label for several labels"
-            ))?;
-        }
         let requested = self.section(&self.node_type(""), &id, self.args.password_file.as_deref())?;
         let requested = File::parse(requested.as_bytes()).map_err(Error::Refused)?.nodes.remove(0);
+        for warning in warnings::of_labels(&requested.labels).chain(warnings::of_node(&requested)) {
+            note(&format!("warning: {warning}"))?;
+        }
+        if self.target.kind != Kind::Redis && self.target.user == self.usual_admin() {
+            note(&format!(
+                "warning: the agent will log in as the administrator; for an account with only monitoring privileges, \
+                 remove the user from the URL and pass --admin {}",
+                self.target.user
+            ))?;
+        }
         let existing = self.existing(&requested)?;
         let mut node = existing.clone().unwrap_or(requested);
         (self.environment.authorize)(&node.key().map_err(Error::Refused)?)?;
@@ -278,13 +284,15 @@ impl Addition<'_> {
             Err(why) if remedies::uses_system_user(&why) => Err(Error::Refused(format!(
                 "cannot log in as {admin}: {why}; this login is authenticated by its system user, not by a password. \
                  Use an administrator with a password over TCP, or omit --admin after running in the database's client: {}",
-                self.create_statement()
+                self.create_statement(&why)
             ))),
             Err(why) if remedies::is_rejected_login(&why) => Err(Error::Refused(format!(
-                "cannot log in as {admin}: {why}; check the name, and enter its password at the prompt or set {ADMIN_PASSWORD_VARIABLE}. \
-                 Otherwise, omit --admin after running: {}",
-                self.create_statement()
+                "cannot log in as {admin}: {why}; check the name (usually {}), and enter its password at the prompt or \
+                 set {ADMIN_PASSWORD_VARIABLE}. Otherwise, omit --admin after running: {}",
+                self.usual_admin(),
+                self.create_statement(&why)
             ))),
+            Err(why) if remedies::is_denied(&why) => Err(self.not_an_admin(admin, &why)),
             exists => self.explained(spec, exists).await,
         };
         if !exists? {
@@ -298,9 +306,10 @@ impl Addition<'_> {
             if may_save {
                 file.save_password(&self.password_name(), password)?;
             }
-            let created = within(spec.timeout, accounts.create(user, password)).await;
-            created
-                .map_err(|why| Error::Refused(format!("--admin {admin} cannot create the account {user}: {why}; use an administrator who may create accounts")))?;
+            match within(spec.timeout, accounts.create(user, password)).await {
+                Err(why) if remedies::is_denied(&why) => return Err(self.not_an_admin(admin, &why)),
+                created => self.explained(spec, created).await?,
+            }
             note(&format!("Created the account {user}."))?;
         }
         Ok(accounts)
@@ -331,12 +340,31 @@ impl Addition<'_> {
         missing().await
     }
 
-    fn create_statement(&self) -> String {
+    fn usual_admin(&self) -> &'static str {
+        match self.target.kind {
+            Kind::Postgres => "postgres",
+            Kind::Redis => REDIS_DEFAULT_USER,
+            _ => "root",
+        }
+    }
+
+    fn not_an_admin(&self, admin: &str, why: &str) -> Error {
+        Error::Refused(format!(
+            "{admin} may not manage accounts: {why}; pass an administrator's account to --admin, such as {}",
+            self.usual_admin()
+        ))
+    }
+
+    /// The statement that creates the monitoring account, given the error of a rejected login.
+    fn create_statement(&self, rejection: &str) -> String {
         let user = &self.target.user;
         match self.target.kind {
             Kind::Postgres => format!("CREATE ROLE \"{user}\" LOGIN PASSWORD '…'"),
             Kind::Redis => format!("ACL SETUSER {user} on >PASSWORD"),
-            _ => format!("CREATE USER '{user}' IDENTIFIED BY '…'"),
+            _ => {
+                let host = remedies::mysql_client_host(rejection).unwrap_or("AGENT_HOST");
+                format!("CREATE USER '{user}'@'{host}' IDENTIFIED BY '…'")
+            }
         }
     }
 
@@ -346,21 +374,21 @@ impl Addition<'_> {
             Ok(value) => return Ok(value),
             Err(why) => (why, &self.target),
         };
-        let advice = match remedies::is_rejected_login(&why) {
-            false => String::new(),
-            true if self.args.password_file.is_some() => format!(
-                "\nThe first line of --password-file must be only the password, unlike in .pgpass, .my.cnf or .env.\n\
-                 To create the account, pass --admin USER, or run: {}",
-                self.create_statement()
-            ),
-            true if self.args.admin.is_some() || target.user == REDIS_DEFAULT_USER => {
-                format!("\nEnter the existing account's password at the prompt, or set {PASSWORD_VARIABLE}.")
+        let mut advice = String::new();
+        if remedies::is_rejected_login(&why) {
+            advice = match self.args.password_file {
+                Some(_) => {
+                    "\nThe first line of --password-file must be only the password, unlike in .pgpass, .my.cnf or .env."
+                        .into()
+                }
+                None => format!("\nEnter the password of {} at the prompt, or set {PASSWORD_VARIABLE}.", target.user),
+            };
+            // Setting a password for the default user of Redis would lock out its other clients.
+            if self.args.admin.is_none() && target.user != self.usual_admin() {
+                let create = self.create_statement(&why);
+                advice += &format!("\nIf the account does not exist, pass --admin USER, or run: {create}");
             }
-            true => format!(
-                "\nEnter the password at the prompt, or set {PASSWORD_VARIABLE}.\nTo create the account, pass --admin USER, or run: {}",
-                self.create_statement()
-            ),
-        };
+        }
         let spec = SourceSpec { url: Some(target.url(&target.user, None)), ..spec.clone() };
         let why = remedies::after_probing(&spec, why).await;
         Err(Error::Refused(format!("cannot add {}: {why}{advice}", target.server())))
@@ -383,9 +411,18 @@ impl Addition<'_> {
         }
         script.notes.iter().try_for_each(|text| note(&format!("warning: {text}")))?;
         if let Some(client) = native_client(self.target.kind).filter(|_| !script.statements.is_empty()) {
-            note(&format!(
-                "Privileges are missing. Run this script in {client} as an administrator, or pass --admin USER:"
-            ))?;
+            // A grant on a MySQL replica can stop replication. Redis does not replicate its ACL.
+            let place = if self.target.kind == Kind::Redis { "" } else { " on the primary" };
+            note(&match &self.args.admin {
+                Some(admin) => {
+                    format!(
+                        "{admin} could not grant these privileges. Run this script in {client}{place} as a superuser:"
+                    )
+                }
+                None => format!(
+                    "Privileges are missing. Run this script in {client}{place} as an administrator, or pass --admin USER:"
+                ),
+            })?;
         }
         script.lines().iter().try_for_each(|line| print(line))
     }

@@ -120,6 +120,10 @@ impl AgentFile {
         nodes.retain(|node| !node.sources.is_empty() && (node.id == wanted || name(node) == wanted));
         match &nodes[..] {
             [node] => self.edit(|text| without_node(text, node)).map(|()| entries(node)),
+            // A URL may contain a password.
+            [] if wanted.contains([':', '@']) => {
+                Err(self.error("a database is removed by its ID, not its address; see `unum database list`"))
+            }
             [] => Err(self.error(format!("no database has the ID {wanted:?}; see `unum database list`"))),
             [first, ..] => Err(self.error(format!("several nodes have this ID; add the type, as in {}", name(first)))),
         }

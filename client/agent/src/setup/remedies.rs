@@ -38,23 +38,59 @@ pub(super) fn uses_system_user(why: &str) -> bool {
     mentions(why, &["(1698)", "peer authentication", "ident authentication"])
 }
 
+/// Whether a statement failed because the account lacks a privilege.
+pub(crate) fn is_denied(why: &str) -> bool {
+    mentions(why, &["command denied", "(1227)", "noperm", "permission denied for", "permission denied to"])
+}
+
+/// The client's host in MySQL's "Access denied for user 'USER'@'HOST'", unless it contains a wildcard.
+pub(super) fn mysql_client_host(why: &str) -> Option<&str> {
+    let (host, _) = why.rsplit_once("'@'")?.1.split_once('\'')?;
+    (!host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || ".:-".contains(c))).then_some(host)
+}
+
 /// Appends a remedy to the error of a source that has never worked.
 pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
     let has = |phrases: &[&str]| mentions(&why, phrases);
     let text = spec.url.as_deref().unwrap_or_default();
     let url = Url::parse(text).ok();
+    let names_user = text.contains('@') || text.contains("user=");
     let remedy = match spec.kind {
+        Kind::Command if has(&["no answer within", "command timed out"]) => {
+            "use a command that prints its rows and exits, or raise the source's timeout"
+        }
+        Kind::File if has(&["no answer within"]) => "check the file system, or raise the source's timeout",
+        Kind::Tidb if text.starts_with("mysql:") => "for TiDB's SQL port, set kind = \"mysql\"",
+        _ if has(&["os error 13"]) => "give the agent's user access to it, without opening it to all users",
         _ if has(&["needs a url"]) => "add url = \"SCHEME://HOST:PORT\" to its [[node.source]] section",
         kind if native_client(kind).is_none() && url.is_some() => return remedy::add_for_http(why),
         kind if native_client(kind).is_none() => return remedy::add(why),
-        _ if has(&["invalid url"]) && (text.contains("${") || text.starts_with('$')) => {
+        _ if (has(&["invalid url", "lookup address"]) || is_rejected_login(&why))
+            && (text.starts_with('$') || ["${", ":$", "/$", "@$"].iter().any(|start| text.contains(start))) =>
+        {
             "variables are not expanded, except with password = { env = \"NAME\" }"
+        }
+        kind if has(&["invalid url"]) && !text.starts_with(&kind.to_string()) => {
+            "the scheme must match the source's kind"
         }
         _ if has(&["invalid url"]) && has_inline_password(text) => {
             "characters such as #, / and ? in a password break the URL, so move it to password = { file = \"PATH\" }"
         }
-        _ if has(&["invalid url"]) && text.contains('?') => {
-            "remove other drivers' options after the ?, and see docs/SOURCES.md#tls for the TLS options"
+        Kind::Mysql if has(&["invalid url"]) && text.contains('?') => {
+            "remove other drivers' options after the ?, and use ?ssl-mode=REQUIRED for TLS (see docs/SOURCES.md#tls)"
+        }
+        Kind::Postgres if has(&["invalid url"]) && text.contains('?') => {
+            "remove other drivers' options after the ?, and use ?sslmode=require for TLS (see docs/SOURCES.md#tls)"
+        }
+        Kind::Redis if has(&["invalid url"]) => "omit any database name and options",
+        Kind::Redis if has(&["constructing a tls client"]) => {
+            "start the URL with rediss://, and use the server's tls-port"
+        }
+        Kind::Redis if has(&["protected mode"]) => {
+            "keep protected mode on, and run the agent on the server's host with the address 127.0.0.1"
+        }
+        Kind::Mysql | Kind::Postgres if is_rejected_login(&why) && !names_user => {
+            "the URL has no user, so add one, as in unum@HOST:PORT"
         }
         _ if why.starts_with("the variable $") => "write the variable's name without $ or braces, as in env = \"NAME\"",
         _ if why.starts_with("the variable ") => {
@@ -85,13 +121,16 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         Kind::Mysql if has(&["(1045)"]) => {
             "check the user name and the password, the account's host, and whether it needs ?ssl-mode=REQUIRED"
         }
+        _ if has(&["password missing", "noauth"]) => {
+            "the server requires a password (in agent.toml: password = { file = \"PATH\" })"
+        }
         _ if is_rejected_login(&why) => "check the user name and the password",
         Kind::Postgres if why.starts_with("database ") && has(&["does not exist"]) => {
             "end the URL with an existing database, such as /postgres"
         }
-        Kind::Postgres if has(&["not permitted to log in"]) => "run ALTER ROLE with LOGIN for it",
+        Kind::Postgres if has(&["not permitted to log in"]) => "use a monitoring role that has LOGIN",
         Kind::Postgres if has(&["pg_hba.conf"]) => {
-            "if pg_hba.conf has no line for this host and user, add one and reload"
+            "if pg_hba.conf has no line for this host and user, add a scram-sha-256 line for only them, and reload"
         }
         Kind::Postgres if has(&["permission denied for database"]) => {
             "run GRANT CONNECT ON DATABASE for this user, or end the URL with another database"
@@ -102,13 +141,20 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         }
         Kind::Postgres if has(&["unsupported startup parameter"]) => "connect to PostgreSQL directly, not to a pooler",
         _ if has(CONNECTION_LIMIT) => "close idle connections, or raise the connection limit of the account or server",
-        Kind::Mysql if has(&["account is locked"]) => "run ALTER USER … ACCOUNT UNLOCK",
+        Kind::Mysql if has(&["account is locked"]) => {
+            "if it is the monitoring account, run ALTER USER … ACCOUNT UNLOCK"
+        }
+        Kind::Mysql if has(&["(1819)"]) => "set UNUM_DB_PASSWORD to a password that satisfies the server's policy",
+        _ if has(&["read-only"]) => "create the account on the primary, and omit --admin",
+        Kind::Redis if has(&["unknown command"]) && has(&["acl"]) => "this server has no ACL command, so omit --admin",
+        Kind::Redis if has(&["unknown command"]) => {
+            "connect directly to a server that has this command, not to a proxy"
+        }
+        Kind::Redis if has(&["loading", "busy"]) => "try again when the server has finished",
         Kind::Mysql if has(&["(1820)", "(1862)"]) => "the password has expired, so run ALTER USER … IDENTIFIED BY",
         Kind::Mysql if has(&["(1129)"]) => "run mysqladmin flush-hosts",
         Kind::Redis if has(&["db index", "switch database"]) => "remove the database number from the URL",
-        _ if has(&["command denied", "(1227)", "noperm", "permission denied for"]) => {
-            "use an account that has this privilege, or grant it"
-        }
+        _ if is_denied(&why) => "grant only the monitoring privileges, which `unum agent --check` prints",
         _ if has(&["unsupported authentication", "authentication plugin"]) => {
             "use an account with the database's default password authentication"
         }
@@ -120,8 +166,17 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         _ if has(&["unknownissuer", "causedasendentity", "badsignature"]) => {
             "specify the server's CA certificate with tls.ca or --tls-ca; see docs/SOURCES.md#tls"
         }
+        _ if has(&["certificaterequired", "valid client certificate", "unknownca"]) => {
+            "set tls.cert and tls.key in agent.toml to a client certificate that the server trusts"
+        }
+        _ if has(&["invalid peer certificate"]) => {
+            "check this host's clock, and give the server a current X.509 v3 certificate"
+        }
         _ if has(&["does not support tls", "does not have this capability"]) => {
             "enable TLS on the server, or remove the TLS options"
+        }
+        _ if has(&["handshakefailure", "protocolversion", "peer is incompatible"]) => {
+            "enable TLS 1.2 or later on the server"
         }
         _ if has(&["connection refused"]) => "check that the server is running and listens on this address and port",
         _ if has(&["lookup address"]) => "check the host name",
@@ -154,14 +209,24 @@ pub(crate) async fn after_probing(spec: &SourceSpec, why: String) -> String {
     for_source(spec, why)
 }
 
+/// Whether a TOML error rejects `key` itself. Such a message quotes no part of the value.
+pub(crate) fn is_unknown_key(key: &str, message: &str) -> bool {
+    message.starts_with(&format!("unknown field `{key}`"))
+}
+
 /// The remedy for a TOML error in `line`, which sets `key`. It never includes the line's value.
 pub(crate) fn for_file(line: &str, key: &str, message: &str) -> Option<String> {
     let header = line.split('#').next().unwrap_or_default().trim().strip_prefix('[');
-    let is_unknown = message.starts_with("unknown field");
+    let is_unknown = message.starts_with("unknown field") && (header.is_some() || is_unknown_key(key, message));
     let remedy = match (header.map(|name| name.trim_matches(['[', ']', ' '])), key) {
         _ if message.starts_with("missing field") => {
             "each [[node]] needs type and id, and each [[node.source]] after it needs kind"
         }
+        _ if line.contains(['“', '”', '‘', '’']) && !is_unknown => {
+            "replace the curly quotes with straight ones"
+        }
+        (Some("agent" | "global" | "unum"), _) => "remove this header, and put endpoints at the top of the file",
+        (Some("labels" | "tls"), _) => "write [node.labels] or [node.source.tls]",
         (Some("node" | "nodes"), _) => "write [[node]]",
         (Some("source" | "sources" | "node.source" | "node.sources"), _) => "write [[node.source]], after a [[node]]",
         (Some("replica" | "raft" | "storage" | "limits" | "alerts" | "alertmanager" | "webhook"), _) => {
@@ -172,11 +237,22 @@ pub(crate) fn for_file(line: &str, key: &str, message: &str) -> Option<String> {
         }
         (_, "type") if is_unknown => "type goes directly below a [[node]] line, and a [[node.source]] has kind instead",
         (_, "enabled" | "disabled") if is_unknown => "to disable a section, comment it out with #",
-        (_, "kind" | "url" | "tls" | "tables" | "allow_kill") if is_unknown => {
+        (_, "kind" | "url" | "tls" | "tables" | "allow_kill" | "timeout" | "plans" | "error_log" | "slow_log")
+            if is_unknown =>
+        {
             "move the key below a [[node.source]] line"
         }
         (_, "endpoints" | "state_dir" | "config_keys") if is_unknown => "move the key above the first [[node]]",
         (_, "id" | "labels" | "ttl") if is_unknown => "move the key directly below a [[node]] line",
+        (_, "interval") if is_unknown => "move the key below a [[node]] or [[node.source]] line",
+        (_, "name") if is_unknown => "a [[node]] is named by id, and the table of a command or file by table",
+        (_, "certs" | "token" | "enroll") if is_unknown => "pass --certs DIR or --enroll TOKEN to `unum agent` instead",
+        (_, "schema" | "delimiter" | "no_header" | "skip_lines" | "null" | "append" | "keep") if is_unknown => {
+            "for this option, publish the file with `unum push --watch`"
+        }
+        (_, "host") if message.contains("expected a boolean") => {
+            "host = true publishes this machine's metrics, and a database's address goes in its source's url"
+        }
         (_, "host" | "port" | "user" | "username" | "database") if is_unknown => {
             "put it in the source's URL, as in url = \"postgres://USER@HOST:PORT/DATABASE\""
         }
@@ -194,6 +270,7 @@ pub(crate) fn for_file(line: &str, key: &str, message: &str) -> Option<String> {
             "use mysql for MariaDB, redis for Valkey, and prometheus with an exporter for an unlisted database"
         }
         _ if message.contains("expected a sequence") => "write a list, as in [\"a\", \"b\"]",
+        _ if is_unknown => "use one of these keys, or remove the line",
         _ => remedy::for_toml(message)?,
     };
     Some(remedy.to_owned())
@@ -220,6 +297,14 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+
+    #[test]
+    fn mysql_client_host_never_matches_other_hosts() {
+        for (host, is_used) in [("10.0.0.7", true), ("::1", true), ("web-1", true), ("%", false), ("", false)] {
+            let why = format!("Access denied for user 'unum'@'{host}' (using password: NO) (1045)");
+            assert_eq!(mysql_client_host(&why), is_used.then_some(host));
+        }
+    }
 
     #[tokio::test]
     async fn tls_url_for_a_plaintext_redis_port_suggests_the_tls_port() {

@@ -64,9 +64,9 @@ pub fn system_host_name() -> String {
     sanitize(&sysinfo::System::host_name().unwrap_or_else(|_| "localhost".into()))
 }
 
-fn invalid_url() -> Invalid {
+fn invalid_url(why: impl std::fmt::Display) -> Invalid {
     // The text is omitted, because it may contain a password.
-    Invalid::new("invalid database URL", URL_FORMS)
+    Invalid::new(format!("invalid database URL: {why}"), URL_FORMS)
 }
 
 fn inline_password() -> Invalid {
@@ -79,6 +79,12 @@ fn inline_password() -> Invalid {
 impl Target {
     /// Parses a URL. Without a scheme, probes the server for it.
     pub(super) async fn resolve(text: &str, creates_account: bool) -> Result<Self, Invalid> {
+        if text.trim().is_empty() {
+            return Err(Invalid::new("the database URL is empty", "check that its shell variable is set"));
+        }
+        if text.contains(":/") && !text.contains("://") {
+            return Err(invalid_url("the scheme must end with ://"));
+        }
         if has_inline_password(text) {
             return Err(inline_password());
         }
@@ -89,8 +95,8 @@ impl Target {
             let forms = "for a socket, use postgres:///?host=DIR, mysql://localhost?socket=PATH or redis+unix://PATH";
             return Err(Invalid::new("a path is not a database URL", forms));
         }
-        let url = Url::parse(&format!("tcp://{text}")).map_err(|_| invalid_url())?;
-        let (host, port) = url.host_str().zip(url.port()).ok_or_else(invalid_url)?;
+        let url = Url::parse(&format!("tcp://{text}")).map_err(invalid_url)?;
+        let (host, port) = url.host_str().zip(url.port()).ok_or_else(|| invalid_url("it has no scheme or port"))?;
         let address = format!("{host}:{port}");
         match detect::protocol(&address).await {
             Ok(Some(kind)) => Self::parse(&kind.to_string(), text, creates_account),
@@ -116,18 +122,24 @@ impl Target {
                 let remedy = format!("{URL_FORMS}, or add a prometheus source to agent.toml (docs/SOURCES.md)");
                 return Err(Invalid::new("an HTTP URL is not a database URL", remedy));
             }
+            other if other.starts_with("postgresql+") || other.starts_with("mysql+") => {
+                return Err(invalid_url("the scheme includes a driver's name"));
+            }
             other => return Err(Invalid::new(format!("unsupported database {other:?}"), URL_FORMS)),
         };
         // libpq allows a user without a host, which `Url` does not.
         let (user, rest) = rest.rsplit_once('@').filter(|(user, _)| !user.contains(['/', '?'])).unwrap_or(("", rest));
-        let mut url = Url::parse(&format!("{scheme}://{rest}")).map_err(|_| invalid_url())?;
+        if rest.split(['/', '?']).next().is_some_and(|hosts| hosts.contains(',')) {
+            return Err(Invalid::new("the URL lists several hosts", "add each server with its own command"));
+        }
+        let mut url = Url::parse(&format!("{scheme}://{rest}")).map_err(invalid_url)?;
         if url.query_pairs().any(|(name, _)| name.to_lowercase().contains("pass")) {
             return Err(inline_password());
         }
         if url.fragment().is_some()
             || !(url.has_host() || scheme == "redis+unix" || parameter(&url, &["host"]).is_some())
         {
-            return Err(invalid_url());
+            return Err(invalid_url("it needs a host, and cannot contain #"));
         }
         let user = match parameter(&url, &["user"]) {
             Some(user) => user,

@@ -1,6 +1,6 @@
 //! Command and file sources, which accept the same input as `unum push`.
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use async_trait::async_trait;
 use tokio::sync::Mutex;
@@ -29,6 +29,8 @@ pub(super) struct TextSource {
     told: Mutex<Vec<String>>,
     /// The last schema, reused when there are no rows to infer it from.
     columns: Mutex<Option<Arc<TableSchema>>>,
+    empty_warning: Once,
+    truncation_warning: Once,
 }
 
 #[derive(Debug)]
@@ -65,7 +67,16 @@ impl TextSource {
             pattern: spec.pattern.clone(),
             ..TextReading::default()
         };
-        Ok(Self { table, reading, from, spec: spec.clone(), told: Mutex::default(), columns: Mutex::default() })
+        Ok(Self {
+            table,
+            reading,
+            from,
+            spec: spec.clone(),
+            told: Mutex::default(),
+            columns: Mutex::default(),
+            empty_warning: Once::new(),
+            truncation_warning: Once::new(),
+        })
     }
 
     /// Reads the table. Returns `None` until the input has had a row.
@@ -73,7 +84,13 @@ impl TextSource {
         match &self.from {
             From::Command(command, commands) => {
                 let ended = commands.run(command, &[], Vec::new(), TEXT_BYTES_MAX, self.spec.timeout).await?;
-                self.parsed(ended.output_of_success()?, None).await
+                let output = ended.output_of_success()?;
+                if output.len() <= TEXT_BYTES_MAX {
+                    return self.parsed(output, None).await;
+                }
+                let cut = format!("the output is cut at {TEXT_BYTES_MAX} bytes; print less, or pipe it to `unum push`");
+                self.truncation_warning.call_once(|| tracing::warn!(table = self.table, "{cut}"));
+                self.parsed(output, None).await.map_err(|why| format!("{cut} ({why})"))
             }
             From::File(known) => {
                 let File { shared: file, last } = &mut *known.lock().await;
@@ -129,7 +146,7 @@ impl TextSource {
 fn for_source(message: &str) -> String {
     // `unum agent --table` has no format option.
     let message = message.replace("specify --format", "change the output to, or in agent.toml set format to,");
-    let message = message.replace("--path", "rows =").replace("--format", "format =");
+    let message = message.replace("--path", "rows =").replace("--format", "format =").replace("--pattern", "pattern =");
     if message.contains(" --") { format!("{message} (these flags belong to `unum push --watch`)") } else { message }
 }
 
@@ -145,6 +162,11 @@ impl Source for TextSource {
     async fn read(&self, _wanted: &TableSelection) -> Result<Reading, String> {
         // A command's error output may contain secrets.
         let table = self.table().await.map_err(|why| redacted(&why, []))?;
+        if table.is_none() {
+            let why = "the input has no rows, so the table is not created yet; check the file or the command's \
+                       standard output, and any pattern";
+            self.empty_warning.call_once(|| tracing::warn!(table = self.table, "{why}"));
+        }
         Ok(Reading { tables: table.into_iter().collect(), ..Reading::default() })
     }
 

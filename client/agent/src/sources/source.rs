@@ -222,6 +222,9 @@ impl TableSelection {
     /// Fails on an unknown name. The message lists the available tables.
     pub fn of(kind: Kind, named: Option<&[String]>) -> Result<Self, String> {
         let all = kind.tables();
+        if all.is_empty() && named.is_some_and(|named| !named.is_empty()) {
+            return Err(format!("a {kind} source has one table; replace tables with table = \"NAME\""));
+        }
         let find = |name: &String| {
             let found = all.iter().find(|table| **table == name.as_str()).copied();
             found.ok_or_else(|| format!("{kind} has no table {name}; tables selects Unum's monitoring tables, not the database's own, so omit it or choose from: {}", all.join(", ")))

@@ -46,8 +46,11 @@ pub(super) fn client_config(tls: &Tls, verify: Verify) -> Result<ClientConfig, S
     let builder = builder.map_err(|e| e.to_string())?.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     match (&tls.cert, &tls.key) {
         (Some(cert), Some(key)) => {
-            let read = PrivateKeyDer::from_pem_file(key).map_err(|e| format!("{}: {e}", key.display()))?;
-            builder.with_client_auth_cert(certificates_in(cert)?, read).map_err(|e| format!("{}: {e}", cert.display()))
+            let read = PrivateKeyDer::from_pem_file(key)
+                .map_err(|e| format!("{}: {e}; set tls.key to an unencrypted PEM private key", key.display()))?;
+            builder
+                .with_client_auth_cert(certificates_in(cert)?, read)
+                .map_err(|e| format!("{}: {e}; set tls.key to this certificate's key", cert.display()))
         }
         (None, None) => Ok(builder.with_no_client_auth()),
         _ => Err("tls.cert and tls.key must be set together".into()),

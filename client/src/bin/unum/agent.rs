@@ -17,6 +17,7 @@ use unum_agent::runtime::{check, command_table, config, host, supervisor};
 use unum_agent::setup::{AgentFile, system_host_name};
 use unum_host::collect::{HostTables, PROCESSES_DEFAULT, PROCESSES_MAX, host_ip};
 use unum_host::{Program, signal};
+use unum_proto::model::limits::TTL_MS_MAX;
 use unum_sdk::{Client, Error, NodeKey, keep_renewed, state_directory};
 
 use crate::connection::{Connection, Named};
@@ -72,6 +73,22 @@ struct HostArgs {
     tables: TablesArgs,
 }
 
+impl HostArgs {
+    /// The flags that differ from their defaults although `--config` ignores them.
+    fn ignored_with_config(&self) -> impl Iterator<Item = &'static str> {
+        let own = [
+            ("--interval", self.interval != Duration::from_secs(1)),
+            ("--ttl", self.ttl.is_some()),
+            ("--processes", self.processes != PROCESSES_DEFAULT),
+            ("--command-lines", self.command_lines),
+            ("--whole-host", self.whole_host),
+            // The other flags for settings conflict with --config.
+            ("--config-keys", self.settings.is_given()),
+        ];
+        own.into_iter().chain(self.identity.optional_flags()).filter_map(|(flag, is_given)| is_given.then_some(flag))
+    }
+}
+
 fn parse_processes(text: &str) -> Result<usize, String> {
     let within = |count: &usize| *count <= PROCESSES_MAX;
     text.parse().ok().filter(within).ok_or_else(|| format!("invalid process count {text:?}; use 0 to {PROCESSES_MAX}"))
@@ -99,6 +116,12 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
     }
     if is_default {
         host.identity.name_after(system_host_name());
+    }
+    for flag in host.ignored_with_config().filter(|_| config.is_some()) {
+        tracing::warn!("{flag} is ignored with --config; remove it, and use the file's keys (see docs/SOURCES.md)");
+    }
+    if check && token.is_some() {
+        tracing::warn!("--check does not enroll; if this host has no certificate yet, run the agent without --check");
     }
     let node = config.is_none().then(|| host.identity.node()).transpose()?;
     // Parse errors do not include the token, which is a secret.
@@ -135,7 +158,7 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
         let client = client.clone();
         tokio::spawn(async move { keep_renewed(&dir, &client).await });
     }
-    let result = match manifest {
+    match manifest {
         None => publish_host(host, &client, program, end, hangups).await,
         Some(manifest) if !is_default => supervisor::run(manifest, client, None, program, end).await,
         Some(manifest) => {
@@ -144,8 +167,7 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
             let databases = supervisor::run(manifest, client.clone(), Some(state_dir), program, end.clone());
             tokio::try_join!(publish_host(host, &client, program, end, hangups), databases).map(drop)
         }
-    };
-    if connection.certs.is_none() { result.map_err(enrollment::suggest_enrolling) } else { result }
+    }
 }
 
 /// Checks the cluster and the sources. An unreachable cluster is only a warning, because an agent would wait for it.
@@ -183,6 +205,13 @@ async fn publish_host(
         tables = tables.with_command_lines();
     }
     let ttl = args.ttl.unwrap_or_else(|| ttl_of(args.interval));
+    if args.ttl.is_none() && ttl.as_millis() > u128::from(TTL_MS_MAX) {
+        let why = "the default TTL of ten intervals exceeds one day; lower --interval, or pass --ttl";
+        return Err(Error::Refused(why.into()));
+    }
+    if args.interval.is_zero() {
+        tracing::warn!("--interval 0s pushes without a pause; raise it, or publish once with `unum push`");
+    }
     if ttl < args.interval {
         tracing::warn!(
             "--ttl is shorter than --interval, so the node can turn stale between pushes; raise or omit --ttl"

@@ -86,6 +86,9 @@ fn prompt(user: &str) -> Result<Option<String>, Error> {
 pub(crate) async fn run(command: DatabaseCommand, program: &Program) -> Result<(), Error> {
     match command {
         DatabaseCommand::Add(args) => add(*args, program).await,
+        DatabaseCommand::List(Location { config: Some(path), .. }) if matches!(path.try_exists(), Ok(false)) => {
+            note(&format!("{} does not exist; check the path, or omit --config.", path.display()))
+        }
         DatabaseCommand::List(location) => list(&location.open()?),
         DatabaseCommand::Remove { node, location } => remove(&location.open()?, &node),
     }
@@ -137,7 +140,10 @@ async fn add(Add { database, location, enroll, connection }: Add, program: &Prog
 fn list(file: &AgentFile) -> Result<(), Error> {
     let entries = file.list()?;
     let Some(width) = entries.iter().map(|entry| entry.node.len()).max() else {
-        return note(&format!("{} has no databases; add one with `unum database add URL`.", file.path().display()));
+        return note(&format!(
+            "{} has no databases; add one with `unum database add URL`, or list the whole cluster with `unum node list`.",
+            file.path().display()
+        ));
     };
     entries.iter().try_for_each(|entry| print(&format!("{:width$}  {:10}  {}", entry.node, entry.kind, entry.address)))
 }

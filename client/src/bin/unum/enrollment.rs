@@ -70,6 +70,11 @@ pub(crate) fn complete(
         None => None,
     };
     if !in_file.is_empty() {
+        if !flags.endpoints.is_empty() && flags.endpoints != in_file {
+            tracing::warn!(
+                "endpoints in the agent's file overrides --endpoints and UNUM_ENDPOINTS; remove one of them"
+            );
+        }
         flags.endpoints = in_file.to_vec();
     }
     if let Some(endpoints) = enrolled {
@@ -92,13 +97,25 @@ impl Token {
         let present = Certificates::read(&dir).ok().and_then(|certificates| certificates.own());
         if let Some(present) = present.filter(|present| self.host.is_some() && present.who != who) {
             return Err(Error::Refused(format!(
-                "{} already has the certificate of {}; remove its certificate.pem, or choose another --certs",
+                "{} already has the certificate of {}; omit --enroll to keep it, or choose another --certs",
                 dir.display(),
                 present.who
             )));
         }
         let (endpoints, timeout) = (connection.endpoints.clone(), connection.timeout);
-        Enrollee { who, hosts: Vec::new(), dir: dir.clone(), endpoints, timeout }.enroll(&self.secret).await?;
+        let enrollee = Enrollee { who, hosts: Vec::new(), dir: dir.clone(), endpoints, timeout };
+        enrollee.enroll(&self.secret).await.map_err(|error| match error {
+            Error::Unreachable { endpoints, last } => {
+                let remedy = match &self.host {
+                    Some((_, own)) if *own != connection.endpoints => {
+                        format!("the token is for {}, so omit --endpoints and UNUM_ENDPOINTS", own.join(","))
+                    }
+                    _ => "pass --endpoints with the address at which this host reaches a running replica".to_owned(),
+                };
+                Error::Unreachable { endpoints, last: format!("{last}; {remedy}") }
+            }
+            error => error,
+        })?;
         if self.host.is_some() {
             write(&dir, &[(ENDPOINTS_FILE, connection.endpoints.join(",") + "\n")]).map_err(Error::Refused)?;
         }
@@ -136,18 +153,6 @@ impl AgentIdentity {
     }
 }
 
-/// Adds the way to enroll to an error about the agent's credentials.
-pub(crate) fn suggest_enrolling(error: Error) -> Error {
-    match error {
-        Error::NotPermitted(why) => {
-            // The replica cannot know that its client is an agent, which has no profiles.
-            let why = why.replace(" or --profile NAME", "");
-            Error::NotPermitted(format!("{why}. To enroll this host, {USE_HOST_TOKEN}."))
-        }
-        error => error,
-    }
-}
-
 /// Checks that the cluster is bootstrapped and accepts the agent's credentials.
 pub(crate) async fn check_cluster(connection: &Connection) -> Result<(), Error> {
     match connection.builder()?.build()?.status().await {
@@ -158,6 +163,6 @@ pub(crate) async fn check_cluster(connection: &Connection) -> Result<(), Error> 
                 format!("{last}\nStart a replica with `unumd serve`, or pass the cluster's --endpoints or --enroll.");
             Err(Error::Unreachable { endpoints, last })
         }
-        Err(error) => Err(suggest_enrolling(error)),
+        Err(error) => Err(error),
     }
 }

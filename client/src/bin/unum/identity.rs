@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::error::ErrorKind;
 use unum_agent::runtime::lease::{Kind, publisher};
+use unum_agent::runtime::warnings;
 use unum_agent::setup::parse_label;
 use unum_proto::model::HostName;
 use unum_sdk::{Client, Error, NodeDescription, NodeKey, Publisher};
@@ -53,6 +54,16 @@ impl Identity {
         self.node_type.is_some() || self.id.is_some()
     }
 
+    /// The flags that apply only to the node of `--node-type` and `--id`, and whether each is given.
+    pub(crate) fn optional_flags(&self) -> [(&'static str, bool); 4] {
+        [
+            ("--ip", self.ip.is_some()),
+            ("--version", !self.version.is_empty()),
+            ("--label", !self.labels.is_empty()),
+            ("--take-over", self.take_over),
+        ]
+    }
+
     /// Names the node after its host.
     pub(crate) fn name_after(&mut self, host: String) {
         (self.node_type, self.id) = (Some(HostName::NODE_TYPE.to_owned()), Some(host));
@@ -86,6 +97,7 @@ impl Identity {
         node.ip = self.ip.unwrap_or_else(|| found.to_string());
         node.version = self.version;
         node.labels = self.labels.into_iter().collect();
+        warnings::of_labels(&node.labels).for_each(|warning| tracing::warn!("{warning}"));
         node.ttl_ms = ttl.as_millis().try_into().unwrap_or(u32::MAX);
         Ok(node)
     }

@@ -151,7 +151,7 @@ impl SlowQueries {
         let name = PathBuf::from(setting(conn, "slow_query_log_file").await);
         let path = PathBuf::from(setting(conn, "datadir").await).join(name);
         if !is_local {
-            let remedy = "SET GLOBAL log_output = 'TABLE';";
+            let remedy = "SET GLOBAL log_output = 'FILE,TABLE';";
             return missing("the slow query log is a file on the server's host", remedy);
         }
         self.follow(path);
@@ -198,7 +198,7 @@ impl SlowQueries {
             Missing::new(
                 SLOW_QUERY.name,
                 why,
-                "give the agent read access to the file, or run SET GLOBAL log_output = 'TABLE';",
+                "give the agent read access to the file, or run SET GLOBAL log_output = 'FILE,TABLE';",
             )
         };
         let bytes = file.news().await.map_err(missing)?;

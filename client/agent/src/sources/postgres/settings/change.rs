@@ -291,7 +291,7 @@ fn grants(key: &str, session: &Session) -> String {
         return format!("on a managed service, set {key} in the parameter group or database flags");
     }
     if *number < 150_000 {
-        return format!("before PostgreSQL 15 this needs a superuser: ALTER ROLE {user} SUPERUSER;");
+        return format!("before PostgreSQL 15 this needs a superuser, so set {key} with ALTER SYSTEM in psql");
     }
     format!("GRANT ALTER SYSTEM ON PARAMETER {key} TO {user}; GRANT EXECUTE ON FUNCTION pg_reload_conf TO {user};")
 }

@@ -1,0 +1,116 @@
+//! Warnings about agent settings that are accepted, but are ignored or unlikely to be intended.
+
+use std::collections::BTreeMap;
+
+use unum_proto::model::limits::{TTL_MS_MAX, TTL_MS_MIN};
+
+use super::manifest::NodeSpec;
+use super::push_loop::ttl_of;
+use super::source_entry::SourceEntry;
+use crate::sources::Kind::{self, Command, File, Mysql, Pd, Postgres, Prometheus, Redis, Tidb, Tikv};
+
+const SERVERS: &[Kind] = &[Mysql, Postgres, Redis, Tidb, Pd, Tikv, Prometheus];
+const METRICS: &[Kind] = &[Tidb, Pd, Tikv, Prometheus];
+const TEXT: &[Kind] = &[Command, File];
+
+/// Warnings about labels whose value looks like a list of labels.
+pub fn of_labels(labels: &BTreeMap<String, String>) -> impl Iterator<Item = String> {
+    labels.iter().filter(|(_, value)| value.contains(',') && value.contains('=')).map(|(name, _)| {
+        format!("the value of the label {name} includes the commas; repeat --label for several labels")
+    })
+}
+
+/// Warnings about a `[[node]]` section and its sources.
+pub(crate) fn of_node(node: &NodeSpec) -> Vec<String> {
+    let ttl = node.ttl.unwrap_or_else(|| ttl_of(node.interval));
+    let named_kind = [Mysql, Postgres, Redis].into_iter().find(|kind| kind.to_string() == node.node_type);
+    let is_other_engine = |source: &SourceEntry| {
+        matches!(source.spec.kind, Mysql | Postgres | Redis) && named_kind.is_some_and(|kind| kind != source.spec.kind)
+    };
+    let own = applicable([
+        (node.sources.is_empty() && !node.host, "it monitors nothing; add a [[node.source]], or set host = true"),
+        (node.command_lines && !node.host, "command_lines is ignored; set host = true, or remove it"),
+        (ttl < node.interval, "ttl is shorter than interval, so the node can turn stale; raise or omit ttl"),
+        (
+            !(u128::from(TTL_MS_MIN)..=u128::from(TTL_MS_MAX)).contains(&ttl.as_millis()),
+            "the cluster will reject its TTL (ten intervals by default); set ttl between 500ms and 24h",
+        ),
+        (
+            node.sources.iter().any(is_other_engine),
+            "its type names another engine than its URL; correct the type, which is only a name",
+        ),
+    ]);
+    let all = own.chain(node.sources.iter().flat_map(of_source));
+    all.map(|warning| format!("{}/{}: {warning}", node.node_type, node.id)).collect()
+}
+
+fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
+    // Each key, whether it is set, and the kinds that read it.
+    let keys: &[(&str, bool, &[Kind])] = &[
+        ("url", spec.url.is_some(), SERVERS),
+        ("password", spec.password.is_some(), SERVERS),
+        ("slow_log", spec.slow_log.is_some(), &[Mysql]),
+        ("exclude_databases", !options.exclude_databases.is_empty(), &[Mysql, Postgres]),
+        ("allow", spec.allow.is_some(), METRICS),
+        ("deny", !spec.deny.is_empty(), METRICS),
+        ("table", spec.table.is_some(), TEXT),
+        ("command", spec.command.is_some(), TEXT),
+        ("path", spec.path.is_some(), TEXT),
+        ("format", spec.format.is_some(), TEXT),
+        ("rows", spec.rows.is_some(), TEXT),
+        ("pattern", spec.pattern.is_some(), TEXT),
+    ];
+    let ignored = keys.iter().filter(|(_, is_set, kinds)| *is_set && !kinds.contains(&spec.kind));
+    let ignored = ignored.map(|(key, _, kinds)| {
+        let kinds = kinds.iter().map(|kind| format!("\"{kind}\"")).collect::<Vec<_>>().join(" or ");
+        format!("a {} source ignores {key}; remove it, or move it to a source of kind {kinds}", spec.kind)
+    });
+    let mut patterns = spec.allow.iter().flatten().chain(&spec.deny).chain(&options.exclude_databases);
+    let others = applicable([
+        (spec.rows_max == 0, "rows_max = 0 means no rows, not no limit; raise or omit it"),
+        (spec.tables.as_ref().is_some_and(Vec::is_empty), "tables = [] selects no table; omit it for all tables"),
+        (
+            patterns.any(|pattern| pattern.contains(['^', '|', '%', ',']) || pattern.contains(".*")),
+            "allow, deny and exclude_databases have only the wildcard *; write a list, as in [\"a_*\", \"b\"]",
+        ),
+        (
+            spec.tls.cert.is_some() != spec.tls.key.is_some(),
+            "the client certificate is incomplete; set both tls.cert and tls.key",
+        ),
+    ]);
+    ignored.chain(others).collect()
+}
+
+fn applicable<const N: usize>(warnings: [(bool, &'static str); N]) -> impl Iterator<Item = String> {
+    warnings.into_iter().filter(|(applies, _)| *applies).map(|(_, warning)| warning.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::runtime::manifest::File;
+
+    fn warnings(text: &str) -> Vec<String> {
+        File::parse(text.as_bytes()).unwrap().nodes.iter().flat_map(super::of_node).collect()
+    }
+
+    #[test]
+    fn sample_file_has_no_warnings() {
+        assert_eq!(warnings(include_str!("../../../../deploy/agent.toml")), [""; 0]);
+    }
+
+    #[test]
+    fn each_ineffective_setting_gets_one_warning() {
+        for (keys, expected) in [
+            ("", "monitors nothing"),
+            ("host = true\nttl = '1s'", "shorter than interval"),
+            ("host = true\ninterval = '10h'", "reject its TTL"),
+            ("source = [{ kind = 'mysql' }]", "another engine"),
+            ("source = [{ kind = 'redis', slow_log = 'a' }]", "ignores slow_log"),
+            ("source = [{ kind = 'redis', rows_max = 0 }]", "no rows"),
+            ("source = [{ kind = 'prometheus', allow = ['go_.*'] }]", "wildcard"),
+        ] {
+            let found = warnings(&format!("[[node]]\ntype = 'redis'\nid = 'a'\n{keys}"));
+            assert!(found.len() == 1 && found[0].contains(expected), "{keys}: {found:?}");
+        }
+    }
+}
