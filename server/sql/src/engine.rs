@@ -17,6 +17,7 @@ use unum_proto::stored::change::Kind;
 
 use crate::exec::execution::{Execution, ResultHead};
 use crate::exec::memory::QueryMemory;
+use crate::hints::result::{ResultHints, TextHint};
 use crate::plan::text_cache::TextCache;
 use crate::plan::{Found, Plan, PlanCache, Planner, plan, text_cache, view_changes};
 use crate::prepared::{CachedRead, Prepared, Read};
@@ -130,8 +131,12 @@ impl Engine {
         }
         metrics::counter!("unum_plans_total", "planned" => "now").increment(1);
         let limits = self.limits.get();
-        let statement = statement::parse(&tokens, fingerprint, &Context::new(session, &limits, own, user, query_id))
-            .map_err(|error| crate::hints::statement::explain(error, tokens.all()))?;
+        let mut statement =
+            statement::parse(&tokens, fingerprint, &Context::new(session, &limits, own, user, query_id))
+                .map_err(|error| crate::hints::statement::explain(error, tokens.all()))?;
+        if let Statement::Select(select) = &mut statement {
+            select.hint = TextHint::find(tokens.all());
+        }
         Ok(Prepared::new(sql, &tokens, statement))
     }
 
@@ -204,7 +209,9 @@ impl Engine {
         match read {
             Read::New(select) => self.plan_and_run(view, select, memory).await,
             Read::Kept(CachedRead { plan, values, .. }) if plan.serves(&view) => {
-                self.run(&view, plan, plan.bound(&view, values)?, self.planner.tasks(memory, plan))
+                let runnable = plan.bound(&view, values)?;
+                let hints = ResultHints::new(None, &runnable);
+                Ok(self.run(&view, plan, runnable, self.planner.tasks(memory, plan))?.with_hints(hints))
             }
             Read::Kept(CachedRead { sql, parameters, .. }) => {
                 let select = self.again(&Tokens::parse(sql)?.bind(parameters)?, &view)?;
@@ -270,7 +277,8 @@ impl Engine {
             }
             None => plan::bound_once(Arc::clone(&plan.physical), &view)?,
         };
-        self.start(&view, &session, &plan, runnable)
+        let hints = ResultHints::new(Some(select), &runnable);
+        Ok(self.start(&view, &session, &plan, runnable)?.with_hints(hints))
     }
 
     /// Runs a plan in the session that made it.

@@ -52,8 +52,6 @@ pub use error::{Error, ErrorKind, Named};
 pub use exec::execution::{Execution, ResultHead, RowStream, Rows};
 pub use exec::memory::QueryMemory;
 pub use exec::shared_memory::SharedMemory;
-#[doc(hidden)]
-pub use hints::result::result_hint;
 pub use limits::Limits;
 pub use mysql::{running, warnings};
 #[doc(hidden)]

@@ -1,54 +1,106 @@
 //! Warnings about statements that succeed with a surprising result.
 
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
 use unum_catalog::rbac::ActiveRoles;
-use unum_sql::result_hint;
+use unum_sql::running::{self, Running};
+use unum_sql::{QueryMemory, RowStream, warnings};
 
 use super::fixture::{Fixture, LIMITS};
 
-#[test]
-fn mistaken_conditions_are_explained() {
-    let view = Fixture::new(LIMITS).view();
-    for (sql, rows, expected) in [
-        ("SELECT * FROM nodes WHERE id = 'tikv/tikv_2'", 0, "did you mean 'tikv_2'?"),
-        ("SELECT * FROM cluster_node_info n WHERE n.node_type = 'TiDB'", 0, "did you mean 'tidb'?"),
-        ("SELECT * FROM cluster_node_info WHERE node_id = 'shop'", 0, "use one of: pd_1, tidb_1"),
-        ("SELECT * FROM nodes WHERE status = 'healthy'", 0, "down, removed, stale, up"),
-        ("SELECT * FROM nodes WHERE id != NULL", 0, "IS NOT NULL"),
-        ("SELECT * FROM nodes WHERE id = 'tikv%'", 0, "use LIKE"),
-        ("SELECT * FROM nodes WHERE id =~ 'tikv.*'", 0, "use REGEXP"),
-        ("SELECT * FROM cluster_node_info WHERE memory_total < '1 GB'", 0, "plain number"),
-        ("SELECT * FROM nodes WHERE \"id\" = 'pd_1'", 0, "write `id`"),
-        ("SELECT \"status\" FROM nodes", 5, "write `status`"),
-        ("SHOW TABLES LIKE 'cluster*'", 0, "use %"),
-        ("SHOW VARIABLES LIKE 'work_mem'", 0, "SHOW CONFIG"),
-        ("SHOW GLOBAL STATUS LIKE 'Innodb%'", 0, "cluster_status"),
+fn fixture() -> Fixture {
+    let mut fixture = Fixture::new(LIMITS);
+    fixture.configure("postgres", "log_statement", "ddl");
+    fixture
+}
+
+async fn finished(fixture: &Fixture, sql: &str) -> RowStream {
+    let memory = QueryMemory::new(LIMITS.memory_bytes, CancellationToken::new());
+    let mut rows = fixture.stream(sql, &memory).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
+    while rows.next().await.unwrap().is_some() {}
+    rows
+}
+
+async fn hints(fixture: &Fixture, sql: &str) -> String {
+    let run = async { finished(fixture, sql).await.into_hint().into_iter().chain(warnings::taken()).collect() };
+    running::scope(Running::default(), run).await
+}
+
+#[tokio::test]
+async fn mistaken_queries_are_explained() {
+    for (sql, expected) in [
+        ("SELECT * FROM nodes WHERE id = 'tikv/tikv_2'", "did you mean 'tikv_2'?"),
+        ("SELECT * FROM cluster_node_info n WHERE n.node_type = 'TiDB'", "did you mean 'tidb'?"),
+        ("SELECT * FROM cluster_node_info WHERE node_id = 'shop'", "use one of: configured, pd_1"),
+        ("SELECT * FROM nodes WHERE status = 'healthy'", "up, stale, down, removed"),
+        ("SELECT * FROM inspection.findings WHERE state = 'open'", "pending, firing"),
+        ("SELECT * FROM information_schema.tables WHERE table_schema = 'public'", "cluster_table_sizes"),
+        ("SELECT * FROM cluster_config WHERE `key` = 'log_statements'", "did you mean 'log_statement'?"),
+        ("SELECT * FROM cluster_config WHERE value = 'DDL'", "use ILIKE"),
+        ("SELECT * FROM cluster_config WHERE 'key' = 'log_statement'", "in backticks"),
+        ("SELECT * FROM cluster_config WHERE value > '1GB'", "alphabetically"),
+        ("SELECT * FROM nodes WHERE id != NULL", "IS NOT NULL"),
+        ("SELECT * FROM nodes WHERE id = 'tikv%'", "use LIKE"),
+        ("SELECT * FROM nodes WHERE id LIKE 'tikv'", "'%part%'"),
+        ("SELECT * FROM nodes WHERE id =~ 'tikv.*'", "use REGEXP"),
+        ("SELECT * FROM nodes WHERE ttl_ms > '5 s'", "plain number"),
+        ("SELECT * FROM nodes WHERE \"id\" = 'pd_1'", "in backticks"),
+        ("SELECT \"status\" FROM nodes", "in backticks"),
+        ("SELECT NOW() - received_at FROM nodes", "TIMESTAMPDIFF"),
+        ("SELECT * FROM nodes WHERE received_at BETWEEN 1767225600 AND 1767229200", "FROM_UNIXTIME"),
+        ("SELECT id + ':' FROM nodes", "CONCAT"),
+        ("SELECT FROM_UNIXTIME(1767225600000)", "by 1000"),
+        ("SELECT DATE_FORMAT(NOW(), 'YYYY')", "%Y"),
+        ("SELECT CONVERT_TZ(NOW(), 'UTC', 'Berlin')", "Europe/Berlin"),
+        ("SHOW TABLES LIKE 'cluster*'", "use %"),
+        ("SHOW VARIABLES LIKE 'work_mem'", "SHOW CONFIG"),
+        ("SHOW GLOBAL STATUS LIKE 'Innodb%'", "cluster_status"),
     ] {
-        let hint = result_hint(sql, rows, &view).unwrap_or_default();
-        assert!(hint.contains(expected), "{sql}: {hint}");
+        let hints = hints(&fixture(), sql).await;
+        assert!(hints.contains(expected), "{sql}: {hints}");
     }
 }
 
-#[test]
-fn plausible_queries_get_no_hint() {
-    let view = Fixture::new(LIMITS).view();
+#[tokio::test]
+async fn plausible_queries_get_no_hint() {
     for sql in [
         "SELECT * FROM nodes WHERE id = 'pd_1' AND status = 'down'",
         "SELECT * FROM nodes WHERE id = 'pd' || '_1' AND ip <=> NULL",
-        "SELECT * FROM nodes AS OF SAMPLE 1 WHERE id = 'gone'",
-        "SELECT * FROM history.status WHERE node_id = 'gone'",
-        "SELECT * FROM nodes n, cluster_jobs j WHERE j.id = 'backup'",
-        "SELECT * FROM cluster_config WHERE value = '80%' OR value = '*' OR value = '%' OR value > '2026-01-01'",
-        "SELECT \"id\" AS item, \"text\" FROM nodes WHERE version = \"id\"",
+        "SELECT * FROM nodes WHERE id LIKE 'pd_1'",
+        "SELECT * FROM inspection.findings WHERE node_id = 'tikv_9'",
+        "SELECT * FROM cluster_config WHERE value = '80%' OR value = '*' OR value = '%'",
+        "SELECT \"id\" AS item FROM nodes WHERE version = \"id\"",
+        "SELECT NOW() + 0, NOW() - INTERVAL 1 HOUR FROM nodes WHERE ttl_ms > '5' AND received_at > 20200101000000",
     ] {
-        assert_eq!(result_hint(sql, 0, &view), None, "{sql}");
+        assert_eq!(hints(&fixture(), sql).await, "", "{sql}");
     }
 }
 
-#[test]
-fn hints_name_no_nodes_that_the_user_cannot_list() {
-    let mut fixture = Fixture::new(LIMITS);
+#[tokio::test]
+async fn cached_plan_is_explained_with_its_current_values() {
+    let fixture = fixture();
+    for (id, is_explained) in [("pd_1", false), ("pd1", true), ("tidb_1", false)] {
+        let hints = hints(&fixture, &format!("SELECT ip FROM nodes WHERE id = '{id}' ORDER BY ip")).await;
+        assert_eq!(hints.contains("did you mean 'pd_1'?"), is_explained, "{id}: {hints}");
+    }
+}
+
+#[tokio::test]
+async fn result_with_rows_does_not_keep_the_state_for_a_hint() {
+    let fixture = fixture();
+    let rows = finished(&fixture, "SELECT id FROM cluster_node_info ORDER BY id").await;
+    assert!(rows.rows() > 0);
+    assert_eq!(Arc::strong_count(&fixture.state), 1);
+}
+
+#[tokio::test]
+async fn hints_name_nothing_that_the_user_cannot_read() {
+    let mut fixture = fixture();
     fixture.change("CREATE USER u");
     fixture.change("GRANT SELECT ON cluster_node_info TO u");
+    fixture.change("GRANT CONFIG ON TYPE tikv TO u");
     fixture.ask_as("u", &ActiveRoles::All);
-    assert_eq!(result_hint("SELECT * FROM cluster_node_info WHERE node_id = 'x'", 0, &fixture.view()), None);
+    assert_eq!(hints(&fixture, "SELECT * FROM cluster_node_info WHERE node_id = 'x'").await, "");
+    assert_eq!(hints(&fixture, "SELECT * FROM cluster_config WHERE `key` = 'log_statements'").await, "");
 }

@@ -8,6 +8,7 @@ use datafusion::execution::SendableRecordBatchStream;
 use futures::StreamExt;
 
 use super::batches::result_bytes;
+use crate::hints::result::ResultHints;
 use crate::plan::Plan;
 use crate::plan::origins::Origins;
 use crate::tables::lookup::Columns;
@@ -49,6 +50,7 @@ pub struct RowStream {
     pub is_cooperative: bool,
     stream: SendableRecordBatchStream,
     tally: Tally,
+    hints: Box<ResultHints>,
 }
 
 /// Tracks the size of a result against its limits.
@@ -64,8 +66,16 @@ impl Execution {
     /// Creates a streaming result.
     pub(crate) fn stream(plan: &Plan, view: &ReadContext, limits: Limits, stream: SendableRecordBatchStream) -> Self {
         let tally = Tally::new(&plan.schema, limits);
-        let rows = Rows::Stream(RowStream { is_cooperative: plan.is_cooperative, stream, tally });
+        let rows =
+            Rows::Stream(RowStream { is_cooperative: plan.is_cooperative, stream, tally, hints: Box::default() });
         Self { head: ResultHead::new(plan, view), rows }
+    }
+
+    pub(crate) fn with_hints(mut self, hints: ResultHints) -> Self {
+        if let Rows::Stream(stream) = &mut self.rows {
+            *stream.hints = hints;
+        }
+        self
     }
 
     /// Creates a result from computed rows. Fails if they exceed `limits`.
@@ -87,7 +97,16 @@ impl RowStream {
     pub async fn next(&mut self) -> Result<Option<RecordBatch>, Error> {
         let Some(batch) = self.stream.next().await.transpose()? else { return Ok(None) };
         let rows = batch.num_rows();
+        if rows > 0 {
+            self.hints.mark_nonempty();
+        }
         self.tally.take(Columns { columns: batch.into_parts().1, rows }).map(Some)
+    }
+
+    /// Explains a surprising result. Call it after the last batch.
+    #[doc(hidden)]
+    pub fn into_hint(self) -> Option<String> {
+        self.hints.into_warning()
     }
 
     /// The number of bytes produced so far.

@@ -1,11 +1,11 @@
 //! Remedies for failed statements, including Unum's equivalents of other databases' names and syntax.
 //!
-//! Hints are computed only after a failure or a surprising result, and never change an error's code. They do not quote
-//! string literals, which can be secrets.
+//! Hints never change an error's code. They do not quote string literals, which can be secrets.
 
 mod equivalents;
 pub(crate) mod names;
 mod query;
 pub(crate) mod result;
 pub(crate) mod statement;
+mod values;
 mod words;

@@ -2,65 +2,90 @@
 //!
 //! The console and reports show warnings too, so each one needs evidence of a mistake besides an empty result.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use datafusion::physical_plan::ExecutionPlan;
+use sqlparser::tokenizer::TokenWithSpan;
+
+use super::values;
 use super::words::Words;
-use crate::syntax::Tokens;
-use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table, current_schema};
-use crate::{ReadContext, suggest};
+use crate::statement::Select;
+use crate::tables::scan::TableScan;
 
 /// Longer statements are rarely typed by hand, and are not examined.
-const SQL_BYTES_MAX: usize = 1024;
-const LISTED_VALUES_MAX: usize = 8;
-const NODE_STATUSES: [&str; 4] = ["up", "stale", "down", "removed"];
+const TOKENS_MAX: usize = 512;
 
-/// Explains a surprising result of `sql`, which returned `rows` rows.
-pub fn result_hint(sql: &str, rows: u64, view: &ReadContext) -> Option<String> {
-    if sql.len() > SQL_BYTES_MAX || (rows > 0 && !sql.contains('"')) {
-        return None;
+/// A warning that follows from the statement's text alone.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum TextHint {
+    Always(&'static str),
+    IfEmpty(&'static str),
+}
+
+/// The evidence for a warning about one result.
+#[derive(Default)]
+pub(crate) struct ResultHints {
+    text: Option<TextHint>,
+    /// The plan's only scan. It holds the catalog state.
+    scan: Option<TableScan>,
+    is_newly_planned: bool,
+}
+
+impl ResultHints {
+    /// `select` is `None` for a cached plan.
+    pub(crate) fn new(select: Option<&Select>, mut bound: &Arc<dyn ExecutionPlan>) -> Self {
+        while let [input] = bound.children()[..] {
+            bound = input;
+        }
+        let scan = bound.downcast_ref::<TableScan>().cloned();
+        Self { text: select.and_then(|select| select.hint), scan, is_newly_planned: select.is_some() }
     }
-    let words = Words::new(Tokens::parse(sql).ok()?.all(), "");
-    let table = only_table(&words).filter(|_| current_schema(&view.session) == DEFAULT_SCHEMA);
-    let quoted = table.as_ref().and_then(|table| quoted_column(sql, &words, table, view));
-    if quoted.is_some() || rows > 0 {
-        return quoted;
+
+    /// Drops the evidence that only an empty result needs, so that a slow client does not keep the state alive.
+    pub(crate) fn mark_nonempty(&mut self) {
+        self.scan = None;
+        self.text.take_if(|hint| matches!(hint, TextHint::IfEmpty(_)));
     }
-    let mut positions = 0..words.all.len();
-    let general = positions.clone().find_map(|at| comparison(&words, at)).or_else(|| empty_show(&words));
-    general.map(str::to_owned).or_else(|| positions.find_map(|at| unknown_node(&words, at, table.as_deref()?, view)))
+
+    pub(crate) fn into_warning(self) -> Option<String> {
+        match self.text {
+            Some(TextHint::Always(text) | TextHint::IfEmpty(text)) => Some(text.to_owned()),
+            None => values::unmatched(&self.scan?, self.is_newly_planned),
+        }
+    }
 }
 
-/// The table of a query that reads the current rows of one unqualified table.
-fn only_table(words: &Words) -> Option<String> {
-    let count = |pattern: &str| (0..words.all.len()).filter(|at| words.matches(*at, pattern)).count();
-    let from = words.all.iter().position(|word| word == "FROM")?;
-    let rest = from + 2..from + 5;
-    let mut after = rest.take_while(|at| !words.matches(*at, "WHERE|GROUP|ORDER|LIMIT"));
-    let is_simple = count("SELECT") == 1 && count("JOIN|OF") == 0 && !after.any(|at| words.matches(at, ",|.|("));
-    is_simple.then(|| words.get(from + 1).to_lowercase())
+impl TextHint {
+    pub(crate) fn find(tokens: &[TokenWithSpan]) -> Option<Self> {
+        let words = (tokens.len() <= TOKENS_MAX).then(|| Words::new(tokens, ""))?;
+        let mut positions = 0..words.all.len();
+        let always = positions.clone().find_map(|at| misread(&words, at)).map(Self::Always);
+        let if_empty = positions.find_map(|at| condition(&words, at)).or_else(|| empty_show(&words));
+        always.or(if_empty.map(Self::IfEmpty))
+    }
 }
 
-/// A column name in double quotes, where PostgreSQL would read the column.
-fn quoted_column(sql: &str, words: &Words, table: &str, view: &ReadContext) -> Option<String> {
-    let is_operand = |at: &usize| {
-        words.matches(*at, "SELECT|DISTINCT|BY <string> ,|FROM|ASC|DESC|ORDER|LIMIT|<end>")
-            || words.matches(*at, ", <string> FROM")
-            || words.matches(*at, "WHERE|AND|OR <string> =|<>|<|>|<=|>=|LIKE <string>|<number>")
+const QUOTED_NAME: &str = "a name in quotes is a string, as in MySQL; write a column without quotes, or in backticks";
+
+/// Syntax at `at` that has another meaning in PostgreSQL.
+fn misread(words: &Words<'_>, at: usize) -> Option<&'static str> {
+    if words.matches(at, "SIMILAR TO") {
+        return Some("SIMILAR TO does not expand % and _; use LIKE or REGEXP");
+    }
+    let is_operand = || {
+        words.matches(at, "SELECT|DISTINCT _ ,|FROM")
+            || words.matches(at, ", _ FROM")
+            || words.matches(at, "WHERE|AND|OR _ =|<>|<|>|<=|>=|LIKE <string>|<number>")
     };
-    let is_column = |name: &&str| {
-        let source = view.source(DEFAULT_SCHEMA, table);
-        source.is_some_and(|source| view.visible_columns(&source).column_with_name(name).is_some())
-    };
-    let strings = (0..words.all.len()).filter(is_operand).filter_map(|at| words.string(at + 1));
-    let name = strings.filter(|name| sql.contains(&format!("\"{name}\""))).find(is_column)?;
-    Some(format!("\"{name}\" is a string, as in MySQL; write `{name}` for the column"))
+    let is_name = words.matches(at, "BY <string> ,|ASC|DESC|ORDER|LIMIT|<end>")
+        || (words.is_double_quoted(at + 1) && is_operand())
+        || (words.is_double_quoted(at + 2) && words.matches(at, "SUM|AVG|MIN|MAX|COUNT ( _ )"));
+    (is_name && words.all.iter().any(|word| word == "FROM")).then_some(QUOTED_NAME)
 }
 
-/// A comparison at `at` that is written for another language.
-fn comparison(words: &Words, at: usize) -> Option<&'static str> {
+/// A condition at `at` that explains an empty result.
+fn condition(words: &Words<'_>, at: usize) -> Option<&'static str> {
     let text = words.string(at + 1).unwrap_or_default();
-    let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
-    let has_unit = unit.len() < text.len() && !unit.is_empty() && unit.trim().chars().all(char::is_alphabetic);
     Some(match words.get(at) {
         "=" | "<>" if words.get(at + 1) == "NULL" => "a comparison with NULL is never true; use IS NULL or IS NOT NULL",
         "=" if words.matches(at + 1, "~ <string>") => "=~ does not match a pattern; use REGEXP 'pattern'",
@@ -68,14 +93,15 @@ fn comparison(words: &Words, at: usize) -> Option<&'static str> {
             "= does not expand wildcards; for a pattern, use LIKE with %"
         }
         "LIKE" if text.contains('*') && !text.contains('%') => "* is not a wildcard in LIKE; use % for any text",
-        "<" | ">" | "<=" | ">=" if has_unit => {
-            "comparisons do not convert units; write a plain number in the column's unit, such as seconds or bytes"
+        "LIKE" if !text.is_empty() && !text.contains('%') && words.get(0) != "SHOW" => {
+            "LIKE matches the whole value, and is case-sensitive; to find a part, use ILIKE '%part%'"
         }
+        "WHERE" | "AND" if words.matches(at + 1, "<string> =|LIKE <string> AND|GROUP|ORDER|LIMIT|<end>") => QUOTED_NAME,
         _ => return None,
     })
 }
 
-fn empty_show(words: &Words) -> Option<&'static str> {
+fn empty_show(words: &Words<'_>) -> Option<&'static str> {
     if words.get(0) != "SHOW" {
         return None;
     }
@@ -83,35 +109,12 @@ fn empty_show(words: &Words) -> Option<&'static str> {
         "VARIABLES" => "SHOW VARIABLES lists only Unum's own; for a database's settings, use SHOW CONFIG LIKE 'name'",
         "STATUS" => "SHOW STATUS lists only this replica's counters; for a database's, read cluster_status",
         "CONFIG" if words.get(2) == "LIKE" => "no setting matches; search for a part of its name with LIKE '%part%'",
+        "EVENTS" if words.all.len() == 2 => {
+            "Unum has no scheduled events; for recorded ones, read cluster_database_events"
+        }
         "GRANTS" if words.get(2) == "FOR" => {
             "the account does not exist, or has no grants that you may see; see information_schema.accounts"
         }
         _ => return None,
     })
-}
-
-/// A condition at `at` on a node ID, type or status that no node has.
-fn unknown_node(words: &Words, at: usize, table: &str, view: &ReadContext) -> Option<String> {
-    let is_condition = words.matches(at + 1, "= <string> AND|OR|GROUP|ORDER|LIMIT|)|<end>");
-    let value = words.string(at + 2).filter(|_| is_condition && view.has_table(DEFAULT_SCHEMA, "nodes"))?;
-    let (column, nodes) = (words.get(at).to_lowercase(), view.state.nodes.keys());
-    let known: Vec<&str> = match (column.as_str(), table) {
-        (_, table) if table != "nodes" && cluster_table(table).is_none() => return None,
-        ("node_id", _) | ("id", "nodes") => nodes.map(|node| node.id.as_str()).collect(),
-        ("node_type", _) => nodes.map(|node| node.node_type.as_str()).collect(),
-        ("status", "nodes") => NODE_STATUSES.to_vec(),
-        _ => return None,
-    };
-    if known.contains(&value) {
-        return None;
-    }
-    let known = Vec::from_iter(BTreeSet::from_iter(known));
-    // Other statements name a node as type/id.
-    let bare = format!("{:.64}", value.rsplit('/').next()?).to_lowercase();
-    let remedy = match suggest::nearest(&bare, known.iter().copied()) {
-        Some(near) => format!("did you mean '{near}'?"),
-        None if (1..=LISTED_VALUES_MAX).contains(&known.len()) => format!("use one of: {}", known.join(", ")),
-        None => "see SELECT node_type, id FROM nodes".to_owned(),
-    };
-    Some(format!("no node has this {column}; {remedy}"))
 }

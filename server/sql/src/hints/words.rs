@@ -6,21 +6,21 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 const WORD_CHARS_MAX: usize = 64;
 
 /// Literals and quoted names are replaced by `<string>`, `<number>` and `<name>`.
-pub(super) struct Words {
+pub(super) struct Words<'a> {
     pub all: Vec<String>,
-    /// The text of each word that is a string literal.
-    strings: Vec<Option<String>>,
+    /// The token of each word.
+    tokens: Vec<&'a Token>,
     /// The index of the word at which parsing failed, or the number of words.
     pub failed_at: usize,
 }
 
-impl Words {
-    pub(super) fn new(tokens: &[TokenWithSpan], error: &str) -> Self {
+impl<'a> Words<'a> {
+    pub(super) fn new(tokens: &'a [TokenWithSpan], error: &str) -> Self {
         let position = error.rsplit_once("Line: ").and_then(|(_, position)| {
             let (line, column) = position.split_once(", Column: ")?;
             Some((line.parse::<u64>().ok()?, column.parse::<u64>().ok()?))
         });
-        let mut words = Self { all: Vec::new(), strings: Vec::new(), failed_at: 0 };
+        let mut words = Self { all: Vec::new(), tokens: Vec::new(), failed_at: 0 };
         for TokenWithSpan { token, span } in tokens {
             words.all.push(match token {
                 Token::Whitespace(_) | Token::SemiColon | Token::EOF => continue,
@@ -32,10 +32,7 @@ impl Words {
                     _ => "<string>".to_owned(),
                 },
             });
-            words.strings.push(match token {
-                Token::SingleQuotedString(text) | Token::DoubleQuotedString(text) => Some(text.clone()),
-                _ => None,
-            });
+            words.tokens.push(token);
             words.failed_at += usize::from(position.is_none_or(|at| (span.start.line, span.start.column) < at));
         }
         words
@@ -48,7 +45,14 @@ impl Words {
 
     /// The string literal at `index`. It can be a secret, so do not show it.
     pub(super) fn string(&self, index: usize) -> Option<&str> {
-        self.strings.get(index)?.as_deref()
+        match self.tokens.get(index)? {
+            Token::SingleQuotedString(text) | Token::DoubleQuotedString(text) => Some(text),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_double_quoted(&self, index: usize) -> bool {
+        matches!(self.tokens.get(index), Some(Token::DoubleQuotedString(_)))
     }
 
     /// Whether `pattern` starts at `index`. Its words are separated by spaces and alternatives by `|`. `_` is any word.

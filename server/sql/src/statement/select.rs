@@ -6,6 +6,7 @@ use sqlparser::ast::Statement as Ast;
 
 use super::column_names::ColumnNames;
 use crate::Error;
+use crate::hints::result::TextHint;
 use crate::mysql::rewrite;
 use crate::opaque::Opaque;
 use crate::syntax::{Digest, Fingerprint};
@@ -23,6 +24,7 @@ pub struct Select {
     pub(crate) kept_under: Option<PlanKey>,
     /// The statement to run instead if a view has this name: `SHOW CREATE` has other columns for a view.
     pub(crate) if_view: Option<(String, Box<Select>)>,
+    pub(crate) hint: Option<TextHint>,
 }
 
 /// A plan cache key, with the digest of the statements that share it.
@@ -59,6 +61,7 @@ impl Select {
             is_status: false,
             kept_under: None,
             if_view: None,
+            hint: None,
         }
     }
 

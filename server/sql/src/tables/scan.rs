@@ -286,13 +286,25 @@ impl TableScan {
         Ok(RecordBatch::try_new_with_options(schema, columns, &options)?)
     }
 
-    /// The predicate's `column = 'string'` conjuncts, by column position, for pruning.
+    /// The view that the scan is bound to, and its table there. `None` for `AS OF`, whose view is partial.
+    pub(crate) fn bound_source(&self) -> Option<(&ReadContext, Source<'_>)> {
+        let view = self.view.as_deref().filter(|view| view.reader.past.as_of.is_none())?;
+        Some((view, view.source(self.name.schema, &self.name.table)?))
+    }
+
+    /// The predicate's `column = 'string'` conjuncts.
+    pub(crate) fn string_conditions(&self) -> impl Iterator<Item = (&Column, &str)> {
+        equalities(self.predicate.as_ref()).filter_map(|(column, value)| {
+            match value.downcast_ref::<Literal>()?.value() {
+                ScalarValue::Utf8(Some(text)) => Some((column, text.as_str())),
+                _ => None,
+            }
+        })
+    }
+
+    /// The string conditions by column position, for pruning.
     fn required_strings(&self) -> Vec<(usize, String)> {
-        let text = |(column, value): (&Column, &Arc<dyn PhysicalExpr>)| match value.downcast_ref::<Literal>()?.value() {
-            ScalarValue::Utf8(Some(text)) => Some((self.read[column.index()], text.clone())),
-            _ => None,
-        };
-        equalities(self.predicate.as_ref()).filter_map(text).collect()
+        self.string_conditions().map(|(column, text)| (self.read[column.index()], text.to_owned())).collect()
     }
 
     /// Filters and projects a batch. Returns `None` if no row matches.

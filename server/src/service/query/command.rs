@@ -43,7 +43,7 @@ impl QueryTask {
         let Some((state, read)) = rows else { return self.done_at(revision, warnings, None).await };
         let mut execution = self.execute(state, &read).await?;
         execution.head.coverage.warnings.append(&mut warnings);
-        self.send_rows(execution, revision, None).await
+        self.send_rows(execution, revision).await
     }
 
     fn mutation(&self) -> Mutation<'_, Self> {

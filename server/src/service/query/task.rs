@@ -13,7 +13,7 @@ use unum_common::thread_pool::Ended;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
 use unum_proto::model::{Query, ResultFooter, SqlSession};
-use unum_sql::{Action, Coverage, Execution, Origins, Prepared, Read, ReadContext, RowStream, Rows};
+use unum_sql::{Action, Coverage, Execution, Origins, Prepared, Read, RowStream, Rows};
 
 use super::lifecycle::{ResultMode, fail};
 use super::lookup::QueryStage;
@@ -224,18 +224,12 @@ impl QueryTask {
             self.replica.log.acquire_slot(&self.handle)?;
         }
         let revision = state.revision;
-        let view = Arc::new(self.view(state)?);
-        let execution = self.execute_in(Arc::clone(&view), read).await?;
-        // A watch often waits for rows that do not exist yet.
-        self.send_rows(execution, revision, (self.result_mode != ResultMode::WatchedRows).then_some(view)).await
+        self.send_rows(self.execute(state, read).await?, revision).await
     }
 
     /// Plans a read over one state, and starts it.
     pub(super) async fn execute(&self, state: Arc<State>, read: &Read) -> Result<Execution, Error> {
-        self.execute_in(Arc::new(self.view(state)?), read).await
-    }
-
-    async fn execute_in(&self, view: Arc<ReadContext>, read: &Read) -> Result<Execution, Error> {
+        let view = Arc::new(self.view(state)?);
         let Self { replica, handle, .. } = self;
         handle.set_stage("planning");
         if self.result_mode == ResultMode::WatchedRows && unum_sql::watch::reads_history(read, &view) {
@@ -249,18 +243,15 @@ impl QueryTask {
         Ok(execution)
     }
 
-    /// Sends the result rows, as one event if they are ready quickly. With a `view`, explains a surprising result.
-    pub(super) async fn send_rows(
-        &self,
-        execution: Execution,
-        revision: u64,
-        view: Option<Arc<ReadContext>>,
-    ) -> Result<(), Error> {
+    /// Sends the result rows, as one event if they are ready quickly.
+    pub(super) async fn send_rows(&self, execution: Execution, revision: u64) -> Result<(), Error> {
         self.handle.set_stage(SENDS_ROWS);
         let head = Head::new(self.replica.header(revision, &execution.head.coverage), &execution.head);
         let mut warnings = execution.head.coverage.warnings;
-        let footer = move |rows: usize| {
-            warnings.extend(view.and_then(|view| unum_sql::result_hint(&self.query.sql, rows as u64, &view)));
+        let footer = move |rows: usize, stream: Option<RowStream>| {
+            // A watch often waits for rows that do not exist yet.
+            let stream = stream.filter(|_| self.result_mode != ResultMode::WatchedRows);
+            warnings.extend(stream.and_then(RowStream::into_hint));
             self.footer(rows as u64, warnings, None)
         };
         let mut stream = match execution.rows {
@@ -268,7 +259,7 @@ impl QueryTask {
             Rows::Ready(batches) => {
                 let rows = batches.iter().map(RecordBatch::num_rows).sum();
                 self.handle.add_rows(rows);
-                return self.whole(head, batches.into_iter().map(Part::Rows).collect(), footer(rows)).await;
+                return self.whole(head, batches.into_iter().map(Part::Rows).collect(), footer(rows, None)).await;
             }
         };
         let mut ready = VecDeque::new();
@@ -277,7 +268,7 @@ impl QueryTask {
             false => Ok(false),
         };
         if is_whole? {
-            return self.whole(head, ready, footer(stream.rows())).await;
+            return self.whole(head, ready, footer(stream.rows(), Some(stream))).await;
         }
         self.send(Event::Head(head)).await?;
         for part in ready {
@@ -287,7 +278,7 @@ impl QueryTask {
             self.handle.add_rows(batch.num_rows());
             self.send(Event::Part(Part::Rows(batch))).await?;
         }
-        let footer = footer(stream.rows());
+        let footer = footer(stream.rows(), Some(stream));
         self.send_last(Event::Part(Part::End(footer))).await
     }
 

@@ -9,6 +9,7 @@ mod convert;
 mod hexadecimal;
 mod instants;
 mod json;
+mod pitfalls;
 mod types;
 mod window;
 

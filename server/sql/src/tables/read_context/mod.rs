@@ -274,11 +274,6 @@ impl ReadContext {
         })
     }
 
-    /// The columns of a table that the user can see.
-    pub(crate) fn visible_columns(&self, source: &Source<'_>) -> SchemaRef {
-        select_columns(source.columns(), self.positions(source).as_deref())
-    }
-
     /// Whether the table exists and the user can see it.
     pub fn has_table(&self, schema: &str, name: &str) -> bool {
         self.source(schema, name).is_some()

@@ -1,0 +1,99 @@
+//! Explains an empty result by a condition `column = 'string'` that no row can meet.
+
+use std::collections::BTreeSet;
+
+use unum_catalog::Table;
+use unum_proto::model::{CONFIG_TABLE, ValueRef};
+
+use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA};
+use crate::tables::read_context::Source;
+use crate::tables::scan::TableScan;
+use crate::{ReadContext, suggest};
+
+const CONDITIONS_MAX: usize = 4;
+const LISTED_VALUES_MAX: usize = 8;
+const VALUE_BYTES_MAX: usize = 128;
+
+/// Larger tables are not searched for a similar value.
+const SEARCHED_ROWS_MAX: usize = 20_000;
+
+/// Columns of system tables that have a fixed set of values.
+const ENUMERATIONS: &[(&str, &str, &[&str])] = &[
+    ("nodes", "status", &["up", "stale", "down", "removed"]),
+    ("findings", "state", &["pending", "firing", "unknown", "resolved"]),
+    ("findings", "severity", &["info", "warning", "critical"]),
+    ("rules", "severity", &["info", "warning", "critical"]),
+];
+
+/// Names only values that the reader may see. Reads rows only with `may_search`, which cached plans cannot afford.
+pub(super) fn unmatched(scan: &TableScan, may_search: bool) -> Option<String> {
+    let (view, source) = scan.bound_source()?;
+    let mut conditions =
+        scan.string_conditions().filter(|(_, value)| value.len() <= VALUE_BYTES_MAX).take(CONDITIONS_MAX);
+    conditions.find_map(|(column, value)| match (&source, column.name()) {
+        (Source::System(table), column @ ("id" | "node_type")) if table.name == "nodes" => {
+            node(view, column, value, true)
+        }
+        (Source::Cluster(table), column @ ("node_id" | "node_type")) => {
+            node(view, column, value, table.schema.position(column).is_none())
+        }
+        (_, column @ ("node_id" | "node_type")) => node(view, column, value, false),
+        (Source::System(table), column) => system_value(table.name, column, value),
+        (Source::Cluster(table), column) if may_search => pushed_value(table, column, value),
+        _ => None,
+    })
+}
+
+fn system_value(table: &str, column: &str, value: &str) -> Option<String> {
+    if matches!((table, column), ("tables" | "columns", "table_schema")) && !ALL_SCHEMAS.contains(&value) {
+        return Some(
+            "information_schema describes only Unum; for a database's tables, read cluster_table_sizes".into(),
+        );
+    }
+    let (.., known) = ENUMERATIONS.iter().find(|known| (known.0, known.1) == (table, column))?;
+    (!known.contains(&value)).then(|| format!("{column} never has this value; use one of: {}", known.join(", ")))
+}
+
+/// Unless the column `has_known_nodes` only, it can name a former node, so that only another spelling is evidence.
+fn node(view: &ReadContext, column: &str, value: &str, has_known_nodes: bool) -> Option<String> {
+    let nodes = view.state.nodes.keys();
+    let names = nodes.map(|node| if column == "node_type" { node.node_type.as_str() } else { node.id.as_str() });
+    let names: Vec<&str> = names.collect();
+    if names.contains(&value) || !view.has_table(DEFAULT_SCHEMA, "nodes") {
+        return None;
+    }
+    let known = Vec::from_iter(BTreeSet::from_iter(names));
+    // Other statements name a node as type/id.
+    let bare = value.rsplit('/').next()?.to_lowercase();
+    let remedy = match suggest::nearest(&bare, known.iter().copied()) {
+        Some(near) if has_known_nodes || near == bare => format!("did you mean '{near}'?"),
+        _ if !has_known_nodes => return None,
+        _ if (1..=LISTED_VALUES_MAX).contains(&known.len()) => format!("use one of: {}", known.join(", ")),
+        _ => "see SELECT node_type, id FROM nodes".to_owned(),
+    };
+    Some(format!("no node has this {column}; {remedy}"))
+}
+
+/// Finds the value in another case or, for the name of a setting or counter, with a typo.
+fn pushed_value(table: &Table, column: &str, value: &str) -> Option<String> {
+    let position = table.schema.position(column).filter(|_| table.rows() <= SEARCHED_ROWS_MAX)?;
+    let is_name = matches!((table.schema.name.as_str(), column), (CONFIG_TABLE, "key") | ("status", "name"));
+    let rows = table.snapshots.values().flat_map(|snapshot| snapshot.rows.refs());
+    let similar = rows.filter_map(|row| match row.value(position) {
+        ValueRef::Text(text) if is_name && text.len().abs_diff(value.len()) <= 1 => Some(text),
+        ValueRef::Text(text) if text.eq_ignore_ascii_case(value) => Some(text),
+        _ => None,
+    });
+    let similar: BTreeSet<&str> = similar.collect();
+    if similar.contains(value) {
+        return None;
+    }
+    let edits = |text: &str| strsim::osa_distance(&text.to_lowercase(), &value.to_lowercase());
+    match similar.into_iter().map(|text| (edits(text), text)).min()? {
+        (0, _) if !is_name => {
+            Some(format!("= is case-sensitive, and {column} has this value in another case; use ILIKE"))
+        }
+        (0 | 1, near) => Some(format!("no row has this {column} (= is case-sensitive); did you mean '{near}'?")),
+        _ => None,
+    }
+}

@@ -1,0 +1,82 @@
+//! Warnings about operands that MySQL's rules accept, but convert in a way that the user hardly intends.
+
+use super::compare::is_number;
+use crate::mysql::functions::definition::Argument;
+use crate::mysql::functions::zone::Zone;
+use crate::mysql::operator::Binary;
+use crate::mysql::types::Type;
+use crate::mysql::value::{Value, leading_number};
+use crate::mysql::warnings;
+
+const UNITS: [&str; 13] = ["kb", "mb", "gb", "tb", "kib", "mib", "gib", "k", "m", "g", "ms", "s", "min"];
+
+/// The lengths of a current Unix time. No `YYYYMMDDhhmmss` number has them.
+const UNIX_SECONDS_DIGITS: u32 = 10;
+const UNIX_MILLISECONDS_DIGITS: u32 = 13;
+
+fn text(argument: &Argument) -> Option<&str> {
+    match &argument.constant {
+        Some(Value::Text(text)) => Some(text),
+        _ => None,
+    }
+}
+
+fn digits(argument: &Argument) -> Option<u32> {
+    match argument.constant {
+        Some(Value::Int(number)) => Some(number.checked_ilog10()? + 1),
+        _ => None,
+    }
+}
+
+fn has_unit(text: &str) -> bool {
+    let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
+    unit.len() < text.len() && UNITS.iter().any(|known| known.eq_ignore_ascii_case(unit.trim()))
+}
+
+pub(super) fn check_operator(left: Type, op: Binary, right: &Argument) {
+    let is_not_numeric = || text(right).is_some_and(|text| !leading_number(text).1);
+    let warning = match op {
+        // `NOW() + 0` is MySQL's idiom for that number.
+        Binary::Add | Binary::Subtract if left.has_date() && !matches!(right.constant, Some(Value::Int(0))) => {
+            "+ and - read a time as the number YYYYMMDDhhmmss; use time - INTERVAL 1 HOUR, or TIMESTAMPDIFF(SECOND, \
+             from, to)"
+        }
+        Binary::Add if left == Type::Text && is_not_numeric() => "+ adds numbers; join strings with CONCAT(a, b)",
+        _ if !op.is_comparison() => return,
+        _ if left.has_date() && matches!(digits(right), Some(UNIX_SECONDS_DIGITS | UNIX_MILLISECONDS_DIGITS)) => {
+            "a number that is compared with a time is not read as Unix time; use FROM_UNIXTIME(seconds)"
+        }
+        _ if left == Type::Bool && is_not_numeric() => {
+            "a string that is compared with a boolean is read as a number; write TRUE or FALSE without quotes"
+        }
+        _ if is_number(left) && (is_not_numeric() || right.data_type.has_date()) => {
+            "a number is compared with a string or a time; write a plain number in the column's unit (see SHOW FULL \
+             COLUMNS)"
+        }
+        Binary::Less | Binary::LessOrEqual | Binary::Greater | Binary::GreaterOrEqual
+            if text(right).is_some_and(has_unit) =>
+        {
+            "strings are compared alphabetically, without converting units; compare plain numbers of the same unit"
+        }
+        _ => return,
+    };
+    warnings::add(warning.to_owned());
+}
+
+pub(super) fn check_call(name: &str, arguments: &[Argument]) {
+    let warning = match (name, arguments) {
+        ("date_format" | "time_format" | "str_to_date", [_, format])
+            if text(format).is_some_and(|text| !text.contains('%')) =>
+        {
+            "the time format has no % specifiers; write it as in '%Y-%m-%d %H:%i:%s'"
+        }
+        ("from_unixtime_in", [_, time]) if digits(time) == Some(UNIX_MILLISECONDS_DIGITS) => {
+            "FROM_UNIXTIME accepts seconds; divide milliseconds by 1000"
+        }
+        ("convert_tz", [_, zones @ ..]) if zones.iter().filter_map(text).any(|zone| Zone::parse(zone).is_none()) => {
+            "unknown time zone in CONVERT_TZ; use an offset such as '+02:00', or a name such as 'Europe/Berlin'"
+        }
+        _ => return,
+    };
+    warnings::add(warning.to_owned());
+}
