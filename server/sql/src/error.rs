@@ -121,8 +121,11 @@ impl From<ParserError> for Error {
             ParserError::TokenizerError(what) if what.starts_with("Unterminated") || what.contains("close delim") => {
                 format!("{what}; add the closing quote, and double a quote that is part of the text")
             }
+            ParserError::TokenizerError(what) if what.contains("multi-line comment") => format!("{what}; add */"),
             ParserError::TokenizerError(what) | ParserError::ParserError(what) => what,
-            ParserError::RecursionLimitExceeded => "the statement is nested too deeply".to_owned(),
+            ParserError::RecursionLimitExceeded => {
+                "the statement is nested too deeply; move inner parts into WITH clauses".to_owned()
+            }
         };
         Self::Syntax(format!("syntax error: {what}"))
     }
@@ -147,9 +150,10 @@ impl From<DataFusionError> for Error {
             DataFusionError::ResourcesExhausted(what) if what.starts_with(SHARED_EXHAUSTED) => Self::TooLarge(format!(
                 "{what}; retry later, use another replica, or raise sql.queries_memory_bytes_max"
             )),
-            DataFusionError::ResourcesExhausted(_) => {
-                Self::TooLarge(format!("the query needs more memory than sql.query_memory_bytes_max allows: {message}"))
-            }
+            DataFusionError::ResourcesExhausted(_) => Self::TooLarge(format!(
+                "the query needs more memory than sql.query_memory_bytes_max allows; filter earlier, check the join \
+                 conditions, or raise the limit: {message}"
+            )),
             DataFusionError::Internal(_) | DataFusionError::IoError(_) => {
                 tracing::error!(error = %error.strip_backtrace(), "query failed with an internal error");
                 Self::Internal(error_messages::first_sentence(&message).to_owned())

@@ -16,11 +16,14 @@ pub(crate) fn ungrouped(column: &str) -> String {
     format!("column {column} is neither in GROUP BY nor in an aggregate; add it to GROUP BY or use ANY_VALUE({column})")
 }
 
+const NOT_IMPLEMENTED: &str = "This feature is not implemented: ";
+
 /// DataFusion prefixes errors with the phase that failed, which does not help SQL users.
-const PREFIXES: [&str; 9] = [
+const PREFIXES: [&str; 10] = [
+    "Parser error: ",
     "[return_type] ",
     "Error during planning: ",
-    "This feature is not implemented: ",
+    NOT_IMPLEMENTED,
     "Schema error: ",
     "SQL error: ",
     "Execution error: ",
@@ -64,7 +67,7 @@ const INTERNAL_FRAGMENTS: [&str; 27] = [
     "type_coercion",
 ];
 
-/// Fragments of DataFusion's messages that give only a cause, and their remedies.
+/// Fragments of DataFusion's and MySQL's messages that give only a cause, and their remedies.
 const REMEDIES: &[(&str, &str)] = &[
     ("have different number of columns", "select the same number of columns on both sides"),
     ("subquery should only return one column", "select one column, or use a join"),
@@ -72,13 +75,12 @@ const REMEDIES: &[(&str, &str)] = &[
     ("duplicate qualified field name", "give each use of the table its own alias"),
     ("with no tables specified", "add FROM and a table"),
     ("Invalid JSON path expression", "write a path such as '$.name'"),
+    ("Incorrect parameter count", "pass a value after each key or path"),
+    ("value is out of range in '", "CAST the operands to SIGNED or DOUBLE"),
     ("LIMIT must be", "omit LIMIT to get all rows"),
     ("Cannot access field", "read a JSON member with column ->> '$.name'"),
-    ("calls cannot be nested", "compute the inner call in a derived table"),
     ("not supported for Null", "pass a column, because only COUNT accepts *"),
     ("Percentile value must be", "write the 95th percentile as 0.95"),
-    ("Expected LIMIT to be", "write the number without quotes"),
-    ("Expected OFFSET to be", "write the number without quotes"),
     ("Cannot infer common argument type", "use IN to compare with a list, or CAST one side"),
     ("find column with position", "use a column name, or a position in the select list"),
     ("FETCH clause", "use LIMIT n OFFSET m"),
@@ -86,24 +88,71 @@ const REMEDIES: &[(&str, &str)] = &[
     ("not a valid regular expression", "write .* for any text, and escape special characters with two backslashes"),
     ("Invalid JSON text", "pass a JSON document, or filter with JSON_VALID()"),
     ("date_trunc granularity", "for other steps, use DATE_BIN(INTERVAL 5 MINUTE, time)"),
-    ("not supported yet", "use MySQL's syntax (see docs/SQL.md)"),
     ("Invalid qualifier", "use a table name or alias from the FROM clause"),
+    ("index starts at 1", "write ORDER BY 1 for the first column"),
+    ("must have the same number of columns", "add or remove columns on one side"),
+    ("Inconsistent data length", "give each row the same number of values"),
+    ("names given as column alias", "list one name per column"),
+    ("specified more than once", "give each one its own name"),
+    ("is defined multiple times", "give each one its own name"),
+    ("require unique expression names", "give each column its own alias"),
+    ("is not defined!", "write OVER (ORDER BY …), or add WINDOW w AS (ORDER BY …)"),
+    ("RANGE requires", "write OVER (ORDER BY column RANGE …), or use ROWS"),
+    ("Invalid window frame", "write a frame such as ROWS BETWEEN 5 PRECEDING AND CURRENT ROW"),
+    ("NTILE requires", "pass the number of groups, as in NTILE(4)"),
+    ("DISTINCT ON expressions must match", "start ORDER BY with the same expressions"),
+    ("WITHIN GROUP", "write PERCENTILE_CONT(0.95) WITHIN GROUP (ORDER BY value), with GROUP BY instead of OVER"),
+    ("named arguments", "pass the arguments by position"),
+    ("Date part", "use a unit such as 'hour', 'day' or 'epoch'"),
+    ("for type interval", "write INTERVAL 5 MINUTE"),
+    ("DATE_BIN expect", "write DATE_BIN(INTERVAL 5 MINUTE, time)"),
+    ("must be non-null scalar", "pass the unit first, as a string such as 'hour'"),
+    ("Error parsing timestamp", "pass a time column, or a string such as '2026-03-01 12:00:00'"),
+    ("Invalid timezone", "use an offset such as '+02:00', or a name such as 'Europe/Berlin'"),
+    ("Unsupported JOIN", "use JOIN … ON or LEFT JOIN … ON"),
+    ("unnest()", "Unum has no arrays: read a JSON element with column ->> '$[0]'"),
+    ("table function '", "remove the parentheses after the table, and filter with WHERE"),
+    ("compound identifier", "write table.column, or column ->> '$.name' for a JSON member"),
+    ("Incompatible inputs", "CAST the columns to the same type"),
+    ("coerce", "CAST the values to the same type"),
 ];
+
+/// Fragments of DataFusion's messages that show its internals, and the messages that replace them.
+#[rustfmt::skip]
+const REPLACEMENTS: &[(&str, &str)] = &[
+    ("logical expression WindowFunction", "a window function is not allowed here; compute it in a derived table, and filter outside"),
+    ("logical expression AggregateFunction", "an aggregate is not allowed here; filter with HAVING, or compute it in a derived table"),
+    ("logical expression OuterReference", "this subquery cannot refer to an outer table; use a join, with ROW_NUMBER() OVER (PARTITION BY …) for the first rows of each group"),
+    ("calls cannot be nested", NESTED_CALLS),
+    ("calls cannot contain window", NESTED_CALLS),
+    ("Casting from Struct", "a list in parentheses is not a value; remove the parentheses, or compare with IN (a, b) or REGEXP 'a|b'"),
+    ("to be an integer or null", "LIMIT and OFFSET accept only integers; write the number without quotes, as in LIMIT 10"),
+    ("MatchAgainst", "MATCH … AGAINST is not supported; use LIKE '%text%' or REGEXP 'pattern'"),
+];
+
+const NESTED_CALLS: &str =
+    "aggregate and window function calls cannot be nested; compute the inner call in a derived table";
+const USE_MYSQL_SYNTAX: &str = "rewrite it with the MySQL syntax and functions in docs/SQL.md";
 
 /// Rephrases a DataFusion message in SQL terms. Returns `None` if that is not possible.
 pub(crate) fn in_sql(message: &str) -> Option<String> {
     let plain = without_prefixes(first_sentence(message));
+    if let Some((_, replacement)) = REPLACEMENTS.iter().find(|(cause, _)| plain.contains(cause)) {
+        return Some((*replacement).to_owned());
+    }
     if let Some(node) = plain.strip_prefix("Unsupported ast node ") {
-        let name: String = node.chars().take_while(char::is_ascii_alphanumeric).collect();
-        return Some(format!("{} is not supported; see docs/SQL.md", spaced(&name)));
+        let name: String =
+            node.trim_start_matches("in sqltorel: ").chars().take_while(char::is_ascii_alphanumeric).collect();
+        return Some(format!("{} is not supported; {USE_MYSQL_SYNTAX}", spaced(&name)));
     }
-    if plain.contains("does not support logical expression WindowFunction") {
-        return Some("a window function is not allowed here; compute it in a derived table, and filter outside".into());
-    }
-    let mut plain = with_plain_literals(plain);
-    if let Some((_, remedy)) = REMEDIES.iter().find(|(cause, _)| plain.contains(cause)) {
-        plain = format!("{plain}; {remedy}");
-    }
+    let plain = with_plain_literals(plain);
+    let plain = match REMEDIES.iter().find(|(cause, _)| plain.contains(cause)) {
+        Some((_, remedy)) => format!("{plain}; {remedy}"),
+        None if message.starts_with(NOT_IMPLEMENTED) && !plain.contains("; ") => {
+            format!("unsupported SQL ({plain}); {USE_MYSQL_SYNTAX}")
+        }
+        None => plain,
+    };
     (!INTERNAL_FRAGMENTS.iter().any(|word| plain.contains(word))).then_some(plain)
 }
 
@@ -177,7 +226,7 @@ mod tests {
             ("Schema error: Int64(1) + Utf8(\"a (b\") is no condition", Some("1 + \"a (b\" is no condition")),
             (
                 "Unsupported ast node JsonTable { span: Span(Location(1,2)) }",
-                Some("JSON TABLE is not supported; see docs/SQL.md"),
+                Some("JSON TABLE is not supported; rewrite it with the MySQL syntax and functions in docs/SQL.md"),
             ),
             ("Physical plan does not support logical expression ScalarSubquery(<subquery>)", None),
             ("Error during planning: no. This issue was likely caused by a bug in DataFusion", Some("no")),

@@ -6,8 +6,14 @@ use crate::error::Named;
 /// Minimum Jaro-Winkler similarity for a name to count as a typo.
 const SIMILARITY_MIN: f64 = 0.8;
 
+/// Longer names get no suggestion, which bounds the cost of comparing them.
+const NAME_BYTES_MAX: usize = 256;
+
 /// The most similar candidate, if one is similar.
 pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    if name.len() > NAME_BYTES_MAX {
+        return None;
+    }
     let scored = candidates.into_iter().map(|candidate| (strsim::jaro_winkler(name, candidate), candidate));
     let (similarity, candidate) = scored.max_by(|a, b| a.0.total_cmp(&b.0))?;
     (similarity >= SIMILARITY_MIN).then_some(candidate)

@@ -389,7 +389,10 @@ pub(crate) fn kept(name: &str, value: Setting) -> Result<String, Error> {
         Error::Wrong(mistake, format!("invalid value {value:?} for {name}; {remedy}"))
     };
     match find(name)?.takes {
-        AcceptedValues::Nothing => Err(Error::Wrong(ErrorKind::ReadOnly, format!("variable {name} is read-only"))),
+        AcceptedValues::Nothing => Err(Error::Wrong(
+            ErrorKind::ReadOnly,
+            format!("variable {name} is read-only; to change a monitored database's setting, use SET CONFIG"),
+        )),
         AcceptedValues::Anything => Ok(value),
         AcceptedValues::Flag => match value.to_ascii_uppercase().as_str() {
             "0" | "OFF" | "FALSE" => Ok("0".to_owned()),
@@ -398,7 +401,7 @@ pub(crate) fn kept(name: &str, value: Setting) -> Result<String, Error> {
         },
         AcceptedValues::Number => match value.parse::<u64>() {
             Ok(number) => Ok(number.to_string()),
-            Err(_) => Err(refused("expected a non-negative integer")),
+            Err(_) => Err(refused("expected a non-negative integer without a unit (see docs/SQL.md)")),
         },
         AcceptedValues::Modes => modes::kept(&value).map_err(|remedy| refused(&remedy)),
         AcceptedValues::Checked(check) => check(&value).map(|()| value.clone()).map_err(|remedy| refused(&remedy)),

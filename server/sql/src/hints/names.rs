@@ -37,10 +37,7 @@ pub(crate) fn unknown_table(view: &ReadContext, schema: &str, name: &str) -> Err
     let shown = format!("{schema}.{name}");
     let bare = cluster_table(name).unwrap_or(name);
     if schema == DEFAULT_SCHEMA && pushed::is_documented(bare) {
-        let remedy = match bare {
-            AUDIT_TABLE => "",
-            _ => ": add a database with `unum database add`, or see why it is missing in cluster_sources.unavailable",
-        };
+        let remedy = first_push(view, bare);
         let why = format!("unknown table {shown}; it will be created when its first row is pushed{remedy}");
         return Error::Unknown(Named::Table, why);
     }
@@ -53,12 +50,31 @@ pub(crate) fn unknown_table(view: &ReadContext, schema: &str, name: &str) -> Err
             |own| suggest::unknown(Named::Schema, schema, None, &format!("SHOW DATABASES, or use the table {own}")),
         );
     }
-    let near = exact.or_else(|| similar_table(view, schema, name));
+    let past = bare.strip_suffix("_history").or_else(|| bare.strip_prefix("history_"));
+    let past = past.filter(|table| view.has_table(HISTORY, table)).map(|table| format!("{HISTORY}.{table}"));
+    let near = exact.or(past).or_else(|| similar_table(view, schema, name));
     if let Some(equivalent) = equivalents::find(FUNCTIONS, name).next().filter(|_| near.is_none()) {
         return Error::Unknown(Named::Table, format!("unknown table {shown}; use {equivalent}"));
     }
-    let list = "SHOW TABLES (Unum has statistics about monitored databases, not their own tables)";
+    let list = "SHOW TABLES, or run the query on the database itself (Unum has statistics about monitored databases, \
+                not their own tables)";
     suggest::unknown(Named::Table, &shown, near.as_deref(), list)
+}
+
+/// How a built-in table gets its first row.
+fn first_push(view: &ReadContext, table: &str) -> &'static str {
+    match table {
+        AUDIT_TABLE => "",
+        _ if schemas::HOST_TABLES.contains(&table) => ": run `unum agent` on a host",
+        "deadlocks" => ", which only TiDB does: for other databases, read cluster_database_events",
+        "statements_summary_history" => ", which only TiDB does: use totals('statements_summary', from, to)",
+        "metrics" => ", which needs a Prometheus endpoint or TiDB: for a database's counters, read cluster_status",
+        _ if table.starts_with("pd_") || table.starts_with("tidb_") => ": add a TiDB cluster (see docs/TIDB-SETUP.md)",
+        _ if view.has_table(DEFAULT_SCHEMA, "cluster_sources") => {
+            ": if a database should have rows, see SELECT node_id, message, unavailable FROM cluster_sources"
+        }
+        _ => ": add a database with `unum database add URL`, and keep `unum agent` running",
+    }
 }
 
 fn similar_table(view: &ReadContext, schema: &str, name: &str) -> Option<String> {
@@ -94,9 +110,9 @@ pub(crate) fn column(field: &Column, valid: &[Column]) -> String {
         Some('$') => "use ? for a parameter, and replace template variables with their values",
         Some('0'..='9') => "write a duration as INTERVAL 5 MINUTE, a size in bytes, and a string in single quotes",
         _ if ["second", "minute", "hour", "day"].contains(&name) => {
-            "for a time unit, write TIMESTAMPDIFF(DAY, from, to), EXTRACT(DAY FROM time) or INTERVAL 1 DAY"
+            "for a time unit, write TIMESTAMPDIFF(DAY, from, to), DATE_TRUNC('day', time), EXTRACT(DAY FROM time) or \
+             INTERVAL 1 DAY"
         }
-        _ if valid.is_empty() => "write a string in single quotes, or add FROM and a table",
         _ if name == "sampled_at" && find("bucket").is_none() => {
             "for past rows, read the table in the schema history, as in history.status"
         }
@@ -105,14 +121,23 @@ pub(crate) fn column(field: &Column, valid: &[Column]) -> String {
         _ if ["now", "sysdate", "today", "yesterday"].contains(&name) => {
             "write a time as NOW() or NOW() - INTERVAL 1 DAY"
         }
+        _ if valid.is_empty() => "no table is in scope here: write a number or a string in single quotes, or add FROM",
         _ => "",
     };
     if !remedy.is_empty() {
         return remedy.to_owned();
     }
-    let equivalent = equivalents::find(COLUMNS, name).find(|own| find(own).is_some());
-    let near = equivalent.or_else(|| suggest::nearest(name, valid.iter().map(|column| column.name.as_str())));
-    near.map_or_else(|| available_columns(valid), |near| format!("did you mean {near}?"))
+    if let Some(own) = equivalents::find(COLUMNS, name).find(|own| find(own).is_some()) {
+        return format!("did you mean {own}? SHOW FULL COLUMNS gives its type and unit");
+    }
+    if let Some(near) = suggest::nearest(name, valid.iter().map(|column| column.name.as_str())) {
+        return format!("did you mean {near}?");
+    }
+    let columns = available_columns(valid);
+    match find("key").or_else(|| find("name")).filter(|_| find("value").is_some()) {
+        Some(key) => format!("{columns}; select a setting or counter with WHERE `{}` = '…'", key.name),
+        None => columns,
+    }
 }
 
 fn available_columns(valid: &[Column]) -> String {
@@ -122,8 +147,7 @@ fn available_columns(valid: &[Column]) -> String {
             names.push("… (DESCRIBE lists all)");
             break;
         }
-        // SHOW statements sort by a hidden column.
-        if column.name != "shown_order" && !names.contains(&column.name.as_str()) {
+        if !names.contains(&column.name.as_str()) {
             names.push(&column.name);
         }
     }
@@ -137,5 +161,6 @@ pub(crate) fn function(name: &str) -> Option<String> {
     }
     let table_function = signatures::usages().find(|(known, _)| *known == name);
     let table_function = table_function.map(|(_, usage)| format!("SELECT * FROM {usage}"));
-    table_function.or_else(|| equivalents::find(FUNCTIONS, name).next().map(str::to_owned))
+    let postgres = name.starts_with("pg_").then_some("it on PostgreSQL itself, or find the data with SHOW TABLES");
+    table_function.or_else(|| equivalents::find(FUNCTIONS, name).next().or(postgres).map(str::to_owned))
 }

@@ -31,6 +31,11 @@ const IDIOMS: &[(&str, &str)] = &[
     ("<number> SECOND|SECONDS|MINUTE|MINUTES|HOUR|HOURS|DAY|DAYS", "write NOW() - INTERVAL 5 MINUTE, or a plain number in the column's unit"),
     ("<number> <number>", "put a string or an address in single quotes, and a comma between numbers"),
     ("FROM|JOIN _ -|/", "use a table from SHOW TABLES, and choose a node with WHERE node_id = '…'"),
+    ("$ {", "replace the template variable with its value, or define it in the Grafana dashboard"),
+    (". <string>", "quote a name with backticks, because double quotes make a string"),
+    ("WITH _ (|SELECT _", "write WITH name AS (SELECT …)"),
+    ("LIMIT <number> %|PERCENT", "give LIMIT a number of rows"),
+    ("PIVOT|UNPIVOT", "use GROUP BY with MAX(IF(name = 'x', value, NULL)) for each column"),
     ("[|{", "use JSON_EXTRACT(column, '$.name') for JSON, parentheses for a list, and backticks to quote a name"),
     ("%", "write a pattern in single quotes, a percentage as a plain number, and a parameter as ?"),
     ("\\", "backslash commands work only in a shell such as `unum sql`"),
@@ -42,7 +47,7 @@ const AS_OF: &str = "directly after the table, write AS OF TIMESTAMP NOW() - INT
 const KEYWORDS: [&str; 12] =
     ["SELECT", "FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "JOIN", "DISTINCT", "BETWEEN", "LIKE", "DESC"];
 
-pub(super) fn remedy(words: &Words) -> String {
+pub(super) fn remedy(words: &Words<'_>) -> String {
     if let Some((_, remedy)) = IDIOMS.iter().find(|(pattern, _)| words.failed_in(pattern)) {
         return (*remedy).to_owned();
     }
@@ -64,9 +69,13 @@ pub(super) fn remedy(words: &Words) -> String {
         "," if count("WHERE") > 0 => "combine conditions with AND or OR, and list values with IN (a, b)",
         "JOIN" if words.get(at.saturating_sub(1)) == "OUTER" => "write LEFT JOIN or RIGHT JOIN",
         "|" => "pipes work only in the operating system's shell, as in unum sql -e 'SQL' | grep",
+        "UNION" | "EXCEPT" | "INTERSECT" => "move ORDER BY and LIMIT to the end, or put each SELECT in parentheses",
         "SELECT" | "SHOW" => "end the previous statement with a semicolon, or put a subquery in parentheses",
         "FROM" | "JOIN" | "WHERE" | "GROUP" | "HAVING" | "ORDER" | "LIMIT" | "BY" | "AND" => {
             "write each clause once, in the order SELECT, FROM, JOIN, WHERE, GROUP BY, HAVING, ORDER BY, LIMIT"
+        }
+        _ if words.get(at.saturating_sub(2)) == "AS" => {
+            "add a comma before it, or put an alias of several words in backticks"
         }
         _ => "look for a missing comma, operator or quote before it (Unum uses MySQL's syntax, see docs/SQL.md)",
     }

@@ -9,7 +9,14 @@ use crate::{Error, Named};
 
 const SET_CONFIG: &str = "change a setting with SET CONFIG type key = value, and read it with SHOW CONFIG LIKE 'key'";
 const ON_DATABASE: &str = "Unum does not forward statements, so run it on the database itself";
-const REMOVE_NODE: &str = "stop monitoring with `unum database remove`, and remove the node with DROP NODE 'type/id'";
+const REMOVE_NODE: &str =
+    "to stop monitoring a database, run `unum database remove`; DROP NODE 'type/id' then deletes its rows";
+const RESOLVE: &str = "a finding resolves when its condition ends; until then, use ACKNOWLEDGE FINDING id";
+const SILENCE: &str = "silence alerts in Alertmanager (see docs/ALERTS.md), or stop a rule on all nodes with ALTER \
+                       RULE r DISABLE until you ENABLE it";
+const ACCOUNTS: &str =
+    "set a password with CREATE USER or ALTER USER u IDENTIFIED BY 'password', and privileges with GRANT or REVOKE";
+const RETENTION: &str = "samples expire by age: ALTER HISTORY RETENTION n DAY deletes those that are older";
 
 /// How statements of other systems start, and what to do instead. The first match applies.
 #[rustfmt::skip]
@@ -29,7 +36,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("SET TIDB_SNAPSHOT", "read the past with SELECT … FROM t AS OF TIMESTAMP '2026-03-01 12:00:00'"),
     ("SHOW ALL", "use SHOW CONFIG for settings, or SHOW TABLES for everything else"),
     ("SHOW CREATE USER", "use SHOW GRANTS FOR u"),
-    ("SHOW BINARY|MASTER LOGS", ON_DATABASE),
+    ("SHOW|PURGE BINARY|MASTER LOGS", ON_DATABASE),
     ("ADMIN SHOW DDL", "read cluster_maintenance_progress for running jobs, and cluster_database_events for past ones"),
     ("EXPLAIN FOR CONNECTION", "read cluster_statement_plans, or run it on the database itself"),
     ("EXPLAIN INSERT|UPDATE|DELETE", ON_DATABASE),
@@ -39,14 +46,26 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("SET SEARCH_PATH", "choose a schema with USE"),
     ("CREATE FUNCTION|PROCEDURE", "save a query with CREATE VIEW"),
     ("CREATE WEBHOOK|CHANNEL|NOTIFICATION", "add [[webhook]] to the replicas' configuration file (see docs/ALERTS.md)"),
-    ("RESOLVE|CLOSE|DISMISS", "a finding resolves when its condition ends; until then, use ACKNOWLEDGE FINDING id"),
+    ("RESOLVE|CLOSE|DISMISS", RESOLVE),
+    ("DROP|DELETE|CLEAR FINDING|FINDINGS", RESOLVE),
+    ("DELETE FROM INSPECTION . FINDINGS", RESOLVE),
+    ("UPDATE INSPECTION . FINDINGS", RESOLVE),
+    ("DELETE FROM HISTORY", RETENTION),
+    ("DROP|DELETE SAMPLE|SAMPLES", RETENTION),
+    ("ALTER ROLE", ACCOUNTS),
+    ("RENAME USER", "create the new user, and repeat the grants from SHOW GRANTS FOR u"),
+    ("SET DEFAULT ROLE", "omit it, because all granted roles are active by default"),
+    ("DECLARE", "use SET @name = value"),
+    ("SHOW VERSION", "use SELECT VERSION() for Unum, or SELECT id, version FROM nodes"),
+    ("CREATE|ADD EVENT|ANNOTATION", "mark a deployment with RECORD EVENT 'text', or schedule a check with CREATE RULE"),
     ("STOP|ABORT|CANCEL|PAUSE|RESUME|ROLLBACK ROLLOUT", "use PAUSE CHANGE id, or RESUME, CANCEL or ROLLBACK CHANGE id"),
-    ("RESTORE", "run `unumd restore FILE` (see docs/BACKUP.md)"),
+    ("RESTORE DATABASE|BACKUP|FROM|CLUSTER", "to restore a backup of Unum itself, run `unumd restore` (see docs/BACKUP.md)"),
     ("UNDO|REVERT", "use ROLLBACK CHANGE id; config_changes lists the IDs"),
     ("CLIENT LIST", "use SELECT * FROM cluster_processlist"),
     ("SLOWLOG", "use SELECT * FROM cluster_slow_query"),
     ("INFO", "use SELECT * FROM cluster_status"),
     ("SHOW ENGINE INNODB STATUS", "read cluster_status, cluster_transactions and cluster_lock_waits"),
+    ("SHOW ENGINE INNODB", ON_DATABASE),
     ("FLUSH PRIVILEGES", "omit it, because GRANT and REVOKE take effect immediately"),
     ("VACUUM|REINDEX|OPTIMIZE|REPAIR|CHECKPOINT|ANALYZE|CALL|FLUSH|CHECK", ON_DATABASE),
     ("CREATE|DROP EXTENSION|INDEX", ON_DATABASE),
@@ -55,11 +74,14 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("DROP|REMOVE DATABASE|SERVER|SOURCE", REMOVE_NODE),
     ("DELETE|REMOVE NODE", REMOVE_NODE),
     ("CREATE ALERT|ALARM|TRIGGER", "use CREATE RULE r SEVERITY WARNING AS SELECT … (see docs/RULES.md)"),
-    ("SILENCE|MUTE|ACK|DISABLE|ENABLE", "use ACKNOWLEDGE FINDING id, or ALTER RULE r ENABLE | DISABLE"),
+    ("SILENCE|MUTE|SNOOZE|SUPPRESS", SILENCE),
+    ("CREATE|ADD|DROP|SHOW SILENCE|SILENCES|DOWNTIME|MAINTENANCE", SILENCE),
+    ("ACK", "use ACKNOWLEDGE FINDING id"),
+    ("DISABLE|ENABLE", "use ALTER RULE r ENABLE | DISABLE, or ALTER HISTORY ON | OFF"),
     ("CREATE MATERIALIZED VIEW", "use CREATE VIEW"),
     ("CREATE SNAPSHOT", "use CREATE SAMPLE"),
-    ("BACKUP", "run `unum backup save FILE`"),
-    ("COPY", "import with `unum push --file FILE`, and export with `unum sql --format csv -o FILE`"),
+    ("BACKUP", "to back up Unum itself, run `unum backup save FILE`"),
+    ("COPY", "import with `unum push --table t --file FILE`, and export with `unum sql --format csv -o FILE`"),
     ("LISTEN|SUBSCRIBE", "in `unum sql`, use WATCH SELECT …"),
     ("HELP", "type \\h in `unum sql`, or read information_schema.statement_help"),
     ("UNUM|UNUMD|PSQL|MYSQL|SUDO|CURL|LS", "run this command in the operating system's shell"),
@@ -68,16 +90,29 @@ const UNSUPPORTED: &[(&str, &str)] = &[
 const BY_CONDITION: &str =
     "choose nodes by a condition with UPDATE cluster_config SET value = 'x' WHERE `key` = 'k' AND …";
 
+const QUOTE_VALUE: &str = "write each setting as key = 'value', with the whole value in quotes and no arithmetic";
+
 /// How a statement starts, a pattern at the position of its syntax error, and the remedy. The first match applies.
 #[rustfmt::skip]
 const CLAUSES: &[(&str, &str, &str)] = &[
     ("SET CONFIG", "AND", "separate settings with commas"),
     ("SET CONFIG", "WHERE", BY_CONDITION),
     ("SET CONFIG", "= NULL", "write '' for an empty value, or restore the previous one with ROLLBACK CHANGE id"),
+    ("SET CONFIG", "TO _", "write = instead of TO"),
+    ("SET CONFIG", "= _ ,|*|+|/|-|.|:|% _", QUOTE_VALUE),
+    ("SET CONFIG", "= <number> KB|MB|GB|MS|S|MIN|SECONDS|MINUTES", QUOTE_VALUE),
+    ("ALTER RULE", "DISABLE FOR|ON|UNTIL|WHERE", SILENCE),
+    ("PURGE HISTORY", "BEFORE|OLDER|WHERE|UNTIL", RETENTION),
+    ("CREATE|ALTER USER|ROLE", "LOGIN|NOLOGIN|SUPERUSER|ACCOUNT", ACCOUNTS),
+    ("CREATE|ALTER USER|ROLE", "WITH LOGIN|NOLOGIN|SUPERUSER", ACCOUNTS),
+    ("GRANT", "IDENTIFIED", ACCOUNTS),
+    ("GRANT|REVOKE", "ON SCHEMA|DATABASE", "schemas need no privilege: write SELECT ON cluster_t"),
+    ("GRANT|REVOKE", "CONFIG|PUSH ON|AS|TO _", "write CONFIG ON or PUSH AS, and then TYPE postgres or NODE 'postgres/db-1'"),
+    ("KILL", ",", "send one KILL for each session"),
     ("ALTER TABLE", "ADD|RENAME", "push rows that have the new column or table name with `unum push`"),
     ("GRANT|REVOKE", "ALL TABLES", "write ON * for all tables"),
-    ("GRANT|REVOKE", "ON _ . *", "grants cover Unum's tables, not monitored databases: write ON * or ON cluster_t"),
-    ("GRANT", "WITH GRANT|ADMIN", "omit the clause, and grant the role admin to users who manage accounts"),
+    ("GRANT|REVOKE", "ON _ . *", "grants cover Unum's tables, not monitored databases or schemas: write ON cluster_t, which includes history.t, or ON * for all"),
+    ("GRANT", "WITH GRANT|ADMIN", "omit the clause, and grant USER_ADMIN to users who manage accounts"),
     ("ROLLBACK|CANCEL|PAUSE|RESUME CHANGE", "CHANGE", "add the change's ID, as in CHANGE 42; SELECT * FROM config_changes lists them"),
     ("ACKNOWLEDGE FINDING", "FINDING", "add one finding's ID; SELECT * FROM inspection.findings lists them"),
     ("SHOW CONFIG|VARIABLES|GLOBAL|STATUS|PROCESSLIST|FULL", "ON|FOR", "for one database, read cluster_config, cluster_status or cluster_processlist with WHERE node_id = '…'"),
@@ -89,6 +124,7 @@ const NOT_SQL: &[(&str, &str)] = &[
     ("SQL|QUERY|Q =", "this looks like a form field: send only the statement, as in curl -d 'SELECT 1'"),
     ("<string>|<name> <end>", "remove the quotes around the statement"),
     ("RATE|IRATE|INCREASE|SUM|AVG|TOPK (|BY", PROMQL),
+    ("\\", "backslash commands work only in a shell such as `unum sql`; use SHOW TABLES or DESCRIBE t"),
     ("[", "send one statement at a time, not a list"),
     ("_ {|==|[", PROMQL),
 ];
@@ -114,7 +150,7 @@ fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
         && let Some((pattern, remedy)) = UNSUPPORTED.iter().find(|(pattern, _)| words.matches(0, pattern))
     {
         let typed: Vec<&str> = (0..pattern.split(' ').count()).map(|index| words.get(index)).collect();
-        return Some(format!("{} is not supported; {remedy}", typed.join(" ")));
+        return Some(format!("{} is not supported; {remedy}", typed.join(" ").replace(" . ", ".")));
     }
     if !message.starts_with("syntax error") {
         let (cause, _) = message.split_once(" is not supported; ")?;
@@ -134,13 +170,13 @@ fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
     Some(format!("{message}; {remedy}"))
 }
 
-fn clause_remedy(words: &Words) -> Option<&'static str> {
+fn clause_remedy(words: &Words<'_>) -> Option<&'static str> {
     let found = CLAUSES.iter().find(|(start, clause, _)| words.matches(0, start) && words.failed_in(clause));
     found.map(|(.., remedy)| *remedy)
 }
 
 /// Whether a SELECT in the statement is a query in its proper place, unlike the privilege in a GRANT.
-fn has_query(words: &Words) -> bool {
+fn has_query(words: &Words<'_>) -> bool {
     words.matches(0, "SELECT|WITH|(") || (words.matches(0, "CREATE|EXPLAIN") && words.get(words.failed_at) != "SELECT")
 }
 
@@ -159,13 +195,19 @@ fn usage(name: &str) -> String {
 }
 
 /// Suggests the supported statements that start with the same verb, unless this is one of them.
-fn related(words: &Words) -> Option<String> {
+fn related(words: &Words<'_>) -> Option<String> {
     let names = heads::topics().map(|topic| topic.name);
     let names: Vec<&str> = names.filter(|name| name.split(' ').next() == Some(words.get(0))).collect();
-    (!names.is_empty() && !names.iter().any(|name| words.matches(0, name))).then(|| format!("use {}", names.join(", ")))
+    match names[..] {
+        [] => None,
+        _ if names.iter().any(|name| words.matches(0, name)) => None,
+        [name] => Some(usage(name)),
+        // Some of them delete data, so none is recommended.
+        _ => Some(format!("Unum has {}; run other statements on the database itself", names.join(", "))),
+    }
 }
 
-fn unknown_statement(message: &str, words: &Words) -> String {
+fn unknown_statement(message: &str, words: &Words<'_>) -> String {
     let verb = words.get(0);
     let related = related(words);
     let remedy = misspelled(words).or_else(|| listing(words)).unwrap_or_else(|| match verb {
@@ -191,7 +233,7 @@ fn unknown_statement(message: &str, words: &Words) -> String {
 }
 
 /// Suggests a statement that the first words resemble, unless they spell one that is as long.
-fn misspelled(words: &Words) -> Option<String> {
+fn misspelled(words: &Words<'_>) -> Option<String> {
     let is_similar = |spelling: &&str| {
         spelling.split(' ').enumerate().all(|(at, word)| word == words.get(at) || is_typo(words.get(at), word))
     };
@@ -201,7 +243,7 @@ fn misspelled(words: &Words) -> Option<String> {
 }
 
 /// The query for `SHOW things`, or for PostgreSQL's `SHOW setting`.
-fn listing(words: &Words) -> Option<String> {
+fn listing(words: &Words<'_>) -> Option<String> {
     if !words.matches(0, "SHOW|LIST") {
         return None;
     }

@@ -15,9 +15,10 @@ use crate::tables::read_context::ReadContext;
 impl From<unum_history::Error> for Error {
     fn from(error: unum_history::Error) -> Self {
         match error {
-            unum_history::Error::TooLarge { .. } => {
-                Self::TooLarge(format!("the query needs more memory than sql.query_memory_bytes_max allows: {error}"))
-            }
+            unum_history::Error::TooLarge { .. } => Self::TooLarge(format!(
+                "the query needs more memory than sql.query_memory_bytes_max allows; use a shorter range, or raise \
+                 the limit: {error}"
+            )),
             unum_history::Error::Refused(refused) => refused.into(),
             unum_history::Error::NotStored { .. } => Self::Invalid(error.to_string()),
             unum_history::Error::Invalid(_) => Self::Internal(error.to_string()),

@@ -58,6 +58,10 @@ pub(crate) fn unknown_table(view: &ReadContext, name: &str) -> Error {
         let why = format!("unknown table history.{name}: the cluster has no samples; run CREATE SAMPLE");
         return Error::Unknown(Named::Table, why);
     }
+    if name.contains('.') {
+        let why = format!("unknown table {name}; pass the table without its schema, as in 'status'");
+        return Error::Unknown(Named::Table, why);
+    }
     let meant = crate::hints::names::built_in_table(name);
     let near = match meant.as_deref() {
         // Tables of other schemas have no history, so suggest the current table instead.
@@ -66,7 +70,8 @@ pub(crate) fn unknown_table(view: &ReadContext, name: &str) -> Error {
             .or(Some(own).filter(|own| own.contains('.'))),
         None => suggest::nearest(name, HistoryTable::names(view)),
     };
-    suggest::unknown(Named::Table, &format!("history.{name}"), near, "SHOW TABLES FROM history")
+    let list = "SHOW TABLES FROM history (counters are rows of status, and a new table appears with the next sample)";
+    suggest::unknown(Named::Table, &format!("history.{name}"), near, list)
 }
 
 /// A step of this many samples may be meant as seconds.

@@ -194,7 +194,7 @@ pub(super) fn between(history: &History, from: Point, to: Point) -> Result<Selec
         (Some(_), Some(_)) if moved.is_empty() => return Err(reversed()),
         (_, last) => {
             let is_after = |sample: &Sample| last.is_none_or(|last| sample.id > last.id);
-            return Ok(Err(with_nearest(history, "the range has no samples", is_after)));
+            return Ok(Err(no_sample(history, "the range has no samples".into(), is_after).to_string()));
         }
     };
     moved.into_iter().for_each(warnings::add);

@@ -106,7 +106,11 @@ fn rows(left: Vec<Expr>, op: &BinaryOperator, right: Vec<Expr>) -> Result<Expr, 
             }
             if cases.len() == 1 { cases.remove(0) } else { operator(Operator::Or, cases) }
         }
-        other => return Err(Error::Invalid(format!("operator {other} is not supported for rows"))),
+        other => {
+            return Err(Error::Invalid(format!(
+                "operator {other} is not supported for rows; compare the columns one by one"
+            )));
+        }
     })
 }
 
@@ -115,7 +119,9 @@ pub(crate) fn in_list(value: Expr, list: Vec<Expr>) -> Result<Expr, Error> {
     if let Expr::Tuple(row) = &value {
         let equal = |item: Expr| match item {
             Expr::Tuple(other) => rows(row.clone(), &BinaryOperator::Eq, other),
-            other => Err(Error::Invalid(format!("cannot compare a row with {other}, which is not a row"))),
+            other => Err(Error::Invalid(format!(
+                "cannot compare a row with {other}, which is not a row; use IN (a, b) to compare with a list"
+            ))),
         };
         let mut cases = list.into_iter().map(equal).collect::<Result<Vec<_>, _>>()?;
         return Ok(if cases.len() == 1 { cases.remove(0) } else { operator(Operator::Or, cases) });

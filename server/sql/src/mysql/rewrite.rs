@@ -289,7 +289,11 @@ fn unary(op: UnaryOperator, expr: Expr) -> Result<Expr, Error> {
         UnaryOperator::Minus => operator(Operator::Negate, vec![expr]),
         UnaryOperator::Plus => nested(expr),
         UnaryOperator::BitwiseNot => operator(Operator::BitNot, vec![expr]),
-        other => return Err(Error::Invalid(format!("operator {other} is not supported"))),
+        other => {
+            return Err(Error::Invalid(format!(
+                "operator {other} is not supported; use MySQL's operators and functions (see docs/SQL.md)"
+            )));
+        }
     })
 }
 

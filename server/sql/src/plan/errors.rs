@@ -36,7 +36,7 @@ pub(crate) fn explain(error: DataFusionError, statement: &Ast, session: &Session
         return no_function(name, session, &place_of(statement, name));
     }
     if let Some(signature) = between(&message, "No function matches the given name and argument types '", "'") {
-        return wrong_arguments(signature, &message, statement);
+        return wrong_arguments(signature, &message, statement, session);
     }
     if let Some(column) = between(&message, "column \"", "\" must appear in the GROUP BY clause") {
         return Error::Wrong(ErrorKind::Ungrouped, ungrouped(column));
@@ -102,9 +102,11 @@ fn is_alias(statement: &Ast, name: &str) -> bool {
 
 fn no_column(field: &Column, valid: &[Column], statement: &Ast) -> Error {
     let place = place_of(statement, &field.name);
+    let is_generated = |column: &Column| column.name.starts_with('#') || column.name.contains(RENAMED);
+    let valid: Vec<Column> = valid.iter().filter(|column| !is_generated(column)).cloned().collect();
     let remedy = match field.relation.is_none() && is_alias(statement, &field.name) {
         true => "an alias is not visible here: repeat its expression, or filter with HAVING".to_owned(),
-        false => hints::names::column(field, valid),
+        false => hints::names::column(field, &valid),
     };
     let what = format!("unknown column {}{place}; {remedy}", field.flat_name().replace(RENAMED, ""));
     Error::Unknown(Named::Column, what)
@@ -113,8 +115,10 @@ fn no_column(field: &Column, valid: &[Column], statement: &Ast) -> Error {
 fn no_function(name: &str, session: &SessionState, place: &str) -> Error {
     let name = name.to_lowercase();
     if name == INTERVAL {
-        let uses = "date arithmetic, a RANGE frame, DATE_BIN or the step of a history function";
-        return Error::Invalid(format!("INTERVAL is not a value; use it in {uses}"));
+        let uses = "NOW() - INTERVAL 1 HOUR or DATE_BIN(INTERVAL 5 MINUTE, time)";
+        return Error::Invalid(format!(
+            "INTERVAL is not a value; use it as in {uses}, and compare a duration column with a plain number"
+        ));
     }
     if let Some(usage) = call_rewrites::usage(&name) {
         return Error::Invalid(format!("invalid arguments for {name}; usage: {usage}"));
@@ -130,18 +134,24 @@ fn no_function(name: &str, session: &SessionState, place: &str) -> Error {
     let mut known: Vec<&str> = own.map(String::as_str).filter(|name| !call_rewrites::is_inner(name)).collect();
     call_rewrites::names().for_each(|name| known.push(name));
     let near = suggest::nearest(&name, known);
-    suggest::unknown(Named::Function, &format!("{name}{place}"), near, "docs/SQL.md")
+    suggest::unknown(
+        Named::Function,
+        &format!("{name}{place}"),
+        near,
+        "docs/SQL.md for the MySQL functions that Unum has",
+    )
 }
 
 /// The error for a call with unsupported argument types. `signature` is DataFusion's, such as `sum(Utf8)`.
-fn wrong_arguments(signature: &str, message: &str, statement: &Ast) -> Error {
+fn wrong_arguments(signature: &str, message: &str, statement: &Ast, session: &SessionState) -> Error {
     // Unum's own functions already give a clear message.
     if let Some(own) = between(message, "user-defined coercion failed with: Error during planning: ", ". No function") {
         return Error::Invalid(own.to_owned());
     }
     let (name, types) = signature.split_once('(').unwrap_or((signature, ""));
-    let types = types.trim_end_matches(')');
-    let types: Vec<&str> = types.split(", ").filter(|name| !name.is_empty()).map(sql_type).collect();
+    // The parameters of a type, as in `Decimal128(2, 2)`, are separated by commas too.
+    let types = types.trim_end_matches(')').split(", ").filter(|name| name.starts_with(char::is_uppercase));
+    let types: Vec<&str> = types.map(sql_type).collect();
     // Rewritten calls contain internal functions, whose names start with #.
     let call = first_call(statement, name).filter(|call| !call.contains('#'));
     let call = call.unwrap_or_else(|| format!("{name}({})", types.join(", ")));
@@ -149,9 +159,27 @@ fn wrong_arguments(signature: &str, message: &str, statement: &Ast) -> Error {
         0 => "an empty argument list".to_owned(),
         _ => types.join(", "),
     };
-    Error::Invalid(format!(
-        "{call} is not a valid call: {name} does not accept {given}; check the number and order of arguments, or CAST them"
-    ))
+    let remedy = usage(name, session).map_or_else(
+        || "check the number and order of arguments, or CAST them".to_owned(),
+        |usage| format!("use {usage}, with CAST where a type differs"),
+    );
+    Error::Invalid(format!("{call} is not a valid call: {name} does not accept {given}; {remedy}"))
+}
+
+/// The syntax of one of DataFusion's functions.
+fn usage<'a>(name: &str, session: &'a SessionState) -> Option<&'a str> {
+    Some(match name {
+        "date_bin" => "DATE_BIN(INTERVAL 5 MINUTE, time)",
+        "date_trunc" => "DATE_TRUNC('hour', time)",
+        "max" => "MAX(column) or GREATEST(a, b)",
+        "min" => "MIN(column) or LEAST(a, b)",
+        _ => {
+            let scalar = session.scalar_functions().get(name).and_then(|function| function.documentation());
+            let aggregate = || session.aggregate_functions().get(name)?.documentation();
+            let window = || session.window_functions().get(name)?.documentation();
+            &scalar.or_else(aggregate).or_else(window)?.syntax_example
+        }
+    })
 }
 
 fn sql_type(arrow: &str) -> &str {
@@ -163,6 +191,7 @@ fn sql_type(arrow: &str) -> &str {
         "Boolean" => "BOOLEAN",
         "Binary" => "BLOB",
         timestamp if timestamp.starts_with("Timestamp") => "TIMESTAMP",
+        decimal if decimal.starts_with("Decimal") => "DECIMAL",
         other => other,
     }
 }

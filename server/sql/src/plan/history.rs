@@ -265,7 +265,9 @@ async fn evaluate(
     let runnable = plan::bound_once(Arc::clone(&planned.physical), view)?;
     let batches = datafusion::physical_plan::collect(runnable, session.task_ctx()).await?;
     let Some(row) = batches.iter().find(|batch| batch.num_rows() > 0) else {
-        return Err(Error::Invalid("times and arguments must be constant expressions".into()));
+        return Err(Error::Invalid(
+            "times and arguments must be constant expressions; use a literal or NOW() - INTERVAL 1 HOUR".into(),
+        ));
     };
     let value = |array| Ok(Column::new(&canonical(array)?, false)?.get(0).into_owned());
     row.columns().iter().map(value).collect()

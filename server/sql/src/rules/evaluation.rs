@@ -140,9 +140,12 @@ impl Engine {
             let Gaps { problem, mut stale_findings } = context.gaps();
             stale_findings.extend(stale.map(|(id, _)| id));
             let (status, message) = match rows.is_truncated {
-                true => {
-                    (RuleStatus::Truncated, format!("the result exceeds {ROWS_MAX} rows or {RESULT_BYTES_MAX} bytes"))
-                }
+                true => (
+                    RuleStatus::Truncated,
+                    format!(
+                        "the result exceeds {ROWS_MAX} rows or {RESULT_BYTES_MAX} bytes; narrow the rule with WHERE"
+                    ),
+                ),
                 false => problem.unwrap_or((RuleStatus::Ok, String::new())),
             };
             RuleResult { status: status.into(), reads, rows: rows.current, stale_findings, ..failed(rule, &message) }

@@ -69,7 +69,10 @@ impl Inputs {
                 open.extend(definition.reads.iter().map(|read| (read.schema.clone(), read.table.clone())));
             } else if let Some(table) = view.system_tables.iter().find(|own| own.schema == schema && own.name == name) {
                 if inspection::has_findings(table) {
-                    let why = format!("a rule cannot read {schema}.{name}, because it would find its own findings");
+                    let why = format!(
+                        "a rule cannot read {schema}.{name}, because it would find its own findings; read the \
+                         cluster_* tables instead"
+                    );
                     return Err(Error::Invalid(why));
                 }
                 if let Reads::Pushed(pushed) = table.reads {

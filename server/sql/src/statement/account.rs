@@ -167,7 +167,7 @@ fn password(statement: &mut Cursor<'_>) -> Result<Option<Verifier>, Error> {
     if !statement.take("BY") {
         return statement.expected("BY and a password in quotes");
     }
-    let password = statement.text("a password in quotes")?;
+    let password = statement.secret("a password in quotes")?;
     let verifier = match is_native {
         true => Verifier::native(&password),
         false => Verifier::sha2(&password, &Alphanumeric.sample_string(&mut rand::rng(), SALT_CHARS)),

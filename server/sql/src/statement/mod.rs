@@ -347,9 +347,11 @@ fn refused(statement: &Ast) -> Error {
         | Ast::LoadData { .. }
         | Ast::Copy { .. } => {
             let remedy = match statement {
-                Ast::Delete(_) | Ast::Truncate(_) => "remove data with DROP NODE, DROP TABLE or PURGE HISTORY",
+                Ast::Delete(_) | Ast::Truncate(_) => {
+                    "push the table without those rows; DROP NODE and DROP TABLE delete all rows of a node or table"
+                }
                 Ast::Update(_) => "use `unum push` for data, SET CONFIG for settings, or ALTER RULE for rules",
-                _ => "use `unum push --table t --file FILE`",
+                _ => "use `unum push --table t --file FILE`, or `unum database add URL` for a database",
             };
             Error::ReadsOnly(format!("{words} is not supported; rows change only when nodes push them: {remedy}"))
         }
@@ -359,10 +361,12 @@ fn refused(statement: &Ast) -> Error {
         }
         _ if words.to_uppercase().starts_with("CREATE") || words.to_uppercase().starts_with("ALTER") => {
             Error::ReadsOnly(format!(
-                "{words} is not supported; `unum push` creates tables and adds columns, and ALTER TABLE drops columns"
+                "{words} is not supported; `unum push` creates tables and adds columns, and CREATE VIEW saves a query"
             ))
         }
-        _ => Error::ReadsOnly(format!("{words} is not supported; see docs/SQL.md for the supported statements")),
+        _ => Error::ReadsOnly(format!(
+            "{words} is not supported; see docs/SQL.md for the supported statements, or run it on the database itself"
+        )),
     }
 }
 

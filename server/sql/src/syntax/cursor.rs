@@ -80,6 +80,11 @@ impl Cursor<'_> {
         }
     }
 
+    /// Like `text`, but the error does not show what was found.
+    pub(crate) fn secret(&mut self, what: &str) -> Result<String, Error> {
+        self.text(what).map_err(|_| ParserError::ParserError(format!("Expected: {what}")).into())
+    }
+
     /// Expects the end of the input, after an optional semicolon.
     pub(crate) fn end(&mut self, what: &str) -> Result<(), Error> {
         let _ = self.take_token(&Token::SemiColon);

@@ -189,7 +189,10 @@ impl<'a> ConfigureParser<'a> {
             )));
         }
         let Some((sign, value)) = literal(&assignment.value) else {
-            return Err(Error::Invalid(format!("SET value requires a literal, not {}", assignment.value)));
+            return Err(Error::Invalid(format!(
+                "SET value requires a literal, not {}; write the final value in quotes",
+                assignment.value
+            )));
         };
         let value = match &value.value {
             Value::Number(number, long) => {
@@ -202,7 +205,11 @@ impl<'a> ConfigureParser<'a> {
                 text.clone()
             }
             Value::Boolean(truth) => truth.to_string(),
-            other => return Err(Error::Invalid(format!("SET value requires a literal, not {other}"))),
+            other => {
+                return Err(Error::Invalid(format!(
+                    "SET value requires a literal, not {other}; write the final value in quotes"
+                )));
+            }
         };
         let value = bare(value)?;
         let condition = update.selection.map(|mut condition| {
@@ -256,10 +263,10 @@ impl<'a> ConfigureParser<'a> {
             _ => true,
         };
         if !sizes.iter().enumerate().all(|(at, size)| sizes[..at].iter().all(|earlier| precedes(earlier, size))) {
-            return invalid("stage sizes are totals and must increase");
+            return invalid("stages are cumulative (each includes the earlier ones), so their sizes must increase");
         }
         if sizes.last() != Some(&Canary::Percent(100)) {
-            return invalid("the last stage must be 100%");
+            return invalid("stages are cumulative (each includes the earlier ones), so the last must be 100%");
         }
         let bake = if self.cursor.take("BAKE") { self.duration("BAKE", BAKE_MAX)? } else { BAKE_DEFAULT };
         if bake.as_secs() == 0 {

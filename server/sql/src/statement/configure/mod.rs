@@ -106,7 +106,8 @@ fn check_options(what: &ConfigOperation, options: &Options) -> Result<(), Error>
     ];
     match refused.into_iter().find(|(_, refused)| *refused) {
         Some((option, _)) => Err(Error::Invalid(format!(
-            "{option} is not allowed in this statement; see docs/FLEET-CONFIG.md for the syntax"
+            "{option} is not allowed in this statement; remove {}",
+            if option.contains(" with ") { "one of them" } else { "it" }
         ))),
         None => Ok(()),
     }

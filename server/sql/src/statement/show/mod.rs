@@ -10,8 +10,9 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{
     BinaryOperator, Expr, Ident, ObjectName, SetExpr, Statement as Ast, TableFactor, visit_relations_mut,
 };
-use sqlparser::parser::Parser;
+use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::TokenWithSpan;
+use sqlparser::tokenizer::Tokenizer;
 
 pub(super) use self::kinds::*;
 use super::account;
@@ -150,7 +151,7 @@ fn select(show: &Show, choice: Choice, context: &Context<'_>) -> Result<Select, 
         headings.iter().map(|name| format!("`{}`", name.to_lowercase().replace('`', "``"))).collect();
     let sources = show.columns.iter().zip(&aliases).map(|((_, source), alias)| format!("{source} AS {alias}"));
     let mut statement = parse_text(&format!(
-        "SELECT {} FROM (SELECT {}, {} AS shown_order FROM {}) AS shown ORDER BY shown_order",
+        "SELECT {} FROM (SELECT {}, {} AS `#order` FROM {}) AS shown ORDER BY `#order`",
         aliases.join(", "),
         sources.collect::<Vec<_>>().join(", "),
         show.order,
@@ -222,8 +223,10 @@ fn like(column: &str, pattern: &str) -> Expr {
     }
 }
 
+/// Parses generated SQL without positions, which errors would report as positions in the user's statement.
 fn parse_text(sql: &str) -> Result<Ast, Error> {
-    let mut statements = Parser::parse_sql(&UnumDialect, sql)
-        .map_err(|e| Error::Internal(format!("failed to parse the rewritten statement {sql}: {e}")))?;
-    Ok(statements.remove(0))
+    let tokens = Tokenizer::new(&UnumDialect, sql).tokenize().map_err(ParserError::from);
+    tokens
+        .and_then(|tokens| Parser::new(&UnumDialect).with_tokens(tokens).parse_statement())
+        .map_err(|e| Error::Internal(format!("failed to parse the rewritten statement {sql}: {e}")))
 }
