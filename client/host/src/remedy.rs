@@ -10,7 +10,6 @@ const GENERAL: Remedies = &[
     (&["not a regular file"], "specify one file, not a directory, pipe or device"),
     (&["valid UTF-8"], "use uncompressed UTF-8 text, converted with iconv if necessary"),
     (&["no certificate found", "contains no certificate"], "use a PEM file that has a BEGIN CERTIFICATE line"),
-    (&["value is out of range in"], "CAST the operands to SIGNED or DOUBLE"),
     (&["failed to lookup address"], "check the host name"),
     (&["exit status: 127"], "use a shell command that is installed, with its full path"),
     (&["exit status: 126"], "make the file executable with chmod +x, or read it with cat"),
@@ -20,7 +19,6 @@ const GENERAL: Remedies = &[
     (&["without holding it", "has privileges that"], "run it as a user with the admin role"),
     (&["has nothing to roll back"], "choose an applied change from SELECT * FROM config_changes"),
     (&["no other voter can take over"], "start or add another voter, and check it with `unum member list`"),
-    (&["failed or were rejected"], "correct the value or the cause, and repeat the statement"),
 ];
 
 /// For a path that does not exist.

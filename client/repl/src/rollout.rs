@@ -35,6 +35,20 @@ pub(crate) fn take_failure(result: &mut QueryResult) -> Option<Error> {
     Some(Error::Refused(result.warnings.remove(position)))
 }
 
+/// The advice for a change that returned before its nodes responded. The server does not warn, because drivers can
+/// treat warnings as errors.
+pub(crate) fn pending_advice(sql: &str, result: &QueryResult) -> Option<String> {
+    if !is_change(sql) || has_word(sql, &["WAIT", "SELECT"]) {
+        return None;
+    }
+    let pending = result.rows().find(|row| row.get::<String>("state").is_ok_and(|state| state == "pending"))?;
+    let change: u64 = pending.get("change_id").ok()?;
+    Some(format!(
+        "change {change} is pending, and nodes can still reject it; see SELECT * FROM config_change_nodes WHERE \
+         change_id = {change}, or add WAIT next time"
+    ))
+}
+
 /// Runs `statement`. If it waits for a rollout, prints the steps of the running rollouts to standard error.
 pub(crate) async fn with_progress<T>(client: &Client, sql: &str, statement: impl Future<Output = T>) -> T {
     if !(is_change(sql) && has_word(sql, &["WAIT"]) && has_word(sql, &["ROLLOUT", "RESUME"])) {

@@ -119,6 +119,7 @@ impl<'a> Runner<'a> {
             (None, true) => self.pager.show(&text, self.out),
             (None, false) => self.out.write_all(&text).and_then(|()| self.out.flush()),
         };
+        result.warnings.extend(rollout::pending_advice(&statement.sql, &result));
         // At the prompt, the footer counts them and SHOW WARNINGS lists them. A script has no such chance.
         let is_quiet = self.interactive && !rollout::is_change(&statement.sql);
         let written = written.and_then(|()| if is_quiet { Ok(()) } else { warn(&result.warnings) });

@@ -345,8 +345,11 @@ fn no_key(state: &State, nodes: &[&NodeKey], chosen: &NodeSelector, key: &str) -
         _ if nodes.iter().any(|node| super::shared_settings::is_on_cluster_node(state, node, key)) => {
             "it applies to the whole cluster, so set it on the node in the label cluster_node".to_owned()
         }
+        _ if key.starts_with("history") && nodes.iter().all(|node| node.node_type.as_str() == "unum") => {
+            "set the history's interval, retention and size with ALTER HISTORY".to_owned()
+        }
         (Some(near), false) => format!("did you mean {near}?"),
-        (None, false) => "see SHOW CONFIG".to_owned(),
+        (None, false) => "see SHOW CONFIG LIKE '%part%'".to_owned(),
     };
     format!("unknown config key {key} for {of}; {remedy}")
 }

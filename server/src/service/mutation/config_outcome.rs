@@ -69,12 +69,19 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
     }
     let rollback = rollout.and_then(|rollout| rollout.rollback).map(ChangeId::from);
     let verdict = rollout.and_then(|rollout| verdict(state, change, rollout));
-    let failures = [verdict, failure(state, change), rollback.and_then(|rollback| failure(state, rollback))];
+    let own =
+        failure(state, change).map(|why| format!("{why}; correct the value or the cause, and repeat the statement"));
+    let failures = [verdict, own, rollback.and_then(|rollback| failure(state, rollback))];
     let failures: Vec<_> = failures.into_iter().flatten().collect();
     let latest = rollback.unwrap_or(change);
     let notes = by_node(state, latest, |setting, target| match target.state {
-        TargetState::Pending => Some(format!("{} is still pending", setting.key)),
-        TargetState::Decided(ConfigOutcome::NeedsRestart) => Some(format!("{} needs a restart", setting.key)),
+        TargetState::Pending => Some(format!(
+            "{} is still pending; check that the agent is running, and see config_change_nodes",
+            setting.key
+        )),
+        TargetState::Decided(ConfigOutcome::NeedsRestart) => {
+            Some(format!("{} needs a restart; restart the server when convenient", setting.key))
+        }
         TargetState::Decided(ConfigOutcome::Applied) => {
             Some(format!("{}: {}", setting.key, state.target_details(latest, setting)?.warning.as_ref()?))
         }

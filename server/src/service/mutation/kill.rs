@@ -70,8 +70,8 @@ fn target(state: &State, kill: &KillSession) -> Result<KillTarget, Error> {
     }
     let target = state.session(node, *session_id).ok_or_else(|| {
         no_session(format!(
-            "no session {session_id} on node {node} in cluster_processlist; a new session can be killed after the \
-             agent's next collection"
+            "no session {session_id} on node {node} in cluster_processlist; check the ID there, or for a new \
+             session, retry after the agent's next collection"
         ))
     })?;
     Ok(KillTarget { query_only: *query_only, ..target })

@@ -16,6 +16,7 @@ pub mod catalog;
 pub mod config;
 mod config_outcome;
 mod event;
+mod grant_warnings;
 pub mod history;
 pub mod kill;
 pub mod replica_settings;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use unum_catalog::change::CatalogChange;
-use unum_catalog::rbac::{AccountChange, Denied, Privilege, Rights, Tables};
+use unum_catalog::rbac::{Denied, Rights};
 use unum_catalog::{State, rules, views};
-use unum_proto::model::{CLUSTER_PREFIX, Change, ChangeRequest, NodeKey, Principal, ROOT, Who};
+use unum_proto::model::{Change, ChangeRequest, NodeKey, Principal, ROOT, Who};
 use unum_proto::stored::{RecordEvent, RuleChange, change, rule_change};
 use unum_raft::ProposeError;
 use unum_sql::configure::{Configure, outcome_read};
@@ -16,7 +16,7 @@ use unum_sql::{Engine, KillSession, Read, ReadContext, ViewChange};
 
 use super::catalog::Start;
 use super::config::ReadState;
-use super::{Author, catalog, config, config_outcome, event, history, kill};
+use super::{Author, catalog, config, config_outcome, event, grant_warnings, history, kill};
 use crate::service::cluster::admin;
 use crate::service::error::Error;
 use crate::service::history::HistoryService;
@@ -83,25 +83,7 @@ impl<T: StatementTask> Mutation<'_, T> {
         }
         warnings.extend(history::warning_after(change, &changed));
         if let CatalogChange::Account(account) = change {
-            for privilege in account.granted().into_iter().flat_map(|granted| &granted.privileges) {
-                let Privilege::Select(Tables::Named(name) | Tables::Column(name, _)) = privilege else { continue };
-                let is_system = unum_sql::SYSTEM_TABLES
-                    .iter()
-                    .any(|table| table.name.trim_start_matches(CLUSTER_PREFIX) == name.as_str());
-                if changed.view(name.as_str()).is_some() {
-                    warnings.push(format!(
-                        "{privilege} has no effect on view {name}, which runs with the reader's privileges; use the \
-                         tables that the view reads"
-                    ));
-                } else if matches!(account, AccountChange::Grant { .. })
-                    && !is_system
-                    && !changed.tables.contains_key(name)
-                {
-                    warnings.push(format!(
-                        "no node has pushed a table {name}, so the grant has no effect yet; check the name with SHOW TABLES"
-                    ));
-                }
-            }
+            warnings.extend(grant_warnings::warnings(account, &changed));
         }
         if let CatalogChange::RevokeCertificates { of } = change {
             let is_known = match of {
