@@ -210,7 +210,9 @@ async fn command_output_is_published_as_tables() -> anyhow::Result<()> {
     until("df is a table", async || number(&client, mounts).await.filter(|rows| *rows == 1)).await?;
     let pods = "SELECT COUNT(*) AS n FROM cluster_pods WHERE name IN ('a', 'b')";
     until("the list in an object is a table", async || number(&client, pods).await.filter(|rows| *rows == 2)).await?;
-    for (table, why) in [("odd", "%command failed with exit status: 3: broken"), ("hangs", "%timed out after 500ms%")] {
+    for (table, why) in
+        [("odd", "%command failed with exit status: 3: broken; %"), ("hangs", "%timed out after 500ms%")]
+    {
         let told = format!(
             "SELECT COUNT(*) AS n FROM cluster_agents WHERE problem = 'table refused' AND table_name = '{table}' AND message LIKE '{why}'"
         );

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
+use unum_proto::io_error;
 
 use crate::subprocess::{Helper, Kind, Program, as_bytes};
 
@@ -164,8 +165,8 @@ impl Kind for FileHelper {
     }
 }
 
-fn unreadable(error: &std::io::Error) -> String {
-    format!("the file cannot be read: {error}")
+fn unreadable(path: &Path, error: &std::io::Error) -> String {
+    format!("the file cannot be read: {}", io_error::explain_at(path, error))
 }
 
 fn stamp(path: &Path) -> std::io::Result<Stamp> {
@@ -208,7 +209,7 @@ pub fn look(path: &Path, bytes_max: u64) -> Result<Contents, String> {
         // Reading a pipe or a device could block forever.
         let metadata = std::fs::metadata(path)?;
         if !metadata.is_file() {
-            return Err(std::io::Error::other("not a regular file"));
+            return Err(std::io::Error::other("not a regular file; specify one file, not a directory, pipe or device"));
         }
         let file = std::fs::File::open(path)?;
         let stamp = stamp_of(&file.metadata()?);
@@ -216,7 +217,7 @@ pub fn look(path: &Path, bytes_max: u64) -> Result<Contents, String> {
         file.take(bytes_max.saturating_add(1)).read_to_end(&mut bytes)?;
         Ok(Contents { bytes, stamp })
     };
-    let contents = read().map_err(|e| unreadable(&e))?;
+    let contents = read().map_err(|e| unreadable(path, &e))?;
     if contents.bytes.len() as u64 > bytes_max {
         return Err(format!("the file has {} bytes; the limit is {bytes_max}", contents.stamp.size));
     }
@@ -225,9 +226,9 @@ pub fn look(path: &Path, bytes_max: u64) -> Result<Contents, String> {
 
 /// Replaces the file atomically and durably, unless it differs from `before`.
 pub fn replace(path: &Path, before: &Contents, bytes: &[u8]) -> Result<Stamp, String> {
-    let failed = |e: std::io::Error| format!("the file cannot be written: {e}");
+    let failed = |e: std::io::Error| format!("the file cannot be written: {}", io_error::explain(&e));
     // Replace a symlink's target, not the link.
-    let path = path.canonicalize().map_err(|e| unreadable(&e))?;
+    let path = path.canonicalize().map_err(|e| unreadable(path, &e))?;
     let is_same = || -> Result<(), String> {
         let now = look(&path, before.bytes.len() as u64).map_err(|_| changed())?;
         if now == *before { Ok(()) } else { Err(changed()) }
@@ -235,7 +236,7 @@ pub fn replace(path: &Path, before: &Contents, bytes: &[u8]) -> Result<Stamp, St
     is_same()?;
     std::thread::sleep(STILL_PAUSE);
     let directory = path.parent().unwrap_or(Path::new("/"));
-    let metadata = std::fs::metadata(&path).map_err(|e| unreadable(&e))?;
+    let metadata = std::fs::metadata(&path).map_err(|e| unreadable(&path, &e))?;
     let new = tempfile::Builder::new().prefix(".unum-").tempfile_in(directory).map_err(failed)?;
     let prepared = new.as_file().write_all(bytes).and_then(|()| copy_metadata(&new, &path, &metadata));
     prepared.and_then(|()| new.as_file().sync_all()).map_err(failed)?;
@@ -243,7 +244,7 @@ pub fn replace(path: &Path, before: &Contents, bytes: &[u8]) -> Result<Stamp, St
     is_same()?;
     let file = new.persist(&path).map_err(|e| failed(e.error))?;
     std::fs::File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed)?;
-    file.metadata().map(|metadata| stamp_of(&metadata)).map_err(|e| unreadable(&e))
+    file.metadata().map(|metadata| stamp_of(&metadata)).map_err(|e| unreadable(&path, &e))
 }
 
 fn changed() -> String {

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
+use unum_proto::io_error;
 
 use crate::Program;
 use crate::subprocess::{Helper, Kind, as_bytes};
@@ -114,7 +115,7 @@ impl OpenFile {
     fn open(path: PathBuf) -> Result<Self, Error> {
         // Reading a pipe or a device could block forever, or take another reader's input.
         if !std::fs::metadata(&path)?.is_file() {
-            return Err(Error::other("not a regular file"));
+            return Err(Error::other("not a regular file; specify a file, not a pipe or device"));
         }
         let file = File::open(&path)?;
         Ok(Self { id: id_of(&file.metadata()?), file, path, position: Position::default() })
@@ -198,7 +199,9 @@ impl Kind for Follower {
     fn answer(&mut self, request: Request) -> Self::Answer {
         let mut chunks = Vec::new();
         match self.read(&request, &mut chunks) {
-            Err(error) if chunks.iter().all(|chunk| chunk.bytes.is_empty()) => Err(error.to_string()),
+            Err(error) if chunks.iter().all(|chunk| chunk.bytes.is_empty()) => {
+                Err(io_error::explain_at(&request.path, &error))
+            }
             // The next request reports a lasting error.
             _ => Ok(chunks),
         }

@@ -51,10 +51,13 @@ impl Ended {
     /// # Errors
     /// The message contains the exit status and stderr.
     pub fn output_of_success(self) -> Result<Vec<u8>, String> {
-        match self.status.success() {
-            true => Ok(self.output),
-            false => Err(format!("command failed with {}: {}", self.status, self.error)),
-        }
+        let remedy = match self.status.code() {
+            Some(0) => return Ok(self.output),
+            Some(126) => "make the file executable with chmod +x, or read it with cat",
+            Some(127) => "use a shell command that is installed, with its full path",
+            _ => "test the command in /bin/sh as the agent's user",
+        };
+        Err(format!("command failed with {}: {}; {remedy}", self.status, self.error))
     }
 }
 
@@ -92,7 +95,7 @@ impl Commands {
                     *left = Some((group, SystemTime::now()));
                 }
                 let time = humantime::format_duration(timeout);
-                Err(format!("command timed out after {time} and was killed"))
+                Err(format!("command timed out after {time} and was killed; make it exit sooner, or raise its timeout"))
             }
         }
     }

@@ -256,7 +256,6 @@ impl Name {
             }
             Err(Error::NameHeld(_)) => {}
             Err(error) if is_transient(&error) => {
-                let error = unum_host::remedy::add(error.to_string());
                 tracing::warn!(%error, "registration failed; retrying at the next interval");
             }
             Err(error) => return Err(error),
@@ -278,7 +277,7 @@ struct Refused {
 impl Refused {
     fn add(&mut self, table: &str, why: &str) {
         if self.tables.get(table).map(String::as_str) != Some(why) {
-            tracing::warn!(table, why = unum_host::remedy::add(why.to_owned()), "cannot publish table");
+            tracing::warn!(table, why, "cannot publish table");
             self.tables.insert(table.to_owned(), why.to_owned());
         }
     }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use toml_edit::{Document, Item, Table};
 use unum_host::shared_file::{look, replace};
+use unum_proto::io_error;
 use unum_proto::owner_only;
 use unum_sdk::Error;
 use url::Url;
@@ -148,7 +149,8 @@ impl AgentFile {
             file.sync_all()?;
             std::fs::rename(&new, &path)
         };
-        save().map_err(|error| Error::Refused(format!("cannot write {}: {error}", path.display())))
+        save()
+            .map_err(|error| Error::Refused(format!("cannot write {}: {}", path.display(), io_error::explain(&error))))
     }
 
     /// Excludes other writers until the result is dropped. The directory is locked, because each edit replaces the file.

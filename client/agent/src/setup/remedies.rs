@@ -24,6 +24,18 @@ const REJECTED_LOGIN: &[&str] =
 const CONNECTION_LIMIT: &[&str] =
     &["too many connections", "too many clients", "connection slots", "max_user_connections", "max number of clients"];
 
+/// For the errors of the HTTP and TLS libraries.
+#[rustfmt::skip]
+const HTTP: &[(&[&str], &str)] = &[
+    (&["invalidcontenttype"], "this port does not use TLS, so choose the HTTPS port, or use http:// on a trusted network"),
+    (&["invalid peer certificate"], "set tls.ca to the server's CA certificate, and use a host name that its certificate lists"),
+    (&["invalid http", "connection closed", "reset by peer"], "check the port, and whether it needs http:// or https://"),
+    (&["valid prometheus sample"], "check that the URL has the metrics path, usually /metrics"),
+    (&["connection refused"], "check the address, and that the server is running"),
+    (&["lookup address"], "check the host name"),
+    (&["timed out", "no answer within", "unreachable", "no route to"], "check the address and the firewall"),
+];
+
 fn mentions(why: &str, phrases: &[&str]) -> bool {
     let why = why.to_lowercase();
     phrases.iter().any(|phrase| why.contains(phrase))
@@ -56,15 +68,19 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
     let url = Url::parse(text).ok();
     let names_user = text.contains('@') || text.contains("user=");
     let remedy = match spec.kind {
-        Kind::Command if has(&["no answer within", "command timed out"]) => {
+        Kind::Command if has(&["no answer within"]) => {
             "use a command that prints its rows and exits, or raise the source's timeout"
         }
         Kind::File if has(&["no answer within"]) => "check the file system, or raise the source's timeout",
         Kind::Tidb if text.starts_with("mysql:") => "for TiDB's SQL port, set kind = \"mysql\"",
         _ if has(&["os error 13"]) => "give the agent's user access to it, without opening it to all users",
         _ if has(&["needs a url"]) => "add url = \"SCHEME://HOST:PORT\" to its [[node.source]] section",
-        kind if native_client(kind).is_none() && url.is_some() => return remedy::add_for_http(why),
-        kind if native_client(kind).is_none() => return remedy::add(why),
+        kind if native_client(kind).is_none() && (url.is_none() || !why.starts_with("the file ")) => {
+            match HTTP.iter().find(|(causes, _)| url.is_some() && has(causes)) {
+                Some((_, remedy)) => *remedy,
+                None => return why,
+            }
+        }
         _ if (has(&["invalid url", "lookup address"]) || is_rejected_login(&why))
             && (text.starts_with('$') || ["${", ":$", "/$", "@$"].iter().any(|start| text.contains(start))) =>
         {
@@ -99,7 +115,9 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         _ if why.starts_with("the credential ") => {
             "add LoadCredential= to the agent's systemd unit, or use password = { file = \"PATH\" }"
         }
-        _ if why.starts_with("the file ~") || why.starts_with("the file $") => return remedy::add(why),
+        _ if why.starts_with("the file ~") || why.starts_with("the file $") => {
+            "~ and variables are not expanded here, so use an absolute path"
+        }
         _ if why.starts_with("the file ") => {
             "specify the path of a file that contains the password and that the agent's user can read"
         }
@@ -181,7 +199,8 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         _ if has(&["connection refused"]) => "check that the server is running and listens on this address and port",
         _ if has(&["lookup address"]) => "check the host name",
         _ if has(WRONG_PROTOCOL) => "check the port, the kind of database, the TLS options and the firewall",
-        _ => return remedy::add(why),
+        _ if has(&["unreachable", "no route"]) => "check the address and the firewall",
+        _ => return why,
     };
     format!("{why}; {remedy}")
 }

@@ -68,11 +68,15 @@ impl Answer {
     }
 
     pub(super) fn ok(&self) -> Result<(), String> {
-        match self.status {
-            200..300 => Ok(()),
-            status if self.body.is_empty() => Err(format!("status {status}")),
-            status => Err(format!("status {status}: {}", self.excerpt())),
-        }
+        let remedy = match self.status {
+            200..300 => return Ok(()),
+            401 | 403 => "check the user and the password",
+            404 | 405 | 410 => "check the URL's path and port",
+            400 => "check the URL, and whether it needs https://",
+            _ => "check that server's log",
+        };
+        let separator = if self.body.is_empty() { "" } else { ": " };
+        Err(format!("status {}{separator}{}; {remedy}", self.status, self.excerpt()))
     }
 
     /// The start of the body, for error messages.

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use rand::Rng;
+use unum_proto::io_error;
 use unum_proto::model::limits::{DESCRIPTION_CHARS_MAX, INSTANCE_ID_CHARS_MAX};
 use unum_proto::model::{Evidence, Instance};
 use unum_proto::owner_only;
@@ -53,26 +54,26 @@ impl OwnInstance {
             // Keep the file private, because the ID lets its holder take over the lease.
             owner_only::open_options()?.read(true).write(true).create(true).truncate(false).open(path)
         };
-        let mut file = open().map_err(|e| refused(e.to_string()))?;
+        let mut file = open().map_err(|e| refused(io_error::explain(&e)))?;
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
                 return Err(refused("locked by another process; stop that process or use a different node ID".into()));
             }
-            Err(TryLockError::Error(e)) => return Err(refused(e.to_string())),
+            Err(TryLockError::Error(e)) => return Err(refused(io_error::explain(&e))),
         }
         let mut text = String::new();
         let most = INSTANCE_ID_CHARS_MAX as u64 + 2;
         Read::by_ref(&mut file).take(most).read_to_string(&mut text).map_err(|e| match e.kind() {
             ErrorKind::InvalidData => refused("not valid UTF-8; remove the file".into()),
-            _ => refused(e.to_string()),
+            _ => refused(io_error::explain(&e)),
         })?;
         // Without a final newline, the file is new or was partially written, and its ID was never used.
         let id = match text.strip_suffix('\n') {
             Some(id) => id.to_owned(),
             None => {
                 let id = new_id();
-                write(&mut file, &format!("{id}\n")).map_err(|e| refused(e.to_string()))?;
+                write(&mut file, &format!("{id}\n")).map_err(|e| refused(io_error::explain(&e)))?;
                 id
             }
         };

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
 
+use unum_proto::io_error;
 use unum_proto::model::{HostName, Who};
 use unum_proto::pki::enrollment::EnrolmentToken;
 use unum_sdk::certs::private_files::write;
@@ -65,7 +66,9 @@ pub(crate) fn complete(
         Some((_, endpoints)) => Some(endpoints.clone()),
         None if path.exists() => {
             let text = std::fs::read_to_string(&path);
-            Some(split(&text.map_err(|error| Error::Refused(format!("cannot read {}: {error}", path.display())))?))
+            Some(split(&text.map_err(|error| {
+                Error::Refused(format!("cannot read {}: {}", path.display(), io_error::explain(&error)))
+            })?))
         }
         None => None,
     };

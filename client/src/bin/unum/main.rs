@@ -42,7 +42,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use unum_host::log_writer::LogLines;
-use unum_host::{Program, remedy, terminal};
+use unum_host::{Program, terminal};
 
 use self::connection::Connection;
 use self::output::print;
@@ -234,7 +234,7 @@ async fn start(program: Program) -> ExitCode {
             code
         }
         Err(error) => {
-            let line = format!("error: {}", terminal::escape_message(&remedy::add(error.to_string())));
+            let line = format!("error: {}", terminal::escape_message(&error.to_string()));
             match log {
                 Some(log) => log.last_line(&line, LOG_TIMEOUT),
                 // A failed write to stderr cannot be reported.

@@ -134,7 +134,10 @@ pub(super) fn apply(op: Binary, left: &Value<'_>, right: &Value<'_>, data_type: 
         let (left, right) = (left.to_text().unwrap_or_default(), right.to_text().unwrap_or_default());
         let name = data_type.name();
         let name = name.split('(').next().unwrap_or_default();
-        Stop::error(format!("{name} value is out of range in '({left} {} {right})'", op.typed()))
+        Stop::error(format!(
+            "{name} value is out of range in '({left} {} {right})'; CAST the operands to DOUBLE",
+            op.typed()
+        ))
     };
     match op {
         BitAnd | BitOr | BitXor | ShiftLeft | ShiftRight => {

@@ -60,7 +60,7 @@ impl Encoded {
                 // Latin-1 bytes map directly to code points.
                 Ok((bytes.iter().map(|byte| char::from(*byte)).collect(), Encoding::Latin1))
             }
-            Err(error) => Err(format!("file is not valid UTF-8: {error}")),
+            Err(error) => Err(format!("file is not valid UTF-8: {error}; convert it with iconv")),
         }
     }
 
