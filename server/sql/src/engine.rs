@@ -17,7 +17,8 @@ use unum_proto::stored::change::Kind;
 
 use crate::exec::execution::{Execution, ResultHead};
 use crate::exec::memory::QueryMemory;
-use crate::hints::result::{ResultHints, TextHint};
+use crate::hints::result::ResultHints;
+use crate::hints::text::TextHint;
 use crate::plan::text_cache::TextCache;
 use crate::plan::{Found, Plan, PlanCache, Planner, plan, text_cache, view_changes};
 use crate::prepared::{CachedRead, Prepared, Read};

@@ -7,5 +7,6 @@ pub(crate) mod names;
 mod query;
 pub(crate) mod result;
 pub(crate) mod statement;
+pub(crate) mod text;
 mod values;
 mod words;

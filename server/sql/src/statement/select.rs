@@ -6,7 +6,7 @@ use sqlparser::ast::Statement as Ast;
 
 use super::column_names::ColumnNames;
 use crate::Error;
-use crate::hints::result::TextHint;
+use crate::hints::text::TextHint;
 use crate::mysql::rewrite;
 use crate::opaque::Opaque;
 use crate::syntax::{Digest, Fingerprint};
