@@ -52,6 +52,7 @@ pub(super) static FORMAT: LogFormat = LogFormat {
         "error-response: Region error (will back off and retry) {value}",
         "txn record found but not expected: {value}",
         "expensive_query",
+        "{name} backoffer.maxSleep {number}ms is exceeded, {value}",
         REDACTED_SYNTAX_ERROR,
         "Welcome to TiDB.",
         "Welcome to TiKV",
@@ -353,7 +354,27 @@ mod tests {
         assert_eq!(found, expected);
     }
 
-    /// These layouts were not recorded. They follow published logs of TiKV, PD and other TiDB versions.
+    #[test]
+    fn recorded_entries_of_a_cluster_outage_keep_their_cause() {
+        let published = |entry: LogEntry| {
+            let parts = [entry.code, entry.error_name, Some(redact::message(&entry.message, FORMAT.templates))];
+            parts.map(Option::unwrap_or_default).join("|")
+        };
+        let found: Vec<_> =
+            entries(include_str!("logs/recorded/cluster-outage.txt")).into_iter().map(published).collect();
+        let expected = [
+            "versioninfo.go:98||Welcome to Placement Driver (PD)",
+            "util.go:170||apply request took too long",
+            "tso.go:335||clock offset",
+            "heartbeat_streams.go:142|PD:grpc:ErrGRPCSend|send heartbeat message fail: send request error: EOF",
+            "tso_dispatcher.go:147|PD:client:ErrClientGetTSOTimeout|[tso] tso request is canceled due to timeout: get TSO timeout",
+            "backoff.go:179||regionMiss backoffer.maxSleep 40000ms is exceeded, ?",
+            "9005||reload schema in loop failed: Region is unavailable",
+        ];
+        assert_eq!(found, expected);
+    }
+
+    /// These layouts were not recorded. They follow published logs of TiKV and other TiDB versions.
     #[test]
     fn code_message_session_and_statement_are_parsed_from_each_log_layout() {
         for (entry, expected) in [
@@ -368,7 +389,6 @@ mod tests {
                 r#"[expensive_query] [conn_id=9] [user=shop] [database=app] [table_ids="[1,2]"] [sql="DO 1"]"#,
                 "a.go:1||expensive_query|9|shop|app|DO 1",
             ),
-            (r#"[failed] [error="[PD:etcd:ErrEtcdKVGet]a"]"#, "a.go:1|PD:etcd:ErrEtcdKVGet|failed: a||||"),
             ("[failed] [err_code=KV:Unknown] [err=a]", "a.go:1|KV:Unknown|failed: a||||"),
         ] {
             let record = parse(&format!("[2026/12/26 13:35:35.276 +00:00] [WARN] [a.go:1] {entry}")).pop();
