@@ -20,6 +20,9 @@ use crate::sources::{Kind, MEMBERS_MAX, Member, SourceSpec, Tls, members};
 /// The member list is refreshed once every this many polling intervals.
 const LIST_INTERVALS: u32 = 6;
 
+/// The same for the members' HTTP ports, where each poll makes the server render about a megabyte of metrics.
+const STATUS_INTERVALS: u32 = 3;
+
 /// How long a member is monitored after it was last listed.
 const ABSENCE_MAX: Duration = Duration::from_secs(3600);
 
@@ -99,7 +102,7 @@ fn member_node(cluster: &NodeSpec, status_tls: &Tls, member: &Member) -> NodeSpe
     let spec = SourceSpec {
         url: Some(format!("{scheme}://{}", member.status_address)),
         tls: status_tls.clone(),
-        interval: sql.spec.interval,
+        interval: sql.spec.interval * STATUS_INTERVALS,
         timeout: sql.spec.timeout,
         redact: sql.spec.redact,
         ..SourceSpec::new(member.kind)

@@ -70,7 +70,9 @@ impl Database {
         let (reported, version) = self.shared.process().await;
         let version = version.map(|version| version.chars().take(DESCRIPTION_CHARS_MAX).collect::<String>());
         let described = NodeDescription { version: version.as_ref().unwrap_or(&node.version).clone(), ..node.clone() };
+        let is_cpu_reported = reported.cpu_s.is_some();
         let (facts, cpu) = self.process.look(reported).await;
+        let cpu = if is_cpu_reported { self.shared.cpu_percent().await } else { cpu };
         match info_of_program(&described, host, &facts, cpu) {
             // In `nodes`, a configured version takes precedence.
             Ok(info) => FeedUpdate {

@@ -61,6 +61,10 @@ struct State {
     /// Problems by table name. Kept across polls, because some tables are read infrequently.
     missing: BTreeMap<&'static str, String>,
     duration: Duration,
+    /// The CPU seconds that the last poll reported, and its time.
+    cpu: Option<(f64, Instant)>,
+    /// The CPU usage between the last two polls, in percent of one core.
+    cpu_percent: Option<f64>,
     unavailable: Vec<Missing>,
 }
 
@@ -70,6 +74,12 @@ impl Shared {
         let known = self.0.lock().await;
         let facts = known.process.values().cloned().fold(ProcessFacts::default(), ProcessFacts::or);
         (facts, known.versions.values().next().cloned())
+    }
+
+    /// The CPU usage that a source reports. It is measured between that source's polls, which may be further apart
+    /// than the node's.
+    pub(super) async fn cpu_percent(&self) -> Option<f64> {
+        self.0.lock().await.states.values().find_map(|state| state.cpu_percent)
     }
 
     /// The node's settings, each with its source index. If sources share a key, the first wins.
@@ -108,6 +118,14 @@ impl Shared {
 }
 
 impl State {
+    fn measure_cpu(&mut self, seconds: Option<f64>, now: Instant) {
+        // The CPU time decreases when the process has restarted.
+        let readings = seconds.zip(self.cpu).filter(|(seconds, (before, at))| seconds >= before && now > *at);
+        self.cpu_percent = readings
+            .map(|(seconds, (before, at))| ((seconds - before) / (now - at).as_secs_f64() * 1e4).round() / 100.0);
+        self.cpu = seconds.map(|seconds| (seconds, now));
+    }
+
     fn row(&self, note: Option<&String>) -> Vec<Value> {
         let texts = self.message.iter().chain(note).map(String::as_str).collect::<Vec<_>>().join("; ");
         let message: String = texts.chars().take(MESSAGE_CHARS_MAX).collect();
@@ -185,11 +203,15 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
     loop {
         rounds.next().await;
         paused_at.retain(|_, at| at.elapsed() < SLOW_TABLE_PAUSE);
-        let mut wanted = source.wanted.due(&read_at).without(|table| paused_at.contains_key(table));
+        let mut wanted = source
+            .context
+            .due(&source.wanted, &read_at, source.spec.interval)
+            .without(|table| paused_at.contains_key(table));
         let began = Instant::now();
         let publish = |tables| feeder.push(FeedUpdate { tables, ..FeedUpdate::default() });
         let (read, published) = poll::run_publishing(&source, &wanted, publish).await;
         state.duration = began.elapsed();
+        state.measure_cpu(read.as_ref().ok().and_then(|poll| poll.reading.process.cpu_s), began);
         let mut news = FeedUpdate::default();
         let pause = match read {
             Ok(Poll { mut reading, interrupted_at, slow }) => {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 use unum_host::Program;
@@ -77,6 +77,7 @@ struct State {
     /// The tables that were built from the evidence at least once.
     published: BTreeSet<&'static str>,
     unavailable: BTreeMap<&'static str, Vec<Missing>>,
+    periods: BTreeMap<&'static str, u32>,
 }
 
 /// The methods that a source calls.
@@ -88,6 +89,7 @@ impl Context {
             log: None,
             published: BTreeSet::new(),
             unavailable: BTreeMap::new(),
+            periods: BTreeMap::new(),
         });
         let named = spec.tables.clone().unwrap_or_default();
         Self(Arc::new(Shared { options, named, state, log_file: tokio::sync::Mutex::default() }))
@@ -132,6 +134,16 @@ impl Context {
         self.state().evidence.add_plan(plan);
     }
 
+    /// Whether [`Self::plan`] would need this plan's text.
+    pub(crate) fn would_store(&self, plan: &Plan) -> bool {
+        self.state().evidence.would_store(plan)
+    }
+
+    /// Overrides how often tables are read, in poll intervals.
+    pub(crate) fn set_periods(&self, periods: BTreeMap<&'static str, u32>) {
+        self.state().periods = periods;
+    }
+
     /// Sets the log file or directory that is read after each poll, even while the database is down.
     pub(crate) fn follow(&self, path: PathBuf, format: &'static LogFormat) {
         self.state().log = Some((path, format));
@@ -159,6 +171,21 @@ impl Context {
 
 /// The methods that the runtime calls.
 impl Context {
+    /// The tables that are due, given when each was last read.
+    pub(crate) fn due(
+        &self,
+        tables: &TableSelection,
+        read_at: &BTreeMap<&'static str, Instant>,
+        interval: Duration,
+    ) -> TableSelection {
+        let (by_default, state) = (tables.due(read_at), self.state());
+        tables.clone().without(|table| match state.periods.get(table).zip(read_at.get(table)) {
+            // Polls start slightly early or late.
+            Some((period, at)) => at.elapsed() + interval / 2 < interval * *period,
+            None => !by_default.has(table),
+        })
+    }
+
     /// Runs a poll and collects its progress. Other reads of the source, as for `SET CONFIG`, keep their tables.
     pub(crate) async fn observe<T>(&self, wanted: &TableSelection, poll: impl Future<Output = T>) -> (T, Progress) {
         self.state().unavailable.retain(|table, _| !wanted.has(table));

@@ -185,6 +185,10 @@ impl Evidence {
         }
     }
 
+    pub(super) fn would_store(&self, plan: &Plan) -> bool {
+        self.keeps_plans && self.plans.would_store(plan)
+    }
+
     fn digest(&self, known: Option<String>, statement: Option<&str>) -> Option<String> {
         short_name(known.as_deref()).or_else(|| statement.map(|sql| redact::digest(sql, self.dialect)))
     }

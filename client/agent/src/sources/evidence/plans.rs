@@ -77,15 +77,22 @@ impl Plans {
         change
     }
 
-    /// Evicts the least recently seen plan. A plan that is in use is evicted only for a plan change, or the table's
-    /// rows would churn forever.
+    /// Whether [`Self::add`] would store this plan, which must have both digests.
+    pub(super) fn would_store(&self, plan: &Plan) -> bool {
+        let same = || self.known.iter().filter(|known| known.plan.has_statement_of(plan));
+        same().all(|known| known.plan.plan_digest != plan.plan_digest)
+            && (self.known.len() < self.rows_max || self.evictable(same().next().is_some()).is_some())
+    }
+
     fn make_room(&mut self, is_change: bool) -> bool {
-        if self.known.len() < self.rows_max {
-            return true;
-        }
+        self.known.len() < self.rows_max || self.evictable(is_change).map(|at| self.known.remove(at)).is_some()
+    }
+
+    /// The least recently seen plan. A plan that is in use is evicted only for a plan change, or the table's rows would
+    /// churn forever.
+    fn evictable(&self, is_change: bool) -> Option<usize> {
         let oldest = (0..self.known.len()).min_by_key(|at| self.known[*at].last_poll);
-        let evicted = oldest.filter(|at| is_change || self.known[*at].last_poll + IN_USE_POLLS < self.poll);
-        evicted.map(|at| self.known.remove(at)).is_some()
+        oldest.filter(|at| is_change || self.known[*at].last_poll + IN_USE_POLLS < self.poll)
     }
 
     pub(super) fn table(&mut self) -> TableSnapshot {

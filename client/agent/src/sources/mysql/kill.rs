@@ -2,6 +2,8 @@
 //!
 //! The server is often overloaded, so only the statements that identify the session precede the kill.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
@@ -9,13 +11,16 @@ use unum_sdk::kill::KillOutcome;
 
 use super::flavor::Flavor;
 use super::provider::Provider;
-use super::session::{account, connect, error_text, installation, is_forbidden, rows};
+use super::session::{account, connect, error_text, installation, is_forbidden, rows, uptime};
 use super::{Mysql, defaults};
 use crate::sources::kill::{Database, Found, Handle, ended, uptime_at_least};
-use crate::sources::rows::text;
+use crate::sources::rows::{Named, text};
 
 const ER_NO_SUCH_THREAD: u16 = 1094;
 const ER_KILL_DENIED_ERROR: u16 = 1095;
+
+/// TiDB does not report its uptime while TiKV or PD is unavailable.
+const TIDB_UPTIME_TIMEOUT: Duration = Duration::from_secs(2);
 
 struct Target {
     conn: Conn,
@@ -23,20 +28,38 @@ struct Target {
     id: u64,
 }
 
-#[async_trait]
-impl Database for Mysql {
-    async fn find(&self, id: u64) -> Result<Option<Found>, String> {
+impl Mysql {
+    /// A new connection, and the session's row.
+    async fn look_up(&self, id: u64) -> Result<Option<(Conn, Named)>, String> {
         let mut conn = connect(&self.spec).await?;
         defaults::reset_results(&mut conn).await.map_err(|e| error_text(&e))?;
         let sql = format!(
-            "SELECT USER AS user, HOST AS host, VERSION() AS version FROM information_schema.PROCESSLIST WHERE ID = {id}"
+            "SELECT USER AS user, HOST AS host, TIME AS time, VERSION() AS version FROM information_schema.PROCESSLIST \
+             WHERE ID = {id}"
         );
-        let Some(row) = rows(&mut conn, &sql).await.map_err(|e| error_text(&e))?.pop() else { return Ok(None) };
-        // Session IDs are not reused until the server restarts, so check its uptime.
-        let uptime = rows(&mut conn, "SHOW GLOBAL STATUS LIKE 'Uptime'").await.map_err(|e| error_text(&e))?;
-        let id_age = uptime_at_least(uptime.first().and_then(|row| text(row, "value")).as_deref())?;
-        let (user, host) = (text(&row, "user").unwrap_or_default(), text(&row, "host").unwrap_or_default());
+        let row = rows(&mut conn, &sql).await.map_err(|e| error_text(&e))?.pop();
+        Ok(row.map(|row| (conn, row)))
+    }
+}
+
+#[async_trait]
+impl Database for Mysql {
+    async fn find(&self, id: u64) -> Result<Option<Found>, String> {
+        let Some((mut conn, mut row)) = self.look_up(id).await? else { return Ok(None) };
         let version = text(&row, "version").unwrap_or_default();
+        // Session IDs are not reused until the server restarts, so check its uptime.
+        let limit = if Flavor::of(&version) == Flavor::Tidb { TIDB_UPTIME_TIMEOUT } else { Duration::MAX };
+        let seconds = match tokio::time::timeout(limit, uptime(&mut conn)).await {
+            Ok(seconds) => seconds?,
+            // A session is at least as old as its current state.
+            Err(_) => {
+                let Some(found) = self.look_up(id).await? else { return Ok(None) };
+                (conn, row) = found;
+                text(&row, "time")
+            }
+        };
+        let id_age = uptime_at_least(seconds.as_deref())?;
+        let (user, host) = (text(&row, "user").unwrap_or_default(), text(&row, "host").unwrap_or_default());
         Ok(Some(Found { user, host, id_age, handle: Box::new(Target { conn, version, id }) }))
     }
 }

@@ -76,6 +76,7 @@ impl Collectors {
     pub(super) fn connection_lost(&mut self) {
         self.status.counters.restart();
         self.summary.connection_lost();
+        self.tidb.connection_lost();
         (self.applications, self.deadlocks) = Default::default();
     }
 
@@ -95,7 +96,11 @@ impl Collectors {
         self.status.expire();
         let last_session_table = wanted.names().iter().rfind(|table| SESSION_TABLES.contains(table));
         let mut session_tables = Vec::new();
-        for table in wanted.names() {
+        let mut order = wanted.names().to_vec();
+        if server.flavor == Flavor::Tidb {
+            self.tidb.begin_poll(&mut order, &mut reading);
+        }
+        for table in &order {
             self.context.begin(table, &mut reading);
             let began = Instant::now();
             match self.read_table(session, table, wanted, &mut reading).await {
@@ -126,6 +131,9 @@ impl Collectors {
                 reading.tables.retain(|found| !is_named(found, "processlist"));
                 reading.tables.extend(session_tables.drain(..).filter(|found| is_named(found, "processlist")));
             }
+        }
+        if server.flavor == Flavor::Tidb {
+            self.tidb.end_poll();
         }
         Ok(reading)
     }

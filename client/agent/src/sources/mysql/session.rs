@@ -90,6 +90,12 @@ pub(super) async fn account(conn: &mut Conn) -> Result<String, String> {
     })
 }
 
+/// The server's uptime in seconds.
+pub(super) async fn uptime(conn: &mut Conn) -> Result<Option<String>, String> {
+    let found = rows(conn, "SHOW GLOBAL STATUS LIKE 'Uptime'").await.map_err(|e| error_text(&e))?;
+    Ok(cells::text(&found.concat(), "value"))
+}
+
 impl Session {
     /// Prepares a new connection. No statement runs longer than `limit`, so one slow table does not fail the others.
     pub(super) async fn open(mut conn: Conn, limit: Duration) -> Result<Self, String> {
@@ -115,8 +121,9 @@ impl Session {
         let variables = installation(&mut conn, flavor).await.map_err(|e| error_text(&e))?;
         let has_performance_schema = variables.get("performance_schema").is_some_and(|value| value == "ON");
         let provider = Provider::detect(&version, &variables);
-        let uptime = rows(&mut conn, "SHOW GLOBAL STATUS LIKE 'Uptime'").await.map_err(|e| error_text(&e))?;
-        let started_at_us = uptime.first().and_then(|row| started_at_us(&cells::text(row, "value")?));
+        // TiDB needs its storage to answer, so its collector asks after it has read the sessions.
+        let uptime = if flavor == Flavor::Tidb { None } else { uptime(&mut conn).await? };
+        let started_at_us = uptime.and_then(|seconds| started_at_us(&seconds));
         let user = account(&mut conn).await?;
         let grants = rows(&mut conn, "SHOW GRANTS").await.map_err(|e| error_text(&e))?;
         let sees_all = grants.iter().flatten().any(|(_, grant)| {

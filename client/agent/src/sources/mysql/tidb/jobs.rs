@@ -10,8 +10,9 @@ use crate::sources::evidence::{Event, EventKind};
 use crate::sources::mysql::session::rows;
 use crate::sources::rows::{Named, number, text, text_ref};
 
-/// Both tables are read from TiKV. Without a sign of activity, they are read only this often.
-const IDLE_INTERVAL: Duration = Duration::from_secs(60);
+/// Both tables are read from TiKV. While no job runs, they are read once in this many poll intervals.
+const DDL_INTERVALS: u32 = 5;
+const ANALYZE_INTERVALS: u32 = 12;
 
 /// TiDB returns the running jobs, then the latest finished ones. A filter or an order would make it read all history.
 const DDL_JOBS: &str = "SELECT JOB_ID AS id, DB_NAME AS db, CONCAT_WS('.', DB_NAME, NULLIF(TABLE_NAME, '')) AS object, \
@@ -26,7 +27,7 @@ const ANALYZE_JOBS: &str = "SELECT 'ANALYZE' AS operation, CONCAT(TABLE_SCHEMA, 
 
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
-    schema_version: Option<String>,
+    interval: Duration,
     ddl: Running,
     analyze: Running,
     /// The finished jobs of the last reading.
@@ -44,17 +45,19 @@ impl Running {
         Self { jobs, read_at: Some(Instant::now()) }
     }
 
-    fn is_due(&self) -> bool {
-        !self.jobs.is_empty() || self.read_at.is_none_or(|at| at.elapsed() >= IDLE_INTERVAL)
+    fn is_due(&self, idle_pause: Duration) -> bool {
+        !self.jobs.is_empty() || self.read_at.is_none_or(|at| at.elapsed() >= idle_pause)
     }
 }
 
 impl Jobs {
+    pub(super) fn new(interval: Duration) -> Self {
+        Self { interval, ..Self::default() }
+    }
+
     /// Reports the DDL jobs that have changed the schema since the last call.
     pub(super) async fn refresh(&mut self, conn: &mut Conn, context: &Context) -> Result<(), Error> {
-        let version = rows(conn, "SHOW GLOBAL STATUS LIKE 'ddl_schema_version'").await?;
-        let version = version.first().and_then(|row| text(row, "value"));
-        if version == self.schema_version && !self.ddl.is_due() {
+        if !self.ddl.is_due(self.interval * DDL_INTERVALS) {
             return Ok(());
         }
         let mut jobs = rows(conn, DDL_JOBS).await?;
@@ -78,13 +81,13 @@ impl Jobs {
             });
         }
         self.reported = finished.iter().map(|job| text(job, "id")).collect();
-        (self.schema_version, self.ddl) = (version, Running::new(running));
+        self.ddl = Running::new(running);
         Ok(())
     }
 
     pub(super) async fn progress(&mut self, conn: &mut Conn, context: &Context) -> Result<Vec<Named>, Error> {
         self.refresh(conn, context).await?;
-        if self.analyze.is_due() {
+        if self.analyze.is_due(self.interval * ANALYZE_INTERVALS) {
             self.analyze = Running::new(rows(conn, ANALYZE_JOBS).await?);
         }
         Ok([self.ddl.jobs.as_slice(), &self.analyze.jobs].concat())

@@ -17,9 +17,7 @@ use crate::sources::tidb::address;
 
 const TABLE: &str = "lock_waits";
 
-const ACTIVE_SESSIONS: &str = "FROM information_schema.PROCESSLIST p \
-    LEFT JOIN information_schema.TIDB_TRX t ON t.SESSION_ID = p.ID \
-    WHERE p.ID <> CONNECTION_ID() AND p.COMMAND IN ('Query', 'Execute')";
+const IS_ACTIVE: &str = "ID <> CONNECTION_ID() AND COMMAND IN ('Query', 'Execute')";
 
 /// The view runs with its reader's privileges, so its base tables need the grant too.
 const METADATA_TABLES: [&str; 3] = ["tidb_mdl_view", "tidb_mdl_info", "tidb_ddl_job"];
@@ -37,11 +35,17 @@ pub(super) struct Locks {
 impl Locks {
     pub(super) async fn active_sessions(&self, conn: &mut Conn) -> Result<Vec<Named>, Error> {
         let sql = format!(
-            "SELECT p.ID AS id, p.DB AS schema_name, p.USER AS user, p.HOST AS client, NULLIF(p.DIGEST, '') AS digest, \
-             LEFT(p.INFO, {STATEMENT_CHARS}) AS query, t.STATE AS state {ACTIVE_SESSIONS} AND p.INFO IS NOT NULL \
-             LIMIT {SESSIONS_MAX}"
+            "SELECT ID, DB AS schema_name, USER, HOST AS client, NULLIF(DIGEST, '') AS digest, \
+             LEFT(INFO, {STATEMENT_CHARS}) AS query FROM information_schema.PROCESSLIST \
+             WHERE {IS_ACTIVE} AND INFO IS NOT NULL LIMIT {SESSIONS_MAX}"
         );
         let mut sessions = rows(conn, &sql).await?;
+        // Planning a join would cost as much as this query, even without any session.
+        if let Some(ids) = id_list(&sessions, "id") {
+            let sql =
+                format!("SELECT SESSION_ID AS id, STATE FROM information_schema.TIDB_TRX WHERE SESSION_ID IN ({ids})");
+            join(&mut sessions, &rows(conn, &sql).await?, "id");
+        }
         for session in &mut sessions {
             let (class, event) = match text_ref(session, "state") {
                 Some("LockWaiting") => ("lock", "row lock"),
@@ -69,7 +73,8 @@ impl Locks {
             "SELECT p.ID AS waiting_id, t.ID AS waiting_transaction, p.DIGEST AS digest, t.STATE AS state, \
              LEFT(p.INFO, {TEXT_CHARS}) AS waiting_query, p.TIME AS running_s, \
              UNIX_TIMESTAMP(NOW(6)) - UNIX_TIMESTAMP(t.WAITING_START_TIME) AS seconds \
-             {ACTIVE_SESSIONS} AND (t.STATE = 'LockWaiting' OR p.TIME > 0) ORDER BY p.TIME DESC LIMIT {most}"
+             FROM information_schema.PROCESSLIST p LEFT JOIN information_schema.TIDB_TRX t ON t.SESSION_ID = p.ID \
+             WHERE p.{IS_ACTIVE} AND (t.STATE = 'LockWaiting' OR p.TIME > 0) ORDER BY p.TIME DESC LIMIT {most}"
         );
         let is_waiting = |session: &Named| text_ref(session, "state") == Some("LockWaiting");
         let (waiters, mut ddl): (Vec<_>, Vec<_>) = rows(conn, &sql).await?.into_iter().partition(is_waiting);

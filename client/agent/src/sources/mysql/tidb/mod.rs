@@ -7,12 +7,13 @@ mod members;
 mod plan;
 mod settings;
 mod slow;
+mod status;
+mod storage;
 mod summary;
 mod tables;
 mod views;
 mod windows;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use mysql_async::{Conn, Error};
@@ -22,20 +23,41 @@ use unum_proto::schemas::current;
 use self::jobs::Jobs;
 use self::locks::Locks;
 pub(crate) use self::members::{MEMBERS_MAX, Member, members};
+use self::settings::Settings;
 pub(super) use self::settings::check_change;
 use self::slow::SlowLog;
+use self::status::GlobalStatus;
+use self::storage::Storage;
 use self::summary::Summary;
 use self::views::Views;
 use super::session::{Session, error_text, is_refusal, rows};
 use crate::sources::context::{Context, Scope};
-use crate::sources::rows::{Named, text, text_ref};
-use crate::sources::source::{Missing, Reading};
+use crate::sources::rows::{Named, text_ref};
+use crate::sources::source::{Missing, Reading, URGENT};
 use crate::sources::spec::SourceSpec;
-use crate::sources::status::{Counters, Names};
+use crate::sources::status::{Counters, Names, started_at_us};
 use crate::sources::unified_log;
 
 /// Start times are computed from uptimes, so they vary this much without a restart.
 const START_JITTER_US: u64 = 5_000_000;
+
+/// The number of poll intervals between two reads of a table. A statement costs TiDB several times what it costs MySQL.
+const PERIODS: [(&str, u32); 6] = [
+    ("status", 3),
+    ("statements_summary", 3),
+    ("database_errors", 3),
+    ("deadlocks", 6),
+    ("memory_usage", 6),
+    ("config", 12),
+];
+
+/// The maximum age of TiDB's own status variables, in poll intervals.
+const STATUS_INTERVALS: u32 = 12;
+
+const LAST_WINDOW: &str = "statements_summary_history";
+
+/// The period of [`LAST_WINDOW`] while no further window has ended.
+const UNCHANGED_WINDOW_INTERVALS: u32 = 360;
 
 /// The state that is kept between polls of one server.
 #[derive(Debug)]
@@ -45,6 +67,10 @@ pub(super) struct Tidb {
     slow: SlowLog,
     jobs: Jobs,
     locks: Locks,
+    storage: Storage,
+    status: GlobalStatus,
+    /// Whether this poll has checked the storage and the server's start time.
+    is_checked: bool,
     run: Run,
 }
 
@@ -54,6 +80,9 @@ struct Run {
     started_at_us: Option<i64>,
     views: Views,
     summary: Summary,
+    /// The window that was open when [`LAST_WINDOW`] was read.
+    window_at_last_read: Option<i64>,
+    settings: Settings,
     counters: Counters,
     files: Option<LocalFiles>,
     last_deadlock: u64,
@@ -73,6 +102,8 @@ impl Run {
             started_at_us,
             views: Views::default(),
             summary: Summary::default(),
+            window_at_last_read: None,
+            settings: Settings::default(),
             counters,
             files: None,
             last_deadlock: 0,
@@ -82,8 +113,65 @@ impl Run {
 
 impl Tidb {
     pub(super) fn new(spec: &SourceSpec, program: &Program, context: Context) -> Self {
-        let (slow, jobs, locks) = (SlowLog::new(spec, program), Jobs::default(), Locks::default());
-        Self { spec: spec.clone(), context, slow, jobs, locks, run: Run::new(None) }
+        let (slow, jobs, locks) = (SlowLog::new(spec, program), Jobs::new(spec.interval), Locks::default());
+        Self {
+            spec: spec.clone(),
+            context,
+            slow,
+            jobs,
+            locks,
+            storage: Storage::default(),
+            status: GlobalStatus::default(),
+            is_checked: false,
+            run: Run::new(None),
+        }
+    }
+
+    pub(super) fn connection_lost(&mut self) {
+        self.storage.connection_lost();
+        (self.status, self.run.views) = Default::default();
+    }
+
+    /// Orders a poll's tables. The load in `status` is derived from the statements, so it follows them.
+    pub(super) fn begin_poll(&mut self, tables: &mut [&'static str], reading: &mut Reading) {
+        tables.sort_by_key(|table| (!URGENT.contains(table), *table != "statements_summary"));
+        self.is_checked = false;
+        self.add_start_time(reading);
+    }
+
+    /// Tells the runtime when each table is due again.
+    pub(super) fn end_poll(&self) {
+        let mut periods = Vec::from(PERIODS);
+        if self.run.window_at_last_read.is_some() && self.run.window_at_last_read == self.run.summary.open_window() {
+            periods.push((LAST_WINDOW, UNCHANGED_WINDOW_INTERVALS));
+        }
+        if !self.storage.is_available() {
+            // Skipping them is free, and they should return as soon as the storage does.
+            periods.extend(storage::TABLES.map(|table| (table, 1)));
+        }
+        self.context.set_periods(periods.into_iter().collect());
+    }
+
+    fn add_start_time(&self, reading: &mut Reading) {
+        // Any server may answer for the cluster, so a change of the process is not a restart.
+        if self.context.options().scope != Some(Scope::Cluster) {
+            reading.process.started_at_us = self.run.started_at_us;
+        }
+    }
+
+    /// On a new connection, detects an outage of the storage and a restart. TiDB cannot start without its storage.
+    async fn check(&mut self, session: &mut Session, reading: &mut Reading) -> Result<(), Error> {
+        self.storage.check(&self.spec).await;
+        if self.storage.is_available() && session.server.started_at_us.is_none() {
+            let variables = self.status.get(&mut session.conn, self.spec.interval).await?;
+            let started = variables.get(status::UPTIME).and_then(|seconds| started_at_us(seconds));
+            if started.zip(self.run.started_at_us).is_some_and(|(new, old)| new.abs_diff(old) > START_JITTER_US) {
+                self.run = Run::new(started);
+            }
+            (session.server.started_at_us, self.run.started_at_us) = (started, started);
+            self.add_start_time(reading);
+        }
+        Ok(())
     }
 
     /// Returns a table's raw rows, or adds the finished table to the reading. Cancelling the call loses no counts.
@@ -93,14 +181,17 @@ impl Tidb {
         table: &'static str,
         reading: &mut Reading,
     ) -> Result<Option<Vec<Named>>, Error> {
-        let Session { conn, server, .. } = session;
-        if server.started_at_us.unwrap_or(0).abs_diff(self.run.started_at_us.unwrap_or(0)) > START_JITTER_US {
-            self.run = Run::new(server.started_at_us);
+        if !URGENT.contains(&table) && !std::mem::replace(&mut self.is_checked, true) {
+            self.check(session, reading).await?;
         }
+        let Session { conn, server, .. } = session;
         let scope = self.context.options().scope;
         match table {
+            _ if storage::TABLES.contains(&table) && !self.storage.is_available() => {
+                reading.missing.push(storage::missing(table))
+            }
             "config" => {
-                reading.config = Some(settings::read(conn, server, scope).await?);
+                reading.config = Some(self.run.settings.read(conn, server, scope).await?);
                 // Discovery has no status of its own, so the cluster's node shows what makes it fail.
                 if scope == Some(Scope::Cluster)
                     && let Err(why) = members::list(conn, &self.spec).await
@@ -123,7 +214,10 @@ impl Tidb {
             "database_log" => unified_log::follow(&self.context.clone(), self.files(conn).await?.log, reading),
             "database_events" => {
                 if scope != Some(Scope::Server) {
-                    self.jobs.refresh(conn, &self.context).await?;
+                    match self.storage.is_available() {
+                        true => self.jobs.refresh(conn, &self.context).await?,
+                        false => reading.missing.push(storage::missing(table)),
+                    }
                 }
                 if scope != Some(Scope::Cluster) {
                     let deadlocks = errors::deadlocks(conn, &mut self.run.last_deadlock).await?;
@@ -137,8 +231,11 @@ impl Tidb {
                     "lock_waits" => Some(self.locks.waits(conn, &server.user, most, &mut reading.missing).await?),
                     "maintenance_progress" => Some(self.jobs.progress(conn, &self.context).await?),
                     "database_errors" => Some(errors::counts(conn, most).await?),
-                    _ => tables::read(conn, &mut self.run.views, schema, most).await?,
+                    _ => tables::read(conn, &mut self.run.views, schema, &self.spec).await?,
                 };
+                if table == LAST_WINDOW {
+                    self.run.window_at_last_read = self.run.summary.open_window();
+                }
                 return Ok(found);
             }
         }
@@ -152,12 +249,12 @@ impl Tidb {
 
     /// TiDB's few status variables, and the load figures that it lacks under MySQL's names.
     async fn read_status(&mut self, conn: &mut Conn, reading: &mut Reading) -> Result<(), Error> {
-        let sessions =
-            "SELECT 'Threads_connected' AS variable_name, COUNT(*) AS value FROM information_schema.PROCESSLIST";
-        let found = [rows(conn, "SHOW GLOBAL STATUS").await?, rows(conn, sessions).await?].concat();
-        let pair = |row: &Named| Some((text(row, "variable_name")?, text(row, "value").unwrap_or_default()));
-        let variables: BTreeMap<_, _> =
-            self.run.summary.take_load().into_iter().chain(found.iter().filter_map(pair)).collect();
+        let mut variables = status::variables(conn, status::CONNECTIONS).await?;
+        variables.extend(self.run.summary.take_load());
+        match self.storage.is_available() {
+            true => variables.extend(self.status.get(conn, self.spec.interval * STATUS_INTERVALS).await?),
+            false => reading.missing.push(storage::missing("status")),
+        }
         reading.tables.push(self.run.counters.table(variables));
         Ok(())
     }

@@ -50,27 +50,39 @@ impl Effect {
     }
 }
 
-/// The global variables within `scope`.
-pub(super) async fn read(conn: &mut Conn, server: &Server, scope: Option<Scope>) -> Result<Vec<ConfigEntry>, Error> {
-    let mut entries = crate::sources::mysql::settings::read(conn, server).await?;
-    let found = rows(conn, VARIABLES).await?;
-    let by_name: BTreeMap<_, _> = found.iter().filter_map(|row| Some((text_ref(row, "name")?, row))).collect();
-    entries.retain_mut(|entry| {
-        let Some(row) = by_name.get(entry.key.as_str()) else { return scope != Some(Scope::Cluster) };
-        let effect = Effect::of(row);
-        let (owner, description) = match effect {
-            // A cluster's node is a valid canary among other clusters.
-            Effect::Cluster if scope.is_some() => (Scope::Cluster, ""),
-            Effect::Cluster => (Scope::Cluster, SHARED_SETTING),
-            Effect::Ignored => (Scope::Cluster, "Ignored by TiDB"),
-            Effect::Instance => (Scope::Server, "A change applies to this server until it restarts"),
-            Effect::ReadOnly => (Scope::Server, ""),
-        };
-        entry.dynamic = matches!(effect, Effect::Cluster | Effect::Instance);
-        (entry.default, entry.description) = (text(row, "standard"), description.to_owned());
-        scope.is_none_or(|scope| scope == owner)
-    });
-    Ok(entries)
+/// The effect and default of each variable. They do not change while the server runs.
+#[derive(Debug, Default)]
+pub(super) struct Settings(BTreeMap<String, (Effect, Option<String>)>);
+
+impl Settings {
+    /// The global variables within `scope`.
+    pub(super) async fn read(
+        &mut self,
+        conn: &mut Conn,
+        server: &Server,
+        scope: Option<Scope>,
+    ) -> Result<Vec<ConfigEntry>, Error> {
+        let mut entries = crate::sources::mysql::settings::read(conn, server).await?;
+        if self.0.is_empty() {
+            let definition = |row: &Named| Some((text(row, "name")?, (Effect::of(row), text(row, "standard"))));
+            self.0 = rows(conn, VARIABLES).await?.iter().filter_map(definition).collect();
+        }
+        entries.retain_mut(|entry| {
+            let Some((effect, default)) = self.0.get(&entry.key) else { return scope != Some(Scope::Cluster) };
+            let (owner, description) = match effect {
+                // A cluster's node is a valid canary among other clusters.
+                Effect::Cluster if scope.is_some() => (Scope::Cluster, ""),
+                Effect::Cluster => (Scope::Cluster, SHARED_SETTING),
+                Effect::Ignored => (Scope::Cluster, "Ignored by TiDB"),
+                Effect::Instance => (Scope::Server, "A change applies to this server until it restarts"),
+                Effect::ReadOnly => (Scope::Server, ""),
+            };
+            entry.dynamic = matches!(effect, Effect::Cluster | Effect::Instance);
+            (entry.default, entry.description) = (default.clone(), description.to_owned());
+            scope.is_none_or(|scope| scope == owner)
+        });
+        Ok(entries)
+    }
 }
 
 /// The effect of setting a variable, or the reason not to set it.

@@ -8,7 +8,7 @@ use unum_host::Program;
 use unum_proto::model::{DataType, TableSnapshot, Value};
 use unum_proto::schemas::slow_query::TABLE;
 
-use super::views::Views;
+use super::views::{Views, is_published};
 use crate::sources::mysql::flavor::Flavor;
 use crate::sources::mysql::session::rows;
 use crate::sources::mysql::slow::{SlowQueries, Throttle};
@@ -60,8 +60,7 @@ impl SlowLog {
         if !self.throttle.is_due() {
             return Ok(Ok(self.queries.table_with(Vec::new(), spec)));
         }
-        let is_wanted = |column: &str| !spec.redact || !matches!(column, "plan" | "binary_plan");
-        let select = views.select(conn, "SLOW_QUERY", &TABLE, is_wanted).await?;
+        let select = views.select(conn, "SLOW_QUERY", &TABLE, |column| is_published(column, spec)).await?;
         // TiDB skips a file that ends before the lower bound. Without an upper bound, it searches only one day.
         let filter = self.newest_us.map(|newest| newest + 1).map_or_else(String::new, |from| {
             let (seconds, micros) = (from / 1_000_000, from % 1_000_000);

@@ -1,5 +1,6 @@
 //! Reads `statements_summary` and the statements' plans.
 
+use std::collections::HashMap;
 use std::time::Instant;
 
 use mysql_async::{Conn, Error};
@@ -7,7 +8,7 @@ use unum_proto::model::TableSnapshot;
 use unum_proto::schemas::current::STATEMENTS_SUMMARY;
 
 use super::plan;
-use super::views::Views;
+use super::views::{Views, is_published};
 use super::windows::{Windows, is_needed, window};
 use crate::sources::context::Context;
 use crate::sources::evidence::Plan;
@@ -50,31 +51,27 @@ impl Summary {
         self.read_totals(conn, views).await?;
         let poll = self.statements.poll(&self.windows.totals(), spec.rows_max, Instant::now());
         let mut details = Vec::new();
+        let (view, windows) = match self.unread_since {
+            Some(start) => (HISTORY, format!(" AND {}", since(start))),
+            None => (CURRENT, String::new()),
+        };
         if let Some(filter) = poll.filter("DIGEST") {
-            let (view, filter) = match self.unread_since {
-                Some(start) => (HISTORY, format!("{filter} AND {}", since(start))),
-                None => (CURRENT, filter),
-            };
-            // TiDB decodes a plan each time that it is selected.
-            let is_wanted = |column: &str| match column {
-                "plan" => !spec.redact || context.options().plans,
-                "binary_plan" => !spec.redact,
-                _ => true,
-            };
-            let select = views.select(conn, view, &STATEMENTS_SUMMARY, is_wanted).await?;
-            details = self.windows.continued(rows(conn, &format!("{select} WHERE {filter}")).await?);
+            let select = views.select(conn, view, &STATEMENTS_SUMMARY, |column| is_published(column, spec)).await?;
+            details = self.windows.continued(rows(conn, &format!("{select} WHERE {filter}{windows}")).await?);
         }
-        self.unread_since = None;
+        let mut plans = Vec::new();
         for row in &mut details {
             // The schema distinguishes the agent from an application that shares its account.
             let user = text_ref(row, "sample_user").unwrap_or_default().replace('`', "``");
             let is_monitoring = account.starts_with(&format!("`{user}`@"))
                 && text_ref(row, "schema_name").unwrap_or_default() == conn.opts().db_name().unwrap_or_default();
             if context.options().plans && !is_monitoring && self.windows.has_run(row) {
-                plan_of(row).into_iter().for_each(|plan| context.plan(plan));
+                plans.extend(plan_of(row));
             }
             row.extend([("is_monitoring".into(), is_monitoring.into()), ("is_top_level".into(), true.into())]);
         }
+        add_plans(conn, (view, &windows), plans, context).await?;
+        self.unread_since = None;
         let table;
         (table, self.statements) = poll.finish(details, Dialect::MySql, spec.redact);
         Ok(table)
@@ -101,6 +98,10 @@ impl Summary {
         Ok(())
     }
 
+    pub(super) fn open_window(&self) -> Option<i64> {
+        self.windows.open()
+    }
+
     /// Status variables with the totals of all statements, if they were read since the last call.
     pub(super) fn take_load(&mut self) -> Vec<(String, String)> {
         let variables = self.windows.load().filter(|_| std::mem::take(&mut self.has_load)).into_iter().flat_map(
@@ -116,12 +117,42 @@ impl Summary {
     }
 }
 
+/// Reports the plans that ran. TiDB decodes a plan each time that it is selected, so only new ones are read.
+async fn add_plans(
+    conn: &mut Conn,
+    (view, windows): (&str, &str),
+    plans: Vec<Plan>,
+    context: &Context,
+) -> Result<(), Error> {
+    let (new, others): (Vec<_>, Vec<_>) = plans.into_iter().partition(|plan| context.would_store(plan));
+    others.into_iter().for_each(|plan| context.plan(plan));
+    if new.is_empty() {
+        return Ok(());
+    }
+    let digests: Vec<_> =
+        new.iter().map(|plan| mysql_async::Value::from(plan.digest.as_deref()).as_sql(false)).collect();
+    let sql = format!(
+        "SELECT PLAN_DIGEST, PLAN FROM information_schema.{view} WHERE DIGEST IN ({}){windows}",
+        digests.join(", ")
+    );
+    let found = rows(conn, &sql).await?;
+    let texts: HashMap<_, _> =
+        found.iter().filter_map(|row| Some((text_ref(row, "plan_digest"), text_ref(row, "plan")?))).collect();
+    for new in new {
+        if let Some(plan) = texts.get(&new.plan_digest.as_deref()).and_then(|text| plan::without_literals(text)) {
+            context.plan(Plan { plan, ..new });
+        }
+    }
+    Ok(())
+}
+
+/// A row's plan, without its text.
 fn plan_of(row: &Named) -> Option<Plan> {
     Some(Plan {
-        plan: plan::without_literals(text_ref(row, "plan")?)?,
+        plan: String::new(),
         schema: text(row, "schema_name"),
         digest: text(row, "digest"),
         statement: text(row, "digest_text"),
-        plan_digest: text(row, "plan_digest").filter(|digest| !digest.is_empty()),
+        plan_digest: Some(text(row, "plan_digest").filter(|digest| !digest.is_empty())?),
     })
 }

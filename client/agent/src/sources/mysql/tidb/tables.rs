@@ -5,10 +5,11 @@ use std::collections::HashMap;
 use mysql_async::{Conn, Error};
 use unum_proto::schemas::PublishedTable;
 
-use super::views::Views;
+use super::views::{Views, is_published};
 use crate::sources::mysql::session::rows;
 use crate::sources::mysql::{queries, sequences, workload};
 use crate::sources::rows::{Named, text};
+use crate::sources::spec::SourceSpec;
 
 /// The maximum number of index definitions that are read.
 const INDEXES_MAX: usize = 200_000;
@@ -26,13 +27,14 @@ const TRANSACTIONS: &str = "SELECT t.ID AS id, t.SESSION_ID AS session_id, t.USE
     LEFT(p.INFO, 16384) AS query FROM information_schema.TIDB_TRX t \
     LEFT JOIN information_schema.PROCESSLIST p ON p.ID = t.SESSION_ID WHERE t.SESSION_ID <> CONNECTION_ID() ORDER BY t.ID";
 
-/// At most `most` rows of a table; none if this server has no such table.
+/// A table's rows, up to one more than the limit; none if this server has no such table.
 pub(super) async fn read(
     conn: &mut Conn,
     views: &mut Views,
     table: &'static PublishedTable,
-    most: usize,
+    spec: &SourceSpec,
 ) -> Result<Option<Vec<Named>>, Error> {
+    let most = spec.rows_max + 1;
     let limit = format!("LIMIT {most}");
     let found = match table.name {
         "processlist" => view(conn, views, "PROCESSLIST", table, &queries::busiest_sessions(most)).await?,
@@ -41,8 +43,9 @@ pub(super) async fn read(
         "deadlocks" => view(conn, views, "DEADLOCKS", table, &limit).await?,
         "transactions" => rows(conn, &format!("{TRANSACTIONS} {limit}")).await?,
         "statements_summary_history" => {
-            let rest = format!("{LAST_WINDOW} ORDER BY SUM_LATENCY DESC {limit}");
-            view(conn, views, "STATEMENTS_SUMMARY_HISTORY", table, &rest).await?
+            let select =
+                views.select(conn, "STATEMENTS_SUMMARY_HISTORY", table, |column| is_published(column, spec)).await?;
+            rows(conn, &format!("{select} {LAST_WINDOW} ORDER BY SUM_LATENCY DESC {limit}")).await?
         }
         "index_usage" if views.columns(conn, "TIDB_INDEX_USAGE").await?.is_empty() => return Ok(None),
         "index_usage" => {

@@ -8,6 +8,12 @@ use unum_proto::schemas::PublishedTable;
 
 use crate::sources::mysql::session::{TEXT_CHARS, rows};
 use crate::sources::rows::text;
+use crate::sources::spec::SourceSpec;
+
+/// Redaction drops the plans, which TiDB decodes each time that they are selected.
+pub(super) fn is_published(column: &str, spec: &SourceSpec) -> bool {
+    !spec.redact || !matches!(column, "plan" | "binary_plan")
+}
 
 /// The column names of the memory tables that were read so far.
 #[derive(Debug, Default)]

@@ -121,6 +121,10 @@ fn listings(rows: &[Named]) -> Vec<(Option<String>, &Named, Listing)> {
 }
 
 impl Windows {
+    pub(super) fn open(&self) -> Option<i64> {
+        self.open
+    }
+
     /// The start of the last poll's window, if `current` is no longer that window.
     ///
     /// The first poll also reads earlier windows. Otherwise, if the agent restarts early in a window, history would
