@@ -2,8 +2,10 @@
 //!
 //! The tests in this file use the `tidb-server` binary in `UNUM_TIDB_SERVER` if that is set, and otherwise the mock.
 
+mod cluster;
 mod mock_only;
 mod server;
+mod storage;
 
 use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, run, until};
 use unum_chaos_tests::harness::host::skip_unless;
@@ -73,6 +75,12 @@ impl Monitor {
         }
     }
 
+    /// The query of a built-in rule.
+    async fn rule(&self, name: &str) -> anyhow::Result<String> {
+        let sql = format!("SELECT definition FROM inspection.rules WHERE name = '{name}'");
+        until(&sql, async || Some(self.text(&sql).await).filter(|text| !text.is_empty())).await
+    }
+
     /// Takes a history sample and returns its time.
     async fn sample(&self) -> anyhow::Result<String> {
         self.client.query("CREATE SAMPLE").await?;
@@ -98,7 +106,7 @@ impl Monitor {
 async fn locks_errors_and_plans_are_published_with_literals_redacted() -> anyhow::Result<()> {
     let Some(server) = Server::start().await? else { return Ok(()) };
     server.plant(MARKER).await?;
-    let [holder, waiter, ddl] = server.stage_locks().await?;
+    let [holder, waiter, ddl] = server.stage_locks(&server).await?;
     let monitor = Monitor::of(&server, "plans = true").await?;
     let update = "update `invoices` set `paid` = ? where `id` = ?";
     for (sql, expected) in [
@@ -141,6 +149,8 @@ async fn locks_errors_and_plans_are_published_with_literals_redacted() -> anyhow
     ] {
         monitor.expect(&format!("SELECT {sql}"), expected).await;
     }
+    server.run("SET GLOBAL `max_connections` = 4").await?;
+    monitor.expect(&format!("SELECT node_id FROM ({}) r", monitor.rule("connections_near_limit").await?), "a").await;
     assert_absent(&monitor.cluster, &[MARKER]).await;
     Ok(())
 }
@@ -219,6 +229,21 @@ async fn slow_queries_keep_arriving_when_the_time_zone_is_east_of_the_host() -> 
         monitor
             .expect("SELECT COUNT(*) FROM cluster_slow_query WHERE node_id = 'a' AND query LIKE '%AS east%'", count)
             .await;
+    }
+    if server.is_real {
+        server
+            .run(&format!(
+                "SET GLOBAL tidb_query_log_max_len = 0; SELECT SLEEP(0.4) AS padded, '{}'",
+                "a".repeat(4 << 20)
+            ))
+            .await?;
+        // TiDB finds the end of the file's time range in its last entry.
+        server.run_slow_query().await?;
+        server.run("SET GLOBAL tidb_slow_log_threshold = 60000").await?;
+        monitor
+            .expect("SELECT COUNT(*) FROM cluster_slow_query WHERE node_id = 'a' AND query LIKE '%AS padded%'", "1")
+            .await;
+        server.assert_slow_log_is_not_reread().await?;
     }
     Ok(())
 }

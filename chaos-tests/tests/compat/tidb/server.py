@@ -7,6 +7,7 @@ A test changes the state with SQLite's statements, separated by `;;`, and these:
     LOAD name      replaces tables with the rows of a recording
     AFTER seconds  advances the clock
     DENY, ALLOW    withholds or gives the grant for metadata locks
+    STOP, CONT     freezes or resumes the storage
 
 The user `bare` has no privileges. If DIRECTORY has `ca.pem`, the status port requires mutual TLS.
 
@@ -35,6 +36,8 @@ MOMENT = 1798292140.357737
 STARTED = time.time()
 SHIFT = int(STARTED - MOMENT)
 state = {"now": MOMENT, "is_denied": False}
+storage_responds = asyncio.Event()
+storage_responds.set()
 db = sqlite3.connect(":memory:", isolation_level=None)
 
 
@@ -62,7 +65,7 @@ def insert(table, result):
 
 def load(name, replaces):
     for result in results(name):
-        if table := re.match(r"SELECT \* FROM (\S+)", result["sql"]):
+        if table := re.match(r"(?:SELECT \* FROM|SHOW GLOBAL) (\S+)", result["sql"]):
             if replaces:
                 db.execute(f"DELETE FROM {table[1]}")
             insert(table[1], result)
@@ -112,6 +115,7 @@ REFUSALS = [result for result in results("statements/refusals-and-warnings") if 
 REPLAYED = {result["sql"]: result for result in results("statements/connect") if "Uptime" not in result["sql"]}
 REPLAYED |= {result["sql"]: result for result in REFUSALS if "error" in result or "warnings" in result}
 WITHOUT_GRANTS = {result["sql"]: result for result in results("statements/without-grants")}
+NEEDS_STORAGE = read("cluster/hung-without-storage.txt").splitlines()
 SLOW_QUERIES_IN_EASTERN_ZONE = results("statements/slow-query-time-zones")[0]
 
 # TiDB's statements in SQLite's dialect.
@@ -131,6 +135,10 @@ def execute(sql):
     elif verb == "AFTER":
         state["now"] += int(argument)
         db.execute("UPDATE PROCESSLIST SET TIME = TIME + ?", (argument,))
+    elif verb == "STOP":
+        storage_responds.clear()
+    elif verb == "CONT":
+        storage_responds.set()
     elif verb in ("DENY", "ALLOW"):
         state["is_denied"] = verb == "DENY"
     elif verb == "SET" and "div_precision_increment" in sql:
@@ -157,6 +165,8 @@ class Tidb(Session):
     async def handle_query(self, sql, attrs):
         if sql == "SHOW WARNINGS":
             return self.warnings, ["Level", "Code", "Message"]
+        if any(part in sql.replace("`", "") for part in NEEDS_STORAGE):
+            await storage_responds.wait()
         is_denied = state["is_denied"] and "mysql.tidb_mdl_view" in sql
         result = REPLAYED.get("SELECT * FROM mysql.tidb_mdl_view" if is_denied else sql.replace("`", ""), {})
         self.has_system_zone |= "time_zone = 'SYSTEM'" in sql

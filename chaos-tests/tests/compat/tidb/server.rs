@@ -2,15 +2,18 @@
 
 use std::path::Path;
 
+use anyhow::Context;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 use tempfile::TempDir;
 use unum_chaos_tests::harness::cluster::{Process, ports, run, until};
 use unum_chaos_tests::harness::host::{sh, skip};
 
+use super::storage::Storage;
+
 /// The grants of the manual, the recorded schema, and a time zone east of the host's.
 const SETUP: &str = "CREATE USER unum, shop, bare; CREATE DATABASE app; USE app; GRANT ALL ON app.* TO shop;
-    GRANT PROCESS, SYSTEM_VARIABLES_ADMIN ON *.* TO unum; GRANT SELECT ON app.* TO unum;
+    GRANT PROCESS, CONNECTION_ADMIN, SYSTEM_VARIABLES_ADMIN ON *.* TO unum; GRANT SELECT ON app.* TO unum;
     GRANT SELECT ON mysql.tidb_mdl_view TO unum; GRANT SELECT ON mysql.tidb_mdl_info TO unum;
     GRANT SELECT ON mysql.tidb_ddl_job TO unum; SET GLOBAL innodb_lock_wait_timeout = 600;
     CREATE TABLE orders (id INT PRIMARY KEY, total INT, note TEXT, KEY orders_unused (total));
@@ -37,20 +40,30 @@ pub(super) fn file(name: &str) -> String {
 
 impl Server {
     pub(super) async fn start() -> anyhow::Result<Option<Self>> {
-        Self::start_program(std::env::var("UNUM_TIDB_SERVER").ok(), false).await
+        Self::start_program(std::env::var("UNUM_TIDB_SERVER").ok(), false, None).await
     }
 
     /// The status port requires the certificate `member.pem` in `dir`.
     pub(super) async fn with_status_tls() -> anyhow::Result<Option<Self>> {
-        Self::start_program(std::env::var("UNUM_TIDB_SERVER").ok(), true).await
+        Self::start_program(std::env::var("UNUM_TIDB_SERVER").ok(), true, None).await
+    }
+
+    /// A real server of a cluster.
+    pub(super) async fn on(storage: &Storage) -> anyhow::Result<Self> {
+        let program = std::env::var("UNUM_TIDB_SERVER").context("set UNUM_TIDB_SERVER too")?;
+        Self::start_program(Some(program), false, Some(storage)).await?.context("only a mock can be skipped")
     }
 
     /// Reports a skip if the mock cannot run.
     pub(super) async fn mock() -> anyhow::Result<Option<Self>> {
-        Self::start_program(None, false).await
+        Self::start_program(None, false, None).await
     }
 
-    async fn start_program(real: Option<String>, has_status_tls: bool) -> anyhow::Result<Option<Self>> {
+    async fn start_program(
+        real: Option<String>,
+        has_status_tls: bool,
+        storage: Option<&Storage>,
+    ) -> anyhow::Result<Option<Self>> {
         let (dir, port, status_port) = (tempfile::tempdir()?, ports::free()?, ports::free()?);
         let (program, at) = (Path::new(real.as_deref().unwrap_or("python3")), dir.path().display());
         let mut config = format!("enable-telemetry = false\ntmp-storage-path = '{at}/spill'\n");
@@ -62,10 +75,16 @@ impl Server {
             );
         }
         let args: Vec<String> = if real.is_some() {
-            std::fs::write(dir.path().join("tidb.toml"), config)?;
+            // The first two settings spare a store that only stands in for TiKV.
+            std::fs::write(
+                dir.path().join("tidb.toml"),
+                format!("split-table = false\ntikv-client.max-batch-size = 0\n{config}"),
+            )?;
+            let store = storage
+                .map_or(format!("unistore --path={at}/data"), |storage| format!("tikv --path={}", storage.pd_address));
             let flags = format!(
-                "--store=unistore --host=127.0.0.1 --status-host=127.0.0.1 --advertise-address=127.0.0.1 -P={port} \
-                 --status={status_port} --path={at}/data --socket={at}/socket --temp-dir={at}/tmp \
+                "--store={store} --host=127.0.0.1 --status-host=127.0.0.1 --advertise-address=127.0.0.1 -P={port} \
+                 --status={status_port} --socket={at}/socket --temp-dir={at}/tmp \
                  --config={at}/tidb.toml --log-file={at}/tidb.log --log-slow-query={at}/tidb-slow.log"
             );
             flags.split(' ').map(str::to_owned).collect()
@@ -78,7 +97,7 @@ impl Server {
         let process = Process::spawn(program, &args, &dir.path().join("output"))?;
         let server = Self { process, port, status_port, is_real: real.is_some(), dir };
         until("TiDB accepts connections", async || server.connect("root").await.ok()).await?;
-        if server.is_real {
+        if server.is_real && server.value("SELECT COUNT(*) FROM mysql.user").await? == "1" {
             // In a batch, TiDB would keep the separators in each statement's text.
             let mut conn = server.connect("root").await?;
             for statement in SETUP.split(';') {
@@ -88,7 +107,7 @@ impl Server {
         Ok(Some(server))
     }
 
-    async fn connect(&self, user: &str) -> anyhow::Result<Conn> {
+    pub(super) async fn connect(&self, user: &str) -> anyhow::Result<Conn> {
         let opts = OptsBuilder::default().ip_or_hostname("127.0.0.1").tcp_port(self.port).prefer_socket(false);
         Ok(Conn::new(opts.user(Some(user)).db_name((user == "shop").then_some("app"))).await?)
     }
@@ -109,17 +128,33 @@ impl Server {
         self.run(if self.is_real { sql } else { &insert }).await
     }
 
-    /// The IDs of an idle row lock holder, its waiter, and an `ALTER TABLE` that waits for both.
-    pub(super) async fn stage_locks(&self) -> anyhow::Result<[u64; 3]> {
+    /// Checks that a real server reads less than its slow log's size during three polls of that log.
+    pub(super) async fn assert_slow_log_is_not_reread(&self) -> anyhow::Result<()> {
+        let sql = "SELECT SUM(EXEC_COUNT) FROM information_schema.STATEMENTS_SUMMARY_HISTORY WHERE TABLE_NAMES LIKE '%slow_query'";
+        let polls = async || anyhow::Ok(self.value(sql).await?.parse::<u64>()?);
+        let mut read = [0u64; 2];
+        for bytes in &mut read {
+            let goal = polls().await? + 3;
+            until("three polls", async || polls().await.ok().filter(|count| *count >= goal)).await?;
+            let io = std::fs::read_to_string(format!("/proc/{}/io", self.process.id()))?;
+            *bytes = io.lines().find_map(|line| line.strip_prefix("rchar: ")).context("no rchar")?.parse()?;
+        }
+        let size = std::fs::metadata(self.dir.path().join("tidb-slow.log"))?.len();
+        assert!(read[1] - read[0] < size, "{read:?}, with a log of {size} bytes");
+        Ok(())
+    }
+
+    /// The IDs of an idle row lock holder on `holder`, its waiter, and an `ALTER TABLE` that waits for both.
+    pub(super) async fn stage_locks(&self, holder: &Self) -> anyhow::Result<[u64; 3]> {
         let mut ids = [2097160, 2097162, 2097164];
         let update = "BEGIN;UPDATE invoices SET paid=8 WHERE id=3";
         let steps = [
-            (update, "STATE = 'Idle' AND MEM_BUFFER_KEYS > 0"),
-            (update, "STATE = 'LockWaiting'"),
-            ("ALTER TABLE invoices ADD COLUMN memo INT", "TRUE"),
+            (holder, update, "STATE = 'Idle' AND MEM_BUFFER_KEYS > 0"),
+            (self, update, "STATE = 'LockWaiting'"),
+            (self, "ALTER TABLE invoices ADD COLUMN memo INT", "TRUE"),
         ];
-        for (id, (sql, condition)) in ids.iter_mut().zip(steps).filter(|_| self.is_real) {
-            let (mut conn, mut root) = (self.connect("shop").await?, self.connect("root").await?);
+        for (id, (server, sql, condition)) in ids.iter_mut().zip(steps).filter(|_| self.is_real) {
+            let (mut conn, mut root) = (server.connect("shop").await?, server.connect("root").await?);
             *id = conn.query_first("SELECT CONNECTION_ID()").await?.unwrap();
             tokio::spawn(async move {
                 // The waiting statements fail when the server stops.
