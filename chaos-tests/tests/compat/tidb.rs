@@ -167,10 +167,13 @@ async fn statement_totals_keep_accumulating_across_tidb_summary_windows() -> any
         monitor.expect(EXECUTIONS, total).await;
     }
     monitor.client.query("CREATE SAMPLE").await?;
-    let increases = "SELECT SUM(exec_count), MAX(is_lower_bound), COUNT(DISTINCT plan_digest) \
+    let increases = "SELECT SUM(exec_count), COUNT(DISTINCT plan_digest) \
         FROM deltas('statements_summary', NOW() - INTERVAL 1 HOUR, NOW(6)) \
         WHERE digest_text LIKE 'select `note`%' AND delta_kind <> 'unknown'";
-    monitor.expect(increases, "14|0|2").await;
+    // A statement's first measured CPU time has no baseline, and a busy real store can report one at any time.
+    let cpu = monitor.text(&EXECUTIONS.replace("exec_count", "sum_cpu_time")).await;
+    let exact = if cpu == "NULL" { " AND NOT is_lower_bound" } else { "" };
+    monitor.expect(&format!("{increases}{exact}"), "14|2").await;
     monitor.expect("SELECT number >= 14, kind FROM cluster_status WHERE name = 'Questions'", "1|counter").await;
     let plans = "SELECT is_current, plan LIKE '%IndexRangeScan(Build) cop[tikv] table:orders, index:orders_unused\n%' \
         FROM cluster_statement_plans WHERE digest_text LIKE 'select `note`%'";

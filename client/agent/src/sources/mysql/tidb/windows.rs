@@ -28,7 +28,7 @@ const COUNTERS: [&str; 10] = [
 /// TiDB has no such column, so it is derived from [`CPU_AVERAGES`].
 const CPU_TIME: &str = "sum_cpu_time";
 
-/// Nanoseconds per execution. They are 0 unless Top SQL is active, and older versions lack them.
+/// Nanoseconds per execution. TiDB's is 0 unless Top SQL is active, and older versions lack both.
 const CPU_AVERAGES: [&str; 2] = ["avg_tidb_cpu_time", "avg_tikv_cpu_time"];
 
 /// The columns that a series keeps from its first row.
