@@ -202,6 +202,7 @@ async fn sessions_can_be_listed_and_killed_while_the_storage_hangs() -> anyhow::
     if !pair.b.is_real {
         pair.b.run("AFTER 60").await?;
     }
+    monitor.expect(&format!("SELECT `time` >= 15 FROM cluster_processlist WHERE id = {session}"), "1").await;
     kill(&monitor, &pair.b, session).await?;
     if pair.b.is_real {
         until("the session ends", async || idle.ping().await.err()).await?;

@@ -102,7 +102,7 @@ fn member_node(cluster: &NodeSpec, status_tls: &Tls, member: &Member) -> NodeSpe
     let spec = SourceSpec {
         url: Some(format!("{scheme}://{}", member.status_address)),
         tls: status_tls.clone(),
-        interval: sql.spec.interval * STATUS_INTERVALS,
+        interval: sql.spec.period(STATUS_INTERVALS),
         timeout: sql.spec.timeout,
         redact: sql.spec.redact,
         ..SourceSpec::new(member.kind)

@@ -203,10 +203,8 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
     loop {
         rounds.next().await;
         paused_at.retain(|_, at| at.elapsed() < SLOW_TABLE_PAUSE);
-        let mut wanted = source
-            .context
-            .due(&source.wanted, &read_at, source.spec.interval)
-            .without(|table| paused_at.contains_key(table));
+        let mut wanted =
+            source.context.due(&source.wanted, &read_at, &source.spec).without(|table| paused_at.contains_key(table));
         let began = Instant::now();
         let publish = |tables| feeder.push(FeedUpdate { tables, ..FeedUpdate::default() });
         let (read, published) = poll::run_publishing(&source, &wanted, publish).await;

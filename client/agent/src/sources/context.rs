@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use serde::Deserialize;
 use unum_host::Program;
@@ -176,12 +176,12 @@ impl Context {
         &self,
         tables: &TableSelection,
         read_at: &BTreeMap<&'static str, Instant>,
-        interval: Duration,
+        spec: &SourceSpec,
     ) -> TableSelection {
         let (by_default, state) = (tables.due(read_at), self.state());
         tables.clone().without(|table| match state.periods.get(table).zip(read_at.get(table)) {
             // Polls start slightly early or late.
-            Some((period, at)) => at.elapsed() + interval / 2 < interval * *period,
+            Some((period, at)) => at.elapsed() + spec.interval / 2 < spec.period(*period),
             None => !by_default.has(table),
         })
     }

@@ -258,6 +258,11 @@ impl Secret {
 }
 
 impl SourceSpec {
+    /// The time between reads that happen once in `polls` polls. Intervals above the default do not stretch it further.
+    pub(crate) fn period(&self, polls: u32) -> Duration {
+        (self.interval.min(interval()) * polls).max(self.interval)
+    }
+
     /// A source with default settings.
     pub fn new(kind: Kind) -> Self {
         Self {

@@ -11,7 +11,7 @@ use unum_sdk::kill::KillOutcome;
 
 use super::flavor::Flavor;
 use super::provider::Provider;
-use super::session::{account, connect, error_text, installation, is_forbidden, rows, uptime};
+use super::session::{account, connect, error_text, installation, integer, is_forbidden, rows, uptime};
 use super::{Mysql, defaults};
 use crate::sources::kill::{Database, Found, Handle, ended, uptime_at_least};
 use crate::sources::rows::{Named, text};
@@ -20,7 +20,10 @@ const ER_NO_SUCH_THREAD: u16 = 1094;
 const ER_KILL_DENIED_ERROR: u16 = 1095;
 
 /// TiDB does not report its uptime while TiKV or PD is unavailable.
-const TIDB_UPTIME_TIMEOUT: Duration = Duration::from_secs(2);
+const TIDB_UPTIME_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The time in its current state from which a session's own age can replace the uptime.
+const OWN_AGE_MIN_S: u64 = 10;
 
 struct Target {
     conn: Conn,
@@ -48,11 +51,12 @@ impl Database for Mysql {
         let Some((mut conn, mut row)) = self.look_up(id).await? else { return Ok(None) };
         let version = text(&row, "version").unwrap_or_default();
         // Session IDs are not reused until the server restarts, so check its uptime.
-        let limit = if Flavor::of(&version) == Flavor::Tidb { TIDB_UPTIME_TIMEOUT } else { Duration::MAX };
+        let has_fallback = Flavor::of(&version) == Flavor::Tidb && integer(&row, "time") >= OWN_AGE_MIN_S;
+        let limit = if has_fallback { TIDB_UPTIME_TIMEOUT } else { Duration::MAX };
         let seconds = match tokio::time::timeout(limit, uptime(&mut conn)).await {
-            Ok(seconds) => seconds?,
+            Ok(seconds) if seconds.is_ok() || !has_fallback => seconds?,
             // A session is at least as old as its current state.
-            Err(_) => {
+            _ => {
                 let Some(found) = self.look_up(id).await? else { return Ok(None) };
                 (conn, row) = found;
                 text(&row, "time")

@@ -17,7 +17,7 @@ const MYSQL_KINDS: Rules = &[
     (
         GAUGE,
         r"^(acl_|open_|threads_(cached|connected|running)|threadpool_|max_used_|memory_used|global_connection_memory
-            |prepared_stmt_count|not_flushed_|ongoing_|slaves_|slave_heartbeat_period|delayed_insert_threads
+            |ddl_schema_version|prepared_stmt_count|not_flushed_|ongoing_|slaves_|slave_heartbeat_period|delayed_insert_threads
             |error_log_(buffered|latest)|key_blocks_|aria_pagecache_blocks_|tc_log_(max_pages_used|page_size)
             |qcache_(free|total|queries)|table_open_cache_active|binlog_(total_bytes|snapshot|disk_use)
             |ssl_(ctx|default|verify|used|session_cache_(size|timeout$))|wsrep_cluster_|wsrep_local_(index|state))

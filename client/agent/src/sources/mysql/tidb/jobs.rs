@@ -9,9 +9,10 @@ use crate::sources::context::Context;
 use crate::sources::evidence::{Event, EventKind};
 use crate::sources::mysql::session::rows;
 use crate::sources::rows::{Named, number, text, text_ref};
+use crate::sources::spec::SourceSpec;
 
 /// Both tables are read from TiKV. While no job runs, they are read once in this many poll intervals.
-const DDL_INTERVALS: u32 = 5;
+const DDL_INTERVALS: u32 = 6;
 const ANALYZE_INTERVALS: u32 = 12;
 
 /// TiDB returns the running jobs, then the latest finished ones. A filter or an order would make it read all history.
@@ -27,7 +28,8 @@ const ANALYZE_JOBS: &str = "SELECT 'ANALYZE' AS operation, CONCAT(TABLE_SCHEMA, 
 
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
-    interval: Duration,
+    ddl_pause: Duration,
+    analyze_pause: Duration,
     ddl: Running,
     analyze: Running,
     /// The finished jobs of the last reading.
@@ -51,13 +53,14 @@ impl Running {
 }
 
 impl Jobs {
-    pub(super) fn new(interval: Duration) -> Self {
-        Self { interval, ..Self::default() }
+    pub(super) fn new(spec: &SourceSpec) -> Self {
+        let pause = |polls| spec.period(polls) - spec.interval / 2;
+        Self { ddl_pause: pause(DDL_INTERVALS), analyze_pause: pause(ANALYZE_INTERVALS), ..Self::default() }
     }
 
     /// Reports the DDL jobs that have changed the schema since the last call.
     pub(super) async fn refresh(&mut self, conn: &mut Conn, context: &Context) -> Result<(), Error> {
-        if !self.ddl.is_due(self.interval * DDL_INTERVALS) {
+        if !self.ddl.is_due(self.ddl_pause) {
             return Ok(());
         }
         let mut jobs = rows(conn, DDL_JOBS).await?;
@@ -87,7 +90,7 @@ impl Jobs {
 
     pub(super) async fn progress(&mut self, conn: &mut Conn, context: &Context) -> Result<Vec<Named>, Error> {
         self.refresh(conn, context).await?;
-        if self.analyze.is_due(self.interval * ANALYZE_INTERVALS) {
+        if self.analyze.is_due(self.analyze_pause) {
             self.analyze = Running::new(rows(conn, ANALYZE_JOBS).await?);
         }
         Ok([self.ddl.jobs.as_slice(), &self.analyze.jobs].concat())

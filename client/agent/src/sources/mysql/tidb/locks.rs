@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 use mysql_async::{Conn, Error};
 use regex::Regex;
 
+use super::storage::{self, Storage};
 use crate::sources::mysql::session::{TEXT_CHARS, error_text, is_forbidden, is_refusal, rows};
 use crate::sources::rows::{Named, number, text, text_ref};
 use crate::sources::samples::{SESSIONS_MAX, STATEMENT_CHARS};
@@ -65,6 +66,7 @@ impl Locks {
         &mut self,
         conn: &mut Conn,
         user: &str,
+        storage: &Storage,
         most: usize,
         missing: &mut Vec<Missing>,
     ) -> Result<Vec<Named>, Error> {
@@ -80,6 +82,10 @@ impl Locks {
         let (waiters, mut ddl): (Vec<_>, Vec<_>) = rows(conn, &sql).await?.into_iter().partition(is_waiting);
         ddl.retain(|session| text_ref(session, "waiting_query").is_some_and(|query| DDL.is_match(query)));
 
+        if storage.is_down() && !(waiters.is_empty() && ddl.is_empty()) {
+            missing.push(storage::missing(TABLE));
+            return Ok(waiters);
+        }
         let mut waits = row_waits(conn, waiters, missing).await?;
         match metadata_waits(conn, &ddl, most, missing).await {
             Ok(found) => {

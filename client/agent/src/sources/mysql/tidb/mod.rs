@@ -42,13 +42,14 @@ use crate::sources::unified_log;
 const START_JITTER_US: u64 = 5_000_000;
 
 /// The number of poll intervals between two reads of a table. A statement costs TiDB several times what it costs MySQL.
-const PERIODS: [(&str, u32); 6] = [
+const PERIODS: [(&str, u32); 7] = [
     ("status", 3),
     ("statements_summary", 3),
     ("database_errors", 3),
     ("deadlocks", 6),
     ("memory_usage", 6),
     ("config", 12),
+    ("table_sizes", 60),
 ];
 
 /// The maximum age of TiDB's own status variables, in poll intervals.
@@ -69,8 +70,8 @@ pub(super) struct Tidb {
     locks: Locks,
     storage: Storage,
     status: GlobalStatus,
-    /// Whether this poll has checked the storage and the server's start time.
-    is_checked: bool,
+    /// The table before which this poll checks the storage and the server's start time.
+    check_before: Option<&'static str>,
     run: Run,
 }
 
@@ -113,7 +114,7 @@ impl Run {
 
 impl Tidb {
     pub(super) fn new(spec: &SourceSpec, program: &Program, context: Context) -> Self {
-        let (slow, jobs, locks) = (SlowLog::new(spec, program), Jobs::new(spec.interval), Locks::default());
+        let (slow, jobs, locks) = (SlowLog::new(spec, program), Jobs::new(spec), Locks::default());
         Self {
             spec: spec.clone(),
             context,
@@ -122,7 +123,7 @@ impl Tidb {
             locks,
             storage: Storage::default(),
             status: GlobalStatus::default(),
-            is_checked: false,
+            check_before: None,
             run: Run::new(None),
         }
     }
@@ -135,7 +136,7 @@ impl Tidb {
     /// Orders a poll's tables. The load in `status` is derived from the statements, so it follows them.
     pub(super) fn begin_poll(&mut self, tables: &mut [&'static str], reading: &mut Reading) {
         tables.sort_by_key(|table| (!URGENT.contains(table), *table != "statements_summary"));
-        self.is_checked = false;
+        self.check_before = tables.iter().find(|table| !URGENT.contains(table)).or(tables.first()).copied();
         self.add_start_time(reading);
     }
 
@@ -181,7 +182,7 @@ impl Tidb {
         table: &'static str,
         reading: &mut Reading,
     ) -> Result<Option<Vec<Named>>, Error> {
-        if !URGENT.contains(&table) && !std::mem::replace(&mut self.is_checked, true) {
+        if self.check_before == Some(table) {
             self.check(session, reading).await?;
         }
         let Session { conn, server, .. } = session;
@@ -228,7 +229,9 @@ impl Tidb {
                 let Some(schema) = current::table(table) else { return Ok(None) };
                 let most = self.spec.rows_max + 1;
                 let found = match table {
-                    "lock_waits" => Some(self.locks.waits(conn, &server.user, most, &mut reading.missing).await?),
+                    "lock_waits" => {
+                        Some(self.locks.waits(conn, &server.user, &self.storage, most, &mut reading.missing).await?)
+                    }
                     "maintenance_progress" => Some(self.jobs.progress(conn, &self.context).await?),
                     "database_errors" => Some(errors::counts(conn, most).await?),
                     _ => tables::read(conn, &mut self.run.views, schema, &self.spec).await?,
@@ -252,7 +255,7 @@ impl Tidb {
         let mut variables = status::variables(conn, status::CONNECTIONS).await?;
         variables.extend(self.run.summary.take_load());
         match self.storage.is_available() {
-            true => variables.extend(self.status.get(conn, self.spec.interval * STATUS_INTERVALS).await?),
+            true => variables.extend(self.status.get(conn, self.spec.period(STATUS_INTERVALS)).await?),
             false => reading.missing.push(storage::missing("status")),
         }
         reading.tables.push(self.run.counters.table(variables));

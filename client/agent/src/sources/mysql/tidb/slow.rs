@@ -25,7 +25,7 @@ const REST_INTERVALS_MAX: u32 = 12;
 #[derive(Debug)]
 pub(super) struct SlowLog {
     queries: SlowQueries,
-    /// Decided by the first read, because a later switch would repeat entries.
+    /// Decided by the first entry, which creates the file. A later switch would repeat entries.
     reads_file: Option<bool>,
     newest_us: Option<i64>,
     throttle: Throttle,
@@ -49,14 +49,14 @@ impl SlowLog {
         if let Some(path) = file.filter(|_| self.reads_file != Some(false)) {
             self.queries.follow(path);
             let read = self.queries.read_file(Flavor::Tidb).await;
-            if *self.reads_file.get_or_insert(read.is_ok()) {
+            if read.is_ok() || self.reads_file == Some(true) {
+                self.reads_file = Some(true);
                 let columns = views.columns(conn, "SLOW_QUERY").await?;
                 let entries = self.queries.take_new(spec.rows_max).map(|entry| with_defaults(entry, columns)).collect();
                 let table = self.queries.table_with(entries, spec);
                 return Ok(read.map(|()| table));
             }
         }
-        self.reads_file = Some(false);
         if !self.throttle.is_due() {
             return Ok(Ok(self.queries.table_with(Vec::new(), spec)));
         }
@@ -72,6 +72,7 @@ impl SlowLog {
         self.throttle.rest_after(began, spec.interval * REST_INTERVALS_MAX);
         let newest = found.first().and_then(|row| number(row, "time"));
         self.newest_us = newest.map(|seconds| (seconds * 1e6).round() as i64).or(self.newest_us);
+        self.reads_file = self.newest_us.map(|_| false);
         found.reverse();
         Ok(Ok(self.queries.table_with(found, spec)))
     }

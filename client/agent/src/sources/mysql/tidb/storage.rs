@@ -33,6 +33,11 @@ impl Storage {
         self.is_available
     }
 
+    /// Whether a probe has hung or failed. Before the first probe, the storage is neither available nor down.
+    pub(super) fn is_down(&self) -> bool {
+        self.has_waited
+    }
+
     pub(super) fn connection_lost(&mut self) {
         self.is_available = false;
     }
