@@ -146,7 +146,9 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         Kind::Postgres if why.starts_with("database ") && has(&["does not exist"]) => {
             "end the URL with an existing database, such as /postgres"
         }
-        Kind::Postgres if has(&["not permitted to log in"]) => "use a monitoring role that has LOGIN",
+        Kind::Postgres if has(&["not permitted to log in"]) => {
+            "use a monitoring role that has LOGIN (ALTER ROLE … LOGIN)"
+        }
         Kind::Postgres if has(&["pg_hba.conf"]) => {
             "if pg_hba.conf has no line for this host and user, add a scram-sha-256 line for only them, and reload"
         }

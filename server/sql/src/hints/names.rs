@@ -108,7 +108,10 @@ pub(crate) fn column(field: &Column, valid: &[Column]) -> String {
     let remedy = match name.chars().next() {
         Some('‘' | '’' | '“' | '”') => "replace the typographic quotes with '",
         Some('$') => "use ? for a parameter, and replace template variables with their values",
-        Some('0'..='9') => "write a duration as INTERVAL 5 MINUTE, a size in bytes, and a string in single quotes",
+        Some('0'..='9') => {
+            "write a plain number in the column's unit, such as seconds or bytes, a time as NOW() - INTERVAL 5 MINUTE, \
+             and a string in single quotes"
+        }
         _ if ["second", "minute", "hour", "day"].contains(&name) => {
             "for a time unit, write TIMESTAMPDIFF(DAY, from, to), DATE_TRUNC('day', time), EXTRACT(DAY FROM time) or \
              INTERVAL 1 DAY"

@@ -92,6 +92,7 @@ pub fn variable_name(typed: &str) -> Result<String, Error> {
 }
 
 pub(crate) fn unknown_schema(name: &str) -> Error {
-    let list = "SHOW DATABASES (monitored databases are not schemas: filter the cluster_* tables by node_id)";
+    let list = "SHOW DATABASES (monitored databases are not schemas: filter the cluster_* tables by node_id, \
+                and query an application's tables on the database itself)";
     suggest::unknown(Named::Schema, name, suggest::nearest(name, SHOWN_SCHEMAS), list)
 }
