@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sample_file_is_valid_with_and_without_its_options() {
+    fn example_agent_toml_parses_as_shipped_and_with_all_options_uncommented() {
         let sample = include_str!("../../../../deploy/agent.toml");
         let enabled =
             sample.lines().map(|line| line.strip_prefix('#').filter(|rest| !rest.starts_with(' ')).unwrap_or(line));

@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn recorded_entries_of_a_cluster_outage_keep_their_cause() {
+    fn redaction_preserves_the_error_causes_in_a_recorded_outage_log() {
         let published = |entry: LogEntry| {
             let parts = [entry.code, entry.error_name, Some(redact::message(&entry.message, FORMAT.templates))];
             parts.map(Option::unwrap_or_default).join("|")
