@@ -93,7 +93,7 @@ pub(crate) async fn inspect(path: &Path, key_file: Option<&Path>) -> anyhow::Res
     anyhow::ensure!(path.is_dir(), "no such directory; use the --data-dir of `unumd serve`");
     let no_data = || format!("{} contains no replica data; use the --data-dir of `unumd serve`", path.display());
     // Opening another program's directory would create a store in it and change its mode.
-    anyhow::ensure!(path.join("LOCK").exists() || !SledEngine::is_new(path)?, no_data());
+    anyhow::ensure!(path.join("high-water").exists() || !SledEngine::is_new(path)?, no_data());
     let copy = format_1::is_directory(path).then(tempfile::tempdir).transpose()?;
     let dir = match &copy {
         Some(copy) => DataDir::open_copy_of_format_1(path, copy.path()).await?,
