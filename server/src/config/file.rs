@@ -139,7 +139,11 @@ fn without_secrets(error: &toml::de::Error) -> String {
         line.contains(" | ") && words.iter().any(|word| line.to_lowercase().contains(word))
     };
     let hide = |line: &str| match line.split_once("://") {
-        _ if is_secret(line) => format!("{} ***", line.split_inclusive(['=', ':']).next().unwrap_or_default()),
+        _ if is_secret(line) => {
+            let (number, text) = line.split_once(" | ").unwrap_or_default();
+            let key: String = text.trim_start().chars().take_while(|c| c.is_alphabetic() || *c == '_').collect();
+            format!("{number} | {key} ***")
+        }
         Some((before, _)) if before.contains(" | ") || before.contains('"') => format!("{before}://***"),
         _ => line.to_owned(),
     };
@@ -245,5 +249,18 @@ impl File {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{File, without_secrets};
+
+    #[test]
+    fn parser_error_shows_only_the_key_of_a_secret() {
+        for line in ["password \"hunter2\"", "password 'hunter2=='", "password: hunter2", "password = hunter2"] {
+            let message = without_secrets(&toml::from_str::<File>(line).unwrap_err());
+            assert!(message.contains("password ***") && !message.contains("hunter2"), "{message}");
+        }
     }
 }

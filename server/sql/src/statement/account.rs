@@ -57,7 +57,7 @@ pub(super) fn alter_user(statement: &mut Cursor<'_>, context: &Context<'_>) -> R
     let name = account(statement, context)?;
     match password(statement)? {
         Some(password) => Ok(AccountChange::SetPassword { name, password }),
-        None => statement.expected("IDENTIFIED BY and a password"),
+        None => statement.expected_redacted("IDENTIFIED BY and a password"),
     }
 }
 
@@ -162,10 +162,10 @@ fn password(statement: &mut Cursor<'_>) -> Result<Option<Verifier>, Error> {
         false => false,
         true if statement.take("mysql_native_password") => true,
         true if statement.take("caching_sha2_password") => false,
-        true => return statement.expected("caching_sha2_password or mysql_native_password"),
+        true => return statement.expected_redacted("caching_sha2_password or mysql_native_password"),
     };
     if !statement.take("BY") {
-        return statement.expected("BY and a password in quotes");
+        return statement.expected_redacted("BY and a password in quotes");
     }
     let password = statement.secret("a password in quotes")?;
     let verifier = match is_native {
@@ -370,6 +370,14 @@ mod tests {
             Ok(Statement::Command(Command::Change { change: CatalogChange::Account(change), .. })) => Ok(change),
             Ok(other) => panic!("{sql}: {other:?}"),
             Err(error) => Err(error.to_string()),
+        }
+    }
+
+    #[test]
+    fn syntax_error_omits_a_misplaced_password() {
+        for start in ["CREATE USER a IDENTIFIED", "CREATE USER a IDENTIFIED WITH", "ALTER USER a"] {
+            let error = parsed(&format!("{start} 'hunter2'")).expect_err(start);
+            assert!(error.contains("Expected") && !error.contains("hunter2"), "{error}");
         }
     }
 

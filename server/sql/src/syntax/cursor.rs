@@ -96,12 +96,21 @@ impl Cursor<'_> {
 
     /// Returns a syntax error saying that `what` was expected at the next token.
     pub(crate) fn expected<T>(&self, what: &str) -> Result<T, Error> {
+        self.syntax_error(&format!("Expected: {what}, found: {}", self.peek()))
+    }
+
+    /// Like `expected`, but does not show the next token, which can be a secret.
+    pub(crate) fn expected_redacted<T>(&self, what: &str) -> Result<T, Error> {
+        self.syntax_error(&format!("Expected: {what}"))
+    }
+
+    fn syntax_error<T>(&self, message: &str) -> Result<T, Error> {
         let found = self.peek();
         let at = match found.span.start.line {
             0 => " at the end".to_owned(),
             line => format!(" at Line: {line}, Column: {}", found.span.start.column),
         };
-        Err(Error::from(ParserError::ParserError(format!("Expected: {what}, found: {found}{at}"))))
+        Err(Error::from(ParserError::ParserError(format!("{message}{at}"))))
     }
 
     /// Consumes `word` if it is next and unquoted, ignoring case.
