@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use unum_proto::model::{CONFIG_TABLE, FeatureLevel, HostName, NodeKey, Principal, ROOT, UserName, Who};
+use unum_proto::model::{
+    CLUSTER_PREFIX, CONFIG_TABLE, FeatureLevel, HostName, NodeKey, Principal, ROOT, UserName, Who,
+};
 
 use super::account::{Account, BUILT_IN, Kind};
 use super::privilege::{Privilege, Scope, Tables};
@@ -130,6 +132,15 @@ impl Rights {
         }
     }
 
+    /// Like [`Self::need`], with a remedy. Not for `apply`, whose refusal texts are stored.
+    ///
+    /// # Errors
+    ///
+    /// If the privilege is missing.
+    pub fn authorize(&self, privilege: &Privilege, what: &str) -> Result<(), Denied> {
+        self.need(privilege, what).map_err(|denied| Denied(format!("{denied}; ask an administrator")))
+    }
+
     /// How much of `table` may be read. Pushed tables are named without the `cluster_` prefix.
     pub fn seen(&self, table: &str) -> TableVisibility {
         let Some(Granted { privileges, .. }) = self.0.as_deref() else { return TableVisibility::All };
@@ -167,14 +178,14 @@ impl Rights {
         }
     }
 
-    /// The error for reading a hidden table, which names the required privileges.
+    /// The error for reading a hidden table, which names the narrowest sufficient privilege.
     pub fn unseen(&self, table: &str, shown_as: &str) -> Denied {
         let who = self.0.as_ref().map_or("nobody", |granted| granted.who.as_str());
         let needs = match table {
             AUDIT_TABLE => "AUDIT".to_owned(),
-            _ if SETTINGS.contains(&table) => format!("CONFIG on at least one node, or SELECT ON {shown_as}"),
-            _ if self.has_statements(table) => format!("both PROCESS and SELECT ON *, or SELECT ON {shown_as}"),
-            _ => format!("SELECT ON {shown_as}"),
+            _ if shown_as.strip_prefix(CLUSTER_PREFIX) == Some(table) => format!("SELECT ON {shown_as}"),
+            // A derived table needs the privilege on its source.
+            _ => format!("SELECT ON {table}"),
         };
         Denied(format!("{who} may not read {shown_as}; ask an administrator to GRANT {needs}"))
     }

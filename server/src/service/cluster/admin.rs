@@ -154,7 +154,7 @@ fn permit(state: &State, ChangeRequest { change, by, .. }: &ChangeRequest, roles
         | Change::RemoveMember { .. }
         | Change::TransferLeader { .. } => Privilege::ReplicationAdmin,
     };
-    state.rights(by, roles)?.need(&privilege, &format!("run `{change}`"))
+    state.rights(by, roles)?.authorize(&privilege, &format!("run `{change}`"))
 }
 
 async fn change_here(group: &Group, change: Change, by: &Principal) -> Result<String, ProposeError> {

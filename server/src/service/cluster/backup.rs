@@ -74,7 +74,8 @@ impl BackupService {
 
     /// [`Self::take`], optionally with the history files.
     pub async fn take_with(&self, stale: bool, with_history: bool, by: &Principal) -> Result<Backup, BackupError> {
-        let may = |state: &State| state.rights(by, &ActiveRoles::All)?.need(&Privilege::Backup, "back up the catalog");
+        let may =
+            |state: &State| state.rights(by, &ActiveRoles::All)?.authorize(&Privilege::Backup, "back up the catalog");
         granted(&self.group, by, may).await.map_err(|ungranted| match ungranted {
             AuthorizationError::Denied(denied) => denied.into(),
             AuthorizationError::Unknown(why) => BackupError::Barrier(why),

@@ -85,7 +85,7 @@ impl UpgradeService {
 
     async fn check_and_raise(&self, who: &Principal) -> Result<(), ProposeError> {
         let permit = |state: &State| {
-            state.rights(who, &ActiveRoles::All)?.need(&Privilege::ReplicationAdmin, "finalize an upgrade")
+            state.rights(who, &ActiveRoles::All)?.authorize(&Privilege::ReplicationAdmin, "finalize an upgrade")
         };
         granted(&self.group, who, permit).await?;
         let status = self.probe().await?;

@@ -97,7 +97,7 @@ impl HistoryService {
 
     async fn exportable_state(&self, by: &Principal) -> Result<Arc<State>, ExportError> {
         let state = self.group.read_barrier(Instant::now() + BARRIER_TIMEOUT).await?;
-        state.rights(by, &ActiveRoles::All)?.need(&Privilege::Backup, "export the history")?;
+        state.rights(by, &ActiveRoles::All)?.authorize(&Privilege::Backup, "export the history")?;
         state.level().require(FeatureLevel::V2, FEATURE).map_err(|gated| ExportError::Refused(gated.to_string()))?;
         Ok(state)
     }

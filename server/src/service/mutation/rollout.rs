@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use unum_catalog::config::rollout::{OUTDATED, encode_proposal, is_active};
-use unum_catalog::rbac::TableVisibility;
+use unum_catalog::rbac::{Denied, TableVisibility};
 use unum_catalog::rules::is_visible;
 use unum_catalog::{Command, NodeStatus, Proposal, State};
 use unum_common::clock;
@@ -127,9 +127,8 @@ fn check_evidence(
     if let Some(table) =
         TABLES.into_iter().find(|table| rights.seen(table) != TableVisibility::All && is_published(table))
     {
-        return Err(
-            unum_sql::Error::from(rights.unseen(table, &format!("cluster_{table} for the rollout's guard"))).into()
-        );
+        let denied = rights.unseen(table, &format!("cluster_{table}"));
+        return Err(unum_sql::Error::from(Denied(format!("the rollout's guard cannot run: {denied}"))).into());
     }
     for name in &clause.guards {
         let rule = state.rules().rule(name).filter(|rule| !rule.is_disabled).and_then(|rule| rule.definition.as_ref());
