@@ -27,10 +27,10 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
     let mut failing = 0;
     if manifest.file.nodes.is_empty() {
         let path = manifest.shared.path().display();
-        print(&format!("warning: {path} has no nodes; run `unum database add URL`, or pass --config PATH"))?;
+        tracing::warn!("{path} has no nodes; run `unum database add URL`, or pass --config PATH");
     }
     for declared in &manifest.file.nodes {
-        warnings::of_node(declared).iter().try_for_each(|warning| print(&format!("warning: {warning}")))?;
+        warnings::of_node(declared).iter().for_each(|warning| tracing::warn!("{warning}"));
         let mut membership = Membership::default();
         if declared.discover
             && let Err(why) = membership.refresh(&declared.sources[0].spec).await

@@ -15,7 +15,7 @@ const ER_DIVISION_BY_ZERO: i64 = 1365;
 /// Message prefixes that `code` uses to classify a warning.
 const TRUNCATED: &str = "Truncated incorrect ";
 const INCORRECT: &str = "Incorrect ";
-const DIVISION_BY_ZERO: &str = "Division by 0 gives NULL; if that is intended, divide by NULLIF(divisor, 0)";
+const DIVISION_BY_ZERO: &str = "Division by 0";
 
 /// Maximum number of characters of a value quoted in a warning.
 const SHOWN_MAX: usize = 64;
@@ -57,20 +57,12 @@ fn shown(text: &str) -> String {
 
 /// Warns that converting `text` to the numeric type `of` ignored part of it.
 pub fn truncated(of: &str, text: &str) {
-    add_warning(|| {
-        format!(
-            "{TRUNCATED}{of} value: '{}'; a string is used as a number or a condition: use a numeric column, or \
-             compare it",
-            shown(text)
-        )
-    });
+    add_warning(|| format!("{TRUNCATED}{of} value: '{}'", shown(text)));
 }
 
 /// Warns that `text` is not a valid value of the temporal type `of`.
 pub fn no_time(of: &str, text: &str) {
-    add_warning(|| {
-        format!("{INCORRECT}{of} value: '{}'; use the format '2026-03-01 12:00:00', or STR_TO_DATE()", shown(text))
-    });
+    add_warning(|| format!("{INCORRECT}{of} value: '{}'", shown(text)));
 }
 
 /// Warns about a division by zero.
