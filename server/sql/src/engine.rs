@@ -272,13 +272,14 @@ impl Engine {
         let session = self.planner.session(Arc::clone(&view), memory)?;
         let (plan, kept) = Planner::plan(&view, &session, select).await?;
         let runnable = match kept {
-            Some(kept_under) => {
-                self.plans.put(kept_under, Arc::clone(&plan));
-                plan.bound(&view, &plan.values(&kept_under.fingerprint).unwrap_or_default())?
-            }
+            Some(kept_under) => plan.bound(&view, &plan.values(&kept_under.fingerprint).unwrap_or_default())?,
             None => plan::bound_once(Arc::clone(&plan.physical), &view)?,
         };
         let hints = ResultHints::new(Some(select), &runnable);
+        // A cached plan would not repeat the warning.
+        if let Some(kept_under) = kept.filter(|_| !hints.always_warns()) {
+            self.plans.put(kept_under, Arc::clone(&plan));
+        }
         Ok(self.start(&view, &session, &plan, runnable)?.with_hints(hints))
     }
 

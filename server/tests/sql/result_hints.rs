@@ -42,7 +42,6 @@ async fn mistaken_queries_are_explained() {
         ("SELECT * FROM cluster_config WHERE value > '1GB'", "alphabetically"),
         ("SELECT * FROM nodes WHERE id != NULL", "IS NOT NULL"),
         ("SELECT * FROM nodes WHERE id = 'tikv%'", "use LIKE"),
-        ("SELECT * FROM nodes WHERE id LIKE 'tikv'", "'%part%'"),
         ("SELECT * FROM nodes WHERE id =~ 'tikv.*'", "use REGEXP"),
         ("SELECT * FROM nodes WHERE ttl_ms > '5 s'", "plain number"),
         ("SELECT * FROM nodes WHERE \"id\" = 'pd_1'", "in backticks"),
@@ -67,13 +66,22 @@ async fn plausible_queries_get_no_hint() {
     for sql in [
         "SELECT * FROM nodes WHERE id = 'pd_1' AND status = 'down'",
         "SELECT * FROM nodes WHERE id = 'pd' || '_1' AND ip <=> NULL",
-        "SELECT * FROM nodes WHERE id LIKE 'pd_1'",
+        "SELECT * FROM nodes WHERE id LIKE 'pd_9'",
+        "SELECT \"total\", COUNT(*) FROM nodes",
         "SELECT * FROM inspection.findings WHERE node_id = 'tikv_9'",
         "SELECT * FROM cluster_config WHERE value = '80%' OR value = '*' OR value = '%'",
         "SELECT \"id\" AS item FROM nodes WHERE version = \"id\"",
         "SELECT NOW() + 0, NOW() - INTERVAL 1 HOUR FROM nodes WHERE ttl_ms > '5' AND received_at > 20200101000000",
     ] {
         assert_eq!(hints(&fixture(), sql).await, "", "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn quoted_column_is_explained_on_every_run() {
+    let fixture = fixture();
+    for _ in 0..3 {
+        assert!(hints(&fixture, "SELECT \"status\" FROM nodes").await.contains("in backticks"));
     }
 }
 

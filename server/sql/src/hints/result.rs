@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use datafusion::physical_plan::ExecutionPlan;
 
-use super::text::TextHint;
+use super::text::{QUOTED_NAME, TextHint};
 use super::values;
 use crate::statement::Select;
 use crate::tables::scan::TableScan;
@@ -27,7 +27,16 @@ impl ResultHints {
             bound = input;
         }
         let scan = bound.downcast_ref::<TableScan>().cloned();
-        Self { text: select.and_then(|select| select.hint), scan, is_newly_planned: select.is_some() }
+        let text = select.and_then(|select| select.hint.clone()).filter(|hint| match hint {
+            TextHint::IfColumn(name) => scan.as_ref().is_some_and(|scan| scan.table_has_column(name)),
+            TextHint::Always(_) | TextHint::IfEmpty(_) => true,
+        });
+        Self { text, scan, is_newly_planned: select.is_some() }
+    }
+
+    /// Whether the statement gets a warning whatever its result.
+    pub(crate) fn always_warns(&self) -> bool {
+        matches!(self.text, Some(TextHint::Always(_) | TextHint::IfColumn(_)))
     }
 
     /// Drops the evidence that only an empty result needs, so that a slow client does not keep the state alive.
@@ -39,6 +48,7 @@ impl ResultHints {
     pub(crate) fn into_warning(self) -> Option<String> {
         match self.text {
             Some(TextHint::Always(text) | TextHint::IfEmpty(text)) => Some(text.to_owned()),
+            Some(TextHint::IfColumn(_)) => Some(QUOTED_NAME.to_owned()),
             None => values::unmatched(&self.scan?, self.is_newly_planned),
         }
     }

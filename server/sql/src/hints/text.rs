@@ -8,10 +8,12 @@ use super::words::Words;
 const TOKENS_MAX: usize = 512;
 
 /// A warning that follows from the statement's text alone.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) enum TextHint {
     Always(&'static str),
     IfEmpty(&'static str),
+    /// A selected string in double quotes, which is a mistake only if the table has such a column.
+    IfColumn(String),
 }
 
 impl TextHint {
@@ -20,26 +22,31 @@ impl TextHint {
         let mut positions = 0..words.all.len();
         let always = positions.clone().find_map(|at| misread(&words, at)).map(Self::Always);
         let if_empty = positions.find_map(|at| condition(&words, at)).or_else(|| empty_show(&words));
-        always.or(if_empty.map(Self::IfEmpty))
+        let selected = (0..words.all.len()).find_map(|at| selected_string(&words, at));
+        always.or(if_empty.map(Self::IfEmpty)).or(selected.map(Self::IfColumn))
     }
 }
 
-const QUOTED_NAME: &str = "a name in quotes is a string, as in MySQL; write a column without quotes, or in backticks";
+pub(super) const QUOTED_NAME: &str =
+    "a name in quotes is a string, as in MySQL; write a column without quotes, or in backticks";
 
 /// Syntax at `at` that has another meaning in PostgreSQL.
 fn misread(words: &Words<'_>, at: usize) -> Option<&'static str> {
     if words.matches(at, "SIMILAR TO") {
         return Some("SIMILAR TO does not expand % and _; use LIKE or REGEXP");
     }
-    let is_operand = || {
-        words.matches(at, "SELECT|DISTINCT _ ,|FROM")
-            || words.matches(at, ", _ FROM")
-            || words.matches(at, "WHERE|AND|OR _ =|<>|<|>|<=|>=|LIKE <string>|<number>")
-    };
+    let is_operand = || words.matches(at, "WHERE|AND|OR _ =|<>|<|>|<=|>=|LIKE <string>|<number>");
     let is_name = words.matches(at, "BY <string> ,|ASC|DESC|ORDER|LIMIT|<end>")
         || (words.is_double_quoted(at + 1) && is_operand())
         || (words.is_double_quoted(at + 2) && words.matches(at, "SUM|AVG|MIN|MAX|COUNT ( _ )"));
     (is_name && words.all.iter().any(|word| word == "FROM")).then_some(QUOTED_NAME)
+}
+
+/// The double-quoted string after `at`, if it starts or ends a select list and has no alias.
+fn selected_string(words: &Words<'_>, at: usize) -> Option<String> {
+    let is_selected = words.is_double_quoted(at + 1)
+        && (words.matches(at, "SELECT|DISTINCT _ ,|FROM") || words.matches(at, ", _ FROM"));
+    words.string(at + 1).filter(|_| is_selected).map(str::to_owned)
 }
 
 /// A condition at `at` that explains an empty result.
@@ -52,9 +59,6 @@ fn condition(words: &Words<'_>, at: usize) -> Option<&'static str> {
             "= does not expand wildcards; for a pattern, use LIKE with %"
         }
         "LIKE" if text.contains('*') && !text.contains('%') => "* is not a wildcard in LIKE; use % for any text",
-        "LIKE" if !text.is_empty() && !text.contains('%') && words.get(0) != "SHOW" => {
-            "LIKE matches the whole value, and is case-sensitive; to find a part, use ILIKE '%part%'"
-        }
         "WHERE" | "AND" if words.matches(at + 1, "<string> =|LIKE <string> AND|GROUP|ORDER|LIMIT|<end>") => QUOTED_NAME,
         _ => return None,
     })

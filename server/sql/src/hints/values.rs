@@ -17,6 +17,9 @@ const VALUE_BYTES_MAX: usize = 128;
 /// Larger tables are not searched for a similar value.
 const SEARCHED_ROWS_MAX: usize = 20_000;
 
+/// With more nodes, cached plans do not look for a similar node name.
+const CACHED_SEARCH_NODES_MAX: usize = 100;
+
 /// Columns of system tables that have a fixed set of values.
 const ENUMERATIONS: &[(&str, &str, &[&str])] = &[
     ("nodes", "status", &["up", "stale", "down", "removed"]),
@@ -31,6 +34,7 @@ pub(super) fn unmatched(scan: &TableScan, may_search: bool) -> Option<String> {
     let mut conditions =
         scan.string_conditions().filter(|(_, value)| value.len() <= VALUE_BYTES_MAX).take(CONDITIONS_MAX);
     conditions.find_map(|(column, value)| match (&source, column.name()) {
+        (_, "id" | "node_id" | "node_type") if !may_search && view.state.nodes.len() > CACHED_SEARCH_NODES_MAX => None,
         (Source::System(table), column @ ("id" | "node_type")) if table.name == "nodes" => {
             node(view, column, value, true)
         }
@@ -56,13 +60,16 @@ fn system_value(table: &str, column: &str, value: &str) -> Option<String> {
 
 /// Unless the column `has_known_nodes` only, it can name a former node, so that only another spelling is evidence.
 fn node(view: &ReadContext, column: &str, value: &str, has_known_nodes: bool) -> Option<String> {
-    let nodes = view.state.nodes.keys();
-    let names = nodes.map(|node| if column == "node_type" { node.node_type.as_str() } else { node.id.as_str() });
-    let names: Vec<&str> = names.collect();
-    if names.contains(&value) || !view.has_table(DEFAULT_SCHEMA, "nodes") {
+    let names = || {
+        view.state
+            .nodes
+            .keys()
+            .map(|node| if column == "node_type" { node.node_type.as_str() } else { node.id.as_str() })
+    };
+    if names().any(|name| name == value) || !view.has_table(DEFAULT_SCHEMA, "nodes") {
         return None;
     }
-    let known = Vec::from_iter(BTreeSet::from_iter(names));
+    let known = Vec::from_iter(BTreeSet::from_iter(names()));
     // Other statements name a node as type/id.
     let bare = value.rsplit('/').next()?.to_lowercase();
     let remedy = match suggest::nearest(&bare, known.iter().copied()) {

@@ -286,6 +286,12 @@ impl TableScan {
         Ok(RecordBatch::try_new_with_options(schema, columns, &options)?)
     }
 
+    /// Whether the table has a column `name` that the reader may see, even if the scan does not read it.
+    pub(crate) fn table_has_column(&self, name: &str) -> bool {
+        let table = self.bound_source().and_then(|(view, _)| ViewTable::of(view, self.name.schema, &self.name.table));
+        table.is_some_and(|table| table.columns.fields().iter().any(|field| field.name().eq_ignore_ascii_case(name)))
+    }
+
     /// The view that the scan is bound to, and its table there. `None` for `AS OF`, whose view is partial.
     pub(crate) fn bound_source(&self) -> Option<(&ReadContext, Source<'_>)> {
         let view = self.view.as_deref().filter(|view| view.reader.past.as_of.is_none())?;
