@@ -3,11 +3,12 @@
 use std::io::{Read, Seek, Write};
 use std::process::Command;
 
+use unum_proto::io_error;
 use unum_sdk::Error;
 
 /// Opens `text` in `$VISUAL`, `$EDITOR` or vi, and returns the edited text.
 pub(crate) fn edit(text: &str) -> Result<String, Error> {
-    let failed = |what: &str, e: &dyn std::fmt::Display| Error::Refused(format!("{what}: {e}"));
+    let failed = |what: &str, e: &std::io::Error| Error::Refused(format!("{what}: {}", io_error::explain(e)));
     let chosen = ["VISUAL", "EDITOR"].iter().filter_map(|name| std::env::var(name).ok()).find(|e| !e.trim().is_empty());
     let editor = chosen.unwrap_or_else(|| "vi".to_owned());
     let mut file = tempfile::Builder::new()

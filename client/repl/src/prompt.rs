@@ -10,6 +10,7 @@ use reedline::{
     ReedlineEvent, ReedlineMenu, Signal, ValidationResult, Validator, default_emacs_keybindings,
 };
 use unum_host::user_path;
+use unum_proto::io_error;
 use unum_sdk::{Client, Error};
 
 use crate::completer::LiveCompleter;
@@ -108,7 +109,10 @@ async fn startup(runner: &mut Runner<'_>) {
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return,
-        Err(error) => return report(&Error::Refused(format!("{} cannot be read: {error}", path.display()))),
+        Err(error) => {
+            let why = io_error::explain_text_at(&path, &error);
+            return report(&Error::Refused(format!("{} cannot be read: {why}", path.display())));
+        }
     };
     for part in split::split(&text).parts {
         let what = match &part {

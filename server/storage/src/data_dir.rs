@@ -119,7 +119,12 @@ impl DataDir {
         }
         let copied =
             ["sled", high_water::FILE].iter().try_for_each(|name| copy_tree(&original.join(name), &copy.join(name)));
-        copied.map_err(|e| refused(original, format!("cannot copy it to {} (set by TMPDIR): {e}", copy.display())))?;
+        copied.map_err(|e| {
+            refused(
+                original,
+                format!("cannot copy it to {} (set by TMPDIR): {}", copy.display(), io_error::explain(&e)),
+            )
+        })?;
         Self::open_with(copy, None, 1..=1, StoreKey::to_read).await
     }
 

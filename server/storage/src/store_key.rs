@@ -84,7 +84,7 @@ impl WrappedKey {
                 sealed.map(Some).ok_or_else(|| Error::Corrupt(format!("{} is damaged", path.display())))
             }
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(Error::Io(format!("{}: {error}", path.display()))),
+            Err(error) => Err(Error::Io(format!("{}: {}", path.display(), io_error::explain(&error)))),
         }
     }
 
@@ -172,7 +172,7 @@ impl StoreKey {
             fs::rename(&new, &path)?;
             File::open(dir)?.sync_all()
         };
-        written().map_err(|e| Error::Io(format!("{}: {e}", path.display())))
+        written().map_err(|e| Error::Io(format!("{}: {}", path.display(), io_error::explain(&e))))
     }
 
     /// Derives an AES-256-GCM key with HKDF-SHA256. Keys for different purposes or salts are independent.

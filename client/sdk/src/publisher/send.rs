@@ -11,7 +11,7 @@ use super::bases::{Fallback, Plan};
 use super::{Ack, Publisher, parts};
 use crate::attempt::{Attempt, Time};
 use crate::retry::Repeat;
-use crate::transport::{Endpoint, PublishStream};
+use crate::transport::{Endpoint, PublishStream, no_answer};
 use crate::{Error, retry};
 
 /// The message that makes a set of tables visible.
@@ -169,7 +169,7 @@ async fn send(
     time: Duration,
 ) -> Result<PushOutcome, Attempt> {
     let deadline = Instant::now() + time;
-    let late = || format!("{}: no answer within {} ms", endpoint.addr, time.as_millis());
+    let late = || no_answer(&endpoint.addr, time);
     let usable = stream.take().filter(|open| open.addr == endpoint.addr);
     let usable = usable.and_then(PublishStream::still_open);
     let mut open = match usable {

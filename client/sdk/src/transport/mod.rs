@@ -36,5 +36,6 @@ pub(crate) use login::LogIn;
 pub(crate) use publish::{PublishStream, register, release};
 pub(crate) use query::execute;
 pub(crate) use raw_result::{RawResult, Rows};
+pub(crate) use status::no_answer;
 pub(crate) use watch::{RawBatch, Update, WatchStream};
 pub(crate) use wrong_port::explain_wrong_port;

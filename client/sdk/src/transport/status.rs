@@ -93,7 +93,8 @@ fn innermost(status: &Status) -> String {
     }
     match error.downcast_ref::<io::Error>() {
         Some(error) if not_connected(status) => connect_failure(error),
-        _ => format!("{error}; {CHECK_PORT}"),
+        _ if not_connected(status) => format!("{error}; {CHECK_PORT}"),
+        _ => format!("{error}; run `unum doctor` in case the replica or network failed, and {CHECK_PORT}"),
     }
 }
 
@@ -113,7 +114,7 @@ pub(super) fn connect_failure(error: &io::Error) -> String {
 }
 
 /// Describes a request that `addr` did not answer in `time`.
-pub(super) fn no_answer(addr: &str, time: Duration) -> String {
+pub(crate) fn no_answer(addr: &str, time: Duration) -> String {
     format!(
         "{addr}: no answer within {} ms; raise --timeout, or check --endpoints with `unum doctor`",
         time.as_millis()

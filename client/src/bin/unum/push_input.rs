@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use unum_agent::parsers::{Columns, Format, Options, ParseError, Parsed, Reading};
 use unum_host::{SharedFile, Stamp, TEXT_BYTES_MAX};
+use unum_proto::io_error;
 use unum_proto::model::TableSchema;
 use unum_sdk::{Client, Error, Table, TableName, TableSnapshot};
 
@@ -100,7 +101,10 @@ impl Input {
     /// Returns `None` if the file has not changed. Waits for a file that is being written.
     async fn read(&mut self) -> Result<Option<Vec<u8>>, Error> {
         let Some(file) = &mut self.file else {
-            return stdin().await.map(Some).map_err(|e| Error::Refused(format!("standard input: {e}")));
+            return stdin()
+                .await
+                .map(Some)
+                .map_err(|e| Error::Refused(format!("standard input: {}", io_error::explain(&e))));
         };
         let Some(contents) = file.read(self.known).await.map_err(Error::Refused)? else { return Ok(None) };
         self.known = Some(contents.stamp);
