@@ -15,6 +15,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 const POSTGRES_SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
+const POSTGRES_GSS_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 48];
 
 /// The protocol of the server at `address`, if it is known. Fails if no connection can be made.
 pub(super) async fn protocol(address: &str) -> io::Result<Option<Kind>> {
@@ -30,10 +31,22 @@ pub(super) async fn protocol(address: &str) -> io::Result<Option<Kind>> {
         match reply[..length] {
             // MySQL sends a greeting or an error, whatever the request.
             [_, _, 0, 0, 10 | 0xff, ..] => return Ok(Some(Kind::Mysql)),
-            [b'S' | b'N'] => return Ok(Some(Kind::Postgres)),
+            [b'S'] => return Ok(Some(Kind::Postgres)),
+            [b'N'] => return Ok((!is_unum(&mut stream).await).then_some(Kind::Postgres)),
             [b'+' | b'-', ..] => return Ok(Some(Kind::Redis)),
             _ => {}
         }
     }
     Ok(None)
+}
+
+/// Unum declines TLS as PostgreSQL does, but answers the next request with an error that names it.
+async fn is_unum(stream: &mut TcpStream) -> bool {
+    let mut reply = [0; 64];
+    let exchange = async {
+        stream.write_all(&POSTGRES_GSS_REQUEST).await?;
+        stream.read(&mut reply).await
+    };
+    let Ok(Ok(length)) = timeout(REPLY_TIMEOUT, exchange).await else { return false };
+    String::from_utf8_lossy(&reply[..length]).contains("Unum")
 }
