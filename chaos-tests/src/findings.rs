@@ -27,7 +27,7 @@ pub async fn without_builtin_rules(cluster: &Cluster) -> anyhow::Result<Client> 
     let client = cluster.client_of_all()?;
     client.finalize_upgrade().await?;
     client.query("ALTER HISTORY OFF").await?;
-    // Rules run once per interval even without samples.
+    // Use a long interval, because rules run once per interval even without samples.
     client.query("ALTER HISTORY INTERVAL 1 DAY").await?;
     let installed =
         async || rows(&client, "SELECT name FROM inspection.rules").await.ok().filter(|all| !all.is_empty());

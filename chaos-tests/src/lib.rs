@@ -28,5 +28,5 @@ pub mod violation;
 pub mod webhook_receiver;
 pub mod workload;
 
-// The programs in `tests/releases` use this path and must not change.
+// Re-exported because the programs in `tests/releases`, which must not change, import this module path.
 pub use harness::cluster;

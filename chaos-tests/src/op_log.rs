@@ -45,8 +45,8 @@ pub enum Action {
         /// The observed state of each queried node. Empty if there was no response.
         seen: Vec<Seen>,
     },
-    /// A batch of a watch over both register tables. It begins when the watch was opened, so the client and that time
-    /// identify the watch. Its batches are recorded in order.
+    /// One batch from a watch over both register tables. The operation's `begin_us` is the time at which the watch was
+    /// opened, so `client` and `begin_us` together identify the watch. A watch's batches are recorded in order.
     Watch {
         /// The changes since the previous batch. Empty if the watch failed.
         changes: Vec<RowChange>,
@@ -78,7 +78,7 @@ pub struct RowChange {
     /// The node that the row names.
     pub node: u32,
     pub value: u64,
-    /// Negative for a removal.
+    /// The number of copies added, or a negative number for copies removed.
     pub count: i64,
 }
 

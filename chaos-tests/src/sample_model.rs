@@ -62,7 +62,8 @@ impl Model {
         Ok(())
     }
 
-    /// A replica may fail while it lacks files, but must never return other rows.
+    /// Checks that `replica` returns the model's rows for each sample in `ids`. A query may fail while the replica
+    /// lacks history files, but must never return wrong rows.
     pub async fn verify(
         &self,
         cluster: &Cluster,

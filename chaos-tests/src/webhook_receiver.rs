@@ -15,7 +15,7 @@ const SMALL_BYTES_MAX: usize = 4096;
 /// Accepts all requests, except that `/hang` never responds, `/small` rejects large bodies and `/missing…` is not found.
 #[derive(Debug)]
 pub struct Receiver {
-    /// Without a trailing slash.
+    /// The receiver's base URL, without a trailing slash.
     pub url: String,
     received: Arc<Mutex<Vec<(String, Instant, Value)>>>,
     _server: JoinSet<std::io::Result<()>>,

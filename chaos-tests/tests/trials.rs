@@ -17,7 +17,8 @@ fn run(trial: &str, case: &str) -> Result<(), Failed> {
 
 fn main() -> std::io::Result<ExitCode> {
     let mut arguments = Arguments::from_args();
-    // Trials depend on timing, so they share the machine only under nextest's scheduling rules.
+    // Default to one thread, because trials depend on timing. They run concurrently only under nextest's scheduling
+    // rules.
     arguments.test_threads.get_or_insert(1);
     let cases = ALL.iter().flat_map(|trial| trial.cases.iter().map(move |case| (trial.name, case)));
     let tests = cases.filter(|(_, case)| case.in_slice).map(|(trial, case)| {

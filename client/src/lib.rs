@@ -44,7 +44,7 @@
 #[cfg(feature = "cli")]
 mod bench_support;
 
-// A released export is permanent, so each is listed by name.
+// Re-export each item by name, because a released export can never be removed.
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub use bench_support::{FlightClient, serve_stand_in, serve_stub};
@@ -86,6 +86,6 @@ pub mod repl {
     pub use unum_repl::{Format, Script, Verdict, run_interactive, run_script, show};
 }
 
-// Names of earlier releases.
+// Aliases for names that earlier releases exported.
 #[doc(hidden)]
 pub use self::{Enrollee as Newcomer, EnrollmentScope as Newcomers, IssuedCertificate as MadeCertificate};

@@ -23,7 +23,7 @@ pub mod schemas;
 pub mod stored;
 pub mod wire;
 
-// Paths of earlier releases.
+// Re-exports that keep the import paths of earlier releases working.
 #[doc(hidden)]
 pub use self::{
     net::resolver as names,

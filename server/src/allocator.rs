@@ -9,10 +9,12 @@ use std::process::Command;
 
 const PURGE_DELAY_MS: (&str, &str) = ("MIMALLOC_PURGE_DELAY", "10");
 
-/// Larger allocations are mapped separately, and unmapped without any delay.
+/// The mimalloc option that limits the size of arena allocations. Larger allocations are mapped separately, and
+/// unmapped without delay.
 const OBJECT_SIZE_MAX: (&str, &str) = ("MIMALLOC_ARENA_MAX_OBJECT_SIZE", "4MiB");
 
-/// Replaces this process with one that has these options, unless a purge delay is set. Call it before starting threads.
+/// Re-executes the process with the mimalloc options above in its environment, unless `MIMALLOC_PURGE_DELAY` is already
+/// set. Call this before starting threads.
 pub(crate) fn shorten_purge_delay() {
     let (variable, value) = PURGE_DELAY_MS;
     if std::env::var_os(variable).is_some() {

@@ -57,8 +57,8 @@ pub(crate) fn main() -> ExitCode {
     if matches!(cli.command, Command::Serve(_)) {
         allocator::shorten_purge_delay();
     }
-    // A few live bytes pin a whole 2 MB huge page: an empty replica used 50% more memory, and freed memory was never
-    // returned. The call fails harmlessly on systems without huge pages.
+    // Disable transparent huge pages, because a few live bytes pin a whole 2 MB page. With them, an empty replica used
+    // 50% more memory and never returned freed memory. The call fails harmlessly on systems without huge pages.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     // Make new files accessible only to their owner.
@@ -74,7 +74,7 @@ pub(crate) fn main() -> ExitCode {
     let serves = matches!(cli.command, Command::Serve(_));
     let result = runtime().map_err(anyhow::Error::from).and_then(|runtime| {
         let result = runtime.block_on(run(cli, log.clone(), &program));
-        // A thread may still read the terminal for a prompt that has ended: it must not hold the process up.
+        // Do not wait for blocking threads: one may still be reading the terminal for an abandoned prompt.
         runtime.shutdown_background();
         result
     });
@@ -131,7 +131,7 @@ fn exit_code(error: &anyhow::Error, serves: bool) -> u8 {
         }
         let io = cause.downcast_ref::<std::io::Error>()?;
         match io.kind() {
-            // The network of a host that was just booted may lack its address.
+            // Right after boot, the address may not be assigned to an interface yet.
             io::ErrorKind::AddrInUse | io::ErrorKind::AddrNotAvailable => Some(TRY_AGAIN),
             io::ErrorKind::PermissionDenied | io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => {
                 Some(CONFIGURATION)

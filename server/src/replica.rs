@@ -71,7 +71,7 @@ impl Listeners {
         }
     }
 
-    /// Binds all; port 0 picks one.
+    /// Binds all listen addresses. Port 0 selects a free port.
     pub async fn bind(
         clients: SocketAddr,
         peers: SocketAddr,

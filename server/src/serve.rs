@@ -58,7 +58,7 @@ pub async fn run_with_auto_id(
 fn reject_database_directory(directory: &Path) -> anyhow::Result<()> {
     let has = |file: &str| directory.join(file).exists();
     for (marker, database) in [("PG_VERSION", "PostgreSQL"), ("ibdata1", "MySQL or MariaDB")] {
-        // A replica that already runs there must still start.
+        // A `LOCK` file means that a replica already uses this directory, and that replica must still be able to start.
         anyhow::ensure!(
             !has(marker) || has("LOCK"),
             "{} is a data directory of {database}; give Unum an empty directory, then run `unum database add`",

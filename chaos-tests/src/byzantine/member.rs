@@ -22,7 +22,7 @@ use crate::harness::cluster::{Cluster, until};
 /// The ID of the member's nonexistent data directory.
 const STORE: u64 = 666;
 
-/// Matches the message size limit of real replicas.
+/// The maximum message size, which matches the limit of real replicas.
 const MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// A Byzantine member. Dropping it leaves the cluster with an unreachable member.
@@ -200,7 +200,7 @@ impl Replica for PeerService {
         let head = pieces.next().await.transpose()?.and_then(|piece| piece.message);
         while pieces.next().await.transpose()?.is_some() {}
         let vote = head.and_then(|message| {
-            // Only the vote is needed.
+            // Decode only the vote at the start of the snapshot header.
             let body = message.body.get(1..)?;
             postcard::take_from_bytes::<Vote>(body).ok().map(|(vote, _)| vote)
         });
@@ -220,7 +220,7 @@ impl Replica for PeerService {
         Err(Status::failed_precondition("not the leader"))
     }
 
-    /// Tells every reporting replica to stop.
+    /// Answers every progress report with an order to stop, claiming that the sender was wiped.
     async fn report(&self, request: Request<wire::ReportRequest>) -> Reply<wire::ReportReply> {
         let replica = request.into_inner().progress.map_or(0, |progress| progress.replica);
         let stop = wire::Stop { replica, reason: wire::stop::Reason::Wiped.into(), detail: String::new() };

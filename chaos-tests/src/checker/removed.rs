@@ -60,7 +60,8 @@ fn epochs(history: &[Operation]) -> BTreeMap<u32, BTreeMap<u64, Incarnation>> {
                 epochs.entry(*node).or_default().insert(*value, epoch);
             }
             Action::Remove { node } => {
-                // Earlier incarnations may be gone from here on, and must be gone once the removal is acknowledged.
+                // Earlier incarnations may be gone once the removal is invoked, and must be gone once it is
+                // acknowledged.
                 for epoch in epochs.entry(*node).or_default().values_mut() {
                     if let Some((_, to_us)) = &mut epoch.certain {
                         *to_us = operation.begin_us.min(*to_us);

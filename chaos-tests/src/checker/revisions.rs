@@ -13,7 +13,8 @@ pub fn check(history: &[Operation]) -> Verdict {
     verdict_from(wrong)
 }
 
-/// Finds reads below, and writes at or below, a revision that was returned before they began.
+/// Finds operations whose revision went backwards. A read must return at least the highest revision returned before the
+/// read began, and a write must return a higher one.
 fn regressions(history: &[Operation]) -> Vec<String> {
     let mut ends: Vec<(u64, u64)> =
         history.iter().filter(|operation| !is_fault(operation)).filter_map(Operation::done).collect();

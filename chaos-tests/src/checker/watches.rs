@@ -9,13 +9,13 @@ use super::verdict::{Verdict, verdict_from};
 use crate::op_log::{Action, Operation, Outcome, RowChange};
 use crate::workload::is_removable;
 
-/// The watched query returns each node's row once for each of two tables.
+/// The expected number of copies of each node's row. The watched query returns one from each of two tables.
 const COPIES: i64 = 2;
 
 /// The pushes of one node.
 #[derive(Debug, Default)]
 struct Pushes {
-    /// Revision and value.
+    /// The `(revision, value)` of each acknowledged push.
     acknowledged: BTreeSet<(u64, u64)>,
     /// Values that may or may not have been applied.
     unknown: BTreeSet<u64>,
@@ -39,7 +39,8 @@ struct WatcherState {
     revision: u64,
     /// The multiplicity of each `(node, value)` row.
     rows: BTreeMap<(u32, u64), i64>,
-    /// Stops checking this watcher, because later batches would repeat the violation.
+    /// Whether a violation was found. The watcher's later batches are then skipped, because they would repeat the
+    /// violation.
     is_wrong: bool,
 }
 
@@ -105,8 +106,9 @@ fn pushes(history: &[Operation]) -> BTreeMap<u32, Pushes> {
 mod tests {
     use super::*;
 
-    /// Judges batches of (value, count) after node 1 pushed 1 at revision 10, 3 at 20 and 5 at 30. The outcome of value 2
-    /// is unknown, and value 4 failed.
+    /// Runs the checker on watch batches, each a revision with its `(value, count)` changes. In the history, node 1
+    /// pushed value 1 at revision 10, 3 at 20 and 5 at 30. The push of value 2 has an unknown outcome, and the push of
+    /// value 4 failed.
     fn verdict(batches: &[(u64, &[(u64, i64)])]) -> String {
         let done = |revision| Outcome::Done { end_us: 1, revision };
         let operation = |action, outcome| Operation { client: 1, begin_us: 0, action, outcome };

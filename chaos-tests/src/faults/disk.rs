@@ -19,7 +19,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// The number of syncs that succeed before failures start.
 const GOOD_SYNCS: std::ops::Range<u32> = 5..60;
 
-/// Counts the writes that a replica's storage has made.
+/// The name of the metric that counts a replica's storage writes.
 const ROUNDS: &str = "unum_storage_write_seconds_count";
 
 /// The number of bytes in which one bit is flipped.
@@ -27,7 +27,8 @@ const FLIPPED: usize = 8;
 
 /// Simulates a simultaneous power cut: kills the replicas and keeps only the data that reached their devices.
 pub fn cut_power(cluster: &mut Cluster, targets: &[u64]) -> anyhow::Result<()> {
-    // Hold the guard until all are killed, so that an error leaves no replica paused.
+    // Hold the pause guards until all targets are killed. On an error, dropping the guards resumes the remaining
+    // replicas.
     let stopped = pause(cluster, targets)?;
     let images: Vec<_> = targets.iter().map(|id| cluster.disk(*id)?.copy()).collect::<anyhow::Result<_>>()?;
     for (id, image) in targets.iter().zip(images) {
@@ -54,8 +55,8 @@ pub fn roll_back(cluster: &mut Cluster, snapshots: Vec<(u64, PathBuf)>) -> anyho
     Ok(())
 }
 
-/// Fails every sync after a random count, and expects each replica to exit. A single failure might hit only a
-/// compaction.
+/// Makes every sync fail after a random number of successful ones, and expects each replica to exit. Failing only one
+/// sync is not enough, because that sync might belong to a compaction.
 pub async fn fail_sync(cluster: &mut Cluster, targets: &[u64], random: &mut SmallRng) -> anyhow::Result<()> {
     for id in targets {
         let inject = format!("inject=fdatasync:error=EIO:when={}+", random.random_range(GOOD_SYNCS));
@@ -173,8 +174,8 @@ pub fn fill(cluster: &mut Cluster, targets: &[u64]) -> anyhow::Result<Vec<Ballas
     Ok(all)
 }
 
-/// After a full disk, waits until the replica either writes again or exits, and restarts it if it exits. A replica
-/// makes no further write after a failed one.
+/// After space is freed on a full disk, waits until the replica either writes again or exits, and restarts it if it
+/// exits. A new write proves that the replica survived, because a replica never writes after a failed write.
 pub async fn restart_if_exited(cluster: &mut Cluster, id: u64) -> anyhow::Result<()> {
     let mut before = None;
     let what = format!("replica {id} writes or exits after disk space is freed");

@@ -35,7 +35,7 @@ const SLOW_SYNC: Duration = Duration::from_millis(200);
 /// Free space on a nearly full disk: half of the scenarios' reserve.
 const SCARCE_BYTES: u64 = 8 * 1024 * 1024;
 
-/// The fault that recovers into a new cluster, to which clients must be switched explicitly.
+/// The name of the fault kind that recovers into a new cluster. Clients must be switched to the new cluster explicitly.
 pub const RECOVERY: &str = "recovery into a new cluster";
 
 /// The subsystem that a fault affects.

@@ -13,7 +13,7 @@ pub fn kill(cluster: &mut Cluster, targets: &[u64]) -> anyhow::Result<()> {
 /// Sends SIGSTOP to each replica, and returns once all have stopped.
 pub fn pause(cluster: &Cluster, targets: &[u64]) -> anyhow::Result<Vec<Paused>> {
     let stop = |id: &u64| {
-        // Created first, so that the process also continues if the wait fails.
+        // Create the guard first, so that the process is resumed even if waiting for it to stop fails.
         let paused = Paused(cluster.process(*id)?.id());
         signal(paused.0, "STOP")?;
         Ok(paused)

@@ -69,7 +69,8 @@ pub async fn recover(cluster: &mut Cluster, all: &[u64], lost: u64) -> anyhow::R
     replace_all(cluster, &[&survivors[1..], &[lost]].concat()).await
 }
 
-/// Recovers a new cluster in place of the first replica and restarts the others, which clients still use. They must exit.
+/// Recovers a new cluster in place of the first replica, then restarts the old cluster's other replicas, which clients
+/// still use. Checks that these old replicas exit, and replaces them.
 pub async fn return_old_majority(cluster: &mut Cluster, all: &[u64]) -> anyhow::Result<()> {
     all.iter().try_for_each(|id| cluster.kill(*id))?;
     let first = cluster.recover(all)?;
@@ -82,7 +83,7 @@ pub async fn return_old_majority(cluster: &mut Cluster, all: &[u64]) -> anyhow::
     replace_all(cluster, &all[1..]).await
 }
 
-/// Starts copies of running replicas that advertise new addresses. They must exit.
+/// Starts copies of running replicas. The copies advertise new addresses and are expected to exit.
 pub async fn start_clones(cluster: &mut Cluster, ids: &[u64]) -> anyhow::Result<()> {
     let mut clones = Vec::new();
     for &id in ids {

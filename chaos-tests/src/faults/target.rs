@@ -9,7 +9,8 @@ use rand::seq::SliceRandom;
 
 use crate::harness::cluster::{Cluster, until_in};
 
-/// The fault is skipped if there is no leader for this long, which another fault may cause.
+/// How long to wait for a leader before skipping the fault. Another active fault may leave the cluster without a
+/// leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The replicas that a fault affects.

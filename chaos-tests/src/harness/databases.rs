@@ -9,7 +9,7 @@ use anyhow::{Context, ensure};
 use crate::harness::cluster::{Process, ports, until};
 use crate::harness::host;
 
-/// The UID for databases when the test runs as root, which most of them refuse.
+/// The UID under which databases run if the test runs as root. Most databases refuse to run as root.
 const UNPRIVILEGED: &str = "65534";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub enum Kind {
 #[derive(Debug)]
 pub struct Database {
     kind: Kind,
-    /// The directory of its programs with a trailing slash, or empty for the search path.
+    /// The directory of the database's programs with a trailing slash, or empty to use `PATH`.
     bin: String,
     /// The server's port on 127.0.0.1.
     pub port: u16,
@@ -145,7 +145,7 @@ impl Database {
                     "--skip-test-db",
                     "--auth-root-authentication-method=normal",
                 ];
-                // Use a private directory, because a starting server deletes all temporary tables in it.
+                // Use a private `--tmpdir`, because a starting server deletes all temporary tables in that directory.
                 let tmpdir = format!("--tmpdir={}", database.dir.path().display());
                 run(&unprivileged(&[&install[..], &[&format!("--datadir={data}"), &tmpdir]].concat()))?;
             }
@@ -267,12 +267,12 @@ impl Database {
         Ok(String::from_utf8(output.stdout)?.trim_end().to_owned())
     }
 
-    /// The ID of its main process, if it is running.
+    /// The ID of the database's main process, if it is running.
     pub fn process_id(&self) -> Option<u32> {
         self.process.as_ref().map(Process::id)
     }
 
-    /// Its native client, reading statements from standard input.
+    /// A command that runs the database's native client, reading statements from standard input.
     pub fn interactive_client(&self) -> Command {
         let port = self.port.to_string();
         // Tests start thousands of clients. Debian's Perl wrapper for psql, or setting up TLS, would cost more than the query.

@@ -21,7 +21,7 @@ pub fn print_line(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
-/// Set by CI, where a missing prerequisite is a failure.
+/// The environment variable that turns a missing prerequisite into a failure. CI sets it.
 const FORBID_SKIPS: &str = "UNUM_FORBID_SKIPS";
 
 /// The reasons for which CI may skip something.
@@ -54,7 +54,7 @@ pub fn skip_unless(probe: &[impl AsRef<str>]) -> bool {
     is_skipped
 }
 
-/// Shifts the wall clock of a program that preloads it.
+/// The path of libfaketime, which shifts the wall clock of a program that preloads the library.
 pub(crate) const LIBFAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 
 /// The arguments of `env` that shift a program's wall clock by an offset such as `+2d`. Reports a skip and returns

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value as Json;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
-/// Long enough for a debug build to generate a report on a busy machine.
+/// The default request timeout. It is long enough for a debug build to generate a report on a busy machine.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// A plaintext HTTP client that sends the same headers with each request.

@@ -17,7 +17,7 @@ const INIT: u32 = 26;
 /// The size of a FUSE request header.
 const HEAD_BYTES: usize = 40;
 
-/// Larger than the kernel's minimum request buffer.
+/// The size of the buffer for FUSE requests. It exceeds the minimum that the kernel requires.
 const REQUEST_BYTES_MAX: usize = 1024 * 1024;
 
 /// The mount options. `fd=0` passes the FUSE device as the standard input of `mount`.

@@ -132,7 +132,8 @@ pub fn slug(heading: &str) -> String {
 /// A Bash session in a temporary directory. Its background jobs are killed when it is dropped.
 pub struct Shell {
     bash: Child,
-    /// Leads the session's process group and kills it when its input closes, even if the test itself was killed.
+    /// A watchdog process that leads the session's process group. It kills the group when its own stdin closes, which
+    /// happens even if the test is killed.
     guard: Child,
     home: TempDir,
 }

@@ -60,7 +60,7 @@ impl Namespace {
 
 impl Drop for Namespace {
     fn drop(&mut self) {
-        // The holder only sleeps, so it can always be killed.
+        // Ignore the results: the `holder` process only sleeps, so it can always be killed.
         let _ = self.holder.kill();
         let _ = self.holder.wait();
     }

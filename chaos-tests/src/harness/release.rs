@@ -14,7 +14,7 @@ pub const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../server/tests
 /// A fixture, unpacked into the directory of a single-replica cluster that is not running yet.
 #[derive(Debug)]
 pub struct Fixture {
-    /// Its replica's data directory is the released one.
+    /// A single-replica cluster whose data directory was written by the release.
     pub cluster: Cluster,
     env: Vec<String>,
 }
@@ -68,7 +68,8 @@ impl Fixture {
         Ok(())
     }
 
-    /// Runs the replica with a write, and verifies that a release of this level could still open the directory.
+    /// Starts the replica, performs a write, and verifies that a release at feature level `released` could still open
+    /// the data directory.
     pub async fn verify_rollback_is_possible(&mut self, released: FeatureLevel) -> anyhow::Result<()> {
         self.cluster.start_all().await?;
         self.unum(&["sql", "-e", "CREATE ROLE written; DROP ROLE written"])?;

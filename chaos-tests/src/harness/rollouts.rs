@@ -9,17 +9,19 @@ use unum_client::Client;
 use super::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until, until_in};
 use super::query::first;
 
-/// Faster polling would take more CPU time than the guard.
+/// The pause between polls. Faster polling would use more CPU time than the rollout guard under test.
 const POLL_PAUSE: Duration = Duration::from_millis(250);
 
-/// The hook rejects the value `invalid`, and needs a restart for `static`.
+/// The agents' hook script, which appends each applied value to `journal`. It rejects the value `invalid`, and reports
+/// that the value `static` needs a restart.
 const HOOK: &str = r#"case $UNUM_CONFIG_VALUE in invalid) exit 2;; static) exit 3;; esac
 echo "$(date +%s.%N) $node $UNUM_CONFIG_CHANGE $UNUM_CONFIG_VALUE" >> journal"#;
 
 const LIST: &str =
     r#"awk -v node=$node 'BEGIN { v = "initial" } $2 == node { v = $4 } END { print "mode=" v }' journal"#;
 
-/// A guard that the value `harms_n2` trips on node `n2`.
+/// Creates the guard rule `harmed`, which fires for a node whose `mode` is `harms_` plus its own ID, such as `harms_n2`
+/// on `n2`.
 const CREATE_GUARD: &str = "CREATE RULE harmed SEVERITY INFO AS SELECT node_type, node_id, `key` AS item, value, \
     NULL AS reference FROM cluster_config WHERE `key` = 'mode' AND value = CONCAT('harms_', node_id)";
 
@@ -36,7 +38,8 @@ pub async fn until_sampled(client: &Client, count: u64) -> anyhow::Result<()> {
     until("samples are taken", async || (samples().await.ok()? >= wanted).then_some(())).await
 }
 
-/// Samples every second, with only the named built-in rules. All of them would keep a debug build busy.
+/// Sets the sample interval to one second and drops all rules except `kept_rules`. Evaluating every built-in rule that
+/// often would keep a debug build busy.
 pub async fn sample_quickly(client: &Client, kept_rules: &[&str]) -> anyhow::Result<()> {
     until_rows(client, "SELECT 1 FROM inspection.rules WHERE name = 'node_down'", 1).await?;
     let others = format!("SELECT name FROM inspection.rules WHERE name NOT IN ('{}')", kept_rules.join("', '"));

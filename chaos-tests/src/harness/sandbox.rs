@@ -32,8 +32,8 @@ pub fn is_inside() -> bool {
 /// Runs this program again with the same arguments inside a new sandbox; returns its exit code.
 pub fn run_inside() -> anyhow::Result<ExitCode> {
     let program = std::env::current_exe()?;
-    // `unshare` blocks SIGTERM, and PID 1 of a namespace ignores it. Both therefore get SIGKILL when this process exits
-    // for any reason. The kernel then kills the rest of the namespace.
+    // Have SIGKILL sent to `unshare` and to the namespace's PID 1 when this process exits for any reason. SIGTERM would
+    // not work, because `unshare` blocks it and PID 1 ignores it. The kernel then kills the rest of the namespace.
     let status = Command::new("setpriv")
         .args(["--pdeathsig", "KILL", "unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"])
         .arg(program)

@@ -8,7 +8,8 @@ use anyhow::{Context, ensure};
 use crate::harness::cluster::{Cluster, Member, Process, binary, run, until, until_in};
 use crate::harness::host::{skip, skip_unless};
 
-/// Allows for compiling a client program while other tests run.
+/// How long a client program may take to start or to finish. This allows for compiling the program while other tests
+/// run.
 const SLOW_START: Duration = Duration::from_secs(90);
 
 /// A `java` option that disables the optimizing compiler, which takes a third of a short program's CPU time.

@@ -7,7 +7,8 @@ use crate::faults::Target::{All, Follower, Leader, Learner, Majority};
 use crate::faults::{Fault, Link, RECOVERY};
 use crate::workload::Workload;
 
-/// Keeps the Raft log so short that every run includes snapshots, log purges and snapshot transfers.
+/// A configuration that keeps the Raft log so short that every run includes snapshots, log purges and snapshot
+/// transfers.
 const SMALL_LOG: &str = "[raft]\nraft_snapshot_entries = 200\nraft_log_entries_kept = 50\n";
 
 /// Settings for small disks: a reduced reserve, and constant compaction.

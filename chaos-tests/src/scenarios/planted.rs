@@ -114,7 +114,8 @@ impl Planted {
             }
             let found = report.verdict.starts_with(INVALID);
             if found && let Some(by) = self.by.iter().find_map(|words| report.verdict.find(words)) {
-                // Skip earlier findings. If this one includes a long log, start near the match.
+                // Quote the verdict from the finding that matched. If that finding includes a long log, start near the
+                // match.
                 let before = &report.verdict[..by];
                 let from = before.rfind("; ").map_or(0, |end| end + 2);
                 let near = before.char_indices().nth_back(CHARS_BEFORE).map_or(0, |(at, _)| at);

@@ -175,7 +175,8 @@ struct Observations {
     wrong: Vec<String>,
     /// Reasons why the run is inconclusive.
     indeterminate: Vec<String>,
-    /// If set, a fault may still be active, so the cluster need not have recovered.
+    /// Whether an external tool failed. If so, a fault may still be active, and the cluster is not required to have
+    /// recovered.
     tool_failed: bool,
 }
 
@@ -264,8 +265,8 @@ impl Run<'_> {
                 Installed::Yes(fault) => {
                     *self.found.faults.entry(step.fault.to_string()).or_default() += 1;
                     *self.found.kinds.entry(step.fault.kind().to_owned()).or_default() += 1;
-                    // A fault that forbids answers counts only from when it is fully installed. Others count from their
-                    // start.
+                    // If replicas must not answer during the fault, record it as active only from when it was fully
+                    // installed. Record other faults from when their injection began.
                     let silent = step.no_majority || !fault.cut_off().is_empty();
                     let since_us = if silent { self.traffic.recorder().now_us() } else { asked_us };
                     active.push((*step, since_us, fault));
@@ -281,7 +282,8 @@ impl Run<'_> {
         let hold = active.iter().map(|(step, ..)| step.hold).max().unwrap_or_default();
         tokio::time::sleep(hold.mul_f64(self.random.random_range(0.5..1.0))).await;
         let names: Vec<String> = active.iter().map(|(step, ..)| step.fault.to_string()).collect();
-        // New members have links that were not cut.
+        // During a membership change, no replica counts as isolated, because the partition does not cut the links to
+        // new members.
         let members_change = active.iter().any(|(step, ..)| step.fault.group() == Group::Members);
         let mut end_us = 0;
         for (step, begin_us, fault) in active {

@@ -114,7 +114,8 @@ async fn smaller(runner: &Runner, failure: Failure, wanted: bool) -> anyhow::Res
     Ok(Failure { case, verdict, cached_by: None })
 }
 
-/// Groups the statements that only one database rejects by error, and shrinks the shortest of each group.
+/// Handles the statements that only one database rejects: groups them by error message, and shrinks the shortest
+/// statement of each group.
 async fn refusals(runner: &Runner, mut all: Vec<Judged>, report: &mut Report) -> anyhow::Result<()> {
     all.sort_by_key(|judged| judged.case.weight());
     for judged in all {

@@ -18,8 +18,8 @@ use crate::harness::host;
 /// The UID for MariaDB when the test runs as root, which MariaDB refuses.
 const UNPRIVILEGED: &str = "65534";
 
-/// Avoids MariaDB's bugs with merged derived tables: constants survive in unmatched outer join rows, and `GROUP BY`
-/// does not recognize the columns.
+/// A statement that disables the merging of derived tables, to avoid two MariaDB bugs: constants survive in unmatched
+/// outer join rows, and `GROUP BY` does not recognize the merged columns.
 const DISABLE_DERIVED_MERGE: &str = "SET optimizer_switch = 'derived_merge=off'";
 
 /// The server-side statement timeout.
@@ -41,7 +41,7 @@ const UNDECIDED: [u16; 6] = [1011, 1969, 1267, 1270, 1271, 1300];
 pub struct MariaDb {
     pool: Pool,
     running: Mutex<Running>,
-    /// The start count, readable without locking `running`.
+    /// How many times the server has been started. This copy is readable without locking `running`.
     starts: AtomicUsize,
     dir: tempfile::TempDir,
 }

@@ -14,10 +14,11 @@ use super::mariadb::{fill, read};
 use super::tables::Table;
 use crate::harness::cluster::until;
 
-/// Matches MariaDB's `utf8mb4_nopad_bin`: compares code points, including trailing spaces.
+/// The statement that selects MySQL's equivalent of MariaDB's `utf8mb4_nopad_bin`, a collation that compares code
+/// points, including trailing spaces.
 const COLLATION: &str = "SET NAMES utf8mb4 COLLATE utf8mb4_0900_bin";
 
-/// Matches the settings of the MariaDB server.
+/// The statement that gives a MySQL session the same settings as the MariaDB server.
 const MODES: &str =
     "SET sql_mode = 'ONLY_FULL_GROUP_BY,PIPES_AS_CONCAT', time_zone = '+00:00', max_execution_time = 10000";
 

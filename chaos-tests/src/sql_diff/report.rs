@@ -57,7 +57,7 @@ pub struct Report {
     pub counts: Counts,
     /// Shrunk failures that match no known difference.
     pub failures: Vec<Failure>,
-    /// Failures that match a known difference. Review these for bugs that it hides.
+    /// Failures that match a known difference. Review them, because a known difference can hide a real bug.
     pub listed: Vec<Failure>,
     /// Statements that only Unum rejects, by error: the count and a shrunk example.
     pub refused: BTreeMap<String, (usize, Option<Failure>)>,

@@ -262,7 +262,7 @@ fn times() -> Vec<Value> {
         1_709_210_096_000_000, // 2024-02-29 12:34:56
         0,
         1_704_067_199_250_000, // 2023-12-31 23:59:59.25
-        // Times before 1970 are NULL in the catalog.
+        // Use a time just after the Unix epoch, because the catalog stores times before 1970 as NULL.
         750_000,
         946_684_800_000_000,     // 2000-01-01
         2_147_483_647_000_000,   // 2038-01-19 03:14:07

@@ -67,7 +67,8 @@ impl Operator {
         Ok(Self { receiver, config, _process: process, alertmanager })
     }
 
-    /// Waits until each route has delivered alerts of each name, and all of them last had this status.
+    /// Waits until every route has delivered an alert for each of `names`, and the latest delivery of each such alert
+    /// has `status`.
     async fn wait_for_alerts(&self, routes: &[&str], status: &str, names: &[&str]) -> anyhow::Result<()> {
         let started = Instant::now();
         for name in names {
@@ -103,7 +104,7 @@ fn doctor_fails_with(cluster: &Cluster, alarm: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Only this replica reads the new file.
+/// Rewrites the shared configuration file, and makes only `replica` reload it.
 fn reload(cluster: &Cluster, replica: u64, config: &str) -> anyhow::Result<()> {
     std::fs::write(cluster.dir().join("unum.toml"), config)?;
     cluster.signal(replica, "HUP")
@@ -115,7 +116,8 @@ async fn no_quorum(_: u64) -> anyhow::Result<()> {
     cluster.kill(1)?;
     cluster.kill(2)?;
     operator.wait_for_alerts(BOTH, "firing", &["unum_no_leader"]).await?;
-    // The survivor stores its progress after the delivery, and must remember it across a restart.
+    // Give the surviving replica time to persist its notification state, which it does after the delivery. That state
+    // must survive the restart.
     tokio::time::sleep(Duration::from_secs(2)).await;
     cluster.kill(3)?;
     cluster.start_all().await?;
@@ -207,7 +209,8 @@ async fn noisy_rule(_: u64) -> anyhow::Result<()> {
     operator.wait_for_alerts(BOTH, "resolved", &["unum_rule_truncated"]).await
 }
 
-/// Impairs the leader and repairs it. Both its alarm and a finding must arrive, and resolve.
+/// Impairs the leader, then repairs it. Checks that alerts for the leader's alarm and for a rule finding both fire and
+/// resolve.
 async fn with_impaired_leader(
     operator: &Operator,
     clocks: bool,
@@ -261,7 +264,8 @@ async fn clock_days_ahead(_: u64) -> anyhow::Result<()> {
     with_wrong_clock(TWO_DAYS_MINUTES).await
 }
 
-/// The new cluster has the finding `kept`, and knows nothing of `lost`.
+/// Checks alerts after a restore from an older copy. The restored cluster has the finding `kept`, but no record of the
+/// later finding `lost`.
 async fn restore(_: u64) -> anyhow::Result<()> {
     let operator = Operator::start().await?;
     let mut cluster = Cluster::start_with(1, &operator.config).await?;

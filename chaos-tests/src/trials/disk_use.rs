@@ -27,7 +27,7 @@ const NODES: usize = 100;
 const PUSHES: i64 = 200_000;
 const PAYLOAD_BYTES: usize = 1_000;
 
-/// Samples keep removed rows on purpose, and have their own size limit.
+/// Turns history off, because samples intentionally retain removed rows and have their own size limit.
 async fn without_history(cluster: &Cluster) -> anyhow::Result<()> {
     let client = cluster.client_of_all()?;
     client.finalize_upgrade().await?;
@@ -45,12 +45,13 @@ fn size(dir: &Path) -> anyhow::Result<u64> {
     Ok(bytes)
 }
 
-/// Allowances after emptying the catalog: disk above twice the live data, and memory above that of an empty replica.
+/// The slack allowed after the catalog is emptied. Disk use may exceed twice the live data by `DISK_SPARE_BYTES`, and
+/// memory use may exceed that of an empty replica by `MEMORY_SPARE_KIB`.
 const DISK_SPARE_BYTES: f64 = 16.0 * 1024.0 * 1024.0;
 const MEMORY_SPARE_KIB: u64 = 64 * 1024;
 const RECLAIM_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// These nodes push 300 MB in total.
+/// The number of nodes that push `LARGE_BYTES` each, for 300 MB in total.
 const LARGE_NODES: usize = 5_000;
 const LARGE_BYTES: usize = 60_000;
 const AT_ONCE: usize = 16;

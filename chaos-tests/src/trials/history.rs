@@ -18,7 +18,8 @@ pub(super) const TRIAL: Trial = Trial {
     cases: &[case!(slice 240 power_loss), case!(long 1800 spark_reads_two_clusters_from_s3)],
 };
 
-/// Frequent Raft snapshots, so that a restart cannot replay the markers of earlier samples.
+/// A configuration with frequent Raft snapshots, so that a restarted replica cannot rebuild earlier samples by
+/// replaying their log entries.
 const CONFIG: &str =
     "[raft]\nraft_snapshot_entries = 100\nraft_log_entries_kept = 0\n[storage]\ndisk_reserve_bytes = 0\n";
 
@@ -30,7 +31,8 @@ async fn power_loss(_: u64) -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { disk_mib: Some(96), ..Setup::plain(3, CONFIG) })?;
     cluster.start_all().await?;
     let mut model = Model::new(&cluster).await?;
-    // Each cut follows an acknowledgement at once. The second one races with sealing the first block.
+    // Cut the power immediately after a sample is acknowledged. The second power cut races with the sealing of the
+    // first block.
     for samples in [25, 35, 5] {
         model.sample(samples).await?;
         cut_power(&mut cluster, &[1, 2, 3])?;

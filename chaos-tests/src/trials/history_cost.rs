@@ -40,7 +40,8 @@ async fn manual_cluster() -> anyhow::Result<(Cluster, Client)> {
     Ok((cluster, client))
 }
 
-/// Waits until the first blocks are sealed, and returns their size with that of all stored increases.
+/// Waits until at least `blocks` history blocks are sealed. Returns their total size plus that of the derived files,
+/// which store counter increases.
 async fn sealed_bytes(cluster: &Cluster, blocks: usize) -> anyhow::Result<u64> {
     let sizes = async || {
         let files = cluster.member(1).data_dir.join("history").read_dir().ok()?.flatten();

@@ -24,7 +24,7 @@ pub(super) const TRIAL: Trial = Trial {
     ],
 };
 
-/// Larger than the store's value limit, to force splitting.
+/// The payload size of each push. It exceeds the store's value size limit, which forces the store to split values.
 const PAYLOAD_BYTES: usize = 20_000;
 
 const IMAGE_MIB: u64 = 96;

@@ -24,7 +24,7 @@ pub(super) const TRIAL: Trial = Trial {
     ],
 };
 
-/// Each node is a stage.
+/// The IDs of the nodes. Each node forms one rollout stage.
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const BAKE_S: f64 = 2.0;
 const FAULTS_PER_ROLLOUT_MAX: usize = 8;
@@ -45,7 +45,8 @@ async fn a_planted_skipped_stage_is_caught(seed: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs one rollout for each entry of `harmed`, which is the index of the node that its value harms.
+/// Runs one rollout per entry of `harmed`. An entry is the index of the node that the new value harms, or `None` for a
+/// harmless value.
 async fn run(setup: Setup, seed: u64, harmed: &[Option<usize>]) -> anyhow::Result<()> {
     let (faults, mut random) = (if setup.size > 1 { FAULTS_PER_ROLLOUT_MAX } else { 0 }, StdRng::seed_from_u64(seed));
     let mut cluster = Cluster::prepare_with(setup)?;
@@ -82,7 +83,8 @@ async fn run(setup: Setup, seed: u64, harmed: &[Option<usize>]) -> anyhow::Resul
     Ok(())
 }
 
-/// A killed agent may run its hook twice for one change, so changes are counted instead of lines.
+/// Checks the stages and rollbacks of rollout `id` against the hooks' journal. Counts distinct change IDs instead of
+/// journal lines, because a killed agent may run its hook twice for one change.
 fn check(journal: &[Applied], id: u64, harmed: Option<usize>, final_value: &str) -> anyhow::Result<()> {
     let times =
         NODES.map(|node| journal.iter().find(|line| line.change == id && line.node == node).map(|line| line.at_s));

@@ -37,12 +37,12 @@ struct Engine {
     kind: Kind,
     options: &'static [&'static str],
     setup: &'static str,
-    /// Takes 5 ms without using the CPU.
+    /// A statement that takes 5 ms without using the CPU.
     slow_statement: &'static str,
     client_args: &'static [&'static str],
-    /// A planner setting, a timeout and a connection limit.
+    /// The `(key, value)` pairs that harm the workload: a planner setting, a timeout and a connection limit.
     harmful: [(&'static str, &'static str); 3],
-    /// An integer setting.
+    /// The name of an integer setting that can change without harming the workload.
     harmless: &'static str,
 }
 
@@ -108,7 +108,8 @@ struct Fleet {
     client: Client,
     statements_per_s: Arc<AtomicU64>,
     loads: JoinSet<anyhow::Result<()>>,
-    /// Connections that an application holds, so that MariaDB's lowest limit is too low.
+    /// Connections held open like an application's pool, so that even MariaDB's lowest allowed `max_connections` is
+    /// harmful.
     _pools: Vec<Running>,
     _agent: Process,
     servers: Vec<Database>,
@@ -157,7 +158,8 @@ impl Fleet {
         self.servers.iter().map(|server| server.query(&format!("{show}{key}"))).collect()
     }
 
-    /// Starts a rollout once the previous one has left the reference period.
+    /// Starts a rollout and returns its change ID. First waits for enough samples that the new rollout's reference
+    /// period excludes the previous rollout.
     async fn begin(&mut self, key: &str, value: &str) -> anyhow::Result<u64> {
         self.loads.try_join_next().transpose()?.transpose()?;
         until_rows(&self.client, "SELECT 1 FROM cluster_sources WHERE state = 'failing'", 0).await?;
@@ -187,7 +189,8 @@ impl Fleet {
         }
         ensure!(self.values(key)? == before, "{key} was not restored");
         self.run_evidence(id).await?;
-        // A value that the server refuses would not test the comparison.
+        // Require that a changed metric caused the rollback. If the server rejected the value, the metric comparison
+        // was not tested.
         Ok(verdict.starts_with("rolled back at stage 1") && verdict.contains(" went from "))
     }
 
@@ -201,7 +204,8 @@ impl Fleet {
         Ok(verdict.starts_with("completed") && self.values(key)?.iter().all(|own| *own == value))
     }
 
-    /// The agent's own statements must not count as a test.
+    /// Checks that a rollout is reported as `untested` if its canary node has no load. The agent's own statements must
+    /// not count as load.
     async fn check_idle_canary(mut self) -> anyhow::Result<()> {
         self.loads.shutdown().await;
         let id = self.begin(self.engine.harmless, "99").await?;

@@ -24,7 +24,7 @@ const BASELINE: Duration = Duration::from_secs(60);
 const MONITORED: Duration = Duration::from_secs(300);
 const ERROR_PAUSE: Duration = Duration::from_secs(1);
 
-/// The limit for the agent and for the database, in percent of one core.
+/// The maximum CPU overhead of monitoring, for the agent and for the database, in percent of one core.
 const COST_MAX: f64 = 1.0;
 
 async fn overhead_measured(_: u64) -> anyhow::Result<()> {
@@ -57,7 +57,7 @@ fn evidence_options(kind: Kind) -> &'static [&'static str] {
             "--logging_collector=on",
             "--log_destination=csvlog",
             "--session_preload_libraries=auto_explain",
-            // No statement is slow, so log one plan a second.
+            // The workload has no slow statements, so sample all statements at a rate that logs one plan per second.
             "--auto_explain.log_min_duration=0",
             "--auto_explain.sample_rate=0.05",
         ],
@@ -133,7 +133,7 @@ pub(super) async fn start_agent(cluster: &Cluster, kind: Kind, url: &str) -> any
     start_agent_with(cluster, kind, url, "").await
 }
 
-/// `keys` are added to the source.
+/// Like `start_agent`, but appends the TOML lines in `keys` to the source's configuration.
 async fn start_agent_with(cluster: &Cluster, kind: Kind, url: &str, keys: &str) -> anyhow::Result<Process> {
     let (id, source) = (node_id(kind), url.split(':').next().unwrap_or_default());
     let (file, endpoints) = (cluster.dir().join(format!("{id}.toml")), cluster.endpoints());

@@ -25,7 +25,7 @@ pub(super) const TRIAL: Trial = Trial {
     ],
 };
 
-/// Slow enough that a busy machine causes no extra elections, which would change the terms.
+/// Raft timeouts long enough that a busy machine causes no extra elections, which would change the terms.
 const TIMING: &str = "[raft]\nelection_timeout_min_ms = 600\nelection_timeout_max_ms = 1000\n";
 
 const WORKLOAD: Workload =
@@ -47,10 +47,11 @@ async fn rollback_30_times(seed: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Replicas 1 and 2 acknowledge writes, 2 is rolled back, and 2 and 3 continue without them. Replica 1 then returns.
+/// Forks the Raft history. Replicas 1 and 2 acknowledge writes, replica 2's data directory is rolled back, and replicas
+/// 2 and 3 continue without those writes. Replica 1 then returns.
 ///
-/// The seed selects how often leadership moves before the lost writes, and which history is longer. Returns whether both
-/// histories used the same term.
+/// The seed selects how often leadership moves before the lost writes, and which history is longer. Returns whether
+/// both histories used the same term.
 async fn fork(seed: u64) -> anyhow::Result<bool> {
     let mut cluster = Cluster::start_with(3, TIMING).await?;
     cluster.make_leader(1).await?;
@@ -59,7 +60,7 @@ async fn fork(seed: u64) -> anyhow::Result<bool> {
     cluster.wait_until_answers(3).await?;
     cluster.kill(3)?;
     lost.push(counter(0)).await?;
-    // Paused rather than restarted: the leader would lose its quorum, and with it the term.
+    // Pause replica 2 to copy its directory. A restart would cost the leader its quorum, and so change the term.
     cluster.signal(2, "STOP")?;
     let copy = cluster.copy_directory(2)?;
     cluster.signal(2, "CONT")?;
@@ -88,7 +89,8 @@ async fn fork(seed: u64) -> anyhow::Result<bool> {
 
     // The lost writes are a documented loss, so the checked history starts after them.
     let replicas: Vec<_> = cluster.members.iter().map(|member| (member.id, member.addr.clone())).collect();
-    // Writers would soon make the majority's history the longer one, so every other short case has none.
+    // Run no workload for half of the seeds in which the majority's history is the shorter one, because new writes
+    // would soon make that history the longer one.
     let traffic = (seed % 4 != 3).then(|| Traffic::start(&replicas, None, WORKLOAD, seed)).transpose()?;
     cluster.spawn(1)?;
     let witness = cluster.client(1)?.with_timeout(Duration::from_millis(300));

@@ -25,7 +25,7 @@ pub(super) const TRIAL: Trial = Trial {
     ],
 };
 
-/// So short that a follower needs a snapshot after most pauses.
+/// A configuration with a Raft log so short that a follower needs a snapshot after most pauses.
 const SHORT_LOG: &str = "[raft]\nraft_snapshot_entries = 50\nraft_log_entries_kept = 10\n";
 
 const LEADER: u64 = 1;
@@ -58,7 +58,8 @@ async fn replica_exits_and_recovers_after_a_raft_panic(_: u64) -> anyhow::Result
     cannot_run((!cfg!(debug_assertions)).then(|| "the planted panic requires a debug build".to_owned()))?;
     let (mut cluster, load) = cluster_under_load().await?;
     cluster.kill(FOLLOWER)?;
-    // RaftCore calls this immediately before the `unwrap` that the report names.
+    // `RaftCore` calls `save_committed` immediately before the `unwrap` named in the openraft issue (see the module
+    // docs).
     cluster.spawn_under(FOLLOWER, &["env", "UNUM_PLANTED_PANIC=save_committed"])?;
     let (code, log) = cluster.wait_until_ended(FOLLOWER).await?;
     ensure!(log.contains("planted panic"), "{log}");

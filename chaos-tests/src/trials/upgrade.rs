@@ -40,7 +40,8 @@ const CONFIG: &str = "[raft]\nraft_snapshot_entries = 50\nraft_log_entries_kept 
 const WORKLOAD: Workload =
     Workload { writers: 4, duplicating: 1, readers: 3, watchers: 0, removed: 1, changers: 1, agents_die: true };
 
-/// A level-1 directory. The bugs need a refusal that is stored as text, and no stored initial level.
+/// Opens a data directory at feature level 1, with the planted `bug` enabled if given. The planted bugs trigger only if
+/// a rejection is stored as text and no initial feature level is stored.
 fn fixture_with(bug: Option<&str>) -> anyhow::Result<Fixture> {
     cannot_run(binary(planted::UNUMD).err().map(|error| error.to_string()))?;
     let env = bug.map(|bug| (planted::VARIABLE.to_owned(), bug.to_owned())).into_iter().collect();
@@ -98,7 +99,8 @@ impl Upgrade {
         let replicas: Vec<_> = cluster.members.iter().map(|member| (member.id, member.addr.clone())).collect();
         let traffic = Traffic::start(&replicas, user(&cluster).await?.as_ref(), WORKLOAD, seed)?;
         let mut this = Self { cluster, previous, traffic, agents: Vec::new(), round: 0 };
-        // `apply` rejects the agents' version of this table, and stores why.
+        // Create `orders` first, so that the state machine's `apply` rejects the agents' version of the table and
+        // stores the reason.
         let rows = this.cluster.dir().join("orders.csv");
         std::fs::write(&rows, "n\n1\n")?;
         this.unum(
@@ -205,7 +207,8 @@ impl Upgrade {
         found.map(drop).with_context(|| self.agents.iter().map(Process::log).collect::<String>())
     }
 
-    /// Writes succeed, both agents publish and apply a setting, and a refusal is stored with the same hash everywhere.
+    /// Checks that writes succeed, that both agents publish and apply a setting, and that a stored rejection gives the
+    /// same hash on every replica.
     async fn verify_service(&mut self) -> anyhow::Result<()> {
         self.round += 1;
         until_written(&self.traffic, self.traffic.recorder().now_us()).await?;
@@ -242,7 +245,8 @@ impl Upgrade {
         let client = self.cluster.client(leader)?.with_timeout(Duration::from_secs(3));
         let started = std::time::Instant::now();
         ensure!(client.upgrade_status().await?.feature_level == PREVIOUS_LEVEL, "finalized too early");
-        // Finalizing is the same probe, a read barrier and a commit. The longest delays end after the commit.
+        // Scale the delay by the duration of the `upgrade_status` probe above. Finalization repeats that probe, then
+        // runs a read barrier and a commit. With the longest delays, the leader is killed after the commit.
         let delay = started.elapsed() * (1 << (seed % 8)) / 4;
         let finalizing = tokio::spawn(async move { client.finalize_upgrade().await });
         tokio::time::sleep(delay).await;

@@ -19,7 +19,7 @@ pub(super) const TRIAL: Trial = Trial {
     cases: &[case!(slice 120 defaults_raise_an_alarm), case!(slice 180 preset_is_stable_and_fails_over)],
 };
 
-/// As in docs/CLUSTERING.md.
+/// The WAN preset of Raft timeouts from docs/CLUSTERING.md.
 const PRESET: &str =
     "[raft]\nheartbeat_interval_ms = 500\nelection_timeout_min_ms = 1500\nelection_timeout_max_ms = 3000\n";
 
@@ -52,7 +52,7 @@ async fn preset_is_stable_and_fails_over(_: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Three replicas with mTLS, and the control for the one-way delay between them.
+/// Starts three replicas with mTLS. Also returns a sender that sets the one-way network delay between them.
 async fn start(config: &str, delay: Duration) -> anyhow::Result<(Cluster, watch::Sender<Duration>)> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(3, config) })?;
     let (control, mut proxies) = (watch::Sender::new(delay), Vec::new());

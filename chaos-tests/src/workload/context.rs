@@ -138,7 +138,8 @@ pub(super) fn failed(recorder: &Recorder, error: &Error) -> Outcome {
         Error::Refused(_) | Error::NameHeld(_) | Error::NotPermitted(_) => {
             Outcome::Refused { end_us: recorder.now_us(), why }
         }
-        // These had no effect. An unexpected `OtherCluster` is detected because writes never resume.
+        // These errors mean that the operation had no effect. An unexpected `OtherCluster` still fails the run, because
+        // writes never resume.
         Error::OtherCluster(_) | Error::Unreachable { .. } | Error::Deadline { .. } => Outcome::Failed { why },
     }
 }

@@ -64,7 +64,8 @@ pub(super) async fn run(
     late.join_all().await;
 }
 
-/// The push of a value. `base_revision` is that of the previous value.
+/// Builds the push of `value`. If `base_revision`, the revision of the previous value, is given, the registers are sent
+/// as deltas against that value.
 fn push(node: u32, value: u64, base_revision: Option<u64>) -> DeltaPush {
     let (mut full, mut deltas) = (tables(node, value), Vec::new());
     if let Some(revision) = base_revision {
@@ -91,7 +92,7 @@ struct DuplicatePush {
 
 impl DuplicatePush {
     /// Sends the push to two replicas concurrently, and returns its revision if either acknowledges it. Records the
-    /// stronger outcome as the write and the other as a duplicate.
+    /// attempt that is more likely to have taken effect as the write, and the other attempt as a duplicate.
     async fn send_concurrently(&self, addrs: &[String], recorder: &Recorder) -> Option<u64> {
         let begin_us = recorder.now_us();
         let other = addrs.get(1).unwrap_or(&addrs[0]);
@@ -125,7 +126,7 @@ impl DuplicatePush {
         match tokio::time::timeout(TIMEOUT, self.send_to(addr)).await {
             Ok(Ok(PushOutcome::Accepted { revision, .. })) => Outcome::Done { end_us: recorder.now_us(), revision },
             Ok(Ok(PushOutcome::Refused { message })) => Outcome::Refused { end_us: recorder.now_us(), why: message },
-            // Disaster recovery can lose the base.
+            // Disaster recovery can lose the rows that the delta is based on.
             Ok(Ok(PushOutcome::RowsNeeded)) if !self.push.deltas.is_empty() => {
                 Outcome::Failed { why: "the base of a delta is missing".to_owned() }
             }

@@ -14,7 +14,7 @@ fn mixed(number: u64) -> u64 {
     (number ^ (number >> 3)).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 24
 }
 
-/// The slots and amounts that belong to a value, sorted. Slot `n` changes with every `n + 1`th value.
+/// The sorted `(slot, amount)` ledger rows for `value`. Slot `n` changes once every `n + 1` values.
 pub(super) fn rows(value: u64) -> Vec<(u64, u64)> {
     let amounts = (0..SLOTS).map(|slot| (slot, mixed(value / (slot + 1) * SLOTS + slot)));
     amounts.filter(|(slot, amount)| *slot == 0 || amount % 4 != 0).collect()

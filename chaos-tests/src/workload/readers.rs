@@ -80,7 +80,8 @@ pub(super) async fn run(
 async fn read_nodes(client: &Client, nodes: &[u32]) -> Result<(Vec<Seen>, u64), Error> {
     let ids: Vec<String> = nodes.iter().map(|node| format!("'{}'", id(*node))).collect();
     let wanted = if ids.is_empty() { "1 = 0".to_owned() } else { format!("node_id IN ({})", ids.join(", ")) };
-    // A join would hide a partial push. Also select other node types, since any such row is misattributed.
+    // Combine the tables with `UNION ALL`, because a join would hide a partial push. Also select rows of other node
+    // types, because any such row is misattributed.
     let half = |table| {
         format!(
             "SELECT '{table}' AS half, node_type, node_id, value, owner, revision FROM cluster_register_{table} \

@@ -12,7 +12,8 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The longest pause of a watcher that falls behind, so that the SDK merges batches.
 const LAG_MAX: Duration = Duration::from_millis(300);
 
-/// The longest wait for a batch before checking whether to stop. It also cancels calls during failovers.
+/// The longest wait for a batch before checking whether to stop. The timeout also cancels pending calls during
+/// failovers.
 const WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// Watches until the workload stops. After an error it resumes the same watch, unless the cluster was recreated.

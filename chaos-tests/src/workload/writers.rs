@@ -15,11 +15,12 @@ use crate::op_log::{Action, Operation, Outcome, Recorder};
 /// The mean number of pushes before a simulated agent crash.
 const PUSHES_OF_AN_EPOCH: u32 = 60;
 
-/// The first epoch is shorter and its agent always keeps pushing, so that even slow runs test fencing.
+/// The mean number of pushes in the first epoch. That epoch is shorter than the others, and its agent always keeps
+/// pushing after it is superseded, so that even slow runs test fencing.
 const PUSHES_OF_THE_FIRST_EPOCH: u32 = 6;
 
-/// Pushes by a superseded agent. All but the last race with its successor; the last follows the successor's first
-/// acknowledgement.
+/// The number of pushes that a superseded agent makes. The last push follows the new agent's first acknowledgement, and
+/// the earlier pushes race with the new agent.
 const SUPERSEDED_PUSHES: u64 = 3;
 
 /// One push in this many is cancelled, after `CANCEL_MAX` at most. The next delta then has a base that may be outdated.
@@ -87,7 +88,8 @@ pub(super) async fn run(endpoints: Endpoints, node: u32, dies: bool, mut context
     superseded_agents.join_all().await;
 }
 
-/// Changes the ledger's schema. Only a failure is recorded, and the checker accepts no rejection.
+/// Changes the ledger's schema. The operation is recorded only if it fails, and the checker treats any rejection as a
+/// violation.
 async fn alter_table(client: &Client, context: &Context) {
     let begin_us = context.recorder.now_us();
     if let Err(error) = ledger::drop_column(client).await {

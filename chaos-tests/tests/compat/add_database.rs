@@ -56,8 +56,9 @@ impl Host {
         Ok(())
     }
 
-    /// Adds the database with the unprivileged account `bare` and the printed script, and then with `admin`.
-    /// Each query of `proofs` has a row only if the privileges are sufficient.
+    /// Adds the database twice: first with the unprivileged account `bare` and the script that `unum database add`
+    /// prints, then with the account `admin`. Each query in `proofs` returns a row only if the granted privileges are
+    /// sufficient.
     async fn adds(&self, database: &Database, node_type: &str, admin: &str, proofs: &[&str]) -> Result<()> {
         let address = format!("127.0.0.1:{}", database.port);
         self.rejects(&format!("bare@{address}"), "wrong", "pass --admin USER")?;

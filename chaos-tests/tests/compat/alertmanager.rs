@@ -61,7 +61,7 @@ async fn alertmanager_receives_every_finding_and_resolution_across_failover() ->
         (alarms.is_empty() != expected).then_some(())
     };
 
-    // The findings fire while Alertmanager is down, and their leader dies before it can deliver them.
+    // The findings fire while Alertmanager is down, and the leader is killed before it can deliver the alerts.
     let (mut a, mut b) = (publisher(&client, "a"), publisher(&client, "b"));
     a.push(counter(11)).await?;
     b.push(counter(12)).await?;
@@ -83,7 +83,8 @@ async fn alertmanager_receives_every_finding_and_resolution_across_failover() ->
     cluster.wait_until_answers(leader).await?;
     until("the alarm is cleared", async || is_failing(false).await).await?;
 
-    // Likewise for a resolution, while Alertmanager rejects the deliveries.
+    // A resolution must survive a leader failure too. A wrong password makes Alertmanager reject the old leader's
+    // deliveries.
     set_password("wrong")?;
     a.push(counter(1)).await?;
     evaluate(&client).await?;

@@ -325,7 +325,7 @@ fn is_value(kind: &str, before: Option<&(String, String)>, now: &(String, String
         ("toml" | "yaml", "bool") => truth(text) == truth(wanted),
         ("toml" | "yaml", "int") => text.parse::<i128>().ok() == wanted.parse().ok(),
         ("toml" | "yaml", "float") => text.parse::<f64>().ok() == wanted.parse().ok(),
-        // These are printed in a different format, so compare only the type.
+        // The reference parser prints dates and times in a different format, so compare only the type.
         ("toml" | "yaml", "date" | "datetime" | "time") => true,
         ("nginx", _) => {
             let words: Vec<String> = serde_json::from_str(text).unwrap_or_default();

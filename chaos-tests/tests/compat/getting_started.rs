@@ -75,7 +75,8 @@ async fn readme_shows_postgres_in_the_console_after_three_commands() -> Result<(
     let defaults = "export UNUM_ENDPOINTS=127.0.0.1:7400 UNUMD_LISTEN=127.0.0.1:7400 UNUMD_HTTP_LISTEN=127.0.0.1:7401";
     shell.output(&map_ports(defaults, port)?)?;
     shell.output(&map_database(&commands.join("\n"), &database))?;
-    // Two samples of the database make a chart. Load can delay them, so this waits for a pair without a full interval.
+    // A chart needs two samples of the database. A busy machine can delay the samples, so accept any pair that is less
+    // than a full sampling interval apart.
     let early = "SELECT COUNT(*) > 0 AS early FROM deltas('status', NOW() - INTERVAL 1 HOUR, NOW()) \
                  WHERE node_type = 'postgres' AND interval_s BETWEEN 1 AND 30";
     shell.await_result(&format!("unum sql -e \"{early}\""), "│ early │\n│     1 │\n")?;
@@ -100,7 +101,7 @@ async fn a_secure_cluster_with_a_database_and_a_login_takes_eight_commands() -> 
         } else if command.starts_with("unumd") {
             workstation.output(&format!("(cd cluster/replica-{number}; exec {command} 2>unumd.log) &"))?;
         } else {
-            // A user waits for the replicas to start.
+            // Use a long timeout, because a real user would wait for the replicas to start before running the command.
             let timeout = if command.starts_with("unum setup") { "" } else { " --timeout 2m" };
             printed += &workstation.output(&(command + timeout))?;
         }

@@ -153,8 +153,8 @@ async fn lost_volumes_are_replaced_only_with_a_quorum() -> anyhow::Result<()> {
     set.create(&["unum-0"])?;
     set.until_converged(&["unum-0"]).await?;
 
-    // While the others are down, an empty volume looks like a new deployment. The ID listed for unum-1 is still a
-    // member, and the one for unum-0 is not.
+    // While the other pods are down, a pod with an empty volume cannot be told from a new deployment. The initial
+    // replica ID of `unum-1` is still a cluster member, but that of `unum-0` is not.
     for (pod, initial_id) in [("unum-1", 2), ("unum-0", 1)] {
         let others: Vec<_> = INITIAL_PODS.into_iter().filter(|other| *other != pod).collect();
         others.iter().try_for_each(|other| set.node.kill(other))?;
@@ -174,7 +174,7 @@ async fn lost_volumes_are_replaced_only_with_a_quorum() -> anyhow::Result<()> {
     for pod in lost {
         let names = fs::read_dir(set.node.volume(pod))?.map(|entry| entry.unwrap().file_name().into_string().unwrap());
         assert_eq!(names.filter(|name| name.starts_with("replica-")).count(), 0);
-        // The wait does not delay shutdown.
+        // Waiting for a quorum must not delay shutdown.
         set.node.delete(pod)?;
     }
     let sql = "SELECT bird, (SELECT SUM(id) FROM replicas) AS ids FROM cluster_canary";

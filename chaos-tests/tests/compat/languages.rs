@@ -9,7 +9,8 @@ use unum_chaos_tests::harness::third_party;
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/mysql_clients");
 
-/// The gRPC example is taken from the manual, so that it stays correct.
+/// The manual page with the gRPC example. The test takes the example from this page, so that the documented code stays
+/// correct.
 const PAGE: &str = include_str!("../../../docs/CLIENTS.md");
 
 /// A test client in one language: its command and prerequisites.

@@ -10,7 +10,7 @@ use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, Process, Setup, free_address, run, until};
 use unum_chaos_tests::harness::host::skip_unless;
 
-/// Resolved at run time, because several checkouts may share a target directory.
+/// The path of `file` in `deploy/`. Resolved at run time, because several checkouts may share a target directory.
 fn deploy(file: &str) -> PathBuf {
     Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../deploy").join(file)
 }
@@ -135,7 +135,7 @@ async fn dashboard_and_alerts_match_the_metrics_of_a_real_cluster() -> anyhow::R
     let setup = Setup { certificates: true, ..Setup::plain(3, "[sql]\nresult_rows_max = 1\n") };
     let mut cluster = Cluster::prepare_with(setup)?;
     cluster.start_all().await?;
-    // This raises an alarm.
+    // Raise an alarm by issuing a certificate that expires in two days.
     cluster.authority.as_ref().context("the cluster has a CA")?.issue_for("replica/1", 2)?;
     cluster.signal(1, "HUP")?;
     let prometheus = Prometheus::start(&cluster)?;

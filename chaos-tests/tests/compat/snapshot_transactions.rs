@@ -21,7 +21,8 @@ async fn snapshot_transaction_is_ended_by_the_same_statements_as_in_mariadb() ->
     let mut publisher = publisher(&cluster.client(1)?, "a");
     publisher.push(counter(0)).await?;
     let urls = [format!("127.0.0.1:{}", server.port), cluster.member(1).mysql_addr.clone()];
-    // The statements before the snapshot, and those after another session's write.
+    // Each case has the statements to run before the snapshot starts, and the statements to run after another session
+    // has written.
     let cases = [
         ("SELECT 1", "SELECT 1"),
         ("SELECT 1", "UNLOCK TABLES; SAVEPOINT sp; ROLLBACK TO SAVEPOINT sp; RELEASE SAVEPOINT sp"),

@@ -16,7 +16,7 @@ use self::server::Server;
 
 const MARKER: &str = "Annabel";
 
-/// The executions of the statement in `recorded/rollover`.
+/// A query for the execution count of the statement recorded in `recorded/rollover`.
 const EXECUTIONS: &str =
     "SELECT SUM(exec_count) FROM cluster_statements_summary WHERE digest_text LIKE 'select `note`%'";
 
@@ -53,7 +53,8 @@ impl Monitor {
         Ok(Self { _agent: agent, client: cluster.client(1)?, cluster })
     }
 
-    /// The sorted rows, or the error. A change of settings includes its warnings.
+    /// Runs `sql` and returns its sorted rows, or the error, as text. For a statement that changes settings, the text
+    /// includes the warnings.
     async fn text(&self, sql: &str) -> String {
         let result = match self.client.query(sql).await {
             Ok(result) => result,
@@ -95,7 +96,7 @@ impl Monitor {
         Ok(serde_json::from_str(&report.stdout)?)
     }
 
-    /// Runs a statement once.
+    /// Runs `sql` once, without polling, and asserts that its output contains all of `parts`.
     async fn assert_mentions(&self, sql: &str, parts: &[&str]) {
         let text = self.text(sql).await;
         assert!(parts.iter().all(|part| text.contains(part)), "{sql}: {text}");
@@ -226,7 +227,7 @@ async fn set_config_respects_the_scope_of_each_variable() -> anyhow::Result<()> 
 async fn slow_queries_keep_arriving_when_the_time_zone_is_east_of_the_host() -> anyhow::Result<()> {
     let Some(server) = Server::start().await? else { return Ok(()) };
     let monitor = Monitor::of(&server, "local = false").await?;
-    // The agent filters by time only after the first entry.
+    // Run two slow queries, because the agent filters the slow log by time only after it has seen an entry.
     for count in ["1", "2"] {
         server.run_slow_query().await?;
         monitor

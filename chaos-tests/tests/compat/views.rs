@@ -10,7 +10,8 @@ use unum_chaos_tests::harness::databases::{Database, Kind};
 use unum_chaos_tests::harness::host::{is_installed, skip};
 use unum_client::{DataType, Table};
 
-/// Both servers must answer each line alike. `cluster_t` has the columns `id`, `grp` and `note`.
+/// Statements, one per line, for which both servers must return the same result. `cluster_t` has the columns `id`,
+/// `grp` and `note`.
 const SCRIPT: &str = r#"
 CREATE VIEW plain AS SELECT id, grp AS Team, id * 2, 'it''s', "a\\b" AS `odd ``name` FROM cluster_t -- comment
 SELECT * FROM plain ORDER BY id

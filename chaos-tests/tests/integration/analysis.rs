@@ -65,7 +65,7 @@ impl Database {
         let wait = |number: u64| -> Row {
             vec![("waiting_id", (100 + number).into()), ("blocking_id", 7u64.into()), ("seconds", 30.0.into())]
         };
-        // The time makes each push differ. An unchanged one would be committed later.
+        // Vary `transaction_s` so that every push differs, because an unchanged push would be committed only later.
         let holder: Row = vec![
             ("transaction_s", (30.0 + elapsed_s).into()),
             ("id", 7u64.into()),
@@ -153,7 +153,7 @@ async fn an_incident_alerts_once_with_its_cause_and_resolves_only_when_it_ends()
         assert!(alert["annotations"][annotation].to_string().contains("support"), "{alert}");
     }
 
-    // Afterwards, the samples of an ordinary reference would all be inside the incident.
+    // Continue the incident until an ordinary reference period would lie entirely within it.
     assert_eq!(database.run(42, WAITERS).await?, ["firing"]);
     let leader = cluster.leader(1).await?;
     assert!(cluster.metric(leader, "unum_analysis_cpu_seconds_sum").is_some_and(|seconds| seconds > 0.0));
@@ -208,7 +208,8 @@ async fn analysis_obeys_grants_and_purges_and_reports_its_failures() -> anyhow::
         assert!(error.contains(message), "{sql}: {error}");
     }
 
-    // The incident ends, but the check that has a row per node fails.
+    // End the incident, but make the analysis fail: one of its queries returns a row per node, which exceeds the
+    // lowered row limit.
     root.query("SET CONFIG unum `sql.result_rows_max` = 100 WAIT 60s").await?;
     for number in 0..100 {
         let node = NodeDescription::new(NodeKey::parse("worker", &format!("w{number}"))?);

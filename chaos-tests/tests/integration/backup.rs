@@ -204,7 +204,7 @@ async fn restore_accepts_a_fresh_volume() -> anyhow::Result<()> {
     let file = cluster.dir().join("backup").display().to_string();
     let saved = cluster.unum(&["backup", "save", &file])?;
     let volume = cluster.dir().join("volume");
-    // The second is left by an interrupted restore.
+    // `.unfinished/sled` simulates the leftovers of an interrupted restore.
     for name in ["lost+found", ".unfinished/sled"] {
         std::fs::create_dir_all(volume.join(name))?;
     }

@@ -180,7 +180,8 @@ async fn wiped_initial_member_discovers_the_cluster_through_replacement_replicas
 async fn a_new_replica_reaches_its_feature_level_before_it_serves_clients() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     cluster.client(1)?.query("ALTER HISTORY SIZE 8 MIB").await?;
-    // The statement alone would lose the race only on a busy host.
+    // Also check the order of the log messages. The statement above would expose a late rise of the feature level only
+    // on a busy host.
     let log = until("the start is logged", async || Some(cluster.log(1)).filter(|log| log.contains("replica started")))
         .await?;
     let (before, after) = log.split_once("replica started").unwrap();

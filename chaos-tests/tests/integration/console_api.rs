@@ -196,7 +196,8 @@ async fn session_expires_unless_the_replica_that_issued_it_renews_it() -> Result
     let cookie = console.send("POST /v1/session", LOGIN)?.cookie()?;
     let (user, since, seen_at, until_us, ends_at_us) = payload(&cookie)?;
     assert_eq!((ends_at_us - until_us + MINUTE_US / 2) / MINUTE_US, 12 * 60 - 15);
-    // Instead of waiting, sign the token as it would be with these minutes left.
+    // Instead of waiting for the token to age, sign tokens with `token_min` minutes left until expiry and `session_min`
+    // until the session ends.
     let now_us = until_us - 15 * MINUTE_US;
     let aged = |http: &Http, token_min: i64, session_min: i64| {
         let token =
@@ -382,14 +383,14 @@ async fn concurrent_reports_are_limited_and_stop_when_their_client_disconnects()
         let reached = until_in(Duration::from_secs(within_s), "the report queries match", is_reached).await;
         reached.with_context(|| format!("expected {count}: {:?}", running()))
     };
-    // The second round needs the slots of the first.
+    // Run twice, to check that the first round releases its report slots.
     for _ in 0..2 {
         let clients = [http.start("POST /v1/report", &request)?, http.start("POST /v1/report", &request)?];
         await_running(2, 60).await?;
         let third = http.send("POST /v1/report", &request)?;
         assert_eq!((third.status, third.header("retry-after")), (429, Some("1")));
         drop(clients);
-        // Left alone, the queries would wait for a minute.
+        // Disconnecting must cancel the queries, which would otherwise wait for a minute.
         await_running(0, 30).await?;
     }
     Ok(())

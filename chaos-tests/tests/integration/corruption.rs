@@ -114,7 +114,8 @@ fn log(line: &str) -> Option<(u64, &str)> {
     Some((first.parse().ok()?, rest))
 }
 
-/// The log may start earlier than before, because purges are not synced and are simply repeated.
+/// Whether the log in the `damaged` report starts no later than in the intact report `whole`. An earlier start is
+/// harmless, because log purges are not synced and are simply repeated.
 fn begins_no_later(damaged: &str, whole: &str) -> bool {
     let first = |report: &str| report.lines().find_map(log).map(|(first, _)| first);
     first(damaged).zip(first(whole)).is_some_and(|(damaged, whole)| damaged <= whole)

@@ -4,7 +4,7 @@ use unum_chaos_tests::counter::publisher;
 use unum_chaos_tests::harness::cluster::Cluster;
 use unum_client::{Client, DataType, Kept, Table, TableSnapshot, Value};
 
-/// The size of this table requires several parts.
+/// The number of rows in the test table, enough to require a multipart push.
 const ROWS: u64 = 6_000;
 
 fn statements(counts: impl Fn(u64) -> Value) -> TableSnapshot {
@@ -40,7 +40,7 @@ async fn pushes_stay_deltas_across_failover_and_restart() -> anyhow::Result<()> 
     let received = |cluster: &Cluster| total(cluster, "unum_push_received_bytes_total");
     assert!(received(&cluster) > 600_000.0);
     for turn in 1..=3 {
-        // The replica that is killed has received none of the bytes that are counted.
+        // Kill the leader before reading the byte counters, so that the measurement covers only the surviving replicas.
         let leader = cluster.leader(1).await?;
         cluster.kill(leader)?;
         let before = received(&cluster);
@@ -56,7 +56,8 @@ async fn pushes_stay_deltas_across_failover_and_restart() -> anyhow::Result<()> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn delta_without_its_base_is_resent_in_full_without_duplicating_appended_rows() -> anyhow::Result<()> {
-    // The replica's own deltas can fall back too, and would be counted.
+    // Make the replica publish rarely. Its own delta pushes can also fall back to full pushes, which would distort the
+    // count.
     let cluster = Cluster::start_with(1, "[publish]\ninterval_ms = 60000").await?;
     let client = cluster.client(1)?;
     let mut node = publisher(&client, "a");

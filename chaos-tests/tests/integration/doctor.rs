@@ -55,7 +55,7 @@ fn assert_nothing_passed(done: &Finished) {
 async fn reports_each_stage_from_bootstrap_to_total_outage() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(3, RELAXED)?;
     (1..=3).try_for_each(|id| cluster.spawn(id))?;
-    // The other members must be discovered.
+    // Pass only one endpoint, so that `unum doctor` must discover the other members.
     let flags = [format!("--endpoints={}", cluster.member(1).addr)];
     assert_nothing_passed(&expect(&[], &flags, 1, &[("FAILED", "quorum", "not bootstrapped")]).await);
 

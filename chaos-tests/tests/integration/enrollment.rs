@@ -197,7 +197,7 @@ async fn host_enrollment_token_authorizes_only_the_nodes_of_that_host() -> anyho
     }
     assert_denied("a node certificate", push(&client(authority.certificates("node/host/db1")?)?, "db", "db1__b").await);
 
-    // A user gets the statement that grants the access.
+    // For a user, the denial includes the statement that grants the missing privilege.
     admin.query("CREATE USER ann").await?;
     let ann = client(authority.certificates("user/ann")?)?;
     let why = push(&ann, "my-db", "a").await.unwrap_err().to_string();

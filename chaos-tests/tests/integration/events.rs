@@ -35,7 +35,8 @@ async fn a_recorded_event_reaches_the_table_the_history_and_the_report_once() ->
     }
     assert_eq!(client.query("SELECT * FROM cluster_database_events").await?.row_count(), 3);
 
-    // This also shows that the search for markers can find one in each kind of place.
+    // This also serves as a control for `markers::find`, which must detect the marker in a table, the history, the
+    // report and a file.
     let found = markers::find(&cluster, &["Shop42"]).await?.join("\n");
     for place in ["table cluster_database_events", "table history.`database_events`", "the report", "/history/"] {
         assert!(found.contains(place), "{place} is not among:\n{found}");

@@ -154,7 +154,8 @@ async fn samples_are_lost_only_when_no_member_has_them() -> anyhow::Result<()> {
     let mut model = Model::new(&cluster).await?;
     let client = model.client.clone();
     model.sample(2).await?;
-    // Otherwise a restart would write the samples again from the log.
+    // Push until every replica has taken Raft snapshots. Otherwise, a restart would recreate the samples by replaying
+    // the log.
     let mut filler = publisher(&client, "filler");
     let mut value = 0;
     while (1..=3).any(|replica| cluster.metric(replica, "unum_raft_snapshots_asked_total") < Some(2.0)) {
@@ -190,7 +191,8 @@ async fn a_replica_that_is_low_on_space_skips_samples_and_copies_them_later() ->
     let mut model = Model::new(&cluster).await?;
     let client = model.client.clone();
     cluster.make_leader(1).await?;
-    // A replica that publishes its settings later would inherit the reserve.
+    // Wait for both replicas to publish their settings. A replica that published them after the change below would
+    // inherit the huge disk reserve.
     let nodes = "SELECT DISTINCT node_id FROM cluster_config";
     until("both publish their settings", async || client.query(nodes).await.ok().filter(|rows| rows.row_count() == 2))
         .await?;

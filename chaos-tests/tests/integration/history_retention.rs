@@ -87,7 +87,8 @@ async fn full_disk_deletes_the_oldest_block_locally_and_the_block_expires_once_n
         let options = format!("remount,size={}", 5 * MIB + MIB / 2);
         sh("mount", &["-o", &options, &directories[replica - 1].to_string_lossy()])
     };
-    // Until all have sealed the block, a full replica can copy those of its samples that fit.
+    // Wait until every replica has sealed the block. Before that, a replica with a full disk could still copy the
+    // block's samples that fit.
     for replica in 1..=3 {
         until_files(replica, 2).await?;
     }

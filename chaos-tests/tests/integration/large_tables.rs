@@ -201,7 +201,8 @@ async fn appended_rows_appear_once_after_another_node_is_dropped() -> anyhow::Re
     Ok(())
 }
 
-/// `statements_summary` has over 100 columns, so padding makes three of them many times larger.
+/// The push has three of the more than 100 columns of `statements_summary`, so filling in the missing columns makes it
+/// many times larger.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
 async fn follower_accepts_a_large_push_with_few_of_the_columns_of_a_builtin_table() -> anyhow::Result<()> {
@@ -210,7 +211,8 @@ async fn follower_accepts_a_large_push_with_few_of_the_columns_of_a_builtin_tabl
     let columns =
         [("digest", DataType::Text, ""), ("digest_text", DataType::Text, ""), ("exec_count", DataType::UInt64, "")];
     let mut publisher = publisher(&follower, "a");
-    // Too large for a relayed push once padded, and then also for a batch.
+    // With the missing columns filled in, 3,000 rows exceed the size limit of a relayed push, and 10,000 also exceed
+    // that of a batch.
     for rows in [3_000_u64, 10_000] {
         let row = |table: Table, n: u64| table.row([format!("{rows}.{n}").into(), "SELECT ?".into(), n.into()]);
         publisher.push_whole(vec![(0..rows).fold(Table::new("statements_summary", &columns)?, row).snapshot()]).await?;

@@ -327,7 +327,7 @@ async fn column_types_widen_with_later_pushes() -> anyhow::Result<()> {
         refused.contains("Text(\"x\") of node db/1 in cluster_metrics.a cannot be converted to BIGINT"),
         "{refused}"
     );
-    // Without a string in `c`, the leader would narrow it again within a second.
+    // Keep a string in `c`. Otherwise, the leader would narrow the column's type again within a second.
     publisher.push_whole(vec![table("a,b,c\n7,8,text\n")?]).await?;
     client.query("ALTER TABLE cluster_metrics MODIFY a BIGINT").await?;
     client.query("ALTER TABLE cluster_metrics DROP COLUMN b").await?;

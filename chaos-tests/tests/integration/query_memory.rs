@@ -23,7 +23,7 @@ const VALUE_BYTES: usize = 4000;
 /// The pause between the queries of one client.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Each reads 28 MB. `$A` and `$B` are consecutive samples.
+/// History queries that each read 28 MB. `$A` and `$B` stand for the IDs of consecutive samples.
 const HISTORY_QUERIES: [&str; 7] = [
     "SELECT MAX(LENGTH(value)) FROM history.load WHERE sample_id = $B",
     "SELECT value FROM history.load WHERE sample_id = $B",
@@ -215,7 +215,8 @@ async fn each_kind_of_heavy_query_stays_within_the_memory_limit() -> anyhow::Res
     let mut failed = Vec::new();
     for sql in CURRENT_QUERIES.map(String::from).into_iter().chain(at_sample(IN_SECOND_BLOCK)).chain(at_sample(sealed))
     {
-        // Memory that the allocator has kept would hide growth, so restart and let it return the garbage of startup.
+        // Memory retained by the allocator would hide growth. Restart the replica, then give the allocator time to
+        // release the memory freed after startup.
         cluster.stop(1)?;
         cluster.start_all().await?;
         evaluate_rule(&root, &root).await?;

@@ -129,7 +129,7 @@ async fn replica_left_behind_by_a_rollback_serves_no_diverged_reads() -> anyhow:
     }
 
     cluster.spawn(leader)?;
-    // The count covers pushes 2 to 20, plus the replicas' own.
+    // The alarm's value counts the revisions that only this replica has: pushes 2 to 20, plus the replicas' own pushes.
     let counted = async || {
         let sql = format!("SELECT value FROM alarms WHERE alarm = 'left_behind' AND replica = {leader}");
         client.query(&sql).await.ok()?.rows().next()?.get::<u64>("value").ok().filter(|value| *value >= 19)

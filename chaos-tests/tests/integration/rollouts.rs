@@ -25,7 +25,8 @@ async fn reaches(client: &Client, id: u64, expected: &str) -> anyhow::Result<()>
     Ok(())
 }
 
-/// Expects one rollout that the guard has paused, and that `dba` lacks `CONFIG`.
+/// Checks the privileges needed to read rollouts. Requires one rollout that its guard has paused, and a user `dba`
+/// without the `CONFIG` privilege.
 async fn check_read_privileges(root: &Client, dba: &Client) -> anyhow::Result<()> {
     let findings = "SELECT 1 FROM inspection.findings WHERE rule = 'rollout_stopped'";
     until_rows(root, findings, 1).await?;
@@ -148,7 +149,8 @@ async fn builtin_finding_on_the_standby_trips_the_guard_before_the_primary_chang
         sample_quickly(&client, &["lock_wait"]).await?;
         until_rows(&client, "SELECT 1 FROM cluster_replication", 2).await?;
         until_sampled(&client, 3).await?;
-        // The statement asks for one stage, and the primary's name sorts first.
+        // The primary must get its own final stage, although the statement requests one stage and the primary's name
+        // sorts first.
         let id = first(&client, "SET CONFIG app mode = 'locking' ROLLOUT 100% BAKE 1h", "change_id").await?;
         let stages = "SELECT stage, node_id FROM inspection.rollout_nodes ORDER BY stage";
         assert_eq!(rows(&client, stages).await?, ["1|standby", "2|primary"]);

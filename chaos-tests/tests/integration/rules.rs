@@ -32,7 +32,7 @@ async fn finding_survives_failover_and_restarts_and_refers_to_the_sample_that_tr
     let leader = cluster.leader(1).await?;
     cluster.kill(leader)?;
     node.push(counter(12)).await?;
-    // The rule's FOR time.
+    // Wait for the rule's `FOR` duration to elapse.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let fired = evaluate(&client).await?;
     let tidb = "SELECT RULE, ITEM, TYPE, INSTANCE, VALUE, REFERENCE, SEVERITY, DETAILS FROM information_schema.inspection_result";

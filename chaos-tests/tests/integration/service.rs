@@ -30,7 +30,8 @@ async fn blocked_log_output_stalls_neither_replica_nor_agent() -> anyhow::Result
     let agent = ["agent", "--node-type", "tikv", "--id", "1", "--interval", "20ms", "--endpoints"].map(str::to_owned);
     let args = [&words[..], &agent[..], &[cluster.endpoints().join(",")]].concat();
     let agent = Process::spawn(Path::new("env"), &args, &cluster.dir().join("agent.log"))?;
-    // Each push logs more than one page, and a pipe holds sixteen.
+    // Wait for enough pushes to fill the pipe. Each push logs more than one memory page, and a pipe buffers sixteen
+    // pages.
     let (client, sequence) = (cluster.client(1)?, "SELECT CAST(sequence AS SIGNED) AS n FROM nodes WHERE id = '1'");
     until("the agent pushes", async || number(&client, sequence).await.filter(|now| *now > 100)).await?;
     let began = Instant::now();

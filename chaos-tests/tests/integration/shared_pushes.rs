@@ -30,14 +30,15 @@ async fn publishers_that_share_a_client_each_get_the_outcome_of_their_own_push()
         assert!(push_all(&mut publishers, value).await.iter().all(Result::is_ok));
     }
 
-    // The reply to a cancelled push must not shift the later ones.
+    // The reply to a cancelled push must not be mistaken for the reply to a later push.
     root.publisher(NodeDescription::new(key(3))).taking_over().register().await?;
     assert!(publishers[0].push(counter(-1)).now_or_never().is_none());
     let results = push_all(&mut publishers, 4).await;
     assert_eq!(failed(&results), [3]);
     assert!(matches!(&results[3], Err(Error::Refused(why)) if why.contains("db/n3")), "{results:?}");
 
-    // A denial ends the stream. The pushes behind it were already running, so their retries are duplicates.
+    // A denied push ends the shared stream. The later pushes on that stream were already running, so their retries are
+    // duplicates.
     root.query("REVOKE PUSH AS TYPE other FROM ann").await?;
     let results = push_all(&mut publishers, 5).await;
     assert_eq!(failed(&results), [3, 7]);

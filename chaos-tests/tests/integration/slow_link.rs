@@ -9,8 +9,9 @@ use unum_chaos_tests::counter::{counter_with, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Cluster, Process, Setup, binary, free_address, run, until};
 use unum_chaos_tests::harness::proxy;
 
-/// The link carries `TURN_BYTES` per `TURN`, so it breaks after at least 3 s. The sender keeps its snapshot for a resumption
-/// only if the transfer lasted 2 s; a shorter one may start again.
+/// The throttling interval: the link carries `TURN_BYTES` per `TURN`. At this rate, the transfer runs for at least 3 s
+/// before the link breaks. The sender keeps its snapshot for resumption only if the transfer lasted 2 s, so a shorter
+/// transfer might restart from the beginning.
 const TURN: Duration = Duration::from_millis(20);
 const TURN_BYTES: usize = 16 * 1024;
 

@@ -117,7 +117,7 @@ fn pd(pds: &Mutex<Pds>, own: &str, method: &str, path: &str, body: &str) -> Answ
             };
         }
         (_, "config", Some(leader)) => {
-            // As before PD 8.5.5.
+            // Like PD before 8.5.5, return the leader's configuration unless the request disables forwarding.
             let own = if method == LOCAL_GET { own } else { leader };
             json!({ "name": own, "log": { "level": "info" }, "schedule": { "leader-schedule-limit": pds.limit, "enable-one-way-merge": "false" } })
         }

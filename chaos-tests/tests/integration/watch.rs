@@ -19,7 +19,7 @@ use unum_client::{Client, DataType, Error, ErrorCode, QueryError, Table, TableSn
 const FAST: Duration = Duration::from_millis(100);
 const COUNTER: &str = "SELECT value FROM cluster_counter";
 
-/// A watch over a column `value`, and the sum of its batches.
+/// A watch on a query with a `value` column, and the result accumulated from its batches.
 struct Watcher {
     watch: Watch,
     revision: u64,
@@ -41,7 +41,8 @@ impl Watcher {
         Ok(())
     }
 
-    /// Applies batches up to a revision, and checks the values and their copies. Returns the last batch.
+    /// Applies batches until `revision` is reached, and checks that the result has exactly the `(value, count)` pairs
+    /// in `values`. Returns the last batch.
     async fn expect(&mut self, revision: u64, values: &[(i64, i64)]) -> Result<WatchBatch> {
         loop {
             let batch = timeout(WAIT_TIMEOUT, self.watch.next()).await??;
@@ -182,7 +183,7 @@ async fn applying_all_watch_batches_reproduces_the_query_result() -> Result<()> 
     assert_eq!((clock.next().await?.counts, clock.next().await?.counts), (vec![1], vec![-1, 1]));
     drop((watcher, clock));
 
-    // This result needs several messages and several pieces of an event.
+    // This result is large enough to span several gRPC messages, and several chunks of one server-sent event.
     node.push(numbers(&(0..10_000).collect::<Vec<_>>())?).await?;
     let large = "SELECT value, REPEAT('x', 200) AS text FROM cluster_counter";
     assert_eq!(client.watch(large).await?.next().await?.counts, vec![1; 10_000]);
@@ -331,7 +332,8 @@ async fn lost_access_ends_an_idle_watch() -> Result<()> {
         let revoked_at = root.query(statement).await?.revision;
         let failure = watcher.failure().await?;
         assert_eq!(failure.code, ErrorCode::PermissionDenied, "{statement}: {failure}");
-        // A revoked certificate's connection closes within about two seconds instead.
+        // Only password logins are guaranteed no batch after the revocation. With a revoked certificate, the connection
+        // closes within about two seconds.
         assert!(!has_password || watcher.revision < revoked_at, "{statement}: a batch at {}", watcher.revision);
     }
     Ok(())
@@ -449,7 +451,7 @@ async fn watches_are_listed_and_can_be_killed_from_any_replica() -> Result<()> {
     other.query(&format!("KILL QUERY {}", find(&format!("info = '{COUNTER}'")).await?)).await?;
     assert_eq!(idle.failure().await?.code, ErrorCode::Killed, "a killed watch must not fail over");
 
-    // A run that takes most of the interval stretches it.
+    // A watch is throttled to a longer interval if its query takes most of the requested interval.
     let mut slow = Watcher::start(&client, "SELECT value, SLEEP(0.3 + value) FROM cluster_counter").await?;
     let id = find("info LIKE '%SLEEP%' AND state = 'throttled'").await?;
     node.push(counter(600)).await?;

@@ -38,7 +38,7 @@ async fn webhooks_get_each_burst_once_across_failover() -> anyhow::Result<()> {
         Vec::from_iter(receiver.messages(name).into_iter().filter(|message| message.to_string().contains(rule)))
     };
     assert_eq!(["is_critical", "is_warning", "is_info"].map(|rule| about("json", rule).len()), [1, 1, 0]);
-    // This takes several requests, during which the progress of the other webhooks is committed.
+    // Delivery to `small` takes several requests, during which the progress of the other webhooks is committed.
     assert_eq!(receives("small", 20).await?, firing);
     let chat = about("chat", "is_");
     let text = chat[0]["text"].as_str().unwrap();

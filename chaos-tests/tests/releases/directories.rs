@@ -5,7 +5,8 @@ use std::path::Path;
 use unum_chaos_tests::harness::release::{Fixture, RELEASES};
 use unum_client::Client;
 
-/// Serves the directory of every release that has this kind, then its backup.
+/// For every release that has the fixture `kind`, runs a replica on the fixture's data directory, and then on a restore
+/// of its backup.
 async fn verify(kind: &str) -> anyhow::Result<()> {
     let releases = Path::new(RELEASES).read_dir()?.map(|release| release.unwrap());
     let releases: Vec<_> = releases.filter(|release| release.path().join(format!("{kind}.tar.gz")).exists()).collect();

@@ -27,7 +27,8 @@ use unum_chaos_tests::harness::http::Http;
 
 type Items = BTreeSet<String>;
 
-/// Column types that 99fde63 changed: how the line ends in 36a310a, and the new type. The upgrade guide lists them.
+/// The column types that release 99fde63 changed, as listed in the upgrade guide. Each pair is the end of a line
+/// recorded for release 36a310a, and the new type.
 const CONTRADICTIONS: [(&str, &str); 3] = [
     ("\tboolean", "tinyint(1)"),
     ("\ttimestamp", "timestamp(6)"),

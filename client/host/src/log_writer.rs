@@ -15,7 +15,7 @@ use tracing_subscriber::fmt::MakeWriter;
 /// Queue capacity. Further lines are dropped.
 const LINES_MAX: usize = 4096;
 
-/// Longer lines are truncated.
+/// The maximum length of a log line. Longer lines are truncated.
 const LINE_BYTES_MAX: usize = 16 * 1024;
 
 /// Poll interval while the queue is full.

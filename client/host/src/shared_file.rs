@@ -14,7 +14,7 @@ use unum_proto::io_error;
 
 use crate::subprocess::{Helper, Kind, Program, as_bytes};
 
-/// Pause between the two reads that must match.
+/// The pause between two consecutive reads of a file, which must match to show that it is not being written.
 const STILL_PAUSE: Duration = Duration::from_millis(50);
 
 /// Read attempts before reporting that a file keeps changing.

@@ -25,7 +25,8 @@ const BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// How much of a file's tail is read initially, and after falling too far behind.
 const BEFORE_BYTES: u64 = 1024 * 1024;
 
-/// The bytes before the read position that must be unchanged. A truncated file may have regrown to any length.
+/// The number of bytes before the read position that are compared to detect truncation. The file size is not enough,
+/// because a truncated file may have regrown to any length.
 const FINGERPRINT_BYTES: u64 = 1024;
 
 /// The maximum number of files that one request reads, and whose positions are remembered.
@@ -51,13 +52,13 @@ pub struct Chunk {
     /// The bytes.
     #[serde(with = "as_bytes")]
     pub bytes: Vec<u8>,
-    /// Whether they continue the previous chunk's file.
+    /// Whether this chunk is from the same file as the previous chunk.
     pub is_same_file: bool,
-    /// The number of bytes that were skipped before them. If there are any, the chunk may start within a line.
+    /// The number of bytes skipped before this chunk. If non-zero, the chunk may start mid-line.
     pub skipped_bytes: u64,
-    /// Whether they were written before the helper process started.
+    /// Whether this chunk was written before the helper process started.
     pub is_backlog: bool,
-    /// Whether they reach the end of the file.
+    /// Whether this chunk reaches the end of the file.
     pub is_at_end: bool,
 }
 
@@ -144,7 +145,8 @@ impl OpenFile {
         Ok(Chunk { is_at_end: (bytes.len() as u64) < bytes_max, bytes, is_same_file, skipped_bytes, is_backlog: false })
     }
 
-    /// The file to which the writer has moved on. A rotated file is written to until its replacement has content.
+    /// The log file that the writer has switched to, if any. A rotated file counts as active until its replacement has
+    /// content.
     fn successor(&self, request: &Request) -> Result<Option<PathBuf>, Error> {
         let is_next = |metadata: &Metadata| id_of(metadata) != self.id && metadata.len() > 0;
         let own = self.file.metadata()?;
@@ -202,7 +204,7 @@ impl Kind for Follower {
             Err(error) if chunks.iter().all(|chunk| chunk.bytes.is_empty()) => {
                 Err(io_error::explain_at(&request.path, &error))
             }
-            // The next request reports a lasting error.
+            // Return the chunks read so far. If an error persists, the next request reports it.
             _ => Ok(chunks),
         }
     }
@@ -218,7 +220,7 @@ impl Follower {
         };
         let mut budget = BYTES_MAX;
         while chunks.len() < FILES_MAX {
-            // Look first: once the successor has content, the current file is complete.
+            // Check for a successor before reading: once the successor has content, the current file is complete.
             let successor = current.successor(request)?;
             let chunk = current.read(budget, request.behind_bytes_max)?;
             budget -= chunk.bytes.len() as u64;

@@ -2,7 +2,8 @@
 
 use crate::remedy::{Remedies, first_match};
 
-/// A flag that the command must have, other names, and the tip for them.
+/// Tips for the flags of other programs. Each entry has a flag that identifies the commands it applies to, the foreign
+/// flags separated by spaces, and the tip.
 #[rustfmt::skip]
 const FLAGS: &[(&str, &str, &str)] = &[
     ("execute", "-c -q --command --query --sql", "use -e 'SQL'"),
@@ -100,7 +101,7 @@ pub fn remedy(message: &str) -> Option<&'static str> {
 
 /// The tip for another program's flag, given the long `flags` of the command.
 pub fn equivalent(typed: &str, flags: &[&str]) -> Option<&'static str> {
-    // `-data-dir` is reported as `-d`, but is not that flag.
+    // The argument parser reports `-data-dir` as `-d`. Give no tip for `-d` in that case.
     if arguments().iter().any(|word| word.starts_with(typed) && flags.contains(&name(word).trim_start_matches('-')))
         && typed.len() == 2
     {

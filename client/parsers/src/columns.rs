@@ -19,7 +19,7 @@ use super::sheet::{Cell, Sheet};
 const NAMES: [&str; 6] =
     ["Mounted on", "Local Address:Port", "Peer Address:Port", "Local Address", "Foreign Address", "Response time"];
 
-/// Lines that are tried as a header.
+/// The maximum number of lines that are tried as the header.
 const HEADERS_MAX: usize = 100;
 
 /// A column name and its character range in the header.

@@ -8,7 +8,8 @@ use super::report::Report;
 pub(super) struct Comments {
     /// The line and the quoted text of the first row that starts with a marker.
     first: Option<(u64, String)>,
-    /// Whether the marker is not simply part of every value, as in a column of colors such as `#ff0000`.
+    /// Whether the marker looks like a real comment. False if it merely starts every value, as in a column of colors
+    /// such as `#ff0000`.
     stands_out: bool,
 }
 
@@ -17,7 +18,7 @@ impl Comments {
         let text = text.trim_start();
         let after_marker = text.strip_prefix('#').or_else(|| {
             let rest = text.strip_prefix("//").or_else(|| text.strip_prefix("--"))?;
-            // These also start network paths, flags and placeholders.
+            // `//` and `--` also start network paths, flags and placeholders.
             let is_path = || rest.split([',', ';', '\t', ' ']).next().is_some_and(|host| host.contains('/'));
             let is_text = rest.strip_prefix(' ').is_some_and(|rest| rest.starts_with(char::is_alphanumeric));
             (is_text || (text.starts_with("//") && !is_path())).then_some(rest)

@@ -8,7 +8,7 @@ use super::error::{at, line_of};
 use super::number::is_digits;
 use super::report::Report;
 
-/// Sixteen times the row size limit.
+/// The maximum length of an input line: sixteen times the row size limit.
 const LINE_BYTES_MAX: usize = 1024 * 1024;
 
 /// Decodes the input. Plain UTF-8 is not copied.

@@ -116,7 +116,7 @@ pub(super) fn check_list(
     };
     let has_no_rows = |value: Json<'_>| value.text() == "null" || (value.is_array() && is_empty(value));
     let mut others = object.members().filter(|(other, _)| other.text() != key.text());
-    // Another member that holds the rows in other responses.
+    // Look for another member that may be the real row list, even if it is empty in this response.
     let rival = others.clone().filter(|_| !is_list_key(key)).find(|(other, value)| match is_list_key(*other) {
         true => has_no_rows(*value) || value.is_array() || value.is_object(),
         false => value.is_array() && is_empty(*value) && !is_side_key(*other),
@@ -139,8 +139,8 @@ pub(super) fn check_list(
     Ok(())
 }
 
-/// Warns if an object that is read as one row seems to contain the rows. Among several objects, nested lists are
-/// normal, and only the usual keys of an envelope count.
+/// Warns if an object that is read as one row seems to wrap a list of rows. If the input has several objects, nested
+/// lists are normal, so only the usual response envelope keys trigger the warning.
 pub(super) fn check_row(object: Json<'_>, is_alone: bool, line: u64, report: &mut Report) {
     let mut paths = Vec::new();
     find_lists(object, "", DEPTH_MAX, is_alone, &mut paths);

@@ -15,13 +15,13 @@ use super::report::Report;
 use super::sheet::{Entry, Kind, Sheet};
 use super::{datetime, number};
 
-/// The number of values that decide whether a TEXT column deserves a warning.
+/// The number of values sampled to decide whether to warn about a TEXT column.
 const SAMPLE_VALUES: usize = 1000;
 
 /// Common placeholders for a missing value, in lowercase.
 const PLACEHOLDERS: [&str; 12] = ["", "-", "--", "?", "n/a", "na", "nan", "nil", "none", "null", "\\n", "<none>"];
 
-/// Last words in the names of columns whose commas and spaces separate the items of a list.
+/// Column name suffixes which indicate that commas and spaces in a value separate list items.
 const LIST_NAMES: [&str; 6] = ["codes", "ids", "list", "port", "ports", "vlans"];
 
 /// The decimal separators with which all values of a column are numbers.
@@ -198,7 +198,7 @@ impl<'a> Inference<'a> {
         };
         let is_comma_file = self.is_semicolon_file() && self.has_commas;
         let is_comma = match separators {
-            // Outside such files, `3,5` can be a list.
+            // `3,5` can be a list, unless the file is semicolon-separated and has decimal commas.
             Separators::Comma => {
                 let is_certain = |value: Entry<'_>| value.text.contains(',') && value.text.contains(['.', '\u{a0}']);
                 self.options.decimal.is_some() || is_comma_file || self.values(position).any(is_certain)
@@ -216,7 +216,8 @@ impl<'a> Inference<'a> {
             let reason = "is ambiguous; pass --decimal point if the comma separates thousands, or --decimal comma";
             return Err(Some((value, reason.into())));
         }
-        // A program that pads `1.2` to `1.200` would also pad `56`.
+        // A column with both `1.200` and `56` suggests a thousands separator: a program that pads `1.2` to `1.200`
+        // would also pad `56`.
         let looks_grouped = self.values(position).any(|value| !value.text.contains('.'))
             && self.values(position).any(|value| value.text.contains('.') && value.text.ends_with('0'));
         if is_comma_file || (!self.has_points && (self.has_commas || self.is_semicolon_file() || looks_grouped)) {
@@ -302,7 +303,7 @@ impl<'a> Inference<'a> {
 
     /// Warns about dates that a spreadsheet exported as day numbers.
     fn check_serial_dates(&self, position: usize, report: &mut Report) {
-        /// The years 1982 to 2064.
+        /// The spreadsheet day numbers for the years 1982 to 2064.
         const DAYS: std::ops::Range<f64> = 30_000.0..60_000.0;
         let name = self.name(position);
         let is_temporal = |word: &str| matches!(word, "date" | "day" | "datetime" | "timestamp" | "time" | "at" | "ts");
@@ -425,7 +426,8 @@ impl<'a> Inference<'a> {
     }
 }
 
-/// The value that prevents a type, if there is one to report, and the rest of the sentence that explains it.
+/// The value that keeps a column from having a type, if there is one to report, and the explanation that ends the
+/// message.
 type Obstacle<'a> = Option<(Entry<'a>, String)>;
 
 type Predicate = fn(Entry<'_>) -> bool;

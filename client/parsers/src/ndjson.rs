@@ -47,7 +47,8 @@ pub(super) fn add_object(object: Json<'_>, line: u64, order: KeyOrder, sheet: &m
         object.members().take(COLUMNS_MAX + 1).map(|(key, value)| Ok((key.string()?, value.cell(normalizes)?)));
     let members = members.collect::<Result<Vec<_>, String>>();
     let mut members = members.map_err(|what| at(line, what, "correct the value, or select other rows with --path"))?;
-    // An object that was cut short above must stay over the limit.
+    // Do not deduplicate an object that was truncated above, because it must still exceed the column limit to be
+    // rejected.
     if normalizes && members.len() <= COLUMNS_MAX {
         let is_last = |index: usize| members[index + 1..].iter().all(|(key, _)| *key != members[index].0);
         let mut keeps = (0..members.len()).map(is_last).collect::<Vec<_>>().into_iter();

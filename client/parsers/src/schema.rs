@@ -57,7 +57,8 @@ impl FromStr for Columns {
     }
 }
 
-/// The SQL parser recurses on nested types and expressions, so a long definition could overflow the stack.
+/// The maximum number of tokens in a column definition. The SQL parser recurses on nested types and expressions, so a
+/// long definition could overflow the stack.
 const DEFINITION_TOKENS_MAX: usize = 32;
 
 fn has_long_definition(tokens: &[Token]) -> bool {

@@ -188,7 +188,7 @@ impl Sheet {
     }
 
     fn store(&mut self, row: usize, position: usize, cell: &Cell<'_>) -> Result<(), Invalid> {
-        /// Longer text is neither a number nor a timestamp.
+        /// The maximum length of text that can be a number or a timestamp.
         const SCALAR_BYTES_MAX: usize = 64;
         let text: &str = &cell.text;
         if self.is_null(text) {

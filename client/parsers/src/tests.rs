@@ -6,7 +6,8 @@ use unum_proto::model::limits::COLUMNS_MAX;
 
 use super::*;
 
-/// Parses and compares: the columns as `name TYPE`, and the rows, or a part of the error.
+/// Parses `text` and asserts the `expected` result: either the columns as `name TYPE` with the rows, or a substring of
+/// the error.
 fn check(format: Format, text: &str, schema: Option<&str>, expected: Result<(&str, Vec<Vec<Value>>), &str>) {
     let parsed = schema
         .map(str::parse)

@@ -45,7 +45,8 @@ pub(super) fn convert(
     Ok((columns.into_iter().map(|(column, _)| column).collect(), rows))
 }
 
-/// A column of the table, with its position in the sheet and its conversion unless the input lacks it.
+/// An output column, paired with its position in the sheet and its conversion, or with `None` if the input lacks the
+/// column.
 type Planned = (Column, Option<(usize, Conversion)>);
 
 fn plan(sheet: &mut Sheet, declared: Option<&Columns>, options: &Options) -> Result<Vec<Planned>, Invalid> {

@@ -7,7 +7,7 @@ use super::{decode, prometheus};
 
 const CONVERT: &str = "convert it to JSON or CSV";
 
-/// The number of lines that select a remedy.
+/// The number of input lines examined to choose a remedy.
 const LINES: usize = 5;
 
 /// Recognizes text that the parser of `format` may accept, but would misread.

@@ -266,7 +266,7 @@ fn describe(table: &str) -> String {
 }
 
 fn unknown(typed: &str) -> Error {
-    /// Less similar names are not suggested as corrections.
+    /// The minimum similarity for a command name to be suggested as a correction.
     const SIMILARITY_MIN: f64 = 0.6;
     if let Some((_, own)) = EQUIVALENTS.iter().find(|(names, _)| names.contains(&typed)) {
         return Error::Refused(format!("unknown command {typed}; use {own}"));

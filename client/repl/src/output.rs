@@ -199,7 +199,7 @@ impl RowWriter {
             true => text.starts_with('"') || text == "NULL",
             false => text.bytes().any(|byte| matches!(byte, b',' | b'"' | b'\n' | b'\r')),
         };
-        // These would mislead delimiter detection, or look like the last line of psql's output.
+        // Quote fields that would mislead delimiter detection or look like psql's `(3 rows)` footer.
         let is_split_by = |delimiter: char| text.split(delimiter).filter(|piece| !piece.is_empty()).count() > 1;
         let is_misleading = (is_header && text.contains([',', ';', '|', '\t']))
             || (is_alone && !is_tsv && [';', '|', '\t'].into_iter().any(is_split_by))
@@ -268,7 +268,7 @@ fn json_string(out: &mut Vec<u8>, text: &str, escapes_controls: bool) {
             '\n' => out.extend_from_slice(b"\\n"),
             '\r' => out.extend_from_slice(b"\\r"),
             '\t' => out.extend_from_slice(b"\\t"),
-            // All of these are in the Basic Multilingual Plane.
+            // Four hex digits suffice, because every `is_command` character is in the Basic Multilingual Plane.
             c if is_command(c) => out.extend_from_slice(format!("\\u{:04x}", u32::from(c)).as_bytes()),
             _ => out.extend_from_slice(&bytes[at..written]),
         }

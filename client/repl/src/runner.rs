@@ -120,7 +120,8 @@ impl<'a> Runner<'a> {
             (None, false) => self.out.write_all(&text).and_then(|()| self.out.flush()),
         };
         result.warnings.extend(rollout::pending_advice(&statement.sql, &result));
-        // At the prompt, the footer counts them and SHOW WARNINGS lists them. A script has no such chance.
+        // In interactive mode, print warnings only for configuration changes: the footer shows the warning count, and
+        // `SHOW WARNINGS` lists them. Scripts always print warnings.
         let is_quiet = self.interactive && !rollout::is_change(&statement.sql);
         let written = written.and_then(|()| if is_quiet { Ok(()) } else { warn(&result.warnings) });
         written.map_err(|e| Error::Refused(format!("the result cannot be written: {}", io_error::explain(&e))))?;

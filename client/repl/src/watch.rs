@@ -12,7 +12,8 @@ use unum_sdk::{Error, QueryResult, Watch, WatchBatch};
 
 use crate::{OutputFormat, format};
 
-/// The columns in front of the result's own. Pushed tables already have a `revision`.
+/// The names of the columns prepended to a `WATCH` result. They are prefixed because pushed tables already have a
+/// `revision` column.
 const REVISION: &str = "watch_revision";
 const DIFF: &str = "watch_diff";
 

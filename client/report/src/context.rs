@@ -112,7 +112,8 @@ async fn required(sql: &dyn Sql, query: &str) -> Result<Vec<Record>, Error> {
     })
 }
 
-/// The range for two times, with the samples from an hour before it.
+/// Resolves `from` and `to` to a range of history samples. Also returns the samples of that range and of the hour
+/// before it.
 async fn resolve(sql: &dyn Sql, from: Timestamp, to: Timestamp, reach_s: f64) -> Result<(Range, Samples), Error> {
     if from >= to {
         return Err(Error::Refused(format!("the start {from} is not before the end {to}; swap or correct them")));

@@ -8,7 +8,7 @@ use unum_sdk::Error;
 use crate::model::Range;
 use crate::{Failure, Sql};
 
-/// A table with counters, and the columns that stand in for those of `totals()`.
+/// A table of counters, with the label columns and aggregates that emulate `totals()` on servers that lack it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CounterTable {
     name: &'static str,
@@ -35,12 +35,12 @@ pub(crate) const STATUS: CounterTable = CounterTable {
 pub(crate) const SESSIONS: CounterTable = CounterTable {
     name: "session_samples",
     labels: "digest, wait_class, wait_event",
-    // An agent drops a row only after it has been idle, so nothing is lost with it.
+    // A vanished row does not make the sum a lower bound: an agent drops only idle rows, so no counts are lost.
     aggregates: "SUM(samples) AS samples, SUM(db_time_s) AS db_time_s,
       MAX(is_lower_bound AND delta_kind <> 'vanished') AS is_lower_bound",
 };
 
-/// How the server provides sums.
+/// Whether counter sums come from the server's `totals()` or are emulated by aggregating `deltas()`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Counters {
     Stored,

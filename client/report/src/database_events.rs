@@ -26,7 +26,8 @@ pub(crate) const EVENTS: Layout = Layout {
 
 pub(crate) fn sql(range: &Range, nodes: &Nodes) -> String {
     let names = nodes.names();
-    // A recorded event belongs to a replica, and concerns its target or else every node.
+    // An event from `RECORD EVENT` is stored under a Unum replica. It applies to its `target`, or to every node if it
+    // has none.
     let selected = match quote_all(names.iter().map(String::as_str)) {
         _ if names.is_empty() => "TRUE".into(),
         names => format!(

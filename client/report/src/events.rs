@@ -20,7 +20,7 @@ const POSITIONS: &str = "'gtid_binlog_pos', 'gtid_binlog_state', 'gtid_current_p
 /// The maximum number of characters of a setting's value.
 pub(crate) const SETTING_CHARS_MAX: usize = 200;
 
-/// A `TRUNCATE` that ran this often is part of a job, not a change.
+/// The number of executions per node at which a `TRUNCATE` counts as a routine job instead of a schema change.
 const ROUTINE_EXECUTIONS: u64 = 2;
 
 /// A condition for statements that change a schema. TiDB's types are words such as `DropIndex`.
@@ -48,8 +48,9 @@ pub(crate) const SETTINGS: Layout = Layout {
     ],
 };
 
-/// `in_hot_standby` only reflects a promotion, which is an event.
-/// TiDB repeats a variable `x` as `instance.x` and within `tidb_config`. Its change is listed once.
+/// Builds the query for setting changes. It omits `in_hot_standby`, which only reflects a promotion that is already
+/// reported as an event. TiDB repeats a variable `x` as `instance.x` and within `tidb_config`, but the change is listed
+/// once.
 pub(crate) fn settings_sql(range: &Range, nodes: &Nodes) -> String {
     let (changes, nodes, samples) = (range.call("changes", "config"), nodes.condition(), range.condition());
     format!(
@@ -99,7 +100,8 @@ fn is_schema_change() -> String {
 }
 
 pub(crate) async fn schema_changes(context: &Context<'_>) -> Result<Table, Error> {
-    // Totals have the time of the last success, unless a statement has also failed or left the list.
+    // `totals()` gives the time of a statement's last success, unless the statement has also failed or dropped out of
+    // the summary. Select those ambiguous statements.
     let candidates = format!(
         "SELECT {}, MAX(last_sample_id) AS weight
   FROM (SELECT *, MAX(sum_errors > 0 OR is_lower_bound) OVER (PARTITION BY digest) AS is_ambiguous FROM (
@@ -182,7 +184,8 @@ GROUP BY seen_at, old_version, version, restarted_at IS NULL ORDER BY seen_at DE
 pub(crate) const NEW_STATEMENTS: Layout =
     Layout { id: "new_statements", title: "New statements", note: "", columns: &[] };
 
-/// Statements of one node that ran in `range` and that its first reading in the range does not have.
+/// Builds the query for a node's new statements: those that ran in `range` but are absent from the node's first reading
+/// in the range.
 pub(crate) fn new_statements_sql(range: &Range, node: &Nodes, except_digest: &str) -> String {
     format!(
         "SELECT MIN(sampled_at) AS seen_at, MIN({NODE}) AS node, MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement
@@ -254,7 +257,7 @@ pub(crate) fn describe_restart(row: &Record) -> (&'static str, String) {
     }
 }
 
-/// MySQL's digests spell `USER` as `SYSTEM_USER`.
+/// Whether the statement changes or drops a user, role or password. MySQL's digests spell `USER` as `SYSTEM_USER`.
 pub(crate) fn is_account_change(statement: &str) -> bool {
     let statement = statement.to_uppercase();
     matches!(

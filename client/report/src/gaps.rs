@@ -26,7 +26,8 @@ pub(crate) async fn caveats(context: &Context<'_>, tables: &[&Table]) -> Result<
             .iter()
             .any(|layout| layout.id == table.id)
         {
-            // Few fleets have every table, but without statements most checks are blind.
+            // Few fleets have every table, so missing data is a caveat only for statement statistics, which most checks
+            // need.
             if table.source.status != Status::NoData || table.id == REGRESSIONS.id {
                 caveats.extend(Caveat::of(table.title, &table.source));
             }

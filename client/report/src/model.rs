@@ -160,7 +160,7 @@ pub struct Finding {
     pub cause: Option<Cause>,
     /// From the symptom to the cause. Each link is the reason for the one before it.
     pub chain: Vec<Link>,
-    /// The first of the incident's other symptoms.
+    /// The incident's other symptoms. A long list is truncated.
     pub effects: Vec<Effect>,
     /// What to do, the most urgent first.
     pub next_steps: Vec<Step>,
@@ -170,25 +170,25 @@ pub struct Finding {
     pub not_checked: Vec<Unchecked>,
     /// Supporting facts.
     pub details: Vec<Detail>,
-    /// The database time that it cost on all affected nodes, if that is known.
+    /// The database time that the incident cost on all affected nodes, if known.
     pub db_time_s: Option<f64>,
-    /// The part of `node`'s database time in the range that it cost, in percent.
+    /// The incident's cost as a percentage of `node`'s database time in the range.
     pub db_time_percent: Option<f64>,
     /// Whether the cost may be higher, because counters were reset or missing.
     pub is_lower_bound: bool,
     /// The first affected interval on `node`.
     pub onset: Range,
-    /// When it began, if that is known more exactly than by `onset`.
+    /// When the incident began, if known more precisely than `onset`.
     pub started_at: Option<Timestamp>,
-    /// Whether the last sample of the range shows it.
+    /// Whether the incident is still visible in the last sample of the range.
     pub is_ongoing: bool,
-    /// Time of the last sample that shows it.
+    /// The time of the last sample that shows the incident.
     pub last_seen: Timestamp,
-    /// The query that found it.
+    /// The query that detected the incident.
     pub sql: String,
     /// Changes on `node` shortly before the onset. They coincide in time; they need not be the cause.
     pub changes: Vec<Change>,
-    /// The changes of that time that `chain` or `details` already names.
+    /// The changes around the onset that `chain` or `details` already mentions.
     #[serde(skip)]
     pub named_changes: Vec<Change>,
 }
@@ -234,9 +234,9 @@ pub struct Effect {
     pub summary: String,
     /// The database statement concerned, if any.
     pub statement: Option<String>,
-    /// Its start, or the last sample before it.
+    /// The symptom's start time, or the time of the last sample before it began.
     pub from: Timestamp,
-    /// The last sample that shows it.
+    /// The time of the last sample that shows the symptom.
     pub to: Timestamp,
     /// The query that returns the evidence.
     pub sql: String,
@@ -273,7 +273,7 @@ pub struct Step {
     pub sql: Option<String>,
     /// The node whose database runs the statement; none if Unum does.
     pub run_on: Option<String>,
-    /// The same statement, for programs.
+    /// A machine-readable form of `sql`.
     pub action: Option<Action>,
 }
 
@@ -356,7 +356,7 @@ pub struct Table {
     pub id: &'static str,
     /// The heading.
     pub title: &'static str,
-    /// How to read it.
+    /// An explanation of how to read the table.
     pub note: &'static str,
     /// The query.
     #[serde(flatten)]
@@ -398,7 +398,7 @@ impl Column {
 pub enum Unit {
     /// A string or an identifier.
     Text,
-    /// A node. If the row has `nodes`, it stands for that many.
+    /// A node's name. If the row has a `nodes` column, the row represents that number of nodes.
     Node,
     /// Statement text.
     Statement,

@@ -34,13 +34,14 @@ impl Nodes {
         self.condition_on("node_id")
     }
 
-    /// The condition for workload tables. Unless they are named, it omits Unum's replicas: their statements are the
-    /// queries of earlier reports.
+    /// The SQL node filter for workload tables. It omits Unum's replicas unless they are selected by name, because
+    /// their statements are the queries of earlier reports.
     pub(crate) fn databases(&self) -> String {
         if self.names().is_empty() { "node_type <> 'unum'".into() } else { self.condition() }
     }
 
-    /// Also selects rows about a whole type that has a selected node (no `node_id`) or about the cluster (no `node_type`).
+    /// Like `condition`, but also selects cluster-wide rows (NULL `node_type`), and type-wide rows (NULL `node_id`) for
+    /// the types of the selected nodes.
     pub(crate) fn condition_with_groups(&self) -> String {
         if self.names().is_empty() {
             return self.condition();

@@ -3,10 +3,11 @@
 use crate::Timestamp;
 use crate::model::Range;
 
-/// The maximum number of intervals that a query reads without preselection: four blocks of history.
+/// The maximum number of sampling intervals (four history blocks) that a query reads in full. A longer range is first
+/// split into slices or narrowed to candidates.
 pub(crate) const SLICE_INTERVALS: u64 = 240;
 
-/// The maximum number of samples for which the server stores one total.
+/// The number of samples in the largest bucket for which the server stores precomputed totals.
 const COARSE_STEP: u64 = 720;
 
 /// A readable history sample.
@@ -40,7 +41,8 @@ impl Range {
         Self::between(first, Sample { id: self.last_sample.max(other.last_sample), at: self.to.max(other.to) })
     }
 
-    /// The statements' totals in the shortest buckets that cost no more to read than the whole range.
+    /// A `totals()` call for `statements_summary` in buckets of `COARSE_STEP` samples. These are the shortest buckets
+    /// that cost no more to read than one total for the whole range.
     pub(crate) fn coarse_statements(&self) -> String {
         format!("totals('statements_summary', {}, {}, {COARSE_STEP})", self.first_sample, self.last_sample)
     }
@@ -55,7 +57,7 @@ impl Range {
         format!("sample_id BETWEEN {} AND {}", self.first_sample, self.last_sample)
     }
 
-    /// A query for the seconds of this range that the readings of a table cover, per node.
+    /// A query that returns, per node, how many seconds of this range are covered by readings of `table`.
     pub(crate) fn covered(&self, table: &str, nodes: &str) -> String {
         format!(
             "SELECT node_type, node_id, SUM(interval_s) AS covered_s FROM {}
@@ -66,7 +68,8 @@ impl Range {
 }
 
 impl Samples {
-    /// The smallest range that covers the times. A boundary sample that is more than `reach_s` outside is not used.
+    /// The smallest sample range that covers the period from `from` to `to`, ignoring samples more than `reach_s`
+    /// seconds outside that period.
     pub(crate) fn covering(&self, from: Timestamp, to: Timestamp, reach_s: f64) -> Option<Range> {
         let before = self.0.iter().rfind(|sample| (from.plus(-reach_s)..=from).contains(&sample.at));
         let first = before.or_else(|| self.0.iter().find(|sample| (from..to).contains(&sample.at)))?;
@@ -80,7 +83,8 @@ impl Samples {
         &self.0[start..self.0.partition_point(|sample| sample.id <= range.last_sample).max(start)]
     }
 
-    /// The end of a range from the last sample at or before `since`. It has at least one interval.
+    /// The suffix of `range` that starts at the last sample taken at or before `since`. The result has at least one
+    /// interval.
     pub(crate) fn tail(&self, range: &Range, since: Timestamp) -> Range {
         let first = self.within(range).iter().rfind(|sample| sample.at <= since && sample.id < range.last_sample);
         first.map_or(*range, |first| Range::between(*first, Sample { id: range.last_sample, at: range.to }))
@@ -101,7 +105,8 @@ impl Samples {
         self.0.iter().rfind(|sample| sample.id <= id).copied()
     }
 
-    /// The range between the last samples with at most these IDs. It starts no earlier than the first sample.
+    /// The range from sample `first` to sample `last`, each rounded down to a readable sample. The start is clamped to
+    /// the earliest readable sample.
     pub(crate) fn span(&self, first: u64, last: u64) -> Option<Range> {
         Some(Range::between(self.at_or_before(first.min(last)).or(self.0.first().copied())?, self.at_or_before(last)?))
     }
@@ -110,7 +115,7 @@ impl Samples {
         self.0.iter().find(|sample| sample.id > id).copied()
     }
 
-    /// The earliest sample at most `seconds` before the range, or its first sample.
+    /// The earliest sample in the `seconds` before `range`. Falls back to the first sample of `range`.
     pub(crate) fn before(&self, range: &Range, seconds: f64) -> Sample {
         let is_near = |sample: &&Sample| sample.id < range.first_sample && sample.at >= range.from.plus(-seconds);
         self.0.iter().find(is_near).copied().unwrap_or(Sample { id: range.first_sample, at: range.from })

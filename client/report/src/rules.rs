@@ -7,7 +7,8 @@ use crate::model::Unit::{Node, Number, Text, Time};
 use crate::model::{Caveat, Column, Finding, Section, Status};
 use crate::{Cell, Record};
 
-/// If the table is truncated, a rule's findings beyond this number are dropped before those of other rules.
+/// The number of findings per rule that have priority when the table is truncated. A rule's further findings are
+/// dropped first.
 const PER_RULE_MIN: usize = 3;
 
 const FINDINGS: Layout = Layout {
@@ -32,7 +33,7 @@ const FINDINGS: Layout = Layout {
     ],
 };
 
-/// Built-in rules, and the kind of the report's own finding for the same problem.
+/// Maps each built-in rule to the kind of report finding that describes the same problem.
 const SAME_PROBLEM: [(&str, &str); 8] = [
     ("replication_slot_inactive", "capacity"),
     ("wal_archiving_failing", "capacity"),
@@ -84,7 +85,8 @@ fn is_same_problem(row: &Record, finding: &Finding) -> bool {
         && row.time("resolved_at").is_none_or(|end| end > finding.onset.from)
 }
 
-/// A warning that keeps an empty list from looking healthy if no rule is enabled. The server warns of rules that fail.
+/// Returns a warning if no rule is enabled, so that an empty list of findings does not look healthy. The server itself
+/// warns about rules that fail.
 async fn without_rules(context: &Context<'_>) -> Result<Option<String>, Error> {
     let (source, enabled) = context.run("SELECT name FROM inspection.rules WHERE enabled LIMIT 1".into()).await?;
     Ok(match source.message {

@@ -23,10 +23,10 @@ const DIGESTS_MAX: usize = 200;
 /// The maximum number of nodes that a query lists. With more, it reads all selected nodes.
 const NODES_MAX: usize = 500;
 
-/// The maximum number of increases that one query reads, unless a single statement has more.
+/// The maximum number of counter deltas that one query reads, unless a single statement has more.
 const INCREASES_MAX: u64 = 25_000_000;
 
-/// The warning of a table whose scope omits candidates.
+/// The warning shown on a report table when some candidate statements were not examined.
 pub(crate) const TRUNCATED: &str = "too many statements qualify, so only the most significant ones were examined \
                                     interval by interval; shorten the range to examine all";
 
@@ -46,8 +46,9 @@ impl Scope {
         Self { range: *range, nodes: nodes.databases(), digests: None, is_truncated: false }
     }
 
-    /// `candidates` is a query for `node`, `digest`, `first_sample`, `last_sample` and `weight`. The statements with the
-    /// highest total weight have priority. The inner error is the outcome of a query that had no result.
+    /// Narrows the scope to the statements returned by the query `candidates`, preferring those with the highest total
+    /// weight. The query must return `node`, `digest`, `first_sample`, `last_sample` and `weight`. The inner `Err`
+    /// describes a query that had no result.
     pub(crate) async fn find(context: &Context<'_>, candidates: &str) -> Result<Result<Self, Source>, Error> {
         let all = Self::all(&context.range, context.nodes);
         if context.counters == Counters::Emulated || context.range.intervals() <= SLICE_INTERVALS {
@@ -129,7 +130,7 @@ FROM {} t WHERE {} GROUP BY digest",
     }
 }
 
-/// The select list of a candidate, except its weight, for totals that are grouped by node and digest.
+/// The select list of a candidates query, without `weight`. The query must group its totals by node and digest.
 pub(crate) fn candidate_columns() -> String {
     format!("{NODE} AS node, digest, MIN(previous_sample_id) AS first_sample, MAX(last_sample_id) AS last_sample")
 }

@@ -48,7 +48,8 @@ pub(crate) fn descending(column: &str, a: &Record, b: &Record) -> Ordering {
     value(b).total_cmp(&value(a))
 }
 
-/// The groups that a query must include. The default is all groups.
+/// The top-ranked groups of all time slices, which the query over the whole range must include. The default value
+/// selects all groups.
 #[derive(Default)]
 pub(crate) struct Leaders {
     rows: Vec<Record>,

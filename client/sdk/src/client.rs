@@ -212,7 +212,7 @@ impl Client {
         let attempt =
             |endpoint: Endpoint, time: Time| async move { transport::member_endpoints(&endpoint, time.share).await };
         let discovered = retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await?;
-        // Version 0.1.0 reports none.
+        // Replicas of version 0.1.0 report no member endpoints.
         if !discovered.is_empty() {
             self.endpoints.set_discovered(&discovered)?;
         }

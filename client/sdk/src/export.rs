@@ -19,7 +19,8 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(300);
 pub struct Block {
     /// Blocks are numbered from 0.
     pub number: u64,
-    /// The path of an empty file that ends the block's export once the block has all its samples.
+    /// The path of the completion marker: an empty file that is exported last, and only once the block has all its
+    /// samples.
     pub marker: String,
 }
 
@@ -29,7 +30,7 @@ pub struct Block {
 pub struct Piece {
     /// The file, relative to the root of the export. A different path starts the next file.
     pub path: String,
-    /// Empty for a marker.
+    /// The bytes to append to the file. Empty for a block's completion marker.
     pub data: Vec<u8>,
 }
 

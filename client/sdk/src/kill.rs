@@ -15,7 +15,7 @@ use crate::attempt::{Attempt, Time};
 use crate::retry::{self, Repeat};
 use crate::transport::{self, Endpoint, Endpoints, KillWatch};
 
-/// Requests that one node handles at a time.
+/// The maximum number of kill requests that one node handles concurrently.
 const CONCURRENT_MAX: usize = 4;
 
 /// The pause before a broken stream is reopened.
@@ -60,7 +60,7 @@ impl KillServer {
             };
             let is_rejected = matches!(failure, Attempt::Final(_));
             tracing::debug!(why = failure.into_message(), "kill request stream disconnected");
-            // A replica that lacks this service still accepts pushes, so the publisher stays with it.
+            // Do not fail over after a rejection: a replica without the kill service still accepts pushes.
             if !is_rejected {
                 self.endpoints.advance_from(&endpoint);
             }
@@ -74,7 +74,7 @@ impl KillServer {
         kill: &impl Fn(SessionKill, Instant) -> Fut,
     ) {
         let (id, session) = (request.id, request.session_id);
-        // Counted from before the claim, so that no delay on the way can extend it.
+        // Start the timer before claiming the request, so that a delayed reply cannot extend the deadline.
         let deadline = Instant::now() + ACT_WITHIN;
         let mut report = KillReport::claim(self.node.clone(), id, rand::random());
         let outcome = match self.report(&report, ACT_WITHIN).await {

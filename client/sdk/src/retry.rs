@@ -76,7 +76,8 @@ where
     let (mut pause, mut has_tried) = (PAUSE_MIN, false);
     let mut so_far = AttemptHistory { reached: 0, unknown: false, died: false, last: NO_TIME.to_owned() };
     loop {
-        // A replica rejects such a certificate by closing the connection, often before its TLS alert can be read.
+        // Check the certificate's validity period locally. A replica rejects an invalid certificate by closing the
+        // connection, often before its TLS alert can be read.
         match endpoints.certificates().map(Certificates::check_validity) {
             Some(Err(invalid)) if so_far.unknown => {
                 return Err(Error::OutcomeUnknown { timeout, last: invalid.to_string() });

@@ -7,7 +7,7 @@ use unum_client::repl::output::{Destination, Field, RowWriter, Syntax};
 use unum_client::rows::{EmptyRows, Format, Options, Reading};
 use unum_client::{DataType, Value};
 
-/// Pieces of strings that mean something to some parser.
+/// String fragments that have a special meaning in at least one input format.
 const PIECES: [&str; 32] = [
     "a",
     "é",
@@ -105,7 +105,8 @@ fn csv_tsv_and_json_parse_back_to_the_same_values() {
         for (syntax, format) in [(Syntax::Csv, Format::Csv), (Syntax::Tsv, Format::Tsv), (Syntax::Json, Format::Ndjson)]
         {
             let (mut expected, mut options) = (rows.clone(), Options::default());
-            // The two documented exceptions, which the parser warns about.
+            // Two documented CSV cases do not round-trip, and the parser warns about both: NULL in a lone text column,
+            // and a final row of only NULLs.
             let is_text = types[0] == DataType::Text || (!has_schema && rows.iter().all(|row| row[0] == Value::Null));
             if syntax == Syntax::Csv && types.len() == 1 && is_text {
                 expected.iter_mut().filter(|row| row[0] == Value::Null).for_each(|row| row[0] = "".into());

@@ -40,7 +40,7 @@ impl Address {
     /// # Errors
     /// If the host is not a valid DNS name or IP address, or the port is missing or outside 1 to 65535.
     pub fn parse(text: &str) -> Result<Self, Invalid> {
-        // A URL can contain a password, so it is not quoted.
+        // A URL can contain a password, so the error does not echo the input.
         if text.contains("://") || text.rsplit_once('@').is_some_and(|(user, _)| user.contains(':')) {
             return Err(Invalid::new(
                 "a URL is not a valid replica address",

@@ -22,7 +22,8 @@ pub const CONFIG_TABLE: &str = "config";
 #[doc(hidden)]
 pub const SHARED_SETTING: &str = "Shared by all servers of the cluster";
 
-/// The label with the `type/id` of the node that represents a member's cluster.
+/// The label on each member of a monitored cluster. Its value is the `type/id` of the node that represents that
+/// cluster.
 #[doc(hidden)]
 pub const CLUSTER_NODE_LABEL: &str = "cluster_node";
 
@@ -336,13 +337,14 @@ pub struct ReportDetails {
     pub canonical: Option<String>,
     /// Shown in `config_change_nodes` while the setting needs a restart.
     pub warning: Option<String>,
-    /// Whether the node persisted the value in a place that had no entry for the setting. A rollback of the change
-    /// then asks the node to remove the entry.
+    /// Whether the node created a persistent override for a setting that had none. Rolling back the change then asks
+    /// the node to remove the override.
     pub added_override: bool,
 }
 
 impl ReportDetails {
-    /// Applies the size limits: truncates the warning, and omits a canonical value that could not be requested.
+    /// Applies the size limits: truncates `warning`, and drops `canonical` if it exceeds the size limit for setting
+    /// values.
     #[must_use]
     pub fn limited(mut self) -> Self {
         self.canonical.take_if(|value| value.len() > CONFIG_VALUE_BYTES_MAX);

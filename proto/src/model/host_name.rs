@@ -5,7 +5,8 @@ use std::str::FromStr;
 
 use super::{Invalid, NodeKey, NodeName, REPLICA_TYPE};
 
-/// The node type in a host's certificate. It is not `host`, so that the certificate of such a node gains no access.
+/// The node type in an enrolled host's certificate. It differs from `host`, so that an ordinary certificate for the
+/// node `host/NAME` grants no access to the host's other nodes.
 const IDENTITY_TYPE: &str = "unum-host";
 
 /// Ends the host's name in a node ID. Unlike `_`, `-` and `.`, it is unusual in IDs that users choose.

@@ -105,7 +105,8 @@ impl fmt::Display for ClusterId {
 const REPLICA_SHIFT: u32 = 32;
 const COUNT_MASK: u64 = u32::MAX as u64;
 
-/// A connection ID has only 32 bits: 10 for the replica and 22 for the counter.
+/// The bit position of the replica ID within a 32-bit connection ID, which has 10 bits for the replica and 22 for the
+/// counter.
 const CONNECTION_REPLICA_SHIFT: u32 = 22;
 const CONNECTION_REPLICA_MASK: u64 = (1 << (REPLICA_SHIFT - CONNECTION_REPLICA_SHIFT)) - 1;
 const CONNECTION_COUNT_MASK: u64 = (1 << CONNECTION_REPLICA_SHIFT) - 1;

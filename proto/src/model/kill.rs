@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::NodeKey;
 
-/// The time between sending a claim and acting on it, at most.
+/// The maximum time from when a node sends its claim on a kill request until it starts the kill.
 pub const ACT_WITHIN: Duration = Duration::from_secs(4);
 
 /// The message of an outcome is truncated to this length.
@@ -42,7 +42,7 @@ pub enum KillOutcome {
     Unknown(String),
 }
 
-/// A node's claim of a request, or its outcome.
+/// A node's message about a kill request: either a claim to execute the request, or the outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KillReport {
@@ -50,7 +50,7 @@ pub struct KillReport {
     pub node: NodeKey,
     /// See [`SessionKill::id`].
     pub id: u64,
-    /// Distinguishes a repeated claim from a competing one.
+    /// A random value that identifies the claimant, which distinguishes a retried claim from a competing one.
     pub token: u64,
     /// `None` for a claim.
     pub outcome: Option<KillOutcome>,

@@ -12,27 +12,27 @@ pub const IDENTIFIER_CHARS_MAX: usize = 64;
 /// Maximum columns per table. The widest known table, TiDB's slow query log, has fewer than 100.
 pub const COLUMNS_MAX: usize = 512;
 
-/// Rows in one table snapshot: many times the size of a very busy database's process list.
+/// Maximum rows in one table snapshot: many times the size of a very busy database's process list.
 pub const SNAPSHOT_ROWS_MAX: usize = 10_000;
 
-/// Rows of one table on one node, across all its pushes. Replicas are configured with a lower limit.
+/// Maximum rows of one table on one node, across all its pushes. Replicas are configured with a lower limit.
 pub const TABLE_ROWS_MAX: u64 = 10_000_000;
 
-/// Bytes of the values of one table on one node. Each column must fit in an Arrow string array, which holds under 2
-/// GiB.
+/// Maximum total size in bytes of one node's values in one table. Each column must fit in an Arrow string array, which
+/// holds under 2 GiB.
 pub const TABLE_BYTES_MAX: u64 = 1 << 30;
 
-/// Stored size of one row in bytes.
+/// Maximum stored size of one row in bytes.
 pub const ROW_BYTES_MAX: usize = 64 * 1024;
 
 /// Maximum table snapshots per push.
 pub const PUSH_TABLES_MAX: usize = 64;
 
-/// Bytes in the message that explains why a table was omitted from a push.
+/// Maximum size of the message that explains why a table was omitted from a push.
 pub const REFUSAL_BYTES_MAX: usize = 1024;
 
-/// Bytes of one push as encoded on the wire. One push is one part of one Raft entry, so this also bounds
-/// the largest entry.
+/// Maximum encoded size of one push in bytes. A push is stored within a single Raft entry, so this also bounds the
+/// largest entry.
 pub const PUSH_BYTES_MAX: usize = 512 * 1024;
 
 /// Maximum labels per node.
@@ -41,7 +41,7 @@ pub const LABELS_MAX: usize = 64;
 /// Maximum characters in a label name or value, an IP address or a version.
 pub const DESCRIPTION_CHARS_MAX: usize = 256;
 
-/// Characters in a publisher's instance ID: several times the length of a UUID.
+/// Maximum characters in a publisher's instance ID: several times the length of a UUID.
 pub const INSTANCE_ID_CHARS_MAX: usize = 128;
 
 /// The largest epoch of a push, chosen so that incrementing it cannot overflow.
@@ -50,8 +50,8 @@ pub const EPOCH_MAX: u64 = i64::MAX as u64;
 /// Maximum size of a message between a client and a replica, in either direction.
 pub const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 
-/// Bytes of a lookup request, including its statement, session and user. It is small because many lookups can be
-/// queued.
+/// Maximum size of a lookup request, including its statement, session and user. The limit is small because many lookups
+/// can be queued.
 pub const LOOKUP_BYTES_MAX: usize = 8 * 1024;
 
 /// Maximum size of a SQL statement.
@@ -87,19 +87,20 @@ pub const CONFIG_KEY_BYTES_MAX: usize = 256;
 /// Maximum size of a configuration value.
 pub const CONFIG_VALUE_BYTES_MAX: usize = 4096;
 
-/// Bytes in the error message of a configuration report.
+/// Maximum size of the error message in a configuration report.
 pub const CONFIG_ERROR_BYTES_MAX: usize = 1024;
 
-/// Configuration reports in one request from a node.
+/// Maximum configuration reports in one request from a node.
 pub const CONFIG_REPORTS_MAX: usize = 256;
 
 /// Maximum characters in a change key.
 pub const CHANGE_KEY_CHARS_MAX: usize = 64;
 
-/// Bytes of a replica's address: the longest host name plus a port.
+/// Maximum size of a replica's address: the longest host name plus a port.
 pub const ADDRESS_BYTES_MAX: usize = 260;
 
-/// Replicas in one cluster, including learners. More would add replication traffic without a practical gain in safety.
+/// Maximum replicas in one cluster, including learners. More would add replication traffic without a practical gain in
+/// safety.
 pub const MEMBERS_MAX: usize = 32;
 
 /// The range of valid timestamps, in microseconds since the Unix epoch: the years 1970 to 9999.

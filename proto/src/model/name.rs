@@ -11,8 +11,11 @@ use super::limits::{IDENTIFIER_CHARS_MAX, NODE_NAME_CHARS_MAX, USER_NAME_CHARS_M
 use super::short_text::ShortText;
 use super::{Invalid, ReplicaId};
 
-/// The columns that `cluster_t` appends to those of `t` to describe each row's origin. Pushed tables cannot use these
-/// names. `status` is also appended, but is too common a name to reserve: a table may use it if its first push does.
+/// The columns that describe each row's origin. They are appended to a pushed table `t` to form `cluster_t`, so pushed
+/// tables cannot use these names.
+///
+/// `status` is also appended, but is too common a name to reserve: a table may have its own `status` column if its
+/// first push includes one.
 pub const PROVENANCE_COLUMNS: [&str; 5] = ["node_type", "node_id", "collected_at", "received_at", "revision"];
 
 /// The node type under which replicas publish themselves.

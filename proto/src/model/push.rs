@@ -34,8 +34,9 @@ pub struct NodeDescription {
 }
 
 impl NodeDescription {
-    /// An SQL condition on `nodes` that holds if a node is expected to push again. A single push with a default TTL
-    /// (the maximum for `unum push` and HTTP) implies no further one.
+    /// An SQL condition on `nodes` that selects the nodes that are expected to push again. It excludes one-off
+    /// publishers: nodes with the maximum TTL (the default for `unum push` and HTTP), and nodes that have pushed only
+    /// once with `TTL_MS_DEFAULT`.
     #[doc(hidden)]
     pub fn expects_pushes_sql() -> String {
         format!("ttl_ms < {TTL_MS_MAX} AND (ttl_ms <> {TTL_MS_DEFAULT} OR sequence > 1)")
@@ -150,7 +151,8 @@ pub struct TableRefusal {
     pub why: String,
 }
 
-/// Part of the protocol. The mark is in the text, because every release stores and shows that unchanged.
+/// The prefix of a refusal message that marks the table's rows as stale. It is part of the protocol. The marker is in
+/// the message text because every release stores and shows that text unchanged.
 const STALE_PREFIX: &str = "stale: ";
 
 impl TableRefusal {

@@ -79,15 +79,15 @@ impl SchemasSeen {
         self.within(wire, PUSH_BYTES_MAX)
     }
 
-    /// Like [`SchemasSeen::delta_push`], for a push that another replica has accepted. It can be larger than it was on
-    /// the client's stream, where its schemas may have been numbers.
+    /// Like [`SchemasSeen::delta_push`], for a push relayed by another replica. The size limit is doubled, because the
+    /// relayed push has full schemas where the client may have sent only schema numbers.
     #[doc(hidden)]
     pub fn relayed_push(&mut self, wire: wire::Push) -> Result<DeltaPush, Invalid> {
         self.within(wire, 2 * PUSH_BYTES_MAX)
     }
 
     fn within(&mut self, mut wire: wire::Push, bytes_max: usize) -> Result<DeltaPush, Invalid> {
-        // The sender has numbered the schemas even if the push is invalid.
+        // Register the schemas before validating, because the sender has numbered them even if the push is invalid.
         let schemas: Vec<_> = wire.tables.iter().map(|table| self.schema(table)).collect();
         wire.decompress_deltas()?;
         at_most("the push", prost::Message::encoded_len(&wire), bytes_max, "bytes")?;

@@ -47,11 +47,12 @@ const ENDS: [&str; 11] = [
     "userpass",
 ];
 
-/// Secret names that `apply` does not know. Add new ones here: the other lists are part of the data format, see
-/// [`is_secret_value_in_apply`].
+/// Secret name suffixes that the catalog's `apply` ignores. Add new suffixes here, because the other lists are part of
+/// the data format; see [`is_secret_value_in_apply`].
 const LATER_ENDS: [&str; 2] = ["primaryauth", "sshpass"];
 
-/// Settings of the supported databases that only sound like secrets. `apply` does not know this list either.
+/// Settings of the supported databases that look like secrets by name, but are not. The catalog's `apply` ignores this
+/// list.
 const NOT_SECRET: [&str; 29] = [
     "admin_ssl_key",
     "batched_key_access",

@@ -11,13 +11,14 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
-/// Together with the length and the enum tag, the value fills three machine words.
+/// The maximum length of a string that is stored inline. With the length byte and the enum tag, a `ShortText` then
+/// fills three machine words.
 const INLINE_BYTES: usize = 22;
 
 /// Compares, hashes, prints and serializes like a `str`. Each string has exactly one representation.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum ShortText {
-    /// The bytes, padded with zeros, and their number.
+    /// The zero-padded bytes, and the string's length.
     Inline([u8; INLINE_BYTES], u8),
     Shared(Arc<str>),
 }
@@ -58,7 +59,8 @@ impl Ord for ShortText {
         let (Self::Inline(a, a_length), Self::Inline(b, b_length)) = (self, other) else {
             return self.utf8().cmp(other.utf8());
         };
-        // Big-endian numbers sort like their bytes, and need no call of `memcmp`. The two overlap.
+        // Compare as big-endian integers, which sort like their bytes and avoid a `memcmp` call. `head` and `tail`
+        // overlap.
         let head = |bytes: &[u8; INLINE_BYTES]| bytes.first_chunk().copied().map(u128::from_be_bytes);
         let tail = |bytes: &[u8; INLINE_BYTES]| bytes.last_chunk().copied().map(u64::from_be_bytes);
         (head(a), tail(a), a_length).cmp(&(head(b), tail(b), b_length))

@@ -4,13 +4,13 @@ use tonic::Status;
 
 const METADATA_KEY: &str = "unum-error-number";
 
-/// Adds the number to a status.
+/// Attaches a MySQL error number to a gRPC status.
 pub fn attach(mut status: Status, number: u32) -> Status {
     status.metadata_mut().insert(METADATA_KEY, number.into());
     status
 }
 
-/// The number of a status, or 0 if it has none.
+/// Returns the MySQL error number attached to a gRPC status, or 0 if there is none.
 pub fn of(status: &Status) -> u32 {
     status.metadata().get(METADATA_KEY).and_then(|number| number.to_str().ok()?.parse().ok()).unwrap_or(0)
 }

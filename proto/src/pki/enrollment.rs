@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 
 use crate::model::{Invalid, NodeKey, NodeName, ReplicaId, Who};
 
-/// Makes enrollment tokens recognizable to people and secret scanners.
+/// The prefix of every enrollment token, which makes tokens recognizable to people and secret scanners.
 const PREFIX: &str = "unum_enroll_";
 
 /// The identities that may enroll with a token. The variant order is part of the on-disk format.
@@ -129,7 +129,7 @@ impl FromStr for EnrolmentToken {
     }
 }
 
-// Names of earlier releases.
+// Aliases for names that earlier releases exported.
 #[doc(hidden)]
 pub use self::{EnrollmentScope as Newcomers, IssuedCertificate as MadeCertificate};
 

@@ -19,7 +19,8 @@ pub const BACKDATE: std::time::Duration = std::time::Duration::from_secs(3600);
 
 /// Validity of a node certificate, which is renewed automatically.
 const NODE_VALIDITY_DAYS: u16 = 30;
-/// Validity of a replica certificate, in practice capped by its signer's expiry. `unum cert issue` renews both.
+/// The validity period of a replica certificate, in practice capped by the expiry of the signing certificate. `unum
+/// cert issue` renews both certificates.
 const REPLICA_VALIDITY_DAYS: u16 = 3650;
 
 /// Validity of a replica's signing certificates. Until they expire, the replica renews its own certificate.
@@ -181,6 +182,6 @@ impl Signer<'_> {
     }
 }
 
-// Names of earlier releases.
+// Aliases for names that earlier releases exported.
 #[doc(hidden)]
 pub use self::{BACKDATE as HOLDS_BEFORE, IssuerKind as SignsFor};

@@ -17,7 +17,7 @@ const fn concat<const N: usize>(first: &[Column], second: &[Column]) -> [Column;
     all
 }
 
-/// A level-1 table with more columns.
+/// Defines a table by adding columns to its definition at feature level 1.
 macro_rules! extended {
     ($table:expr, $columns:expr) => {{
         const MORE: &[Column] = $columns;

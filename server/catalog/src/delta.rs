@@ -12,8 +12,8 @@ use crate::StampedPush;
 pub struct Deltas {
     /// One per table.
     pub tables: Vec<TableDelta>,
-    /// The bytes by which they may enlarge the node's tables. Quotas are settings of the leader, which cannot know the
-    /// size of the result without applying the deltas, so it passes the limit to `apply`.
+    /// The maximum number of bytes by which the deltas may grow the node's tables. Quotas are configured on the leader,
+    /// which cannot know the resulting size without applying the deltas, so it passes the limit to `apply`.
     pub growth_bytes_max: u64,
 }
 

@@ -105,7 +105,8 @@ impl Transition<'_> {
         changed
     }
 
-    /// Erases the user and host that requests copied from `processlist`. A pending request still needs them.
+    /// Erases the user and host that kill requests copied from `processlist`. Skips pending requests, which still need
+    /// both fields.
     pub(crate) fn purge_kills(&mut self) {
         for (id, kill) in self.state.kills.clone() {
             let mut kill = kill.value().clone();
@@ -162,7 +163,8 @@ mod tests {
     fn kill_request_can_be_taken_only_once_by_its_target_node_and_before_it_expires() {
         use Changed::{Before, Made, Nothing};
         use KillState::{Claimed, Expired, Failed, Killed};
-        // Second, node, token, step and its result; then the final state.
+        // A step is (time in seconds, node, token, requested state, expected result). Each case also has the expected
+        // final state.
         type Step = (i64, &'static str, u64, KillState, Changed);
         let cases: [(&[Step], KillState); 8] = [
             (&[(11, NODE, 1, Claimed, Made), (11, NODE, 1, Claimed, Before), (11, NODE, 2, Claimed, Nothing)], Claimed),

@@ -66,7 +66,7 @@ pub use stored::{ROW_BYTES, StoredRow, StoredRows};
 pub use unused::{SchemaObject, Unused};
 pub use usage::QuotaUsage;
 
-// Names of earlier releases.
+// Aliases for the names used in earlier releases.
 #[doc(hidden)]
 pub use self::{
     LivenessChange as Silence, Provenance as Came, QuotaUsage as Held, SchemaObject as Place, UploadProgress as Begun,

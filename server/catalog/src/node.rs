@@ -50,7 +50,8 @@ pub struct Node {
     pub revision: u64,
     /// The leader's wall clock at the last status change.
     pub status_since_us: i64,
-    /// Tables left out of that push whose reason is stored as text. [`crate::State::refusals_of`] returns all.
+    /// The tables refused in the last push with a reason stored as text. [`crate::State::refusals_of`] also returns the
+    /// refusals stored as codes.
     pub refused: Vec<TableRefusal>,
     /// The tables last declared unchanged, sorted by name. Omitted when empty, to keep the older encoding.
     #[serde(skip_serializing_if = "Vec::is_empty")]

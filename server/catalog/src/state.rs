@@ -46,7 +46,7 @@ pub struct State {
     pub unused: OrdMap<TableName, Arc<Hashed<Unused>>>,
     /// Configuration changes, desired values and past values.
     pub config: Config,
-    /// From level 2 on, additions to the targets in `config`.
+    /// From level 2 on, extra fields for the change targets in `config`: a warning and override flags.
     pub(super) target_details: OrdMap<(ChangeId, Setting), Arc<Hashed<TargetDetails>>>,
     /// The idempotency keys of recent catalog changes.
     pub change_keys: ChangeKeys,

@@ -24,13 +24,13 @@ pub const SCHEMA: &str = "unum";
 /// Maximum number of views in a catalog.
 pub const VIEWS_MAX: usize = 1_000;
 
-/// The length of a view's SELECT statement.
+/// The maximum length of a view's SELECT statement.
 pub const DEFINITION_BYTES_MAX: usize = 16 * 1024;
 
-/// The size of a stored view, including its columns and those of its tables.
+/// The maximum size of a stored view, including the column lists of the view and of the tables that it reads.
 const RECORD_BYTES_MAX: usize = 64 * 1024;
 
-/// Views in a chain in which each reads the next.
+/// The maximum nesting depth of views.
 pub const NESTING_MAX: usize = 8;
 
 type Views = OrdMap<TableName, Arc<Hashed<View>>>;
@@ -46,7 +46,7 @@ pub fn permit(rights: &Rights) -> Result<(), Denied> {
 impl State {
     /// The view with this lowercase name.
     pub fn view(&self, name: &str) -> Option<&Hashed<View>> {
-        // Every table lookup comes here first.
+        // Fast path, because every table lookup first checks for a view.
         if self.views.is_empty() {
             return None;
         }

@@ -78,7 +78,7 @@ impl Background {
 /// What a paused job waits for.
 type Event = BoxFuture<'static, ()>;
 
-/// Lets the running job make way for others. The job must hold no lock when it does.
+/// A handle with which the running job yields to queued jobs. The job must not hold a lock when it yields.
 pub struct Turn<'a> {
     pause: &'a mut dyn FnMut(Event),
     started: Instant,

@@ -14,7 +14,7 @@ use crate::tunable::Tunable;
 /// How often free space is measured. The reserve exceeds what can be written in this time.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// sled has files in two levels of directories.
+/// The maximum directory depth when summing disk usage. sled keeps its files in two levels of directories.
 const DEPTH_MAX: usize = 3;
 
 /// Monitors the free space of a directory's file system. Clones share the measurement.

@@ -35,7 +35,7 @@ impl LogThrottle {
     }
 }
 
-// Names in earlier releases.
+// An alias for the name used in earlier releases.
 #[doc(hidden)]
 pub use LogThrottle as Seldom;
 

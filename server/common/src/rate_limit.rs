@@ -48,7 +48,7 @@ impl RateLimiter {
     }
 }
 
-// Names in earlier releases.
+// An alias for the name used in earlier releases.
 #[doc(hidden)]
 pub use RateLimiter as Rates;
 

@@ -144,7 +144,7 @@ pub fn put_datetime(out: &mut Vec<u8>, time: NaiveDateTime, digits: u8) {
 /// Writes the digits directly: chrono parses its format string for each value, which slows large results.
 fn put_date(out: &mut Vec<u8>, date: NaiveDate) {
     let Ok(year @ 0..=9999) = u32::try_from(date.year()) else {
-        // Other years need a sign in ISO 8601.
+        // Years outside 0 to 9999 need a sign in ISO 8601.
         return out.extend_from_slice(date.format("%Y-%m-%d").to_string().as_bytes());
     };
     let [y1, y2, y3, y4, m1, m2, d1, d2] = ascii(eight_digits(10_000 * year + 100 * date.month() + date.day()));

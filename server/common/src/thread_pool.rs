@@ -30,7 +30,8 @@ const SHORT: Duration = Duration::from_millis(100);
 /// How long the short lane may make no progress before it gets another thread.
 const SHORT_STALL_TIMEOUT: Duration = Duration::from_millis(25);
 
-/// The same for the long lane. Its tasks are not urgent, and more threads than CPUs would not speed them up.
+/// How long the long lane may make no progress before it gets another thread. Its tasks are not urgent, and more
+/// threads than CPUs would not speed them up.
 const LONG_STALL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How often shutdown checks whether all threads have exited.
@@ -270,7 +271,7 @@ async fn measured<T>(mut task: Pin<Box<impl Future<Output = T>>>, had_us: Arc<At
 
 fn schedule<J: Clone + Send + Sync + 'static>(inner: &Arc<Inner<J>>, runnable: Runnable<Task<J>>) {
     if inner.closed.is_cancelled() {
-        // Dropping it ends the task.
+        // Dropping the runnable cancels the task.
         return drop(runnable);
     }
     let had = Duration::from_micros(runnable.metadata().had_us.load(Ordering::Relaxed));
@@ -385,7 +386,7 @@ fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default()
 }
 
-// Names of earlier releases.
+// Aliases for the names used in earlier releases.
 #[doc(hidden)]
 pub use self::{RunningTask as AtWork, ThreadPool as Crew};
 

@@ -14,7 +14,7 @@ use unum_proto::wire;
 use crate::pieces::{joined, pieces};
 use crate::served::{self, CLUSTER};
 
-/// The methods, by the number that an input begins with.
+/// The gRPC methods to fuzz. The number at the start of an input selects one.
 const METHODS: [&str; 31] = [
     "Query/Execute",
     "Ingest/Publish",

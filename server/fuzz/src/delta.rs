@@ -27,7 +27,7 @@ fn base() -> (State, NodeKey, TableSchema) {
     (state, NodeKey::parse("tikv", "a").expect("a legal name"), schema)
 }
 
-/// The same with enough rows, and without binary values, to be stored by column at level 3.
+/// Like [`base`], but the table has enough rows and no binary values, so level 3 stores it by column.
 fn large_base(level: FeatureLevel) -> (State, NodeKey, TableSchema) {
     let (mut state, _, schema) = base();
     state.apply(state.revision + 1, Command::SetLevel { at_us: 1, level });

@@ -25,7 +25,7 @@ const PREPARE: u8 = 0x16;
 const EXECUTE: u8 = 0x17;
 const SEND_LONG_DATA: u8 = 0x18;
 
-/// The first statement that a connection has prepared.
+/// The ID of a connection's first prepared statement.
 const FIRST: [u8; 4] = 1_u32.to_le_bytes();
 
 /// A valid handshake response with capabilities `can`.

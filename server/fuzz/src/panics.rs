@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 static COUNT: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
-    /// Within [`allow_caught`]: the last panic.
+    /// The last panic on this thread during [`allow_caught`]. `None` outside such a call.
     static ALLOWED: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 

@@ -22,7 +22,7 @@ pub const OTHERS: [u64; 2] = [2, 3];
 /// The version of the encoding of Raft's messages.
 const VERSION: u8 = 2;
 
-/// Longer than any run, so that only the input can trigger an election.
+/// A timeout longer than any fuzz run, so that only the input can trigger an election.
 const NEVER: Duration = Duration::from_secs(3_600);
 
 /// A replica that receives fuzzed peer messages.

@@ -15,7 +15,8 @@ const FORMATS: [Option<Format>; 9] = [
     Some(Format::Logfmt),
 ];
 
-/// From this first byte on, the next three bytes select options. It is a multiple of the number of formats.
+/// If an input's first byte is at least this value, the next three bytes select parser options. The value is a multiple
+/// of the number of formats.
 const WITH_OPTIONS: u8 = 126;
 
 fn options(bytes: [u8; 3], reading: &mut Reading) -> Options {

@@ -91,7 +91,7 @@ fn read_batch(chunk: Bytes, fields: &Fields, rows: &Range<usize>) -> Result<Opti
     Ok(Some(batch.ok_or_else(|| ParquetError::General("the chunk has too few rows".into()))??))
 }
 
-/// The decoded size of a chunk in the file of a sample. A reader holds one chunk for each sample of a block.
+/// The maximum decoded size of a chunk in a single-sample file. A reader holds one chunk for each sample of a block.
 pub(crate) const SAMPLE_CHUNK_BYTES_MAX: usize = 1024 * 1024;
 
 /// The maximum decoded size of a chunk in a sealed block.

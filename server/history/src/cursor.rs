@@ -18,12 +18,12 @@ pub(crate) struct Cursor {
     index: Arc<Index>,
     series: fn(&Index) -> &Series,
     fields: Fields,
-    /// The end of the last node that will be read. Later records are not decoded.
+    /// The position after the last record of the last node to read. Later records are not decoded.
     end: u64,
-    /// The records in `columns`.
+    /// The range of records currently decoded in `columns`.
     decoded: Range<u64>,
     columns: Vec<ArrayRef>,
-    /// Accounts for `columns`.
+    /// The memory reservation for `columns`.
     memory: Reservation,
     /// The assumed maximum size of the strings in a decoded chunk. Files do not record the actual size.
     string_bytes_max: usize,

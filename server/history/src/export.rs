@@ -21,7 +21,8 @@ use crate::{Error, NodeHistory, Result, SampleRef, ScanRequest, Store, chunk, no
 const ROW_GROUP_ROWS_MAX: usize = 100_000;
 const ROW_GROUP_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// Names that a table's own column must not take. The last two come from the path.
+/// The names reserved for the columns that an export adds. `unum_cluster` and `sample_date` are encoded in the file's
+/// path.
 const ADDED_COLUMNS: [&str; 6] =
     ["first_sample_id", "last_sample_id", "first_sampled_at", "last_sampled_at", "unum_cluster", "sample_date"];
 

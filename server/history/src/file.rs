@@ -17,7 +17,8 @@ use crate::frames::{FRAME_BYTES, FrameReader, FrameWriter};
 use crate::manifest::Manifest;
 use crate::{Error, Result, SampleRef, Unit};
 
-/// Enough for the maximum number of tables, each with a new schema in every sample of a block.
+/// The maximum size of a manifest: enough for the maximum number of tables, each with a new schema in every sample of a
+/// block.
 const MANIFEST_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// The maximum size of one read when a file is copied or verified.
@@ -38,7 +39,7 @@ pub struct UnitInfo {
     pub base: Option<SampleRef>,
     /// The size of the plaintext, which is what a transfer sends.
     pub bytes: u64,
-    /// A hash of the plaintext. Replicas can have different digests for the same unit.
+    /// A hash of the plaintext. Replicas can have different digests for the same sample or block.
     pub digest: u64,
     /// The size of the file.
     pub disk_bytes: u64,
@@ -46,7 +47,7 @@ pub struct UnitInfo {
     pub is_corrupt: bool,
 }
 
-/// Parses a final file name into the unit and its generation.
+/// Parses a committed file's name into its [`Unit`] (a sample or block) and its generation number.
 pub(crate) fn parse_name(name: &str) -> Option<(Unit, u64)> {
     let (stem, extension) = name.split_once('.')?;
     let (number, generation) = stem.split_once('-')?;
@@ -69,7 +70,7 @@ pub(crate) fn sync_directory(directory: &Path) -> Result<()> {
     File::open(directory).and_then(|directory| directory.sync_all()).map_err(Error::io(directory))
 }
 
-/// Deletes a file. After a failure, the next start finds the file and decides again.
+/// Deletes a file. A failure is only logged, because the next startup checks again whether the file is needed.
 pub(crate) fn remove(path: &Path) {
     if let Err(error) = fs::remove_file(path)
         && error.kind() != ErrorKind::NotFound
@@ -88,7 +89,7 @@ pub(crate) fn pieces(range: Range<u64>) -> impl Iterator<Item = Range<u64>> {
 #[derive(Debug)]
 pub(crate) struct UnitFile {
     pub(crate) manifest: Manifest,
-    /// Unique within the store.
+    /// The file's generation number, which is unique within the store.
     pub(crate) generation: u64,
     pub(crate) digest: u64,
     frames: FrameReader,

@@ -29,11 +29,11 @@ pub(crate) const ENTRY_OVERHEAD: usize = 128;
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Index {
     pub(crate) schema: Arc<KnownSchema>,
-    /// The nodes that have a reading, in ascending order.
+    /// The nodes that have the table in at least one of the section's samples, in ascending order.
     pub(crate) nodes: Vec<NodeKey>,
     pub(crate) readings: Series,
     pub(crate) rows: Series,
-    /// Empty in a sealed block.
+    /// The row additions and removals. Empty in a sealed block.
     pub(crate) changes: Series,
 }
 
@@ -46,9 +46,9 @@ pub(crate) struct Series {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Chunk {
-    /// The records that it holds.
+    /// The range of records in this chunk.
     pub(crate) rows: Range<u64>,
-    /// Its location, relative to the section.
+    /// The chunk's byte range, relative to the start of the section.
     pub(crate) bytes: Range<u64>,
 }
 

@@ -65,7 +65,7 @@ pub(crate) struct Manifest {
     pub(crate) sections: Vec<Section>,
 }
 
-/// Identifies the rows of a table that can be compared with each other.
+/// Identifies one version of a table. Rows from different samples are comparable only within a version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TableVersion {
     pub(crate) name: TableName,

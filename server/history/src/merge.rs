@@ -33,7 +33,7 @@ const REPLAY_ROW_BYTES: usize = 100;
 #[derive(Debug)]
 pub(crate) struct Slice {
     pub(crate) versions: Vec<Version>,
-    /// The reader's columns.
+    /// One array for each of the [`SpanReader`]'s columns, with one value per row version.
     pub(crate) columns: Vec<ArrayRef>,
 }
 
@@ -223,8 +223,8 @@ impl SpanReader {
         for part in &mut self.parts {
             let (file, section) = (&part.source.file, part.source.section());
             let (sample, position) = (section.first_sample, part.position_of(node));
-            // A full (non-delta) section lists all rows again, and an absent node has no rows. In both cases, existing
-            // rows end unless they are listed.
+            // A full (non-delta) section lists all rows again, and an absent node has no rows. In both cases, any
+            // existing row that the section does not list counts as removed.
             let mut unconfirmed = LiveRows::default();
             if section.is_complete || position.is_none() {
                 unconfirmed = std::mem::take(&mut replay.live);

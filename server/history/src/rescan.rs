@@ -46,8 +46,8 @@ impl Store {
                 Ok(is_adopted) => adopted += usize::from(*is_adopted),
                 Err(error) => tracing::warn!(%error, "ignoring an unreadable history file"),
             }
-            // Verify a file that was known to be corrupt only once until it changes, because some corruption passes the
-            // checksums.
+            // Do not verify this file again until it changes. This also applies to a file that was marked corrupt and
+            // now passes, because the checksums miss some corruption.
             if result.is_err() || candidate.known.is_some() {
                 suspects.insert(candidate.path, Suspect { stamp, since: Instant::now(), error: result.err() });
             }
@@ -55,7 +55,8 @@ impl Store {
         Ok(adopted)
     }
 
-    /// Fills a new store. To start quickly, it verifies only the files that replace others.
+    /// Loads the directory's files into a new store. To keep startup fast, verifies only the files that replace other
+    /// files.
     pub(crate) fn load(&self) -> Result<()> {
         let candidates = self.forget_absent()?;
         let samples = candidates.iter().filter(|candidate| matches!(candidate.unit, Unit::Sample(_)));
@@ -112,8 +113,8 @@ impl Store {
         Ok(candidates)
     }
 
-    /// Returns whether the store now uses the file. If it and the unit's current file each have a valid sample that
-    /// the other lacks, both stay on disk.
+    /// Tries to add `candidate` to the store, and returns whether the store now uses it. If the candidate and the
+    /// current file for the same [`Unit`] each have a valid sample that the other lacks, both stay on disk.
     fn adopt(&self, candidate: &Candidate, is_valid: &dyn Fn(SampleRef) -> bool, must_verify: bool) -> Result<bool> {
         let Candidate { path, unit, generation, known } = candidate;
         let file = Arc::new(self.open_file(path, *generation)?);
@@ -145,7 +146,8 @@ impl Store {
         let mut open_files = self.open_files();
         let (obsolete, is_adopted) = self.update_units(|units| {
             let is_unchanged = units.get(*unit).map(Arc::as_ptr) == current.as_ref().map(Arc::as_ptr);
-            // Replacing the known file would delete the path that both share.
+            // Forget the corrupt file's entry first. Replacing the entry would delete its path, which the new file
+            // shares.
             if !is_unchanged || known.as_ref().is_some_and(|known| !units.forget(known)) {
                 return (Vec::new(), false);
             }

@@ -15,7 +15,7 @@ use crate::{Budget, Error, Reservation, Result, SampleRef, Store};
 
 const NODE_BYTES_DEFAULT: usize = 256 * 1024 * 1024;
 
-/// The capacity of an Arrow string array.
+/// The upper limit on one node's scan result, set by the capacity of an Arrow string array.
 const NODE_BYTES_MAX: usize = i32::MAX as usize;
 
 /// What a scan reads.
@@ -23,13 +23,14 @@ const NODE_BYTES_MAX: usize = i32::MAX as usize;
 pub struct ScanRequest {
     /// A pushed table, or [`nodes_table`](crate::nodes_table).
     pub table: TableName,
-    /// Ascending by ID. They can skip IDs and span blocks, and each must contain the table.
+    /// The samples to read, in ascending ID order. The list can skip IDs and span blocks. Each sample must contain the
+    /// table.
     pub samples: Vec<SampleRef>,
     /// The names of the columns to read.
     pub columns: Vec<String>,
     /// The nodes to read.
     pub nodes: NodeFilter,
-    /// Whether to read row versions in addition to readings.
+    /// Whether to read the row versions in addition to each sample's [`Reading`].
     pub with_rows: bool,
     /// The memory limit of one [`NodeHistory`].
     pub node_bytes_max: usize,
@@ -68,13 +69,15 @@ pub struct NodeHistory {
     pub schema: Arc<KnownSchema>,
     /// The IDs of the span's samples.
     pub samples: Arc<[u64]>,
-    /// Ascending, and not empty. There is none for a sample in which the node did not have the table.
+    /// One [`Reading`] for each sample in which the node had the table, in ascending order. Never empty.
     pub readings: Vec<Reading>,
-    /// In no particular order. A row that continues in the next span, or after skipped samples, can be two versions.
+    /// The row versions, in no particular order. A row that continues in the next span, or after skipped samples, can
+    /// appear as two versions.
     pub versions: Vec<Version>,
     /// The requested columns, with one value per version. A column that the schema lacks is a `NullArray`.
     pub columns: Vec<ArrayRef>,
-    /// Accounts for `versions` and `columns`, and for a copy, so that other reads cannot take the memory to process them.
+    /// The reservation for `versions` and `columns` plus one copy of both, so that concurrent reads cannot use up the
+    /// memory needed to process this result.
     pub memory: Reservation,
 }
 

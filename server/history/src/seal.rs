@@ -18,8 +18,8 @@ use crate::section::{SectionHeader, SectionWriter};
 use crate::units::{Span, Units};
 use crate::{Error, Result, SampleRef, Store, Unit, Version};
 
-/// The decoded size of the versions that are sorted together. Sorting only improves compression, so a node with more is
-/// sorted in parts.
+/// The maximum decoded size of the row versions sorted in one batch. Sorting only improves compression, so a larger
+/// node is sorted in several batches.
 const SORT_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 impl Store {

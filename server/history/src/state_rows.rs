@@ -13,7 +13,7 @@ use crate::{Error, NodeHistory, Reservation, Result};
 pub(crate) struct NodeRows<'a, I> {
     pub(crate) key: &'a NodeKey,
     pub(crate) reading: Reading,
-    /// The hash of the catalog record, if that holds all the rows.
+    /// The hash of the node's table snapshot record, or `None` if the rows are stored in separate segments.
     pub(crate) record_hash: Option<u64>,
     pub(crate) rows: I,
 }
@@ -92,11 +92,11 @@ fn is_segmented(snapshot: &Snapshot) -> bool {
     snapshot.rows.is_empty()
 }
 
-/// Whether a node's rows keep the provenance of their own push.
+/// Whether a node's table is append-only, so that each row keeps the provenance of its own push.
 ///
-/// The catalog does not mark append-only tables. The only other segmented rows are those of a multipart snapshot, which
-/// has several runs that all arrived with the last push. A log that looks like that loses nothing, because the reading
-/// has the same provenance.
+/// The catalog does not mark append-only tables, so this infers it from the segments. The only other segmented tables
+/// are multipart snapshots, whose runs all have the provenance of the last push. Mistaking an append-only table for a
+/// multipart snapshot is harmless, because its rows then have the same provenance as the sample's `Reading`.
 fn is_append_only(table: &Table, node: &NodeKey, snapshot: &Snapshot) -> bool {
     let runs = || table.packed_runs(node, snapshot);
     is_segmented(snapshot) && (runs().count() == 1 || runs().any(|run| run.came != snapshot.came()))

@@ -35,15 +35,16 @@ pub struct Store(Arc<Shared>);
 struct Shared {
     directory: PathBuf,
     key: Option<StoreKey>,
-    /// Never held during I/O.
+    /// The current file of each sample and sealed block. Never locked during I/O.
     units: CopyOnWrite<Units>,
     derived: CopyOnWrite<Vec<Arc<DerivedFile>>>,
-    /// The current files and those that readers still hold. Locked while a file gets its final name, so that a rescan
-    /// does not mistake it for one that was copied in. Background jobs hold it, so serving threads must not take it.
+    /// The current files, plus removed files that readers still hold. Locked while a file gets its final name, so that
+    /// a rescan does not mistake the file for an external copy. Background jobs hold this lock, so serving threads must
+    /// not take it.
     open_files: Mutex<OpenFiles>,
     suspects: Mutex<Suspects>,
     next_generation: AtomicU64,
-    /// By file generation and section position.
+    /// The cache of section indexes, keyed by file generation and section position.
     indexes: IndexCache<(u64, usize), Index>,
     derived_indexes: IndexCache<u64, DerivedIndex>,
 }
@@ -60,7 +61,8 @@ impl Store {
     pub fn open(directory: &Path, key: Option<&StoreKey>) -> Result<Self> {
         fs::create_dir_all(directory).map_err(Error::io(directory))?;
         file::sync_directory(&directory.join(".."))?;
-        // A process that was killed after a rename may not have synced it, and older files are about to be deleted.
+        // Sync before deleting older files: the previous process may have been killed between a rename and the
+        // directory sync.
         file::sync_directory(directory)?;
         for entry in fs::read_dir(directory).map_err(Error::io(directory))? {
             let path = entry.map_err(Error::io(directory))?.path();
@@ -115,7 +117,8 @@ impl Store {
         self.units().files().map(|file| file.info()).collect()
     }
 
-    /// Removes the units that `keep` rejects, and returns their number. A file is deleted when its readers finish.
+    /// Removes the sample and block files that `keep` rejects, and returns how many. A file is deleted when its readers
+    /// finish.
     pub fn retain(&self, keep: impl Fn(&UnitInfo) -> bool) -> usize {
         self.files().iter().filter(|file| !keep(&file.info()) && self.update_units(|units| units.remove(file))).count()
     }

@@ -16,7 +16,7 @@ use crate::{Error, Result, Store, Unit, UnitInfo};
 pub struct PinnedUnit(Arc<UnitFile>);
 
 impl PinnedUnit {
-    /// Describes the unit.
+    /// Describes the pinned file.
     pub fn info(&self) -> UnitInfo {
         self.0.info()
     }
@@ -32,7 +32,7 @@ impl PinnedUnit {
 }
 
 impl Store {
-    /// Pins all current units, in the order of [`Self::list`].
+    /// Pins all current sample and block files, in the order of [`Self::list`].
     pub fn pin(&self) -> Vec<PinnedUnit> {
         self.files().into_iter().map(PinnedUnit).collect()
     }
@@ -59,7 +59,7 @@ impl Store {
     }
 }
 
-/// A unit that is being received. Dropping it deletes the temporary file.
+/// A sample or block file that is being received. Dropping this value deletes the temporary file.
 pub struct Download {
     store: Store,
     file: FileWriter,
@@ -108,7 +108,8 @@ impl Download {
     }
 }
 
-/// A delta must not replace a complete sample, whose predecessors may be absent.
+/// Whether the store can already read every sample in `received`. This check keeps a delta from replacing a full
+/// sample, because the delta's base may be absent.
 fn is_redundant(units: &Units, received: &UnitInfo) -> bool {
     match received.unit {
         Unit::Sample(_) => units.has(received.samples[0]),

@@ -10,11 +10,11 @@ use crate::file::UnitFile;
 use crate::manifest::{Section, TableVersion};
 use crate::{Error, Result, SampleRef, Unit};
 
-/// The current file of each unit.
+/// The current file of each unsealed sample and each sealed block.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Units(BTreeMap<Unit, Arc<UnitFile>>);
 
-/// A section of a file, which stays on disk while this exists.
+/// A handle to one section of a file. The file stays on disk while the handle exists.
 #[derive(Debug, Clone)]
 pub(crate) struct Source {
     pub(crate) file: Arc<UnitFile>,
@@ -37,12 +37,13 @@ impl Source {
     }
 }
 
-/// Requested samples of one block in which a table has one version.
+/// A group of requested samples that are in the same block and have the same table version.
 #[derive(Debug)]
 pub(crate) struct Span {
-    /// Ascending, and not empty.
+    /// The sample IDs, in ascending order. Never empty.
     pub(crate) samples: Vec<u64>,
-    /// One section of a sealed block, or ascending sections of samples, in which every delta follows its base.
+    /// The sections to read: either one section of a sealed block, or sections of sample files in ascending order, with
+    /// every delta after its base.
     pub(crate) sources: Vec<Source>,
 }
 

@@ -36,7 +36,7 @@ struct TableHashes {
 
 #[derive(Debug, Default)]
 struct NodeHashes {
-    /// The hash of the catalog record, if that holds all the rows.
+    /// The hash of the node's table snapshot record, or `None` if the rows are stored in separate segments.
     record: Option<u64>,
     /// The row hashes, sorted.
     rows: Vec<RowHash>,
@@ -118,7 +118,8 @@ impl SampleWriter {
         self.write_section(&table.schema, since, node_rows(state, table, self.sample))
     }
 
-    /// A node that is absent needs no removals: readers end the rows of a node that has no reading.
+    /// Writes one table's section. No removals are written for an absent node: readers treat all rows of a node without
+    /// a `Reading` as removed.
     fn write_section<'a, I: Iterator<Item = StateRow<'a>>>(
         &mut self,
         schema: &Hashed<KnownSchema>,

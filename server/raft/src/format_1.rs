@@ -31,12 +31,12 @@ pub struct Imported {
     pub report: String,
 }
 
-/// A mark of format 1 with the missing field set to none.
+/// Converts a format 1 high-water mark to the current encoding by appending `None` for the missing field.
 fn extended(mark: &[u8]) -> Vec<u8> {
     [mark, &[0]].concat()
 }
 
-/// Whether a directory has format 1, judged by its high-water mark so that nothing is modified.
+/// Whether a data directory has format 1. Reads only the high-water mark, so that the directory is not modified.
 pub fn is_directory(path: &Path) -> bool {
     peek_high_water(path).is_some_and(|mark| {
         codec::decode_high_water(&mark).is_err() && codec::decode_high_water(&extended(&mark)).is_ok()

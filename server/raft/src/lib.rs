@@ -66,7 +66,7 @@ pub mod test_util;
 pub mod transport;
 mod types;
 
-// Names in earlier releases.
+// An alias for the name used in earlier releases.
 #[doc(hidden)]
 pub use DurableState as Had;
 pub use error::{BarrierError, Failure, ProposeError, StartError};

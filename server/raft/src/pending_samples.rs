@@ -9,7 +9,8 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use unum_catalog::State;
 
-/// States that are held, including the one being written. Each retains its own copy of the rows that changed since.
+/// The maximum number of pending states, including the one being written. Each state keeps the old copies of rows that
+/// have changed since its sample.
 const PENDING_MAX: usize = 4;
 
 /// The queue between the state machine and its single consumer. Clones share it.
@@ -25,8 +26,8 @@ struct Queue {
 }
 
 impl PendingSamples {
-    /// Adds the state just after a marker. A full queue drops its oldest waiting state, so a replay keeps the last
-    /// samples: the ones that a crash may have interrupted.
+    /// Queues the state right after the log entry that takes a sample. A full queue drops its oldest waiting state, so
+    /// log replay keeps the latest samples, whose writes a crash may have interrupted.
     pub(crate) fn push(&self, state: State) {
         self.0.send_modify(|queue| {
             if queue.states.len() == PENDING_MAX {

@@ -26,7 +26,7 @@ impl Group {
         written.data.0.ok_or_else(|| ProposeError::OutcomeUnknown("the command has no outcome".into()))
     }
 
-    /// Writes the command to the log wherever the leader is, one hop away at most; returns when it is applied there.
+    /// Proposes the command on the leader, forwarding it at most once. Returns when the leader has applied it.
     pub async fn propose_anywhere<O>(&self, proposal: &Proposal<O>) -> Result<O, ProposeError> {
         match self.route() {
             Route::Here => self.propose(proposal).await,

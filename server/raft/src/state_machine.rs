@@ -42,7 +42,8 @@ pub(crate) struct StateMachine {
     scratch: PathBuf,
 }
 
-/// Entries that are published together: bounds how long a reader waits for the first of them.
+/// The maximum number of entries applied before the state is published. This bounds how long a reader waits for the
+/// first entry of a batch.
 const ENTRIES_PER_RUN_MAX: usize = 64;
 
 impl StateMachine {

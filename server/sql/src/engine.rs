@@ -35,7 +35,8 @@ use crate::{Error, Limits, statement, variables};
 /// The size limit of a statement that is tokenized in the request handler.
 const INLINE_STATEMENT_BYTES_MAX: usize = 1024;
 
-/// The size limit of a lookup's result, which may wait for its client without a timeout.
+/// The maximum size of a lookup's result. It is small because the result stays buffered until the client reads it, with
+/// no timeout.
 const SMALL_BYTES_MAX: usize = 4 * 1024;
 
 /// A statement and its context.
@@ -124,7 +125,8 @@ impl Engine {
     pub fn prepare(&self, request: &Request<'_>) -> Result<Prepared, Error> {
         let Request { sql, parameters, session, own, user, query_id } = *request;
         let tokens = Tokens::parse(sql)?.bind(parameters)?;
-        // Do not cache plans with large values, because a plan holds those that are not parameterized.
+        // Do not cache the plan if the statement or its values are large, because a plan embeds every value that is not
+        // parameterized.
         let is_kept = sql.len() + bytes_of(parameters) <= SQL_BYTES_MAX;
         let fingerprint = is_kept.then(|| tokens.fingerprint(&place(session))).flatten();
         if let Some(found) = fingerprint.as_ref().and_then(|fingerprint| self.plans.get(fingerprint)) {

@@ -18,7 +18,8 @@ pub(crate) fn ungrouped(column: &str) -> String {
 
 const NOT_IMPLEMENTED: &str = "This feature is not implemented: ";
 
-/// DataFusion prefixes errors with the phase that failed, which does not help SQL users.
+/// The prefixes with which DataFusion names the phase that failed. They are stripped because they do not help SQL
+/// users.
 const PREFIXES: [&str; 10] = [
     "Parser error: ",
     "[return_type] ",

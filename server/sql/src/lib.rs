@@ -78,7 +78,7 @@ pub use variables::{
     WAIT_TIMEOUT, active_roles, version,
 };
 
-// Names of earlier releases.
+// Compatibility aliases for the names that earlier releases exported.
 #[doc(hidden)]
 pub use self::{
     CachedLookup as KeptLookup, ErrorKind as Mistake, LookupEligibility as Asked, LookupOutcome as LookedUp,

@@ -7,7 +7,8 @@
 use std::fmt::{self, Debug};
 use std::ops::Deref;
 
-/// Dereferences to its content.
+/// A box that dereferences to `T`, but hides `T` behind a trait object to speed up the compiler's `Send` and `Sync`
+/// checks.
 pub(crate) struct Opaque<T>(Box<dyn Holder<T>>);
 
 trait Holder<T>: Send + Sync {

@@ -127,7 +127,7 @@ impl Read {
         !matches!(self, Self::New(select) if select.is_status)
     }
 
-    /// Whether it may run in the request handler ([`crate::tables::lookup`]).
+    /// Whether the read is a cached lookup, which may run directly in the request handler ([`crate::tables::lookup`]).
     pub fn is_lookup(&self) -> bool {
         matches!(self, Self::Kept(kept) if kept.plan.lookup.is_some())
     }

@@ -6,7 +6,7 @@ use crate::error::Named;
 /// Minimum Jaro-Winkler similarity for a name to count as a typo.
 const SIMILARITY_MIN: f64 = 0.8;
 
-/// Longer names get no suggestion, which bounds the cost of comparing them.
+/// The maximum length of a name for which a correction is suggested. It bounds the cost of comparing names.
 const NAME_BYTES_MAX: usize = 256;
 
 /// The most similar candidate, if one is similar.

@@ -117,7 +117,7 @@ impl<'a> Context<'a> {
     }
 }
 
-/// Set to 0 by clients that commit explicitly. There are never pending writes to commit.
+/// The variable that clients set to 0 if they commit explicitly. Unum never has pending writes to commit.
 pub const AUTOCOMMIT: &str = "autocommit";
 /// 1 if the session is read-only.
 pub const READ_ONLY: &str = "transaction_read_only";
@@ -135,13 +135,14 @@ pub const ACTIVE_ROLES: &str = "active_roles";
 pub const CONSISTENCY: &str = "consistency";
 /// The statement timeout in milliseconds. 0 uses the client's deadline.
 pub const MAX_EXECUTION_TIME: &str = "max_execution_time";
-/// A per-statement limit, which cannot exceed the replica's.
+/// The variable for the per-statement memory limit. A session's limit cannot exceed the replica's.
 pub(crate) const QUERY_MEMORY_BYTES_MAX: &str = "query_memory_bytes_max";
-/// See [`QUERY_MEMORY_BYTES_MAX`].
+/// The variable for the maximum number of result rows. Like [`QUERY_MEMORY_BYTES_MAX`], it cannot exceed the replica's
+/// limit.
 pub(crate) const RESULT_ROWS_MAX: &str = "result_rows_max";
 /// The time zone used to display, parse and truncate times.
 pub(crate) const TIME_ZONE: &str = "time_zone";
-/// See [`QUERY_MEMORY_BYTES_MAX`].
+/// The variable for the maximum result size. Like [`QUERY_MEMORY_BYTES_MAX`], it cannot exceed the replica's limit.
 pub(crate) const RESULT_BYTES_MAX: &str = "result_bytes_max";
 
 fn consistency(value: &str) -> Result<(), String> {
@@ -288,7 +289,8 @@ pub fn version() -> String {
 
 fn find(name: &str) -> Result<&'static Variable, Error> {
     VARIABLES.iter().find(|variable| variable.name == name).ok_or_else(|| {
-        // A shared prefix, such as innodb_, does not make another database's setting a typo.
+        // Suggest only close misspellings. A setting of another database may share a prefix such as `innodb_` with a
+        // variable without being a typo.
         let names = VARIABLES.iter().map(|variable| variable.name);
         let near = suggest::nearest(name, names).filter(|near| suggest::is_misspelling(name, near));
         let error = suggest::unknown(Named::Variable, name, near, "SHOW VARIABLES");

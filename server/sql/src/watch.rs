@@ -16,7 +16,7 @@ use crate::syntax::{Tokens, as_of};
 use crate::tables::stored_views::has_as_of;
 use crate::{Digest, Error, QueryMemory, Read, ReadContext};
 
-/// The error for watching any other statement.
+/// The error for an attempt to watch a statement that is not a SELECT.
 pub fn not_a_select() -> Error {
     Error::Invalid("only a SELECT can be watched; for SHOW, select from the tables of information_schema".to_owned())
 }
@@ -40,7 +40,7 @@ pub fn select_digest(sql: &str) -> Result<Digest, Error> {
 /// Whether a statement uses `AS OF`, a history function or a table of schema `history`, directly or through views.
 pub fn reads_history(read: &Read, view: &ReadContext) -> bool {
     let mut open = match read {
-        // The plan's views may have been replaced since it was cached.
+        // Check a cached plan's tables too, because its views may have been redefined since the plan was cached.
         Read::Kept(kept) => kept.plan.tables.clone(),
         Read::New(select) => {
             let mut named = NamedTables { session: &view.session, tables: Vec::new() };
@@ -55,7 +55,8 @@ pub fn reads_history(read: &Read, view: &ReadContext) -> bool {
         if schema == HISTORY {
             return true;
         }
-        // Planning denies a view that the reader may not see, without revealing what it reads.
+        // Do not expand a view that the reader may not see. Planning denies access to it later, without revealing which
+        // tables it reads.
         if let Some(definition) = view.stored_view(&schema, &table)
             && view.may_see_view(definition).is_ok()
             && expanded.insert(table)

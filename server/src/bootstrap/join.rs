@@ -45,8 +45,9 @@ pub(crate) async fn enroll(enrolment: Enrolment, endpoints: &[Address]) -> anyho
     enrolled.with_context(|| format!("replica {replica} cannot enroll with its token at {listed}"))
 }
 
-/// Makes a joining replica use the first of several `--join` addresses that has a cluster, preferring one that knows a
-/// leader. If none responds, the first stays: a replica that has joined before must start without them.
+/// Selects the first `--join` address that belongs to a cluster, preferring one that knows a leader. If none responds,
+/// keeps the first address, because a replica that has already joined must be able to start without reaching any of
+/// them.
 pub(crate) async fn select_endpoint(options: &mut Options, endpoints: &[Address]) -> anyhow::Result<()> {
     let (Entry::Joiner { endpoint, .. }, [_, _, ..]) = (&mut options.entry, endpoints) else { return Ok(()) };
     let client = Client::builder(endpoints.iter().map(Address::to_string)).timeout(REFRESH_TIMEOUT);
@@ -62,7 +63,7 @@ pub(crate) async fn select_endpoint(options: &mut Options, endpoints: &[Address]
 /// Timeout for refreshing the member list, which startup can proceed without.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The cluster that the replica there belongs to, and its members.
+/// Returns the ID and members of the cluster that `seed_member` belongs to.
 pub(crate) async fn group_at(seed_member: SeedMember<'_>) -> anyhow::Result<(ClusterId, Vec<KnownMember>)> {
     // A short first attempt, so that a wrong address does not look like a hang.
     match members_at(seed_member.client()?.with_timeout(REFRESH_TIMEOUT), seed_member.endpoint).await {

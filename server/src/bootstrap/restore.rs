@@ -68,7 +68,7 @@ pub async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String
     };
     let read = tokio::task::spawn_blocking(read).await?;
     let (state, was_secured, reader) = read.with_context(|| format!("cannot restore {}", file.display()))?;
-    // The backup's cluster is not fenced: this may be a drill.
+    // Do not fence the cluster that the backup came from, because this restore may be only a drill.
     replica.begin_with(state, HistorySource::Backup(Box::new(reader)), was_secured, None, None).await
 }
 
@@ -195,8 +195,8 @@ pub async fn survey(directories: &[PathBuf], key_file: Option<&Path>) -> anyhow:
 pub struct Survey {
     /// A human-readable summary of each directory.
     pub told: String,
-    /// The best directory's state with its whole log applied. It has every acknowledged write that any of them has.
-    /// `None` if they belong to different clusters.
+    /// The state of the best directory, with its whole log applied. It contains every acknowledged write found in any
+    /// of the directories. `None` if the directories belong to different clusters.
     best: Option<Inspected>,
     /// Whether any of the replicas required authentication.
     was_secured: bool,
@@ -216,9 +216,11 @@ impl Survey {
                 Invalid::new(wrong, format!("use the peer port, {}={}", replica.id, peer_address(&addr))).into()
             );
         }
-        // Rescuing the data of a replica that was left behind must not stop the cluster that continued.
+        // Fence the old cluster, unless it continued without this replica. Recovering such a replica's data must not
+        // stop that cluster.
         let predecessor = (!best.is_left_behind).then_some(best.identity.cluster_id);
-        // An import has no version to roll back to.
+        // Start a cluster imported from data format 1 at the newest feature level, because it has no earlier version to
+        // roll back to.
         let initial_level = best.format_1_addresses.map(|_| FeatureLevel::NEWEST);
         replica.begin_with(best.state, best.history, self.was_secured, initial_level, predecessor).await
     }

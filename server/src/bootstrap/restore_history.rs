@@ -10,7 +10,7 @@ use unum_sdk::backup::Reader;
 
 use crate::service::history::archive;
 
-/// Where the files come from.
+/// The source of the history files for a restored cluster.
 #[derive(Debug)]
 pub(super) enum HistorySource {
     /// A backup whose catalog has been read. It may have no files.
@@ -29,7 +29,8 @@ impl HistorySource {
         match self {
             Self::Backup(mut data) => archive::restore(&mut data, &store, index)?,
             Self::Directory(old, old_key) if old.join(DIRECTORY).is_dir() => {
-                // Opening a store deletes damaged files, and the old directory must not change.
+                // Open the old store through symlinks, because opening a store deletes damaged files and the old
+                // directory must not change.
                 let links = tempfile::tempdir_in(data_dir)?;
                 for entry in old.join(DIRECTORY).canonicalize()?.read_dir()? {
                     let entry = entry?;

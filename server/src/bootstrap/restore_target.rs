@@ -11,7 +11,8 @@ const UNFINISHED: &str = ".unfinished";
 #[derive(Debug)]
 pub(super) struct Target {
     path: PathBuf,
-    /// Inside `path` if that exists, because it may be a mount point or have a read-only parent. Otherwise next to it.
+    /// The staging directory. It is inside `path` if `path` exists, because `path` may be a mount point or have a
+    /// read-only parent. Otherwise it is next to `path`.
     staging: PathBuf,
 }
 
@@ -52,7 +53,8 @@ impl Target {
             return File::open(parent)?.sync_all();
         }
         let mut names = staging.read_dir()?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
-        // A directory with a high-water mark but no store is rejected as corrupt, so those two go first and last.
+        // Move `high-water` first and `sled` last. An interrupted move then leaves a high-water mark without a store,
+        // which is rejected as corrupt.
         names.sort_by_key(|name| (name != "high-water", name == "sled"));
         for name in names {
             fs::rename(staging.join(&name), path.join(&name))?;

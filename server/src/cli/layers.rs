@@ -18,7 +18,8 @@ use super::{AUTO, Cli};
 
 const SERVE: &str = "serve";
 
-/// `serve` has none, because --single would give a joining replica a cluster of its own.
+/// Example command lines for usage errors. There is none for `serve`, because copying `--single` would make a joining
+/// replica bootstrap its own cluster.
 const EXAMPLES: [&str; 5] = [
     "check --data-dir DIR",
     "restore FILE --id 1 --data-dir NEW_DIR --initial-cluster 1=HOST:7402",
@@ -77,7 +78,7 @@ fn with_tip(mut error: clap::Error) -> clap::Error {
 fn argument_tip(error: &mut clap::Error, command: &Command) -> Option<String> {
     let typed = error.get(ContextKind::InvalidArg)?.to_string();
     let flags: Vec<_> = command.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(Arg::get_long).collect();
-    // The parser's guess is loose, and its usage line includes it.
+    // clap's suggested flag is often a poor match, so remove it and the usage line that repeats it.
     error.remove(ContextKind::Usage);
     let guess = error.remove(ContextKind::SuggestedArg).map(|guess| guess.to_string());
     Some(match (usage::equivalent(&typed, &flags), guess) {
@@ -87,7 +88,8 @@ fn argument_tip(error: &mut clap::Error, command: &Command) -> Option<String> {
     })
 }
 
-/// Records the names of the environment variables that it uses in `variables`.
+/// Parses the command line. Flags of `serve` fall back to the environment and then to the configuration file. Records
+/// the names of the environment variables used in `variables`.
 fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
     let (mut command, mut words) = (Cli::command(), std::env::args_os().collect::<Vec<_>>());
     // Required flags may still come from the environment. The strict pass reports every other error again.
@@ -139,7 +141,8 @@ fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
             let why = format!("unknown key {key:?} in [replica] of the config file; {remedy}");
             return Err(command.error(ErrorKind::UnknownArgument, why));
         };
-        // A switch that its variable turned off is not on the command line.
+        // Check the environment too, because a boolean flag that its environment variable turned off does not appear on
+        // the command line.
         if is_overridden(serve, flag, named) || env(&key).is_some() {
             continue;
         }
@@ -150,7 +153,7 @@ fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
 }
 
 fn warn_of_unknown_variables(serve: &Command) {
-    // Kubernetes sets many such variables for a Service named unumd.
+    // Skip the warnings if Kubernetes has a Service named `unumd`, for which it sets many `UNUMD_*` variables.
     if env("service_host").is_some() {
         return;
     }
@@ -168,7 +171,8 @@ fn exclude_join(flag: Arg) -> Arg {
     if flag.get_id() == "initial_cluster" { flag.conflicts_with("join") } else { flag }
 }
 
-/// The prefix is not `UNUM_`, which the client uses for a user's own credentials and Kubernetes for a Service named unum.
+/// Returns the name of the environment variable for flag `id`. The prefix is `UNUMD_`, because `UNUM_` is used by the
+/// client for a user's credentials, and by Kubernetes for a Service named `unum`.
 fn variable(id: &str) -> String {
     format!("UNUMD_{}", id.to_uppercase())
 }

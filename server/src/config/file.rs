@@ -29,7 +29,8 @@ const MIB: u64 = 1024 * KIB;
 const GIB: u64 = 1024 * MIB;
 const MINUTE_MS: u64 = 60_000;
 
-/// This setting and the next must be compatible across all replicas.
+/// The key of the heartbeat interval setting. Its values must be compatible with those of `ELECTION_TIMEOUT_MIN` across
+/// all replicas.
 pub(super) const HEARTBEAT: &str = "raft.heartbeat_interval_ms";
 pub(super) const ELECTION_TIMEOUT_MIN: &str = "raft.election_timeout_min_ms";
 
@@ -97,7 +98,8 @@ settings! {
         raft_log_bytes_kept: u64 = 64 * 1024 * 1024, 0..=16 * GIB, at_once, "Maximum size of the log entries retained after a Raft snapshot";
     }
     storage: StorageSection {
-        // sled rewrites segments while it frees others, and a raft snapshot is one large batch.
+        // The reserve is needed because sled rewrites segments while it frees others, and a Raft snapshot is written as
+        // one large batch.
         disk_reserve_bytes: u64 = 256 * 1024 * 1024, 0..=1024 * GIB, at_once, "Free disk space below which pushes are rejected";
         disk_spare_bytes: u64 = 16 * 1024 * 1024, MIB..=1024 * GIB, at_once, "The store is compacted when it exceeds twice its live data by this amount";
     }

@@ -79,8 +79,8 @@ pub enum Entry {
 }
 
 impl Options {
-    /// The address with this replica's peer port, if `address` has its client port instead. An address that `--advertise`
-    /// confirms is left alone: ports may be mapped.
+    /// If `address` uses this replica's client port, returns it with the peer port instead. An address that equals
+    /// `--advertise` is not corrected, because ports may be mapped.
     pub fn corrected_peer_address(&self, address: &str) -> Option<String> {
         let (host, port) = address.rsplit_once(':')?;
         let (client_port, peer_port) = (self.listen.port(), self.peer_listen.port());
@@ -269,7 +269,7 @@ fn entry(flags: &Flags) -> Result<Entry, Invalid> {
     match (&flags.initial_cluster, &flags.join, flags.single) {
         (Some(initial_cluster), None, false) => Ok(Entry::Founder { founders: parse_members(initial_cluster)? }),
         (None, Some(endpoints), false) => {
-            // `serve` replaces it if another one responds.
+            // Default to the first `--join` address. `serve` may later select another one that responds.
             let endpoint = join_endpoints(endpoints)?.swap_remove(0);
             Ok(Entry::Joiner { endpoint, advertise: own_address(flags)? })
         }

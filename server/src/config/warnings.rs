@@ -11,7 +11,7 @@ impl Options {
         if dir.starts_with("~") {
             tracing::warn!("~ in --data-dir is not expanded, and names a directory here; use an absolute path");
         }
-        // Opening the directory reports its errors.
+        // Ignore I/O errors here. They are reported when the data directory is opened.
         let mut names = dir.read_dir().into_iter().flatten().flatten().map(|entry| entry.file_name());
         if matches!(SledEngine::is_new(dir), Ok(true)) && names.any(|name| name != "lost+found" && name != "LOCK") {
             tracing::warn!("--data-dir has other files, and becomes private to this user; use an empty directory");

@@ -39,7 +39,7 @@ impl Agent {
         let _subscription = self.publisher.on_config(move |request| {
             let (outcome, requester) = (fleet.lock().database(&id).set(&request.key, request.value), requester.clone());
             async move {
-                // A client that sees the outcome then also sees the new value.
+                // Push before returning the outcome, so that a client that sees the outcome also sees the new value.
                 requester.request_push().await;
                 outcome
             }

@@ -15,7 +15,7 @@ use super::{START_TIMEOUT, print_status};
 
 const SAMPLE_INTERVAL_S: u64 = 5;
 
-/// The time before the incident. Reports compare with it.
+/// The length of the quiet period before the incident, which reports use as their baseline.
 const CALM: Duration = Duration::from_secs(6 * SAMPLE_INTERVAL_S);
 
 /// The time between two steps, in which at least one sample is taken.
@@ -24,7 +24,8 @@ const STEP: Duration = Duration::from_secs(SAMPLE_INTERVAL_S + 2);
 /// The user of the scenario's statements in the audit log.
 const USER: &str = "deploy";
 
-/// A typing error for 4.0, which makes the planner avoid indexes.
+/// The statement that rolls out a bad setting: `random_page_cost` is 40, a typo for 4.0, which makes the planner avoid
+/// indexes.
 const ROLLOUT: &str = "UPDATE cluster_config SET value = '40' WHERE `key` = 'random_page_cost' \
                        AND node_id LIKE 'sim_billing%' ROLLOUT 1, 100% BAKE 1m";
 

@@ -53,7 +53,8 @@ pub async fn run_scenario(
     program: &Program,
 ) -> anyhow::Result<()> {
     let prompt = statements.is_empty() && std::io::stdin().is_terminal();
-    // Signals are handled before the directory exists, so that none leaves it behind. At the prompt, Ctrl-C cancels a query.
+    // Install the signal handlers before creating the data directory, so that a signal cannot leave the directory
+    // behind. At the prompt, Ctrl-C only cancels a query.
     let stop = if prompt { signal::stop_but_interrupt().boxed() } else { signal::stop().boxed() };
     let dir = tempfile::Builder::new().prefix("unum-demo-").tempdir().context("cannot create a temporary directory")?;
     let mut listeners = Vec::new();

@@ -20,7 +20,7 @@ pub(super) enum Cell<'a> {
     Double(f64),
     Text(&'a str),
     Timestamp(NaiveDateTime),
-    /// Use [`CellReader::value`].
+    /// A value of any other type. Read it with [`CellReader::value`].
     Other,
 }
 
@@ -76,7 +76,7 @@ impl<'a> CellReader<'a> {
         Self { sql_type, nulls: array.nulls().filter(|nulls| nulls.null_count() > 0), data, values }
     }
 
-    /// Inlining merges this `match` with the caller's.
+    /// Returns the cell at `row`. Always inlined, so that the compiler merges this `match` with the caller's.
     #[inline(always)]
     pub(super) fn cell(&self, row: usize) -> Cell<'a> {
         if self.nulls.is_some_and(|nulls| nulls.is_null(row)) {

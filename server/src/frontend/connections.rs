@@ -40,7 +40,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Extra slots reserved for members' addresses. Each member has several connections to every other.
 pub const MEMBER_SLOTS: usize = 64;
 
-/// Addresses of members that are remembered.
+/// The maximum number of IP addresses that `MemberAddresses` stores.
 const MEMBER_ADDRESSES_MAX: usize = 64;
 
 /// The IP addresses of cluster members. Clones share them.
@@ -162,8 +162,9 @@ impl OccupiedSlots {
         true
     }
 
-    /// When none is idle, evicts a connection of the address with the most, if it has more than `own`. Members' slots
-    /// are protected, and concurrent evictions are limited.
+    /// Evicts the least recently active connection of the address with the most connections, if that address has more
+    /// than `own + 1`. Used when no connection is idle. Cluster members are exempt, and concurrent evictions are
+    /// limited.
     fn share(&mut self, own: usize, members: &MemberAddresses) -> bool {
         let (mut staying, mut leaving) = (HashMap::<IpAddr, usize>::new(), 0);
         for one in self.all.values() {
@@ -299,7 +300,7 @@ impl Connections {
     }
 
     fn assign_slot(&self, stream: TcpStream, from: SocketAddr) -> Accepted {
-        // Otherwise every small reply would wait 40 ms for a delayed ACK.
+        // Disable Nagle's algorithm, or every small reply would wait 40 ms for a delayed ACK.
         let _ = stream.set_nodelay(true);
         match self.slots.take(from.ip()) {
             Ok(slot) => Accepted::Taken(Connection::new(stream, slot)),
@@ -326,7 +327,7 @@ impl CloseHandle {
         }
     }
 
-    /// Whether it has ended.
+    /// Whether the connection has closed.
     pub fn has_ended(&self) -> bool {
         self.0.strong_count() == 0
     }
@@ -462,6 +463,6 @@ pub fn taken(connections: Connections, turned: impl Fn(TcpStream, String)) -> im
     })
 }
 
-// Names of earlier releases.
+// Aliases for the names that earlier releases used.
 #[doc(hidden)]
 pub use self::{Accepted as Came, CloseHandle as Ender, MEMBER_SLOTS as OF_MEMBERS};

@@ -21,7 +21,8 @@ fn listen(addr: SocketAddr) -> std::io::Result<TcpListener> {
     socket.listen(WAITING_MAX)
 }
 
-/// Rejects flags that share a port. Binding them would fail as if another process had it.
+/// Rejects listen flags that specify the same port. The bind error would wrongly suggest that another process uses the
+/// port.
 pub(crate) fn check_distinct(flags: &[(&str, SocketAddr)]) -> std::io::Result<()> {
     let covers = |a: &SocketAddr, b: &SocketAddr| a == b || (a.ip().is_unspecified() && a.is_ipv4() == b.is_ipv4());
     let overlap =
@@ -82,7 +83,7 @@ impl Listener {
         Ok(Self { socket: TcpListener::from_std(socket)?, addr: self.addr, certificates: self.certificates.clone() })
     }
 
-    /// Where it listens.
+    /// The bound local address.
     pub fn addr(&self) -> SocketAddr {
         self.addr
     }

@@ -22,6 +22,6 @@ pub mod tls;
 mod utc;
 mod wrong_protocol;
 
-// Names in earlier releases.
+// Alias for the name that earlier releases used.
 #[doc(hidden)]
 pub use tls as secured;

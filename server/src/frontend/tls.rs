@@ -185,8 +185,9 @@ impl Caller {
         } else if self.callers == Callers::Replicas {
             return Err(Error::other(format!("the certificate of {who} was revoked")));
         } else if !matches!(who, Who::User(_)) {
-            // A revoked certificate leaves the client unauthenticated, which its requests report. Close the connection
-            // soon, so that it reconnects with any renewed certificate. Users stay, since they may have a password.
+            // A client with a revoked certificate stays unauthenticated, so its requests fail. Close the connection
+            // soon, so that the client reconnects with any renewed certificate. Users' connections stay open, because a
+            // user may still log in with a password.
             let connection = stream.get_ref().0.close_handle();
             tokio::spawn(async move {
                 tokio::time::sleep(REVOKED_GRACE).await;
@@ -260,6 +261,6 @@ impl Connected for Secured {
     }
 }
 
-// Names of earlier releases.
+// Alias for the name that earlier releases used.
 #[doc(hidden)]
 pub use self::IssuedAt as MadeAt;

@@ -8,14 +8,16 @@ use unum_common::log_throttle::LogThrottle;
 
 use super::connections::Connection;
 
-/// Limits on reading the rest of a request. Closing with unread data would reset the connection and lose the error.
+/// Timeout for sending the error and draining the rest of the request. Closing with unread data would reset the
+/// connection, and the client would miss the error.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 const DRAINED_BYTES_MAX: u64 = 64 * 1024;
 
 /// PostgreSQL's GSSENCRequest and SSLRequest, which can precede the startup message.
 const ENCRYPTION_REQUESTS: [[u8; 8]; 2] = [[0, 0, 0, 8, 4, 210, 22, 48], [0, 0, 0, 8, 4, 210, 22, 47]];
 
-/// The SDK's probe for a wrong port. Released clients conclude from any HTTP reply that this is the HTTP port.
+/// The request that the SDK sends to diagnose a wrong port. It must get no HTTP reply here, because released clients
+/// would conclude that this is the HTTP port.
 const SDK_PROBE: &[u8] = b"GET /healthz HTTP/1.0\r\n\r\n";
 
 const ER_HANDSHAKE_ERROR: u16 = 1043;
@@ -138,7 +140,8 @@ pub(super) fn log_silence(from: &str) {
     }
 }
 
-/// libpq hides an error that arrives before encryption is negotiated.
+/// Declines a PostgreSQL client's encryption requests, because libpq hides an error that arrives before encryption is
+/// negotiated.
 async fn decline_encryption(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> Result<()> {
     let mut header = [0; 8];
     stream.read_exact(&mut header).await?;

@@ -36,7 +36,7 @@ pub(crate) mod rollout;
 pub mod rules;
 pub mod watch;
 
-// Names in earlier releases.
+// Aliases for the names that earlier releases used.
 #[doc(hidden)]
 pub use self::{
     auth::{enrollment as enrolment, login as log_in, mysql_scramble as scramble, principal as asker},

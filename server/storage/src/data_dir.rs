@@ -209,7 +209,7 @@ impl DataDir {
     ) -> Result<Identity, Error> {
         let identity = Identity { cluster_id, replica, store_id: StoreId::draw() };
         let mut batch = Batch::default();
-        // A restored state may have raised it already.
+        // Keep any stored format version, because restoring a state may already have raised it.
         let version = format::read(&self.store)?.unwrap_or(*format::SUPPORTED.start());
         batch.put(keys::FORMAT.to_vec(), version.to_le_bytes().to_vec());
         if let Some(level) = initial_level {

@@ -76,7 +76,8 @@ pub trait Engine: Send + Sync + std::fmt::Debug + 'static {
     /// The disk space in use.
     fn disk_bytes(&self) -> u64;
 
-    /// The high-water mark: a small record, kept outside the trees, of the minimum that they must contain.
+    /// Reads the high-water mark: a small record, stored outside the trees, that describes the minimum data that the
+    /// trees must contain.
     fn high_water(&self) -> Option<Vec<u8>>;
 
     /// Writes the mark, and syncs it immediately if `durable`. The data that it covers must already be synced.

@@ -28,7 +28,8 @@ pub(super) fn number(store: &Store, key: &[u8]) -> Result<Option<u32>, Error> {
 
 /// Makes the directory unusable for binaries that do not support `level`. Returns when that is durable.
 pub async fn raise(store: &Store, level: FeatureLevel) -> Result<(), Error> {
-    // Every log append gets here, and reading sled would block the runtime while the writer applies a batch.
+    // Check the cached format first. Every log append calls this function, and reading sled would block the runtime
+    // while the writer applies a batch.
     if store.known_format().supports(level) {
         return Ok(());
     }

@@ -29,7 +29,8 @@ const SLOT_BYTES: usize = 512;
 
 const MAGIC: [u8; 4] = *b"unhw";
 
-/// magic, crc32 of the rest, generation (8), length (2), payload.
+/// The size of the slot header that precedes the payload: magic, CRC-32 of the rest, generation (8 bytes) and payload
+/// length (2 bytes).
 const HEADER_BYTES: usize = 18;
 
 #[derive(Debug)]

@@ -23,7 +23,8 @@ impl KnownFormat {
         self.0.fetch_max(format, Ordering::Release);
     }
 
-    /// Binaries of levels 1 and 2 would report the spacers of a large part as corruption.
+    /// The part size for new records. Large parts require feature level 3, because older binaries would report their
+    /// spacer keys as corruption.
     pub(super) fn part_size(&self) -> PartSize {
         if self.supports(FeatureLevel::V3) { PartSize::Large } else { PartSize::Small }
     }

@@ -37,6 +37,6 @@ pub use store_key::StoreKey;
 
 pub use self::sled::SledEngine;
 
-// Names of earlier releases.
+// Alias for the name that earlier releases used.
 #[doc(hidden)]
 pub use self::DirectoryId as Place;

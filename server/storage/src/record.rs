@@ -10,9 +10,9 @@ use crate::{Error, Pairs};
 /// The size limit of a part. sled writes pages above about 128 KiB to blob files that it never syncs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PartSize {
-    /// A full leaf of such parts stays below that size.
+    /// Small enough that a sled leaf full of such parts stays below the blob file threshold.
     Small,
-    /// Such a part needs a leaf of its own; see `sled::spacers`.
+    /// So large that each part needs its own sled leaf; see `sled::spacers`.
     Large,
 }
 
@@ -24,7 +24,7 @@ impl PartSize {
         }
     }
 
-    /// Leaves room for the header and for encryption.
+    /// The maximum payload of a part: its stored size minus the header and the encryption overhead.
     pub(crate) const fn payload_bytes(self) -> usize {
         self.stored_bytes() - HEADER_BYTES - ADDED_BYTES
     }

@@ -108,7 +108,7 @@ impl Shared {
 impl Drop for Writer {
     fn drop(&mut self) {
         drop(self.jobs.take());
-        // The last handle can be dropped by a completion, on the thread itself.
+        // Do not join the writer thread from itself, which happens if a write callback drops the last handle.
         if let Some(thread) = self.thread.take().filter(|t| t.thread().id() != std::thread::current().id())
             && thread.join().is_err()
         {
@@ -397,7 +397,7 @@ mod tests {
         let mut model: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
         let mut written_anew = Vec::new();
         for (round, steps) in steps.iter().enumerate() {
-            // Large parts replace and join the small ones.
+            // Switch to large parts midway, so that they overwrite small parts and coexist with them.
             if round == 3 {
                 crate::format::raise(&store, FeatureLevel::V3).await.unwrap();
             }

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Times are stored as milliseconds plus one, so that 0 means none.
+/// Tracks the duration of group commits. Times are stored as milliseconds plus one, so that 0 means none.
 #[derive(Debug)]
 pub(crate) struct WriteLatency {
     first: Instant,

@@ -85,7 +85,7 @@ async fn reader_role_cannot_read_tables_with_statement_text() {
     fixture.change("CREATE USER ann");
     fixture.change("GRANT reader TO ann");
     fixture.ask_as("ann", &ActiveRoles::All);
-    // Below feature level 3, this can only be a user's own table.
+    // Below feature level 3, `database_log` can only be a user-defined table, so reading it is allowed.
     assert!(!matches!(fixture.answer("SELECT * FROM cluster_database_log").await, Err(Error::Denied(_))));
     let state = std::sync::Arc::make_mut(&mut fixture.state);
     for level in [FeatureLevel::V2, FeatureLevel::V3] {

@@ -402,7 +402,7 @@ async fn reading_a_table_that_only_other_nodes_pushed_suggests_the_cluster_table
             assert!(fixture.warnings().iter().all(|warning| warning.contains("query cluster_errors")), "{sql}");
         }
     }
-    // The warning follows the state, not the plan.
+    // The warning must reflect the current state, even with a cached plan.
     fixture.push("unum", "unum_1", errors());
     let answer = fixture.answer_once(lookup, &[]).await.unwrap().unwrap();
     assert!(answer.was_kept);

@@ -54,7 +54,7 @@ async fn a_view_runs_with_the_grants_of_its_reader() {
             ("CREATE VIEW outer_rich AS SELECT * FROM rich", ""),
             ("CREATE VIEW levels AS SELECT value FROM cluster_config ORDER BY 1", ""),
             ("CREATE VIEW me AS SELECT CURRENT_USER() AS who", ""),
-            // These cache their plans.
+            // Run these queries once to put their plans in the cache.
             ("SELECT * FROM ids", "1"),
             ("SELECT id FROM star", "1"),
             ("SELECT * FROM outer_rich", "1"),

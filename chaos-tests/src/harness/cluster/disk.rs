@@ -7,7 +7,7 @@ use anyhow::Context;
 use super::process::Process;
 use crate::harness::host::{Mount, make_ext4, sh};
 
-/// A watchdog thaws a frozen file system after this time, in case the run hangs.
+/// Seconds after which a watchdog thaws a frozen file system, in case the run hangs.
 const WATCHDOG_S: u32 = 15;
 
 /// A mounted image. Dropping it unmounts it.

@@ -84,7 +84,8 @@ impl Cluster {
         Ok(addr)
     }
 
-    /// From their next start, replicas get the current peer addresses and advertise their own.
+    /// Puts the current peer addresses in `--initial-cluster`, and makes each replica advertise its own. Takes effect
+    /// when a replica next starts.
     pub fn advertise_peer_addresses(&mut self) {
         self.route_peers_through(&self.peers());
         self.advertises = true;

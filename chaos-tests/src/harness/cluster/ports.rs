@@ -13,19 +13,20 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 use anyhow::{bail, ensure};
 use parking_lot::Mutex;
 
-/// Below the kernel's range for outgoing connections, which could take a port between two starts.
+/// The first port allocated to tests. All test ports are below the kernel's ephemeral range, so that an outgoing
+/// connection cannot take a server's port during a restart.
 const FIRST: u16 = 20_000;
 const BLOCK_PORTS: u16 = 64;
 const BLOCKS: u16 = 187;
 
-/// A long-running process releases its oldest block beyond this many.
+/// The maximum number of port blocks that one process reserves. Beyond it, the oldest block is released.
 const RESERVED_BLOCKS_MAX: usize = 96;
 
 static PORTS: Mutex<Ports> = Mutex::new(Ports::new());
 
 struct Ports {
     reservations: VecDeque<UnixDatagram>,
-    /// The rest of the newest block.
+    /// The unallocated ports of the most recently reserved block.
     unused: Range<u16>,
 }
 
@@ -51,7 +52,7 @@ impl Ports {
     }
 
     fn reserve_block(&mut self) -> anyhow::Result<()> {
-        // A random start makes it unlikely to get the block of a process that has just exited.
+        // Start at a random block, so that the ports of a process that has just exited are unlikely to be reused.
         let start = rand::random_range(0..BLOCKS);
         for block in (start..BLOCKS).chain(0..start) {
             let first = FIRST + block * BLOCK_PORTS;

@@ -95,7 +95,7 @@ impl Drop for Process {
 
 /// Sends a signal by its name: STOP, CONT, TERM. For STOP, returns once the process has stopped.
 pub fn signal(process: u32, name: &str) -> anyhow::Result<()> {
-    // The shell's built-in: minimal systems have no `kill` program.
+    // Use the shell's built-in `kill`, because minimal systems have no `kill` program.
     let sent = Command::new("sh").args(["-c", &format!("kill -{name} {process}")]).stderr(Stdio::null()).status()?;
     anyhow::ensure!(sent.success(), "SIG{name} was not sent");
     if name == "STOP" && cfg!(target_os = "linux") {
@@ -104,7 +104,8 @@ pub fn signal(process: u32, name: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The kernel delivers SIGSTOP to one thread. Until that thread is scheduled, the others can still answer requests.
+/// Waits until all threads of the process have stopped. The kernel delivers SIGSTOP to one thread, and until that
+/// thread is scheduled, the other threads can still answer requests.
 fn wait_until_stopped(process: u32) -> anyhow::Result<()> {
     const TIMEOUT: Duration = Duration::from_secs(10);
     // A thread that has ended has no status. One in uninterruptible sleep (D) may still be writing to the disk.

@@ -15,7 +15,8 @@ impl Cluster {
         Ok(copy)
     }
 
-    /// Reverts a stopped replica to a copy as a disk snapshot would: the lock file, which reveals copies, stays.
+    /// Restores a stopped replica's data directory from `copy`. To mimic a disk snapshot, the original `LOCK` file
+    /// stays in place, because replicas use that file to detect a copied directory.
     pub fn roll_back(&self, id: u64, copy: &Path) -> anyhow::Result<()> {
         let script =
             r#"cd "$2"; find . -mindepth 1 -maxdepth 1 ! -name LOCK -exec rm -r {} +; rm "$1/LOCK"; cp -a "$1/." ."#;

@@ -65,7 +65,7 @@ impl Setup {
 #[derive(Debug)]
 pub struct Member {
     pub id: u64,
-    /// The ID of the first replica at this address, by which workload clients identify it.
+    /// The ID of the first replica that used this address. Workload clients identify the address by this ID.
     pub place: u64,
     /// The gRPC address for clients.
     pub addr: String,

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Cluster, until};
 
 impl Cluster {
-    /// Checks that all replicas have equal state hashes at equal log indexes. Reports lag, so this polls until common
-    /// indexes link every replica to the others.
+    /// Checks that all replicas have equal state hashes at equal log indexes. Replicas report their hashes with a
+    /// delay, so this polls until every replica has been compared with the others, directly or transitively.
     pub async fn verify_equal_states(&self) -> anyhow::Result<()> {
         let client = self.client_of_all()?;
         let states = async || -> anyhow::Result<Vec<(u64, u64, String)>> {
@@ -29,7 +29,8 @@ impl Cluster {
     }
 }
 
-/// The replicas that are transitively linked by a common log index, starting from the largest such set.
+/// The replicas whose hashes can be compared, directly or transitively. Starts with the largest set of replicas that
+/// reported the same log index, and adds every overlapping set.
 fn linked(seen: &BTreeMap<u64, BTreeMap<u64, String>>) -> BTreeSet<u64> {
     let groups: Vec<BTreeSet<u64>> =
         seen.values().filter(|at| at.len() > 1).map(|at| at.keys().copied().collect()).collect();

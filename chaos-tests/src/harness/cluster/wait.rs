@@ -26,7 +26,8 @@ pub async fn until_in<T>(timeout: Duration, what: &str, mut poll: impl AsyncFnMu
         if started.elapsed() > timeout {
             bail!("timed out after {} s waiting until {what}", timeout.as_secs());
         }
-        // A check often runs a query or a program, so a long wait at the shortest pause would occupy half a core.
+        // Back off as the wait gets longer. A check often runs a query or a program, so polling every `POLL_MIN` would
+        // occupy half a core.
         tokio::time::sleep((started.elapsed() / 8).clamp(POLL_MIN, POLL_MAX)).await;
     }
 }

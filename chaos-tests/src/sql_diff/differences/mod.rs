@@ -125,7 +125,7 @@ mod tests {
     use crate::sql_diff::generate;
     use crate::sql_diff::generate::Kind;
 
-    /// A difference is useless unless the generator produces its constructs.
+    /// A known difference can match a failure only if the generator produces the constructs that it lists.
     #[test]
     fn known_differences_are_limited_in_number_and_refer_only_to_sql_that_the_generator_produces() {
         const CASES: u64 = 4000;

@@ -22,7 +22,7 @@ use unum_client::{Client, DataType, NodeDescription, NodeKey, Publisher, Table, 
 
 use crate::built_in_table::built_in;
 
-/// A spreadsheet formula, markup, and the quotes of SQL and CSV.
+/// A hostile string that contains a spreadsheet formula, HTML markup, and SQL and CSV quotes.
 pub(super) const HOSTILE: &str = r#"=1+1,"<img src=x onerror=alert(1)>'); -- \' ?"#;
 
 /// The session at the head of the lock chain. JavaScript's numbers cannot represent its ID.
@@ -179,7 +179,7 @@ async fn simulate(mut publisher: Publisher, database: Arc<Mutex<Database>>) {
     let pushes = async {
         loop {
             let tables = database.lock().advance();
-            // The last test kills the leader.
+            // Tolerate failed pushes, because the last browser test kills the leader.
             if let Err(error) = publisher.push(tables).await {
                 eprintln!("a push failed: {error}");
             }

@@ -27,7 +27,8 @@ fn command_line_overrides_the_environment_which_overrides_the_config_file() -> a
         ("UNUMD_CERTS=", "--config f.toml", 78, "from-file"),
         ("UNUMD_CERTS=from-env", "--config f.toml", 78, "from-env"),
         ("UNUMD_CERTS=from-env", "--config f.toml --certs from-flag", 78, "from-flag"),
-        // A source overrides conflicting flags of the later ones.
+        // A flag also overrides conflicting flags from lower-precedence sources (command line, then environment, then
+        // file).
         ("UNUMD_INSECURE=true", "--config f.toml --certs from-flag", 78, "from-flag"),
         ("UNUMD_JOIN=localhost:1,no-port", "--config f.toml", 78, "--join: \"no-port\""),
         ("UNUMD_ID=1 UNUMD_DATA_DIR=d UNUMD_INSECURE=false", "--config open.toml", 78, "authentication is disabled"),

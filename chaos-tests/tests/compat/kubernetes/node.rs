@@ -21,13 +21,14 @@ use super::manifests::{Manifests, items, probe_url, text};
 const SUBNET: &str = "10.214.0";
 const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// Most polls start a process, which competes with the pods for CPU.
+/// The pause between polls. Most polls start a process, which competes with the pods for CPU.
 const POLL_PAUSE: Duration = Duration::from_millis(200);
 
 /// The only exit code after which a pod may be restarted.
 const TRY_AGAIN: i32 = 75;
 
-/// Arguments: the root directory, the user, pairs of source and mount point, `--`, and the arguments of `env`.
+/// A shell script that emulates a container with bind mounts and `chroot`. Its arguments are the root directory, the
+/// user, pairs of source and mount point, `--`, and the arguments of `env`.
 const CONTAINER: &str = r#"
     set -e; root=$1 user=$2; shift 2
     for link in bin lib lib64; do ln -sfn usr/$link "$root/$link"; done
@@ -61,7 +62,7 @@ fn string(path: &Path) -> String {
 }
 
 impl Node {
-    /// Returns `None` after reporting a skip.
+    /// Creates the simulated Kubernetes node. Reports a skip and returns `None` if a prerequisite is missing.
     pub(super) fn new() -> anyhow::Result<Option<Self>> {
         if let Some(why) = Namespace::unavailable().or_else(|| missing(true, &["ip", "chroot", "curl"])) {
             skip(&why);
@@ -180,7 +181,7 @@ impl Node {
         self.pods.iter().filter_map(|(name, pod)| Some((name, &pod.network.as_ref()?.1)))
     }
 
-    /// Overwrites the file in place, because it is mounted in the pods.
+    /// Writes the pods' DNS names to the `hosts` file. Overwrites the file in place, because it is mounted in the pods.
     fn publish_names(&self) -> anyhow::Result<()> {
         let line = |(pod, ip): (&String, &String)| format!("{ip} {}\n", self.manifests.dns_names(pod).join(" "));
         let hosts = format!("{:2048}\n", self.addresses().map(line).collect::<String>());

@@ -15,7 +15,7 @@ use super::{Reporter, check_cited_sql, has, independent, list, only, sample, tab
 
 const ROWS: u32 = 100_000;
 
-/// The database time that a slowed statement runs for.
+/// The total execution time, in seconds, that a slowed statement accumulates on the server during an incident.
 const INCIDENT_S: f64 = 3.0;
 
 /// Column aliases, which both servers keep in their digest texts.
@@ -138,7 +138,7 @@ async fn until_both(client: &Client, sql: &str) -> Result<()> {
 
 /// Takes a sample that has everything the servers did before the call.
 async fn settled_sample(client: &Client) -> Result<String> {
-    // A poll that ends after this call may have begun before it. The one after it cannot have.
+    // Wait for two polls by the agent. The first may have begun before this call, but the second cannot have.
     for _ in 0..2 {
         let now: String = client.query("SELECT NOW(6) AS t").await?.rows().next().unwrap().get("t")?;
         let polled = format!(
@@ -215,7 +215,8 @@ async fn real_database_incidents_appear_among_the_top_findings_of_the_report() -
     check_cited_sql(&client, &report).await
 }
 
-/// What the load did with one lookup: the node, the alias, the executions and the rows received.
+/// The workload's record of one lookup query: the node, the query's column alias, the execution count and the number of
+/// rows received.
 type Entry = (&'static str, &'static str, u32, usize);
 
 fn healthy_load(servers: &[Server]) -> Result<Vec<Entry>> {
@@ -231,7 +232,7 @@ fn healthy_load(servers: &[Server]) -> Result<Vec<Entry>> {
     Ok(ledger)
 }
 
-/// Returns the report.
+/// Checks the report of a healthy period against the workload's `ledger`, and returns the report.
 fn check_healthy(reporter: &Reporter, ledger: Vec<Entry>) -> Result<serde_json::Value> {
     let report = reporter.json()?;
     for part in ["findings", "caveats"] {
@@ -284,7 +285,8 @@ fn increment(id: u32) -> String {
     format!("UPDATE orders SET total = total + 1 WHERE id = {id}")
 }
 
-/// Blocks two updates on each server, takes a sample and releases them. Returns the holders' session IDs.
+/// Blocks two updates on each server, takes a sample and releases the locks. Returns the session IDs of the lock
+/// holders.
 async fn block_updates(client: &Client, servers: &[Server]) -> Result<Vec<String>> {
     let (mut holders, mut waiters) = (Vec::new(), Vec::new());
     for server in servers {

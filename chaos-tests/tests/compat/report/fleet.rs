@@ -11,7 +11,7 @@ use unum_client::{Client, DataType, NodeDescription, NodeKey, Publisher, Table, 
 use super::{Reporter, check_cited_sql, has, list, only, sample, table, without_sql};
 use crate::built_in_table::{Cells, built_in};
 
-/// Exceeds the row limit of a report table.
+/// The number of simulated shards, chosen to exceed the row limit of a report table.
 const SHARDS: u64 = 25;
 
 const HOSTILE_DIGEST: &str = "x\\') OR ('\n";
@@ -41,7 +41,8 @@ fn node_info(node: &str, version: &str, started_at_s: i64) -> TableSnapshot {
     Table::new("node_info", &columns).unwrap().row(row).snapshot()
 }
 
-/// A node's tables in step 0, 1 or 2. The reference is the first interval, and every incident is in the second.
+/// A node's tables at step 0, 1 or 2. The interval from step 0 to 1 is the report's reference period, and every
+/// incident happens between steps 1 and 2.
 fn tables(node: &str, step: usize) -> Vec<TableSnapshot> {
     let of = |values: [u64; 3]| values[step];
     let statements = |rows: Vec<Cells>| built_in("statements_summary", rows);
@@ -53,7 +54,8 @@ fn tables(node: &str, step: usize) -> Vec<TableSnapshot> {
             let row = with(statement(HOSTILE_DIGEST, of([50, 100, 30]), 0), "first_seen", start.clone());
             vec![statements(vec![with(row, "summary_begin_time", start)])]
         }
-        // It is upgraded, which resets its counters and changes many settings, and it stops replicating.
+        // At step 2, this node is upgraded, which resets its counters and changes many settings. The node also stops
+        // replicating.
         "redis/r" => {
             let get = statement("get", of([1000, 2000, 40]), 0);
             let keys = (step == 2).then(|| statement("keys", 10, 500));
@@ -88,7 +90,8 @@ fn tables(node: &str, step: usize) -> Vec<TableSnapshot> {
             let seconds = of([1, 2, if node == "mysql/s0" { 202 } else { 102 }]);
             let setting = ConfigEntry::new("optimizer", if step < 2 { "old" } else { "new" }, ConfigType::Text);
             let position = ConfigEntry::new("gtid_executed", step.to_string(), ConfigType::Text);
-            // The session samples show the same time, which must not become a second finding.
+            // `session_samples` records the same database time as the slow statement. The report must not list that
+            // time as a second finding.
             let cpu =
                 vec![("wait_class", "cpu".into()), ("samples", seconds.into()), ("db_time_s", (seconds as f64).into())];
             vec![
@@ -138,7 +141,7 @@ async fn report_ranks_and_groups_findings_and_omits_data_that_the_user_may_not_r
     let brief =
         |one: &serde_json::Value| json!([one["kind"], one["node"], one["other_nodes"], seconds(&one["db_time_s"])]);
     let mut ranked: Vec<_> = list(findings).iter().map(brief).collect();
-    // This cost depends on the lengths of the two intervals.
+    // Ignore this finding's cost, which depends on the lengths of the two sample intervals.
     ranked[1][3].take();
     let expected = json!([
         ["node_down", "host/gone", 0, null],

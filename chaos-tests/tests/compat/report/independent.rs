@@ -17,7 +17,8 @@ fn is_equal(reported: &Json, expected: &Json) -> bool {
     }
 }
 
-/// Every row of each table in `recompute.sql` must be among DuckDB's, and none may be missing below the row limit.
+/// Recomputes the report's tables in DuckDB with `recompute.sql`. Every reported row must be in DuckDB's result, and a
+/// table may omit rows only if it has reached the row limit.
 pub(super) fn recompute_in_duckdb(cluster: &Cluster, report: &Json) -> Result<()> {
     if skip_unless(&DUCKDB_PROBE) {
         return Ok(());

@@ -63,7 +63,8 @@ fn table<'a>(report: &'a Json, id: &str) -> &'a Json {
     tables.find(|table| table["id"] == id).unwrap()
 }
 
-/// The only element that has this node and, in `field`, this text.
+/// Returns the element of `array` that belongs to `node` and whose `field` contains `part`. Asserts that there is
+/// exactly one.
 #[track_caller]
 fn only<'a>(array: &'a Json, node: &str, field: &str, part: &str) -> &'a Json {
     let found: Vec<_> = list(array).iter().filter(|item| item["node"] == node && has(&item[field], part)).collect();
@@ -71,7 +72,7 @@ fn only<'a>(array: &'a Json, node: &str, field: &str, part: &str) -> &'a Json {
     found[0]
 }
 
-/// A copy that is short enough for a failure message.
+/// A copy of `value` without its `sql` fields, which keeps failure messages short.
 fn without_sql(value: &Json) -> Json {
     match value {
         Json::Array(items) => items.iter().map(without_sql).collect(),

@@ -73,7 +73,7 @@ async fn rule_findings_are_filtered_by_the_time_range_and_nodes_of_the_report() 
     for _ in 0..3 {
         times.push(evaluated_sample(&client).await?);
     }
-    // With the fifth, app/b has more findings than a report shows, and a node is down.
+    // In the fifth sample, `app/b` has more findings than a report shows, and a node is down.
     push(&mut b, 25).await?;
     push(&mut publisher(&client, "host", "gone", 500)?, 0).await?;
     wait_for(&client, "SELECT 1 FROM nodes WHERE id = 'gone' AND status = 'down'").await?;

@@ -67,7 +67,7 @@ impl Server {
         node("n", &url, more)
     }
 
-    /// The statement that docs/KILL.md lists.
+    /// The statement from docs/KILL.md that allows the agent to kill sessions.
     fn grant(&self) -> &'static str {
         match self.kind {
             Kind::Mariadb => "GRANT CONNECTION ADMIN ON *.* TO `unum`@`%`;",
@@ -101,7 +101,8 @@ impl Server {
         self.sessions().into_iter().find(|(own, _)| *own == id).map(|(_, is_busy)| is_busy)
     }
 
-    /// Starts a session. With `by_socket`, a MySQL client has no port that would tell it from another one.
+    /// Starts a session. With `by_socket`, a MySQL client connects over the Unix socket, so the session has no client
+    /// port to distinguish it from other sessions.
     fn connect(&self, by_socket: bool) -> anyhow::Result<Child> {
         let (port, socket) = (self.database.port, self.database.path("socket"));
         let (command, statement) = match self.kind {
@@ -198,7 +199,8 @@ async fn kills_only_the_published_session(kind: Kind) -> anyhow::Result<()> {
     assert_eq!(server.is_busy(bystander.id), Some(true));
 
     let reused = if kind == Kind::Postgres {
-        // A test cannot choose a process ID, so a view shows the agent a new process with the old ID.
+        // A test cannot force PID reuse. Simulate it by replacing `pg_stat_activity` with a view that shows the same
+        // PID with a new `backend_start`.
         let now = server.database.query("SELECT now()")?;
         server.database.query(&format!(
             "ALTER VIEW pg_stat_activity RENAME TO real_activity; \
@@ -217,7 +219,8 @@ async fn kills_only_the_published_session(kind: Kind) -> anyhow::Result<()> {
         server.database.query(server.grant())?;
         while server.next_id()? + 1 < id {}
         let new = Victim { id, client: server.connect(true)? };
-        // Polling the server would use up the session ID.
+        // Watch the client process instead of polling the server, because a polling connection could take the session
+        // ID that the client must get.
         until("the client has connected", async || has_connected(new.client.id()).then_some(())).await?;
         until("the ID is reused", async || server.is_busy(id).filter(|is_busy| *is_busy)).await?;
         new
@@ -288,7 +291,7 @@ async fn kill_request_runs_at_most_once_and_never_after_it_expires() -> anyhow::
     let expired = error_of(&client, &kill("late")).await;
     agent.signal("CONT")?;
     assert!(expired.contains("unreachable or too old"), "{expired}");
-    // Requests are delivered in order, so the agent has passed the expired one by then.
+    // Requests are delivered in order, so once this `KILL` returns, the agent has already skipped the expired request.
     client.query(&kill("second")).await?;
     assert_eq!(kills(), "2");
 
@@ -348,7 +351,7 @@ async fn kill_works_and_reports_its_outcome_over_every_client_protocol() -> anyh
     assert!(matches!(&unknown, Error::OutcomeUnknown { .. }), "{unknown:?}");
     assert!(unknown.to_string().contains("did not report whether it killed session 9"), "{unknown}");
     assert_eq!(killed.lock().unwrap().len(), 5);
-    // A released agent does not watch for requests.
+    // Simulate an agent from an earlier release, which does not subscribe to kill requests.
     handler.abort();
     assert_fails(&client, "KILL 5 ON NODE 'app/a'", "unreachable or too old").await;
     Ok(())

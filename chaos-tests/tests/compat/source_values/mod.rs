@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, run};
 use unum_client::Client;
 
-/// The wait for an expectation once another has failed.
+/// The shorter timeout for an expectation after an earlier expectation has failed.
 const TIMEOUT_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
 /// A cluster and an agent. Failed expectations are collected, because each server takes long to start.

@@ -21,7 +21,7 @@ type Rewrite = (&'static str, &'static str);
 const HANG: &str = "HANG";
 const COM_QUERY: u8 = 3;
 
-/// The queries of the latest connection that sent KILL, up to that statement.
+/// The queries that a connection sent up to its `KILL` statement. Only the latest such connection is recorded.
 type Queries = Arc<Mutex<Vec<String>>>;
 
 /// Starts a proxy and returns its URL.
@@ -91,7 +91,8 @@ async fn mysql_source_keeps_publishing_when_queries_fail_or_a_managed_service_re
     monitor.finish()
 }
 
-/// A user without privileges is no outage, and gets everything with the grants that `--check` prints.
+/// Checks that an account without privileges is not reported as an outage, and that the grants printed by `--check`
+/// make every table readable.
 fn named_grants_are_sufficient(server: &Database) -> anyhow::Result<()> {
     server.query("SET NAMES utf8mb4; CREATE USER bare; CREATE DATABASE `café-2`; CREATE TABLE `café-2`.t (a INT)")?;
     let url = format!("mysql://bare@127.0.0.1:{}", server.port);
@@ -226,7 +227,7 @@ async fn mysql_settings_survive_a_restart_despite_option_files_and_the_command_l
 
     server.kill()?;
     server.serve(&["--long-query-time=2"]).await?;
-    // The last value shows that the server read the files.
+    // The value of `net_read_timeout` proves that the server read the option files.
     assert_eq!(server.query("SELECT @@max_connections, @@long_query_time, @@net_read_timeout")?, "333\t50.000000\t40");
     Ok(())
 }

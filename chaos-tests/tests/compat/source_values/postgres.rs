@@ -16,7 +16,7 @@ pub(super) async fn start(more: &[&str]) -> anyhow::Result<Option<(Database, Str
     Ok(Some((server, url)))
 }
 
-/// `-INT` is a clean shutdown, and `-QUIT` leads to crash recovery.
+/// Stops PostgreSQL with `signal`. `-INT` is a clean shutdown, and `-QUIT` leads to crash recovery.
 pub(super) async fn stop(server: &Database, signal: &str) -> anyhow::Result<()> {
     sh("kill", &[signal, &server.process_id().unwrap().to_string()])?;
     let lock_file = server.path("data/postmaster.pid");
@@ -61,7 +61,7 @@ async fn published_activity_matches_the_postgres_server() -> anyhow::Result<()> 
     server.query(&format!("SELECT pg_terminate_backend(pid) {holder}"))?;
     monitor.expect(joined, "SELECT 1").await;
     monitor.client.query("CREATE SAMPLE").await?;
-    // History counts it once, and its row was never replaced.
+    // History shows that the slow query's row was added once and never replaced.
     let changes = "SELECT change_type, query_time > 2 AS complete FROM changes('slow_query', 1, NOW(6)) \
         WHERE node_id = 'n' AND query LIKE '%sampled'";
     monitor.expect(changes, "added 1").await;

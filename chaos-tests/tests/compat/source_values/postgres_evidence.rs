@@ -19,7 +19,8 @@ const LOGGING: [&str; 5] = [
     "--session_preload_libraries=auto_explain",
 ];
 
-/// Checks a query, which ends in a condition, on the node of each log format.
+/// Checks the result of `sql` on the node of each log format. `sql` must end with a `WHERE` condition, because a node
+/// filter is appended.
 async fn expect_in_all(monitor: &mut Monitor, sql: &str, expected: &str) {
     for id in ["discovered", "csv", "stderr"] {
         monitor.expect(&format!("{sql} AND node_id = '{id}' ORDER BY 1"), expected).await;
@@ -106,7 +107,8 @@ async fn plans(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The victim requests its second row once the other session waits for its first.
+/// Causes a deadlock between two sessions. The victim locks one row, waits until the other session blocks on that row,
+/// and then requests a second row.
 async fn deadlock(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()> {
     let victim = "DELETE FROM t WHERE id = ?; SELECT await_waiter(); DELETE FROM t WHERE v <> ?";
     server.query(
@@ -186,7 +188,7 @@ async fn log_is_followed_to_a_new_file_unless_the_source_is_not_local() -> anyho
     monitor.expect(host, "n 1 1\ntunnel 0 0").await;
 
     let fail = || assert!(server.query("SELECT 1 / 0").unwrap_err().to_string().contains("division by zero"));
-    // Names with a weekday do not sort by time.
+    // Log file names that contain a weekday do not sort chronologically.
     for (file, expected) in [("Thu", "n 2"), ("Fri", "n 4")] {
         fail();
         server.query(&format!("ALTER SYSTEM SET log_filename = 'postgresql-{file}.log'"))?;

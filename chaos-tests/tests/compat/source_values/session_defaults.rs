@@ -23,7 +23,7 @@ async fn globals_and_init_connect(kind: Kind, sql_mode: &str) -> anyhow::Result<
     let holds_nothing = async || {
         let open = "SELECT COUNT(*) FROM information_schema.INNODB_TRX";
         until("no transaction is open", async || as_root(open).ok().filter(|count| count == "0")).await?;
-        // This waits for metadata locks.
+        // `TRUNCATE` blocks while any other session holds a metadata lock on the table.
         as_root("SET lock_wait_timeout = 10; TRUNCATE mysql.slow_log")
     };
     server.query(&format!(
@@ -102,7 +102,8 @@ async fn postgres_role_and_database_settings_are_overridden() -> anyhow::Result<
     monitor.expect("SELECT schema_name, used_ratio FROM cluster_sequence_usage", "app.public 0.123").await;
     monitor.expect("SELECT object, waiting_query FROM cluster_lock_waits", "t SELECT ? AS größe FROM t").await;
     monitor.expect("SELECT state FROM cluster_sources", "ok").await;
-    // The role hides the server's value of some settings. The agent's own overrides hide none.
+    // A setting that the agent's role overrides is published as NULL, because the server-wide value is hidden. The
+    // agent's own session overrides hide no values.
     let value = |key: &str| format!("SELECT value FROM cluster_config WHERE node_id = 'n' AND `key` = '{key}'");
     for (key, expected) in [
         ("statement_timeout", "0s"),

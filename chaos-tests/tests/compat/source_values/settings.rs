@@ -179,7 +179,7 @@ struct Subject {
     /// The value of each case after the server's own client set it.
     expected: Vec<String>,
     last_change: String,
-    /// Makes each value of [`Subject::publish`] new.
+    /// A counter that gives each call of [`Subject::publish`] a new value to set.
     pushes: u32,
 }
 
@@ -223,7 +223,7 @@ fn literal(value: &str) -> String {
 }
 
 impl Subject {
-    /// `is_current` selects the newest version instead of Debian's.
+    /// Starts a monitored server of the given kind. `is_current` selects the newest version instead of Debian's.
     async fn start(kind: Kind, is_current: bool, cases: &'static [Case]) -> anyhow::Result<Option<Self>> {
         let server = match (is_current, databases::unavailable()) {
             (true, _) => Database::start_current(kind, &[]).await?,
@@ -297,7 +297,8 @@ impl Subject {
         self.cases.iter().map(|(key, ..)| self.show(key)).collect()
     }
 
-    /// What the server has persisted, without the setting of [`Subject::publish`]. Redis has no overrides for dynamic settings.
+    /// The setting overrides that the server has persisted, excluding the setting that [`Subject::publish`] changes.
+    /// Redis has no overrides for dynamic settings.
     fn overrides(&self) -> anyhow::Result<Vec<String>> {
         let file = |name| std::fs::read_to_string(self.server.path(name));
         let text = match self.kind {
@@ -402,7 +403,7 @@ impl Subject {
     /// Sets and enforces all cases, and then rolls them back with another agent process.
     async fn spellings(&mut self) -> anyhow::Result<()> {
         let (first, ..) = self.cases[0];
-        // The last case has an override before the change, which must stay.
+        // Give the last case's setting an override before the change. The rollback must preserve that override.
         let (last, ..) = self.cases[self.cases.len() - 1];
         match self.kind {
             Kind::Postgres => set_natively(self.kind, &self.server, last, "public").await?,
@@ -448,7 +449,7 @@ impl Subject {
         self.rejects("wait_timeout = '5m'", "Incorrect argument type").await?;
         self.rejects("time_zone = 'Nowhere'", "time zone").await?;
         self.rejects("innodb_flush_method = 'fsnyc'", "fsnyc").await.or_else(|error| {
-            // MariaDB publishes the choices, so the statement itself fails.
+            // MariaDB publishes the setting's allowed values, so `SET CONFIG` itself rejects an invalid one.
             if self.kind == Kind::Mariadb && error.to_string().contains("use one of") { Ok(()) } else { Err(error) }
         })?;
         let error = self.monitor.text("SET CONFIG 'n' max_connections = 'many'").await;
@@ -471,7 +472,7 @@ impl Subject {
 
     async fn positions_have_no_history(&mut self, key: &str, value: &str) -> anyhow::Result<()> {
         self.publish().await?;
-        // MySQL 9 also has GTIDs of its own.
+        // Match a substring, because MySQL 9 also has GTIDs of its own.
         let published =
             format!("SELECT INSTR(value, '{value}') > 0 AS has_it FROM cluster_config WHERE `key` = '{key}'");
         self.monitor.expect(&published, "1").await;
@@ -532,11 +533,11 @@ impl Subject {
                     })
                 }
                 (ConfigOutcome::Rejected(_), dynamic) if result.settled.lasting == Persistence::OnlyInFile => !dynamic,
-                // The agent lists it as read-only, but early MySQL 8.0 releases can set it.
+                // The agent lists `ssl_fips_mode` as read-only, but early MySQL 8.0 releases can set it.
                 (ConfigOutcome::Applied, false) => entry.key == "ssl_fips_mode",
                 // The test starts PostgreSQL with `-F`.
                 (ConfigOutcome::Rejected(why), _) if entry.key == "fsync" => why.contains("command line"),
-                // The server's own client cannot set it either.
+                // A rejection is correct if the server's own client cannot set the value either.
                 (ConfigOutcome::Rejected(_), _) => {
                     let own = match self.kind {
                         Kind::Redis => value(entry),
@@ -561,7 +562,7 @@ impl Subject {
         let assignment = |entry: &ConfigEntry, value: String| format!("`{}` = {}", entry.key, literal(&value));
         let all = entries.iter().filter(|entry| entry.dynamic).filter(is_free);
         let all: Vec<_> = all.map(|entry| assignment(entry, value(entry))).collect();
-        // Another spelling makes the agent set the value.
+        // Spell each current value differently, so that the request counts as a change and the agent applies it.
         let respelled = applied.into_iter().filter(is_free).filter_map(|entry| {
             let value = value(entry);
             let other = match entry.data_type {

@@ -118,7 +118,8 @@ async fn one_address_discovers_the_cluster_and_survives_the_loss_of_its_server()
         b.run(&format!("DELETE FROM CLUSTER_INFO WHERE INSTANCE = '127.0.0.1:{}'", a.port)).await?;
     }
 
-    // The cluster's node moves to another server, and the lost one is reported even when it is no longer listed.
+    // After `a` is killed, the node that represents the cluster is read through `b`. Server `a` is reported as failing
+    // even after it leaves the member list.
     let lost = format!("SELECT DISTINCT state FROM cluster_sources WHERE node_id = '{}'", node_id(&a));
     a.process.kill()?;
     monitor

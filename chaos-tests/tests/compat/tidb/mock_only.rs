@@ -76,7 +76,7 @@ async fn recorded_tidb_responses_are_published_in_tidb_compatible_tables() -> an
     monitor.expect("SELECT `user` FROM cluster_processlist WHERE id = 999998", "root").await;
     monitor.assert_mentions("KILL 999998 ON NODE 'a'", &["KILL remote connection failed"]).await;
     monitor.client.query(&format!("KILL QUERY 2097162 ON NODE '127.0.0.1:{}'", server.port)).await?;
-    // The mock rejects one session variable, which must not cost the others.
+    // The mock rejects one session variable. The agent must still set the other variables.
     for sent in ["KILL TIDB QUERY 2097162", "autocommit = 1", "max_execution_time = 5000"] {
         assert!(server.process.log().contains(sent), "{sent}");
     }

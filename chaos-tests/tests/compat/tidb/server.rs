@@ -11,7 +11,7 @@ use unum_chaos_tests::harness::host::{sh, skip};
 
 use super::storage::Storage;
 
-/// The grants of the manual, the recorded schema, and a time zone east of the host's.
+/// SQL that sets up the documented grants, the schema used in the recordings, and a time zone east of the host's.
 const SETUP: &str = "CREATE USER unum, shop, bare; CREATE DATABASE app; USE app; GRANT ALL ON app.* TO shop;
     GRANT PROCESS, CONNECTION_ADMIN, SYSTEM_VARIABLES_ADMIN ON *.* TO unum; GRANT SELECT ON app.* TO unum;
     GRANT SELECT ON mysql.tidb_mdl_view TO unum; GRANT SELECT ON mysql.tidb_mdl_info TO unum;
@@ -43,7 +43,7 @@ impl Server {
         Self::start_program(std::env::var("UNUM_TIDB_SERVER").ok(), false, None).await
     }
 
-    /// The status port requires the certificate `member.pem` in `dir`.
+    /// Starts a server whose status port requires the client certificate `member.pem` in `dir`.
     pub(super) async fn with_status_tls() -> anyhow::Result<Option<Self>> {
         Self::start_program(std::env::var("UNUM_TIDB_SERVER").ok(), true, None).await
     }
@@ -209,7 +209,8 @@ impl Server {
         Ok(std::fs::write(self.dir.path().join("tidb.log"), entries.collect::<String>().replace("Annabel", marker))?)
     }
 
-    /// Reaches a state of `recorded/rollover`.
+    /// Brings the statement summary into the state `name` of `recorded/rollover`. The mock loads the recording, and a
+    /// real server runs the statements.
     pub(super) async fn stage_window(&self, name: &str) -> anyhow::Result<()> {
         if !self.is_real {
             return self.run(&format!("LOAD rollover/{name}")).await;

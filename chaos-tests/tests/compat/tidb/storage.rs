@@ -14,7 +14,7 @@ pub(super) struct Storage {
 }
 
 impl Storage {
-    /// None unless `UNUM_PD_SERVER` is set.
+    /// Starts a PD server and a TiKV server. Returns `None` unless `UNUM_PD_SERVER` is set.
     pub(super) async fn start() -> anyhow::Result<Option<Self>> {
         let Ok(pd) = std::env::var("UNUM_PD_SERVER") else { return Ok(None) };
         let tikv = std::env::var("UNUM_TIKV_SERVER").context("set UNUM_TIKV_SERVER too")?;

@@ -45,7 +45,7 @@ async fn expiry_closes_connections_and_fails_readiness_until_the_replica_renews(
     let ready = until("/readyz responds", async || cluster.http_get(1, "/readyz").ok()).await?;
     assert!(ready.status == 503 && ready.text().contains("certificate expired at"), "{ready}");
 
-    // A replica checks at startup and every ten minutes.
+    // Restart the replica, because it checks its certificate's expiry only at startup and every ten minutes.
     cluster.kill(1)?;
     cluster.set_clock(1, 310 * DAY_MINUTES)?;
     cluster.spawn(1)?;

@@ -48,7 +48,8 @@ async fn expensive_functions_respect_the_query_deadline() -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Queries at an unreachable revision, like a client of a former cluster at the same addresses. Returns the error.
+/// Sends a query whose minimum revision the cluster will never reach, as a client of a former cluster at the same
+/// addresses might. Returns the error.
 async fn query_future_revision(client: &mut QueryClient<tonic::transport::Channel>) -> tonic::Status {
     let request =
         QueryRequest { sql: "SELECT 1".into(), timeout_ms: 40_000, min_revision: 1 << 40, ..QueryRequest::default() };

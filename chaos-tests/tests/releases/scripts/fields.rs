@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// The sections, tables and charts of a report have an `id`. These of their fields are listed for each ID.
+/// The fields that are listed separately for each `id` of a report's sections, tables and charts.
 const FIELDS_BY_ID: [&str; 3] = ["id", "columns", "rows"];
 
 /// Describes a sequence of documents. Fields named in `value_keys` are listed with their values.

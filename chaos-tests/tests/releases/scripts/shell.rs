@@ -27,7 +27,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 pub(super) struct Shell {
     cluster: Cluster,
     dir: PathBuf,
-    /// Bound, so that no other test gets its port, but not listening.
+    /// A socket that refuses connections. It is bound, so that no other test gets its port, but does not listen.
     closed: TcpSocket,
     alert_listener: JoinHandle<()>,
 }
@@ -39,7 +39,7 @@ pub(super) struct StepResult {
     pub stderr: String,
 }
 
-/// Ends a script's background processes too.
+/// A script's process group. Dropping it kills the group, including the script's background processes.
 struct ProcessGroup(Pid);
 
 impl Drop for ProcessGroup {

@@ -24,7 +24,7 @@ const PIPES_PAUSE: Duration = Duration::from_millis(100);
 /// How long to wait for killed processes to exit.
 const END_PAUSE: Duration = Duration::from_secs(1);
 
-/// Poll interval while waiting for that exit.
+/// The poll interval while waiting for killed processes to exit.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs shell commands, at most one instance of each at a time. Clones share this limit.
@@ -205,7 +205,8 @@ impl Drop for Group {
 fn is_alive(group: Pid) -> bool {
     let group = group.as_raw_nonzero().to_string();
     let is_of_it = |stat: String| {
-        // The name may contain any character. After it come the state, the parent and the group.
+        // In `/proc/PID/stat`, the parenthesized process name may contain any character. The state, the parent's PID
+        // and the process group ID follow it.
         let mut fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
         let state = fields.next();
         fields.nth(1) == Some(group.as_str()) && state != Some("Z")

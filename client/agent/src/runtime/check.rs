@@ -15,7 +15,8 @@ use crate::setup::remedies;
 use crate::sources::grants::native_client;
 use crate::sources::{Reading, accounts};
 
-/// Finding the missing privileges visits every database of a PostgreSQL server.
+/// The time limit for generating a grant script. It is long because finding the missing privileges visits every
+/// database of a PostgreSQL server.
 pub(crate) const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Writes one line of the report.

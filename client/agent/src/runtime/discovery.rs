@@ -20,7 +20,8 @@ use crate::sources::{Kind, MEMBERS_MAX, Member, SourceSpec, Tls, members};
 /// The member list is refreshed once every this many polling intervals.
 const LIST_INTERVALS: u32 = 6;
 
-/// The same for the members' HTTP ports, where each poll makes the server render about a megabyte of metrics.
+/// The members' HTTP ports are polled once every this many polling intervals, because each poll makes the server render
+/// about a megabyte of metrics.
 const STATUS_INTERVALS: u32 = 3;
 
 /// How long a member is monitored after it was last listed.
@@ -47,7 +48,7 @@ impl Membership {
         };
         let servers = self.members.iter().map(|(member, _)| member).filter(|member| member.kind == Kind::Tidb);
         for server in self.substitute.iter().chain(servers).cloned().collect::<Vec<_>>() {
-            // A server that fails here reports the cause through its own node.
+            // Ignore errors here, because each server's own node reports why that server cannot be read.
             if let Ok(listed) = members(&at_server(template, &server)).await {
                 self.update(listed, Some(server), Instant::now());
                 return Ok(());

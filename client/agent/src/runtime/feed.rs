@@ -14,7 +14,7 @@ const INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// How long a result may wait for other feeds, so that they share a push.
 const HOLD_MAX: Duration = Duration::from_millis(100);
 
-/// A result also waits no longer than its feed's interval divided by this.
+/// A second limit on how long a result waits for other feeds: at most its feed's interval divided by this value.
 const HOLDS_PER_INTERVAL: u32 = 4;
 
 /// The maximum number of results queued for a node's push loop. Each feed queues at most one.

@@ -8,7 +8,8 @@ use unum_proto::schemas::evidence::TOPOLOGY;
 use crate::sources::evidence::{Event, EventKind};
 use crate::sources::{Reading, now_us};
 
-/// Start times are computed from uptimes, so they vary this much without a restart.
+/// How much a server's start time may vary between polls without counting as a restart. It varies because it is
+/// computed from the uptime.
 const START_JITTER: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
@@ -19,17 +20,18 @@ pub(super) struct Lifecycle {
     is_primary: Option<bool>,
 }
 
-/// The time from a server's start to its end.
+/// One run of the monitored server, from its start until it stops.
 #[derive(Debug)]
 struct Run {
     started_at_us: i64,
     first_seen: Instant,
-    /// A lower bound of its duration.
+    /// A lower bound on how long the server has been running.
     observed: Duration,
 }
 
 impl Lifecycle {
-    /// A source that has never worked is more likely misconfigured than down, so it has no outage.
+    /// Records a failed poll and returns the current outage event. Returns `None` for a source that has never worked,
+    /// which is more likely misconfigured than down.
     pub(super) fn failed(&mut self, why: &str, began: Instant) -> Option<Event> {
         if std::mem::take(&mut self.was_up) {
             let time_us = now_us() - began.elapsed().as_micros() as i64;

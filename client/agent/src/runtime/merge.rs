@@ -48,7 +48,7 @@ pub(super) struct Delivery {
     pub reply: oneshot::Sender<bool>,
     pub due: Option<Due>,
     pub ready_at: Instant,
-    /// How long it may wait for other feeds.
+    /// How long this result may wait to share a push with other feeds.
     pub hold: Duration,
 }
 

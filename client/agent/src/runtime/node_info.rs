@@ -74,7 +74,8 @@ impl Database {
         let (facts, cpu) = self.process.look(reported).await;
         let cpu = if is_cpu_reported { self.shared.cpu_percent().await } else { cpu };
         match info_of_program(&described, host, &facts, cpu) {
-            // In `nodes`, a configured version takes precedence.
+            // Report the detected version only if none is configured, because a configured version takes precedence in
+            // the `nodes` table.
             Ok(info) => FeedUpdate {
                 tables: vec![info],
                 version: version.filter(|_| node.version.is_empty()),

@@ -15,7 +15,8 @@ use super::masked_settings::MaskedSettings;
 use crate::sources::context::{Context, Progress};
 use crate::sources::{Kind, Missing, Reading, Source, SourceSpec, TableSelection, URGENT};
 
-/// How often a running poll publishes its finished tables. A faster poll is a single push.
+/// How often a running poll publishes the tables that it has finished reading. A poll that completes within this time
+/// results in a single push.
 const PART_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
@@ -42,7 +43,8 @@ impl std::fmt::Display for Abort {
     }
 }
 
-/// Runs a call of a source. After an abort, the source uses a new connection.
+/// Runs `call` with the source's timeout, and catches panics. After a timeout or a panic, the source uses a new
+/// connection.
 pub(super) async fn supervised<T>(source: &Numbered, call: impl Future<Output = T>) -> Result<T, Abort> {
     let result = tokio::time::timeout(source.spec.timeout, AssertUnwindSafe(call).catch_unwind()).await;
     result.map_err(|_| Abort::Timeout(source.spec.timeout))?.map_err(|_| Abort::Panic)
@@ -68,7 +70,8 @@ pub(super) async fn run(source: &Numbered, wanted: &TableSelection) -> Result<Po
     let ends = begun.iter().skip(1).map(|(_, at)| *at).chain([Instant::now()]);
     let slow = begun.iter().zip(ends).filter(|((_, start), end)| *end - *start > source.spec.timeout / 4);
     let has_failed = |table: &&str| reading.lacks(table) && !reading.has(table);
-    // An urgent table is retried at once, unless it keeps the poll from reaching the others.
+    // Keep `URGENT` tables out of `slow`, so that they are retried without a pause. The exception is a table at which
+    // the poll timed out, because it kept the poll from reading the remaining tables.
     let may_pause = |table: &&str| !URGENT.contains(table) || interrupted_at == Some(*table);
     let mut slow: Vec<_> = slow.map(|((table, _), _)| *table).filter(has_failed).filter(may_pause).collect();
     if wanted.has(SESSION_ACTIVITY.name) && has_failed(&SESSION_SAMPLES.name) {

@@ -24,7 +24,7 @@ use crate::sources::{Cluster, Missing, ProcessFacts, Reading, SAMPLE_INTERVAL, T
 /// Maximum backoff before a failing source is retried.
 const BACK_OFF_MAX: Duration = Duration::from_secs(60);
 
-/// How long a table is not read after it has failed slowly.
+/// How long a table is skipped after a read of it took a long time and then failed.
 const SLOW_TABLE_PAUSE: Duration = Duration::from_secs(60);
 
 /// Length limit for a source's status message.
@@ -175,7 +175,8 @@ async fn sample(source: Numbered) {
     if !source.wanted.has(schemas::workload::SESSION_SAMPLES.name) {
         return;
     }
-    // With a period of exactly one second, a workload that runs on a timer would be seen always or never.
+    // Sample slightly faster than once a second. At exactly one second, a timer-driven workload would appear in every
+    // sample or in none.
     let period = SAMPLE_INTERVAL.mul_f64(0.9817);
     let mut ticks = tokio::time::interval_at(tokio::time::Instant::now() + period / 2, period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -234,7 +235,8 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
                 None
             }
             Err(why) => {
-                // A source that has worked is more likely down than misconfigured.
+                // Suggest a configuration fix only if the source has never worked. Otherwise it is more likely down
+                // than misconfigured.
                 let why = if state.last_success_us.is_none() { remedies::for_source(&source.spec, why) } else { why };
                 if state.failures == 0 {
                     tracing::warn!(node = %source.node, source = source.name, address = state.address, why, "cannot read source");

@@ -87,7 +87,7 @@ pub async fn run(
             Ok(Some(contents)) => {
                 known = contents.stamp;
                 match File::parse(&contents.bytes) {
-                    // An editor or a full disk may have truncated it.
+                    // Reject an empty file, because an editor or a full disk may have truncated it.
                     Ok(_) if contents.bytes.is_empty() => log_failure(Err("the file is empty".into()), &path),
                     Ok(changed) => {
                         log_warnings(&changed);

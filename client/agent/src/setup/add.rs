@@ -302,7 +302,7 @@ impl Addition<'_> {
             // The suffix satisfies policies that require each class of characters.
             let generated = URL_SAFE_NO_PAD.encode(random_bytes::<18>().map_err(Error::Refused)?) + "-Aa1";
             let password = password.get_or_insert(generated);
-            // Save it first, so that an interrupted command can be repeated.
+            // Save the password before creating the account, so that an interrupted command can be repeated.
             if may_save {
                 file.save_password(&self.password_name(), password)?;
             }
@@ -383,7 +383,8 @@ impl Addition<'_> {
                 }
                 None => format!("\nEnter the password of {} at the prompt, or set {PASSWORD_VARIABLE}.", target.user),
             };
-            // Setting a password for the default user of Redis would lock out its other clients.
+            // Do not suggest creating the built-in administrator account: setting a password for Redis's default user
+            // would lock out its other clients.
             if self.args.admin.is_none() && target.user != self.usual_admin() {
                 let create = self.create_statement(&why);
                 advice += &format!("\nIf the account does not exist, pass --admin USER, or run: {create}");

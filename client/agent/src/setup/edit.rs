@@ -121,7 +121,7 @@ impl AgentFile {
         nodes.retain(|node| !node.sources.is_empty() && (node.id == wanted || name(node) == wanted));
         match &nodes[..] {
             [node] => self.edit(|text| without_node(text, node)).map(|()| entries(node)),
-            // A URL may contain a password.
+            // Do not echo the argument, because a URL may contain a password.
             [] if wanted.contains([':', '@']) => {
                 Err(self.error("a database is removed by its ID, not its address; see `unum database list`"))
             }

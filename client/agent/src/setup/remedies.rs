@@ -24,7 +24,7 @@ const REJECTED_LOGIN: &[&str] =
 const CONNECTION_LIMIT: &[&str] =
     &["too many connections", "too many clients", "connection slots", "max_user_connections", "max number of clients"];
 
-/// For the errors of the HTTP and TLS libraries.
+/// Fragments of error messages from the HTTP and TLS libraries, each group with its remedy.
 #[rustfmt::skip]
 const HTTP: &[(&[&str], &str)] = &[
     (&["invalidcontenttype"], "this port does not use TLS, so choose the HTTPS port, or use http:// on a trusted network"),

@@ -156,7 +156,7 @@ impl Target {
         Ok(Self { kind, user, url })
     }
 
-    /// The URL for logging in as `user`. One with a password must stay in memory.
+    /// The URL for logging in as `user`. If it includes a password, it must not be saved or logged.
     pub(super) fn url(&self, user: &str, password: Option<&str>) -> String {
         let encode = |text| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string().replace("%5F", "_");
         let user = if self.kind == Kind::Redis && user == REDIS_DEFAULT_USER { String::new() } else { encode(user) };

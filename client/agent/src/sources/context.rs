@@ -15,7 +15,7 @@ use super::logs::{LogFile, LogFormat, Record};
 use super::source::{Missing, Reading, TableSelection};
 use super::spec::SourceSpec;
 
-/// The source options that the released [`SourceSpec`] cannot hold.
+/// Source options that cannot be added to [`SourceSpec`], because that struct is already part of the released API.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Options {
     /// The database's log file, or a directory of them.
@@ -48,12 +48,12 @@ pub(crate) enum Scope {
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     pub reading: Reading,
-    /// The tables that were begun, in order.
+    /// The tables that the poll has started to read, in order, each with its start time.
     pub begun: Vec<(&'static str, Instant)>,
 }
 
 tokio::task_local! {
-    /// Set within [`Context::observe`].
+    /// Marks a task that is running a regular poll. Set by [`Context::observe`].
     static OBSERVED: ();
 }
 
@@ -74,7 +74,7 @@ struct State {
     progress: Progress,
     evidence: Evidence,
     log: Option<(PathBuf, &'static LogFormat)>,
-    /// The tables that were built from the evidence at least once.
+    /// The tables that have been built at least once from the collected log entries, events and plans.
     published: BTreeSet<&'static str>,
     unavailable: BTreeMap<&'static str, Vec<Missing>>,
     periods: BTreeMap<&'static str, u32>,
@@ -111,7 +111,8 @@ impl Context {
             || ([LOG.name, ERRORS.name].contains(&table) && self.options().error_log.is_some())
     }
 
-    /// Announces the next table, and moves the finished ones to the runtime, which may publish them at once.
+    /// Records that the poll is starting to read `table`, and moves the finished tables from `reading` to the runtime,
+    /// which may publish them immediately.
     pub(crate) fn begin(&self, table: &'static str, reading: &mut Reading) {
         if OBSERVED.try_with(|()| ()).is_ok() {
             let progress = &mut self.state().progress;
@@ -186,7 +187,8 @@ impl Context {
         })
     }
 
-    /// Runs a poll and collects its progress. Other reads of the source, as for `SET CONFIG`, keep their tables.
+    /// Runs `poll` and returns its result with the progress that `begin` recorded. In other reads of the source, such
+    /// as for `SET CONFIG`, `begin` leaves the tables in the caller's `Reading`.
     pub(crate) async fn observe<T>(&self, wanted: &TableSelection, poll: impl Future<Output = T>) -> (T, Progress) {
         self.state().unavailable.retain(|table, _| !wanted.has(table));
         let result = OBSERVED.scope((), poll).await;
@@ -202,8 +204,8 @@ impl Context {
         self.state().unavailable.values().flatten().cloned().collect()
     }
 
-    /// Reads the log file, and adds the tables that are built from the evidence. Unless the poll `is_complete`, it
-    /// adds only those that do not depend on the database.
+    /// Reads the log file, and adds the tables built from log entries, events and plans to `reading`. If `is_complete`
+    /// is false, adds only the tables that do not depend on the database.
     pub(crate) async fn add_evidence(
         &self,
         program: &Program,

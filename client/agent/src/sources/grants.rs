@@ -10,7 +10,7 @@ pub(super) const COMPOUND: &str = "BEGIN NOT ATOMIC";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Statement {
-    /// The PostgreSQL database to run it in, if that matters.
+    /// The PostgreSQL database in which the statement must run. `None` if any will do.
     pub database: Option<String>,
     pub text: String,
 }

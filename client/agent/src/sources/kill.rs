@@ -29,7 +29,7 @@ pub(crate) struct Found {
     /// As in `processlist`; empty for NULL.
     pub(super) user: String,
     pub(super) host: String,
-    /// The ID has not been assigned to another session for at least this long.
+    /// A lower bound on how long this session ID has not belonged to any other session.
     pub(super) id_age: Duration,
     pub(super) handle: Box<dyn Handle>,
 }
@@ -67,11 +67,12 @@ pub(crate) async fn kill(database: &dyn Database, request: &SessionKill, deadlin
     let found = match timeout_at(deadline, database.find(request.session_id)).await {
         Ok(Ok(None)) => return ended(),
         Ok(Err(why)) => return KillOutcome::Failed(why),
-        // A timeout does not fire if the result is ready, however late it is polled.
+        // Check the deadline again, because a timeout does not fire if the result is ready, however late the future is
+        // polled.
         Ok(Ok(Some(found))) if Instant::now() < deadline => found,
         _ => return KillOutcome::Failed("the database did not respond before the request expired".into()),
     };
-    // Measured after the database has answered, so that latency can only cause a refusal.
+    // Measure the row's age after the database has responded, so that latency can only make the check stricter.
     let collected_at = UNIX_EPOCH + Duration::from_micros(request.collected_at_us.try_into().unwrap_or(0));
     let Ok(row_age) = SystemTime::now().duration_since(collected_at) else {
         return KillOutcome::Failed(

@@ -34,7 +34,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The tables of this kind. The user names the table of a command or a file.
+    /// The tables that this kind of source publishes. A command or file source's table is named by the user instead.
     pub fn tables(self) -> &'static [&'static str] {
         const PROCESSLIST: &str = schemas::processlist::TABLE.name;
         match self {
@@ -258,7 +258,8 @@ impl Secret {
 }
 
 impl SourceSpec {
-    /// The time between reads that happen once in `polls` polls. Intervals above the default do not stretch it further.
+    /// The time between reads of a table that is due every `polls` polls. The poll interval is capped at its default
+    /// before multiplying, but the result is at least one poll interval.
     pub(crate) fn period(&self, polls: u32) -> Duration {
         (self.interval.min(interval()) * polls).max(self.interval)
     }

@@ -22,7 +22,7 @@ const FILTER_DIGESTS_MAX: usize = 2_000;
 /// The half-life of past load when selecting the statements to publish.
 const HALF_LIFE: Duration = Duration::from_secs(300);
 
-/// MySQL counts picoseconds in 64 bits, so its sums wrap at this many nanoseconds.
+/// The value, in nanoseconds, at which MySQL's latency sums wrap, because it counts picoseconds in 64 bits.
 const LATENCY_WRAP_NS: u64 = u64::MAX / 1000;
 
 /// The columns that identify a row within its schema.
@@ -77,7 +77,7 @@ struct Statement {
     before: Totals,
     /// Recent nanoseconds of execution, decayed by [`HALF_LIFE`].
     score: f64,
-    /// The published rows, while they are up to date.
+    /// The statement's cached published rows. Cleared when its totals change.
     rows: Vec<Row>,
 }
 
@@ -115,7 +115,8 @@ impl Statements {
             let totals = Totals::of(row);
             let digest = text_ref(row, "digest").filter(|digest| is_digest(digest)).map(str::to_owned);
             let is_nested = text_ref(row, "is_top_level") == Some("f");
-            // PostgreSQL hides the IDs of statements that the agent may not see.
+            // Sum the rows that share a key. This happens when PostgreSQL hides the IDs of statements that the agent
+            // may not see.
             let repeat = |statement: &mut Statement| statement.totals.add(&totals);
             let first = || Statement { digest, is_nested, totals: totals.clone(), ..Statement::default() };
             statements.entry(key(row)).and_modify(repeat).or_insert_with(first);
@@ -137,7 +138,8 @@ fn is_digest(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.|:".contains(&byte))
 }
 
-/// Half of the rows go to the recently most expensive statements, and the rest to the highest totals.
+/// Selects the keys of the statements to publish. Half of the rows go to the statements with the highest recent load,
+/// and the rest to those with the highest total time.
 fn select(statements: &HashMap<String, Statement>, rows_max: usize) -> Vec<String> {
     let mut ranked: Vec<_> = statements.iter().filter(|(_, statement)| statement.digest.is_some()).collect();
     // Reserve a row for the sum of the statements that are not selected.

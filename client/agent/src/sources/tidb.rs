@@ -143,7 +143,8 @@ impl Source for Tidb {
             Ok(page) => page.add_to(&mut reading, &self.filter, wanted),
             Err(why) => reading.missing.push(Missing::new("metrics", why, "")),
         }
-        // The start time in the metrics is seconds earlier. Alternating between the two would look like a restart.
+        // Override the start time from the metrics, which is a few seconds earlier. Alternating between the two times
+        // would look like a restart.
         reading.process.started_at_us = started_at_us;
         Ok(reading)
     }

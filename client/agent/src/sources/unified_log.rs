@@ -57,7 +57,7 @@ pub(super) static FORMAT: LogFormat = LogFormat {
         "Welcome to TiDB.",
         "Welcome to TiKV",
         "Welcome to Placement Driver (PD)",
-        // TiKV quotes the operating system's errors, so they would be taken for values.
+        // TiKV puts operating system errors in quotes, so without these templates they would be redacted as values.
         "{value}No space left on device{value}",
         "{value}Too many open files{value}",
         "{value}Input/output error{value}",
@@ -70,13 +70,15 @@ const TIME_FORMAT: &str = "%Y/%m/%d %H:%M:%S%.f %:z";
 /// TiDB logs an error that it returned to a client with this message. The level depends on the version.
 const FAILED_STATEMENT: &str = "command dispatched failed";
 
-/// Syntax errors and unknown columns. Their statements can have values outside quotes, which redaction would keep.
+/// The error codes for an unknown column and for syntax errors. A statement that fails with one can have unquoted
+/// values, which redaction would keep.
 const MISQUOTED: [&str; 3] = ["1054", "1064", "1149"];
 
-/// Replaces a syntax error, including its number, unless `tidb_redact_log` is `OFF`.
+/// The text that TiDB logs in place of a syntax error and its number, unless `tidb_redact_log` is `OFF`.
 const REDACTED_SYNTAX_ERROR: &str = "fail to parse SQL, and must redact the whole error when enable log redaction";
 
-/// The start of a Go panic's message. It has no error number, but its statement was parsed.
+/// The prefix of a Go panic message. A panic has no error number, but implies that the failed statement was parsed
+/// successfully.
 const PANIC: &str = "runtime error: ";
 
 static PATTERNS: LazyLock<[Regex; 4]> = LazyLock::new(|| {
@@ -89,7 +91,7 @@ static PATTERNS: LazyLock<[Regex; 4]> = LazyLock::new(|| {
     .map(|pattern| Regex::new(pattern).expect("a valid pattern"))
 });
 
-/// The log file in a server's configuration. The directory of a relative path is unknown.
+/// The log file named in a server's configuration. Returns `None` for a relative path, whose base directory is unknown.
 pub(super) fn path(config: &Json) -> Option<PathBuf> {
     config["log"]["file"]["filename"].as_str().map(PathBuf::from).filter(|path| path.is_absolute())
 }
@@ -203,7 +205,7 @@ fn token(rest: &mut &str, delimiter: char) -> Option<String> {
     Some(token)
 }
 
-/// `None` for an entry that is not published.
+/// Builds a log entry from its parsed fields. Returns `None` for an entry that is not published.
 fn entry(mut fields: Fields, time: LogTime) -> Option<LogEntry> {
     let [error_code, pd_error, connection, caller] = &*PATTERNS;
     let mut message = fields.remove("message")?;
@@ -215,20 +217,23 @@ fn entry(mut fields: Fields, time: LogTime) -> Option<LogEntry> {
         "INFO" if message.starts_with("Welcome to ") => Severity::Info,
         _ => return None,
     };
-    // The caller of every TiKV panic is the panic hook.
+    // Use `location` for a TiKV panic, because its `caller` field always names the panic hook.
     let panicked_at = fields.get("location").filter(|_| severity == Severity::Fatal);
     let panicked_at = panicked_at.and_then(|path| path.rsplit('/').next()).map(str::to_owned);
-    // The source location identifies a message that has no error number, whatever redaction leaves of it.
+    // Default to the source location as the code. It identifies a message without an error number, however much of the
+    // text is redacted.
     let mut code = panicked_at.into_iter().chain(fields.remove("caller")).find(|location| caller.is_match(location));
     let mut error_name =
         fields.remove("err_code").or(fields.remove("error_code").filter(|name| name.starts_with("KV:")));
     let mut is_well_formed = true;
     if let Some(error) = fields.get("err").or(fields.get("error")) {
         let mut error = error.split_once("\ngithub.com/").map_or(error.as_str(), |(error, _stack)| error);
-        // A prepared statement precedes its error, and its arguments can contain anything.
+        // TiDB prefixes a prepared statement's error with the statement. Strip it, because its arguments can contain
+        // anything.
         error = fields.get("sql").and_then(|sql| error.strip_prefix(sql.as_str())?.strip_prefix(": ")).unwrap_or(error);
         is_well_formed = error.starts_with(PANIC);
-        // Only a COMMIT or a prepared statement has text before its code. Any other such code may be part of a value.
+        // Only the error of a COMMIT or a prepared statement has text before the error code. In other errors, a code in
+        // mid-text may be part of a value.
         let has_statement = error.starts_with("previous statement: ")
             || fields.get("command").is_some_and(|command| command == "Execute");
         if error == REDACTED_SYNTAX_ERROR {

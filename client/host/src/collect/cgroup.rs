@@ -10,7 +10,7 @@ use super::files;
 /// The mount point of cgroup v2, or the parent of v1's per-controller mounts.
 const MOUNTED: &str = "/sys/fs/cgroup";
 
-/// Values from here up mean "unlimited", which cgroup v1 reports as the maximum page count.
+/// The threshold at which a cgroup limit counts as unlimited. cgroup v1 reports "unlimited" as the maximum page count.
 const UNLIMITED_FROM: u64 = 1 << 62;
 
 /// The cgroup limits of this process. `None` means unlimited.
@@ -18,7 +18,7 @@ const UNLIMITED_FROM: u64 = 1 << 62;
 pub(super) struct Bounds {
     pub(super) cpus: Option<CpuBound>,
     pub(super) memory: Option<MemoryBound>,
-    /// Processes and threads.
+    /// The limit on the number of processes and threads.
     pub(super) pids: Option<u64>,
 }
 

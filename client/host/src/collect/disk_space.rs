@@ -18,7 +18,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for one round over all mounts. The next round starts with the mounts that were not reached.
 const ROUND_LIMIT: Duration = Duration::from_secs(2);
 
-/// Each hung mount ties up a child process. Beyond this many, no further mounts are probed.
+/// The maximum number of hung mounts, each of which ties up a child process. Beyond it, no further mounts are probed.
 const HANGING_MAX: usize = 64;
 
 /// A mount and its disk usage, if that could be read.

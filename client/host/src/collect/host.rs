@@ -244,7 +244,7 @@ fn busy(now: CpuBound, before: CpuBound, seconds: f64) -> Option<f64> {
     (seconds > 0.0 && now.limit > 0.0).then(|| (100.0 * used_s / (now.limit * seconds)).min(100.0))
 }
 
-/// `None` on Windows, which has no load average and where sysinfo returns zeros.
+/// The host's load average. `None` if it is unreadable, or on Windows, which has none and where sysinfo returns zeros.
 pub(super) fn load_average() -> Option<sysinfo::LoadAvg> {
     System::load_average().ok().filter(|_| cfg!(unix) && super::platform::has_load_average())
 }

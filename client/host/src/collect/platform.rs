@@ -21,7 +21,8 @@ impl IoWait {
         Self { before: times() }
     }
 
-    /// Percent since the last call; none when it cannot be read or no time has passed.
+    /// The percentage of CPU time spent in iowait since the last call. `None` if it cannot be read or no time has
+    /// passed.
     pub(super) fn percent(&mut self) -> Option<f64> {
         let now = times();
         let before = std::mem::replace(&mut self.before, now)?;

@@ -15,7 +15,8 @@ use super::reader::{HostReader, HostRequest, HostResponse, Tables, Wanted};
 use super::{files, host};
 use crate::subprocess::Kind;
 
-/// Readings to try when a gauge, unlike a counter, can leave the range of its reference values and return.
+/// The maximum number of attempts to compare a gauge with its reference readings. Unlike a counter, a gauge can briefly
+/// leave the range between those readings.
 const ATTEMPTS_MAX: usize = 20;
 
 /// How far memory and disk usage may lie outside the range of their reference values.

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct CpuTimes(pub [u64; CPU_STATES.len()]);
 
-/// The states in the kernel's order. Guests' time is part of user and nice, too.
+/// The CPU states in `/proc/stat` order. Guest time is also included in `user` and `nice`.
 pub(super) const CPU_STATES: [&str; 10] =
     ["user", "nice", "system", "idle", "iowait", "irq", "softirq", "steal", "guest", "guest_nice"];
 
@@ -23,7 +23,7 @@ impl CpuTimes {
     }
 }
 
-/// The first line of `/proc/stat`. An old kernel has fewer states: the others are 0.
+/// Parses the `cpu` line of `/proc/stat`. States that an old kernel does not report are 0.
 pub(super) fn parse_stat(text: &str) -> Option<CpuTimes> {
     let mut words = text.lines().find(|line| line.starts_with("cpu "))?.split_whitespace().skip(1);
     let mut times = CpuTimes::default();
@@ -54,7 +54,8 @@ impl NetDevice {
     }
 }
 
-/// `/proc/net/dev`: two lines of header, then `name: ` with eight columns received and eight sent.
+/// Parses `/proc/net/dev`: two header lines, then for each device `name: ` followed by eight receive and eight transmit
+/// counters.
 pub(super) fn parse_net_dev(text: &str) -> Vec<NetDevice> {
     let device = |line: &str| {
         // Split at the last colon, because alias names contain one.
@@ -133,7 +134,8 @@ pub(super) fn parse_diskstats(text: &str) -> Vec<DiskDevice> {
     text.lines().filter_map(device).collect()
 }
 
-/// `/proc/pressure/*`: `some avg10=1.42 …` becomes `some-avg10` and `1.42`, percent. The running totals are left out.
+/// Parses a `/proc/pressure/*` file into names and percentages: `some avg10=1.42 …` becomes `some-avg10` and `1.42`.
+/// The running totals are omitted.
 pub(super) fn parse_pressure(text: &str) -> Vec<(String, String)> {
     let averages = |line: &str| {
         let mut words = line.split_whitespace();

@@ -16,7 +16,8 @@ use crate::sheet::{Cell, Sheet};
 const BARS: [char; 5] = ['|', '│', '║', '┃', '┆'];
 const DASHES: [char; 5] = ['-', '─', '═', '━', '╌'];
 
-/// `psql` prints a title above listings such as `\dt`, and `mysql -v` echoes the statement.
+/// The maximum number of lines before the table. `psql` prints a title above listings such as `\dt`, and `mysql -v`
+/// echoes the statement.
 const TITLE_LINES_MAX: usize = 4;
 
 const USE_CSV: &str = "export the rows as CSV, for example with psql --csv or mysql --batch";
@@ -110,7 +111,7 @@ impl Grid {
     fn new(frame: &Frame<'_>) -> Self {
         let rule = frame.rule.1.trim_end();
         let bars = if rule.is_ascii() { &BARS[..1] } else { &BARS[1..] };
-        // A single column without sides is never split.
+        // In a one-column table without side borders, bars are part of the value.
         let bars = if frame.header.1.contains(bars) { bars } else { &[] };
         let is_junction = |c: char| c != ' ' && !DASHES.contains(&c) && !frame.is_markdown();
         let junctions = rule.chars().enumerate().filter(|(_, c)| is_junction(*c)).map(|(position, _)| position);
@@ -122,7 +123,8 @@ impl Grid {
         }
     }
 
-    /// The cells with their padding. A line that lacks a side has none.
+    /// Splits a line into cells, keeping their padding. Returns no cells if the table has side borders and the line
+    /// lacks one.
     fn cells<'a>(&self, line: &'a str) -> Vec<&'a str> {
         // Text that was copied from a terminal can have spaces after the last mark.
         let line = line.trim_end_matches(' ');
@@ -176,7 +178,8 @@ impl Grid {
             sign @ ('.' | '…') => Mark::Wrap(sign),
             _ => return None,
         };
-        // Without sides, the last cell is padded only up to a mark. Characters below U+1100 are never double-width.
+        // Without side borders, the last cell is padded to full width only if a continuation mark follows. Characters
+        // below U+1100 are never double-width.
         let width_max = || cell.chars().map(|c| if c < '\u{1100}' { 1 } else { 2 }).sum::<usize>();
         (self.has_sides || !is_last || width_max() >= self.last_width).then_some(mark)
     }
@@ -185,14 +188,14 @@ impl Grid {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mark {
     LineBreak,
-    /// The `wrapped` format has split the value, and repeats this sign on the next line.
+    /// psql's `wrapped` format has split the value, and repeats this character on the next line.
     Wrap(char),
 }
 
 /// A row that the next line may continue.
 struct Row {
     line: u64,
-    /// The text so far, with its outer padding and its last mark.
+    /// Each cell's text so far, including its outer padding and its last continuation mark.
     values: Vec<String>,
     marks: Vec<Option<Mark>>,
     /// Whether a space was taken for padding, although it may belong to the value.
@@ -231,7 +234,7 @@ impl Row {
     }
 
     fn add_to(self, sheet: &mut Sheet) -> Result<(), Invalid> {
-        // A value in the last column can end with the same sign.
+        // Ignore the last column, where an ordinary value can end with the same character as a continuation mark.
         if self.marks.iter().rev().skip(1).any(Option::is_some) {
             let message = format_args!("a value ends with a continuation mark, but is not continued; {USE_CSV}");
             sheet.report.warn_once("mark", self.line, message);
@@ -271,7 +274,7 @@ pub(super) fn read(text: &str, frame: &Frame<'_>, sheet: &mut Sheet) -> Result<(
         sheet.add_column(header_line, name.trim())?;
     }
     let (width, has_borders) = (names.len(), frame.has_borders());
-    // Tools that draw no padding have no room for marks.
+    // Continuation marks go in the cell padding, so a table without padding has none.
     let is_padded = names.first().is_some_and(|name| name.starts_with(' ') && (name.ends_with(' ') || width == 1));
     let has_marks = is_padded && !frame.is_markdown();
     // A CR belongs to the value unless the whole table has CRLF line ends.
@@ -280,7 +283,7 @@ pub(super) fn read(text: &str, frame: &Frame<'_>, sheet: &mut Sheet) -> Result<(
     let mut lines = (1..).zip(lines).skip(header_line.max(frame.rule.0) as usize);
     let (mut pending, mut sections, mut comments) = (None::<Row>, Sections::default(), Comments::default());
     while let Some((line, text)) = lines.next() {
-        // psql prints a single NULL as its padding.
+        // In a one-column table, psql prints a NULL as a line with only padding.
         let is_null = has_marks && width == 1 && !grid.has_sides && text.starts_with(' ');
         if text.trim().is_empty() && !is_null {
             continue;
@@ -334,8 +337,8 @@ fn footer_count(line: &str) -> Option<u64> {
     count.parse().ok().filter(|_| rest.starts_with("rows in ") || rest.starts_with("row in "))
 }
 
-/// Looks for values that continue without a mark. Tools that print them leave the other cells blank, and often draw a
-/// rule between all rows.
+/// Detects multi-line values that have no continuation mark. Tools that print such values leave the other cells blank,
+/// and often draw a horizontal rule between all rows.
 #[derive(Default)]
 struct Sections {
     /// Whether the tool has shown that it marks continued values.

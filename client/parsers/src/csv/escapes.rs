@@ -33,7 +33,8 @@ impl Escapes {
     }
 }
 
-/// Whether every backslash in TSV starts an escape. One that does not, or a Windows path, shows that they are literal.
+/// Whether every backslash in the TSV text starts an escape. An invalid escape or a Windows path indicates that the
+/// file's backslashes are literal.
 pub(super) fn are_consistent(text: &str) -> bool {
     let is_field_start = |before: &str| before.is_empty() || before.ends_with(['\t', '\n']);
     let mut rest = text;

@@ -40,8 +40,8 @@ pub(crate) fn separator_hint(text: &str) -> Option<(u8, &str)> {
     delimiter.parse().ok().map(|Delimiter(byte)| (byte, rest))
 }
 
-/// Chooses among `delimiters`. Returns `None` if none of them splits the header. `finds_title` tells for which of them
-/// title lines may precede the header.
+/// Chooses among `delimiters`. Returns `None` if none splits the header. `finds_title` returns whether title lines may
+/// precede the header for a given delimiter.
 pub(crate) fn detect(
     text: &str,
     delimiters: &[u8],

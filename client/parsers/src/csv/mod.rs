@@ -152,7 +152,7 @@ impl Reader<'_> {
         let mut quotes_all = has_quoted_header && header.fields.iter().any(|field| is_needlessly_quoted(field, width));
         quotes_all &= header.fields.iter().all(|field| field.is_quoted);
         let (mut record, mut row_width) = (Record::default(), None);
-        // The first line and the number of the empty rows since the last row with values.
+        // The starting line and the length of the current run of empty rows.
         let mut empty: Option<(u64, usize)> = None;
         let mut comments = Comments::default();
         while records.read(&mut record)? {

@@ -54,7 +54,7 @@ pub(super) fn heaviest<T>(items: impl IntoIterator<Item = T>, weight: impl Fn(&T
 
 #[derive(Debug)]
 pub(super) struct Query {
-    /// Names the data in caveats.
+    /// The name under which a caveat refers to this query's data.
     pub(super) subject: &'static str,
     pub(super) node: String,
     pub(super) sql: String,
@@ -201,7 +201,7 @@ impl<'a> Reader<'a> {
         Ok((source, rows))
     }
 
-    /// Calls `function` until it has all the queries that it needs.
+    /// Evaluates `function`. Whenever it returns `Stop::Pending`, runs the requested query and calls `function` again.
     pub(super) async fn evaluate<T: Default>(
         &mut self,
         node: &str,

@@ -16,8 +16,8 @@ const LOOKBACK_S: f64 = 15.0 * 60.0;
 const CHANGES_MAX: usize = 5;
 const NEW_STATEMENTS_MAX: usize = 2;
 
-/// The latest changes on the node or its cluster up to the end of the case's range: first the coincidences, and then
-/// those that are the finding's own evidence.
+/// The latest changes on the node or its cluster up to the end of the case's range. Returns two lists: the changes that
+/// merely coincide with `finding`, and those that it already cites as evidence.
 pub(super) fn changes(case: Case<'_>, symptom: &Symptom, finding: &Finding) -> Outcome<(Vec<Change>, Vec<Change>)> {
     let chain = &finding.chain;
     let (nodes, window) = (case.with_cluster()?, case.since(LOOKBACK_S));

@@ -98,7 +98,7 @@ impl Member {
         if (self.symptom.class == Class::Stopped) != (other.symptom.class == Class::Stopped) {
             return false;
         }
-        // A backlog does not make its own node slow or fail.
+        // A replication, log retention, archiving or purge backlog cannot cause a more severe symptom on its own node.
         let is_possible = self.depth() == other.depth()
             || cause.symptom.class.tier() <= effect.symptom.class.tier()
             || !matches!(cause.symptom.class, Class::Lag | Class::Retention | Class::Archiving | Class::Purge);

@@ -93,7 +93,8 @@ fn plot(
     let x = |time: Timestamp| time.since(start);
     let step = TICK_STEPS_S.into_iter().find(|step| length_s / *step as f64 <= TICKS_MAX);
     let step_s = step.map_or((length_s / TICKS_MAX / 86_400.0).ceil() * 86_400.0, |step| step as f64);
-    // Labels keep the offset of the start, so that the axis stays linear when the clocks change.
+    // All labels use the UTC offset at the start of the range, so that the axis stays linear across a daylight saving
+    // change.
     let offset = *local(start).offset();
     let first =
         step_s - (start.since(Timestamp(0)) + f64::from(offset.local_minus_utc())).rem_euclid(step_s.min(86_400.0));
@@ -110,7 +111,8 @@ fn plot(
         true => buckets.clone().map(stacked).fold(0.0, f64::max),
         false => chart.series.iter().map(|series| series.peak).fold(0.0, f64::max),
     };
-    // Nodes can push any number, and the axis needs a finite one. A minimum keeps an idle fleet from looking busy.
+    // The upper bound keeps the axis finite, because nodes can push any number. The lower bound keeps an idle fleet
+    // from looking busy.
     let top = (highest * 1.15).clamp(1.0, 1e18);
 
     let area = SVGBackend::with_string(svg, SIZE).into_drawing_area();

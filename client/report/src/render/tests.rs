@@ -148,7 +148,7 @@ async fn text_from_nodes_is_escaped() {
     assert!(html.contains("&lt;script&gt;") && !html.contains("<script"));
     assert_eq!([html.matches("<svg").count(), html.matches("</svg>").count()], [3, 3]);
     assert!(![&html, &markdown].iter().any(|text| text.contains(['\u{1b}', '\u{202e}'])));
-    // Outside fenced code, which only a fence of the same length ends, no tag or link is unescaped.
+    // Every tag and link outside a fenced code block must be escaped. A shorter fence does not close a block.
     let mut fence = None;
     for line in markdown.lines() {
         match fence {

@@ -7,7 +7,7 @@ use crate::context::{Context, Layout, NODE};
 use crate::model::Unit::{Node, Number, Percent, Seconds, Text};
 use crate::model::{Chart, Column, Range, Table};
 
-/// Replication lag from which a replica counts as behind.
+/// The replication lag at which a replica is reported as lagging.
 const LAG_MAX_S: f64 = 60.0;
 
 const HOSTS: Layout = Layout {

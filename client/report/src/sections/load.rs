@@ -77,7 +77,8 @@ FROM {} t WHERE {nodes} GROUP BY 1, 2",
             context.counters.wait_classes(range)
         )
     };
-    // Unlike `rates()`, this averages over a gap, which the chart shades. The readings add zeros for idle intervals.
+    // Unlike `rates()`, this query averages across gaps in the history, which the chart shades. The union with
+    // `readings()` adds zeros for idle intervals.
     let requests = |bucket: &str| {
         format!(
             "SELECT {bucket} AS bucket, node_type AS series, SUM(rate) AS value FROM (

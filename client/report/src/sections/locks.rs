@@ -8,7 +8,7 @@ use crate::model::Unit::{Node, Number, Seconds, Statement, Text, Time};
 use crate::model::{Column, Range, Table};
 use crate::slices::{self, Leaders, Ranking, descending};
 
-/// Shorter transactions are not listed.
+/// The minimum duration of a transaction that the report lists.
 const TRANSACTION_MIN_S: u32 = 10;
 
 const HOLDERS: Layout = Layout {

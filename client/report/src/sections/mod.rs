@@ -50,7 +50,8 @@ impl Kind {
             Self::Hosts => ("hosts", hosts::charts(context).await?, hosts::tables(context).await?),
             Self::Changes => {
                 let mut settings = slices::latest(context, events::SETTINGS, events::settings_sql).await?;
-                // The query joins live tables, which warn about nodes that are down now, not in the range.
+                // Drop the warnings of the joined live tables: they concern nodes that are down now, not during the
+                // report's range.
                 settings.source.warnings.clear();
                 let tables = vec![
                     settings,

@@ -17,13 +17,13 @@ const EXTRA_SESSIONS_MIN: f64 = 0.1;
 /// The minimum extra database time in the range.
 const EXTRA_MIN_S: f64 = 1.0;
 
-/// How many times longer than in the reference an execution must take.
+/// The minimum ratio of a statement's latency to its reference latency that counts as a slowdown.
 const SLOWDOWN_MIN: f64 = 2.0;
 
-/// How many times more time per second than in the reference counts as more load.
+/// The minimum ratio of a statement's load (database time per second) to its reference load that counts as growth.
 const GROWTH_MIN: f64 = 3.0;
 
-/// A condition for the increases or totals that are compared.
+/// The SQL filter for the statement rows (deltas or totals) that are compared with the reference period.
 const IS_COMPARED: &str =
     "is_top_level IS NOT FALSE AND is_monitoring IS NOT TRUE AND digest IS NOT NULL AND exec_count > 0";
 
@@ -70,8 +70,8 @@ WHERE place = 1 ORDER BY total_extra_s DESC",
     Ok(scope.annotate(context.table(REGRESSIONS, sql).await?))
 }
 
-/// A `WITH` clause that defines `busy`, the statements that reach the least load in some interval, and `usual`, their
-/// figures in the reference.
+/// A `WITH` clause that defines `busy` (the statements whose load reaches `EXTRA_SESSIONS_MIN` in some interval) and
+/// `usual` (their statistics in the reference period).
 fn usual(context: &Context<'_>, scope: &Scope) -> String {
     let [current, earlier] = [&scope.range, &context.reference].map(|range| context.counters.totals(STATEMENTS, range));
     let (covered, selected) = (context.reference.covered("statements_summary", &scope.nodes), scope.condition());
@@ -96,8 +96,9 @@ fn usual(context: &Context<'_>, scope: &Scope) -> String {
     )
 }
 
-/// A query for the statements whose peaks allow a regressed interval. The weight estimates the extra time of a bucket:
-/// that of its sums or, so that a short incident counts in full, that of its busiest interval.
+/// A query for the statements whose peak values are high enough that some interval may have regressed. `weight`
+/// estimates the extra database time. Each bucket contributes the larger of the estimates from its sums and from its
+/// busiest interval, so that a short incident counts in full.
 fn candidates_sql(context: &Context<'_>) -> String {
     let (range, scope) = (&context.range, Scope::all(&context.range, context.nodes));
     format!(

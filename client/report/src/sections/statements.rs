@@ -138,11 +138,12 @@ LEFT JOIN ({earlier}) r ON r.node = c.node AND r.digest = c.digest ORDER BY weig
     );
     let scope = match Scope::find(context, &candidates).await? {
         Ok(scope) => scope,
-        // The reference may lack the table, which says nothing about the range.
+        // The table may be missing from the reference period only, so the report's range can still have data.
         Err(source) if source.status == Status::NoData => Scope::of(&context.range, context.nodes, Vec::new()),
         Err(source) => return Ok(ERRORS.with(source, Vec::new())),
     };
-    // Totals have neither the times of the errors nor the executions in those intervals.
+    // Read per-interval deltas, because totals show neither when the errors occurred nor how many executions those
+    // intervals had.
     let current = format!(
         "SELECT CONCAT(d.node_type, '/', d.node_id) AS node, digest, MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement,
     SUM(sum_errors) AS errors, SUM(sum_errors / covered_s) AS per_second,

@@ -24,7 +24,7 @@ impl Client {
         let request = &transport::token_request(whom, ttl, uses);
         let attempt =
             |endpoint: Endpoint, time: Time| async move { transport::token(&endpoint, request, time.share).await };
-        // Retrying is safe: if a reply is lost, nobody knows the token that it contained.
+        // Retrying is safe: a token whose reply was lost is unknown to everyone, so it cannot be used.
         retry::over_endpoints(self.endpoints(), self.timeout(), Repeat::Idempotent, attempt).await
     }
 

@@ -19,7 +19,8 @@ use crate::retry::Repeat;
 use crate::transport::{self, ConfigWatch, Endpoint, Endpoints};
 use crate::{Error, retry};
 
-/// Attempts to apply a failing setting. It is tried again only after a node restart or a new change.
+/// The maximum number of attempts to apply a setting. After that, the setting is retried only after a node restart or a
+/// new change.
 const ATTEMPTS_MAX: u32 = 3;
 
 /// The initial delay between attempts, which doubles after each one.
@@ -28,7 +29,8 @@ const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
 /// The delay before reopening a broken stream on another endpoint.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 
-/// Reports per request. With values and messages of the maximum size, they still fit into one log entry.
+/// The maximum number of reports per request. This many fit into one log entry, even with values and messages of the
+/// maximum size.
 const REPORTS_PER_REQUEST: usize = 64;
 
 /// A request to change one setting.

@@ -11,10 +11,11 @@ use unum_proto::model::{
     TableName, TableRefusal, TableSchema, TableSnapshot, UnchangedTable, Value,
 };
 
-/// The size of all deltas of a push. The rest of the push remains for tables that are sent in full.
+/// The maximum total size of the deltas in one push. The remaining space is left for tables that are sent in full.
 pub(super) const DELTAS_BYTES_MAX: usize = PUSH_BYTES_MAX * 5 / 8;
 
-/// The size of a table that is kept as a base. Stored rows can be larger, because they have other nodes' columns.
+/// The maximum size of a table that is kept as a base for deltas. It leaves headroom because the catalog's rows also
+/// include other nodes' columns.
 const BASE_BYTES_MAX: usize = DELTA_TABLE_BYTES_MAX * 2 / 3;
 
 /// The maximum number of pushes that go without deltas after the catalog has repeatedly asked for full snapshots.
@@ -24,10 +25,10 @@ const PAUSE_MAX: u32 = 15;
 #[derive(Debug, Default)]
 pub(super) struct Bases {
     tables: HashMap<TableName, Base>,
-    /// Whether a push is unanswered. A replica may acknowledge a push of unchanged tables without logging it, which
-    /// would not keep the unanswered one from being applied later.
+    /// Whether an earlier push is still unacknowledged. If so, no table is sent as unchanged: a replica may acknowledge
+    /// unchanged tables without a log entry, and the earlier push could then still be applied later.
     has_unanswered: bool,
-    /// The pause after the next rejection.
+    /// The number of pushes to send without deltas after the catalog next asks for full snapshots.
     next_pause: u32,
     /// The remaining pushes without deltas.
     pause: u32,
@@ -38,7 +39,7 @@ struct Base {
     schema: Arc<TableSchema>,
     rows: Arc<PackedRows>,
     revision: u64,
-    /// A table that was uploaded in parts cannot be declared unchanged.
+    /// Whether the table was uploaded in parts, in which case it cannot be sent as unchanged.
     is_multipart: bool,
 }
 
@@ -47,7 +48,8 @@ struct Base {
 pub(super) struct Plan {
     pub(super) unchanged: Vec<UnchangedTable>,
     pub(super) deltas: Vec<TableDelta>,
-    /// The tables that will be bases once the push is acknowledged, and the others that it replaces or appends to.
+    /// Each table that the push writes, with the rows that become its base on acknowledgement, or `None` if the table
+    /// cannot be a base.
     written: Vec<(Arc<TableSchema>, Option<Arc<PackedRows>>)>,
 }
 
@@ -108,7 +110,7 @@ impl Bases {
         let follows_unanswered = std::mem::replace(&mut self.has_unanswered, true);
         let sends_deltas = level >= FeatureLevel::V2 && self.pause == 0;
         self.pause = self.pause.saturating_sub(1);
-        // Invalid tables are sent in full, which reports the error.
+        // Invalid tables are sent in full, so that the validation of full snapshots reports the error.
         let names: HashSet<_> = tables.iter().map(|table| &table.schema.name).collect();
         let has_duplicate = names.len() < tables.len();
         let mut plan = Plan::default();
@@ -139,7 +141,7 @@ impl Bases {
         (plan, tables)
     }
 
-    /// Records an accepted push. `last` are the tables that its last message had in full or in part.
+    /// Records an accepted push. `last` holds the full tables and table parts in the push's final message.
     pub(super) fn acknowledged(&mut self, plan: Plan, last: &[TableSnapshot], revision: u64, refused: &[TableRefusal]) {
         self.has_unanswered = false;
         if !plan.deltas.is_empty() {
@@ -167,10 +169,11 @@ impl Bases {
         }
     }
 
-    /// Records that the catalog asked for full snapshots. If it keeps asking, sending deltas first only adds work.
+    /// Records that the catalog asked for full snapshots, and suspends deltas with exponential backoff, because
+    /// rejected deltas only add work.
     pub(super) fn rejected(&mut self) {
         self.tables.clear();
-        // The first push of the pause is the replacement.
+        // Add one for the push that resends the rejected tables in full.
         (self.pause, self.next_pause) = (self.next_pause + 1, (2 * self.next_pause + 1).min(PAUSE_MAX));
     }
 }

@@ -49,7 +49,8 @@ pub(super) fn of(tables: Vec<TableSnapshot>, reserved: usize) -> Pushes {
     pushes
 }
 
-/// The content of each push that is needed for one table, or for none. Fails if it is too large and cannot be split.
+/// Splits `table` into pushes and returns the content of each. `None` yields one empty push. Fails if the table is too
+/// large and cannot be split.
 pub fn split_table(table: Option<TableSnapshot>) -> Result<Vec<Vec<TableSnapshot>>, Invalid> {
     let Pushes { before, last, mut refused } = of(table.into_iter().collect(), 0);
     match refused.pop() {

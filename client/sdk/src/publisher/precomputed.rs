@@ -8,8 +8,9 @@ use super::{Ack, Publisher};
 use crate::Error;
 
 impl Publisher {
-    /// Frees the copies of all tables. For each of `tables`, returns the revision that stored it and whether it was
-    /// uploaded in parts. Does nothing and returns `None` unless all of them can be sent as deltas.
+    /// Frees the publisher's copies of all tables. For each of `tables`, returns the revision at which it was stored
+    /// and whether it was uploaded in parts. Does nothing and returns `None` unless all of `tables` can be sent as
+    /// deltas.
     #[doc(hidden)]
     pub fn take_bases<'a>(&mut self, tables: impl Iterator<Item = &'a TableName>) -> Option<Vec<(u64, bool)>> {
         let stored: Option<Vec<_>> = tables.map(|table| self.bases.stored(table)).collect();
@@ -18,7 +19,8 @@ impl Publisher {
         Some(stored)
     }
 
-    /// Pushes changes to the tables of [`Publisher::take_bases`]. After `None` or an error, push them in full.
+    /// Pushes precomputed deltas for the tables passed to [`Publisher::take_bases`]. If this returns `None` or an
+    /// error, push those tables in full.
     #[doc(hidden)]
     pub async fn push_deltas(
         &mut self,

@@ -14,7 +14,8 @@ use crate::retry::Repeat;
 use crate::transport::{self, Endpoint, Endpoints};
 use crate::{Error, retry};
 
-/// Consecutive requests to one endpoint. For a previously registered name, the first only learns the latest epoch.
+/// The maximum number of consecutive registration requests to one endpoint. A previously registered name needs two,
+/// because the first request only fetches the latest epoch.
 const REQUESTS_PER_ENDPOINT: usize = 2;
 
 /// Acquires the lease on `node` and returns the new epoch.

@@ -19,7 +19,7 @@ use crate::{Error, retry};
 pub(super) struct Prepared {
     message: DeltaPush,
     plan: Plan,
-    /// The caller's tables, if the message refers to stored rows.
+    /// The caller's tables, kept for resending in full. Empty unless the message has deltas or unchanged tables.
     fallback: Vec<Fallback>,
     /// Tables that earlier messages made visible, with their revisions.
     sent_before: Vec<(TableName, u64)>,
@@ -36,7 +36,7 @@ impl Publisher {
     /// Uploads all but the last part of large tables, and returns the last message and its deadline.
     async fn prepare(&mut self, tables: Vec<TableSnapshot>, whole: bool) -> Result<(Arc<Prepared>, Instant), Error> {
         let mut deadline = Instant::now() + self.timeout;
-        // Before planning, because registration clears the bases.
+        // Register before planning, because registration clears the delta bases.
         let epoch = match self.epoch {
             Some(epoch) => epoch,
             // Rare steps are boxed, because every push copies this future.
@@ -64,7 +64,7 @@ impl Publisher {
             deadline = Instant::now() + self.timeout;
             has_notes |= !ack.notes.is_empty();
             sent_before.extend(is_visible.then(|| (name.clone(), ack.revision)));
-            // The reply repeats the refusals that the message itself listed.
+            // Keep only this table's refusal, because the reply also echoes the refusals listed in the request.
             refused.extend(ack.refused.into_iter().filter(|refusal| refusal.table == name.as_str()));
         }
         let last = last.into_iter().filter(|table| !is_refused(&refused, table)).collect();
@@ -102,7 +102,8 @@ impl Publisher {
         Ok(push)
     }
 
-    /// Sends the last message, and all tables again if the catalog lacks the rows that it refers to.
+    /// Sends the final message of a push. If the catalog lacks the base rows that the message refers to, resends all
+    /// tables in full.
     pub(super) async fn finish(&mut self, mut prepared: Arc<Prepared>, mut deadline: Instant) -> Result<Ack, Error> {
         loop {
             let sent = self.send_until(&prepared.message, deadline).await;
@@ -127,7 +128,8 @@ impl Publisher {
         ack
     }
 
-    /// Sends a message until it is decided. Returns `None` if the catalog lacks the rows that it refers to.
+    /// Sends `message`, retrying until it is accepted or rejected or `deadline` passes. Returns `None` if the catalog
+    /// lacks the base rows that the message refers to.
     pub(super) async fn send_until(&mut self, message: &DeltaPush, deadline: Instant) -> Result<Option<Ack>, Error> {
         let stream = &self.stream;
         let attempt = |endpoint: Endpoint, Time { share: time, .. }: Time| async move {

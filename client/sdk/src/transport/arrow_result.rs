@@ -20,7 +20,7 @@ use super::arrow_checks;
 /// The maximum number of cached schemas per endpoint.
 const SCHEMAS_MAX: usize = 32;
 
-/// Schemas with a larger encoding are not cached.
+/// The maximum encoded size of a cached schema.
 const SCHEMA_BYTES_MAX: usize = 64 * 1024;
 
 /// The size of an IPC message's prefix: a continuation marker and the metadata length.

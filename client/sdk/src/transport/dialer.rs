@@ -14,10 +14,10 @@ use super::login::LogIn;
 use super::status::connect_failure;
 use crate::Error;
 
-/// Keeps an unreachable address from consuming the whole timeout of a call.
+/// The default connection timeout. It keeps an unreachable address from consuming the whole timeout of a call.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Without keepalive a half-open connection hangs until TCP gives up, minutes later.
+/// The interval between keepalive pings. Without them, a half-open connection hangs until TCP gives up, minutes later.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 

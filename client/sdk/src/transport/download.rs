@@ -13,7 +13,7 @@ type Checksummed<T> = fn(&T) -> (&[u8], u32);
 #[derive(Debug)]
 pub(crate) struct Download<T> {
     addr: String,
-    /// What is transferred, for errors.
+    /// The name of the download in error messages.
     subject: &'static str,
     pieces: Streaming<T>,
     checksummed: Checksummed<T>,

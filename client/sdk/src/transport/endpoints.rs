@@ -30,8 +30,8 @@ pub(crate) struct Endpoint {
     pub(super) pushes: SharedPushes,
 }
 
-/// Gives each publisher four streams (pushes, configuration, kill requests, and registration or reports), and leaves 64
-/// for queries.
+/// The maximum number of publishers that share a connection. This allows four HTTP/2 streams per publisher (pushes,
+/// configuration, kill requests, and registration or reports), and leaves 64 streams for queries.
 const PUBLISHERS_PER_CONNECTION: usize = 48;
 
 /// One connection to each endpoint.
@@ -45,11 +45,11 @@ struct Connections {
 struct Pool {
     dialer: Dialer,
     known: PinnedCluster,
-    /// Publishers can be created outside the runtime that drives the connections.
+    /// The runtime that drives the connections. It is stored because publishers can be created outside it.
     runtime: Handle,
     /// The addresses that the caller specified. They are never removed.
     configured: Vec<Address>,
-    /// The connection sets, each with a token whose clones its publishers hold.
+    /// The connection sets, each with an `Arc` whose reference count tracks how many publishers use the set.
     sets: Mutex<Vec<(Connections, Arc<()>)>>,
 }
 
@@ -89,7 +89,7 @@ impl Pool {
 #[derive(Debug, Default)]
 struct Cursor {
     position: AtomicUsize,
-    /// Frees a publisher's slot when it and its subscription are dropped.
+    /// Holds a publisher's slot in its connection set until the publisher and its subscription are dropped.
     _token: Option<Arc<()>>,
 }
 
@@ -115,7 +115,8 @@ impl Endpoints {
         Ok(Self { pool: Arc::new(pool), set, cursor: Arc::default() })
     }
 
-    /// Endpoints for one publisher. Its name selects the first configured one to try, which balances the replicas.
+    /// Creates the endpoints for one publisher. A hash of `name` selects which configured endpoint to try first, which
+    /// spreads publishers across the replicas.
     pub(crate) fn spread(&self, name: &impl Hash) -> Self {
         let mut hasher = DefaultHasher::new();
         name.hash(&mut hasher);

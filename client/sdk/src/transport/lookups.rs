@@ -35,16 +35,16 @@ const SQL_BYTES_MAX: usize = 1024;
 /// How long to use `Execute` for a declined statement shape, or for all statements if the replica has no lookups.
 const SENT_BACK_FOR: Duration = Duration::from_secs(10);
 
-/// How long a caller waits for another's `Execute` to cache the plan, before it sends its own.
+/// How long a caller waits for a concurrent `Execute` call to cache the plan, before calling `Execute` itself.
 const PLAN_WAIT_MAX: Duration = Duration::from_millis(100);
 
-/// Lookups per statement: one before the plan is cached, and one after.
+/// The maximum number of lookup attempts per statement: one before the plan is cached, and one after.
 const ATTEMPTS_MAX: usize = 2;
 
 /// The maximum number of declined shapes that are remembered.
 const KINDS_MAX: usize = 1024;
 
-/// The limit on a stream's schema numbers. Replicas use 64.
+/// The maximum number of result schemas that a replica may register on one stream. Replicas use at most 64.
 const COLUMNS_MAX: usize = 1024;
 
 /// An endpoint's lookup stream and declined statement shapes. Clones share them.
@@ -88,7 +88,7 @@ impl Lookups {
                 Next::Execute(planning) => return Answer::SentBack(planning),
                 Next::Retry(planned) => planned,
             };
-            // Most of the caller's time remains for its own `Execute`.
+            // Wait at most a quarter of the remaining time, so that the caller can still fall back to `Execute`.
             if tokio::time::timeout(PLAN_WAIT_MAX.min(left() / 4), planned.changed()).await.is_err() {
                 break;
             }
@@ -179,7 +179,7 @@ type Waiter = oneshot::Sender<Result<Reply, Status>>;
 #[derive(Debug)]
 struct Waiting {
     next: AtomicU64,
-    /// By request ID. Holds the cause once the stream has ended.
+    /// The waiting callers by request ID, or the status that ended the stream.
     by_id: Mutex<Result<HashMap<u64, Waiter>, Status>>,
 }
 
@@ -269,7 +269,7 @@ async fn run(channel: Channel, schemas: Schemas, requests: CoalescingStream, wai
         Code::Unimplemented => over,
         // A transport error, whose source tells how the connection ended.
         _ if std::error::Error::source(&over).is_some() => over,
-        // A rejected stream says nothing about its statements, so they can be retried.
+        // The error concerns the stream, not the pending statements, so report it as retryable.
         _ => Status::unavailable(over.message()),
     };
 }

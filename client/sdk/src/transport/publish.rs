@@ -17,7 +17,8 @@ use super::status::{no_answer, to_attempt};
 use crate::Error;
 use crate::attempt::Attempt;
 
-/// Larger deltas stay off the shared stream, where they would delay other publishers and save little.
+/// The maximum total size of a push's deltas on the shared stream. Larger pushes would delay other publishers and gain
+/// little from sharing.
 const SHARED_BYTES_MAX: usize = 2048;
 
 /// Requests the lease on a node name.
@@ -89,9 +90,9 @@ impl PublishStream {
         (!ended).then_some(self)
     }
 
-    /// Whether a push may use the connection's shared stream. Replicas before level 3 run one push of a stream at a time.
-    /// The level is only known after a reply on this stream, so a publisher that is denied cannot keep breaking the
-    /// shared one.
+    /// Whether a push may use the connection's shared stream. This requires feature level 3, because older replicas
+    /// process a stream's pushes one at a time. The level is learned from a reply on the publisher's own stream, so an
+    /// unauthorized publisher cannot keep breaking the shared stream.
     fn may_share(&self, DeltaPush { push, deltas, .. }: &DeltaPush) -> bool {
         self.feature_level >= FeatureLevel::V3
             && push.tables.is_empty()

@@ -25,7 +25,8 @@ use super::{Endpoint, arrow_result};
 use crate::Error;
 use crate::attempt::{Attempt, Time};
 
-/// Lets the replica time out first, because its error names the cause.
+/// Extra time that the client waits after the timeout, so that it receives the replica's timeout error, which names the
+/// cause.
 const GRACE: Duration = Duration::from_millis(300);
 
 /// The shortest timeout to send: 0 selects the server's default.
@@ -34,7 +35,7 @@ const TIME_MIN: Duration = Duration::from_millis(1);
 /// The memory limit for retrying a statement during which a replica died.
 const MEMORY_AFTER_DEATH: NonZeroU64 = NonZeroU64::new(32 * 1024 * 1024).unwrap();
 
-/// Four times a replica's default result limit.
+/// The maximum size of a result that the client accepts: four times a replica's default limit.
 const RESULT_BYTES_MAX: usize = 1024 * 1024 * 1024;
 
 /// How long a dying process may still accept connections. The kernel can close its listener after its other sockets.
@@ -93,7 +94,7 @@ async fn run(endpoint: &Endpoint, query: &Query, time: Time, number: &AtomicU32)
     let Endpoint { channel, schemas, lookups, .. } = endpoint;
     let started = Instant::now();
     let answer = match time.after_death {
-        // Use `Execute` with a lower memory limit.
+        // A replica died during an earlier attempt, so skip the lookup and use `Execute` with a lower memory limit.
         true => Answer::SentBack(None),
         false => {
             let lookup = pin!(lookups.ask(channel, schemas, query, time.share));
@@ -110,7 +111,8 @@ async fn run(endpoint: &Endpoint, query: &Query, time: Time, number: &AtomicU32)
     }
 }
 
-/// The outcome is unknown, because only the replica can tell whether the statement makes changes.
+/// The failure for an attempt that timed out. Its outcome is unknown, because only the replica can tell whether the
+/// statement makes changes.
 fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
     Attempt::Unknown(no_answer(&endpoint.addr, time))
 }

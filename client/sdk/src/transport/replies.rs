@@ -98,7 +98,7 @@ impl Service<Request<Body>> for DetachBody {
 /// Received data that has not been decoded.
 #[derive(Default)]
 struct Frames {
-    /// None of them is empty.
+    /// The received chunks, in order. Empty chunks are never queued.
     queue: VecDeque<Bytes>,
     bytes: usize,
     /// The length of the next message, once its prefix has been consumed.

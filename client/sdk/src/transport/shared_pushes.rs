@@ -16,7 +16,8 @@ use unum_proto::wire::{Push, PushReply};
 
 use super::channel::{Channel, lock};
 
-/// One push for each publisher on a connection, and some that were cancelled.
+/// The maximum number of pushes awaiting a reply on the shared stream. It allows one per publisher on the connection,
+/// plus headroom for cancelled pushes.
 const UNANSWERED_MAX: usize = 64;
 
 type Reply = Result<PushReply, Status>;
@@ -41,13 +42,14 @@ struct Shared {
 
 #[derive(Debug)]
 struct Open {
-    /// Bounded by `waiters`.
+    /// The queue of outgoing pushes. The capacity of `waiters` bounds its length.
     pushes: mpsc::UnboundedSender<Push>,
     waiters: mpsc::Sender<oneshot::Sender<Reply>>,
 }
 
 impl SharedPushes {
-    /// `runtime` must be the connection's, because a publisher's own may stop while others wait for replies.
+    /// `runtime` must be the runtime that drives the connection. A publisher's runtime could shut down while other
+    /// publishers still await replies.
     pub(super) fn on(runtime: Handle) -> Self {
         Self { runtime, shared: Arc::default() }
     }
@@ -62,8 +64,10 @@ impl SharedPushes {
 }
 
 impl Participant {
-    /// Takes and sends a push, unless this is the only publisher or the stream is full. The push must have no schemas,
-    /// because their numbers belong to the publisher's own stream. If the receiver fails, the outcome is unknown.
+    /// Sends `push` on the shared stream and returns a receiver for the reply. If the receiver fails, the outcome is
+    /// unknown. Returns `None` and leaves `push` intact if this is the only publisher or the stream is full.
+    ///
+    /// The push must have no schemas, because schema numbers are valid only on the publisher's own stream.
     pub(super) fn try_send(&self, push: &mut Push) -> Option<oneshot::Receiver<Reply>> {
         if Arc::strong_count(&self.0) == 1 {
             return None;
@@ -93,7 +97,7 @@ impl Shared {
                 while replies.message().await?.is_some_and(|reply| answer_oldest(Ok(reply))) {}
                 Ok::<_, Status>(())
             };
-            // A status concerns only the oldest push. Later ones may have been applied.
+            // The error status applies only to the oldest unanswered push. Later pushes may have been applied.
             if let Err(status) = ended.await {
                 answer_oldest(Err(status));
             }

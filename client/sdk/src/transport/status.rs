@@ -52,8 +52,8 @@ pub(super) fn to_attempt(addr: &str, status: &Status) -> Attempt {
 pub(super) fn to_attempt_at_statement(addr: &str, status: &Status) -> Attempt {
     match (to_attempt(addr, status), status.code()) {
         (Attempt::Final(error), Code::InvalidArgument | Code::ResourceExhausted) => Attempt::Certain(error),
-        // The change was killed or reached its session's time limit. A status with a source error is local and does not
-        // mean this.
+        // CANCELLED from the replica means that the statement was killed or reached its session's time limit. A status
+        // with a source error was generated locally, so it is excluded.
         (Attempt::Unknown(why), Code::Cancelled) if std::error::Error::source(status).is_none() => Attempt::Ended(why),
         (attempt, _) => attempt,
     }
@@ -61,7 +61,7 @@ pub(super) fn to_attempt_at_statement(addr: &str, status: &Status) -> Attempt {
 
 /// Like [`to_attempt`], for a `service` that version 0.1.0 lacks. Another endpoint may have been upgraded already.
 pub(super) fn to_attempt_if_served(addr: &str, status: &Status, service: &str, feature: &str) -> Attempt {
-    // With authentication, that version denies methods that it does not know.
+    // With authentication enabled, version 0.1.0 returns PERMISSION_DENIED for unknown methods.
     let is_denied = status.code() == Code::PermissionDenied
         && status.message().contains("user/")
         && status.message().contains(&format!(" may not call unum.v1.{service}/"));
@@ -98,7 +98,8 @@ fn innermost(status: &Status) -> String {
     }
 }
 
-/// Describes a failure to connect. The resolver and the TLS handshake explain the other kinds of errors themselves.
+/// Describes a failure to connect, and adds a remedy to socket errors. DNS and TLS errors already include an
+/// explanation.
 pub(super) fn connect_failure(error: &io::Error) -> String {
     let remedy = match error.kind() {
         ErrorKind::ConnectionRefused => {

@@ -7,13 +7,14 @@ use std::collections::HashMap;
 
 use tokio::sync::watch;
 
-/// Shapes that are remembered.
+/// The maximum number of statement shapes that are tracked.
 const SHAPES_MAX: usize = 1024;
 
-/// At least one in 2^6 statements tries a lookup.
+/// The maximum backoff exponent: at least one in 2^6 statements of a shape still tries a lookup.
 const DOUBLINGS_MAX: u32 = 6;
 
-/// Held by a caller until the replica has planned its `Execute`, or that has failed.
+/// A guard that a caller holds until its `Execute` call has been planned or has failed. Dropping it wakes the callers
+/// that wait for the plan.
 pub(super) type Planning = watch::Sender<()>;
 
 /// What a caller does after its lookup was declined.

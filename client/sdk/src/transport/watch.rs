@@ -23,7 +23,7 @@ use crate::multiset::Multiset;
 /// Extra time for the replica's own timeout error to arrive.
 const GRACE: Duration = Duration::from_millis(300);
 
-/// Bytes of one batch. A replica sends at most a quarter of this.
+/// The maximum size of a batch that the client accepts. A replica sends at most a quarter of this.
 const BATCH_BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// The rows of a batch.
@@ -83,7 +83,8 @@ impl WatchStream {
     /// Returns the next complete batch.
     pub(crate) async fn next(&mut self, number: &AtomicU32) -> Result<RawBatch, Attempt> {
         match self.receive(number).await {
-            // The retry loop stops a query that crashes one replica after another.
+            // Report the replica's exit, so that the retry loop can stop a query that crashes one replica after
+            // another.
             Err(Attempt::Unknown(why)) if is_dead(&self.endpoint.addr).await => Err(Attempt::Died(why)),
             received => received,
         }

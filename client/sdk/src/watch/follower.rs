@@ -17,7 +17,7 @@ use crate::retry::{self, Repeat};
 use crate::transport::{Endpoint, Endpoints, RawBatch, Update, WatchStream};
 use crate::{Error, QueryError};
 
-/// Rows of a result. A replica allows far fewer.
+/// The maximum number of rows in a watched result. A replica's own limit is much lower.
 const ROWS_MAX: u64 = 1_000_000;
 
 /// The result after a batch.
@@ -74,7 +74,7 @@ impl Position {
 #[derive(Debug)]
 pub(super) struct Follower {
     pub(super) endpoints: Endpoints,
-    /// Its timeout also limits each failover.
+    /// The watched query. Its timeout also limits each failover.
     pub(super) query: Query,
     pub(super) interval: Duration,
 }

@@ -110,7 +110,7 @@ impl Watch {
             self.latest = latest;
             task
         });
-        // Once the task has ended, a batch that was not taken may be old, so the error comes first.
+        // If the background task has ended, return its error instead of an undelivered batch, which may be stale.
         if self.latest.changed().await.is_err() || self.latest.has_changed().is_err() {
             let error = task.await.unwrap_or_else(protocol_error);
             self.task = None;

@@ -171,7 +171,8 @@ pub(crate) async fn status(connection: Connection) -> Result<(), Error> {
                 "all status requests failed; check --endpoints, --certs or --profile, and that the replicas are running"
                     .into(),
         }),
-        // Scripts wait for this before they run `unum init`.
+        // Succeed if the replicas are running but not yet bootstrapped, because scripts poll this command before they
+        // run `unum init`.
         _ if clusters.is_empty() => Ok(()),
         _ if expected.len() > 1 => Err(Error::OtherCluster(format!(
             "conflicting cluster IDs {}; check --endpoints and --cluster-id, and stop the replicas of an obsolete cluster",

@@ -126,7 +126,7 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
     let node = config.is_none().then(|| host.identity.node()).transpose()?;
     // Parse errors do not include the token, which is a secret.
     let token: Option<Token> = token.filter(|_| !check).map(|text| text.parse()).transpose()?;
-    // The handlers are installed before anything slow, except for a check, which any signal may end.
+    // Install the signal handlers before any slow step. `--check` installs none, so any signal may end it.
     let signals = (!check).then(|| (signal::end().shared(), signal::hangups()));
     let mut manifest = match &config {
         Some(path) => Some(Manifest::load(path, program).await?.require_nodes()?),
@@ -136,7 +136,7 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
     let state_dir = state_dir.map_or_else(state_directory, Path::to_owned);
     state_answers(program, Some(&state_dir)).await?;
     if is_default {
-        // The file can define commands, so root must not run one that another user can write.
+        // The configuration file can define commands, so drop root privileges if another user owns its directory.
         become_owner(&state_dir)?;
         let file = AgentFile::new(&state_dir.join(CONFIG_FILE))?;
         file.create()?;

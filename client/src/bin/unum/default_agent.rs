@@ -17,15 +17,16 @@ pub(crate) const CONFIG_FILE: &str = "agent.toml";
 /// Holds a [`RunningAgent`], and is locked while that agent runs.
 const LOCK_FILE: &str = "agent.lock";
 
-/// The connection of a running agent, whose flags and environment other commands cannot see.
+/// The connection settings of a running agent. They are saved for other commands, which cannot see the agent's flags
+/// and environment.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RunningAgent {
     pub endpoints: Vec<String>,
     pub certs: Option<PathBuf>,
 }
 
-/// Restarts root's command as the owner of the state directory. The agent can then read the new files, and the checks
-/// run with the agent's access.
+/// If run as root, re-executes the command as the owner of the state directory. The agent can then read the files that
+/// the command creates, and checks run with the agent's permissions.
 pub(crate) fn become_owner(state_dir: &Path) -> Result<(), Error> {
     let owner = state_dir.metadata().ok().filter(|owner| owner.uid() != 0 && rustix::process::geteuid().is_root());
     let Some(owner) = owner else { return Ok(()) };
@@ -53,7 +54,8 @@ impl RunningAgent {
         Self { endpoints: connection.endpoints.clone(), certs }
     }
 
-    /// Announces the agent until the returned file is closed.
+    /// Writes these settings to the lock file and locks it. Other commands see the agent as running until the returned
+    /// file is closed.
     pub(crate) fn announce(&self, state_dir: &Path) -> Result<File, Error> {
         if Self::find(state_dir)?.is_some() {
             let why = format!(

@@ -90,7 +90,8 @@ pub(crate) fn complete(
 }
 
 impl Token {
-    /// Obtains a certificate unless there is a valid one. A token that is not a host's enrolls `node`.
+    /// Obtains a certificate unless a valid one is already stored. A host token enrolls its host; any other token
+    /// enrolls `node`.
     pub(crate) async fn enroll(&self, connection: &Connection, node: Option<&NodeKey>) -> Result<(), Error> {
         let identity = self.host.as_ref().map(|(host, _)| host.identity()).or(node.cloned()).ok_or_else(|| {
             Error::Refused(format!("this token enrolls a single node, not a host with its databases; {USE_HOST_TOKEN}"))
@@ -143,7 +144,7 @@ impl AgentIdentity {
         }
     }
 
-    /// Anticipates the cluster's authorization of a node certificate.
+    /// Checks locally that the agent's certificate may act as `node`, using the same rule as the cluster.
     pub(crate) fn authorize(&self, node: &NodeKey) -> Result<(), Error> {
         let Some(own) = self.0.as_ref().filter(|own| *own != node) else { return Ok(()) };
         Err(Error::NotPermitted(match HostName::of_identity(own) {

@@ -111,7 +111,7 @@ impl Destination {
             Some(_) => return Err(failed(&name, "the destination must be a directory or s3://BUCKET/PREFIX")),
             None => {
                 let mut builder = DirBuilder::new();
-                // The files contain every table.
+                // Make the directory private, because the export contains the data of every table.
                 #[cfg(unix)]
                 std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
                 builder

@@ -24,16 +24,16 @@ const DEFAULT_LIMITS: Limits = Limits { rows: 1_000_000, bytes: 64 * 1024 * 1024
 /// An input and how to parse it.
 pub(crate) struct Input {
     table: TableName,
-    /// `None` for standard input.
+    /// The input file, or `None` for standard input.
     file: Option<SharedFile>,
     reading: Reading,
     options: Options,
     limits: Limits,
     /// The version of the file that was read last.
     known: Option<Stamp>,
-    /// The columns of the last input that had any.
+    /// The schema of the most recent input that had columns.
     schema: Option<Arc<TableSchema>>,
-    /// `None` unless rows are appended.
+    /// The append state, or `None` if each push replaces the table's rows.
     log: Option<Log>,
 }
 
@@ -66,8 +66,8 @@ impl Input {
         }
     }
 
-    /// Returns the tables to push, or `None` if the file has not changed. There is no table if the input has no columns
-    /// and the cluster does not know them either.
+    /// Returns the tables to push, or `None` if the file has not changed. The list is empty if neither the input nor
+    /// the cluster provides the table's columns.
     pub(crate) async fn load(&mut self, client: &Client) -> Result<Option<Vec<TableSnapshot>>, Error> {
         let Some(bytes) = self.read().await? else { return Ok(None) };
         let mut parsed = self.parse(&bytes);
@@ -113,7 +113,8 @@ impl Input {
 
     /// Parses the input and logs the notes and warnings.
     fn parse(&self, bytes: &[u8]) -> Result<Parsed, ParseError> {
-        /// A one-digit integer and its delimiter become 8 bytes.
+        /// The worst-case ratio of parsed size to input size: a one-digit integer and its delimiter (2 bytes) become an
+        /// 8-byte value.
         const VALUE_BYTES_PER_INPUT_BYTE: u64 = 4;
         // A growing file is parsed whole, but only its new rows are pushed.
         let (old_rows, old_bytes) = self.log.as_ref().map_or((0, 0), Log::appended);
@@ -134,7 +135,7 @@ impl Input {
         if let Some(schema) = &self.schema {
             return Ok(Some(Table::of(TableSchema::clone(schema), Vec::new())));
         }
-        // A push may omit columns, so one is enough.
+        // A push may omit columns, so one existing column is enough to push an empty table.
         let sql = "SELECT column_name, data_type FROM unum.columns WHERE table_name = ? LIMIT 1";
         let result = client.query_with(sql, [self.table.as_str().into()]).await.map_err(|error| match error {
             Error::Unreachable { .. } => error,

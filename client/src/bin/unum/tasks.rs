@@ -4,10 +4,11 @@
 
 use unum_host::usage::lists;
 
-/// Nouns, verbs, purpose and command line.
+/// A task that usage errors can suggest: the nouns and the verbs that match it, its purpose, and an example command
+/// line.
 type Task = (&'static str, &'static str, &'static str, &'static str);
 
-/// The number of tasks that are shown for only a noun or only a verb.
+/// The maximum number of tasks to suggest when only a noun or only a verb matches.
 const GUESSES_MAX: usize = 2;
 
 const DATABASE: &str =
@@ -26,7 +27,7 @@ const REMOVE: &str = "remove rm delete del drop unregister";
 const CHECK: &str = "check test validate verify health ping";
 const START: &str = "start run up serve";
 
-/// The more common and the less harmful tasks come first.
+/// The tasks to suggest, with the more common and less harmful ones first.
 #[rustfmt::skip]
 const TASKS: &[Task] = &[
     (NODE, LIST, "list all monitored hosts and databases", "unum node list"),

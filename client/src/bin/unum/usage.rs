@@ -46,7 +46,7 @@ struct CommandLine<'a> {
     arguments: Vec<String>,
     /// The innermost valid command.
     command: &'a Command,
-    /// The names of the subcommands that lead to it.
+    /// The names of the subcommands from the root to `command`.
     path: Vec<&'a str>,
 }
 
@@ -74,7 +74,8 @@ impl<'a> CommandLine<'a> {
         format!("the commands are: {}", names.join(", "))
     }
 
-    /// Looks up the first two words, as in `get nodes` or `move-leader`. Later ones are usually the user's own names.
+    /// Finds tips for the first two words of the command line, as in `get nodes` or `move-leader`. Later words are
+    /// ignored, because they are usually user-defined names.
     fn search(&self, find: fn(&[&str]) -> Vec<String>) -> Option<Vec<String>> {
         let text = self.arguments.join(" ").to_lowercase();
         let words: Vec<_> = text.split([' ', '-', ':']).take_while(|word| !word.is_empty()).take(2).collect();
@@ -100,7 +101,7 @@ impl<'a> CommandLine<'a> {
 
     fn argument_tips(&self, error: &mut Error) -> Vec<String> {
         let (typed, flags) = (context(error, ContextKind::InvalidArg), self.flags());
-        // The parser's usage line includes the flag that it has guessed.
+        // Remove clap's usage line, because it includes the flag that clap guessed.
         error.remove(ContextKind::Usage);
         let is_misspelled = keep_corrections(error, ContextKind::SuggestedArg, &typed);
         if self.arguments == ["-v"] {
@@ -130,7 +131,8 @@ impl<'a> CommandLine<'a> {
         general.into_iter().chain(example).collect()
     }
 
-    /// The flag whose shell command is a single word that a short flag follows, as in `--table disks=df -P`.
+    /// Returns a flag whose value looks like a shell command with missing quotes: one word followed by a short flag, as
+    /// in `--table disks=df -P`.
     fn unquoted_command(&self) -> Option<&str> {
         let takes_command = |flag: &str| {
             let argument = self.command.get_arguments().find(|argument| argument.get_long() == flag.strip_prefix("--"));
@@ -145,7 +147,7 @@ impl<'a> CommandLine<'a> {
             .map(|words| words[0].as_str())
     }
 
-    /// For an error that has only a cause: a remedy, and the argument's help.
+    /// Tips for an invalid value whose error message has no remedy: the argument's help text and a remedy.
     fn value_tips(&self, error: &Error) -> Vec<String> {
         let Some(remedy) = usage::remedy(&error.to_string()) else { return Vec::new() };
         let name = context(error, ContextKind::InvalidArg);

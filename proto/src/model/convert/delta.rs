@@ -12,13 +12,13 @@ use crate::model::limits::PUSH_BYTES_MAX;
 use crate::model::{Invalid, TableDelta, TableName};
 use crate::wire;
 
-/// Compressing fewer bytes saves less than it costs.
+/// The minimum size at which a push's deltas are compressed. Below it, compression costs more than it saves.
 const COMPRESS_FROM_BYTES: usize = 1024;
 
 const DEFLATE_LEVEL: i32 = 1;
 
 thread_local! {
-    /// Reused, because allocating its 300 kB costs more than compressing a typical push.
+    /// A per-thread compressor. It is reused because allocating its 300 kB costs more than compressing a typical push.
     static COMPRESSOR: RefCell<Box<CompressorOxide>> =
         RefCell::new(Box::new(CompressorOxide::new(create_comp_flags_from_zip_params(DEFLATE_LEVEL, 0, 0))));
 }

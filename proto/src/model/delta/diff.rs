@@ -10,7 +10,7 @@ use super::{ADD_INT64, ADD_TIMESTAMP, ADD_UINT64, COPY, INSERT, TableDelta, UPDA
 use crate::model::value_codec::{write_value, write_varint, zigzag};
 use crate::model::{PackedRows, RowRef, TableSchema, ValueRef};
 
-/// The leading strings of a row that are taken as its key, such as schema, table and index name.
+/// The number of leading string values that serve as a row's key, such as schema, table and index name.
 const KEY_STRINGS: usize = 3;
 
 impl TableDelta {
@@ -56,7 +56,7 @@ fn pair(base: &PackedRows, rows: &PackedRows) -> Vec<Option<usize>> {
     }
     pairs.by(|row| row);
     pairs.by(key);
-    // A row whose key changed is compared with the successor of its predecessor.
+    // Pair each unmatched row, whose key may have changed, with the base row that follows the previous match.
     let mut next = 0;
     for index in 0..rows.len() {
         if pairs.sources[index].is_none() && pairs.is_used.get(next) == Some(&false) {
@@ -110,11 +110,11 @@ struct Encoder {
     operations: Vec<u8>,
     /// The schema position and the values of each changed column.
     columns: Vec<(usize, Vec<u8>)>,
-    /// By schema position, the index in `columns`.
+    /// Maps each column's position in the schema to its index in `columns`.
     indexes: Vec<Option<usize>>,
     /// The base row after the last one used.
     cursor: usize,
-    /// The length of a copy whose count is not yet written.
+    /// The number of rows in the current `COPY` operation, whose count is not yet written.
     copied: usize,
     /// The indexes of the current row's changed columns.
     changed: Vec<usize>,
@@ -149,7 +149,7 @@ impl Encoder {
             let position = next + before.skip_equal(&mut after);
             next = position + 1;
             let (old, new) = (before.next(), after.next().unwrap_or(ValueRef::Null));
-            // One row has ended where the other has a NULL.
+            // An omitted trailing value equals an explicit NULL, so this column is unchanged.
             if matches!((old, new), (None | Some(ValueRef::Null), ValueRef::Null)) {
                 continue;
             }

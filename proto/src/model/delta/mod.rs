@@ -19,18 +19,20 @@ use super::invalid::at_most;
 use super::limits::{COLUMNS_MAX, PUSH_TABLES_MAX};
 use super::{ColumnName, Invalid, Push, TableName};
 
-/// Rows in a table that a delta applies to or yields.
+/// The maximum number of rows in a table before or after a delta is applied.
 pub const DELTA_ROWS_MAX: usize = 100_000;
 
-/// Packed size in bytes of such a table. It is one record of a Raft snapshot, and records are limited to 16 MiB.
+/// The maximum packed size in bytes of a table before or after a delta is applied. The table is one record of a Raft
+/// snapshot, and records are limited to 16 MiB.
 pub const DELTA_TABLE_BYTES_MAX: usize = 12 * 1024 * 1024;
 
-// The two low bits of an operation.
+// Operation codes, stored in the two low bits of an operation's first varint.
 const COPY: u64 = 0;
 const UPDATE: u64 = 1;
 const INSERT: u64 = 2;
 
-// Value tags beyond those of packed rows: the previous value of that type, plus a difference.
+// Value tags that only deltas use. The tag is followed by a difference to add to the old value, which must have that
+// type.
 const ADD_INT64: u8 = 8;
 const ADD_UINT64: u8 = 9;
 const ADD_TIMESTAMP: u8 = 10;
@@ -69,7 +71,7 @@ impl TableDelta {
 pub struct DeltaPush {
     /// The node, its sequence number and the tables that are not deltas.
     pub push: Push,
-    /// The other tables.
+    /// The tables that are sent as deltas.
     pub deltas: Vec<TableDelta>,
 }
 

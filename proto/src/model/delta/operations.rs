@@ -10,7 +10,7 @@ use crate::model::value_codec::{read_value, read_varint, unzigzag};
 const TRUNCATED: PatchError = Malformed("an operation is truncated");
 const BAD_VALUE: PatchError = Malformed("a value is missing or invalid");
 
-/// Yields the next rows of the result.
+/// One operation of a delta. It produces the next rows of the patched table.
 #[derive(Debug)]
 pub enum Operation<'a> {
     /// Copies this range of base rows unchanged.
@@ -29,7 +29,7 @@ pub enum Operation<'a> {
 pub struct Operations<'a> {
     rest: &'a [u8],
     column_count: usize,
-    /// Using each base row once keeps a small delta from yielding a large table.
+    /// Which base rows have been used. Each may be used only once, so that a small delta cannot yield a large table.
     is_used: Vec<bool>,
     cursor: usize,
     changed: Vec<usize>,

@@ -66,14 +66,15 @@ struct Patcher<'a> {
     /// The stored position and the remaining values of each column of the delta.
     columns: Vec<(usize, &'a [u8])>,
     rows: PackedRowsBuilder,
-    /// The stored position and the index of the current row's changed columns.
+    /// For each changed column of the current row: its position in the stored row, and its index in `columns`.
     changed: Vec<(usize, usize)>,
     /// The current row's values.
     encoded: Vec<u8>,
 }
 
 impl Patcher<'_> {
-    /// Appends `before` with the next values of these columns of the delta.
+    /// Appends a copy of the row `before`, in which each of `columns` is replaced by that column's next value in the
+    /// delta.
     fn update(&mut self, before: RowRef<'_>, columns: &[usize], target: &impl PatchTarget) -> Result<(), PatchError> {
         self.changed.clear();
         self.changed.extend(columns.iter().map(|index| (self.columns[*index].0, *index)));

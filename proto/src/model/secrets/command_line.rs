@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use super::{MASK, QUOTES, is_secret};
 
-/// Options that take a credential only in certain programs, which are given by the start of their names. The value may
-/// be attached to the option.
+/// Maps program name prefixes to the options that take a credential only in those programs. The value may be attached
+/// to the option, as in `-psecret`.
 const PROGRAM_OPTIONS: &[(&[&str], &[&str])] = &[
     (&["sshpass", "mysql", "maria", "xtrabackup", "mydumper", "myloader", "mongo", "7z", "ncftp"], &["-p"]),
     (&["redis-cli", "valkey-cli"], &["-a"]),
@@ -53,8 +53,8 @@ pub(super) fn credentials(text: &str) -> Vec<Range<usize>> {
     found
 }
 
-/// The words and their offsets. Commas also separate them, because a command may be a JSON array of arguments. Quotes
-/// do not join them, because they may enclose another command.
+/// Splits `text` into words, each with its byte offset. Commas are separators too, because a command may be a JSON
+/// array of arguments. Quoted text is also split, because it may contain another command.
 fn tokens(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let with_offset = |next: &mut usize, token| Some((std::mem::replace(next, *next + str::len(token) + 1), token));
     let tokens = text.split(|c: char| c.is_ascii_whitespace() || c == ',').scan(0, with_offset);
@@ -74,8 +74,8 @@ fn has_attached_value(word: &str, option: &str) -> bool {
     word.strip_prefix(option).is_some_and(|rest| rest.starts_with('=') || (option.len() == 2 && !rest.is_empty()))
 }
 
-/// Updates the options that apply after `word`, which may name a program. They accumulate, because
-/// an argument can look like a program.
+/// If `word` names a known program, updates the set of `options` that take a credential. Options accumulate instead of
+/// being replaced, because an argument can look like a program name.
 fn track_program(word: &str, options: &mut BTreeSet<&'static str>) {
     let name = word.rsplit(|c: char| "/\\|;&(=".contains(c) || QUOTES.contains(&c)).next().unwrap_or(word);
     if OTHER_PROGRAMS.contains(&name) {

@@ -34,7 +34,7 @@ pub(super) fn pem_error(path: &Path, item: &str, error: pem::Error) -> Invalid {
     let (cause, remedy) = match error {
         pem::Error::Io(error) => (error.to_string(), io_error::path_remedy(path, &error)),
         pem::Error::NoItemsFound => (format!("no {item} found"), None),
-        // The parser's message can quote a line of a key.
+        // Omit the parser's message, because it can quote a line of a private key.
         _ => ("malformed PEM".to_owned(), None),
     };
     let use_pem = || format!("use a complete, unencrypted PEM file that has a BEGIN {} line", item.to_uppercase());

@@ -153,8 +153,8 @@ impl IdentityMap {
 
     fn one(&self, certificate: &CertificateDer<'_>) -> Result<PresentedCertificate, Invalid> {
         let (from, _) = holds(certificate)?;
-        // An external CA may not backdate. Adding the offset could then yield a future issue time, which would escape a
-        // revocation made now.
+        // Add `BACKDATE` only for the built-in CA. An external CA might not backdate its certificates, so the computed
+        // issue time could be in the future and escape a revocation made now.
         let made_at = if matches!(self, Self::Own) { from + BACKDATE } else { from };
         let made_at_us = i64::try_from(made_at.as_micros()).unwrap_or(i64::MAX);
         Ok(PresentedCertificate { who: self.identity_of(certificate)?.who, made_at_us })

@@ -103,8 +103,8 @@ impl Certificates {
         self.held().own.as_deref().cloned()
     }
 
-    /// Returns the validity period of the first to expire of the owner's chain and signing certificates, as start and
-    /// end times since the Unix epoch. Returns `None` if only a CA is loaded.
+    /// Returns the validity period of the owner's earliest-expiring certificate, considering both its chain and its
+    /// signing certificates. The start and end are times since the Unix epoch. Returns `None` if only a CA is loaded.
     pub fn holds(&self) -> Option<(Duration, Duration)> {
         self.held().holds
     }
@@ -385,6 +385,6 @@ impl PeerTrust {
     }
 }
 
-// Names of earlier releases.
+// Aliases for names that earlier releases exported.
 #[doc(hidden)]
 pub use self::{BACKDATE as HOLDS_BEFORE, IdentityMap as Naming, PresentedCertificate as Shown};

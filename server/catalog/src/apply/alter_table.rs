@@ -49,7 +49,8 @@ impl Transition<'_> {
         let table = self.alterable(name)?;
         let position = table.schema.position(column.as_str()).ok_or_else(|| no_column(name, column))?;
         let (known, facts) = table.schema.columns_and_facts().nth(position).ok_or_else(|| no_column(name, column))?;
-        // From level 2 on, confirming the current type records that it is deliberate and must not be narrowed.
+        // From feature level 2 on, setting a widened column to its current type marks that type as deliberate, which
+        // prevents automatic narrowing.
         let confirms = facts.widened.is_some() && self.state.level() >= FeatureLevel::V2;
         if known.data_type == of && facts.has_type && !confirms {
             return Ok(false);

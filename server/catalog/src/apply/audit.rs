@@ -16,7 +16,7 @@ use crate::{KnownSchema, Outcome, State};
 /// Retention of one replica's entries.
 pub(super) const RETENTION: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: u64::MAX };
 
-/// Part of the data format. The column descriptions are in `service::audit`.
+/// The audit table's columns, which are part of the data format. Their descriptions are in `service::audit`.
 const COLUMNS: &[(&str, DataType, &str)] = &[
     ("time", DataType::Timestamp, ""),
     ("user", DataType::Text, ""),
@@ -52,7 +52,8 @@ impl Transition<'_> {
             Some(known) => known.schema.value().clone(),
             None => KnownSchema::new(TableSchema::clone(&table.schema)),
         };
-        // It fails only at the column limit, and replicas accept no other columns for this table.
+        // The error can be ignored: `grown` fails only at the column limit, and replicas accept no additional columns
+        // for the audit table.
         if let Ok(grown) = known.grown(self.state, &table, &node, self.at_us) {
             self.put_snapshot(&node, table, grown);
         }

@@ -21,7 +21,8 @@ use crate::{Deltas, KnownSchema, Node, ROW_BYTES, StampedPush, State, StoredRows
 
 impl PatchTarget for KnownSchema {
     fn position(&self, column: &ColumnName) -> Option<usize> {
-        // A full snapshot is checked to name its own node.
+        // A delta must not change the identity columns of `node_info`, because only full snapshots are checked against
+        // the sending node.
         let is_identity = self.name.as_str() == "node_info" && matches!(column.as_str(), "node_type" | "id");
         self.columns.iter().position(|known| known.name == *column).filter(|_| !is_identity)
     }
@@ -34,7 +35,8 @@ impl PatchTarget for KnownSchema {
             ValueRef::Null => true,
             _ if !facts.has_type || !value.fits(data_type) => false,
             ValueRef::Timestamp(at_us) if !TIMES_US.contains(&at_us) => false,
-            // Strings and other types in one column are recorded in the schema, or cause a warning.
+            // Mixing strings and other types in one column changes the schema or causes a warning, so it requires a
+            // full snapshot.
             ValueRef::Text(_) if data_type == DataType::Text => !is_widened,
             _ => data_type != DataType::Text || is_widened,
         }
@@ -56,7 +58,7 @@ impl State {
             && !self.is_audit_log(node, &delta.table)
     }
 
-    /// The rows that a delta yields, and by how many bytes they exceed its base.
+    /// Applies a delta to the node's stored rows. Returns the new rows and the table's growth in bytes.
     fn patched(&self, node: &NodeKey, delta: &TableDelta) -> Result<(Placed, i64), PatchError> {
         let table = &self.tables[&delta.table];
         let held = table.held_by(node);
@@ -71,7 +73,8 @@ impl State {
         };
         let (rows, changed_in_place) = base.patched(delta, table.schema.value(), self.level())?;
         let mut growth = rows.charged_bytes() as i64 - base.charged_bytes() as i64;
-        // The leader enforces row quotas through the growth, so smaller values or a new layout must not hide new rows.
+        // The leader enforces row quotas by limiting byte growth. Charge for each added row, even if smaller values or
+        // a new storage layout offset its size.
         if self.level() >= FeatureLevel::V3 && rows.len() > base.len() {
             growth = growth.max(ROW_BYTES as i64 * (rows.len() - base.len()) as i64);
         }
@@ -109,10 +112,10 @@ impl Transition<'_> {
         if room < 0 { Err(self.decline(stamped)) } else { Ok(tables) }
     }
 
-    /// Uses up the sequence number of a push without applying it.
+    /// Consumes the sequence number of a push without applying it, and asks for a full snapshot.
     ///
-    /// A missing base never returns, but a schema or a quota can change. A delayed copy of this push could then be
-    /// applied in addition to the full snapshot that replaces it.
+    /// Unlike a missing base, a schema mismatch or an exceeded quota can be temporary. If the number stayed unused, a
+    /// delayed copy of this push could be applied in addition to the full snapshot that replaces it.
     fn decline(&mut self, stamped: &StampedPush) -> PushOutcome {
         let push = &stamped.push;
         if let Some(known) = self.state.nodes.get(&push.node.key) {

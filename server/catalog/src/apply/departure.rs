@@ -106,7 +106,7 @@ impl State {
         self.nodes.get(key).is_some_and(|node| node.status != NodeStatus::Removed)
     }
 
-    /// The node that was removed first, if any was.
+    /// The node with the oldest tombstone, if there is one.
     pub(super) fn oldest_removed(&self) -> Option<NodeKey> {
         let removed = self.nodes.iter().filter(|(_, node)| node.status == NodeStatus::Removed);
         removed.min_by_key(|(_, node)| node.status_since_us).map(|(key, _)| key.clone())

@@ -15,7 +15,8 @@ const RETENTION: Kept = Kept { rows: 1_000, ..Kept::ALL };
 const MESSAGE_BYTES_MAX: usize = 1_024;
 const KIND_BYTES_MAX: usize = 32;
 
-/// All columns that agents push, so that queries work before one has.
+/// The columns of the events table. They include every column that agents push, so that queries work before any agent
+/// has pushed events.
 const COLUMNS: &[(&str, DataType, &str)] = &[
     ("time", DataType::Timestamp, ""),
     ("kind", DataType::Text, ""),
@@ -36,7 +37,8 @@ fn target(event: &RecordEvent) -> Option<NodeKey> {
     NodeKey::parse(node_type, id).ok()
 }
 
-/// A user who may push as the target could push such a row anyway.
+/// Authorizes recording an event. This requires `NODE_ADMIN` or the privilege to push as the event's target, whose
+/// holder could push the same row anyway.
 pub(crate) fn permit(rights: &Rights, event: &RecordEvent) -> Result<(), Denied> {
     match rights.has(&Privilege::NodeAdmin) {
         true => Ok(()),

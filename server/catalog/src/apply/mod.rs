@@ -130,7 +130,7 @@ impl State {
         Applied { outcome, wanted_changed }
     }
 
-    /// Whether a command was applied before, as its change key tells.
+    /// Whether the command's change key shows that it was already applied.
     fn was_applied(&self, command: &Command) -> bool {
         match command {
             Command::Change { change_key, .. } | Command::StoredChange { change_key, .. } => {

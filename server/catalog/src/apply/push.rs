@@ -140,10 +140,11 @@ impl Transition<'_> {
         self.replace_rows(node, &name, Placed { rows, collected_at_us, placement, changed_in_place: None });
     }
 
-    /// Stores rows, and narrows the columns that only the replaced rows kept wide.
+    /// Stores a node's rows, and narrows the type of any column that was widened only for the replaced rows.
     fn replace_rows(&mut self, node: &NodeKey, name: &TableName, placed: Placed) {
         let placement = placed.placement;
-        // Appends and removals leave narrowing to the leader's sweep, to avoid scanning a long log with every push.
+        // After appends and removals, the leader's garbage collection narrows the column types instead. This avoids
+        // scanning a large append-only table on every push.
         let replaces = placement.is_visible() && placement.added.is_none();
         let kept_wide = if replaces { self.state.columns_kept_wide_by(node, name) } else { Vec::new() };
         self.place_rows(node, name, placed);

@@ -20,7 +20,8 @@ pub(super) struct Placed {
     pub(super) rows: StoredRows,
     pub(super) collected_at_us: i64,
     pub(super) placement: Placement,
-    /// If they are the stored rows with other values in some columns: those columns.
+    /// The positions of the changed columns, if the push updates the stored rows without adding, removing or moving
+    /// any.
     pub(super) changed_in_place: Option<Vec<usize>>,
 }
 
@@ -238,7 +239,8 @@ impl Transition<'_> {
 }
 
 impl State {
-    /// The next segment number. Segment 0 is reserved for a table snapshot's rows, which an append would convert.
+    /// The number for the node's next segment. If the node has rows that are not yet in segments, number 0 is reserved
+    /// for them, because an append converts them to a segment.
     fn next_piece(&self, node: &NodeKey, name: &TableName) -> u64 {
         let Some(table) = self.tables.get(name) else { return 0 };
         let has_own = || table.snapshots.get(node).is_some_and(|snapshot| !snapshot.rows.is_empty());

@@ -29,7 +29,8 @@ impl Transition<'_> {
                 (true, Some(since)) if since <= before_us => {
                     let taken = match column {
                         None => self.remove_table(name),
-                        // A table's only column stays. Do not make all nodes resend, which would recreate the column.
+                        // Dropping a table's only column fails, which is ignored. `ResendScope::All` would make the
+                        // nodes push the column again and recreate it.
                         Some(column) => self.drop_column(name, column, true, ResendScope::Altered).unwrap_or(false),
                     };
                     gone += u32::from(taken);
@@ -135,7 +136,7 @@ mod tests {
         cluster.push(1, Value::Null);
         assert_eq!((cluster.sweep(1000, Some("b")), cluster.columns()), (0, Some(2)));
         cluster.is_restored();
-        // A value in between restarts the retention period.
+        // A non-NULL value between two sweeps restarts the column's retention period.
         cluster.push(2, "x".into());
         assert_eq!(cluster.sweep(1050, Some("b")), 0);
         cluster.push(3, Value::Null);

@@ -20,20 +20,23 @@ use super::{build_column, columns, node_columns, provenance_at};
 use crate::stored::first_string;
 use crate::{Hashed, NodeStatus, PackedRun, Pieces, Snapshot, State, Table};
 
-/// Chunks with more nodes are split. This bounds how much the next query must rebuild after a push.
+/// The maximum number of nodes in a chunk before it is split. This bounds how much the next query must rebuild after a
+/// push.
 const NODES_MAX: usize = 128;
 
-/// A chunk with fewer nodes is joined with the one before it.
+/// The node count below which a chunk is merged with the preceding chunk.
 const NODES_MIN: usize = NODES_MAX / 4;
 
-/// A node with more bytes gets its own chunk. Its pushes then do not invalidate other nodes' rows, and a chunk's
-/// strings stay far below Arrow's array size limit.
+/// The maximum size of one node's rows in a shared chunk. A larger node gets its own chunk, so that its pushes do not
+/// invalidate other nodes' rows, and a chunk's strings stay far below Arrow's array size limit.
 const SHARED_BYTES_MAX: u64 = 1024 * 1024;
 
-/// A node with more rows also gets its own chunk, because a busy fleet invalidates every shared chunk between queries.
+/// The maximum number of one node's rows in a shared chunk. A node with more rows gets its own chunk, because a busy
+/// fleet invalidates every shared chunk between queries.
 const SHARED_ROWS_MAX: u64 = 256;
 
-/// Larger columns are not concatenated: that doubles their memory, and Arrow limits the size of string arrays.
+/// The maximum size of a column that is concatenated across chunks. Concatenation doubles the column's memory, and
+/// Arrow limits the size of string arrays.
 const WHOLE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// A table's chunks, keyed by the lower bound of each one's node range. Clones share the chunks.
@@ -47,7 +50,7 @@ pub struct Chunks {
 #[derive(Debug, Default)]
 pub struct Chunk {
     nodes: usize,
-    /// Whether it has one node, whose rows are stored by column. Nothing is cached then.
+    /// Whether the chunk consists of one node whose rows are already stored by column. Such a chunk caches nothing.
     is_columnar: bool,
     rows: OnceLock<usize>,
     nodes_up: OnceLock<usize>,
@@ -84,7 +87,7 @@ impl<T: Clone + Default> Columns<T> {
 struct Column {
     values: OnceLock<ArrayRef>,
     bounds: OnceLock<Bounds>,
-    /// The nodes that pushed strings to it.
+    /// The nodes that pushed strings to this column.
     nodes_with_strings: OnceLock<Vec<NodeKey>>,
 }
 
@@ -129,7 +132,8 @@ impl Chunks {
         let nodes = chunk.nodes + usize::from(is_new);
         // A node that sorts before all chunks joins the first one.
         let from = first.clone().min(node.clone());
-        // Its key may be a node that was removed, which no new chunk replaces.
+        // Remove the old chunk explicitly. Its key may be that of a removed node, in which case no new chunk would
+        // overwrite it.
         self.by_first.remove(&first);
         if chunk.is_columnar || !pieces.is_empty() || is_large(node, (snapshots, pieces)) {
             let covered = snapshots.range::<_, NodeKey>(&from..).take(nodes).map(|(key, _)| key);
@@ -247,7 +251,8 @@ pub fn chunks<'a>(state: &'a State, table: &'a Table) -> impl Iterator<Item = Ch
     table.columnar.by_first.iter().map(move |(first, chunk)| ChunkView { state, table, first, chunk })
 }
 
-/// Maps each chunk when it is asked for, without borrowing the table.
+/// Returns an iterator that lazily applies `map` to each chunk. The iterator owns the state and the table instead of
+/// borrowing them.
 pub fn map_chunks<T>(
     state: Arc<State>,
     table: Table,

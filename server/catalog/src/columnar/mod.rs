@@ -17,7 +17,8 @@ use unum_proto::model::{DataType, NodeKey, TableName, TableSchema, ValueRef};
 
 use crate::{PackedRun, Provenance, Snapshot, State, Table};
 
-/// Where a row comes from: the columns that every `cluster_T` ends with, unless the table has one of that name.
+/// The provenance columns, which describe each row's origin. Each is appended to `cluster_T`, unless the table has its
+/// own column of that name.
 const PROVENANCE: [(&str, DataType, &str); 6] = [
     ("node_type", DataType::Text, "Type of the node that pushed the row"),
     ("node_id", DataType::Text, "ID of the node that pushed the row"),
@@ -121,7 +122,8 @@ fn node_columns(
     positions: &[usize],
 ) -> Vec<ArrayRef> {
     let (schema, rows) = (&table.schema, snapshot.rows.len());
-    // Built-in tables have many columns that only one kind of database fills.
+    // Share one all-NULL array per type, because built-in tables have many columns that only one kind of database
+    // fills.
     let mut nulls: Vec<(DataType, ArrayRef)> = Vec::new();
     let mut nulls_of = |data_type: DataType| {
         let index = nulls.iter().position(|(known, _)| *known == data_type).unwrap_or_else(|| {

@@ -33,7 +33,8 @@ const VERSION_UNCHANGED: u8 = 5;
 
 /// An optional user, then a plain command. Access control changes always use this version.
 const VERSION_WITH_USER: u8 = 6;
-/// A protobuf command's version is this plus its feature level, so an older binary rejects it before it enters the log.
+/// The offset that is added to a protobuf command's feature level to form its version byte. An older binary therefore
+/// rejects a newer command before it enters the log.
 const LEVEL_OFFSET: u8 = 5;
 const VERSION_PROTOBUF: u8 = version_of(FeatureLevel::V2);
 const VERSION_MAX: u8 = version_of(FeatureLevel::NEWEST);
@@ -45,7 +46,7 @@ const fn version_of(level: FeatureLevel) -> u8 {
 const PLAIN: u8 = 0;
 const ZSTD: u8 = 1;
 
-/// Shorter commands are stored as they are: compressing them costs more than it saves.
+/// The minimum size at which a command is compressed. Below it, compression costs more than it saves.
 const COMPRESS_FROM_BYTES: usize = 512;
 
 /// The uncompressed size limit: a full batch plus the push that overflows it.
@@ -178,7 +179,8 @@ impl Command {
             (Some(Kind::SetLevel(number)), None) if number == level.get() && !is_nested => {
                 Self::SetLevel { at_us, level }
             }
-            // The checks bound the recursion, and keep an inner version byte from stopping the replica.
+            // Allow only one level of nesting, to bound the recursion. Also check the inner command's feature level,
+            // because an unknown version byte would stop the replica.
             (Some(Kind::Audited(stored::Audited { entry: Some(entry), command })), None)
                 if !is_nested && Self::level_of(&command) <= level =>
             {
@@ -366,7 +368,7 @@ mod tests {
         let change = Command::StoredChange { at_us: 9, change_key: "k".into(), change };
         let roles = ActiveRoles::Only(["r".parse().unwrap()].into());
         let by = Command::By { user: "u".parse().unwrap(), roles, command: Box::new(change) };
-        // By the protobuf encoding rules, from the tags in catalog.proto.
+        // The expected bytes are derived from the protobuf encoding rules and the field tags in `catalog.proto`.
         let frozen = b"\x07\x00\x08\x09\x22\x0a\x0a\x01k\x1a\x05\x0a\x01v\x10\x01\x32\x08\x0a\x01u\x10\x01\x1a\x01r";
         assert_eq!(by.encode().unwrap(), frozen);
         let audited = |command| Command::Audited { entry: stored::AuditEntry::default(), command: Box::new(command) };

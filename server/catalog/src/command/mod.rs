@@ -161,7 +161,7 @@ pub enum Command {
         /// One per report.
         details: Vec<stored::ReportDetails>,
     },
-    /// A statement's change of feature level 2 or later.
+    /// Like [`Command::Change`], for the kinds of change introduced at feature level 2 or later.
     #[serde(skip)]
     StoredChange {
         /// The leader's wall clock, microseconds since the epoch.
@@ -183,7 +183,7 @@ pub enum Command {
     StepHistory {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
-        /// The decision.
+        /// The history operation to apply.
         step: stored::history_step::Kind,
     },
     /// The leader installs the built-in rules, or records evaluations or delivered notifications.
@@ -191,7 +191,7 @@ pub enum Command {
     StepRules {
         /// The leader's wall clock, microseconds since the epoch.
         at_us: i64,
-        /// The decision.
+        /// The rule operation to apply.
         step: stored::rule_step::Kind,
     },
 }
@@ -341,7 +341,7 @@ impl Command {
             Self::SetLevel { level, .. } => {
                 current.require(FeatureLevel::new(level.get() - 1), "finalizing this upgrade")
             }
-            // Level 1. Do not extend this list.
+            // The commands of feature level 1. Do not extend this list.
             Self::Pushes { .. }
             | Self::Silences { .. }
             | Self::RemoveNode { .. }

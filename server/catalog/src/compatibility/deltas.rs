@@ -53,7 +53,7 @@ fn row_operations(log: &mut Recorder) {
     send(log, delta_to(log, &[row("part", 2), row("part", 3)]), u64::MAX);
 }
 
-/// Changes between packed rows and columns, which cannot hold binary values.
+/// Switches a table between packed-row and columnar storage. Columnar storage cannot hold binary values.
 fn layouts(log: &mut Recorder) {
     let plain = |n: i64| [&row(&n.to_string(), n)[..5], &[Value::Null, Value::Timestamp(n)]].concat();
     let rows = |count: i64| Vec::from_iter((0..count).map(plain));
@@ -92,7 +92,8 @@ fn declined_deltas(log: &mut Recorder) {
     [10, 1000].into_iter().for_each(|growth_bytes_max| send(log, delta_to(log, &grown), growth_bytes_max));
 }
 
-/// A column returns to its type when the last string leaves, unless a statement chose TEXT.
+/// A widened column reverts to its original type when its last string value is removed, unless a statement explicitly
+/// set the type to TEXT.
 fn narrowing(log: &mut Recorder) {
     for name in ["replaced", "removed", "confirmed"] {
         log.push("a", one(name, 1));

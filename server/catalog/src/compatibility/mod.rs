@@ -32,7 +32,8 @@ fn uncompressed(entry: &[u8]) -> (u8, Vec<u8>) {
 }
 
 fn replay(path: &Path, log: &str) {
-    // Messages that are only returned may be reworded. Stored ones are in the state hash.
+    // Ignore the strings in outcomes, because returned messages may be reworded. The state hash still covers stored
+    // messages.
     let strings = Regex::new(r#""(\\.|[^"\\])*""#).unwrap();
     let shape = |outcome: &Outcome| strings.replace_all(&format!("{outcome:?}"), "_").into_owned();
     let mut state = State::default();
@@ -72,7 +73,7 @@ fn protobuf_workloads() -> Vec<Workload> {
     .concat()
 }
 
-/// The next release's log can pin only the commands that a workload applies.
+/// The next release's compatibility log is recorded from the workloads, so it covers only the commands that they apply.
 #[test]
 fn every_protobuf_command_changes_the_state_in_a_workload() {
     let (mut effective, mut previous_hash) = (String::new(), "");
@@ -124,7 +125,8 @@ fn variants<T: DeserializeOwned>() -> usize {
     error.matches('`').count() / 2 - 1
 }
 
-/// A release skips an entry with a variant that it does not know, and diverges. New commands belong in the storage `.proto`.
+/// An older release would skip a log entry with an unknown variant, and its state would diverge. Add new commands to
+/// the storage `.proto` instead.
 #[test]
 fn enums_in_postcard_commands_have_no_new_variants() {
     use crate::{NodeStatus, change, config, rbac};

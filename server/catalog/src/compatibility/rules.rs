@@ -97,7 +97,7 @@ fn add_builtins(log: &mut Recorder, from_level: u32) {
     step(log, Step::AddBuiltins(BuiltinAdditions { from_level, to_level: 3, rules: vec![rule("old"), rule("new")] }));
 }
 
-/// An outdated step, an effective one and its retry.
+/// Adds built-in rules three times: from an outdated level, from the correct level, and again as a retry.
 fn builtin_additions(log: &mut Recorder) {
     step(log, Step::Install(RuleDefinitions { rules: vec![rule("old")] }));
     [1, 2, 2].into_iter().for_each(|from_level| add_builtins(log, from_level));
@@ -154,14 +154,15 @@ fn result_limits(log: &mut Recorder) {
 fn without_samples(log: &mut Recorder) {
     log.statement(creation(RuleDefinition { for_s: 60, ..rule("r") }, false));
     let first = log.state.revision;
-    // The last two revisions are outdated and in the future.
+    // The third revision is outdated, and the fourth is in the future.
     for (revision, at_us) in [(first, 1), (first + 1, 60_000_001), (first, 2), (u64::MAX, 3)] {
         let results = vec![result(log, "r", RuleStatus::Ok, 0..2)];
         step(log, Step::UnsampledResults(UnsampledResults { revision, at_us, results }));
     }
 }
 
-/// The last record is too large, and the one before it exceeds the number of destinations.
+/// Records notification deliveries. The last record exceeds the size limit, and the one before it exceeds the limit on
+/// destinations.
 fn deliveries(log: &mut Recorder) {
     for destination in 1..=258 {
         let item = "r".repeat(if destination == 258 { 128 * 1024 } else { 1 });

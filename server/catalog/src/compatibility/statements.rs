@@ -62,7 +62,7 @@ fn views(log: &mut Recorder) {
     }
 }
 
-/// Every step, by the claim's holder and by another, in time and late.
+/// Applies every state transition of a kill request, from both the claim's holder and a competitor, on time and late.
 fn kills(log: &mut Recorder) {
     use KillState::{Claimed, Expired, Failed, Killed, NoSession, Pending, Unknown};
     let step = |log: &mut Recorder, id, node: &str, state: KillState, token| {
@@ -94,7 +94,7 @@ fn audit_log(log: &mut Recorder) {
     log.apply(audited("KILL", true, by("root", log.stored(kill()))));
     config::publish(log, "a", &[["k", "1", "text"]]);
     log.apply(audited("SET CONFIG", false, config::proposal(log, config::wish(log, &["a"], "k", "2", None))));
-    // The entries outlive their replica.
+    // Audit entries are kept after their replica's node is removed.
     let replica = NodeKey::of_replica(1.into());
     let mut push = log.next_push("a", vec![one("t", 1)]);
     push.node.key = replica.clone();
@@ -181,7 +181,7 @@ fn too_many_kills(log: &mut Recorder) {
     (0..=256).for_each(|_| log.statement(kill()));
 }
 
-/// More than the 16 MiB that one replica's entries may take.
+/// Writes enough audit entries to exceed the retention limit of 16 MiB per replica.
 fn audit_retention(log: &mut Recorder) {
     let statement = "s".repeat(60_000);
     (0..290).for_each(|_| log.apply(audited(&statement, false, log.stored(kill()))));

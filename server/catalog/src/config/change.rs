@@ -129,7 +129,7 @@ impl Transition<'_> {
         let ConfigProposal { change_key, who, host, statement, wish } = proposal;
         let id = ChangeId::from(self.state.revision);
         let ends_rollout = matches!(wish, ConfigIntent::Rollback { of } if self.state.active_rollout(of).is_some());
-        // Nothing may refuse the rollback of a rollout, so it can exceed the limit.
+        // Rolling back a rollout must never be rejected, so the rollback may exceed `CHANGES_MAX`.
         self.make_room().or_else(|full| if ends_rollout { Ok(()) } else { Err(full) })?;
         let (kind, canaries, enforce, mut targets) = match wish {
             ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce } => {
@@ -236,7 +236,8 @@ impl Transition<'_> {
     pub(super) fn new_target(&self, setting: &Setting, row: &ConfigRow<'_>, value: ConfigValue) -> Target {
         // A node that already has the value is done, unless a different value is currently desired.
         let wanted = self.state.config.desired_of(setting);
-        // Only a database knows its units: `1g` is not 1073741824 to Redis.
+        // Compare database settings as text, because each database defines its own units: in Redis, `1g` is not
+        // 1073741824.
         let is_database = Database::in_apply(self.state, &setting.node).is_some();
         let data_type = if is_database { &ConfigType::Text } else { &row.data_type };
         let is_same =
@@ -254,7 +255,8 @@ impl Transition<'_> {
         }
     }
 
-    /// The frozen rule mistakes MySQL's `optimizer_switch` for a secret. Readers still mask by the current rule.
+    /// Whether `value` looks like a secret to `is_secret_value_in_apply`. That rule cannot change and misclassifies
+    /// MySQL's `optimizer_switch`, so this setting is exempt. Queries still mask values by the current rule.
     fn looks_secret(&self, setting: &Setting, value: &str) -> bool {
         let is_exempt = setting.key == "optimizer_switch" && Database::in_apply(self.state, &setting.node).is_some();
         !is_exempt && is_secret_value_in_apply(value)
@@ -303,7 +305,8 @@ impl Transition<'_> {
                 ));
             }
             let mut target = self.new_target(setting, &row, former);
-            // The override must go even if the value is already the former one.
+            // The node must remove the override that the change added, even if the setting already has its former
+            // value.
             if self.state.added_override(of, setting) {
                 target.state = TargetState::Pending;
             }

@@ -33,8 +33,8 @@ impl Config {
 }
 
 impl State {
-    /// The targets whose state follows from the node's published rows: those applied by a restart, and enforced ones
-    /// that have drifted.
+    /// Returns the targets whose state must be updated from the node's published settings: values that took effect
+    /// after a restart, and enforced values that have drifted.
     pub(crate) fn decided_by_rows(&self, node: &NodeKey) -> Vec<(ChangeId, Setting, Target)> {
         let config = &self.config;
         let decided = |(key, desired): (&String, &Arc<Desired>)| {
@@ -43,7 +43,8 @@ impl State {
             let enforced = || config.changes.get(&desired.change).is_some_and(|change| change.enforce);
             let row = config_row(self, node, key);
             let has = row.as_ref().and_then(|row| row.has(&desired.value));
-            // A database shows its spelling of a restart-only keyword only after the restart.
+            // Ignore case for database settings. If a keyword value needs a restart, the database's own capitalization
+            // of it is unknown until after the restart.
             let differs_in_case = || {
                 let values = row.as_ref().and_then(|row| row.value).zip(desired.value.plain());
                 values.is_some_and(|(own, wanted)| own.eq_ignore_ascii_case(wanted))

@@ -19,7 +19,7 @@ impl State {
         self.target_details.get(&(change, setting.clone())).map(|details| details.value())
     }
 
-    /// Whether the node persisted this target in a place that had no entry for the setting.
+    /// Whether applying `change` made the node create a persistent override for a setting that had none.
     pub(super) fn added_override(&self, change: ChangeId, setting: &Setting) -> bool {
         self.target_details(change, setting).is_some_and(|details| details.added_override)
     }
@@ -43,7 +43,8 @@ impl Transition<'_> {
         ReportDetails { canonical, warning, added_override }: ReportDetails,
     ) {
         let before = self.state.target_details(change, setting).cloned().unwrap_or_default();
-        // A repeated attempt finds the override that an earlier one added.
+        // Keep the flag once it is set, because a retry finds the override already present and does not report adding
+        // it.
         let added_override = added_override || before.added_override;
         self.put_details(change, setting, TargetDetails { warning, added_override, ..before });
         if let (Some(canonical), ConfigOutcome::Applied | ConfigOutcome::NeedsRestart) = (canonical, outcome) {
@@ -51,13 +52,14 @@ impl Transition<'_> {
         }
     }
 
-    /// Replaces the value that `change` made the desired one with the node's spelling of it.
+    /// Replaces the desired value that `change` set with `canonical`, the form in which the node publishes that value.
     pub(super) fn canonicalize(&mut self, change: ChangeId, setting: &Setting, canonical: &str) {
         let value = ConfigValue::from(canonical);
         let Some(desired) = self.state.config.desired_of(setting).filter(|desired| desired.change == change) else {
             return;
         };
-        // A secret must stay sealed, and its row shows nothing to compare it with.
+        // Skip secrets: the desired value must stay encrypted, and the published value is masked, so the two are never
+        // compared.
         let is_secret = desired.value.plain().is_none()
             || config_row(self.state, &setting.node, &setting.key).is_none_or(|row| row.secret);
         if is_secret || desired.value == value || value.plain().is_none() {
@@ -67,7 +69,8 @@ impl Transition<'_> {
         let is_published = config_row(self.state, node, key).is_some_and(|row| row.has(&value) == Some(true));
         let desired = Desired { value, change, revision };
         self.put_config(ConfigRecordKey::Desired(setting.clone()), Some(ConfigRecord::Desired(desired)));
-        // The node published the value before it was known to be the desired one.
+        // If the node published the canonical value before reporting it, the history recorded an external edit.
+        // Attribute that edit to this change.
         if let Some((from, span)) = self.state.config.last_span(node, key)
             && is_published
             && span.until > revision

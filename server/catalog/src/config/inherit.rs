@@ -48,7 +48,8 @@ impl Transition<'_> {
         }
     }
 
-    /// Every target belongs to a change, but only the newest changes are retained.
+    /// Recreates change `id` as a placeholder if it was evicted. Every target must belong to a change, but only the
+    /// newest changes are retained.
     fn restore_expired_change(&mut self, id: ChangeId) {
         if self.state.config.changes.contains_key(&id) {
             return;

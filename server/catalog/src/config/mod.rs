@@ -239,6 +239,6 @@ impl Transition<'_> {
     }
 }
 
-// Names of earlier releases.
+// An alias for the name that earlier releases exported.
 #[doc(hidden)]
 pub use self::ConfigIntent as ConfigWish;

@@ -9,7 +9,7 @@ use unum_proto::stored::TargetDetails;
 use super::records::{ConfigChange, ConfigRecord, ConfigRecordKey, ConfigSpan, Setting, Target, TargetState};
 use crate::apply::Transition;
 
-/// Replaces a text that may quote a value.
+/// The placeholder for purged text that may have contained a setting's value.
 const PURGED: &str = "(purged)";
 
 impl Transition<'_> {
@@ -33,7 +33,7 @@ impl Transition<'_> {
     }
 
     fn purge_target(&mut self, id: ChangeId, setting: &Setting, mut target: Target) {
-        // A rollback treats a masked value as unknown, and is refused.
+        // Mask the old value. A later rollback then treats that value as unknown and is rejected.
         (target.old, target.before) = (target.old.is_some().then(|| MASK.into()), None);
         if self.state.config.desired_of(setting).is_none_or(|desired| desired.change != id) {
             target.value = MASK.into();

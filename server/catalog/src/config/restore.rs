@@ -11,7 +11,8 @@ use crate::State;
 use crate::apply::Transition;
 
 impl Target {
-    /// Whether the node may have the value because of this target. A pending one may be applied but not yet reported.
+    /// Whether this target may have changed the node's setting. A pending target may have been applied but not yet
+    /// reported.
     pub fn may_have_changed(&self) -> bool {
         match self.state {
             TargetState::Pending => true,
@@ -47,7 +48,8 @@ impl State {
 }
 
 impl Transition<'_> {
-    /// Must precede the cancellation of the change, which makes pending and waiting targets look alike.
+    /// Returns the values that a rollback of change `id` must restore. Call this before cancelling the change, because
+    /// cancellation makes pending and waiting targets indistinguishable.
     pub(super) fn values_to_restore(&self, id: ChangeId) -> Vec<(Setting, ConfigValue)> {
         let targets = self.state.config.targets.get(&id).into_iter().flatten();
         targets
@@ -56,7 +58,8 @@ impl Transition<'_> {
             .collect()
     }
 
-    /// All targets are pending, because the published values can lag behind the nodes.
+    /// Builds the targets that restore `values`. All start as pending, even if they appear to be applied, because
+    /// published values can lag behind the nodes.
     pub(super) fn restoring_targets(&self, values: Vec<(Setting, ConfigValue)>) -> BTreeMap<Setting, Target> {
         let target = |(setting, value): (Setting, ConfigValue)| {
             let row = config_row(self.state, &setting.node, &setting.key)?;

@@ -26,7 +26,7 @@ const ACTIVE_MAX: usize = 20;
 /// The maximum number of evidence rows per stage.
 pub const EVIDENCE_MAX: usize = 20;
 
-/// The refusal of a command that was built on an earlier state. Build it again.
+/// The error message for a command that was built from an outdated state. The proposer must rebuild the command.
 pub const OUTDATED: &str = "the configuration changed concurrently";
 
 /// Encodes [`StartRollout::proposal`].
@@ -124,7 +124,8 @@ impl Transition<'_> {
         let nodes: BTreeSet<&String> = stage.nodes.iter().collect();
         for (setting, target) in self.targets_in(id, |state| *state == TargetState::Waiting) {
             if nodes.contains(&setting.node.to_string()) {
-                // The value may have been edited on the node while it waited.
+                // Refresh the old value, because the setting may have been edited on the node while the target waited
+                // for its stage.
                 let current = config_row(self.state, &setting.node, &setting.key).and_then(|row| row.value);
                 let old = current.filter(|value| *value != MASK).map(str::to_owned).or_else(|| target.old.clone());
                 self.set_desired(id, &setting, target.value.clone());

@@ -31,7 +31,7 @@ pub fn convert(
     let (mut records, mut actual) = (Vec::new(), 0u64);
     for (key, bytes) in stored {
         let record = Record::read(&key, &bytes).map_err(|error| error.to_string())?;
-        // Over the stored bytes: reading converts nodes and schemas, which changes their hashes.
+        // Hash the stored bytes, because decoding converts node and schema records, which changes their hashes.
         let name = match &record.0 {
             RecordKey::Snapshot(node, table) => postcard::to_stdvec(&(node, table)).expect("names always encode"),
             _ => Vec::new(),
@@ -48,7 +48,8 @@ pub fn convert(
         if let Command::Pushes { pushes, .. } = &mut command {
             for push in pushes.iter_mut().map(|stamped| &mut stamped.push) {
                 for table in &mut push.tables {
-                    // Today, a table that other nodes have rows in cannot gain this column.
+                    // The current version does not allow adding a `status` column to a table in which other nodes have
+                    // rows, so rename the column in that case.
                     let known = state.tables.get(&names.rename_table(&table.schema.name));
                     let reserves_status = known.is_some_and(|known| {
                         known.schema.position(STATUS).is_none()

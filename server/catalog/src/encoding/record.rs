@@ -230,7 +230,7 @@ impl Hashed<Publisher> {
 }
 
 impl Hashed<Unused> {
-    /// A table's unused marks.
+    /// The record of when a table or its columns became unused.
     pub fn unused(table: &TableName, value: Unused) -> Self {
         Self::named(UNUSED, table, value)
     }
@@ -367,7 +367,7 @@ impl RecordRef<'_> {
             (_, Self::Rollout(rollout)) => encode_message(*rollout),
             (_, Self::History(record)) => [vec![VERSION_PROTOBUF], record.body()].concat(),
             (_, Self::Rules(record)) => [vec![VERSION_PROTOBUF], record.body()].concat(),
-            // The value repeats the key, because decoding takes it from there.
+            // The encoded value includes the key, because the decoder reads the key from the value.
             (RecordKey::Config(key), Self::Config(record)) => encode(&(key, record)),
             (_, Self::Config(_)) => unreachable!("a state gives a record of the kind of its key"),
         }
@@ -559,7 +559,8 @@ fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     postcard::to_extend(value, vec![VERSION]).expect("model types always encode")
 }
 
-/// Like [`encode`] for a record that starts with rows, whose bytes are copied.
+/// Like [`encode`], for a record that consists of `rows` followed by `rest`. Copies the packed row bytes instead of
+/// serializing each value.
 fn encode_rows(rows: &StoredRows, rest: &impl Serialize) -> Vec<u8> {
     let (version, packed) = match rows.transposed() {
         Some(columns) => (VERSION_COLUMNS, Cow::Owned(columns)),

@@ -47,8 +47,8 @@ impl<T: Serialize> Hashed<T> {
         Self { part: part_of(kind, &value), value }
     }
 
-    /// A named record that starts with rows, followed by `rest`. If they are packed, it has the hash
-    /// that [`Hashed::named`] would give it, without encoding them again.
+    /// Hashes a named record that consists of rows followed by `rest`. For packed rows, the hash equals that of
+    /// [`Hashed::named`], but the rows are not encoded again.
     pub(crate) fn with_rows(
         (kind, name): (u8, impl Serialize),
         value: T,

@@ -16,16 +16,16 @@ use crate::apply::Transition;
 use crate::change::Changed;
 use crate::rbac::AUDIT_TABLE;
 
-/// Samples in the index. Beyond this, the oldest block expires early.
+/// The maximum number of samples in the index. Beyond this, the oldest block expires early.
 pub const SAMPLES_MAX: usize = 100_000;
 
-/// Schema versions in the index. Beyond this, the oldest block expires early.
+/// The maximum number of schema versions in the index. Beyond this, the oldest block expires early.
 const VERSIONS_MAX: usize = 20 * TABLES_MAX;
 
-/// Baselines in one catalog.
+/// The maximum number of baselines in a catalog.
 pub const BASELINES_MAX: usize = 100;
 
-/// Samples that one command can declare lost or found.
+/// The maximum number of samples that one command can mark as lost or found.
 pub const LOST_PER_COMMAND_MAX: u64 = 10_000;
 
 const BASELINE_NAME_BYTES_MAX: usize = 64;
@@ -35,12 +35,12 @@ const RETENTION_S: RangeInclusive<u64> = 1..=3650 * DAY_S;
 const BYTES: RangeInclusive<u64> = 1 << 10..=1 << 50;
 
 impl Transition<'_> {
-    /// Applies a decision of a replica's background tasks.
+    /// Applies a step proposed by a background task: takes a sample, expires blocks, or marks samples as lost or found.
     pub(crate) fn step_history(&mut self, step: Step) -> Changed {
         let hash = self.state.hash();
         let history = self.state.history.clone();
         match step {
-            // A former leader's marker may have been committed first.
+            // Ignore an outdated request: a former leader's request for the same sample may have been committed first.
             Step::SampleAfter(id) if id != history.latest_id() || history.policy().is_paused => {}
             Step::SampleAfter(_) => self.take_sample(false),
             Step::ExpireThrough(last) => {
@@ -101,7 +101,7 @@ impl Transition<'_> {
         self.expire_by_policy();
     }
 
-    /// Ends the versions that do not hold at sample `id`, and starts new ones.
+    /// Closes the schema versions that are no longer current at sample `id`, and records the new versions.
     fn record_schemas(&mut self, id: u64, policy: &Policy) {
         let (history, tables) = (self.state.history.clone(), self.state.tables.clone());
         let is_stored = |name: &TableName| {
@@ -121,7 +121,8 @@ impl Transition<'_> {
         }
     }
 
-    /// Expires blocks by age and by the size of the index. Only replicas know file sizes, so the leader proposes those.
+    /// Expires blocks by age and by index size. The leader proposes expiry by disk usage separately, because file sizes
+    /// are not replicated.
     fn expire_by_policy(&mut self) {
         let retention_us = self.state.history.policy().retention_s.saturating_mul(1_000_000);
         let now_us = self.state.history.latest().map_or(0, |latest| latest.elapsed_us);
@@ -205,7 +206,7 @@ impl Transition<'_> {
 
     fn may_have_copies(&self, table: &TableName) -> bool {
         let name = table.as_str();
-        // The audit log cannot be purged, and success would suggest otherwise.
+        // Exclude the audit log: it cannot be purged, so a purge must not report success.
         (self.state.tables.contains_key(table) && name != AUDIT_TABLE)
             || [CONFIG_TABLE, processlist::TABLE.name].contains(&name)
             || self.state.rules.findings().any(|(_, finding)| finding.reads.iter().any(|read| read == name))

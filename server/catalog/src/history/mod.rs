@@ -27,12 +27,12 @@ use crate::{Hashed, KnownSchema, State};
 /// The name of the feature in errors.
 pub const FEATURE: &str = "history";
 
-/// Consecutive samples that are sealed and expired together.
+/// The number of consecutive samples in a block. A block is sealed and expired as a whole.
 pub const BLOCK_SAMPLES: u64 = 60;
 
 const DAY_S: u64 = 24 * 3600;
 
-/// Part of the data format.
+/// The policy that applies until it is first changed. These defaults are part of the data format.
 fn default_policy() -> Policy {
     Policy {
         is_paused: false,
@@ -93,7 +93,7 @@ struct Version {
 /// The schema of a table during a range of samples.
 #[derive(Debug, Clone, Copy)]
 pub struct SchemaVersion<'a> {
-    /// Identifies the version. This sample may have expired.
+    /// The ID of the first sample with this schema. It identifies the version, even after that sample expires.
     pub first_sample: u64,
     /// `u64::MAX` while the version is current.
     pub last_sample: u64,

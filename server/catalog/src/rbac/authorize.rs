@@ -83,7 +83,8 @@ impl State {
         targets.map(|(Setting { node, .. }, _)| node)
     }
 
-    /// Prevents privilege escalation: users may change or grant only accounts and privileges that their own cover.
+    /// Authorizes an account change. To prevent privilege escalation, `user` must hold every privilege that is granted
+    /// or that an affected account has.
     fn permit_account(&self, user: &UserName, rights: &Rights, change: &AccountChange) -> Result<(), Denied> {
         if matches!(change, AccountChange::SetPassword { name, .. } if name == user) {
             return Ok(());
@@ -98,7 +99,8 @@ impl State {
                 )));
             }
         }
-        // A role may gain privileges later, so only its holders may grant it. Others could grant it to themselves.
+        // Only a role's holders may grant it. Otherwise a user could grant themselves a role that gains privileges
+        // later.
         if let Some(own) = rights.privileges().and(self.accounts.get(user)) {
             let own = self.all_roles(own.roles.iter());
             let is_own =

@@ -200,7 +200,7 @@ mod tests {
         );
         assert_eq!(ask(4, "6", used(1, "tikv", 2)), Ok(Changed::Made));
         assert!(ask(5, "7", used(1, "tikv", 3)).unwrap_err().contains("used up"));
-        // After a revocation, enrolling with the same key needs a new use.
+        // After a revocation, enrolling with the same key is not a retry, so it needs a token with uses left.
         let of = Who::Node(NodeKey::parse("tikv", "1").unwrap());
         ask(6, "revoked", CatalogChange::RevokeCertificates { of }).unwrap();
         assert!(ask(7, "8", used(1, "tikv", 1)).unwrap_err().contains("used up"));

@@ -26,6 +26,6 @@ pub use enrollment::{EnrolmentGrant, TokenHash};
 pub use privilege::{KINDS, Privilege, Scope, Tables};
 pub use rights::{AUDIT_TABLE, ActiveRoles, Denied, Rights, TableVisibility};
 
-// Names of earlier releases.
+// An alias for the name used in earlier releases.
 #[doc(hidden)]
 pub use self::TableVisibility as Seen;

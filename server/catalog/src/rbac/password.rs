@@ -16,7 +16,7 @@ pub const SHA2: &str = "caching_sha2_password";
 /// The name of the legacy plugin, the only one that old clients support.
 pub const NATIVE: &str = "mysql_native_password";
 
-/// Rounds of SHA-256: those of `caching_sha2_password`.
+/// The number of SHA-256 rounds, as in `caching_sha2_password`.
 const ROUNDS: usize = 5_000;
 
 /// The length of a salt.

@@ -18,8 +18,8 @@ impl State {
         self.revoked.get(who).is_some_and(|until_us| made_at_us <= *until_us.value())
     }
 
-    /// Requires the admin privilege for the kind of identity. For a user, the caller's privileges must also cover
-    /// theirs.
+    /// Authorizes revoking the certificates of `of`, which requires the admin privilege for that kind of identity. If
+    /// `of` is a user, the caller must also hold all of that user's privileges.
     pub(super) fn permit_revoking(&self, user: &UserName, rights: &Rights, of: &Who) -> Result<(), Denied> {
         let (privilege, what) = match of {
             Who::Replica(_) => (Privilege::ReplicationAdmin, "revoke the certificates of replicas"),

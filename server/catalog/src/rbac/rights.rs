@@ -27,7 +27,8 @@ const STATEMENTS: [&str; 8] = [
     "deadlocks",
 ];
 
-/// The same from feature level 3 on. Before, agents do not publish them, so these names are users' own tables.
+/// Additional tables that expose statements from feature level 3 on. At lower levels agents do not publish these
+/// tables, so a table with one of these names is user-defined.
 const STATEMENTS_OF_LEVEL_3: [&str; 5] =
     ["session_activity", "database_errors", "database_log", "database_events", "statement_plans"];
 
@@ -212,7 +213,7 @@ impl Rights {
         let remedy = match granted.node.as_ref().map(HostName::of_identity) {
             Some(Some(host)) if !host.owns(node) => host.scope(),
             Some(Some(_)) if granted.level >= FeatureLevel::V3 => return Ok(()),
-            // Replicas of the previous release would disagree.
+            // Reject host certificates below level 3, because replicas of the previous release would reject them.
             Some(Some(_)) => "host certificates work after `unum upgrade finalize`".to_owned(),
             Some(None) => "to publish several nodes, enroll with `unum token create --host NAME`".to_owned(),
             None => format!("run GRANT PUSH AS TYPE '{}' TO '{who}'", node.node_type),

@@ -19,7 +19,8 @@ pub(super) fn refusal(table: &TableName, code: RefusalCode, arguments: &[u64]) -
     Refusal { table: table.to_string(), code: code.into(), arguments: arguments.to_vec() }
 }
 
-/// Refusals of both kinds as text. Pass it through [`reworded`] for display.
+/// Merges text refusals and coded refusals into one list of text refusals. Pass each text through [`reworded`] for
+/// display.
 pub(super) fn as_text(node: &NodeKey, texts: &[TableRefusal], coded: &[Refusal]) -> Vec<TableRefusal> {
     texts.iter().cloned().chain(coded.iter().map(|refusal| wording::released(node, refusal))).collect()
 }
@@ -35,7 +36,8 @@ impl State {
         self.refusals.get(node).map_or(&[], |record| &record.refusals)
     }
 
-    /// Stores what `apply` refused in the form of the current level. The caller then stores `node`.
+    /// Stores the refusals from `apply`: as text in `node` at feature level 1, and as codes at later levels. The caller
+    /// then stores `node`.
     pub(super) fn store_refusals(&mut self, node: &mut Node, refusals: Vec<Refusal>) {
         let key = &node.description.key;
         if self.level() == FeatureLevel::V1 {

@@ -9,10 +9,11 @@ use regex::Regex;
 use unum_proto::model::{NodeKey, TableRefusal};
 use unum_proto::stored::{Refusal, RefusalCode};
 
-/// The released and the current template of one message. `{name}` is a placeholder.
+/// The two templates of a message: the frozen wording that feature level 1 stores, and the wording that users see.
+/// `{name}` is a placeholder.
 type Templates = [&'static str; 2];
 
-/// Refusals by `apply`. `{a}` and `{b}` are the arguments of the code.
+/// The message templates for a refusal from `apply`. `{a}` and `{b}` stand for the refusal's arguments.
 fn templates(code: RefusalCode) -> Templates {
     match code {
         RefusalCode::Unspecified => ["table {table} was rejected"; 2],
@@ -54,7 +55,8 @@ fn templates(code: RefusalCode) -> Templates {
     }
 }
 
-/// Refusals by validation, before a push enters the log. At level 1 they are part of the push's content hash.
+/// The message templates for tables that validation refuses before a push enters the log. At level 1 these messages are
+/// part of the push's content hash.
 const VALIDATION: [Templates; 7] = [
     [
         "{table} has no column {a}; its columns are Unum's own: {b}; push under another table name",

@@ -8,7 +8,8 @@ use unum_proto::stored::{Delivered, Delivery};
 use super::{RuleKey, RuleRecord, Rules};
 use crate::apply::Transition;
 
-/// Beyond this, the record that has been unchanged for longest is deleted. That forgets removed destinations.
+/// The maximum number of delivery records. Beyond this, the least recently updated record is deleted, which cleans up
+/// after removed destinations.
 const DELIVERIES_MAX: usize = 256;
 
 const DELIVERY_BYTES_MAX: usize = 128 * 1024;
@@ -21,7 +22,8 @@ impl Rules {
 }
 
 impl Transition<'_> {
-    /// A former sender's record can overwrite a newer one. That only repeats alerts.
+    /// Stores a destination's delivery progress. A late record from a former sender can overwrite a newer record, which
+    /// only causes alerts to be sent again.
     pub(super) fn record_delivery(&mut self, delivered: Delivered) -> Result<(), String> {
         let delivery = Delivery { revision: self.state.revision, ..delivered.delivery.unwrap_or_default() };
         if delivery.encoded_len() > DELIVERY_BYTES_MAX {

@@ -18,7 +18,8 @@ use super::{
 use crate::apply::Transition;
 use crate::change::Changed;
 
-/// The total length of the table names of one result. Each of its findings stores them.
+/// The maximum total length of the table names in a rule result. Every finding from that result stores a copy of the
+/// names.
 const READS_BYTES_MAX: usize = 4096;
 
 const OVERFLOW: &str = "some rows were left out because the cluster has reached the limit of 10000 open findings";
@@ -34,7 +35,7 @@ fn is_within_limits(result: &RuleResult) -> bool {
         && result.rows.iter().all(fits)
 }
 
-/// A finding after a sample at which its rule returned `row`.
+/// Returns the finding `before`, updated for a sample at which its rule returned `row`.
 fn observed(before: &Finding, row: &RuleRow, rule: &RuleDefinition, sample: &Sample, held_us: u64) -> Finding {
     let mut finding = Finding {
         row: Some(row.clone()),
@@ -177,7 +178,7 @@ impl Transition<'_> {
         self.put_rule(&result.rule, Some(rule));
     }
 
-    /// Stores a finding, and numbers it if it has just fired.
+    /// Stores a finding. From level 3 on, a finding that has just fired gets the next firing sequence number.
     fn put_observed(&mut self, id: u64, before: &Finding, mut finding: Finding) {
         if self.state.level() >= FeatureLevel::V3 && before.fired_at_us.is_none() && finding.fired_at_us.is_some() {
             finding.firing = self.count(|counters| counters.last_firing += 1).last_firing;

@@ -34,25 +34,27 @@ pub const FEATURE: &str = "using rules";
 /// Maximum number of rules in a catalog.
 pub const RULES_MAX: usize = 200;
 
-/// The rows of one evaluation.
+/// The maximum number of rows in one rule evaluation.
 pub const ROWS_MAX: usize = 1_000;
 
-/// The length of each value of a row.
+/// The maximum length of each value in a rule's result row.
 pub const VALUE_BYTES_MAX: usize = 256;
 
-/// The length of a hint or an error message.
+/// The maximum length of a hint or an error message.
 pub const TEXT_BYTES_MAX: usize = 1024;
 
-/// The open findings of all rules at feature level 2. Further rows are left out, and their rule is marked as truncated.
+/// The maximum number of open findings across all rules at feature level 2. Further rows are left out, and their rule
+/// is marked as truncated.
 pub const OPEN_MAX: usize = 10_000;
 
 /// The maximum open findings per rule from level 3 on: those of one evaluation, plus those of the previous one.
 const OPEN_PER_RULE_MAX: usize = 2 * ROWS_MAX;
 
-/// Resolved findings. Beyond this, the earliest is deleted; from level 3 on, that of the rule that has the most.
+/// The maximum number of resolved findings. Beyond this, the earliest is deleted. From level 3 on, it is taken from the
+/// rule with the most resolved findings.
 pub const RESOLVED_MAX: usize = 10_000;
 
-/// Stands in a list of tables for one whose rows depend on the reader, such as `mysql.user`.
+/// A placeholder in a rule's table list for any table whose rows depend on the querying user, such as `mysql.user`.
 pub const ANY_TABLE: &str = "*";
 
 /// The feature level that introduced a step.
@@ -110,9 +112,9 @@ pub struct Rules {
     counters: Option<RuleCounters>,
     /// An index of the open findings, by rule and ID.
     open: OrdSet<(String, u64)>,
-    /// An index of the resolved findings, by resolution.
+    /// The IDs of resolved findings, keyed by resolution sequence number.
     resolved: OrdMap<u64, u64>,
-    /// The resolutions of each rule that has any.
+    /// The resolution sequence numbers of each rule's resolved findings. A rule without any has no entry.
     resolved_by_rule: OrdMap<String, OrdSet<u64>>,
     /// The delivery progress of each alert destination.
     deliveries: OrdMap<u64, Arc<Delivery>>,
@@ -166,12 +168,12 @@ impl Rules {
         self.with_ids(self.open.range((rule.to_owned(), 0)..=(rule.to_owned(), u64::MAX)).map(|(_, id)| *id))
     }
 
-    /// The retained findings that were resolved after this resolution, in that order.
+    /// The retained findings with a resolution sequence number above `resolution`, in the order of resolution.
     pub fn resolved_after(&self, resolution: u64) -> impl Iterator<Item = (u64, &Finding)> {
         self.with_ids(self.resolved.range(resolution.saturating_add(1)..).map(|(_, id)| *id))
     }
 
-    /// The positions of the ID and resolution sequences, and of the notifications.
+    /// The counters for finding IDs, resolution sequence numbers and notification progress.
     pub fn counters(&self) -> RuleCounters {
         self.counters.unwrap_or_default()
     }

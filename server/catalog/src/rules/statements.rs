@@ -13,7 +13,7 @@ use crate::views::DEFINITION_BYTES_MAX;
 const NAME_BYTES_MAX: usize = 64;
 const FOR_S_MAX: u64 = 7 * 24 * 3600;
 
-/// The size of a stored definition, including the names of its tables.
+/// The maximum size of a stored rule definition, including the names of its tables.
 const RECORD_BYTES_MAX: usize = 2 * DEFINITION_BYTES_MAX;
 
 fn check(definition: &RuleDefinition) -> Result<(), String> {

@@ -14,7 +14,7 @@ const _: () = assert!(cfg!(target_endian = "little"), "the state hash covers buf
 /// Values of one type, of which at least one is not NULL. A NULL's slot holds zero, false or an empty string.
 #[derive(Debug, PartialEq)]
 pub(super) struct Column {
-    /// Part of the state hash.
+    /// The hash of the column, which contributes to the state hash.
     pub(super) hash: u64,
     pub(super) data_type: DataType,
     /// The length of the longest string.
@@ -227,7 +227,8 @@ impl ColumnBuilder {
         let values = match data_type {
             DataType::Bool => Values::Bool(BooleanBuffer::collect_bool(self.rows, |row| self.words[row] != 0)),
             DataType::Text => {
-                // The allocator would keep up to twice the size when shrinking in place.
+                // Copy an oversized buffer instead of shrinking it in place, which could leave up to twice the needed
+                // size allocated.
                 let is_oversized = self.text.capacity() > self.text.len() + self.text.len() / 8;
                 let text = if is_oversized { self.text.clone() } else { self.text };
                 Values::Text(StringArray::new(OffsetBuffer::new(self.offsets.into()), text.into(), nulls.clone()))

@@ -10,24 +10,26 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::column::{Column, ColumnBuilder};
 use super::interner::intern;
 
-/// With fewer rows, the overhead of each array and of each batch in a query outweighs the gain.
+/// The minimum number of rows for columnar storage. With fewer, the overhead per array and per query batch outweighs
+/// the gain.
 const ROWS_MIN: usize = 100;
 
-/// The number of rows times the number of columns that have a value.
+/// The maximum number of cells in a columnar table, excluding all-NULL columns.
 const CELLS_MAX: usize = 400_000;
 
-/// The same, including the columns of NULLs before the last one that has a value.
+/// The maximum number of cells, including all-NULL columns except trailing ones.
 const PADDED_CELLS_MAX: usize = 2_000_000;
 
 const TEXT_BYTES_MAX: usize = 5 * 1024 * 1024;
 
-/// At least one in this many cells has a value, because a NULL takes as much memory as a number.
+/// The maximum ratio of all cells to non-NULL cells. Sparser tables are stored by row, because a NULL in a column takes
+/// as much memory as a number.
 const SPARSITY_MAX: usize = 4;
 
-/// The packed size of a number, or of a string without its contents.
+/// The maximum packed size of a cell, excluding the contents of a string.
 const PACKED_CELL_BYTES_MAX: usize = 11;
 
-// A table within these limits is also within those of a delta on packed rows.
+// Any columnar table must also fit the size limit for applying a delta to packed rows.
 const _: () = assert!(
     TEXT_BYTES_MAX + PACKED_CELL_BYTES_MAX * CELLS_MAX + PADDED_CELLS_MAX + 2 * DELTA_ROWS_MAX <= DELTA_TABLE_BYTES_MAX
 );
@@ -35,7 +37,7 @@ const _: () = assert!(
 /// A column and its position in the table's schema.
 pub(super) type Positioned = (usize, Arc<Column>);
 
-/// Clones share the columns.
+/// A table's rows, stored by column. Clones share the columns.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Columns {
     pub(super) rows: usize,
@@ -44,7 +46,8 @@ pub(super) struct Columns {
 }
 
 impl Columns {
-    /// Returns `None` if such a table is stored by row.
+    /// Creates a columnar table. Returns `None` if the table is too small, too large or too sparse, and must be stored
+    /// by row.
     pub(super) fn new(rows: usize, list: Vec<Positioned>) -> Option<Self> {
         let width = list.last()?.0 + 1;
         let sum = |of: fn(&Column) -> usize| list.iter().map(|(_, column)| of(column)).sum::<usize>();
@@ -115,7 +118,8 @@ impl Columns {
         xxh3_64(parts.to_byte_slice())
     }
 
-    /// The size for quotas. It approximates the packed size, so that they mean the same in both layouts.
+    /// The size charged to quotas. It approximates the packed size, so that a quota means the same in the row and
+    /// column layouts.
     pub(super) fn charged_bytes(&self) -> usize {
         let bytes = |(_, column): &Positioned| match column.data_type {
             DataType::Bool | DataType::Text => 2 * self.rows + column.text_bytes(),
@@ -125,7 +129,7 @@ impl Columns {
     }
 }
 
-/// The limits that bound the memory of a conversion.
+/// Whether the row and cell counts allow columnar storage. These limits bound the memory used to convert a table.
 pub(super) fn has_room(rows: usize, columns: usize) -> bool {
     (ROWS_MIN..=DELTA_ROWS_MAX).contains(&rows) && rows * columns <= CELLS_MAX
 }

@@ -5,7 +5,8 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 
 use super::column::Column;
 
-/// Dropping a column does not take this lock, so background jobs never hold it.
+/// The process-wide set of interned columns. Dropping a column does not take this lock, so background jobs never hold
+/// the lock.
 static COLUMNS: LazyLock<Mutex<Interner>> = LazyLock::new(Mutex::default);
 
 #[derive(Default)]

@@ -99,7 +99,7 @@ impl Columns {
         for ((&position, rows), (_, values)) in changed.iter().zip(&edits.changed).zip(&delta.columns) {
             let base = self.get(position).map(Arc::as_ref);
             let column = edits.apply(base, (rows, values), |value| target.accepts(position, value))?.finish();
-            // Changing numbers rarely equal those of another node.
+            // Intern only text columns: a numeric column that changes rarely equals another node's column.
             let shared =
                 |column: Column| if column.data_type == DataType::Text { intern(column) } else { column.into() };
             list.extend(column.map(|column| (position, shared(column))));

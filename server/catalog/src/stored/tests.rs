@@ -19,7 +19,7 @@ const TYPES: [(&str, DataType, &str); 7] = [
     ("at", DataType::Timestamp, ""),
 ];
 
-/// Accepts any value but one.
+/// A patch target that accepts every value except `UInt64(1013)`.
 struct Target;
 
 impl PatchTarget for Target {

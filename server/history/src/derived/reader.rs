@@ -40,7 +40,7 @@ pub struct SeriesReader {
     source: DerivedReader,
     number: usize,
     fields: Fields,
-    /// The records in `columns`.
+    /// The range of records currently decoded in `columns`.
     decoded: Range<u64>,
     columns: Vec<ArrayRef>,
     memory: Reservation,

@@ -31,7 +31,8 @@ pub struct DerivedWriter {
 }
 
 impl DerivedWriter {
-    /// All chunks end after every multiple of this many nodes, so readers should use groups of this size.
+    /// The number of nodes in a group. No chunk spans two groups, so readers should process nodes in groups of this
+    /// size.
     pub const GROUP_NODES: usize = 16;
 
     /// Starts a file with some series. Each needs at least one field.

@@ -34,7 +34,7 @@ fn history_is_readable_from_sample_files_downloaded_from_different_replicas() {
     install(&third.store, &plaintext(&sources[0][6])).unwrap();
     assert_eq!(third.store.list(), before);
 
-    // Sealing does not depend on which samples were complete.
+    // The sealed block has the same rows whether its samples were stored in full or as deltas.
     let stored_rows = |fixture: &Fixture| {
         fixture.seal(0).unwrap();
         fixture.store.usage().into_iter().map(|usage| (usage.table, usage.rows)).collect::<Vec<_>>()

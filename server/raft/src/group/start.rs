@@ -81,11 +81,13 @@ impl Options {
             // A leader that resumed its term after a restart could serve reads that miss writes it had acknowledged.
             // See docs/design/raft.md.
             enable_leader_restore: Some(false),
-            // Otherwise `run_rejoin` enables elections after checking for a rolled-back data directory.
+            // Only a bootstrapping replica starts with elections enabled. On other replicas, `run_rejoin` enables them
+            // after checking for a rolled-back data directory.
             enable_elect: founds,
             // A rolled-back follower has lost acknowledged entries. Resend them; `VoteGuard` keeps its votes safe.
             allow_log_reversion: Some(true),
-            // A follower syncs once per message, so a lower limit keeps one with a slow disk from catching up.
+            // Use large batches: a follower syncs once per message, so small batches would keep a follower with a slow
+            // disk from catching up.
             max_payload_entries: crate::log::store::READ_ENTRIES_MAX,
             ..openraft::Config::default()
         };

@@ -31,37 +31,40 @@ pub enum AlarmKind {
     Insecure,
     /// A certificate of this replica expires soon. Value: the remaining hours.
     CertificateEnds,
-    /// Two processes recently ran as one replica: its id.
+    /// Two processes recently ran as the same replica. Value: that replica's id.
     DuplicateReplica,
-    /// The round trip to a member is close to the heartbeat interval, or longer: its milliseconds.
+    /// The round trip to a member is close to the heartbeat interval, or longer. Value: the round-trip time in
+    /// milliseconds.
     PeerLatency,
-    /// The push queue keeps rejecting pushes: how many in five seconds.
+    /// The push queue keeps rejecting pushes. Value: the number rejected in five seconds.
     Overloaded,
     /// No member has a key for signing certificates.
     NoSigner,
-    /// The latest samples were not written to this replica's disk: how many in a row.
+    /// The latest samples were not written to this replica's disk. Value: the number of consecutive skipped samples.
     HistorySkipped,
-    /// This replica has lacked the files of some samples for a while: how many.
+    /// This replica has lacked the files of some samples for a while. Value: the number of samples.
     HistoryIncomplete,
-    /// This replica cannot deliver alerts: to how many destinations.
+    /// This replica cannot deliver alerts. Value: the number of failing destinations.
     NotificationsFailing,
-    /// No member has the files of some recent samples: how many.
+    /// No member has the files of some recent samples. Value: the number of samples.
     HistoryLost,
-    /// Samples expire before the retention period ends: the seconds of history that are kept.
+    /// Samples expire before the retention period ends. Value: the length of the retained history in seconds.
     HistoryRetention,
-    /// The last evaluation of some rules failed: how many.
+    /// The last evaluation of some rules failed. Value: the number of rules.
     RuleFailing,
-    /// Some rules returned more rows than they can record: how many.
+    /// Some rules returned more rows than they can record. Value: the number of rules.
     RuleTruncated,
-    /// Some enabled rules have missed two evaluations: how many.
+    /// Some enabled rules have missed two evaluations. Value: the number of rules.
     RuleStalled,
-    /// This replica lacks alert destinations that other members have: how many.
+    /// This replica lacks alert destinations that other members have. Value: the number of missing destinations.
     NotificationsDiffer,
-    /// The wall clock differs from those of most members, or of the alert destinations: by how many seconds.
+    /// The wall clock differs from the clocks of most members, or of the alert destinations. Value: the offset in
+    /// seconds.
     ClockOffset,
     /// A member of the cluster that `unumd recover` replaced has made contact recently.
     OldClusterRunning,
-    /// A recent sample was still unwritten when the next one was due: the seconds that it had waited.
+    /// A recent sample was still unwritten when the next one was due. Value: how long the sample had waited, in
+    /// seconds.
     HistoryBehind,
 }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Capacities up to the leader's divided by this are ignored as implausible. Otherwise one false report could block all
-/// pushes.
+/// A reported capacity of at most `leader's capacity / IMPLAUSIBLE_DIVISOR` is ignored as implausible. Otherwise one
+/// false report could block all pushes.
 const IMPLAUSIBLE_DIVISOR: u64 = 16;
 
 /// With at least this many reports, the lowest is ignored to tolerate one faulty voter.

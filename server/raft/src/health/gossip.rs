@@ -50,8 +50,9 @@ impl Group {
     /// Builds this replica's progress report.
     pub(crate) fn own_progress(&self) -> Progress {
         let state = self.newest.state();
-        // Read this after the state, so that it covers the reported revision, and before borrowing the metrics, which
-        // would block Raft on the disk. An undecodable mark is reported at the next startup.
+        // Read the durable state after the catalog state, so that it covers the reported revision. Read it before
+        // borrowing the metrics, because holding that borrow during disk I/O would block Raft. An undecodable
+        // high-water mark is reported at the next startup.
         let had = DurableState::committed_in(&self.store, self.inbound().committed_in_log()).unwrap_or_default();
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -99,7 +100,8 @@ impl Group {
         if !is_itself || !self.is_member(progress.replica) {
             return Ok(ReportAnswer { stores: Vec::new(), ..known(Vec::new()) });
         }
-        // This replica's log and memory belong to another history, so they say nothing about the reporter.
+        // This replica has diverged from the cluster, so neither its log nor its record of the reporter's state can be
+        // trusted.
         if self.peers.contradicted_from().is_some() {
             return Ok(ReportAnswer {
                 had: DurableState::default(),
@@ -189,7 +191,8 @@ impl Group {
             if met_stranger || self.peers.is_doubted() {
                 let answers =
                     futures::future::join_all(others.iter().map(|other| self.report_to(other, REPORT_INTERVAL))).await;
-                // Peers that were removed as well never answer, so a majority may be out of reach.
+                // Count only the reachable peers. Peers that were also removed never reply, so a majority of all peers
+                // may never confirm the removal.
                 let reachable: Vec<_> =
                     others.iter().zip(answers).filter_map(|(other, answer)| answer.map(|_| other.replica)).collect();
                 let is_removed = !reachable.is_empty() && reachable.iter().all(|id| self.peers.reports_removal(*id));
@@ -208,7 +211,7 @@ impl Group {
                 }
                 continue;
             }
-            // Without a leader any other member will do: it may know that this one was removed.
+            // Without a leader, report to any other member, which may know that this replica was removed.
             let asked = others.iter().find(|member| Some(member.replica) == leader && turn % 4 != 3);
             if let Some(asked) = asked.or_else(|| others.get(turn / 4 % others.len().max(1))) {
                 self.report_to(asked, REPORT_INTERVAL).await;

@@ -21,7 +21,7 @@ const BLANK: u8 = 0;
 const COMMAND: u8 = 1;
 const MEMBERSHIP: u8 = 2;
 
-/// version, kind, term (8, big endian), index (8), body.
+/// The size of an entry's header: version (1 byte), kind (1), term (8, big endian) and index (8). The body follows.
 const HEADER_BYTES: usize = 18;
 
 pub(crate) fn encode(entry: &Entry) -> Vec<u8> {

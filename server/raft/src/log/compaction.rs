@@ -25,24 +25,26 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Startup replays that much log.
 const LOG_TO_SNAPSHOT_RATIO: u64 = 5;
 
-/// Each snapshot is due at a random percentage of the thresholds. All replicas have the same log, and would otherwise
-/// build theirs at the same time. It never exceeds 100, because the settings bound the time until a purge is erased.
+/// The range of the random percentage of the thresholds at which a snapshot is due. All replicas have the same log, so
+/// without this jitter they would build snapshots at the same time. The percentage never exceeds 100, because the
+/// thresholds bound the time until purged data is erased.
 const STAGGER_PERCENT: RangeInclusive<u64> = 80..=100;
 
-/// From this catalog size, snapshots start together with history samples instead of being staggered. Each job retains the
-/// rows that change while it runs, and jobs that start from the same state share them.
+/// The catalog size from which snapshots start together with history samples instead of being staggered. Both jobs keep
+/// the old copies of rows that change while they run, and can share those copies if they start from the same state.
 const ALIGNED_CATALOG_BYTES_MIN: u64 = 128 * 1024 * 1024;
 
 /// A snapshot is rebuilt to reclaim disk space when its state exceeds twice the current catalog by this much.
 const SHRUNK_BYTES: u64 = 1024 * 1024;
 
-/// The log that is retained for a snapshot transfer. Beyond it, the transfer restarts with a newer snapshot.
+/// The maximum log size retained for a snapshot transfer. Beyond this, the transfer restarts with a newer snapshot.
 const SENDING_LOG_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
-/// Entries leave the cache after one to two of these periods.
+/// The interval between log cache sweeps. An entry is evicted after one to two intervals.
 const WARM_FOR: Duration = Duration::from_secs(60);
 
-/// Entries that are purged in one step. Each takes the store up to a millisecond, during which pushes wait.
+/// The maximum number of entries purged in one step. Deleting an entry takes up to a millisecond, during which pushes
+/// wait.
 const PURGE_ENTRIES_MAX: u64 = 16;
 
 /// The pause between purge steps.
@@ -53,16 +55,18 @@ const PURGE_PAUSE: Duration = Duration::from_millis(10);
 pub struct Bounds {
     /// The number of new entries that triggers a Raft snapshot.
     pub snapshot_entries: u64,
-    /// The size of new entries that triggers one, unless the snapshot is large.
+    /// The total size of new entries that triggers a Raft snapshot. The threshold is raised if the last snapshot is
+    /// large.
     pub snapshot_bytes: u64,
     /// The maximum number of entries that are retained for lagging followers.
     pub kept_entries: u64,
-    /// Their maximum size.
+    /// The maximum total size of the entries retained for lagging followers.
     pub kept_bytes: u64,
 }
 
 impl Bounds {
-    /// The log since a snapshot of `encoded_bytes`, as a percentage of the nearer threshold.
+    /// The log's growth since the last snapshot, as a percentage of the entry or byte threshold, whichever is closer.
+    /// `encoded_bytes` is that snapshot's size.
     fn percent_reached(&self, entries: u64, bytes: u64, encoded_bytes: u64) -> u64 {
         let bytes_max = self.snapshot_bytes.max(LOG_TO_SNAPSHOT_RATIO * encoded_bytes);
         (100 * entries / self.snapshot_entries.max(1)).max(100 * bytes / bytes_max.max(1))
@@ -95,13 +99,15 @@ impl Growth {
     }
 }
 
-/// Whether a log that has reached `percent` of its threshold in `age` is expected to reach all of it within `ahead`.
+/// Whether the log will reach its snapshot threshold within `ahead`, given that it took `age` to reach `percent` of the
+/// threshold.
 fn fills_within(percent: u64, age: Duration, ahead: Duration) -> bool {
-    // The lower bound keeps the number of snapshots from more than doubling.
+    // Require at least 50%, so that starting early at most doubles the number of snapshots.
     percent >= 50 && percent as f64 * (age + ahead).as_secs_f64() >= 100.0 * age.as_secs_f64()
 }
 
-/// openraft silently ignores a snapshot trigger during another build, so it is repeated after this time.
+/// The time after which a snapshot is triggered again. openraft silently ignores a trigger while it is building another
+/// snapshot.
 const TRIGGER_RETRY: Duration = Duration::from_secs(30);
 
 /// Runs until Raft has stopped.

@@ -18,7 +18,7 @@ pub struct Fingerprint {
 }
 
 impl Fingerprint {
-    /// The hash is part of the peer protocol.
+    /// Computes an entry's fingerprint. The hash function is part of the peer protocol.
     pub(crate) fn of(entry: &Entry) -> Self {
         let hash = match &entry.payload {
             EntryPayload::Normal(command) => xxh3_64(&command.0),

@@ -21,8 +21,8 @@ use crate::types::{Metrics, ServerMetrics, TypeConfig};
 /// The maximum lag, in entries, for promotion. A voter further behind would delay commits.
 const PROMOTE_LAG_MAX: u64 = 1_000;
 
-/// How long a member has to answer a heartbeat. A change checks twice, and the SDK allows each replica at least two
-/// seconds.
+/// How long a member has to answer a heartbeat. A membership change runs this check twice, and the SDK waits at least
+/// two seconds for each replica.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// How long to wait for a leadership transfer: a few election timeouts.
@@ -314,7 +314,8 @@ impl Group {
         self.require_leader()
     }
 
-    /// A binary that does not support the feature level stalls before the entry that set it, possibly with little lag.
+    /// Checks that a member has the log entry that set the current feature level. A binary that does not support the
+    /// level stalls just before that entry, so a small lag is not proof enough.
     fn supports_level(&self, member: &Member) -> Result<(), String> {
         let state = self.newest.state();
         if member.last_log >= Some(state.level_revision()) {

@@ -18,7 +18,8 @@ use crate::group::Group;
 /// How long a replica may take to identify itself. Startup waits this long if a member's address is unresponsive.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Between probes of a recorded address that has not led to this process yet.
+/// The interval between probes of this replica's membership address, until a probe confirms that the address reaches
+/// this process.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Group {
@@ -49,14 +50,15 @@ impl Group {
         while let Some(found) = probes.next().await {
             if let Some(stop) = found {
                 self.peers.stop(Stop { replica: self.replica(), ..stop });
-                // This also records the successor.
+                // `stopped` also persists the id of the successor cluster.
                 return Err(self.peers.stopped().await);
             }
         }
         Ok(())
     }
 
-    /// Repeats the check for a clone, whose original may have been unreachable at startup. Runs as long as the replica.
+    /// Keeps checking whether this process is a clone of a running replica, because the original may have been
+    /// unreachable at startup. Runs until the replica stops.
     pub(crate) async fn watch_for_original(self) {
         let mut confirmed = None;
         loop {
@@ -69,14 +71,15 @@ impl Group {
         }
     }
 
-    /// This replica's address in the membership; none without other members, which a clone could disturb.
+    /// This replica's address in the membership. `None` in a single-member cluster, where a clone has no peers to
+    /// disturb.
     fn recorded_address(&self) -> Option<String> {
         let members = self.roster.members();
         let has_peers = members.len() > 1;
         members.into_iter().find(|member| has_peers && member.replica == self.replica()).map(|own| own.addr)
     }
 
-    /// Whether `addr` leads to this process. An error if it leads to another process of this replica.
+    /// Whether `addr` reaches this process. Fails if it reaches another process that runs as the same replica.
     async fn is_reachable_at(&self, addr: String) -> Result<bool, Stop> {
         let own = self.peers.process();
         match self.peer_client.process_at(&addr, self.peers.own_store(), Some(own), PROBE_TIMEOUT).await {

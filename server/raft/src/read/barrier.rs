@@ -24,7 +24,7 @@ use crate::error::BarrierError;
 /// The maximum number of waiting queries. A round takes about a millisecond, so a healthy cluster stays below it.
 const WAITING_MAX: usize = 4096;
 
-/// How long one round may take before the next is tried: a leader that was cut off, or is paused, does not answer.
+/// The timeout after which a ReadIndex round is retried, because a partitioned or paused leader never replies.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(1000);
 
 /// Pause after a failed round, so that a group without a leader is not asked in a busy loop.
@@ -42,14 +42,14 @@ pub type RoundError = String;
 
 /// Obtains read indexes from the current leader.
 pub trait RoundSource: Send + 'static {
-    /// One round under a fresh id. Dropping the future abandons the round.
+    /// Runs one ReadIndex round with the unique `id`. Dropping the future abandons the round.
     fn round(&mut self, id: u64) -> impl Future<Output = Result<u64, RoundError>> + Send;
 }
 
 /// A round that the leader answered.
 #[derive(Debug, Clone, Copy)]
 pub struct Round {
-    /// When it was sent: everything acknowledged before is at or below the index.
+    /// When the round started. Every write acknowledged before then is at or below `index`.
     pub started: Instant,
     /// The index that must be applied before reading.
     pub index: u64,
@@ -78,7 +78,7 @@ impl ReadBarrier {
         *self.last_round.borrow()
     }
 
-    /// The index that a linearizable read beginning now must have applied.
+    /// Returns the log index that this replica must apply before serving a linearizable read that starts now.
     pub async fn read_index(&self, deadline: Instant) -> Result<u64, BarrierError> {
         if planted(Bug::ReuseRound)
             && let Some(round) = self.last_round()

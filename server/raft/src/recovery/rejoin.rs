@@ -65,7 +65,8 @@ impl Group {
             self.raise(AlarmKind::FromThePast, lacks.map(|had| had.last.1.saturating_sub(own.last.1)));
             if lacks.is_none() && silent.is_empty() {
                 if let Some(place) = copied_to.take() {
-                    // Record this only after catching up, so that an earlier restart detects the copy again.
+                    // Record the directory id only after catching up. If the replica restarts before then, it must
+                    // detect the copy again.
                     self.persist_directory_id(place).await;
                 }
                 // Durable state only advances from here, so the peers' reports are no longer needed.

@@ -140,7 +140,8 @@ impl VoteGuard {
         let Some(had) = self.lacks(own) else { return Ok(Ok(())) };
         let may_have_voted = own.term < had.term && request.vote.leader_id.term <= had.term;
         let last = request.last_log_id.map_or((0, 0), |last| (last.leader_id.term, last.index));
-        // Reports lag, so also require the peers' last entries, which this replica may have acknowledged since.
+        // Progress reports lag, so this replica may have acknowledged more than its peers remember. The candidate must
+        // therefore also have the peers' last entries.
         let lacks_it_too = last < had.last.max(self.state().highest_credible(|(_, last)| *last));
         Ok(match may_have_voted || lacks_it_too {
             true => Err(Vote::new(had.term.max(own.term), self.me)),

@@ -17,12 +17,13 @@ use unum_proto::model::FeatureLevel;
 
 use crate::types::{SnapshotMeta, TypeConfig};
 
-/// The first byte of a snapshot. It follows the feature level, so an older binary reports a clear error.
+/// The format version, stored in a snapshot's first byte. It increases with the feature level, so that an older binary
+/// reports a clear error.
 const fn version_of(level: FeatureLevel) -> u8 {
     2 + level.get() as u8
 }
 
-/// Snapshots are written rarely, so they can afford this compression level.
+/// The zstd compression level. Snapshots are written rarely, so its CPU cost is acceptable.
 const ZSTD_LEVEL: i32 = 3;
 
 /// The size limit of a key or record. It exceeds the largest pushed table and the widest schema.
@@ -36,14 +37,14 @@ const MEMORY_SHARE: u64 = 2;
 pub struct RaftSnapshot {
     /// Log id and membership of the state.
     pub meta: SnapshotMeta,
-    /// Shared: openraft keeps a copy for as long as it sends it.
+    /// The serialized state. It is shared because openraft holds a clone of the snapshot during a transfer.
     pub content: Arc<Content>,
 }
 
 /// A serialized state in an anonymous file, which is deleted when its last handle is closed.
 #[derive(Debug)]
 pub struct Content {
-    /// Random, because two files can encode the same state with different bytes.
+    /// Identifies this file. The id is random, because two files can encode the same state with different bytes.
     id: u64,
     file: ScratchFile,
     bytes: u64,

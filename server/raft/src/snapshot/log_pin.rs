@@ -11,7 +11,8 @@ use tokio_util::sync::CancellationToken;
 /// How long a pin outlives its transfer, so that the receiver can resume or fetch the following entries.
 const PIN_GRACE: Duration = Duration::from_secs(30);
 
-/// A shorter transfer is unpinned at once: it was rejected, or normal log retention covers it.
+/// The minimum duration of a transfer whose pin gets a grace period. A shorter transfer is unpinned as soon as it ends,
+/// because it was either rejected or is covered by normal log retention.
 const SHORT: Duration = Duration::from_secs(2);
 
 /// The transfers of one replica. Clones share them.

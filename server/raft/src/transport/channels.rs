@@ -19,7 +19,7 @@ use unum_proto::wire::replica_client::ReplicaClient;
 use super::REPLICA_MESSAGE_BYTES_MAX;
 use super::dialer::{CONNECT_TIMEOUT, Dialer};
 
-/// Addresses of one replica that are remembered.
+/// The maximum number of candidate addresses kept per replica.
 const ADDRESSES_MAX: usize = 4;
 
 /// What a connection is for. Traffic of one kind never waits behind another.

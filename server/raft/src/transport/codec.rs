@@ -43,7 +43,8 @@ pub(super) trait Message: Sized {
 /// The bytes of a message.
 pub(super) fn encode<T: Message>(message: &T) -> Vec<u8> {
     let layout = (VERSION, message.pack());
-    // Without the exact capacity, the fields after a large entry would make the buffer move.
+    // Allocate the exact size up front. Otherwise, appending the fields after a large entry would reallocate the
+    // buffer.
     postcard::serialize_with_flavor(&layout, postcard::ser_flavors::Size::default())
         .and_then(|size| postcard::to_extend(&layout, Vec::with_capacity(size)))
         .expect("raft messages always encode")

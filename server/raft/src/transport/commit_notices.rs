@@ -9,13 +9,15 @@ use std::time::Duration;
 use futures::{Stream, StreamExt};
 use tokio::time::{Instant, timeout};
 
-/// How long a notice waits for the next request.
+/// How long a commit notice is held back in case the next request makes it redundant.
 pub(super) const HOLD_MAX: Duration = Duration::from_millis(2);
 
-/// Notices are held after this many consecutive ones were followed by another request within the hold time.
+/// The number of consecutive commit notices that must each be followed by another request within the hold time before
+/// notices start being held back.
 const STREAK_MIN: u32 = 8;
 
-/// Filters the requests to one follower. Each request's commit index is at least that of the previous one.
+/// Drops redundant commit notices from the requests to one follower. This is safe because the commit index never
+/// decreases from one request to the next.
 pub(super) fn coalesced<T>(
     requests: impl Stream<Item = T> + Unpin,
     is_notice: fn(&T) -> bool,

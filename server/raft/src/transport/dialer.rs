@@ -10,10 +10,10 @@ use unum_proto::net::connector;
 use unum_proto::net::connector::Secured;
 use unum_proto::pki::tls::Certificates;
 
-/// A dead address must not hold up an election.
+/// The timeout for connecting to a peer. It is short so that an unresponsive address does not delay an election.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Without keepalive a half-open connection hangs until TCP gives up, minutes later.
+/// The interval between keepalive pings. Without them, a half-open connection hangs for minutes until TCP times out.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone)]

@@ -12,7 +12,7 @@ use super::peer_client::{PeerClient, PeerError, with_timeout};
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The history files that a replica has of some blocks.
+/// A replica's history files for the requested blocks.
 #[derive(Debug, Clone)]
 pub struct Inventory {
     /// The replica has applied all samples up to this one, and has finished writing or skipped them.
@@ -30,7 +30,7 @@ pub struct HistoryFile {
     pub id: u64,
     /// The samples that it contains.
     pub samples: Vec<u64>,
-    /// The sample to which its changes apply, unless it is complete.
+    /// The ID of the base sample if the file is a delta, otherwise `None`.
     pub base: Option<u64>,
     /// Its decrypted size.
     pub bytes: u64,

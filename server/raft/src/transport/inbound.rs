@@ -43,7 +43,8 @@ const CONTRADICTED_PAUSE: Duration = Duration::from_millis(200);
 pub struct Inbound {
     pub(super) raft: Raft,
     pub(super) known: LocalState,
-    /// One raft snapshot at a time: each takes a file, and the memory of a state.
+    /// Allows one incoming Raft snapshot at a time, because each needs a temporary file and memory for a whole catalog
+    /// state.
     pub(super) receiving: Arc<Semaphore>,
     pub(super) partial: PartialSnapshot,
     /// When the leader last sent entries or a heartbeat.
@@ -191,8 +192,8 @@ impl Inbound {
         disputed.or_else(|| log.fingerprint(log_id(had.last.0, had.last.1)))
     }
 
-    /// Whether a reported entry belongs to another history than this replica's log. `had` is the reporter's: a
-    /// different term matters only if both replicas have committed that index.
+    /// Whether the entry that a peer reported shows that its log has diverged from this replica's. `had` is the peer's
+    /// durable state: a different term matters only if both replicas have committed that index.
     pub(crate) fn disputes(&self, reported: Fingerprint, had: DurableState) -> bool {
         let log = &self.known.logged_terms;
         let contradicted = |committed| log.contradicted_by(std::iter::once(reported.id), committed);

@@ -50,8 +50,8 @@ impl Transfers {
     }
 }
 
-/// Whether the claimant confirms its claim and could have won a quorum, given the other voters' replies. `votes_here`
-/// tells whether this replica, which did not vote for it, is a voter.
+/// Whether a replica that claims leadership confirms the claim and could have won a quorum, given the other voters'
+/// replies. `votes_here` is true if this replica, which did not vote for the claimant, is a voter.
 pub(crate) async fn is_elected(
     claimed: &Vote,
     at: Destination<'_>,

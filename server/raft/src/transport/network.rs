@@ -118,7 +118,8 @@ impl Peer {
 
     /// Returns a client and its target address.
     fn client(&self) -> Result<(ReplicaClient<Channel>, String), RpcError> {
-        // It may have been elected before it learned this. Its heartbeats would keep the others from electing a leader.
+        // A diverged replica must not send Raft messages. It may have been elected before it detected the divergence,
+        // and its heartbeats would keep the other members from electing a leader.
         if self.network.peers.contradicted_from().is_some() {
             return Err(Unreachable::from_string("this replica was left behind").into());
         }
@@ -185,7 +186,8 @@ impl Peer {
         if status.code() == tonic::Code::NotFound {
             self.network.channels.is_not_at(self.target, at);
         }
-        // The notice may concern this replica or the receiver; `told` ignores the latter.
+        // The eviction notice may concern this replica or the receiver. `record_eviction_notice` ignores a notice about
+        // the receiver.
         if let Some(stop) = stop::from_status(&status) {
             self.network.peers.record_eviction_notice(self.target, stop);
         }

@@ -138,8 +138,8 @@ impl PeerClient {
         Ok(reply.owns)
     }
 
-    /// The process that runs on data directory `store` at exactly this address, if one responds. `own` is the caller's
-    /// process if it runs on that directory too.
+    /// Returns the random id of the process at exactly `addr`, if it responds and has the store id `store`. `own` is
+    /// the caller's process id, if the caller has the same store id.
     pub async fn process_at(&self, addr: &str, store: StoreId, own: Option<u64>, timeout: Duration) -> Option<u64> {
         let request =
             wire::OwnsRequest { cluster_id: self.cluster_id.get(), store: store.get(), process: own.unwrap_or(0) };

@@ -131,7 +131,8 @@ impl Roster {
         }
     }
 
-    /// Relies on the log alone. A leader's log is complete, and a leader receives no replies that update the list.
+    /// Discards the members that peers reported, leaving only the log's membership. A leader's log is complete, and a
+    /// leader receives no replies that would keep the reported list current.
     pub(crate) fn forget_vouched(&self) {
         self.vouched().clear();
     }

@@ -23,7 +23,7 @@ use crate::snapshot::resume::Source;
 use crate::state_machine::Raft;
 use crate::types::{SnapshotMeta, Vote};
 
-/// Bytes of a raft snapshot that another replica may send: ten times the largest catalog that was measured.
+/// The maximum size of a Raft snapshot received from a peer: ten times the largest catalog measured.
 const SNAPSHOT_BYTES_MAX: u64 = 2 * 1024 * 1024 * 1024;
 
 /// How long to wait for the next chunk.
@@ -134,7 +134,7 @@ fn busy() -> InboundError {
     InboundError::Snapshot("another transfer is in progress".into())
 }
 
-/// The next piece of a raft snapshot, if it comes in time.
+/// Waits for the next chunk of a Raft snapshot, with a timeout.
 async fn next<E: std::fmt::Display>(
     pieces: &mut (impl Stream<Item = Result<SnapshotPiece, E>> + Unpin),
 ) -> Result<Option<SnapshotPiece>, InboundError> {

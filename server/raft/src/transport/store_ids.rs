@@ -142,12 +142,12 @@ impl Peers {
         self.predecessor
     }
 
-    /// Records a request from a member of that cluster.
+    /// Records a request from a member of the cluster that this replica was recovered from.
     pub(crate) fn saw_predecessor(&self) {
         *self.predecessor_seen_at.lock() = Some(Instant::now());
     }
 
-    /// Whether such a request arrived recently.
+    /// Whether a member of the predecessor cluster sent a request recently.
     pub(crate) fn has_seen_predecessor(&self) -> bool {
         self.predecessor_seen_at.lock().is_some_and(|at| at.elapsed() < SIGHTING_ALARM_DURATION)
     }
@@ -292,7 +292,7 @@ impl Peers {
         Err(InboundError::Wiped(wiped(self.me)))
     }
 
-    /// Starts polling the peers about a possible eviction. Only their replies count toward it.
+    /// Starts polling the peers about a possible eviction. Only the replies to these polls can confirm the eviction.
     pub fn doubt(&self) {
         *self.doubted.lock() = Some(Instant::now());
     }
@@ -308,7 +308,8 @@ impl Peers {
 
     /// Records an eviction notice that member `by` returned when called at its own address.
     pub fn record_eviction_notice(&self, by: ReplicaId, why: Stop) {
-        // No majority can confirm this: only the recovered replica knows.
+        // Stop without waiting for a majority, because only the recovered replica knows that this cluster was
+        // superseded.
         if matches!(why.reason, StopReason::Superseded(_)) {
             return self.stop(Stop { replica: self.me, ..why });
         }
@@ -381,7 +382,7 @@ impl Peers {
         // `self` owns the sender, so the wait cannot fail.
         let Some(stop) = stop else { return std::future::pending().await };
         if let StopReason::Superseded(successor) = &stop.reason {
-            // The successor may be unreachable at the next start.
+            // Persist the successor cluster's id, because that cluster may be unreachable at the next startup.
             let mut batch = Batch::default();
             batch.put(keys::SUCCESSOR.to_vec(), successor.clone().into_bytes());
             if let Err(error) = self.store.write_as(Tree::Meta, batch, Durability::Synced).await {

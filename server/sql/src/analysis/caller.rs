@@ -24,12 +24,12 @@ impl Caller {
         Self { view: Arc::new(view), memory }
     }
 
-    /// The state that it reads, regardless of privileges.
+    /// The catalog state that the calling statement reads, not filtered by privileges.
     pub fn state(&self) -> &State {
         &self.view.state
     }
 
-    /// Its name, if it is a rule.
+    /// The rule's name, if the caller is a rule.
     pub fn rule(&self) -> Option<&str> {
         self.view.reader.rule.as_ref().map(|rule| rule.name.as_str())
     }
@@ -39,7 +39,7 @@ impl Caller {
         self.view.reader.rule.as_ref().map_or(self.view.state.rules(), |rule| &rule.findings)
     }
 
-    /// Whether it may see a finding.
+    /// Whether the caller has the privileges to see `finding`.
     pub fn may_see(&self, finding: &Finding) -> bool {
         is_visible(&finding.reads, self.view.rights())
     }

@@ -26,7 +26,7 @@ pub trait Analyzer: Send + Sync {
     /// The columns of the result.
     fn result(&self) -> &'static SystemTable;
 
-    /// The tables that it may read, by the names that privileges use.
+    /// The tables that the analyzer may read, named as in privileges.
     fn tables(&self) -> &'static [&'static str];
 
     /// Runs an analysis.
@@ -60,16 +60,17 @@ pub struct Analysis {
     pub gaps: Gaps,
 }
 
-/// What an analysis could not decide. A rule must not take the absence of those rows for health.
+/// The parts of an analysis that were inconclusive. A rule must not treat the missing result rows as evidence of
+/// health.
 #[derive(Debug, Clone, Default)]
 pub struct Gaps {
-    /// The status and message of a rule that uses the result, unless it is complete.
+    /// The status and message to report for a rule that uses this result. `None` if the result is complete.
     pub problem: Option<(RuleStatus, String)>,
     /// Open findings whose nodes have no current data.
     pub stale_findings: Vec<u64>,
 }
 
-/// The evaluation of a rule, as the analyses in it see it.
+/// The state shared by the analysis calls in one rule evaluation.
 #[derive(Debug)]
 pub(crate) struct RuleContext {
     name: String,

@@ -42,7 +42,7 @@ impl Caller {
             return Err(Error::Internal("an analysis can run only SELECT statements".into()));
         };
         let session = engine.planner.session(Arc::clone(view), &self.memory)?;
-        // The grants and purges of findings rely on the declared tables.
+        // Reject undeclared tables: the declared list determines who may see a finding and which purges delete it.
         let (declared, reads) = (view.analyzer()?.tables(), Inputs::of(view, &session, &select)?.reads);
         if let Some(table) = reads.iter().find(|table| !declared.contains(&table.as_str())) {
             return Err(Error::Internal(format!("the analysis reads the undeclared table {table}")));

@@ -29,7 +29,7 @@ use crate::mysql::query_rewrites::select::name;
 use crate::statement::ColumnNames;
 use crate::{Error, ErrorKind, Named};
 
-/// Expression nodes that references to aliases may expand to, in one statement.
+/// The maximum number of expression nodes that alias expansion may produce in one statement.
 const EXPANDED_NODES_MAX: usize = 100_000;
 
 /// Binds the names of one statement.

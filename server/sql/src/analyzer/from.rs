@@ -67,7 +67,8 @@ impl Binder<'_> {
         };
         let columns = renamed(columns, alias.as_ref());
         let mut unique = typed.clone().unwrap_or_else(|| format!("{UNNAMED}{RENAMED}"));
-        // Two tables of one FROM clause may share a name only if their schemas differ. DataFusion reports the others.
+        // Two tables in one FROM clause may share a name only if their schemas differ. Duplicates within a schema are
+        // not renamed, so that DataFusion reports the error.
         let conflicts = |candidate: &str| {
             self.tables.iter().enumerate().any(|(at, (taken, its_schema))| {
                 taken == candidate && (at < enclosing || typed.is_none() || *its_schema != schema)

@@ -49,7 +49,8 @@ pub(super) fn rewrite(
             return Step::Skip;
         }
         has_quantified |= !in_subquery && is_quantified(expr);
-        // The projections that these add would refer to a ROLLUP's internal grouping column, which DataFusion removes.
+        // Subqueries and window functions add projections that would refer to a ROLLUP's internal grouping column,
+        // which DataFusion removes.
         needs_split |= !rollup_keys.is_empty() && (in_subquery || is_window(expr));
         Step::Descend
     });

@@ -64,7 +64,8 @@ fn reuse_results(key: &mut Expr, select: &mut Select, catalog: &Catalog<'_>) {
             return Step::Skip;
         }
         let Some(at) = select.projection.iter().position(|item| item_expr(item) == Some(&*expr)) else {
-            // Aliases are not visible in these, and a group key must stay recognizable.
+            // Skip aggregates and window functions, where aliases are not visible, and group keys, which must still
+            // match their GROUP BY expression.
             let is_opaque = catalog.aggregates(expr)
                 || is_window(expr)
                 || (select.distinct.is_none() && group_keys(&select.group_by).contains(expr));

@@ -10,7 +10,8 @@ use crate::mysql::query_rewrites::select::name;
 #[derive(Debug, Clone)]
 pub(super) struct Column {
     pub name: String,
-    /// A qualified column, or for a USING column of a full join, the first of two that is not NULL.
+    /// The qualified column reference. For a USING column of a full join, the first non-NULL value of the left and
+    /// right columns.
     pub expr: Expr,
     pub is_provenance: bool,
 }
@@ -116,7 +117,8 @@ impl Scope {
     }
 }
 
-/// Gives a column the position of `typed`, for error messages, and DataFusion's case folding, which is ASCII only.
+/// Copies the source span of the identifier `typed` to `column`, for error messages. Also copies the name, folded to
+/// ASCII lowercase as DataFusion does.
 fn spelled(mut column: Expr, typed: &Ident) -> Expr {
     if let Expr::CompoundIdentifier(parts) = &mut column
         && let Some(last) = parts.last_mut()

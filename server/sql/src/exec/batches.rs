@@ -18,7 +18,8 @@ pub(crate) const BATCH_ROWS: usize = 8192;
 /// The target size of a batch.
 pub(crate) const BATCH_BYTES: usize = 256 * 1024;
 
-/// The batches of one scan that can exist at once in the operators, the result queue and the send buffers, estimated.
+/// The estimated number of batches from one scan that can be in the operators, the result queue and the send buffers at
+/// once.
 pub(crate) const BATCHES_IN_FLIGHT: usize = 8;
 
 /// The number of rows in a batch, given the size of some rows.

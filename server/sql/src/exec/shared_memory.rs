@@ -13,17 +13,17 @@ use tokio_util::sync::CancellationToken;
 use unum_common::fair_share::share;
 use unum_history::{Budget, Refused, Reservation};
 
-/// The memory up to which a query is small.
+/// The maximum memory of a query that counts as small. Small queries may use a larger share of the available memory.
 const SMALL_QUERY_BYTES: usize = 1024 * 1024;
 
-/// The threads that read history files for one user. Without a limit, many queries would each reserve a part of the
-/// memory that they need, and all would fail.
+/// The maximum number of threads that read history files for one user. Without a limit, many concurrent queries could
+/// each reserve part of the memory they need, and all would fail.
 const USER_FILE_READS_MAX: usize = 2;
 
 /// The memory that the queries of a replica hold together.
 #[derive(Debug, Default)]
 pub struct SharedMemory {
-    /// This lock also guards changes to the counters of users and accounts.
+    /// The total bytes reserved by all queries. This lock also guards updates to the counters in `User` and `Account`.
     held: Mutex<usize>,
     max: AtomicUsize,
     users: Mutex<HashMap<String, Weak<User>>>,

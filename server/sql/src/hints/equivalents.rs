@@ -46,7 +46,8 @@ pub(super) const TABLES: Equivalents = &[
     ("information_schema.tables", "sqlite_master all_tables user_tables"),
 ];
 
-/// A synonym can stand for several columns. The first that the query's tables have is suggested.
+/// Synonyms for column names. If a synonym maps to several columns, the hint suggests the first one that exists in the
+/// query's tables.
 #[rustfmt::skip]
 pub(super) const COLUMNS: Equivalents = &[
     ("node_id", "node instance server hostname host service_name node_name"),

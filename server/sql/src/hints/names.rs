@@ -12,7 +12,7 @@ use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, cluster_table, 
 use crate::tables::information_schema::pushed;
 use crate::{Error, Named, ReadContext, SYSTEM_TABLES, suggest};
 
-/// Longer names are cut, which bounds the cost of comparing them.
+/// The maximum number of characters of a name to compare. Truncating longer names bounds the cost of a comparison.
 const NAME_CHARS_MAX: usize = 64;
 const LISTED_COLUMNS_MAX: usize = 16;
 
@@ -61,7 +61,7 @@ pub(crate) fn unknown_table(view: &ReadContext, schema: &str, name: &str) -> Err
     suggest::unknown(Named::Table, &shown, near.as_deref(), list)
 }
 
-/// How a built-in table gets its first row.
+/// A message suffix that explains how to populate a built-in table.
 fn first_push(view: &ReadContext, table: &str) -> &'static str {
     match table {
         AUDIT_TABLE => "",
@@ -91,7 +91,8 @@ fn similar_table(view: &ReadContext, schema: &str, name: &str) -> Option<String>
         candidates.extend(signatures::usages().map(|(name, usage)| (name.to_owned(), usage.to_owned())));
         candidates.extend(other.iter().map(|table| (bare(&table.name), qualified(table.schema, &table.name, schema))));
     }
-    // Among so many names, an application's table would often resemble one by chance.
+    // Keep only likely misspellings. With so many candidates, the name of an application's table would often resemble
+    // one by chance.
     let name = format!("{:.NAME_CHARS_MAX$}", bare(name));
     candidates.retain(|(known, _)| suggest::is_misspelling(&name, known));
     let near = suggest::nearest(&name, candidates.iter().map(|(name, _)| name.as_str()))?;

@@ -21,7 +21,7 @@ pub(crate) struct ResultHints {
 }
 
 impl ResultHints {
-    /// `select` is `None` for a cached plan.
+    /// Collects the inputs for hints from a statement and its plan. `select` is `None` for a cached plan.
     pub(crate) fn new(select: Option<&Select>, mut bound: &Arc<dyn ExecutionPlan>) -> Self {
         while let [input] = bound.children()[..] {
             bound = input;

@@ -181,7 +181,7 @@ fn has_query(words: &Words<'_>) -> bool {
 }
 
 fn usage(name: &str) -> String {
-    // A single word also starts other statements, such as ROLLBACK and ROLLBACK CHANGE.
+    // A one-word name can match several statements: `ROLLBACK` also matches `ROLLBACK CHANGE`.
     let topics = heads::topics().filter(|topic| topic.is_named(name));
     let usages: Vec<String> = topics
         .map(|topic| match topic.example {
@@ -202,7 +202,7 @@ fn related(words: &Words<'_>) -> Option<String> {
         [] => None,
         _ if names.iter().any(|name| words.matches(0, name)) => None,
         [name] => Some(usage(name)),
-        // Some of them delete data, so none is recommended.
+        // List the statements without recommending one, because some of them delete data.
         _ => Some(format!("Unum has {}; run other statements on the database itself", names.join(", "))),
     }
 }
@@ -232,7 +232,8 @@ fn unknown_statement(message: &str, words: &Words<'_>) -> String {
     }
 }
 
-/// Suggests a statement that the first words resemble, unless they spell one that is as long.
+/// Suggests the longest statement name that the first words match with typos. Returns `None` if they exactly match a
+/// name at least as long.
 fn misspelled(words: &Words<'_>) -> Option<String> {
     let is_similar = |spelling: &&str| {
         spelling.split(' ').enumerate().all(|(at, word)| word == words.get(at) || is_typo(words.get(at), word))

@@ -4,7 +4,7 @@ use sqlparser::tokenizer::TokenWithSpan;
 
 use super::words::Words;
 
-/// Longer statements are rarely typed by hand, and are not examined.
+/// The maximum number of tokens in a statement that is checked for hints. Longer statements are rarely typed by hand.
 const TOKENS_MAX: usize = 512;
 
 /// A warning that follows from the statement's text alone.
@@ -30,7 +30,7 @@ impl TextHint {
 pub(super) const QUOTED_NAME: &str =
     "a name in quotes is a string, as in MySQL; write a column without quotes, or in backticks";
 
-/// Syntax at `at` that has another meaning in PostgreSQL.
+/// Returns a warning if the syntax at word index `at` means something different in PostgreSQL.
 fn misread(words: &Words<'_>, at: usize) -> Option<&'static str> {
     if words.matches(at, "SIMILAR TO") {
         return Some("SIMILAR TO does not expand % and _; use LIKE or REGEXP");
@@ -49,7 +49,7 @@ fn selected_string(words: &Words<'_>, at: usize) -> Option<String> {
     words.string(at + 1).filter(|_| is_selected).map(str::to_owned)
 }
 
-/// A condition at `at` that explains an empty result.
+/// Returns a hint if the condition at word index `at` could explain an empty result.
 fn condition(words: &Words<'_>, at: usize) -> Option<&'static str> {
     let text = words.string(at + 1).unwrap_or_default();
     Some(match words.get(at) {

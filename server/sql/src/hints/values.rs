@@ -14,7 +14,7 @@ const CONDITIONS_MAX: usize = 4;
 const LISTED_VALUES_MAX: usize = 8;
 const VALUE_BYTES_MAX: usize = 128;
 
-/// Larger tables are not searched for a similar value.
+/// The maximum number of rows in a table that is searched for a similar value.
 const SEARCHED_ROWS_MAX: usize = 20_000;
 
 /// With more nodes, cached plans do not look for a similar node name.
@@ -28,7 +28,8 @@ const ENUMERATIONS: &[(&str, &str, &[&str])] = &[
     ("rules", "severity", &["info", "warning", "critical"]),
 ];
 
-/// Names only values that the reader may see. Reads rows only with `may_search`, which cached plans cannot afford.
+/// Returns a hint for a string condition that matches no rows, naming only values that the user may see. Searches table
+/// rows only if `may_search` is set, because that is too expensive for cached plans.
 pub(super) fn unmatched(scan: &TableScan, may_search: bool) -> Option<String> {
     let (view, source) = scan.bound_source()?;
     let mut conditions =
@@ -58,7 +59,8 @@ fn system_value(table: &str, column: &str, value: &str) -> Option<String> {
     (!known.contains(&value)).then(|| format!("{column} never has this value; use one of: {}", known.join(", ")))
 }
 
-/// Unless the column `has_known_nodes` only, it can name a former node, so that only another spelling is evidence.
+/// Returns a hint if `value` matches no node's id or type. If `has_known_nodes` is false, the column can also contain
+/// former nodes, so a hint is given only if `value` is another spelling of a known name.
 fn node(view: &ReadContext, column: &str, value: &str, has_known_nodes: bool) -> Option<String> {
     let names = || {
         view.state

@@ -2,10 +2,11 @@
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-/// Longer names are cut, which bounds the cost of comparing them.
+/// The maximum number of characters kept per word. Truncating longer words bounds the cost of a comparison.
 const WORD_CHARS_MAX: usize = 64;
 
-/// Literals and quoted names are replaced by `<string>`, `<number>` and `<name>`.
+/// A statement as a list of words, for pattern matching. Literals and quoted names are replaced by `<string>`,
+/// `<number>` and `<name>`.
 pub(super) struct Words<'a> {
     pub all: Vec<String>,
     /// The token of each word.

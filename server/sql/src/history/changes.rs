@@ -7,7 +7,8 @@ use datafusion::common::HashMap;
 use super::output::{Event, Events};
 use super::timeline::{RowId, Timeline};
 
-/// Adds the changes from `before`, the rows of the previous step, to the rows of `step`.
+/// Compares the rows at timeline position `step` with `before`, the rows at the previous position, and adds the changes
+/// to `events`.
 pub(super) fn compare(timeline: &Timeline, step: usize, before: &[RowId], key: Option<&[usize]>, events: &mut Events) {
     let mut removed: Vec<RowId> = before.iter().copied().filter(|row| !timeline.exists_at(*row, step)).collect();
     let mut added = timeline.starting_at(step).to_vec();

@@ -28,11 +28,12 @@ pub(super) struct Counters {
     pub(super) events: Option<usize>,
     /// Whether the increases are precomputed in derived files. Those files are computed from all columns.
     pub(super) is_stored: bool,
-    /// Whether a row disappears only after it has been idle, so that no counts are lost with it.
+    /// Whether the table drops only idle rows. If so, a row that disappears has no unreported counter increases.
     pub(super) drops_idle_rows: bool,
-    /// For a table with one row per variable, of which only some are counters.
+    /// The columns that identify counter rows, if the table has one row per variable and only some variables are
+    /// counters.
     pub(super) variables: Option<Variables>,
-    /// The time at which a row's counters started.
+    /// The column with the time at which a row's counters started.
     pub(super) first_seen: Option<usize>,
     /// A key column that can change while a row keeps its counts and its `first_seen`, which comes from the agent's
     /// clock.
@@ -102,7 +103,7 @@ pub(super) fn is_counter(table: &str, column: &str) -> bool {
     counter_names(table).is_some_and(|is_counter| is_counter(column))
 }
 
-/// Labels must rarely change, so they leave out the summary window and example texts.
+/// Returns the label columns of a series. Labels must be stable, so the summary window and example texts are excluded.
 fn labels(columns: &Columns, key: &[&str]) -> Vec<usize> {
     let descriptions: &[&str] = match columns.table.as_str() {
         "statements_summary" => &["digest_text", "stmt_type", "is_monitoring"],

@@ -59,7 +59,7 @@ struct Interval<'a> {
     is_uncertain: bool,
     /// A row that was first seen after this time started in the interval.
     new_after_us: i64,
-    /// The time of the previous reading, if it listed all rows.
+    /// The time at which the previous sample's rows were read, if that list of rows was complete.
     complete_at_us: Option<i64>,
 }
 
@@ -125,7 +125,8 @@ impl Deltas {
         slots
     }
 
-    /// Adds the increases from `before`, the rows of the previous step, to `after`, those of `step`.
+    /// Adds to `events` the counter increases between `before`, the rows at the previous timeline position, and
+    /// `after`, the rows at `step`.
     pub(super) fn compare(
         &self,
         timeline: &Timeline,
@@ -243,7 +244,7 @@ impl<'a> Interval<'a> {
         self.rules.statements.is_some() && self.digest(row).is_none()
     }
 
-    /// Whether a row that the previous reading did not list has accrued all its counts since.
+    /// Whether a row that was absent from the previous sample accumulated all of its counts in this interval.
     fn started_from_zero(&self, row: RowId, was_renamed: bool) -> bool {
         match self.first_seen(row) {
             Some(first_seen) if first_seen > self.new_after_us => true,
@@ -252,8 +253,8 @@ impl<'a> Interval<'a> {
         }
     }
 
-    /// Whether a variable was absent because it was zero. Others return with their old totals after a collector has
-    /// failed, or take the place of a `vanished` row in a truncated list.
+    /// Whether a newly listed variable was absent before because its value was zero. A variable can also appear with
+    /// existing totals, either after a collector failure or by replacing a `vanished` row in a truncated list.
     fn is_new_variable(&self, row: RowId, vanished: &[RowId]) -> bool {
         let Some(columns) = &self.rules.variables else { return false };
         let name = |row: &RowId| text(self.timeline, columns.name, *row);

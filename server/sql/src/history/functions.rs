@@ -74,7 +74,7 @@ pub(crate) fn unknown_table(view: &ReadContext, name: &str) -> Error {
     suggest::unknown(Named::Table, &format!("history.{name}"), near, list)
 }
 
-/// A step of this many samples may be meant as seconds.
+/// The minimum step, in samples, that triggers a warning that the user may have meant seconds.
 const SECONDS_LIKE_MIN: u64 = 30;
 
 /// The result of a call with these argument values.

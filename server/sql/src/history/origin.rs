@@ -9,7 +9,7 @@ pub(super) enum Origin {
     Stored(usize),
     Old(usize),
     New(usize),
-    /// A position in `Counters::counters`.
+    /// The increase of the counter at this index in `Counters::counters`.
     Increase(usize),
     /// Like `Increase`, but per second.
     Rate(usize),
@@ -36,7 +36,7 @@ pub(super) enum Origin {
 }
 
 impl Origin {
-    /// The columns that `cluster_T` adds. A pushed column of the same name replaces them.
+    /// The provenance columns that `cluster_T` adds. Each is omitted if the pushed table has a column of the same name.
     pub(super) const PROVENANCE: [Self; 6] =
         [Self::NodeType, Self::NodeId, Self::Status, Self::CollectedAt, Self::ReceivedAt, Self::Revision];
 

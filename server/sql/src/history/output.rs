@@ -32,7 +32,7 @@ pub(super) struct Events {
 }
 
 impl Events {
-    /// Builds one column of a non-empty range of the rows.
+    /// Builds one result column for the rows in `range`, which must not be empty.
     pub(super) fn column(
         &self,
         range: Range<usize>,
@@ -60,7 +60,7 @@ impl Events {
     }
 }
 
-/// A value that is not stored in the row.
+/// Returns the value of a result column that is not part of the stored row, such as the node's ID or status.
 fn value<'a>(timeline: &'a Timeline, event: &Event, origin: Origin) -> ValueRef<'a> {
     let step = &timeline.steps[event.step];
     let came = || -> Option<Provenance> {

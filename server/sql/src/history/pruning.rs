@@ -79,7 +79,8 @@ impl Pruning {
         })
     }
 
-    /// The readable samples that match. Warns of the periods that match but have no data.
+    /// Returns the readable samples that match the query's condition. Adds a warning for matching periods that have no
+    /// data.
     pub(super) fn samples(&self, history: &History) -> Result<Vec<Sample>, Error> {
         let times: Vec<_> = history.samples().map(|sample| (Some(sample.id), sample.at_us)).collect();
         let matching = history.samples().zip(self.match_times(&times)?).filter(|(_, matches)| *matches);
@@ -124,7 +125,7 @@ impl Pruning {
         self.nodes.is_some()
     }
 
-    /// The nodes that match.
+    /// Returns the nodes that match the query's condition.
     pub(super) fn nodes(&self, nodes: Vec<NodeKey>) -> Result<Vec<NodeKey>, Error> {
         let text = |part: fn(&NodeKey) -> &str| {
             Some(build(DataType::Text, nodes.iter().map(|node| ValueRef::Text(part(node)))))

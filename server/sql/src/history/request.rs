@@ -34,7 +34,7 @@ pub(crate) struct Request {
     pub(crate) schema: SchemaRef,
     /// A condition on the requested columns, for pruning. The result can include rows that do not match.
     pub(crate) predicate: Option<Arc<dyn PhysicalExpr>>,
-    /// Accounts for the data that the scan is working on.
+    /// The memory reservation for the data that the scan is processing.
     pub(crate) memory: MemoryReservation,
     pub(crate) account: Arc<Account>,
 }
@@ -78,7 +78,8 @@ impl Request {
     }
 }
 
-/// The nodes that were not up in some sample. Their rows do not change, which must not be mistaken for being idle.
+/// The nodes that were not up in at least one sample. They get a warning, because their unchanged rows could make them
+/// look idle.
 #[derive(Debug, Default)]
 pub(super) struct StaleNodes(BTreeSet<NodeKey>);
 

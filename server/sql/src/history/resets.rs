@@ -13,20 +13,23 @@ use super::files;
 use super::functions::is_stored;
 use crate::Error;
 
-/// Uptimes are whole seconds, and are read shortly before the reading's time.
+/// The tolerance, in seconds, for detecting a restart from uptimes. An uptime has a resolution of one second, and is
+/// read shortly before the recorded collection time.
 const UPTIME_ERROR_S: f64 = 2.0;
 
-/// How many samples before an interval are searched for resets. A table that is collected less often than `status`
-/// shows a reset later.
+/// The number of samples to search for resets before the start of an interval. If a table is collected less often than
+/// `status`, a reset appears in it later than in `status`.
 const LOOKBACK_SAMPLES: u64 = BLOCK_SAMPLES;
 
-/// Redis does not record `CONFIG RESETSTAT`, but nothing else decreases these counters.
+/// The Redis counters used to detect `CONFIG RESETSTAT`. Redis does not record that command, but nothing else decreases
+/// these counters while the server runs.
 const REDIS_TOTALS: [&str; 3] = ["total_commands_processed", "total_connections_received", "total_net_output_bytes"];
 
 /// What happened to a server's counters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// MySQL or Redis restarted, which resets all counters. PostgreSQL keeps them and reports no uptime.
+    /// MySQL or Redis restarted, which resets all counters. PostgreSQL keeps its counters across restarts and reports
+    /// no uptime.
     Restart,
     /// `pg_stat_statements` or Redis's command statistics were reset.
     StatementsReset,
@@ -37,16 +40,16 @@ pub(super) enum Cause {
 /// An event that reset a server's counters.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reset {
-    /// Its estimated time, by the node's clock.
+    /// The estimated time of the reset, by the node's clock.
     pub(super) at_us: i64,
     pub(super) cause: Cause,
-    /// The IDs of the two samples whose comparison revealed it.
+    /// The IDs of the two samples between which the reset was detected.
     samples: (u64, u64),
 }
 
 impl Reset {
-    /// Whether this reset is considered for the interval from `start` to `end`. Fixed bounds make an interval's
-    /// increase independent of the queried range.
+    /// Whether this reset was detected between `LOOKBACK_SAMPLES` samples before `start` and `end`. The fixed window
+    /// makes an interval's increase independent of the queried range.
     pub(super) fn is_known_between(&self, start: &Sample, end: &Sample) -> bool {
         self.samples.0 + LOOKBACK_SAMPLES >= start.id && self.samples.1 <= end.id
     }
@@ -157,7 +160,7 @@ impl Resets {
         Ok(resets)
     }
 
-    /// The resets of all nodes up to a sample, to continue with [`Self::add_state`]. Performs blocking I/O.
+    /// Finds the resets of all nodes up to `sample`. Add later samples with [`Self::add_state`]. Performs blocking I/O.
     pub(super) fn through(store: &Store, history: &History, sample: &Sample) -> Result<Self, Error> {
         Self::read(store, history, &ScanRequest::new(status_table(), vec![sample.into()]))
     }

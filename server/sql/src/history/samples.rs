@@ -12,7 +12,8 @@ const INTERVALS_MAX: i64 = 2;
 /// The maximum number of gaps that one scan's warnings list individually.
 const GAP_WARNINGS_MAX: usize = 8;
 
-/// An unknown sample ID of this size is probably a time.
+/// The smallest unknown sample ID that is assumed to be a Unix timestamp passed by mistake. The error then explains how
+/// to specify a time.
 const EPOCH_LIKE_MIN: u64 = 1_000_000_000;
 
 /// A position in history, as the user specified it.
@@ -29,9 +30,9 @@ pub(crate) enum Point {
 /// A period without readable samples.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Gap {
-    /// The last readable sample before it.
+    /// The ID of the last readable sample before the gap.
     pub previous: Option<u64>,
-    /// The first readable sample after it.
+    /// The ID of the first readable sample after the gap.
     pub next: Option<u64>,
     /// The time of `previous`, or else of the first lost sample.
     pub start_us: i64,
@@ -108,7 +109,8 @@ pub(super) fn warn_of_gaps(mut gaps: impl Iterator<Item = Gap>) {
     }
 }
 
-/// The error for a point without a sample. `is_after` finds the samples around it.
+/// Builds the error for a point in history that has no sample. `is_after` returns whether a sample is later than that
+/// point, so that the error can name the nearest samples.
 fn no_sample(history: &History, cause: String, is_after: impl Fn(&Sample) -> bool) -> Error {
     let message = with_nearest(history, &cause, is_after);
     Error::Invalid(match readable(history).next() {

@@ -33,7 +33,7 @@ pub(crate) struct HistoryTable {
     pub(super) name: TableName,
     pub(super) stored: Vec<Stored>,
     pub(super) function: Function,
-    /// How the increases of `Function::Deltas` are summed, if they are.
+    /// How the increases of `Function::Deltas` are summed, or `None` if they are not summed.
     pub(super) summing: Option<Arc<Summing>>,
     /// The origin and type of each column of `schema`.
     pub(super) columns: Vec<(Origin, ColumnType)>,
@@ -46,7 +46,8 @@ pub(crate) struct HistoryTable {
     pub(super) node: Option<NodeKey>,
 }
 
-/// The stored columns in their order, then those of `provenance` that they do not replace.
+/// Returns the origins of the `stored` columns in order, followed by each `provenance` column whose name no stored
+/// column uses.
 pub(super) fn with_provenance(stored: &[Stored], provenance: &[Origin]) -> Vec<Origin> {
     let is_replaced = |name: &str| stored.iter().any(|column| column.name == name);
     let added = provenance.iter().filter(|origin| origin.definition().is_some_and(|(name, ..)| !is_replaced(name)));

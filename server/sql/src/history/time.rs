@@ -37,7 +37,8 @@ pub(super) fn shown(value: &Value<'_>) -> String {
     value.to_text().map_or_else(|| "NULL".to_owned(), |text| format!("'{text:.CHARS_MAX$}'"))
 }
 
-/// A number is a sample ID, also if a driver binds it as a string. Anything else is a time.
+/// Converts a value to a point in history. A number is a sample ID, even if a driver binds it as a string. Any other
+/// value is a time.
 pub(crate) fn point(view: &ReadContext, value: &Value<'_>) -> Result<Point, Error> {
     match value.to_text().is_some_and(|text| text.parse::<f64>().is_ok()) {
         true => number(value, "sample ID").map(Point::Sample),

@@ -15,7 +15,7 @@ use unum_proto::model::{CellsWriter, NodeKey, ValueRef};
 use super::column::{self, Values};
 use crate::Error;
 
-/// Bookkeeping per row version, estimated.
+/// The estimated bookkeeping overhead per row version, in bytes.
 pub(super) const ROW_OVERHEAD_BYTES: usize = 96;
 
 /// The position of a row version in a timeline's columns.
@@ -38,10 +38,10 @@ impl Step {
 /// The last step of a timeline, carried over as the first step of the node's next timeline.
 #[derive(Debug)]
 pub(super) struct Carry {
-    /// Its position among the samples of the scan.
+    /// The index of the carried-over sample among the samples of the scan.
     pub(super) position: usize,
     reading: Option<Reading>,
-    /// The provenance of each row that has its own.
+    /// The provenance of each row, or `None` if the row uses the provenance of `reading`.
     came: Vec<Option<Provenance>>,
     columns: Vec<Option<ArrayRef>>,
     pub(super) bytes: usize,
@@ -69,7 +69,8 @@ pub(super) struct Timeline {
     values: Vec<Values>,
     /// The columns that are not entirely NULL. For any one kind of database, most columns of a built-in table are NULL.
     with_values: Vec<usize>,
-    /// The provenance of each row. Only rows of append-only tables have their own.
+    /// The provenance of each row of an append-only table. Other rows have `None` and use the provenance of their
+    /// step's `Reading`.
     pub(super) came: Vec<Option<Provenance>>,
     /// For each step, the rows that first appear in it.
     starts: Vec<Vec<RowId>>,
@@ -197,7 +198,7 @@ impl Timeline {
         rows.extend(&self.starts[step]);
     }
 
-    /// Whether a row of an earlier step still exists.
+    /// Whether `row`, which first appeared at an earlier step, still exists at `step`.
     pub(super) fn exists_at(&self, row: RowId, step: usize) -> bool {
         self.ends[row as usize] >= step
     }

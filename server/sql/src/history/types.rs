@@ -21,7 +21,7 @@ pub(super) struct Stored {
     pub(super) name: String,
     pub(super) column_type: ColumnType,
     pub(super) comment: String,
-    /// Its type in each version of the table, oldest first. A column has no type as long as it has held only NULL.
+    /// The column's type in each version of the table, oldest first. A column has no type while it has held only NULL.
     versions: Vec<(Ids, ColumnType)>,
 }
 
@@ -59,7 +59,7 @@ impl Stored {
         overlapping.map(|(_, column_type)| *column_type)
     }
 
-    /// The types that the column has in some samples and that a query converts.
+    /// Returns the column's types in the samples `ids` that differ from `column_type`, and so need conversion.
     pub(super) fn other_types(&self, ids: &Ids) -> impl Iterator<Item = ColumnType> {
         self.types(ids).filter(|own| *own != self.column_type)
     }

@@ -29,14 +29,14 @@ use crate::tables::unum::nodes;
 /// The number of nodes that are read together. Their latest rows stay in memory between blocks.
 const GROUP_NODES: usize = 32;
 
-/// The size of a result cell without the contents of a stored string, estimated.
+/// The estimated size of a result cell in bytes, excluding the contents of a stored string.
 const CELL_BYTES: usize = 8;
 
 pub(super) struct Scanner {
     request: Request,
     store: Store,
     pruning: Pruning,
-    /// The samples of the result. Those without the table count as empty.
+    /// The samples that the result covers. In a sample that lacks the table, the table counts as empty.
     samples: Vec<Sample>,
     /// The samples that contain the table.
     stored: Vec<SampleRef>,
@@ -63,7 +63,7 @@ struct Cursor {
     returned: usize,
     /// The average size of a result row.
     row_bytes: usize,
-    /// Accounts for the returned batches.
+    /// The memory reservation for the returned batches.
     batch_memory: Reservation,
 }
 
@@ -131,8 +131,8 @@ impl Scanner {
         self.carries.values().map(|carry| carry.bytes).sum()
     }
 
-    /// The working memory for rows of this size. Comparing samples copies the rows, to append them to the previous
-    /// block's last rows and to encode them.
+    /// Estimates the working memory for `rows` rows that total `bytes` bytes. Comparing samples needs a second copy of
+    /// the rows, to append them to the previous block's last rows and to encode them.
     fn working_bytes(&self, bytes: usize, rows: usize) -> usize {
         let copies = if matches!(self.request.table.function, Function::Rows) { 1 } else { 2 };
         copies * bytes + rows * ROW_OVERHEAD_BYTES

@@ -30,13 +30,14 @@ impl Columns {
         self.visible.iter().position(|column| column.name == name)
     }
 
-    /// A column that must exist. A hidden column is unknown, as in a SELECT.
+    /// Returns the index of the column `name`. As in a SELECT, a column that the reader may not see is reported as
+    /// unknown.
     pub(super) fn named(&self, name: &str) -> Result<usize, Error> {
         let unknown = || format!("unknown column {name} in history.{0}; see DESCRIBE history.{0}", self.table);
         self.position(name).ok_or_else(|| Error::Unknown(Named::Column, unknown()))
     }
 
-    /// The columns of a comma-separated list.
+    /// Resolves a comma-separated list of column names to indexes, without duplicates.
     pub(super) fn list(&self, names: &str) -> Result<Vec<usize>, Error> {
         let mut positions = Vec::new();
         for name in names.split(',').map(str::trim).filter(|name| !name.is_empty()) {

@@ -61,7 +61,7 @@ impl AggregateUDFImpl for Watched {
         is_nullable() -> bool;
         state_fields(args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>>;
         groups_accumulator_supported(args: AccumulatorArgs<'_>) -> bool;
-        // Memory is already reserved for groups accumulators.
+        // A `GroupsAccumulator` needs no wrapper, because its memory is already reserved.
         create_groups_accumulator(args: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>>;
         order_sensitivity() -> AggregateOrderSensitivity;
         simplify() -> Option<AggregateFunctionSimplification>;

@@ -101,7 +101,7 @@ pub(crate) fn is_inner(name: &str) -> bool {
     name.starts_with('#') || INNER.contains(&name)
 }
 
-/// `CURRENT_ROLE()` is a subquery because roles must be read from the catalog at execution time.
+/// The subquery that replaces `CURRENT_ROLE()`, because roles must be read from the catalog at execution time.
 const CURRENT_ROLE: &str = "SELECT COALESCE(GROUP_CONCAT(role_name ORDER BY role_name), 'NONE') AS roles FROM information_schema.enabled_roles";
 
 /// The subquery that replaces a call, if any. The caller rewrites it like any other query.

@@ -189,7 +189,8 @@ fn extreme(call: &Call<'_>, wanted: Ordering) -> Outcome {
             best = other;
         }
     }
-    // The earliest time stands for an invalid date string that was compared with a temporal value.
+    // An invalid date string becomes `first_moment()` when it is compared with a temporal value. Return NULL if that
+    // sentinel is the result.
     let is_none = matches!(best, Value::DateTime(time, _) if Some(*time) == first_moment());
     if is_none { Err(Stop::Null) } else { Ok(best.clone().into_owned()) }
 }

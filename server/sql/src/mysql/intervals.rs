@@ -12,7 +12,7 @@ use crate::syntax::dialect::INTERVAL;
 
 const MONTH_DAYS_MIN: i64 = 28;
 
-/// A count and a unit as text that DataFusion parses.
+/// Formats `INTERVAL count unit` as text that DataFusion can parse, for the stride of `DATE_BIN`.
 pub(super) static STRIDE: Definition = Definition::new(
     "#stride",
     "INTERVAL count unit",
@@ -21,7 +21,7 @@ pub(super) static STRIDE: Definition = Definition::new(
     |call| Ok(Value::text(Length::positive(call, "the stride of DATE_BIN")?.text())),
 );
 
-/// A count and a unit as text that `humantime` parses.
+/// Formats `INTERVAL count unit` as text that `humantime` can parse, for the step of a history function.
 pub(super) static STEP: Definition = Definition::new(
     "#step",
     "INTERVAL count unit",
@@ -62,7 +62,8 @@ impl Length {
         })
     }
 
-    /// Whole days are split off, because DataFusion compares intervals field by field.
+    /// Formats the interval for DataFusion. Whole days go in the days field, because DataFusion compares intervals
+    /// field by field.
     fn text(self) -> String {
         match self {
             Self::Months(months) => format!("{months} months"),
@@ -102,7 +103,8 @@ pub(super) fn rewrite_frame(window: &mut WindowSpec) -> Result<(), Error> {
         (WindowFrameBound::Following(_), _) => end.zip(start),
         _ => None,
     };
-    // DataFusion takes a month to be longer than any number of days.
+    // Check the order of bounds with mixed units here, because DataFusion treats one month as longer than any number of
+    // days.
     let is_ordered = match outer_and_inner.map(|((outer, _), (inner, _))| (outer, inner)) {
         Some((Length::Months(months), Length::Micros(micros))) => micros / DAY < i64::from(months) * MONTH_DAYS_MIN,
         Some((Length::Micros(_), Length::Months(_))) => false,
@@ -111,7 +113,7 @@ pub(super) fn rewrite_frame(window: &mut WindowSpec) -> Result<(), Error> {
     if !is_ordered {
         return Err(Error::Invalid("the frame could end before it starts; use the same unit for both bounds".into()));
     }
-    // Calendar units apply to local time, and adding days converts an instant to it.
+    // Calendar units apply to local time, so convert the sort key from a UTC instant to local time by adding zero days.
     if let [key] = window.order_by.as_mut_slice()
         && start.into_iter().chain(end).any(|(_, unit)| unit.is_of_days())
     {

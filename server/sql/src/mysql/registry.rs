@@ -34,8 +34,8 @@ pub(crate) fn is_refused(name: &str) -> bool {
     name.starts_with("array_") || name.starts_with("string_to_array") || REFUSED.contains(&name)
 }
 
-/// Functions with quadratic cost, and list functions. MySQL has no lists, and their size is neither bounded nor counted
-/// against the memory limit.
+/// DataFusion functions that statements may not call: those with quadratic cost, and list functions. MySQL has no
+/// lists, and the size of a list is neither bounded nor counted against the memory limit.
 const REFUSED: [&str; 13] = [
     "range",
     "gen_series",

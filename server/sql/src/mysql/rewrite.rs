@@ -130,7 +130,8 @@ impl VisitorMut for Rewriter<'_> {
             *expr = query;
         }
         match expr {
-            // DataFusion would count the distinct values of a constant.
+            // Reject `DISTINCT *`, because DataFusion would count the distinct values of a constant instead of distinct
+            // rows.
             Expr::Function(function) if is_distinct_wildcard(&function.args) => ControlFlow::Break(Error::Syntax(
                 "DISTINCT * is not a valid argument; list the columns, as in COUNT(DISTINCT a, b)".to_owned(),
             )),

@@ -90,7 +90,8 @@ pub fn is_over() -> bool {
 /// produce a large value for every row.
 const UNRESERVED_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// Smaller values are not counted: their total is proportional to the row count, which is tracked elsewhere.
+/// The minimum size of a value that counts toward `UNRESERVED_BYTES_MAX`. The total size of smaller values is
+/// proportional to the row count, which is tracked elsewhere.
 const SMALL_BYTES: usize = 256;
 
 /// Accounts for `times` copies of a value of `bytes` bytes.

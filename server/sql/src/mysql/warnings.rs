@@ -46,7 +46,7 @@ fn add_warning(warning: impl FnOnce() -> String) {
     running::with(add).unwrap_or_default();
 }
 
-/// Adds a warning with a text of its own.
+/// Adds a warning with a custom message to the current statement.
 pub(crate) fn add(warning: String) {
     add_warning(|| warning);
 }

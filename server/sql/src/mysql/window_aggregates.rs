@@ -17,7 +17,8 @@ use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Sign
 use super::running::Watch;
 use super::types::Type;
 
-/// The number of values in the largest frame that is recomputed.
+/// The maximum number of values in a sliding frame that is recomputed from scratch for each row. Larger frames combine
+/// stored partial results.
 const RECOMPUTED_MAX: usize = 256;
 
 /// The replacement for DataFusion's aggregate of this name and argument type, if it needs one.
@@ -141,7 +142,7 @@ impl Aggregate for Variance {
     fn combine(&self, older: Moments, newer: Moments) -> Moments {
         let (count, distance) = (older.count + newer.count, newer.mean - older.mean);
         let mean = older.mean + distance * newer.count / count;
-        // Welford's update for one value, as in MySQL, and Chan's for several.
+        // Use Welford's algorithm to add a single value, as MySQL does, and Chan's algorithm to merge several.
         let between = match newer.count == 1.0 {
             true => distance * (newer.mean - mean),
             false => distance * distance * (older.count * newer.count / count),

@@ -43,7 +43,8 @@ fn function_of(factor: &TableFactor) -> Option<String> {
     Some(only.as_ident()?.value.to_lowercase()).filter(|name| signatures::exists(name))
 }
 
-/// The first `AS OF` clause or history function of a statement, as messages name it.
+/// Describes a statement's first `AS OF` clause or history function call for error messages, as `AS OF` or
+/// `function()`.
 pub(super) fn first_use(statement: &Ast) -> Option<String> {
     struct Finder;
 
@@ -66,7 +67,7 @@ struct Replaced {
     generated: String,
     /// The table or function.
     name: String,
-    /// `None` for a call.
+    /// The kind of `AS OF` clause (timestamp, sample or revision), or `None` for a function call.
     unit: Option<Unit>,
     arguments: Vec<Expr>,
 }
@@ -123,7 +124,8 @@ fn replace(statement: &Ast, default_schema: &str, count: &mut usize) -> Result<(
     }
 }
 
-/// A SELECT of all arguments, in order. Without arguments, it selects a constant.
+/// Builds a SELECT that evaluates the arguments of all `replaced` clauses and calls, in order. Returns `SELECT 1` if
+/// there are no arguments.
 fn select_arguments(replaced: &[Replaced]) -> Result<Ast, Error> {
     let item = |(position, argument): (usize, &Expr)| SelectItem::ExprWithAlias {
         expr: expr::call(lower::KEEP_INSTANT.name, vec![argument.clone()]),
@@ -178,7 +180,8 @@ pub(crate) fn named_tables(
     Ok(tables)
 }
 
-/// A statement with generated table names, and the view and session that have these tables.
+/// A statement whose `AS OF` clauses and history function calls were replaced with generated table names, and the read
+/// context and session that resolve those names.
 pub(super) struct Resolved {
     view: Arc<ReadContext>,
     session: SessionState,
@@ -201,7 +204,8 @@ impl Expansion {
     ) -> BoxFuture<'a, Result<Option<Box<Resolved>>, Error>> {
         async move {
             let Some(used) = first_use(&select.statement) else { return Ok(None) };
-            // Views in arguments could otherwise multiply the work at each level.
+            // Reject history reads inside the arguments of another history read. Through views, they could multiply the
+            // work at each nesting level.
             if self.is_argument {
                 return Err(nested(&used));
             }
@@ -255,7 +259,7 @@ async fn load(view: &Arc<ReadContext>, session: &SessionState, replaced: Vec<Rep
     Ok(past)
 }
 
-/// The only row of a SELECT.
+/// Runs a single-row SELECT and returns the row's values.
 async fn evaluate(
     view: &Arc<ReadContext>,
     session: &SessionState,

@@ -20,7 +20,7 @@ use crate::tables::{parameter, past};
 /// A plan shared by all statements with the same fingerprint and the same non-parameterized literals.
 #[derive(Debug)]
 pub(crate) struct Plan {
-    /// The operators, not yet bound to a view.
+    /// The physical operators, not yet bound to a `ReadContext`.
     pub physical: Arc<dyn ExecutionPlan>,
     /// The result columns, as clients see them.
     pub schema: SchemaRef,
@@ -28,7 +28,8 @@ pub(crate) struct Plan {
     pub origins: Origins,
     /// The schema and name of each table that the plan reads.
     pub tables: Vec<(String, String)>,
-    /// The tables that it reads with `AS OF`, each with the view of its sample.
+    /// The tables that the plan reads with `AS OF`. Each entry has the read context of the selected sample, the schema
+    /// and the table name.
     pub past_tables: Vec<(Arc<ReadContext>, String, String)>,
     /// Determines which node counts and warnings accompany the result.
     pub kind: ResultKind,
@@ -38,7 +39,7 @@ pub(crate) struct Plan {
     pub is_deterministic: bool,
     /// The batch size of the operators.
     pub batch_rows: usize,
-    /// The hash of the schema of each table in `tables`, where a push can change it.
+    /// The schema hash of each table in `tables`, or `None` for a table whose schema cannot change.
     pub schemas: Vec<Option<u64>>,
     /// The parameters to bind before execution.
     pub parameters: Vec<Parameter>,

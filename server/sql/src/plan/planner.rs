@@ -50,7 +50,7 @@ use crate::{Error, variables};
 #[derive(Debug)]
 pub(crate) struct Planner {
     template: Opaque<SessionState>,
-    /// Spilling to disk is disabled.
+    /// DataFusion's runtime environment, with spilling to disk disabled.
     runtime: Arc<RuntimeEnv>,
 }
 
@@ -157,7 +157,8 @@ impl Planner {
                     &local_times,
                 ),
                 origins: Arc::clone(&origins),
-                // Other operators can contain plans that are not their children.
+                // Also require a reusable plan, because non-reusable operators can contain subplans that are not among
+                // their children.
                 is_deterministic: is_deterministic && is_reusable(&physical),
                 is_cooperative: cooperative_joins::is_cooperative(&physical),
                 schemas: tables.iter().map(|(schema, table)| view.schema_hash(schema, table).flatten()).collect(),

@@ -18,7 +18,7 @@ use crate::tables::read_context::{ReadContext, SHOWN_AS};
 use crate::tables::scan::ViewTable;
 use crate::{Error, analyzer, hints, history};
 
-/// The schema of unqualified table names. A view definition has its own.
+/// The schema in which unqualified table names are resolved. Each view definition has its own default schema.
 pub(super) fn default_schema(session: &SessionState) -> &str {
     &session.config().options().catalog.default_schema
 }

@@ -42,7 +42,7 @@ pub(crate) async fn create(
         return Err(Error::Invalid(format!("a view cannot call {function}(); call it in the query or rule itself")));
     }
     if let Some(used) = history::first_use(&select.statement) {
-        // Replicas of the previous release could not read the view.
+        // Require feature level 3, because replicas of the previous release cannot read a view that uses history.
         let allowed = view.state.level().require(FeatureLevel::V3, &format!("{used} in a view"));
         allowed.map_err(|invalid| Error::Invalid(invalid.to_string()))?;
     }
@@ -69,7 +69,8 @@ pub(crate) async fn create(
         reads: reads.into_iter().map(reference).collect(),
         definer: view.user.clone(),
     };
-    // Readers count its own text against the limits for views, too.
+    // Also plan the view as a query would expand it, because the view's own text counts toward the limits on expanded
+    // views.
     Expansion::default().plan(&view, &session, name, &definition).await?;
     Ok(CreateView { name: name.to_owned(), view: Some(definition), or_replace: new.or_replace })
 }

@@ -37,11 +37,12 @@ use crate::{Error, ErrorKind};
 pub(super) struct Expansion {
     /// The schema and name of each table and view that is read without `AS OF`.
     pub tables: BTreeSet<(String, String)>,
-    /// The others, each with the view of its sample.
+    /// The tables and views that are read with `AS OF`. Each entry has the read context of the selected sample, the
+    /// schema and the name.
     pub past_tables: Vec<(Arc<ReadContext>, String, String)>,
     /// The number of `AS OF` clauses and history function calls.
     pub generated_names: usize,
-    /// Whether the statement computes the arguments of such clauses and calls.
+    /// Whether the statement being planned evaluates the arguments of `AS OF` clauses and history function calls.
     pub is_argument: bool,
     /// Whether a view uses the session, as `CURRENT_USER()` does. The plan must then not be cached.
     pub uses_session: bool,
@@ -82,7 +83,7 @@ impl Expansion {
         Self { is_argument: true, ..Self::default() }
     }
 
-    /// Records that a table is read. Returns whether that is new.
+    /// Records that the statement reads a table. Returns `true` if the table was not already recorded.
     fn insert(&mut self, view: &Arc<ReadContext>, schema: &str, name: &str) -> bool {
         if view.sample_id().is_none() {
             return self.tables.insert((schema.to_owned(), name.to_owned()));
@@ -104,7 +105,7 @@ impl Expansion {
             let references = references(view, session, default_schema(session), statement)?;
             for (schema, referenced) in &references {
                 let (view, name) = view.locate(schema, referenced);
-                // Inserting first also ends the recursion.
+                // Record the view before planning it, so that a view that reads itself cannot recurse forever.
                 let is_new = self.insert(view, schema, name);
                 let Some(definition) = view.stored_view(schema, name) else { continue };
                 let key = (name.to_owned(), view.sample_id());
@@ -149,7 +150,7 @@ impl Expansion {
         session.register_catalog_list(ViewCatalog::list(Arc::clone(view)));
         session.config_mut().options_mut().catalog.default_schema.clone_from(schema);
         let resolved = self.resolve_history(view, &session, &select).await.map_err(|error| match error {
-            // The definition needs no repair if a sample is missing.
+            // An error such as a missing sample is not the definition's fault, so do not suggest repairing the view.
             Error::Invalid(ref why) if !error.is_unavailable() => {
                 Error::Wrong(ErrorKind::InvalidView, format!("cannot read view {name}: {why}"))
             }
@@ -167,9 +168,10 @@ impl Expansion {
     }
 }
 
-/// Gives the result the column names of the view. Matches by name, because a `*` may have lost columns.
+/// Projects `plan` onto the view's stored columns. Matches them by name, because a `*` may expand to fewer columns than
+/// when the view was created.
 fn project(plan: LogicalPlan, result: &Schema, columns: &[stored::ViewColumn]) -> Result<LogicalPlan, Error> {
-    // A column list allows several result columns with one name.
+    // If the view has an explicit column list, several result columns of its SELECT can share a name.
     let mut positions: HashMap<String, Vec<usize>> = HashMap::new();
     for (position, field) in result.fields().iter().enumerate().rev() {
         positions.entry(field.name().to_lowercase()).or_default().push(position);
@@ -202,7 +204,8 @@ pub(super) fn with_spelling(physical: &Schema, logical: Option<&DFSchema>) -> Sc
 /// The error for a view that cannot be planned.
 fn unreadable(view: &ReadContext, name: &str, definition: &stored::View, error: Error) -> Error {
     match (error, view.may_see_view(definition)) {
-        // A column that the reader may not see looks like one that does not exist.
+        // Report a missing privilege first, because the planning error cannot distinguish a hidden column from one that
+        // does not exist.
         (_, Err(denied)) => denied.into(),
         (error @ (Error::TooLarge(_) | Error::Internal(_) | Error::Wrong(ErrorKind::InvalidView, _)), _) => error,
         (error, _) if error.is_unavailable() => error,

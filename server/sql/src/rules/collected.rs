@@ -14,7 +14,7 @@ const COLUMNS: [&str; 5] = ["node_type", "node_id", "item", "value", "reference"
 /// An optional column that says whether a row's data is out of date.
 const STALE: &str = "stale";
 
-/// The total length of the values of one evaluation.
+/// The maximum total size of the values that one rule evaluation returns, in bytes.
 pub(super) const RESULT_BYTES_MAX: usize = 256 * 1024;
 
 pub(super) fn shortened(text: &str, bytes_max: usize) -> String {

@@ -23,7 +23,7 @@ use crate::tables::unum::nodes;
 use crate::variables::QUERY_MEMORY_BYTES_MAX;
 use crate::{Engine, Error, Named, QueryMemory, Read, Rows};
 
-/// The memory of one evaluation.
+/// The memory limit for one evaluation of a rule, in bytes.
 pub const MEMORY_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// The user whose privileges a rule runs with.
@@ -74,7 +74,8 @@ impl Engine {
             };
             let missing: Vec<_> = inputs.missing(&view.state).collect();
             let mut warnings = Vec::new();
-            // Planning reports a misspelled table.
+            // Run the query to check its columns. Do so even if an unexpected table is missing, so that planning
+            // reports the misspelled name.
             if missing.is_empty() || missing.iter().any(|missing| !is_expected(missing.table)) {
                 Positions::of(&self.execute(&Read::from(select), Arc::clone(&view), memory).await?.head.schema)?;
             } else {
@@ -92,7 +93,8 @@ impl Engine {
         .boxed()
     }
 
-    /// Runs a rule. If the view's state is a sample, `NOW()` is the sample's time. `findings` are the current ones.
+    /// Evaluates a rule. If the state in `view` is that of a history sample, `NOW()` returns the sample's time.
+    /// `findings` holds the current findings.
     pub fn evaluate_rule<'a>(
         &'a self,
         rule: &'a Rule,
@@ -126,7 +128,7 @@ impl Engine {
                 Err(Error::Unknown(Named::Column, why)) if rule.is_builtin => {
                     return RuleResult { status: RuleStatus::NoData.into(), reads, ..failed(rule, &why) };
                 }
-                // The general message names a setting that does not apply to rules.
+                // Replace the standard memory limit error, because it names a setting that does not apply to rules.
                 Err(Error::TooLarge(why)) if why.contains(QUERY_MEMORY_BYTES_MAX) => {
                     let why =
                         format!("the rule needs more than {} MiB of memory; read fewer rows", MEMORY_BYTES_MAX >> 20);

@@ -24,15 +24,15 @@ const PUBLIC_TABLES: [&str; 4] = ["history_policy", "history_samples", "history_
 
 #[derive(Debug, Default)]
 pub(crate) struct Inputs {
-    /// All tables, by the names that privileges use.
+    /// All tables that the rule reads, under the names that privileges use.
     pub(crate) reads: BTreeSet<String>,
-    /// Pushed tables whose current rows it reads.
+    /// The pushed tables whose current rows the rule reads.
     current: BTreeSet<String>,
-    /// Pushed tables whose history it reads.
+    /// The pushed tables whose history the rule reads.
     sampled: BTreeSet<String>,
-    /// Pushed tables behind the system tables that it reads. They need not exist.
+    /// The pushed tables that the rule reads indirectly, through system tables. These pushed tables need not exist.
     indirect: BTreeSet<String>,
-    /// Whether it calls an analysis function, which handles missing and stale tables itself.
+    /// Whether the rule calls an analysis function. Such functions handle missing and stale tables themselves.
     has_analysis: bool,
 }
 
@@ -44,7 +44,7 @@ pub(super) struct Missing<'a> {
 }
 
 impl Inputs {
-    /// Fails if the reader may not read one of the tables.
+    /// Collects the tables that `select` reads. Fails if the reader lacks the privilege to read one of them.
     pub(crate) fn of(view: &ReadContext, session: &SessionState, select: &Select) -> Result<Self, Error> {
         let mut open = named_tables(session, current_schema(&view.session), &select.statement)?;
         let (mut inputs, mut visited) = (Self::default(), BTreeSet::new());
@@ -108,7 +108,8 @@ impl Inputs {
         current.chain(sampled.map(|table| Missing { table, why: format!("history.{table} needs two samples") }))
     }
 
-    /// Whether the data behind a row is out of date. For a row about a node type or the cluster, that means on all nodes.
+    /// Whether the source data of a result row is out of date. A row about a node type or the cluster is stale only if
+    /// the data of all its nodes is.
     pub(super) fn is_stale(&self, state: &State, row: &RuleRow) -> bool {
         let tables = || self.current.iter().chain(&self.sampled).chain(&self.indirect);
         let tables = || tables().filter(|table| *table != nodes::TABLE.name);

@@ -24,7 +24,7 @@ impl LastResults {
             return None;
         }
         let mut hasher = self.hasher.build_hasher();
-        // Parsing has replaced variables with their values.
+        // Variables need no separate hashing, because parsing has replaced them with their values.
         (select.statement.to_string(), &plan.schema).hash(&mut hasher);
         view.hash_inputs(plan, &mut hasher)?;
         Some(hasher.finish())

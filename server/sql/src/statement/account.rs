@@ -197,7 +197,7 @@ fn granted(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<Granted,
             let is_foreign =
                 is_next(statement, &["INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER", "EXECUTE", "SUPER"]);
             let role = name(statement)?;
-            // Without ON, it can be the name of a role.
+            // Reject an unsupported privilege name only if ON follows. Without ON, the same word can be a role name.
             if is_foreign && is_next(statement, &["ON"]) {
                 return Err(Error::Invalid(format!(
                     "Unum has no privilege {role}; use PUSH AS TYPE t to write rows, or CONFIG ON TYPE t to change \

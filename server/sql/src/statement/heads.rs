@@ -216,7 +216,7 @@ pub(crate) struct Topic {
 }
 
 impl Topic {
-    /// Whether one of its spellings is `name`, or starts with these words.
+    /// Whether one of the topic's spellings equals `name` or starts with the words in `name`.
     pub(crate) fn is_named(&self, name: &str) -> bool {
         self.spellings.iter().any(|spelling| starts_with_words(spelling, name))
     }

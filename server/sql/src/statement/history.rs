@@ -41,7 +41,7 @@ pub enum HistoryAction {
     Purge(TableName),
     /// `CREATE BASELINE`.
     CreateBaseline {
-        /// In lowercase.
+        /// The baseline's name, in lowercase.
         name: String,
         /// The start of the range.
         from: SampleBound,
@@ -50,7 +50,7 @@ pub enum HistoryAction {
     },
     /// `DROP BASELINE`.
     DropBaseline {
-        /// In lowercase.
+        /// The baseline's name, in lowercase.
         name: String,
         /// Whether IF EXISTS was specified.
         if_exists: bool,
@@ -128,7 +128,8 @@ pub(super) fn alter(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result
     }
 }
 
-/// An integer and its unit, which may be in the plural.
+/// Parses an integer followed by one of `units`, in singular or plural form. Returns the integer multiplied by the
+/// unit's factor.
 pub(super) fn quantity(statement: &mut Cursor<'_>, units: &[(&str, u64)]) -> Result<u64, Error> {
     let names = units.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
     let number = statement.number(&format!("an integer and a unit ({names})"))?;
@@ -222,7 +223,7 @@ mod tests {
 
     #[test]
     fn timestamps_use_their_offset_or_the_session_zone() {
-        // From `date -u -d '2026-10-25 00:00' +%s`.
+        // The timestamp was computed with `date -u -d '2026-10-25 00:00' +%s`.
         let midnight = 1_792_886_400_000_000;
         for (text, zone) in [
             ("2026-10-25", "UTC"),

@@ -38,7 +38,7 @@ pub(super) fn parse(statement: &mut Cursor<'_>) -> Result<Command, Error> {
     Ok(Command::KillSession(KillSession { node, session_id: id, query_only, change_key }))
 }
 
-/// Some drivers bind every parameter as a string.
+/// Parses the ID to kill. Accepts a quoted number, because some drivers bind every parameter as a string.
 fn id(statement: &mut Cursor<'_>) -> Result<u64, Error> {
     if let Token::SingleQuotedString(text) = &statement.peek().token
         && let Ok(id) = text.parse()

@@ -91,7 +91,7 @@ pub enum Command {
     KillSession(KillSession),
     /// Records a user's event.
     RecordEvent {
-        /// The event, without the serving replica.
+        /// The event to record. The serving replica is not filled in yet.
         event: RecordEvent,
         /// The statement's `CHANGE KEY`.
         change_key: Option<String>,
@@ -399,7 +399,7 @@ pub fn would_change(sql: &str) -> bool {
     CHANGES.contains(&first.as_str()) || (first == "SET" && words.next().is_some_and(|word| word == "CONFIG"))
 }
 
-// Names of earlier releases.
+// A compatibility alias for the name that earlier releases exported.
 #[doc(hidden)]
 pub use self::PlanKey as KeptUnder;
 

@@ -18,11 +18,13 @@ pub struct Select {
     pub(crate) statement: Opaque<Ast>,
     pub(crate) column_names: ColumnNames,
     pub(crate) kind: ResultKind,
-    /// Whether it shows the serving replica's status. Such a query is cheap, and is needed when nothing else works.
+    /// Whether the query reports the serving replica's status. Such a query is cheap, and must stay available when
+    /// other queries cannot run.
     pub(crate) is_status: bool,
     /// The plan cache key, if the statement's text alone determines the plan.
     pub(crate) kept_under: Option<PlanKey>,
-    /// The statement to run instead if a view has this name: `SHOW CREATE` has other columns for a view.
+    /// An object name, and the statement to run instead if that object is a view. `SHOW CREATE` returns different
+    /// columns for views and tables.
     pub(crate) if_view: Option<(String, Box<Select>)>,
     pub(crate) hint: Option<TextHint>,
 }
@@ -46,7 +48,7 @@ pub enum ResultKind {
 }
 
 impl Select {
-    /// A SELECT as it was typed, in DataFusion's dialect.
+    /// Rewrites a user's SELECT to DataFusion's dialect.
     pub(super) fn new(mut statement: Ast, column_names: ColumnNames, context: &Context<'_>) -> Result<Self, Error> {
         rewrite::to_datafusion(&mut statement, context)?;
         Ok(Self::uncached(statement, column_names))

@@ -284,7 +284,7 @@ fn literal(value: &Expr, context: &Context<'_>) -> Result<Option<Setting>, Error
             _ => return Ok(None),
         },
         Expr::Identifier(word) if word.value.starts_with('@') => variables::get(&variable_name(&word.value)?, context)?,
-        // SET autocommit = ON
+        // A bare word is a text value, as in `SET autocommit = ON`.
         Expr::Identifier(word) => Setting::Text(word.value.clone()),
         _ => return Ok(None),
     }))

@@ -29,7 +29,7 @@ pub enum ViewChange {
 pub struct NewView {
     pub name: TableName,
     pub(crate) or_replace: bool,
-    /// Empty without a column list.
+    /// The names in the view's explicit column list, or empty if it has no such list.
     pub(crate) columns: Vec<String>,
     pub(crate) definition: String,
 }
@@ -47,7 +47,7 @@ pub(super) fn create(tokens: &Tokens, context: &Context<'_>) -> Result<Option<Vi
         }
     }
     let has_definer = statement.take("DEFINER");
-    // The account has no effect with SQL SECURITY INVOKER.
+    // Skip the DEFINER account, which has no effect with SQL SECURITY INVOKER.
     while has_definer && !is_next(&statement, &["SQL", "VIEW"]) && statement.peek().token != Token::EOF {
         statement.skip(1);
     }

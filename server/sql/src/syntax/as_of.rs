@@ -18,7 +18,7 @@ use super::cursor::Cursor;
 use super::spelling;
 use crate::Error;
 
-/// What the expression of an `AS OF` clause names.
+/// The kind of value that an `AS OF` clause specifies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Unit {
     /// A time in the session's zone.
@@ -32,7 +32,8 @@ pub(crate) enum Unit {
 const UNITS: [(&str, Unit); 3] =
     [("TIMESTAMP", Unit::Timestamp), ("SAMPLE", Unit::Sample), ("REVISION", Unit::Revision)];
 
-/// Precedes the unit in the name of an attached clause.
+/// The name prefix of the synthetic table argument that represents an `AS OF` clause. The keyword of the clause's
+/// `Unit` follows the prefix.
 const ARGUMENT_PREFIX: &str = "#AS OF ";
 
 /// The clause that [`Split::attach`] gave a table.
@@ -41,7 +42,7 @@ pub(crate) fn clause_of(factor: &TableFactor) -> Option<(Unit, &Expr)> {
     let [FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. }] = list.args.as_slice() else {
         return None;
     };
-    // A user can write this name only in quotes.
+    // Accept only an unquoted name. Users can write such a name only in quotes, so an unquoted one must be generated.
     let keyword = name.value.strip_prefix(ARGUMENT_PREFIX).filter(|_| name.quote_style.is_none())?;
     UNITS.iter().find(|(word, _)| *word == keyword).map(|(_, unit)| (*unit, value))
 }
@@ -118,7 +119,8 @@ impl Split {
                 "syntax error: AS OF must follow a table name or its alias, near Line: {line}, Column: {column}"
             )));
         }
-        // A clause on a common table expression is redundant if every table has the same one.
+        // Reject `AS OF` on a common table expression, unless every table has the same clause, which makes it
+        // redundant.
         match tables.common_with_clause.filter(|_| tables.times.windows(2).any(|pair| pair[0] != pair[1])) {
             Some(name) => Err(Error::Invalid(format!(
                 "AS OF does not apply to the common table expression {name}; add it to the tables in its definition"
@@ -150,7 +152,8 @@ impl VisitorMut for Tables {
 
     fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
         self.scopes.pop();
-        // The first subqueries of a query are its common table expressions.
+        // A query's common table expressions are visited before its other subqueries, so each finished subquery brings
+        // the next one into scope.
         if let Some((_, in_scope)) = self.scopes.last_mut() {
             *in_scope += 1;
         }

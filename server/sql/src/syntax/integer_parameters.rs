@@ -9,7 +9,7 @@ use super::Tokens;
 use super::tokens::is_open;
 use crate::Error;
 
-/// Functions whose argument at a position, counted from 0, must be an integer constant.
+/// Functions that require an integer constant, each with the zero-based position of that argument.
 const COUNT_ARGUMENTS: [(&str, usize); 7] =
     [("ntile", 0), ("lag", 1), ("lead", 1), ("nth_value", 1), ("round", 1), ("truncate", 1), ("now", 0)];
 
@@ -44,7 +44,8 @@ pub fn integer_parameters(sql: &str) -> Result<Vec<bool>, Error> {
         let is_count_argument = calls.last().is_some_and(|(function, commas)| {
             COUNT_ARGUMENTS.iter().any(|(name, position)| is_word(function, &[name]) && position == commas)
         });
-        // Here an integer compares like the DOUBLE, and lets statements with different values share a cached plan.
+        // In a plain comparison, an integer gives the same result as the DOUBLE, and lets statements with different
+        // values share a cached plan.
         let is_compared = matches!(before, Token::Eq | Token::Neq | Token::Lt | Token::LtEq | Token::Gt | Token::GtEq)
             && !is_word(token(Some(0)), &["set"])
             && (matches!(after, Token::EOF | Token::SemiColon | Token::RParen)

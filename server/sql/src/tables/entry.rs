@@ -9,7 +9,8 @@ type Rows = for<'a> fn(&'a ReadContext) -> RowIter<'a>;
 
 type StatefulRows = for<'a> fn(&'a ReadContext, &[(usize, String)], &mut Reservation) -> Result<RowIter<'a>, Refused>;
 
-/// A system table and how it is scanned. [`SystemTable`] is a released type, so it cannot hold this itself.
+/// A system table and its scan method. The method cannot be added as a field of [`SystemTable`], because that type is
+/// part of a released API.
 pub(super) struct Entry {
     pub(super) table: &'static SystemTable,
     pub(super) scan: Scan,
@@ -39,14 +40,14 @@ impl Entry {
         Self { table, scan: Scan::Stateful(rows) }
     }
 
-    /// A table that streams all rows of the pushed table in its `reads`, matching columns by name.
+    /// A system table that streams all rows of the pushed table named by `table.reads`, matching columns by name.
     pub(super) const fn pushed(table: &'static SystemTable) -> Self {
         let Reads::Pushed(source) = table.reads else { panic!("the table reads no pushed table") };
         Self { table, scan: Scan::Pushed(source) }
     }
 }
 
-/// The tables of lists that have `N` entries in total.
+/// Flattens `lists` into one array of system tables. `N` must be the total number of entries.
 pub(super) const fn tables<const N: usize>(lists: &[&[Entry]]) -> [&'static SystemTable; N] {
     let mut all = [&mysql_user::TABLE; N];
     let (mut list, mut at) = (0, 0);

@@ -9,7 +9,8 @@ use super::warnings::reads;
 use crate::plan::Plan;
 
 impl ReadContext {
-    /// Hashes a plan's inputs without reading rows. Returns `None` unless they are pushed tables and views of them.
+    /// Hashes a plan's inputs without reading rows. Returns `None` unless every input is a pushed `cluster_*` table or
+    /// a view over such tables.
     pub(crate) fn hash_inputs(&self, plan: &Plan, hasher: &mut impl Hasher) -> Option<()> {
         // The schema hashes cover view definitions and column grants.
         (&plan.tables, &plan.schemas).hash(hasher);
@@ -19,7 +20,8 @@ impl ReadContext {
                 Source::View(_) => continue,
                 Source::Local(_) | Source::System(_) | Source::History(_) => return None,
             };
-            // These advance even while the rows are unchanged.
+            // Return `None` if the plan reads `collected_at` or `received_at`, because they advance even while the rows
+            // are unchanged.
             if columnar::times(&table.schema).any(|position| reads(&plan.physical, name, position)) {
                 return None;
             }

@@ -14,10 +14,11 @@ use super::rollouts;
 use crate::statement::view::{quoted_name, quoted_text};
 use crate::syntax::names::{INFORMATION_SCHEMA, INSPECTION};
 
-/// Sample intervals without an evaluation after which findings are reported as out of date.
+/// The number of sample intervals without a rule evaluation after which findings are reported as stale.
 const INTERVALS_UNTIL_STALE: u64 = 3;
 
-/// Evaluating all rules can take longer than a short sample interval.
+/// The minimum time, in seconds, before findings are reported as stale. Evaluating all rules can take longer than a
+/// short sample interval.
 const STALE_AFTER_S_MIN: u64 = 60;
 
 /// The registry entries of this module's tables.
@@ -46,7 +47,7 @@ fn nullable(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// An evaluation without a sample stores 0.
+/// Converts a stored sample ID to an `Option`. An evaluation that used no sample stores 0, which becomes `None`.
 fn sample_id(id: u64) -> Option<u64> {
     (id > 0).then_some(id)
 }
@@ -55,7 +56,8 @@ fn evaluated_at_us(rule: &Rule) -> Option<i64> {
     (rule.sample_id > 0 || rule.evaluated_revision > 0).then_some(rule.sampled_at_us)
 }
 
-/// The text of a built-in rule is public.
+/// Returns the rules that the reader may see: all built-in rules, whose text is public, and the rules whose input
+/// tables are visible.
 fn visible_rules(view: &ReadContext) -> impl Iterator<Item = (&Rule, &RuleDefinition)> {
     let rules = view.state.rules().all().filter_map(|(_, rule)| Some((rule, rule.definition.as_ref()?)));
     rules.filter(|(rule, definition)| rule.is_builtin || is_visible(&definition.reads, view.rights()))
@@ -85,7 +87,7 @@ typed_rows! {
             RuleStatus::Error => "error",
             RuleStatus::Truncated => "truncated",
         };
-        // An error can quote data.
+        // An error message can quote data, so show it only if the reader may see the rule's input tables.
         let message = nullable(&rule.message).filter(|_| is_visible(&definition.reads, view.rights()));
     }
     "name": Text, "Rule name" => definition.name.as_str();
@@ -208,7 +210,8 @@ static INSPECTION_RULES: SystemTable = SystemTable {
 };
 
 impl ReadContext {
-    /// If these tables include findings: why an empty result might not mean that all is well.
+    /// Returns warnings that explain why findings may be missing, so that an empty result is not mistaken for health.
+    /// Returns none unless `tables` includes a table of findings.
     pub(super) fn finding_warnings(&self, tables: &[(&str, &str)]) -> Vec<String> {
         let shows_findings = |table: &&SystemTable| tables.contains(&(table.schema, table.name));
         if ![&FINDINGS, &INSPECTION_RESULT].iter().any(shows_findings) {

@@ -37,7 +37,7 @@ const CELL_BYTES: usize = 16;
 /// A column's position in the table, and the string that it must equal.
 type Condition<'a> = (usize, &'a str);
 
-/// The string of a [`Condition`] in a cached plan.
+/// The source of a [`Condition`]'s comparison string in a cached plan: a literal or a parameter.
 #[derive(Debug)]
 enum Operand {
     Literal(String),
@@ -58,7 +58,7 @@ pub struct Columns {
 pub struct SmallRows {
     /// The number of rows.
     pub rows: usize,
-    /// Their values, as [`CellsWriter`] writes them.
+    /// The values of the rows, encoded by [`CellsWriter`].
     pub cells: Bytes,
 }
 
@@ -190,7 +190,8 @@ fn matching_rows(chunk: ChunkView<'_>, conditions: &[Condition<'_>]) -> Option<V
     Some(rows)
 }
 
-/// Compares the last eight bytes as one word first, because keys often have the same length and prefix.
+/// Returns the indexes of the rows that equal `text`. Compares the last eight bytes as one word first, because keys
+/// often have the same length and prefix.
 fn rows_equal_to(texts: &StringArray, text: &str) -> Vec<usize> {
     let (suffix, mask) =
         text.bytes().fold((0_u64, 0_u64), |(suffix, mask), byte| (suffix << 8 | u64::from(byte), mask << 8 | 0xff));

@@ -32,6 +32,6 @@ pub mod unum;
 mod visibility;
 mod warnings;
 
-// Names of earlier releases.
+// A compatibility alias for the name that earlier releases exported.
 #[doc(hidden)]
 pub use self::read_context as view;

@@ -21,7 +21,7 @@ typed_rows! {
     "account_locked": Text, "Y for a role; roles cannot log in" => is_role;
 }
 
-/// Empty except for user administrators. `information_schema.accounts` has more detail.
+/// The `mysql.user` table. Only user administrators see its rows. `information_schema.accounts` has more detail.
 pub static TABLE: SystemTable = SystemTable {
     schema: MYSQL,
     name: "user",

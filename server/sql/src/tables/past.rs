@@ -17,11 +17,11 @@ use crate::history::HistoryTable;
 /// The past data that one statement or view definition reads.
 #[derive(Debug, Default)]
 pub(crate) struct Past {
-    /// Its table function calls.
+    /// The statement's history function calls.
     pub(crate) calls: Vec<Call>,
-    /// Its analysis function calls.
+    /// The statement's analysis function calls.
     pub(crate) analyses: Vec<Arc<analysis::Call>>,
-    /// Its tables that have an `AS OF` clause.
+    /// The statement's tables that have an `AS OF` clause.
     pub(crate) tables: Vec<TableAsOf>,
     /// The sample that the state was loaded from.
     pub(crate) as_of: Option<Sample>,
@@ -34,7 +34,7 @@ pub(crate) struct Past {
 pub(crate) struct Call {
     /// The name in schema `history` that replaces the call in the statement.
     pub(crate) generated: String,
-    /// The first argument.
+    /// The table named by the call's first argument.
     pub(crate) table: String,
     pub(crate) result: Arc<HistoryTable>,
 }
@@ -42,15 +42,16 @@ pub(crate) struct Call {
 /// A table or view with an `AS OF` clause.
 #[derive(Debug)]
 pub(crate) struct TableAsOf {
-    /// The name in `schema` that replaces it in the statement.
+    /// The generated name in `schema` that replaces the table reference in the statement.
     pub(crate) generated: String,
     pub(crate) schema: String,
     pub(crate) name: String,
-    /// The catalog at its sample.
+    /// The read context for the sample that the `AS OF` clause selects.
     pub(crate) view: Arc<ReadContext>,
 }
 
-/// The coverage of tables that are read at different times. A node is up if it is up at each time that has its rows.
+/// Combines the node counts and warnings of tables that are read at different points in time. A node counts as up only
+/// if it is up at every point at which it contributes rows.
 pub(crate) fn coverage(reads: &[(&ReadContext, Vec<(&str, &str)>)]) -> Coverage {
     let (mut nodes, mut warnings) = (BTreeMap::new(), Vec::new());
     for (view, tables) in reads {
@@ -74,13 +75,14 @@ impl ReadContext {
         self.reader.past.as_of.map(|sample| sample.id)
     }
 
-    /// The view that has a table of the statement, and the table's name there. Both differ for a table with `AS OF`.
+    /// Returns the read context and the real name of a table in the statement. The generated name of an `AS OF` table
+    /// resolves to its sample's context; any other name resolves to `self` and `name`.
     pub(crate) fn locate<'a>(self: &'a Arc<Self>, schema: &str, name: &'a str) -> (&'a Arc<Self>, &'a str) {
         let past = self.reader.past.tables.iter().find(|table| table.schema == schema && table.generated == name);
         past.map_or((self, name), |table| (&table.view, &table.name))
     }
 
-    /// The same reader's view of `state`, for a statement that reads past data.
+    /// Creates a read context over `state` with the same privileges, for a statement that reads past data.
     pub(crate) fn with_past(&self, state: Arc<State>, past: Past) -> Self {
         let mut reader = Reader::new(self.rights().clone());
         reader.past = past;
@@ -88,7 +90,8 @@ impl ReadContext {
         self.with(state, reader)
     }
 
-    /// The same reader's view for a rule: default session settings and, at a sample, a fixed `NOW()`.
+    /// Adapts this read context for evaluating a rule: uses default session settings, and fixes `NOW()` at `now_us` if
+    /// the rule runs at a sample.
     pub(crate) fn for_rule(mut self, schema: &str, now_us: Option<i64>) -> Self {
         self.session = SqlSession { schema: schema.to_owned(), ..SqlSession::default() };
         self.reader.now_us = now_us;

@@ -17,7 +17,7 @@ use super::read_context::ReadContext;
 use super::scan::ViewTable;
 use crate::syntax::names::{ALL_SCHEMAS, CATALOG, DEFAULT_SCHEMA};
 
-/// A view as DataFusion's catalog.
+/// Exposes a `ReadContext` as a DataFusion catalog.
 #[derive(Debug)]
 pub struct ViewCatalog {
     view: Arc<ReadContext>,
@@ -68,7 +68,8 @@ impl SchemaProvider for ViewSchema {
         let Some(table) = ViewTable::of(view, self.schema, name) else { return Ok(None) };
         Ok(Some(match view.sample_id() {
             Some(id) => {
-                // DataFusion compares scans by name, and evaluates equal subqueries only once.
+                // Include the sample ID in the scan's name. DataFusion compares scans by name and evaluates equal
+                // subqueries only once, so it would confuse different samples.
                 let unique = TableReference::full(format!("sample#{id}"), self.schema, name);
                 let source = provider_as_source(Arc::new(table.pinned_to(view)));
                 Arc::new(InlinedPlan::new(LogicalPlanBuilder::scan(unique, source, None)?.build()?, None))

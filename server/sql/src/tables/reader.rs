@@ -15,7 +15,8 @@ pub struct Reader {
     rights: Rights,
     /// The cached settings of the nodes that the user may configure, if that privilege is scoped.
     configured: OnceLock<Table>,
-    /// While a stored view is planned: its tables, with the columns that they had when it was created.
+    /// The tables of the stored view that is being planned, each with the columns that it had when the view was
+    /// created.
     pub(super) frozen: Vec<TableReference>,
     /// The past data that the statement reads.
     pub(super) past: Past,
@@ -38,7 +39,7 @@ impl Reader {
         }
     }
 
-    /// Whether a rule reads, at the time of its sample.
+    /// Whether the reader is a rule that is evaluated at a history sample, with `NOW()` fixed at the sample's time.
     pub(crate) fn is_rule(&self) -> bool {
         self.now_us.is_some()
     }

@@ -43,7 +43,8 @@ mod tests {
     #[test]
     fn no_pushed_table_can_take_the_name_of_a_system_table() {
         let own = SYSTEM_TABLES.iter().filter(|table| table.schema == DEFAULT_SCHEMA).map(|table| table.name);
-        // `cluster_t` would hide the view of a pushed table `t`.
+        // A system table named `cluster_t` would shadow the cluster-wide form of a pushed table `t`, so `t` must be
+        // reserved.
         let own: BTreeSet<&str> = own.map(|name| name.strip_prefix(CLUSTER_PREFIX).unwrap_or(name)).collect();
         // `node_infos` is reserved without being a system table: `cluster_node_infos` is an alias of
         // `cluster_node_info`.

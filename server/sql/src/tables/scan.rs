@@ -41,7 +41,8 @@ use crate::exec::memory::{account_of, exhausted, memory_of};
 use crate::mysql::lower::BOOLEAN_COLUMN;
 use crate::{Error, history};
 
-/// Cached rows are split by size if fewer than this many fit into a batch.
+/// The threshold for wide rows. A large cached batch is sliced by byte size if fewer than this many of its rows fit
+/// into one output batch.
 const WIDE_BATCH_ROWS: usize = 1024;
 
 /// Batches that are built on demand.
@@ -80,7 +81,7 @@ impl ViewTable {
         Some(Self { name: Arc::new(Name { schema, table: table.to_owned() }), columns, positions, rows, pinned: None })
     }
 
-    /// Makes its scans read `view`. Their plan must not be cached.
+    /// Makes the table's scans read from `view`. A plan that contains such a scan must not be cached.
     pub(super) fn pinned_to(self, view: &Arc<ReadContext>) -> Self {
         Self { pinned: Some(Arc::clone(view)), ..self }
     }
@@ -292,7 +293,8 @@ impl TableScan {
         table.is_some_and(|table| table.columns.fields().iter().any(|field| field.name().eq_ignore_ascii_case(name)))
     }
 
-    /// The view that the scan is bound to, and its table there. `None` for `AS OF`, whose view is partial.
+    /// Returns the read context that the scan is bound to, and the scanned table in it. Returns `None` for an `AS OF`
+    /// scan, whose context has only part of the catalog.
     pub(crate) fn bound_source(&self) -> Option<(&ReadContext, Source<'_>)> {
         let view = self.view.as_deref().filter(|view| view.reader.past.as_of.is_none())?;
         Some((view, view.source(self.name.schema, &self.name.table)?))

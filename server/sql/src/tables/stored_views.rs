@@ -37,7 +37,8 @@ impl ReadContext {
         (schema == DEFAULT_SCHEMA).then(|| self.state.view(name)).flatten()
     }
 
-    /// The catalog as a view's definition sees it: without the columns that its tables have gained since.
+    /// Returns the read context for planning a view's definition. It hides the columns that were added to the view's
+    /// tables after the view was created.
     pub(crate) fn for_definition(&self, definition: &stored::View) -> Self {
         let mut reader = Reader::new(self.rights().clone());
         reader.frozen.clone_from(&definition.reads);

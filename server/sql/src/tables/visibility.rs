@@ -104,7 +104,7 @@ impl ReadContext {
         let own = self.system_tables.iter().find(|table| table.schema == schema && table.name == name);
         let granted_as = match own {
             Some(table) => table.granted_as(),
-            // The tables that it reads are checked when it is expanded.
+            // A view needs no check here, because the tables that it reads are checked when it is expanded.
             None if self.stored_view(schema, name).is_some() => None,
             // A function call is checked when it is resolved.
             None if schema == HISTORY && self.is_call(name) => None,
@@ -117,7 +117,8 @@ impl ReadContext {
             TableVisibility::All | TableVisibility::Configured => false,
         };
         match granted_as.filter(is_unseen) {
-            // The error suggests a grant, and one on the rollout table itself would have no effect.
+            // Name `granted_as` in the error, because the error suggests a grant, and a grant on the rollout table
+            // itself would have no effect.
             Some(granted_as) if own.is_some_and(|table| rollouts::contains(table)) => {
                 Err(self.rights().unseen(granted_as, granted_as))
             }

@@ -14,10 +14,11 @@ use super::read_context::{ReadContext, Reads, Source};
 use super::scan::TableScan;
 use crate::syntax::names::cluster_table;
 
-/// Leaves room for the warnings about nodes.
+/// The maximum number of warnings that suggest `cluster_T` instead of `T`. It leaves room for the warnings about node
+/// status.
 const LOCAL_TABLE_WARNINGS_MAX: usize = SESSION_WARNINGS_MAX / 2;
 
-/// Nodes that one warning about a widened column names.
+/// The maximum number of nodes listed in one warning about a column that was widened to TEXT.
 const NAMED_NODES_MAX: usize = 3;
 
 /// Whether a plan reads the column at `position` of a table.
@@ -69,7 +70,7 @@ impl ReadContext {
     pub(super) fn local_table_warnings(&self, tables: &[(&str, &str)]) -> Vec<String> {
         let mut names = BTreeSet::new();
         for &(schema, name) in tables {
-            // The prefix check spares point lookups a second name resolution.
+            // Check the `cluster_` prefix first, so that point lookups do not resolve the table name a second time.
             if cluster_table(name).is_none()
                 && let Some(Source::Local(table)) = self.source(schema, name)
                 && !table.snapshots.is_empty()

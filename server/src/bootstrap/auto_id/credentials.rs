@@ -12,11 +12,11 @@ use unum_sdk::{Certificates, Invalid};
 
 use super::AutoFlags;
 
-/// The replica renews its certificate while it runs.
+/// The validity of a replica's certificate, in days. The replica renews the certificate while it runs.
 const REPLICA_DAYS: u16 = 365;
 const ADMIN_DAYS: u16 = 1;
 
-/// Issues nothing if authentication is disabled.
+/// Issues the replica and admin certificates for `--id auto`. Issues nothing if authentication is disabled.
 #[derive(Debug)]
 pub(super) struct Credentials {
     /// The CA, and the directory for the replica's certificates.
@@ -28,7 +28,7 @@ impl Credentials {
     pub(super) fn new(AutoFlags { authority, cert_hosts }: AutoFlags, address: &Address) -> anyhow::Result<Self> {
         let hosts: Vec<_> = std::iter::once(address.host()).chain(cert_hosts).collect();
         let Some(authority) = authority else { return Ok(Self { directories: None, hosts }) };
-        // Reports an unusable CA or host name before the membership changes.
+        // Issue a throwaway certificate, so that an unusable CA or host name is reported before any membership change.
         issue(&authority, Who::Replica(1.into()), hosts.clone(), ADMIN_DAYS, temporary_directory()?.path())?;
         Ok(Self { directories: Some((authority, temporary_directory()?)), hosts })
     }

@@ -16,7 +16,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of a membership read, including failover.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Above the IDs that operators assign, and low enough that query IDs stay below 2^53 and are exact in JSON.
+/// The range of automatically assigned replica IDs. It is above the IDs that operators assign, and low enough that
+/// query IDs stay below 2^53 and are exact in JSON.
 const IDS: Range<u64> = 100_000..1 << 21;
 
 /// Returns the cluster at the client's endpoints or, if none is bootstrapped, a description of each response.
@@ -44,12 +45,14 @@ pub(super) async fn read(client: &Client) -> anyhow::Result<Vec<KnownMember>> {
     result.rows().map(member).collect()
 }
 
-/// Whether `KILL` could not tell the two apart: a connection ID has only the low bits of the replica ID.
+/// Whether `KILL` could confuse replicas `a` and `b`, because a connection ID contains only the low bits of the replica
+/// ID.
 fn is_ambiguous(a: ReplicaId, b: ReplicaId) -> bool {
     QueryId::of_connection(a, 1).is_of(b)
 }
 
-/// Draws an ID. It is random because no list of all former IDs exists; the leader rejects those that it has seen.
+/// Chooses a new replica ID. It is random because no complete list of former IDs exists. The leader rejects any ID that
+/// it has seen before.
 pub(super) fn choose_id(members: &[KnownMember]) -> ReplicaId {
     loop {
         let id = ReplicaId::from(rand::random_range(IDS));
@@ -59,7 +62,8 @@ pub(super) fn choose_id(members: &[KnownMember]) -> ReplicaId {
     }
 }
 
-/// Removes the member at `address`, if any. This process is not listening yet, so a listener there is another process.
+/// Removes the member at `address`, if any. Fails if something is listening there: it must be another process, because
+/// this one is not listening yet.
 pub(super) async fn vacate(client: &Client, members: &[KnownMember], address: &Address) -> anyhow::Result<()> {
     let address = address.to_string();
     let Some(member) = members.iter().find(|member| member.addr == address) else { return Ok(()) };

@@ -85,7 +85,8 @@ impl AutoId {
             !(flags.insecure && auto.authority.is_some()),
             Invalid::new("--insecure and --authority are mutually exclusive", "specify only one of them")
         );
-        // A mistake must be reported before the membership changes. The certificates do not exist yet.
+        // Validate the configuration before any membership change. With `--authority`, skip the certificate check,
+        // because the certificates do not exist yet.
         let insecure = flags.insecure || auto.authority.is_some();
         config::build(Flags { id: 1.into(), initial_cluster: None, insecure, ..flags.clone() }, file.clone())?;
 
@@ -123,7 +124,8 @@ impl AutoId {
         let builder = self.client()?;
         let cluster_id = match (membership::find_cluster(builder.clone().build()?).await?, self.initial_id) {
             (Ok(cluster_id), _) => cluster_id,
-            // A retired directory proves that the cluster was bootstrapped.
+            // Start as an initial member only on an unused volume, because a retired data directory proves that the
+            // cluster was already bootstrapped.
             (Err(responses), Some(id)) if self.volume.is_unused()? => {
                 tracing::info!(replica = u64::from(id), responses, "no cluster found; starting as an initial member");
                 self.volume.create_empty(id)?;
@@ -147,13 +149,14 @@ impl AutoId {
     pub(crate) async fn maintain(&self, group: &Group) -> anyhow::Error {
         match retry("cannot confirm that this replica is a voter", || self.promote(group)).await {
             Ok(true) => std::future::pending().await,
-            // Its former peers would report this too, but they may all have been replaced.
+            // The replica was removed, so stop it. Its former peers would also report the removal, but they may all
+            // have been replaced.
             Ok(false) => Failure::Stopped(Stop { replica: group.replica(), reason: StopReason::Removed }).into(),
             Err(error) => error,
         }
     }
 
-    /// Returns whether the replica is a member.
+    /// Promotes the replica to voter if it is a learner. Returns `false` if it is not a cluster member.
     async fn promote(&self, group: &Group) -> anyhow::Result<bool> {
         let client = self.client()?.cluster_id(Some(group.cluster_id())).build()?;
         let members = membership::read(&client).await?;

@@ -39,7 +39,8 @@ impl Volume {
         let message = |why: &str| format!("cannot use {} with --id auto: {why}", path.display());
         let refused = |error: io::Error| Error::Refused(message(&error.to_string()));
         fs::create_dir_all(path).map_err(refused)?;
-        // Treating it as empty would replace a replica that has its data.
+        // Reject a volume that is itself a data directory. Treating it as an empty volume would replace a replica whose
+        // data is intact.
         if !SledEngine::is_new(path)? {
             let why = "it is the data directory of a replica; move its contents into a subdirectory replica-ID";
             return Err(Error::Refused(message(why)));

@@ -37,7 +37,7 @@ const TAIL_MAX: f64 = 4.0;
 const ROWS_PER_PAGE: u64 = 60;
 pub(super) const CACHE_MISS_RATIO: f64 = 0.002;
 
-/// The work of some executions.
+/// The total time and row counts of a number of statement executions.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Work {
     pub executions: u64,
@@ -55,7 +55,7 @@ impl Work {
         Self { executions, seconds: executions as f64 * plan.seconds, lock_s: 0.0, rows_examined, rows }
     }
 
-    /// Each execution also descends an index.
+    /// The number of pages read: those of the examined rows, plus three per execution for descending an index.
     pub(crate) fn pages(self) -> f64 {
         (3 * self.executions + self.rows_examined / ROWS_PER_PAGE) as f64
     }
@@ -90,7 +90,7 @@ impl Summary {
     }
 }
 
-/// A state in which the agent samples sessions.
+/// The key by which sampled session time is grouped: the statement, the client, and whether the session is blocked.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Activity {
     /// The index of its [`Summary`].
@@ -99,7 +99,7 @@ pub(crate) struct Activity {
     pub is_blocked: bool,
 }
 
-/// Unlike a [`Summary`], this includes unfinished executions.
+/// The time that sessions spent in one `Activity`. Unlike a [`Summary`], it includes unfinished executions.
 #[derive(Debug, Default)]
 pub(crate) struct SampledTime {
     pub total_s: f64,
@@ -115,7 +115,7 @@ pub(crate) struct Session {
     pub running: Option<usize>,
     /// The start of the statement or of the idle time.
     pub since_us: i64,
-    /// Whether it stays as it is until it or its blocker is killed.
+    /// Whether the session makes no progress until it or its blocker is killed.
     pub is_stuck: bool,
     pub blocked_by: Option<u64>,
 }
@@ -158,7 +158,7 @@ pub(crate) struct Database {
     pub interval_s: f64,
     /// The status counters at the previous poll.
     pub previous_status: BTreeMap<String, f64>,
-    /// The last successful poll of a database that has failed, and the polls since.
+    /// For a failed database, the time of the last successful poll and the number of polls since then.
     pub failure: Option<(i64, u64)>,
     pub crashed_us: Option<i64>,
     random: StdRng,
@@ -192,7 +192,7 @@ impl Database {
             load: [load; 3],
             started_us: now_us - micros(UPTIME_S),
             agent_started_us: now_us,
-            // The first poll needs an interval.
+            // Start one second in the past, so that the first poll covers a nonzero interval.
             now_us: now_us - micros(1.0),
             interval_s: 1.0,
             previous_status: BTreeMap::new(),
@@ -210,7 +210,7 @@ impl Database {
         self.number == 1
     }
 
-    /// A service's third node is smaller, and is overloaded first.
+    /// The number of CPU cores. A service's third node has fewer, so it is overloaded first.
     pub(crate) fn cores(&self) -> u32 {
         if self.number == 3 { 4 } else { 8 }
     }
@@ -381,7 +381,8 @@ impl Database {
         self.connection_error().map_or_else(|| self.settings.set(key, value), ConfigOutcome::Failed)
     }
 
-    /// As in a real server, cancelling the statement of an idle session leaves its locks in place.
+    /// Kills session `id`, or only its statement if `query_only` is set. As in a real server, cancelling the statement
+    /// of an idle session leaves its locks in place.
     pub(crate) fn kill(&mut self, id: u64, query_only: bool) -> KillOutcome {
         if let Some(error) = self.connection_error() {
             return KillOutcome::Failed(error);

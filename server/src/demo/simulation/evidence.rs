@@ -36,7 +36,7 @@ pub(super) fn samples(database: &Database) -> (Vec<Row>, Vec<Row>) {
     rows.unzip()
 }
 
-/// A few inserts are repeated by their clients.
+/// Builds the rows of error counts, which simulate duplicate-key errors from the few inserts that clients repeat.
 pub(super) fn errors(database: &Database) -> Vec<Row> {
     let engine = database.service.engine;
     let row = |summary: &Summary| {
@@ -85,7 +85,7 @@ pub(super) fn events(database: &Database) -> Vec<Row> {
     rows
 }
 
-/// Only the statement whose plan depends on the settings has plans.
+/// Builds the rows of query plans. Only the statement whose plan depends on the settings is reported.
 pub(super) fn plans(database: &Database) -> Vec<Row> {
     let (engine, mut rows) = (database.service.engine, Vec::new());
     for Summary { statement, sequential_since_us, .. } in &database.summaries {
@@ -106,7 +106,7 @@ pub(super) fn plans(database: &Database) -> Vec<Row> {
     rows
 }
 
-/// `peers` are the database's primary or its replicas.
+/// Builds the rows of the replication topology. `peers` holds the primary of a replica, or the replicas of a primary.
 pub(super) fn topology(database: &Database, peers: &[&Database]) -> Vec<Row> {
     let (engine, is_primary) = (database.service.engine, database.is_primary());
     let server_id = |server: &Database| engine.pick(server.node.ip.rsplit('.').next().map(str::to_owned), None);

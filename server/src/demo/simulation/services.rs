@@ -58,7 +58,7 @@ impl Client {
 pub(crate) struct Statement {
     /// With `?` for literals.
     text: &'static str,
-    /// 0 for a statement that only the scenario starts.
+    /// Executions per second, or 0 for a statement that only the scenario starts.
     pub per_second: f64,
     /// Rows returned or changed.
     pub rows: u64,
@@ -109,7 +109,8 @@ impl Statement {
     }
 }
 
-/// Statements per second, milliseconds, rows examined, and rows returned or changed.
+/// The simulated services. The numbers after each statement are its executions per second, latency in milliseconds,
+/// rows examined, and rows returned or changed.
 pub(super) const SERVICES: &[Service] = &[
     Service {
         name: "shop",

@@ -41,7 +41,8 @@ const POSTGRES: &[Setting] = &[
 pub(crate) struct Settings(pub Vec<ConfigEntry>);
 
 impl Settings {
-    /// A service's third node differs in one setting, so that there is drift to look at.
+    /// Creates the settings of a service's node `number`. The third node differs in one setting, so that the demo shows
+    /// configuration drift.
     pub(crate) fn new(engine: Engine, number: u32) -> Self {
         let needs_restart = engine.pick(&["innodb_read_io_threads"][..], &["max_connections", "shared_buffers"]);
         let drift = (number == 3).then_some(engine.pick(("sync_binlog", "0"), ("work_mem", "4MB")));

@@ -95,7 +95,7 @@ fn host(database: &Database) -> Row {
     let sent = (recent(|summary| 120 * summary.recent.rows) / database.interval_s).round();
     let is_up = database.failure.is_none();
     let memory = if is_up { 0.66 + 0.01 * load1 } else { 0.04 };
-    // The nodes of a service hold the same data.
+    // Derive disk usage mainly from the service's name, because the nodes of a service hold the same data.
     let disk = 0.07 * database.service.name.len() as f64 + 0.01 * f64::from(database.number);
     let booted_us = database.booted_us();
     row! {
@@ -214,7 +214,7 @@ fn transaction(database: &Database, session: &Session) -> Option<Row> {
 fn lock_wait(database: &Database, session: &Session) -> Option<Row> {
     let blocker = database.sessions.iter().find(|other| Some(other.id) == session.blocked_by)?;
     let table = database.summaries[session.running?].statement.updated_table()?;
-    // An idle lock holder has run the same statement.
+    // If the lock holder is idle, report the waiting session's statement, which the holder ran earlier.
     let blocking_query = running_text(database, blocker).or_else(|| running_text(database, session));
     Some(row! {
         waiting_id: session.id, blocking_id: blocker.id, seconds: rounded(database.seconds_since(session.since_us)),

@@ -109,7 +109,7 @@ impl Browser<'_> {
                         true => self.columns_of(schema, table).await?,
                         false => Some(Arc::new(Schema::empty())),
                     };
-                    // It may have been dropped meanwhile.
+                    // The table may have been dropped since it was listed.
                     let Some(columns) = columns else { continue };
                     tables.append(catalog, schema, table, of, &columns).map_err(of_flight)?;
                 }
@@ -131,7 +131,7 @@ impl Browser<'_> {
         }
     }
 
-    /// None if there is no such table.
+    /// Returns a table's Arrow schema, or `None` if the table does not exist.
     async fn columns_of(&self, schema: &str, table: &str) -> Result<Option<SchemaRef>, Status> {
         let quoted = |name: &str| name.replace('`', "``");
         let mut query = self.query(&format!("SELECT * FROM `{}`.`{}`", quoted(schema), quoted(table)))?;

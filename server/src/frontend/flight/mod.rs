@@ -308,7 +308,8 @@ impl FlightService for FlightApi {
                         Ok(query) => self.run(query, &requester).await,
                         Err(error) => Err(error),
                     };
-                    // Report the progress, since a client might otherwise resend all rows.
+                    // Name the failed row in the error, so that the client does not resend the rows that were already
+                    // applied.
                     let how_far = |error: Status| match at {
                         0 => error,
                         _ => Status::new(

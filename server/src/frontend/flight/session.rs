@@ -11,7 +11,7 @@ use url::form_urlencoded;
 
 use crate::service::auth::principal::Requester;
 
-/// The cookie that has the session.
+/// The name of the cookie that stores the session options.
 const COOKIE: &str = "unum_session";
 
 /// The supported options. Their header names start with `unum-`.

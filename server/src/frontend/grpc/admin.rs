@@ -44,7 +44,8 @@ impl wire::admin_server::Admin for AdminApi {
         let address = address(&request);
         let caller = principal(&request)?;
         let mut request = ChangeRequest::try_from(request.into_inner()).map_err(from_invalid)?;
-        // Only replicas may forward on another principal's behalf. With authentication on, it cannot be anonymous.
+        // Trust `request.by` only in a request that another replica forwarded. Even then, an authenticated replica
+        // cannot forward on behalf of the anonymous principal.
         let is_handed_on = self.asks == PortRole::Peers && request.forwarded;
         if !is_handed_on || (request.by == Principal::Anybody && caller != Principal::Anybody) {
             request.by = caller;
@@ -69,7 +70,7 @@ impl wire::admin_server::Admin for AdminApi {
     }
 }
 
-/// Empty without authentication.
+/// The principal's user name, or an empty string if it has none, as when authentication is disabled.
 pub(super) fn user_name(who: &Principal) -> String {
     who.user().map(ToString::to_string).unwrap_or_default()
 }

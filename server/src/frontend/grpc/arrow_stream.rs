@@ -76,7 +76,8 @@ impl ArrowStream {
     /// Begins a stream by writing its schema.
     pub(super) fn begin(schema: &SchemaRef, encoded: &EncodedSchemas, out: &mut Vec<u8>) -> Result<Self, Status> {
         out.extend_from_slice(&encoded.get(schema)?);
-        // The encoder emits its schema with the first batch, and needs it later only for dictionaries, which results lack.
+        // The encoder emits a schema with its first batch, so encode an empty batch and discard the output. A dummy
+        // schema suffices: later batches need the schema only for dictionaries, and results contain none.
         let empty = RecordBatch::new_empty(Arc::new(Schema::empty()));
         let mut encoder =
             StreamEncoder::try_new_with_options(empty.schema_ref(), options()?).map_err(|e| does_not_encode(&e))?;

@@ -108,7 +108,7 @@ impl Admin for WaitingAdmin {
     }
 }
 
-/// Serves a replica that waits for its group, until `stop`.
+/// Serves a gRPC port of a replica that is waiting for cluster bootstrap, until `stop` is cancelled.
 pub async fn serve_founder(
     listener: Listener,
     asks: PortRole,

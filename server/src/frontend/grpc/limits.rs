@@ -32,11 +32,11 @@ const STREAMS_PER_CONNECTION_MAX: u32 = 256;
 /// Maximum streams that a peer may reset before it is disconnected. Bulk resets are cheap for it and costly for us.
 const PENDING_RESETS_MAX: usize = 256;
 
-/// A dead peer is detected after the interval plus the timeout.
+/// The interval between HTTP/2 keepalive pings. A dead peer is detected after this interval plus `KEEPALIVE_TIMEOUT`.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The connections that are accepted.
+/// Returns the stream of accepted connections, with the port's connection limits and TLS settings applied.
 pub(super) fn connections(
     listener: Listener,
     asks: PortRole,

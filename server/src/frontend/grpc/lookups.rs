@@ -150,10 +150,10 @@ struct Watched {
 /// Tracks polling to detect a stalled reader.
 #[derive(Debug, Default)]
 struct PollTracker {
-    /// When a reply was yielded that the transport has not yet followed up on.
+    /// When the latest reply was yielded. `None` once the transport is known to have sent that reply.
     waits_since: Option<Instant>,
-    /// Whether the stream has since been drained. The transport then sends the replies together, and polls again only
-    /// after they are sent.
+    /// Whether a poll has found the stream empty since the latest reply. The transport then sends the collected replies
+    /// together, and polls again only after they are sent.
     is_collected: bool,
 }
 

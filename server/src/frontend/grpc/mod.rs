@@ -33,6 +33,6 @@ pub use bootstrap::serve_founder;
 pub use limits::PortRole;
 pub use server::{Services, serve, serve_peers};
 
-// Names of earlier releases.
+// Alias for the name that earlier releases used.
 #[doc(hidden)]
 pub use self::PortRole as Asks;

@@ -9,7 +9,8 @@ use futures::stream::FuturesOrdered;
 use futures::{Stream, StreamExt};
 use unum_proto::model::NodeKey;
 
-/// With this many pushes or bytes in progress, further pushes wait in the stream's flow-control window.
+/// Maximum pushes in progress per stream. At this limit or at `BYTES_MAX`, further pushes wait in the stream's
+/// flow-control window.
 const PUSHES_MAX: usize = 64;
 const BYTES_MAX: usize = 128 * 1024;
 

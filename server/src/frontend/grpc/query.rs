@@ -64,7 +64,8 @@ impl wire::query_server::Query for QueryApi {
         let result = self.service.execute(query, requester).await.map_err(status::from_query)?;
         let (schemas, time) = (Arc::clone(&self.schemas), result.time());
         let (outbox, replies) = replies();
-        // Either task ends when the client has read the result or disconnected, or at the time limit.
+        // The task spawned in either branch ends when the client has read the result or disconnected, or at the time
+        // limit.
         if result.is_whole() {
             let whole = whole(result, &schemas).await?;
             if bytes_of(&whole) <= UNWATCHED_BYTES_MAX {

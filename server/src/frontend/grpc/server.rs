@@ -59,7 +59,8 @@ use crate::service::query::QueryService;
 /// Size limit for unauthenticated requests, which hold only a name, password or key.
 const ACCESS_MESSAGE_BYTES_MAX: usize = 4 * 1024;
 
-/// A batch of pushes fits in one HTTP/2 frame. Each frame costs its sender a system call.
+/// Maximum HTTP/2 frame size on the peer port. It fits a whole batch of pushes, because each frame costs the sender a
+/// system call.
 const PEER_FRAME_BYTES_MAX: u32 = 256 * 1024;
 
 /// Timeout for one DNS lookup.
@@ -110,7 +111,7 @@ pub async fn serve_peers(
     let replica = ReplicaServer::new(ReplicaApi { group, ingest, query, members })
         .max_decoding_message_size(REPLICA_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(REPLICA_MESSAGE_BYTES_MAX);
-    // Peers need `Admin` for forwarded changes, and late initial members need its status.
+    // Peers use `Admin` to forward changes. Initial members that start late also use it to read the cluster status.
     let admin = AdminApi { asks: PortRole::Peers, admin, backups };
     let admin = AdminServer::new(admin).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let uploads = Uploads::default();

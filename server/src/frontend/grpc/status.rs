@@ -141,7 +141,7 @@ pub(crate) fn from_inbound(error: InboundError) -> Status {
     match error {
         InboundError::Misdirected(_) => {
             refused(&error);
-            // The sender will try elsewhere.
+            // The request reached the wrong replica, so the sender will try elsewhere.
             Status::not_found(error.to_string())
         }
         InboundError::Codec(_)

@@ -60,7 +60,7 @@ impl wire::query_watch_server::QueryWatch for WatchApi {
 }
 
 impl WatchApi {
-    /// Returns only with an error.
+    /// Sends the watch's batches to the client until an error occurs. Never returns `Ok`.
     async fn send_batches(
         &self,
         mut watch: Watch,
@@ -69,7 +69,8 @@ impl WatchApi {
     ) -> Result<(), Status> {
         loop {
             let batch = watch.next().await.map_err(from_watch)?;
-            // A revoked or expired certificate closes its connection instead.
+            // Recheck the token for each batch. Certificates need no check here: revocation or expiry closes the
+            // connection.
             if let Some(token) = session_token {
                 self.log_ins.verify_token(token).map_err(Status::unauthenticated)?;
             }

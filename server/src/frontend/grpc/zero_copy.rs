@@ -25,7 +25,7 @@ const HEAD_BYTES: usize = 5;
 /// The protobuf key of `QueryReply.arrow_stream`: field 2, length-delimited.
 const ROWS_KEY: u8 = (2 << 3) | 2;
 
-/// Key and length of that field.
+/// Maximum encoded size of the protobuf key and length prefix of `QueryReply.arrow_stream`.
 const FIELD_BYTES_MAX: usize = 11;
 
 /// The rows of the message that was written last.

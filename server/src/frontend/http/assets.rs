@@ -38,7 +38,8 @@ struct Asset {
     encoded: OnceCell<Encoded>,
 }
 
-/// Computed once, so that unauthenticated requests cannot keep the replica busy with compression.
+/// An asset's ETag and gzipped contents. They are computed once, so that unauthenticated requests cannot keep the
+/// replica busy with compression.
 struct Encoded {
     etag: String,
     gzip: Vec<u8>,
@@ -76,7 +77,8 @@ pub(super) fn routes(api: QueryApi) -> Router {
 }
 
 impl Asset {
-    /// Any origin may link to the console: the files hold no data, and the policy forbids framing them.
+    /// Serves this asset. Any origin may link to the console, because its files hold no data and the content security
+    /// policy forbids framing them.
     async fn serve(&'static self, api: &QueryApi, caller: &Caller, head: &Parts) -> Result<Response, Problem> {
         // A login form on a plaintext page would send the password in the clear. TLS is on the same port.
         if api.lacks_tls(caller)

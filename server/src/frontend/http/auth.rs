@@ -113,8 +113,8 @@ impl QueryApi {
         if self.lacks_tls(caller) {
             return Err(Problem::forbidden("this cluster requires TLS; connect with https://"));
         }
-        // With authentication, a rebound page has no credentials, but it could guess passwords. With TLS, the browser
-        // has verified the name.
+        // Check the host name to prevent DNS rebinding. This matters even with authentication: the attacker's page has
+        // no credentials, but could guess passwords. With TLS, the browser has already verified the name.
         let host = origin::host(head);
         let remedy = match self.log_ins.is_needed() {
             false => "while authentication is disabled; use",
@@ -148,7 +148,7 @@ impl QueryApi {
             return match claim {
                 Claim::Nothing => Ok((Principal::Anybody, String::new())),
                 Claim::Password(user, password) if password.is_empty() => Ok((Principal::Anybody, user)),
-                // Accepting them would suggest that they had been verified.
+                // Reject credentials, or the client would assume that they had been verified.
                 Claim::Password(..) | Claim::Token(_) => Err(Problem::authentication_failed(
                     "authentication is disabled on this cluster; omit the password or token",
                 )),

@@ -11,7 +11,8 @@ use axum::http::{HeaderMap, HeaderValue};
 use unum_proto::model::ClusterId;
 use unum_proto::pki::token::TOKEN_CHARS_MAX;
 
-/// Browsers drop a cookie whose name and value exceed 4,096 bytes.
+/// Maximum token bytes per cookie. Longer tokens are split, because browsers drop a cookie whose name and value exceed
+/// 4,096 bytes.
 const PART_BYTES_MAX: usize = 4000;
 
 const PARTS_MAX: usize = TOKEN_CHARS_MAX.div_ceil(PART_BYTES_MAX);

@@ -158,7 +158,7 @@ async fn serve_one(
         }
         (Opening::Tls, None) => {
             wrong_protocol::log_unexpected_tls(&caller.host());
-            // Clients recognize the plaintext 400 response that follows.
+            // Serve the connection as plain HTTP. The TLS handshake then gets a 400 response, which clients recognize.
             Either::Left(connection)
         }
         (Opening::Plain(protocol), _) if protocol != Protocol::Http1 => {

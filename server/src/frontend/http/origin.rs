@@ -34,7 +34,7 @@ impl Initiator {
     pub(super) fn of(head: &Parts, is_tls: bool) -> Result<Self, Problem> {
         let header = |name| head.headers.get(name).map(|value| value.as_bytes());
         let is_own = |origin: &[u8]| {
-            // An https origin without TLS is a proxy that terminates it.
+            // Accept an `https` origin on a plaintext connection too, because a proxy may have terminated TLS.
             let authority = origin.strip_prefix(b"https://").or(origin.strip_prefix(b"http://").filter(|_| !is_tls));
             authority.is_some_and(|authority| authority.eq_ignore_ascii_case(host(head).as_bytes()))
         };

@@ -128,7 +128,7 @@ async fn render(
 /// Renders all metrics in the Prometheus text format, with the process's current resource usage.
 pub(super) fn metrics_text(metrics: &PrometheusHandle) -> String {
     process::record();
-    // The exporter's counters are integers, and whole seconds are too coarse for this one.
+    // Format the CPU counter here, because the exporter's counters are integers and whole seconds are too coarse.
     let cpu = process::cpu_seconds().map(|seconds| {
         format!(
             "# HELP process_cpu_seconds_total CPU time used by the process, in seconds\n\

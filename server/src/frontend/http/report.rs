@@ -33,19 +33,20 @@ use crate::service::query::{self, Part, QueryService};
 
 const BODY_BYTES_MAX: usize = 64 * 1024;
 
-/// Reports that one replica builds at a time. More are rejected.
+/// Maximum number of reports that a replica builds concurrently. Further requests are rejected.
 const CONCURRENT_MAX: usize = 2;
 
-/// The time for all queries of a report.
+/// Timeout for all queries of a report together.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The time for one query. It is shorter, so that one slow query fails only its own table.
+/// Timeout for one query. It is shorter than `TIMEOUT`, so that a slow query fails only its own table of the report.
 const QUERY_TIMEOUT_MS: u32 = 60_000;
 
 /// The HTML report has inline styles and SVG, but no scripts.
 const POLICY: &str = "sandbox; default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'";
 
-/// Set to `failed` or `withheld` if the report has such parts.
+/// The response header that marks an incomplete report. Its value, `failed` or `withheld`, is the status of the missing
+/// parts.
 const INCOMPLETE: HeaderName = HeaderName::from_static("unum-report-incomplete");
 
 #[derive(Debug, Deserialize)]

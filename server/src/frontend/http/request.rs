@@ -34,7 +34,7 @@ const CHANGE_KEY: &str = "idempotency-key";
 
 const CHANGE_KEY_BYTES_MAX: usize = 1024;
 
-/// Digits that a double keeps.
+/// Maximum number of significant decimal digits in an `f64`.
 const DIGITS_MAX: usize = 17;
 
 const EXAMPLE: &str = r#"{"sql": "SELECT ?", "params": ["a"], "timeout_ms": 5000}"#;
@@ -128,7 +128,7 @@ fn is_form_part(line: &str) -> bool {
     line.starts_with("Content-Disposition: form-data")
 }
 
-/// The key of a change, if there is one.
+/// Returns the value of the `Idempotency-Key` header, if present.
 pub(super) fn change_key(headers: &HeaderMap) -> Result<Option<&[u8]>, Problem> {
     let mut keys = headers.get_all(CHANGE_KEY).iter().map(HeaderValue::as_bytes);
     let (key, other) = (keys.next(), keys.next());

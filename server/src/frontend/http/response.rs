@@ -186,7 +186,7 @@ impl ResultEncoder {
             rows.left = 0..0;
             return arrow.write(&rows.cells.batch).map_err(of_arrow).map(|()| false);
         }
-        // The last row exceeds the chunk size.
+        // Reserve extra space, because the last row of a chunk runs past `PIECE_BYTES`.
         self.reserve(rows, PIECE_BYTES + PIECE_BYTES / 4);
         let columns = rows.cells.columns()?;
         let plain = rows

@@ -45,7 +45,7 @@ impl QueryApi {
         self.cookie(caller).read(headers).map(|token| self.log_ins.session(&token))
     }
 
-    /// Other pages must not be able to log a browser in or out.
+    /// Rejects requests that do not come from the console, so that other web pages cannot log a browser in or out.
     fn require_console(&self, caller: &Caller, head: &Parts) -> Result<(), Problem> {
         match self.check_origin(caller, head)? {
             Initiator::Console => Ok(()),
@@ -104,7 +104,8 @@ async fn log_out(
     Ok((StatusCode::NO_CONTENT, api.cookie(&caller).write(&head.headers, "", Duration::ZERO)).into_response())
 }
 
-/// Middleware that renews the cookie after a successful POST of the console, which has then passed the origin checks.
+/// Middleware that renews the session cookie after a successful POST from the console. Success implies that the request
+/// passed the origin checks.
 pub(super) async fn renew(
     State(api): State<QueryApi>,
     Extension(caller): Extension<Caller>,

@@ -31,7 +31,8 @@ use crate::service::auth::principal::Requester;
 use crate::service::query::{self, Head};
 use crate::service::watch::{self, Batch, Interval, ResumeToken, Watch};
 
-/// Each stream occupies one of the port's 256 connections. The others are left for health checks and queries.
+/// Maximum concurrent watch streams. Each occupies one of the port's 256 connections, and the remaining connections are
+/// left for health checks and queries.
 const STREAMS_MAX: usize = 128;
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
@@ -161,7 +162,7 @@ impl EventStream {
     }
 }
 
-/// An event up to its first change.
+/// Formats the start of a server-sent event, up to the opening bracket of its `changes` array.
 fn event_start(batch: &Batch) -> String {
     let Batch { header, footer, is_snapshot, rows, .. } = batch;
     let (name, columns) = if *is_snapshot {

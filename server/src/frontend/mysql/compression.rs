@@ -11,7 +11,7 @@ use super::packet::{ConnectionError, HEAD_BYTES, PACKET_BYTES_MAX, PAYLOAD_BYTES
 /// Header size: compressed length, sequence number and uncompressed length.
 const COMPRESSED_HEAD_BYTES: usize = 7;
 
-/// Shorter payloads are not worth compressing.
+/// Minimum payload size for compression, in bytes. Shorter payloads are not worth compressing.
 const COMPRESSED_FROM: usize = 50;
 
 /// A fast zstd level, since compression adds to query latency.

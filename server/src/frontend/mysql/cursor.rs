@@ -9,13 +9,13 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::error::Failure;
 
-/// The limit on the rows of all open cursors in this process.
+/// Memory limit for the rows buffered by all open cursors in this process.
 const BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// What a row costs in addition to its packet: its slot in the queue, and the allocator's bookkeeping.
 const ROW_OVERHEAD_BYTES: usize = 48;
 
-/// One permit per byte.
+/// The memory budget shared by all open cursors, with one permit per byte.
 static MEMORY: Semaphore = Semaphore::const_new(BYTES_MAX);
 
 /// The unfetched rows of a result, as packets.

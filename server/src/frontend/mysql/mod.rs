@@ -117,6 +117,6 @@ async fn one(connection: Connection, services: &Services, stop: &CancellationTok
     Session::new((services, &open), wire, (host, shown, both), guest).run(schema, stop).await
 }
 
-// Names in earlier releases.
+// Aliases for the names that earlier releases used.
 #[doc(hidden)]
 pub use self::{Authenticator as Doorkeeper, error as failure};

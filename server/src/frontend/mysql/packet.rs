@@ -4,7 +4,7 @@ use std::io;
 
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
 
-/// Bytes of a packet that a client may send: a statement, or the values of one.
+/// Maximum size of a client packet, which holds a statement or its parameter values.
 pub(super) const PACKET_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
 
 /// Maximum payload per packet. Longer payloads continue in the next packet.

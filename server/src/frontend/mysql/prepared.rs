@@ -15,7 +15,7 @@ use super::error::Failure;
 use super::wire::PACKET_BYTES_MAX;
 use crate::service::query;
 
-/// Statements that one connection may have prepared.
+/// Maximum number of prepared statements per connection.
 const STATEMENTS_MAX: usize = 1_024;
 
 /// Total size limit of a connection's prepared statements, including long data.

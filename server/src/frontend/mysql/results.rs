@@ -322,7 +322,7 @@ fn moment(time: NaiveDateTime) -> Binary {
     )
 }
 
-/// The rows of two columns of text.
+/// Converts a two-column batch to pairs of strings. Returns no pairs for any other column count.
 pub(super) fn pairs(batch: &RecordBatch) -> Result<Vec<(String, String)>, unum_sql::Error> {
     let cells = BatchCells::new(batch.clone())?;
     let columns = cells.columns()?;

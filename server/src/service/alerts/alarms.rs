@@ -17,7 +17,7 @@ const HOLD: Duration = Duration::from_secs(15);
 pub(super) enum Scope {
     /// This replica's own alarms.
     Replica,
-    /// Findings, the heartbeat and the remaining alarms.
+    /// Findings, the heartbeat and all alarms that do not have `Replica` scope.
     Cluster,
 }
 
@@ -48,7 +48,8 @@ fn severity_of(kind: AlarmKind) -> Severity {
     }
 }
 
-/// The raised alarms with their messages. Without a leader, those of the cluster are unknown.
+/// Returns the raised alarms of `scope` with their messages. Returns `None` for cluster scope while there is no leader,
+/// because the cluster's alarms are then unknown.
 pub(super) fn raised(group: &Group, rules: &Rules, scope: Scope) -> Option<Vec<(AlarmKey, String)>> {
     let own = group.own_alarms();
     let alarms = match scope {
@@ -92,7 +93,7 @@ pub(super) struct Sighting {
 /// The alarms that were raised recently.
 pub(super) struct Recent {
     alarms: BTreeMap<AlarmKey, Sighting>,
-    /// The start of the uninterrupted observation.
+    /// The time since which the alarms have been observed without a gap.
     known_since: Instant,
     /// Whether the observation has lasted long enough to show that an alarm is absent.
     is_settled: bool,
@@ -140,7 +141,8 @@ pub(crate) fn alarm_of(rule: &Rule) -> Option<AlarmKind> {
 mod tests {
     use super::*;
 
-    /// Every 5 s, the alarm is raised (`x`), absent (`.`) or unknown (`?`). It is firing, cleared or neither.
+    /// Each character is a 5 s step. In the script, the alarm is raised (`x`), absent (`.`) or unknown (`?`). In the
+    /// expected output, it is firing (`f`), cleared (`c`) or neither (`-`).
     #[test]
     fn alarm_fires_or_clears_only_after_a_lasting_change() {
         let key = AlarmKey { alarm: "silent".into(), replica: 1, item: String::new(), severity: Severity::Warning };

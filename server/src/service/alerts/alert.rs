@@ -20,7 +20,7 @@ const FINDING_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// alarms.
 const ALARM_LIFETIME: Duration = Duration::from_secs(15 * 60);
 
-/// Tolerates two lost heartbeats.
+/// How long the heartbeat alert stays active without being resent. It is long enough to tolerate two lost heartbeats.
 pub(super) const HEARTBEAT_LIFETIME: Duration = Duration::from_secs(100);
 
 /// The cluster's identity as it appears in alerts.
@@ -45,17 +45,17 @@ impl Origin {
 
 pub(super) type Fields = BTreeMap<&'static str, String>;
 
-/// Labels identify an alert, so values that change are annotations.
+/// An alert that is ready to send. Its labels identify it, so values that change belong in the annotations.
 #[derive(Debug)]
 pub(super) struct Alert {
-    /// Equal for an alert's firing and resolution, and for repeated deliveries.
+    /// An ID that stays the same across the alert's firing, its resolution and repeated deliveries.
     pub(super) id: String,
     pub(super) labels: Fields,
     pub(super) annotations: Fields,
     pub(super) url: Option<String>,
     pub(super) started_at_us: i64,
     pub(super) ended_at_us: Option<i64>,
-    /// How long Alertmanager keeps it active without a repetition.
+    /// How long Alertmanager keeps the alert active unless it is resent.
     pub(super) lifetime: Duration,
 }
 

@@ -28,9 +28,10 @@ const CLUSTER_ID: &str = "cluster_id";
 pub(super) struct Alertmanager {
     has_heartbeat: bool,
     repeat_at: Instant,
-    /// Oldest first.
+    /// Recently resolved alerts that are still being resent, oldest first.
     resolved: VecDeque<(Instant, Alert)>,
-    /// When a restored cluster next looks for the original's alerts. `None` once there are none.
+    /// When a restored cluster next checks Alertmanager for alerts left by the original cluster. `None` once no such
+    /// alerts remain.
     orphan_check_at: Option<Instant>,
 }
 
@@ -57,7 +58,7 @@ impl Alertmanager {
         let origin = &origin();
         // After a failure, the next call sends again.
         self.repeat_at = now;
-        // An empty request also shows whether the settings work.
+        // Post even without a heartbeat, because an empty request still verifies the destination's settings.
         post(client, origin, self.has_heartbeat.then(|| Alert::heartbeat(origin)).as_slice()).await?;
 
         let ended = changes.iter().filter(|notice| notice.ended_at_us.is_some());
@@ -137,8 +138,8 @@ struct Listed {
     updated_at: String,
 }
 
-/// Resolves the alerts that the original cluster sent after the backup, unless it still repeats them. Returns whether
-/// any remain.
+/// After a restore, resolves the alerts that the original cluster sent after the backup and no longer resends. Returns
+/// whether any of the original cluster's alerts remain active.
 async fn resolve_orphans(client: &mut Client, origin: &Origin) -> anyhow::Result<bool> {
     let body = client.get(&[("filter", &format!("unum_cluster=\"{}\"", origin.label))]).await?;
     let mut foreign: Vec<Listed> = tokio::task::spawn_blocking(move || serde_json::from_slice(&body)).await??;

@@ -91,15 +91,17 @@ impl Health {
     }
 }
 
-/// The largest offset that the local clock has from more than half of these clocks.
+/// The lower median of the local clock's offsets from `clocks`. More than half of the clocks differ by at least this
+/// much.
 fn offset_from_most(clocks: impl Iterator<Item = RemoteClock>) -> Duration {
     let mut offsets: Vec<_> = clocks.map(|remote| remote.offset(clock::now_us())).collect();
     offsets.sort_unstable();
     offsets.get(offsets.len().saturating_sub(1) / 2).copied().unwrap_or_default()
 }
 
-/// Among the members that have the destination, prefers one that can deliver, then the leader, then the lowest ID. A
-/// leader whose settings are unknown, such as one of version 0.2.0, is assumed to send.
+/// Chooses the replica that sends alerts to `destination`. Among the members configured with it, prefers one that can
+/// deliver, then the leader, then the lowest ID. A leader whose settings are unknown, such as one running version
+/// 0.2.0, is assumed to be the sender.
 fn choose_sender(leader: ReplicaId, members: &BTreeMap<ReplicaId, Destinations>, destination: u64) -> ReplicaId {
     let ranks = members.iter().filter_map(|(id, all)| Some((!all.get(&destination)?, *id != leader, *id)));
     ranks.min().filter(|_| members.contains_key(&leader)).map_or(leader, |(.., id)| id)

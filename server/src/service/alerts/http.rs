@@ -112,7 +112,7 @@ fn read(path: &Path) -> anyhow::Result<String> {
 }
 
 impl Endpoint {
-    /// Blocks, because it reads files.
+    /// Builds a request to this endpoint. Blocks on file reads.
     fn request(&self, method: Method) -> anyhow::Result<RequestBuilder> {
         let url = match &self.address {
             Address::Public(url) | Address::Secret(url) => url.clone(),
@@ -125,7 +125,8 @@ impl Endpoint {
             .user_agent(concat!("unumd/", env!("CARGO_PKG_VERSION")))
             .redirect(reqwest::redirect::Policy::none())
             .tls_built_in_root_certs(has_tls && self.ca_file.is_none());
-        // Chat services are often reachable only through a proxy. Without TLS, it would see the secret URL.
+        // Allow a proxy only for HTTPS webhooks. Chat services often require a proxy, but without TLS the proxy would
+        // see the secret URL.
         if !has_tls || matches!(self.address, Address::Public(_)) {
             client = client.no_proxy();
         }
@@ -149,7 +150,7 @@ impl Endpoint {
 /// An HTTP client for one destination. Its errors never contain the URL, which may be secret.
 pub(super) struct Client {
     endpoint: Endpoint,
-    /// From the `Date` header of the last successful response.
+    /// The destination's clock, read from the `Date` header of the last successful response.
     pub(super) clock: Option<RemoteClock>,
     pub(super) has_responded: bool,
 }

@@ -40,7 +40,7 @@ use self::settings::Kind;
 pub(crate) use self::settings::{AlertsSection, Settings, WebhookSections};
 use crate::service::cluster::peer_monitor::PeerMonitor;
 
-/// How soon a change of the findings, alarms or leader takes effect.
+/// How often to poll for changes to the findings, the alarms and the leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How often heartbeats and Alertmanager's active alerts are repeated.

@@ -54,7 +54,8 @@ pub(super) struct Outbox {
     /// The alarms that the destination knows as firing, with their start times.
     alarms: BTreeMap<AlarmKey, i64>,
     resolved_through: u64,
-    /// A version of the findings that has been delivered completely. It makes an idle poll cheap.
+    /// The latest version of the findings that was fully delivered. Comparing against it keeps polling cheap while
+    /// nothing changes.
     delivered: Option<Rules>,
     /// Whether a delivery has happened since the progress was last stored.
     pub(super) is_unsaved: bool,
@@ -189,7 +190,7 @@ impl Outbox {
     }
 }
 
-/// A finding that was purged or evicted keeps only what identifies its alert.
+/// Copies a purged or evicted finding without its measured values, keeping the fields that identify its alert.
 fn without_values(finding: &Finding) -> Arc<Finding> {
     let row = finding.row.clone().map(|row| RuleRow { value: String::new(), reference: String::new(), ..row });
     Arc::new(Finding { row, resolution: 0, ..finding.clone() })

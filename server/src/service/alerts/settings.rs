@@ -14,7 +14,7 @@ use super::http::{Address, Credentials, Endpoint, parse_url};
 
 const WEBHOOKS_MAX: usize = 32;
 
-/// All three sections.
+/// The combined `[alerts]`, `[alertmanager]` and `[[webhook]]` configuration.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Settings {
     pub(super) alerts: AlertsSection,
@@ -35,7 +35,8 @@ impl From<AlertmanagerSection> for Settings {
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Destination {
-    /// Equal on replicas with equal settings. It is stored, so its computation must not change.
+    /// A hash of the destination's settings, so replicas with equal settings agree on it. It is persisted, so its
+    /// computation must not change.
     pub(super) id: u64,
     /// For logs. Contains no secret.
     pub(super) name: String,

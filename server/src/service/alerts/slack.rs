@@ -10,7 +10,7 @@ use super::alert::{Alert, Origin};
 /// The maximum number of alerts listed for one rule or alarm.
 const LISTED_PER_NAME_MAX: usize = 3;
 
-/// Slack splits longer messages.
+/// Maximum size of a message's text. Slack splits longer messages.
 const TEXT_BYTES_MAX: usize = 3_900;
 
 const SPAN_BYTES_MAX: usize = 400;
@@ -56,9 +56,9 @@ fn section(alerts: &[&Alert]) -> String {
     text
 }
 
-/// Firing alerts come first, by severity.
+/// Formats alerts as one Slack message, with firing alerts first, ordered by severity.
 pub(super) fn text(origin: &Origin, alerts: &[Alert]) -> String {
-    // The resolution of a problem that has already recurred would mislead.
+    // Keep only the latest alert for each label set, so that a problem that has recurred is not shown as resolved.
     let latest: BTreeMap<_, _> = alerts.iter().map(|alert| (&alert.labels, alert)).collect();
     let mut groups = BTreeMap::<_, Vec<&Alert>>::new();
     for alert in latest.values() {
@@ -87,7 +87,7 @@ mod tests {
     use super::super::AlertsSection;
     use super::*;
 
-    /// The entities are those of Slack's "Formatting text for app surfaces".
+    /// The expected HTML entities come from Slack's guide "Formatting text for app surfaces".
     #[test]
     fn alert_text_cannot_inject_slack_mentions_links_or_formatting() {
         for (text, expected) in [

@@ -100,7 +100,8 @@ impl Stream<'_> {
         loop {
             ticker::next(POLL_INTERVAL).await;
             let chosen = self.health.sender(*id);
-            // A new sender must not report a finding as active that its predecessor has resolved.
+            // A new sender first passes a read barrier, so that it does not report a finding as active after the
+            // previous sender resolved it.
             let is_sender = chosen == Some(group.replica())
                 && (was_sender || group.read_barrier(Instant::now() + RETRY_INTERVAL).await.is_ok());
             was_sender = is_sender;
@@ -118,7 +119,8 @@ impl Stream<'_> {
                 continue;
             }
             let outbox = outbox.get_or_insert_with(|| match kind {
-                // Alertmanager ignores the resolution of an alert that it never had, but a new webhook would show it.
+                // Skip past resolutions for a new webhook, which would display them. Alertmanager ignores the
+                // resolution of an alert that it never received.
                 Kind::Alertmanager { .. } => Outbox::new(*min_severity, rules.counters().notified_through),
                 Kind::Webhook(_) => Outbox::new(*min_severity, rules.counters().last_resolution),
             });
@@ -159,7 +161,8 @@ impl Stream<'_> {
         let (origin, client, destination) = (|| self.origin(), &mut sender.client, self.destination.name.as_str());
         let (sent, pause) = match &mut sender.protocol {
             Protocol::Alertmanager(to) => (to.update(client, origin, current, outbox).await, RETRY_INTERVAL),
-            // A webhook may have shown the message despite the error, and chat services limit the request rate.
+            // Back off exponentially: a webhook may have displayed the message despite the error, and chat services
+            // limit the request rate.
             Protocol::Webhook(to) => {
                 let backoff = RETRY_INTERVAL.saturating_mul(2u32.saturating_pow(sender.failures));
                 (to.update(client, origin, current, outbox).await, backoff.min(REPEAT_INTERVAL))

@@ -21,9 +21,9 @@ const SUMMARIZED_MAX: usize = 10_000;
 
 pub(super) struct Webhook {
     format: Format,
-    /// Set while changes or the next heartbeat are waiting.
+    /// When the pending changes or the next heartbeat are due to be sent. `None` if nothing is pending.
     due_at: Option<Instant>,
-    /// Halved whenever the receiver rejects a body as too large.
+    /// Maximum alerts per message. Halved whenever the receiver rejects a body as too large.
     batch_alerts: usize,
 }
 

@@ -21,16 +21,18 @@ use crate::service::pushed_rows;
 /// The rule whose findings apply when the analysis is not called from a rule.
 const BUILTIN_RULE: &str = "incident";
 
-/// A node that has pushed one of these is a database.
+/// Tables that describe a database's workload. A node that has pushed any of them is treated as a database.
 const WORKLOAD_TABLES: [&str; 4] = ["status", "statements_summary", "session_samples", "session_activity"];
 
 /// The other tables that show symptoms.
 const SYMPTOM_TABLES: [&str; 3] = ["replication", "lock_waits", "database_errors"];
 
-/// No further group of nodes is started after this time, so that a widespread incident has a result before a rule's timeout.
+/// Time limit after which the analysis starts no further group of nodes, so that a widespread incident yields a result
+/// before the rule times out.
 const TIME_MAX: Duration = Duration::from_secs(30);
 
-/// The subject of the caveat about omitted nodes. They get an analysis of their own.
+/// The subject of the caveat that reports omitted nodes. That caveat is dropped, because the omitted nodes are analyzed
+/// separately.
 const OMITTED_SUBJECT: &str = "Findings";
 
 /// The latest sample is out of date after two intervals plus this grace period.
@@ -108,14 +110,14 @@ pub(super) async fn analyze(queries: &Queries<'_>) -> Result<Outcome, Error> {
     }
 
     let after_us = timeline.current_after_us(recent);
-    // An incident between two evaluations is reported too.
+    // Also report incidents that began and ended since the rule's previous evaluation.
     let previous = caller.rule().and_then(|name| caller.rules().rule(name)).filter(|rule| rule.sample_id > 0);
     let reported_after_us = previous.map_or(after_us, |rule| rule.sampled_at_us.min(after_us));
     // Earlier samples were screened by the previous evaluation, unless it failed or left nodes out.
     let is_screened = previous.is_some_and(|rule| rule.status() == RuleStatus::Ok);
     let unscreened = is_screened.then_some(Timestamp(reported_after_us));
     let mut outcome = diagnose_groups(queries, &timeline, groups(&timeline, recent, &databases, unscreened)).await?;
-    // An incident that began in skipped samples may be part of the reference.
+    // Warn about skipped samples: an incident that began in them may now be part of the reference period.
     if previous.is_some_and(|rule| rule.status() == RuleStatus::Ok && timeline.precedes(recent, rule.sampled_at_us)) {
         let why =
             "the analysis fell behind and skipped samples; run diagnose() for them, or raise the history interval";
@@ -145,13 +147,14 @@ pub(super) async fn analyze(queries: &Queries<'_>) -> Result<Outcome, Error> {
 struct Group {
     period: Period,
     members: BTreeSet<String>,
-    /// Whether the queries read all nodes, instead of listing most of them.
+    /// Whether the queries read all nodes instead of filtering by a long list of `members`.
     is_fleet: bool,
     /// Where screening starts, if not at the start of the period.
     since: Option<Timestamp>,
 }
 
-/// The databases without findings come first, then those that have waited longest for a confirmation.
+/// Groups the databases by analysis period. Databases without findings come first, then the groups whose open findings
+/// were confirmed least recently.
 fn groups(
     timeline: &Timeline,
     recent: Period,
@@ -163,7 +166,8 @@ fn groups(
         by_period.entry(timeline.following(recent, &database.findings)).or_default().insert(name.clone());
     }
     let group = |(period, members): (Period, BTreeSet<String>)| {
-        // The end of an open incident can be too weak to pass the screening by itself.
+        // Screen the whole period if a database has an open finding, because the incident's latest samples alone may be
+        // too weak to detect.
         let since = unscreened.filter(|_| members.iter().all(|name| databases[name].open().next().is_none()));
         Group { period, members, is_fleet: period == recent, since }
     };
@@ -205,8 +209,8 @@ async fn diagnose_groups(
     Ok(outcome)
 }
 
-/// Pairs a node's incidents, given by kind and onset, with the open findings that they continue: the one of the same
-/// kind, or else one that was still seen after the onset.
+/// Matches a node's incidents, given as kind and onset, to the open findings that they continue. Prefers a finding of
+/// the same kind, and otherwise takes a finding that was last seen after the incident's onset.
 fn continued<'a>(incidents: &[(&str, i64)], mut open: Vec<&'a Finding>) -> BTreeMap<usize, &'a Finding> {
     let mut pairs = BTreeMap::new();
     for needs_same_kind in [true, false] {

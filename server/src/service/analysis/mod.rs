@@ -62,7 +62,8 @@ impl Analyzer for ReportAnalyzer {
     }
 }
 
-/// The leader's clock can be ahead of this replica's.
+/// The time of the latest sample, or 0 if there is none. It comes from the leader's clock, which can be ahead of this
+/// replica's.
 fn latest_sample_us(caller: &Caller) -> i64 {
     caller.state().history().latest().map_or(0, |sample| sample.at_us)
 }

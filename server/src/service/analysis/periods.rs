@@ -58,7 +58,7 @@ impl Timeline {
         })
     }
 
-    /// The period of a node with these findings, oldest first.
+    /// The analysis period for a node with `findings`, which must be sorted oldest first.
     pub(super) fn following(&self, recent: Period, findings: &[&Finding]) -> Period {
         let open = findings.iter().filter(|finding| finding.resolution == 0 && self.pins(finding, recent.end));
         let start = open.map(|finding| self.start_of(finding)).fold(recent.start, usize::min);
@@ -69,7 +69,8 @@ impl Timeline {
         }
     }
 
-    /// The whole duration of a finding, with the reference that it was found with.
+    /// Builds a request that covers a finding's whole duration, using the reference period against which the finding
+    /// was detected.
     pub(super) fn request_for_finding(&self, finding: &Finding, earlier: &[&Finding], nodes: Nodes) -> Option<Request> {
         let end = if finding.resolution > 0 { self.position(finding.last_seen_at_us) } else { self.recent()?.end };
         let start = self.start_of(finding);
@@ -95,7 +96,8 @@ impl Timeline {
         self.position(at_us) < period.start
     }
 
-    /// Whether the analysis of an open finding no longer sees its onset, and the changes before it.
+    /// Whether an open finding is so old that the analyzed period no longer includes its onset or the changes that
+    /// preceded it.
     pub(super) fn has_lost_onset(&self, recent: Period, finding: &Finding) -> bool {
         self.start_of(finding) + FOLLOWED_INTERVALS_MAX < recent.end
     }
@@ -117,7 +119,8 @@ impl Timeline {
         }
     }
 
-    /// Moves a reference back until it overlaps no finding. An earlier incident in it would hide a recurrence.
+    /// Returns the end of the reference period, moved back until the period overlaps no finding. An earlier incident
+    /// inside the reference period would hide a recurrence.
     fn reference_end(&self, start: usize, findings: &[&Finding], now: usize) -> usize {
         findings.iter().rev().filter(|finding| self.pins(finding, now)).fold(start, |end, finding| {
             let overlaps = finding.last_seen_at_us > self.0[end.saturating_sub(REFERENCE_INTERVALS_MAX)];

@@ -122,7 +122,7 @@ typed_rows! {
     "details": Text, "The report's finding as JSON" => json;
 }
 
-/// Only describes the result; it is not a registered table.
+/// The result schema of `history.diagnose`. It is not registered as a table.
 pub(super) static TABLE: SystemTable = SystemTable {
     schema: "history",
     name: "diagnose",

@@ -27,7 +27,8 @@ use crate::service::audit::sink::AuditSink;
 /// Retention of one replica's entries at feature level 1.
 const LEVEL_1_RETENTION: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: 90 * 24 * 3_600_000 };
 
-/// Rejections per second from one address that get their own row immediately. Further ones are counted.
+/// Maximum rejections per second and address that each get their own row. Further rejections are aggregated into a
+/// count.
 const ROWS_PER_ADDRESS_PER_S: u32 = 4;
 
 /// How often aggregated entries are flushed.
@@ -36,7 +37,7 @@ const FLUSH_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of addresses whose entries are counted separately.
 const ADDRESSES_MAX: usize = 1_000;
 
-/// Different entries of one address that are counted separately.
+/// Maximum number of distinct aggregated entries per address. Further entries are merged into a generic one.
 const DISTINCT_PER_ADDRESS_MAX: usize = 4;
 
 /// Maximum number of unpublished entries. Without a leader nothing commits, but rejections can still accumulate.
@@ -45,7 +46,8 @@ const WAITING_MAX: usize = 10_000;
 /// Size limit of the statement and of each other string in an entry.
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// The lower limit for rejected requests, which are cheap to send and must not fill the log.
+/// Replaces `TEXT_BYTES_MAX` for rejected requests. It is smaller, because such requests are cheap to send and must not
+/// fill the log.
 const REFUSED_TEXT_BYTES_MAX: usize = 200;
 
 /// How long committing an entry by itself may take.
@@ -96,7 +98,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Stands for different entries with this address and kind of outcome, without attributing them to one user.
+    /// Converts the entry to a generic one for aggregation, keeping only its address and kind of outcome.
     fn anonymized(self) -> Self {
         let outcome = match self.outcome {
             done @ (Outcome::Done | Outcome::Committed) => done,
@@ -112,7 +114,7 @@ impl Entry {
 pub enum Outcome {
     /// The action succeeded.
     Done,
-    /// It was done, and its command has added the entry to the table.
+    /// The action succeeded, and its Raft command has already added the entry to the audit table.
     Committed,
     /// The action was rejected for this reason.
     Refused(String),
@@ -166,7 +168,7 @@ impl Pending<'_> {
     ///
     /// The entry of a successful change is committed before this returns, or queued if there is no quorum.
     pub async fn commit<T>(mut self, group: &Group, result: &Result<T, ProposeError>) {
-        // Also recorded if the client disconnects while the entry is being committed.
+        // Leave the entry in the guard, so that it is still recorded if the client disconnects during the commit.
         let Some(entry) = &mut self.entry else { return };
         entry.outcome = Outcome::of_proposal(result);
         if result.is_ok()
@@ -264,7 +266,7 @@ impl AuditLog {
             || (by_itself_per_second > 0
                 && self.0.rates.take(&format!("{outcome} {address}"), by_itself_per_second, now).is_ok());
         let mut waiting = self.0.waiting.lock();
-        // Rejections must leave room for changes.
+        // Rejections may fill only half of the queue, which leaves space for successful changes.
         if by_itself && waiting.rows.len() < if is_done { WAITING_MAX } else { WAITING_MAX / 2 } {
             waiting.rows.push(row(at_us, 1, &entry));
             return;

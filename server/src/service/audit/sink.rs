@@ -89,6 +89,6 @@ impl Sink {
     }
 }
 
-// Names in earlier releases.
+// Alias for the name that earlier releases used.
 #[doc(hidden)]
 pub use AuditSink as Journal;

@@ -7,7 +7,8 @@ use unum_sdk::certs::private_files;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Runs as long as the replica. If renewal keeps failing, the `certificate_ends` alarm follows.
+/// Periodically renews the replica's certificate when it is due. If renewal keeps failing, the `certificate_ends` alarm
+/// is eventually raised.
 pub async fn run(certificates: Certificates) {
     loop {
         let certificates = certificates.clone();

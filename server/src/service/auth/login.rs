@@ -258,7 +258,8 @@ pub(crate) fn network_of(address: &str) -> String {
     }
 }
 
-/// A mismatch with stale accounts does not prove that the password is wrong: the client should try another replica.
+/// The error for a password mismatch. Without a quorum the accounts may be stale, so the client gets the barrier error
+/// and can try another replica.
 fn rejection(no_quorum: Option<BarrierError>) -> LogInError {
     no_quorum.map_or(LogInError::Wrong, LogInError::Barrier)
 }
@@ -287,9 +288,10 @@ impl Inner {
         }
     }
 
-    /// The current accounts or, without a quorum, this replica's last known ones and the reason.
+    /// Returns a state with the current accounts. Without a quorum, returns this replica's latest state together with
+    /// the barrier error.
     ///
-    /// A login names the password's revision, so one with a superseded password is rejected by any newer state.
+    /// A login records its password's revision, so any newer state rejects a login that used a superseded password.
     async fn accounts(&self) -> (Arc<State>, Option<BarrierError>) {
         match self.group.read_barrier(Instant::now() + QUORUM_TIMEOUT).await {
             Ok(state) => (state, None),

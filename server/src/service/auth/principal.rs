@@ -86,6 +86,6 @@ pub async fn speaks_for(group: &Group, who: &Principal, node: &NodeKey) -> Resul
     Ok(Box::pin(granted(group, who, says)).await?)
 }
 
-// Names of earlier releases.
+// Aliases for the names that earlier releases used.
 #[doc(hidden)]
 pub use self::{AuthorizationError as Ungranted, Requester as Asker};

@@ -37,11 +37,12 @@ type Columns = &'static [(&'static str, DataType, &'static str)];
 
 /// A table that Unum publishes.
 struct Published {
-    /// As it is stored: with the comments of [`RELEASED_COMMENTS`].
+    /// The stored schema, whose column comments come from [`RELEASED_COMMENTS`].
     schema: Arc<TableSchema>,
-    /// `schema` and the columns of later feature levels, if the table has any and accepts no others.
+    /// `schema` plus the columns that later feature levels added. `None` if there are no such columns or if `is_open`
+    /// is set.
     extended: Option<Arc<TableSchema>>,
-    /// With the comments that users see.
+    /// The column definitions, with the current comments that users see.
     columns: Columns,
     /// Whether publishers may add columns.
     is_open: bool,
@@ -201,7 +202,7 @@ fn shown(value: &Value) -> String {
     format!("{text} of type {of}")
 }
 
-// Names of earlier releases.
+// Alias for the name that earlier releases used.
 #[doc(hidden)]
 pub use self::is_permanent as stays;
 

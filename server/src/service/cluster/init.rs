@@ -54,7 +54,8 @@ pub struct Group {
     pub founders: BTreeMap<ReplicaId, String>,
     /// The members known so far.
     pub members: Vec<KnownMember>,
-    /// If this replica bootstraps it: the highest feature level that all responding members support.
+    /// The highest feature level that all responding members support. Set only on the replica that bootstraps the
+    /// cluster.
     pub initial_level: Option<FeatureLevel>,
 }
 
@@ -364,6 +365,6 @@ impl InitialMember {
     }
 }
 
-// Names of earlier releases.
+// Alias for the name that earlier releases used.
 #[doc(hidden)]
 pub use self::InitialMember as Founder;

@@ -40,7 +40,8 @@ pub struct Advertised {
 #[derive(Debug, Clone, Default)]
 pub struct PeerMonitor(Arc<Mutex<Shared>>);
 
-// Part of the released API. Each update is a single assignment, so a panic leaves no partial state.
+// These impls are part of the released API. They hold because each update is a single assignment, so a panic leaves no
+// partial state.
 impl std::panic::UnwindSafe for PeerMonitor {}
 impl std::panic::RefUnwindSafe for PeerMonitor {}
 
@@ -57,13 +58,13 @@ struct Shared {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Peer {
     pub(crate) is_reachable: bool,
-    /// As of the last response.
+    /// The peer's clock, as of its last response.
     pub(crate) clock: Option<RemoteClock>,
-    /// As of the last response.
+    /// The health of the peer's alert destinations, as of its last response.
     pub(crate) destinations: Option<Destinations>,
     listen: Option<SocketAddr>,
     cannot_sign: bool,
-    /// Newest first.
+    /// The round-trip times of the latest probes, newest first.
     round_trips: [Duration; SAMPLES],
 }
 
@@ -124,13 +125,13 @@ async fn probe(group: &Group, member: &Member, mut peer: Peer) -> (ReplicaId, Pe
             peer.clock = status.now_us.map(|now_us| RemoteClock::new(now_us, started.elapsed()));
             peer.destinations = status.alert_destinations.map(|destinations| destinations.is_working);
         }
-        // The `silent` alarm covers this.
+        // Ignore the error, because the `silent` alarm already reports an unreachable member.
         Err(_) => (peer.is_reachable, peer.round_trips) = (false, Default::default()),
     }
     (member.id, peer)
 }
 
-/// A member that listens on all interfaces serves clients at the host of its peer address.
+/// Returns a member's client endpoint. If the member listens on all interfaces, the host comes from its peer address.
 pub(crate) fn endpoint(peer_addr: &str, listen: SocketAddr) -> Option<String> {
     let (host, _) = peer_addr.rsplit_once(':')?;
     Some(if listen.ip().is_unspecified() { format!("{host}:{}", listen.port()) } else { listen.to_string() })

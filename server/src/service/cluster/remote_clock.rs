@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A reading from a response. It stays valid when the local wall clock is stepped.
+/// A reading of a remote host's clock, taken from a response. It stays valid when the local wall clock is stepped.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RemoteClock {
     read_us: i64,

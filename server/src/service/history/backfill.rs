@@ -52,7 +52,8 @@ pub(super) async fn run(service: HistoryService) {
                     }
                 }
             }
-            // The newest block first. Within a block, a delta follows its base.
+            // Fetch the newest block first. Within a block, fetch in ascending order, so that each delta follows its
+            // base.
             let mut wanted = wanted;
             wanted.sort_by_key(|sample| (Reverse(block_of(sample.id)), sample.id));
             has_failed |= !fetch(&service, &history, &wanted, &survey).await;

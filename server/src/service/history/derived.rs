@@ -29,7 +29,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 /// For each file that could not be built: the time of the last attempt, and the pause after it.
 type Failures = HashMap<(TableName, RangeInclusive<u64>), (Instant, Duration)>;
 
-/// Separate from the service's error type, which is released and exhaustive.
+/// A failure to build a derived file. It is a separate type, because the service's error enum is released and
+/// exhaustive, and so cannot gain variants.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error(transparent)]

@@ -18,7 +18,7 @@ pub(super) const EXPORTS_MAX: usize = 2;
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A client that reads nothing for this long loses its slot.
+/// How long an export waits for its client to read before it aborts and frees its slot.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 const PIECE_BYTES: usize = 256 * 1024;
@@ -83,7 +83,8 @@ impl HistoryService {
         Ok(receiver)
     }
 
-    /// Other background jobs run while the client reads each row group.
+    /// Streams a block's export to `sender` from the background queue. Other background jobs can run while the export
+    /// waits for the client to read a row group.
     async fn export_to(&self, sender: Sender, history: History, block: u64) -> Result<(), Error> {
         let (store, cluster, background) =
             (self.store.clone(), self.group.cluster_id().to_string(), self.group.background());

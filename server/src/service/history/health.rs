@@ -23,7 +23,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// for the whole retention period.
 const ALARM_DURATION: Duration = Duration::from_secs(3600);
 
-/// With a short sample interval, a brief stall of the host must not raise an alarm.
+/// The minimum write delay at which a sample counts as late. It keeps a brief host stall from raising an alarm when the
+/// sample interval is short.
 const LATE_AFTER_MIN: Duration = Duration::from_secs(10);
 
 /// The number of largest tables that get their own size metric.
@@ -108,7 +109,8 @@ struct Lag {
 }
 
 impl Lag {
-    /// Returns the alarm's value. The alarm lasts until the next sample can be late too, so that it does not flap.
+    /// Returns how many seconds the last late sample waited, or `None` if no alarm is due. To avoid flapping, the alarm
+    /// stays raised until the next sample has had time to become late too.
     fn observe(&mut self, latest: u64, settled: u64, late_after: Duration, now: Instant) -> Option<u64> {
         self.timed = self.timed.into_iter().chain([(latest, now)]).find(|(id, _)| *id > settled);
         if let Some(waited) = self.timed.map(|(_, since)| now - since).filter(|waited| *waited >= late_after) {
@@ -139,14 +141,15 @@ impl Losses {
     }
 }
 
-/// The consecutive samples that end with the latest. Older blocks, which a baseline keeps, do not count.
+/// The unbroken run of samples that ends with the latest sample. It excludes older blocks that only a baseline retains.
 #[derive(Clone, Copy, Default)]
 struct Window {
     first_id: u64,
     samples: u64,
-    /// The age of the first sample by the sample index's elapsed time, which a wrong wall clock cannot advance.
+    /// The age of the first sample. It is measured with the sample index's elapsed time, which a wrong wall clock
+    /// cannot advance.
     age_s: u64,
-    /// Whether the retention period reaches back to an expired sample.
+    /// Whether a sample has expired although it is still within the retention period.
     is_short: bool,
 }
 
@@ -186,7 +189,7 @@ impl Limits {
 #[derive(Default)]
 struct Retention {
     first_id: u64,
-    /// The limits at the last early expiry, and the end of its alarm.
+    /// The limits in effect when samples last expired early, and the time at which the resulting alarm clears.
     unmet: Option<(Limits, Instant)>,
 }
 

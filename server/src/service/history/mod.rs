@@ -63,7 +63,7 @@ pub struct HistoryService {
     is_low_on_space: Arc<AtomicBool>,
     free_bytes: Arc<AtomicU64>,
     export_slots: Arc<Semaphore>,
-    /// The state of the latest sample until the rule evaluator takes it.
+    /// Holds the catalog state of the latest sample until the rule evaluator consumes it.
     unevaluated: watch::Sender<Option<Arc<State>>>,
 }
 

@@ -11,7 +11,7 @@ use unum_raft::{Group, Member};
 
 use super::transfer::{BLOCKS_PER_LIST_MAX, Files};
 
-/// Short, because the member that is being removed is often unreachable.
+/// Timeout for listing a member's history files. It is short, because the member being removed is often unreachable.
 const LIST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Checks that the other members have every sample that `leaving` has. An unreachable member may always leave.

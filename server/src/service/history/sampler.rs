@@ -15,14 +15,15 @@ use unum_proto::stored::history_step::Kind as Step;
 use super::HistoryService;
 use crate::service::pushed_rows;
 
-/// How soon a change of the policy or the leader takes effect.
+/// How often to check for a change of the history policy or the leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The number of samples taken at a short interval after a source is added, because a chart needs several samples.
 const EARLY_SAMPLES: u64 = 3;
 const EARLY_INTERVAL_S: u64 = 8;
 
-/// Early samples end once this many nodes have sources, which bounds their cost.
+/// The number of nodes with sources beyond which a new node triggers no `EARLY_SAMPLES`. This bounds the cost of those
+/// samples.
 const EARLY_NODES_MAX: usize = 20;
 
 fn nodes_with_sources(state: &State) -> usize {

@@ -25,7 +25,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a deletion that freed nothing. Some file systems free space with a delay.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
 
-/// The bounds of the space that history leaves above the disk reserve. Between them, it is an eighth of the reserve.
+/// Lower bound of the headroom: the free space that history leaves above the disk reserve. The headroom is an eighth of
+/// the reserve, clamped between this value and `HEADROOM_BYTES_MAX`.
 const HEADROOM_BYTES_MIN: u64 = 4 * 1024 * 1024;
 const HEADROOM_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
@@ -35,9 +36,10 @@ pub(super) struct Space {
     free: u64,
     /// The size of deleted files that are still being read. It becomes free when their readers finish.
     retired: u64,
-    /// With less free space, a sample is skipped.
+    /// The free space below which samples are skipped.
     minimum: u64,
-    /// With less free space, the Raft store cannot be compacted. Only recent blocks may use the difference.
+    /// The free space below which the Raft store cannot be compacted. Only recent blocks may use the space between
+    /// `preferred` and `minimum`.
     preferred: u64,
 }
 
@@ -120,7 +122,8 @@ impl HistoryService {
         }
     }
 
-    /// Deletes the files that have no sample of the index. A file stays even if its samples are marked as lost.
+    /// Deletes each file whose samples are all absent from the sample index. A file is kept if its samples are only
+    /// marked as lost.
     async fn delete_expired(&self) {
         let (history, index) = (self.index(), self.index());
         let is_needed = move |info: &UnitInfo| {
@@ -141,7 +144,8 @@ impl HistoryService {
         }
     }
 
-    /// Returns whether a block of this replica was deleted or has expired.
+    /// Tries to free disk space by dropping this replica's oldest expirable block. Returns whether the block was
+    /// deleted or expired.
     async fn give_up_block(&self, space: Space) -> bool {
         let (history, mut sizes) = (self.index(), self.block_bytes());
         let expirable = history.expirable_blocks();

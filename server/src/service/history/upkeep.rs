@@ -97,8 +97,8 @@ pub(super) fn is_valid(history: &History, own: SampleRef) -> bool {
     own.id > history.latest_id() || is_indexed(history, own)
 }
 
-/// The samples of the next block to seal. A block with a lost sample stays open: if that sample's delta returns, it
-/// needs the files before it.
+/// Returns the samples of the next block to seal. A block with a lost sample stays unsealed: if that sample's delta
+/// file is recovered, reading it requires the preceding files.
 fn next_to_seal(store: &Store, history: &History) -> Option<Vec<SampleRef>> {
     let finished = history.blocks().into_iter().filter(|block| !store.is_complete(*block)).find_map(|block| {
         let samples = history.samples_in(samples_of(block)).map(SampleRef::from);
@@ -108,8 +108,8 @@ fn next_to_seal(store: &Store, history: &History) -> Option<Vec<SampleRef>> {
     finished.or_else(|| store.list().into_iter().find_map(|info| shared_samples(info, history)))
 }
 
-/// The samples to keep of a block whose other samples contradict the index. After a restore, a block from the old
-/// cluster can have samples from before and after the backup.
+/// For a block that partly contradicts the sample index, returns the samples that still match. This happens after a
+/// restore, when a block from the old cluster has samples from both before and after the backup.
 fn shared_samples(info: UnitInfo, history: &History) -> Option<Vec<SampleRef>> {
     // Two histories that have diverged never agree again.
     let mut samples = info.samples;

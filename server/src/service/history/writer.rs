@@ -13,7 +13,8 @@ use unum_sql::increases::SampleWriter;
 use super::space::Space;
 use super::{Error, HistoryService, derived};
 
-/// A sample that was written within this time, or a third of the interval, leaves time to store its increases.
+/// The write duration below which there is still time to store a sample's counter increases. A third of the sample
+/// interval applies instead if that is longer.
 const PROMPT_WRITE: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(service: HistoryService) {
@@ -25,7 +26,7 @@ pub(super) async fn run(service: HistoryService) {
     loop {
         let state = pending.next().await;
         let mut has_time = false;
-        // A restart replays markers whose files exist.
+        // Skip a sample whose file already exists, as happens when a restart replays the Raft log.
         if let Some(sample) = state.history().latest().copied().filter(|sample| !service.store.has(sample.into())) {
             let started = Instant::now();
             writer = match service.space().await.is_some_and(Space::fits_sample) || service.make_space().await {

@@ -8,21 +8,23 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// A smaller batch is no sign of load, and delays nothing.
+/// The minimum size of an in-flight batch that makes the next batch wait. A smaller batch does not indicate load.
 const PUSHES_MIN: usize = 4;
 
-/// A batch of this size gains less from growing than from overlapping the previous one's syncs.
+/// The batch size at which a batch starts without waiting. At this size, overlapping with the previous batch's disk
+/// syncs gains more than growing further.
 const PUSHES_ENOUGH: usize = 32;
 
-/// With a distant leader or a slow disk, overlapping two batches gains more than merging them.
+/// The maximum time to wait for the previous batch. With a distant leader or a slow disk, overlapping two batches gains
+/// more than merging them.
 const WAIT_MAX: Duration = Duration::from_millis(20);
 
-/// The latest batch that later pushes gather behind.
+/// The completion token and wait deadline of the latest in-flight batch. Later pushes accumulate until either fires.
 #[derive(Debug, Default)]
 pub(super) struct Gather(Option<(CancellationToken, Instant)>);
 
 impl Gather {
-    /// Records a batch, which is in flight until the result is dropped.
+    /// Records the start of a batch, which counts as in flight until the returned guard is dropped.
     pub(super) fn start(&mut self, pushes: usize) -> Option<DropGuard> {
         (pushes >= PUSHES_MIN).then(|| {
             let (decided, _) = self.0.insert((CancellationToken::new(), Instant::now() + WAIT_MAX));

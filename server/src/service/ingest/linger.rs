@@ -12,17 +12,19 @@ use unum_proto::model::NodeKey;
 /// How long after its arrival the first push of a batch may still wait.
 const LINGER: Duration = Duration::from_millis(30);
 
-/// A batch with this many pushes stops waiting. Otherwise the delay could slow clients that loop over many nodes to
-/// the rate of a fleet, and keep them there.
+/// The number of pushes at which a batch stops waiting. Without this limit, the delay could slow a client that loops
+/// over many nodes until it resembles a fleet of agents, so that it would keep being delayed.
 pub(super) const ENOUGH_PUSHES: usize = 4;
 
 /// The period over which the load is measured.
 const WINDOW: Duration = Duration::from_secs(1);
 
-/// With fewer nodes in a window, a batch would rarely gain a push.
+/// The minimum number of nodes that must push within a `WINDOW` for batches to wait. With fewer nodes, waiting would
+/// rarely add a push.
 const NODES_MIN: usize = 40;
 
-/// An agent merges its feeds into one or two pushes. More in one window indicate a client that pushes in a loop.
+/// Maximum pushes per `WINDOW` for a node to count as an agent, which merges its feeds into one or two pushes. More
+/// pushes indicate a client that pushes in a loop.
 const PUSHES_PER_NODE_MAX: usize = 2;
 
 /// The recent delta pushes of one queue.
@@ -30,7 +32,7 @@ const PUSHES_PER_NODE_MAX: usize = 2;
 pub(super) struct Linger {
     window_start: Option<Instant>,
     pushes: HashMap<NodeKey, usize>,
-    /// Whether the previous window had the load of a fleet.
+    /// Whether at least `NODES_MIN` agents pushed in the previous window.
     is_fleet: bool,
 }
 

@@ -212,7 +212,8 @@ impl IngestService {
         if let Some(why) = self.disk.exhausted() {
             return Ticket::Rejected(Err(exhausted(format!("replica {replica}: {why}"))));
         }
-        // This replica may only lag, so the publisher should try another one.
+        // Reject with a retryable error: this replica may not have applied the new feature level yet, so the publisher
+        // should try another replica.
         if !push.deltas.is_empty()
             && let Err(invalid) = self.feature_level().require(FeatureLevel::V2, "delta pushes")
         {

@@ -18,8 +18,8 @@ impl ShedPushes {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Maintains the alarm as long as the replica runs. It takes two consecutive periods, because an election also
-    /// delays pushes; a longer absence of the leader has its own alarm.
+    /// Updates the overload alarm until the replica stops. The alarm requires shed pushes in two consecutive periods,
+    /// because an election also delays pushes. A longer time without a leader has its own alarm.
     pub(super) async fn watch(self, group: Group) {
         let mut previous = 0;
         loop {

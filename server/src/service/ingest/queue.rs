@@ -20,7 +20,8 @@ use crate::service::builtin_tables;
 /// Batch size limit. Lowering it cuts throughput for 1 KiB pushes; raising it delays later entries.
 const BATCH_BYTES: usize = 192 * 1024;
 
-/// `apply` copies the base of a delta. Charging a share of it bounds the time that one batch of small deltas takes.
+/// The number of bytes in a delta's base rows that count as one byte of batch size. `apply` copies the base rows, so
+/// counting them bounds the time to apply a batch of small deltas.
 const BASE_BYTES_PER_BATCH_BYTE: usize = 128;
 
 /// Maximum pushes per batch.

@@ -7,7 +7,8 @@ use crate::service::builtin_tables;
 
 const NOTES_MAX: usize = 8;
 
-/// Compares a push with the catalog before it is applied. The notes name no other node, which the publisher may not see.
+/// Returns notes about columns that are widened to text, by comparing a push with the catalog before the push is
+/// applied. The notes never name another node, because the publisher may lack permission to see it.
 pub(super) fn notes(state: &State, push: &Push) -> Vec<String> {
     let mut notes = Vec::new();
     let node = &push.node.key;
@@ -26,7 +27,8 @@ pub(super) fn notes(state: &State, push: &Push) -> Vec<String> {
             let usual = Some(known.data_type).filter(is_typed).or(previous.filter(is_typed));
             let (instead_of, cause) = match usual {
                 Some(usual) if column.data_type == DataType::Text => (usual, format!("node {node} pushed strings")),
-                // The strings came first, and they outlast this push if another node has rows.
+                // An earlier push of strings widened the column. It stays text after this push if another node has
+                // rows.
                 None if known.data_type == DataType::Text
                     && is_typed(&column.data_type)
                     && facts.widened.is_some()

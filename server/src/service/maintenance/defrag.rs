@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The poll interval when no wasted space is allowed. Tests use it to compact continuously under any load.
 const EAGER_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Even a compact store occupies twice the size of its live data.
+/// The ratio of a store's size to its live data, even right after compaction.
 const SPACE_AMPLIFICATION: u64 = 2;
 
 /// Compact only if the current load would not refill the reclaimed space within this many intervals.
@@ -27,7 +27,7 @@ const FREE_BYTES: u64 = 32 * 1024 * 1024;
 /// Delay before retrying an abandoned compaction.
 const RETRY_PAUSE: Duration = Duration::from_secs(600);
 
-/// The result of the last rewrite. Another rewrite of as much live data would not be smaller.
+/// The sizes after the last compaction. Compacting the same amount of live data again would not yield a smaller store.
 #[derive(Debug, Default, Clone, Copy)]
 struct Rewrite {
     live_bytes: u64,
@@ -37,7 +37,8 @@ struct Rewrite {
 /// The store size above which a rewrite reclaims space.
 fn size_limit(live_bytes: u64, spare_bytes: u64, last: Rewrite) -> u64 {
     let limit = SPACE_AMPLIFICATION * live_bytes + spare_bytes;
-    // The log is purged in steps, so a rewrite can copy data that is deleted right afterwards.
+    // Ignore the last compaction's size if the live data has since halved. The log is purged in steps, so a compaction
+    // can copy data that is deleted right afterwards.
     let has_shrunk = live_bytes < last.live_bytes / 2;
     if has_shrunk { limit } else { limit.max(last.store_bytes + spare_bytes / 2) }
 }

@@ -95,7 +95,8 @@ fn expires_soon(certificates: &Certificates, now_us: i64) -> Option<u64> {
     let (from, until) = certificates.holds()?;
     let soon = match *certificates.naming() {
         IdentityMap::Own => EXPIRY_WARNING,
-        // External CAs may issue for hours and renew with a third left. At a sixth, renewal was missed.
+        // An external CA may issue certificates that last only hours, and renew them with a third of their lifetime
+        // left. If only a sixth is left, the renewal was missed.
         IdentityMap::Rules(..) => EXPIRY_WARNING.min(until.saturating_sub(from) / 6),
     };
     hours_left(until, soon, now_us)

@@ -40,7 +40,7 @@ pub async fn run(group: Group, disk: DiskSpace) {
         if !watch.is_due(&state, Instant::now()) {
             continue;
         }
-        // A new leader scans every node, and there may be 100,000.
+        // Poll on a blocking thread, because a new leader scans every node, and there may be 100,000.
         let mut looking = std::mem::take(&mut watch);
         let looked = tokio::task::spawn_blocking(move || {
             let silences = looking.poll(&state, Instant::now());
@@ -81,7 +81,7 @@ struct Watch {
 struct LastPush {
     push: (u64, u64),
     at: Instant,
-    /// Its place in [`Watch::due`].
+    /// The time of this node's entry in [`Watch::due`], if it has one.
     due: Option<Instant>,
 }
 

@@ -15,10 +15,11 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Columns per command. The rest waits for the next round.
+/// Maximum columns to narrow per command. The remaining columns wait for the next iteration.
 const COLUMNS_PER_COMMAND_MAX: usize = 256;
 
-/// Runs as long as the replica, and acts while it is the leader.
+/// While this replica leads, restores the original types of columns that were widened to text. Runs until the replica
+/// stops.
 pub async fn run(group: Group, disk: DiskSpace) {
     loop {
         ticker::next(INTERVAL).await;
@@ -33,7 +34,7 @@ pub async fn run(group: Group, disk: DiskSpace) {
             Ok(places) if !places.is_empty() => places,
             _ => continue,
         };
-        // With this cutoff, the sweep drops nothing as unused.
+        // A cutoff of 0 keeps the sweep from dropping unused tables or columns.
         let proposal = Proposal::sweep(clock::now_us(), 0, places);
         match tokio::time::timeout(PROPOSE_TIMEOUT, group.propose(&proposal)).await {
             Ok(Ok(_)) => {}
@@ -45,7 +46,8 @@ pub async fn run(group: Group, disk: DiskSpace) {
 
 fn candidates(state: &State) -> Vec<SchemaObject> {
     let of_tables = state.tables.iter().flat_map(|(name, table)| {
-        // The first check is cached, and spares a scan of the table for as long as it has strings.
+        // Check `nodes_with_strings` first. Its result is cached, which avoids a table scan while the column still
+        // holds strings.
         let is_restorable = move |(position, _): &(usize, _)| {
             chunks::nodes_with_strings(state, table, *position).next().is_none()
                 && state.restorable_type(name, *position).is_some()

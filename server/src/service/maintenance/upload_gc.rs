@@ -50,7 +50,7 @@ pub async fn run(group: Group) {
 struct Watch(BTreeMap<(NodeKey, TableName), (UploadProgress, Instant)>);
 
 impl Watch {
-    /// Takes note of new parts; returns the tables whose next one did not come in time.
+    /// Records each upload's progress, and returns the uploads whose next part has timed out.
     fn poll(&mut self, state: &State, now: Instant) -> Vec<Abandoned> {
         self.0.retain(|(node, table), _| state.unfinished(node, table).is_some());
         let mut abandoned = Vec::new();

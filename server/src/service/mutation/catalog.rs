@@ -33,7 +33,7 @@ pub async fn make(
     attempts(author, proposal, revoked).await.map_err(|error| author.tries.reported_error(error))
 }
 
-/// The starting point of a change of feature level 2.
+/// The result of [`start`]: whether the change was already applied or is new.
 #[derive(Debug)]
 pub enum Start {
     /// An earlier attempt has made the change, and this state contains it.
@@ -95,7 +95,8 @@ pub fn check_node(group: &Group, node: &str) -> Result<(), String> {
     }
 }
 
-/// `revoked` is a replica whose revocation must not cost the quorum.
+/// Proposes a change with retries, and returns a state that includes it. If `revoked` is set, first checks that
+/// revoking that replica would not lose quorum.
 async fn attempts(
     author: &Author<'_>,
     proposal: impl Fn() -> Proposal<Result<Changed, String>>,

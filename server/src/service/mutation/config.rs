@@ -209,7 +209,8 @@ fn check_replicas(own: &LocalReplica, state: &State, assignments: &[Assignment])
     (own.go_together)(&settings, &changed).map_err(|why| refused(why.to_string()))
 }
 
-/// A setting of the only replica that has published counts as cluster-wide, so members that publish later inherit it.
+/// Warns if members that have not published their settings yet will inherit this change. A change counts as
+/// cluster-wide if it targets every replica that has published, even if that is only one.
 fn inheritance_warning(group: &Group, state: &State, assignments: &[Assignment]) -> Option<String> {
     let is_assigned = |node: &NodeKey| assignments.iter().any(|assignment| assignment.nodes.contains(node));
     let members = group.members().members.into_iter().map(|member| NodeKey::of_replica(member.id));
@@ -375,6 +376,6 @@ fn settings_by_key(rows: Vec<RecordBatch>, value: &str) -> Result<Vec<Assignment
     Ok(by_key.into_iter().map(assignment).collect())
 }
 
-// Names of earlier releases.
+// Alias for the name that earlier releases used.
 #[doc(hidden)]
 pub use self::CommittedChange as Made;

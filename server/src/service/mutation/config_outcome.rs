@@ -14,10 +14,10 @@ use unum_sql::tables::unum::config::changes::is_failed;
 use crate::service::error::Error;
 use crate::service::pushed_rows::rows;
 
-/// Starts the warning by which clients recognize a failure. It is documented, and must not change.
+/// The warning prefix by which clients recognize a failed change. It is documented, and must not change.
 const FAILURE: &str = "the change did not succeed: ";
 
-/// Starts the entry of `cluster_sources.unavailable` for an account that cannot change settings.
+/// The prefix of the entry in `cluster_sources.unavailable` that reports that an account cannot change settings.
 const NO_PRIVILEGE: &str = "config: SET CONFIG ";
 
 const NODES_NAMED_MAX: usize = 3;
@@ -27,7 +27,8 @@ fn targets(state: &State, change: ChangeId) -> impl Iterator<Item = (&Setting, &
     state.config.targets.get(&change).into_iter().flatten().map(|(setting, target)| (setting, target.as_ref()))
 }
 
-/// Whether `WAIT` goes on. It outlasts a gap in a rollout's evidence, which can close by itself.
+/// Whether `WAIT` should keep waiting for the change. It keeps waiting while a rollout's monitoring data is missing or
+/// stale, because the data may still arrive.
 pub(super) fn is_awaited(state: &State, change: ChangeId) -> bool {
     if let Some(rollout) = state.active_rollout(change) {
         return !rollout.is_paused && rollout.state() != RolloutState::Untested;

@@ -4,7 +4,8 @@ use unum_catalog::State;
 use unum_catalog::rbac::{AccountChange, Privilege, Scope, Tables};
 use unum_proto::model::CLUSTER_PREFIX;
 
-/// The grantor holds each privilege, so the warnings reveal nothing new.
+/// Returns warnings about privileges that have no effect. The grantor holds each privilege, so the warnings leak no
+/// information.
 pub(super) fn warnings(change: &AccountChange, state: &State) -> Vec<String> {
     let privileges = change.granted().into_iter().flat_map(|granted| &granted.privileges);
     let warning = |privilege: &Privilege| match privilege {
@@ -23,7 +24,8 @@ pub(super) fn warnings(change: &AccountChange, state: &State) -> Vec<String> {
     privileges.filter_map(warning).collect()
 }
 
-/// Describes the missing object, and the statement that lists the existing ones. `PUSH` usually precedes its nodes.
+/// If a privilege names an object that does not exist, returns a message and a statement that lists the existing
+/// objects. `PUSH` is exempt, because it is usually granted before its nodes exist.
 fn missing_object(privilege: &Privilege, state: &State) -> Option<(String, &'static str)> {
     const NODES: &str = "SELECT node_type, id FROM nodes";
     match privilege {

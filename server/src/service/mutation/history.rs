@@ -112,7 +112,8 @@ fn resolve(service: &HistoryService, history: &History, action: &HistoryAction) 
     })
 }
 
-/// Baselines may use half of the byte budget. `apply` cannot check this, because it does not know file sizes.
+/// Rejects a baseline if all baselines together would pin more than half of the history's size limit. `apply` cannot
+/// check this, because it does not know file sizes.
 fn check_pinned_bytes(service: &HistoryService, history: &History, first: u64, last: u64) -> Result<(), Error> {
     let is_pinned = |block: u64| (block_of(first)..=block_of(last)).contains(&block) || history.is_pinned(block);
     let pinned: u64 =

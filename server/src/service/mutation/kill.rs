@@ -18,7 +18,7 @@ use super::catalog::{self, Start};
 use super::{Author, PAUSE};
 use crate::service::error::Error;
 
-/// The time for the agent's report to commit.
+/// The time allowed for committing the agent's report of a kill's outcome.
 const REPORT_WITHIN: Duration = Duration::from_secs(2);
 
 /// The number of nodes that the error for a plain `KILL` suggests.
@@ -49,7 +49,7 @@ fn no_session(why: String) -> Error {
 fn target(state: &State, kill: &KillSession) -> Result<KillTarget, Error> {
     let KillSession { node: name, session_id, query_only, .. } = kill;
     let has_name = |node: &NodeKey| node.id.as_str() == name || node.to_string() == *name;
-    // A name overrides another node's instance label.
+    // Match by node name first, and by instance label only if no node has this name.
     let is_name = state.nodes.keys().any(|node| has_name(node) && state.is_there(node));
     let is_named = |node: &&NodeKey| match is_name {
         true => has_name(node),

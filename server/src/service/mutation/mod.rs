@@ -99,7 +99,8 @@ impl Author<'_> {
         unum_sql::active_roles(&self.query.session)
     }
 
-    /// An earlier attempt has made the change, and from feature level 2 on also its audit log entry.
+    /// Records that an earlier attempt committed the change. From feature level 2 on, that attempt also committed the
+    /// audit log entry.
     fn mark_already_committed(&self, state: &State) {
         self.tries.handle.set_audit_committed(state.level() >= FeatureLevel::V2);
     }
@@ -170,7 +171,7 @@ impl<'a> AttemptLog<'a> {
                 let why = format!("one attempt got no response ({unanswered}) and a retry was rejected ({error})");
                 Error::ChangeUnknown(why)
             }
-            // The state machine's own text is stored, so it cannot carry the remedy.
+            // Append the remedy here, because the state machine's error text is persisted and cannot change.
             (Error::Sql(unum_sql::Error::Denied(denied)), None) => {
                 unum_sql::Error::from(Denied(format!("{denied}; ask an administrator to run the statement"))).into()
             }
@@ -179,7 +180,7 @@ impl<'a> AttemptLog<'a> {
     }
 }
 
-// Names of earlier releases.
+// Aliases for the names that earlier releases used.
 #[doc(hidden)]
 pub use self::{AttemptLog as Tries, replica_settings as own};
 

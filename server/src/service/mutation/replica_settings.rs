@@ -21,6 +21,6 @@ pub struct LocalReplica {
     pub go_together: ClusterValidator,
 }
 
-// Names of earlier releases.
+// Alias for the name that earlier releases used.
 #[doc(hidden)]
 pub use self::LocalReplica as Own;

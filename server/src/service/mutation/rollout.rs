@@ -19,7 +19,7 @@ use crate::service::error::Error;
 use crate::service::pushed_rows::rows;
 use crate::service::rollout::TABLES;
 
-/// The guard needs this many samples from before the change.
+/// The minimum number of history samples that the rollout guard needs from before the change.
 const SAMPLES_MIN: u64 = 3;
 
 /// The built-in rule that sends the guard's alerts.
@@ -33,7 +33,7 @@ fn session_roles(author: &Author<'_>) -> Option<String> {
     author.query.session.variables.get(unum_sql::ACTIVE_ROLES).cloned()
 }
 
-/// A rollout without its values.
+/// A planned rollout, without the setting values that it will apply.
 pub(super) struct Plan(StartRollout);
 
 impl Plan {
@@ -109,7 +109,7 @@ fn stage_bounds(sizes: &[Canary], nodes: usize, standbys: usize) -> Vec<usize> {
     ends.chain([0, standbys]).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// Refuses a rollout whose first stage the guard could not judge.
+/// Rejects a rollout if the rollout guard would lack the data to evaluate its first stage.
 fn check_evidence(
     author: &Author<'_>,
     clause: &RolloutClause,

@@ -7,7 +7,8 @@ use unum_proto::model::{CONFIG_TABLE, NodeKey, TableName, ValueRef};
 
 use crate::service::error::Error;
 
-/// Refuses a canary for a shared setting, and otherwise returns a warning for each one.
+/// Returns a warning for each assigned setting that all servers of a database cluster share. With a canary, such a
+/// setting is an error instead.
 pub(super) fn check(state: &State, assignments: &[Assignment], has_canary: bool) -> Result<Vec<String>, Error> {
     let shared = assignments.iter().filter(|one| one.nodes.iter().any(|node| is_shared(state, node, &one.key)));
     let judge = |Assignment { key, .. }: &Assignment| match has_canary {

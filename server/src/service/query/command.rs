@@ -81,7 +81,8 @@ impl QueryTask {
     }
 
     async fn begin_snapshot(&self, mut session: SqlSession) -> Result<(), Error> {
-        // Other protocols can move to another replica between statements.
+        // A snapshot requires a MySQL connection, because clients of other protocols can switch replicas between
+        // statements.
         let Some(connection) = self.requester.connection else {
             let warning =
                 format!("{} (snapshot transactions require a MySQL connection)", transaction::NO_TRANSACTIONS);

@@ -16,7 +16,8 @@ pub(super) fn cpu_wait(thread: i32) -> Option<Duration> {
     schedstat(&format!("/proc/self/task/{thread}/schedstat"), 1)
 }
 
-/// Adds up the CPU time of tasks, which can change threads, and records it when the last of them has ended.
+/// Sums the CPU time of a set of tasks, which can move between threads. Records the total in a histogram when the last
+/// task ends.
 pub(super) struct CpuMeter {
     total: Mutex<Option<Duration>>,
     histogram: metrics::Histogram,

@@ -49,7 +49,7 @@ impl Replica {
         if !unum_sql::transaction::has_snapshot(&query.session) {
             return Ok(fresh);
         }
-        // The statements of a connection have its ID.
+        // Snapshots are keyed by connection ID, which is also the ID of each statement on that connection.
         let pinned = self.log.snapshots().get(handle.id).map_err(|expired| Error::refused(expired.to_string()))?;
         let mut state = State::clone(&pinned);
         state.accounts.clone_from(&fresh.accounts);
@@ -69,7 +69,7 @@ impl Replica {
                 tracked.finish();
                 Ok(value)
             }
-            // A described statement is counted when it runs.
+            // Do not record a statement that was only described. It is recorded when it runs.
             (Ok(value), ResultMode::Columns) => {
                 tracked.withdraw();
                 Ok(value)
@@ -87,7 +87,7 @@ impl Replica {
 /// Records a failure and returns the error for the client. The statement has left `processlist` by then.
 pub(super) fn fail(tracked: Tracked, error: Error) -> Error {
     let handle = tracked.query();
-    // A cancelled operator only sees that it gets no more memory, so the cause comes from the handle.
+    // Take the cause from the handle, because an operator of a cancelled query sees only a failed memory reservation.
     let error = match handle.end.get() {
         Some(end @ (End::Killed | End::Deadline(_) | End::Interrupted(_) | End::OverMemory(_))) => {
             error_of(end, handle.id)

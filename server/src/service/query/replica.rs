@@ -37,7 +37,7 @@ pub(super) struct Replica {
     pub(super) audit: AuditLog,
     pub(super) history: Arc<HistoryService>,
     live: Arc<dyn unum_sql::Live>,
-    /// Spares each query a search of the metrics registry.
+    /// The histogram of read barrier latency, cached to avoid a metrics registry lookup for each query.
     barrier_seconds: OnceLock<metrics::Histogram>,
 }
 

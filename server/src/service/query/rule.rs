@@ -22,11 +22,12 @@ use crate::service::rules::follows_incidents;
 /// The limits of one evaluation.
 #[derive(Clone, Copy)]
 struct Limits {
-    /// The time without waiting for a CPU.
+    /// The time limit, excluding time spent waiting for a CPU.
     time: Duration,
-    /// The time including that wait. A long evaluation has low priority, and gets a tenth of a contended core.
+    /// The wall-clock limit, including time spent waiting for a CPU. A long evaluation has low priority, and gets a
+    /// tenth of a contended core.
     wall_time: Duration,
-    /// `None` for the replica's limit for a query.
+    /// The memory limit, or `None` to use the replica's per-query limit.
     memory_bytes: Option<NonZeroU64>,
 }
 
@@ -44,7 +45,7 @@ impl Limits {
     }
 }
 
-/// How often the wait is measured.
+/// How often to measure the time that an evaluation has spent waiting for a CPU.
 const TICK: Duration = Duration::from_millis(50);
 
 impl QueryService {
@@ -52,7 +53,7 @@ impl QueryService {
     pub(crate) async fn evaluate_rule(&self, name: &str, rule: &Rule, sample: &Arc<State>) -> RuleResult {
         let started = Instant::now();
         let mut result = self.try_rule(name, rule, sample).await;
-        // A brief stall of the host must not raise an alarm.
+        // Retry once after a timeout, so that a brief stall of the host does not raise an alarm.
         if result.is_err()
             && !follows_incidents(rule)
             && started.elapsed() >= Limits::QUERY.time

@@ -73,7 +73,8 @@ impl QueryTask {
                     Ended::Done => {}
                     // Propagate the panic to this task's waiter.
                     Ended::Panicked(what) => std::panic::resume_unwind(Box::new(what)),
-                    // This task's pool is closed next, which reports the shutdown.
+                    // The replica is shutting down. Wait until this task's own pool closes too, which reports the
+                    // shutdown.
                     Ended::Closed => std::future::pending().await,
                 }
             }
@@ -249,7 +250,7 @@ impl QueryTask {
         let head = Head::new(self.replica.header(revision, &execution.head.coverage), &execution.head);
         let mut warnings = execution.head.coverage.warnings;
         let footer = move |rows: usize, stream: Option<RowStream>| {
-            // A watch often waits for rows that do not exist yet.
+            // Omit the hint for a watch, which often waits for rows that do not exist yet.
             let stream = stream.filter(|_| self.result_mode != ResultMode::WatchedRows);
             warnings.extend(stream.and_then(RowStream::into_hint));
             self.footer(rows as u64, warnings, None)

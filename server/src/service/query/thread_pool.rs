@@ -11,7 +11,8 @@ use unum_sql::running::Start;
 
 use crate::service::query_registry::{HELD_MAX, QueryHandle};
 
-/// Must fit the deepest allowed syntax tree with a debug build's large frames. Unused stack costs no memory.
+/// The stack size of pool threads. It must fit the deepest allowed syntax tree with a debug build's large frames.
+/// Unused stack costs no memory.
 const STACK_BYTES: usize = 128 * 1024 * 1024;
 
 /// The read pool. Short and long queries each get as many threads as a typical replica has cores. A blocked thread is

@@ -9,7 +9,8 @@ use unum_proto::model::{Query, QueryId};
 use super::Error;
 use crate::service::query_registry::End;
 
-/// Lets inner waits with the same deadline expire first, because their errors are more specific.
+/// The delay between a query's deadline and its generic timeout error. It lets inner waits with the same deadline
+/// expire first, because their errors are more specific.
 const DEADLINE_GRACE: Duration = Duration::from_millis(50);
 
 /// A query's time limit, measured from its arrival.

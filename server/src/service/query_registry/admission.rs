@@ -35,7 +35,7 @@ pub enum AdmissionError {
         /// The limit that was reached.
         max: usize,
     },
-    /// The client's share is in use.
+    /// The per-client limit on running queries was reached.
     #[error(
         "replica {replica} is already running {max} queries from {host}, and the remaining slots are reserved \
          for other clients; try another replica, retry later, or raise sql.queries_max"
@@ -125,7 +125,7 @@ impl Statements {
 
     /// Unregisters an ended query and frees its slot.
     pub(super) fn remove(&mut self, query: &QueryHandle) {
-        // The next statement of its connection has the same id.
+        // Compare by pointer, because the connection's next statement may already be registered under the same ID.
         if self.all.get(&query.id).is_some_and(|there| std::ptr::eq(there.as_ref(), query)) {
             self.all.remove(&query.id);
         }

@@ -60,7 +60,7 @@ impl EndSignal {
         end
     }
 
-    /// How it ended, if it has.
+    /// How the query ended, or `None` if it is still running.
     pub fn get(&self) -> Option<&End> {
         self.end.get()
     }

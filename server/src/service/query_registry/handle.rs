@@ -30,11 +30,11 @@ pub struct Request {
     pub connection: Option<QueryId>,
 }
 
-/// The holder of a share of the query slots.
+/// The identity to which the per-client limits on query slots apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Client<'a> {
     User(&'a str),
-    /// Without authentication, a client can claim any user name.
+    /// The client's address. Used when authentication is disabled, because a client can then claim any user name.
     Address(&'a str),
 }
 
@@ -46,7 +46,7 @@ impl Request {
         }
     }
 
-    /// The holder of a share of the query memory.
+    /// The key for per-user memory accounting: the user name, or `user@address` without authentication.
     fn memory_user(&self) -> String {
         match self.client() {
             Client::User(user) => user.to_owned(),
@@ -167,7 +167,7 @@ impl QueryHandle {
         self.may_have_changed.store(false, Ordering::Release);
     }
 
-    /// Whether it may have changed the catalog.
+    /// Whether the statement may have changed the catalog.
     pub fn may_have_changed(&self) -> bool {
         self.may_have_changed.load(Ordering::Acquire)
     }
@@ -203,12 +203,12 @@ impl QueryHandle {
         *self.audited.lock() = Some(statement.to_owned());
     }
 
-    /// Records whether its command carries the audit log entry.
+    /// Records whether the statement's Raft command includes its audit log entry.
     pub fn set_audit_committed(&self, is_committed: bool) {
         self.is_audit_committed.store(is_committed, Ordering::Release);
     }
 
-    /// Whether the audit log has its entry if it succeeded.
+    /// Whether the statement's audit log entry commits with its change, so that success needs no separate entry.
     pub fn is_audit_committed(&self) -> bool {
         self.is_audit_committed.load(Ordering::Acquire)
     }

@@ -22,6 +22,6 @@ pub use self::registry::{HistoryMark, Options, QueryRegistry, Tracked};
 pub use self::snapshots::{SnapshotError, Snapshots};
 pub use self::watches::{OpenWatch, TooManyWatches};
 
-// Names of earlier releases.
+// Aliases for the names that earlier releases used.
 #[doc(hidden)]
 pub use self::{AdmissionError as TooMany, QueryRegistry as QueryLog};

@@ -74,10 +74,10 @@ typed_rows! {
     "tikv_cpu": Int64, "Always NULL" => Null;
 }
 
-/// Bytes of a statement that a row shows.
+/// Maximum bytes of statement text in one row.
 pub(super) const INFO_BYTES_MAX: usize = 4096;
 
-/// Bytes of all statements that the pushed table shows: half a push.
+/// Maximum total bytes of statement text in the pushed table: half of the push size limit.
 const PUSHED_INFO_BYTES_MAX: usize = limits::PUSH_BYTES_MAX / 2;
 
 /// The text limit per statement when a push lists `queries` of them.

@@ -34,7 +34,7 @@ const INVALID_LOGIN_GRACE: Duration = Duration::from_secs(3);
 /// Query limits and the slow query threshold.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
-    /// Queries that run at a time; one more is refused.
+    /// Maximum concurrent queries. Further queries are rejected.
     pub queries_max: usize,
     /// The memory limit for all queries together.
     pub memory_bytes_max: usize,
@@ -110,7 +110,8 @@ impl QueryRegistry {
     pub(crate) fn begin_rule(&self, request: Request) -> Tracked {
         let Inner { replica, options, first, count, statements, .. } = self.0.as_ref();
         let id = QueryId::new(*replica, first.wrapping_add(count.fetch_add(1, Ordering::Relaxed)));
-        // The request limits only the operators. Scan buffers grow with the fleet, as the replica's limit does.
+        // The request's memory limit covers only the operators. Scan buffers grow with the fleet, so allow at least the
+        // replica's query memory limit, which also grows with it.
         let bytes_max = options.get().memory_bytes_max.max(request.memory_bytes_max.saturating_mul(2));
         let query = Arc::new(QueryHandle::of_rule(id, request, bytes_max));
         statements.lock().all.insert(id, Arc::clone(&query));
@@ -225,7 +226,8 @@ impl QueryRegistry {
         running.chain(idle).map(|shown| processlist::row(&shown)).collect()
     }
 
-    /// The running queries and open watches by ID, each with its command. A watch hides its current run.
+    /// The running queries and open watches in ID order, each with its process list command. A watch's entry replaces
+    /// that of the query it is currently running.
     fn queries(&self) -> Vec<(&'static str, Arc<QueryHandle>)> {
         let mut listed: BTreeMap<_, _> =
             self.0.statements.lock().all.iter().map(|(id, query)| (*id, ("Query", Arc::clone(query)))).collect();

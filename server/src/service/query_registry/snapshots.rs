@@ -28,7 +28,7 @@ pub enum SnapshotError {
         BYTES_MAX >> 20
     )]
     Full,
-    /// It has reached its age limit.
+    /// The snapshot has reached its age limit.
     #[error(
         "the transaction's snapshot expired after {} s; run COMMIT or start a new transaction",
         AGE_MAX.as_secs()
@@ -58,7 +58,7 @@ impl Snapshots {
             return Err(SnapshotError::Full);
         }
         let _previous = pinned.insert(connection, Pinned { state, bytes, since: Instant::now() });
-        // Freeing a state takes time.
+        // Release the lock before `_previous` is dropped, because freeing a state can be slow.
         drop(pinned);
         Ok(())
     }

@@ -13,7 +13,7 @@ use super::handle::QueryHandle;
 /// Maximum number of watches on a replica.
 const WATCHES_MAX: usize = 256;
 
-/// Watches of one user on one replica.
+/// Maximum number of watches per user on a replica.
 const USER_WATCHES_MAX: usize = 32;
 
 /// A limit on the number of watches was reached.
@@ -30,7 +30,7 @@ pub struct TooManyWatches {
 #[derive(Debug)]
 struct Entry {
     handle: Arc<QueryHandle>,
-    /// The threads that it would keep busy at its requested interval.
+    /// The average number of threads that the watch would keep busy at its requested interval.
     load: f64,
 }
 
@@ -38,7 +38,8 @@ struct Entry {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Watches(Arc<Mutex<BTreeMap<QueryId, Entry>>>);
 
-/// Whose limit a watch counts against. Without authentication, the client chooses its user name, so the address counts.
+/// The key for the per-user watch limit: the user name or, without authentication, the address, because the client can
+/// then claim any name.
 fn owner(handle: &QueryHandle) -> &str {
     handle.request.who.user().map_or_else(|| handle.address(), |user| user.as_str())
 }

@@ -41,9 +41,10 @@ pub(super) enum Measure<'a> {
     Failures(&'static str, &'static str),
     Work(&'a str),
     Latency(&'a str),
-    /// Depends on the mix of statements, so it is reported but never counts as a regression.
+    /// The mean latency of all statements. It depends on the statement mix, so it is reported but never counts as a
+    /// regression.
     MeanLatency,
-    /// Includes statements that do not finish, and commits.
+    /// Database time per request, which also covers commits and statements that do not finish.
     DatabaseTime,
     /// The inverse of throughput.
     TimeBetweenRequests,
@@ -95,7 +96,7 @@ impl Load {
 
 /// One node's load before the rollout and during part of the `BAKE` period.
 pub(super) struct Series<'a> {
-    /// The worst of these periods counts as normal.
+    /// The load in periods before the rollout. For each measure, the highest cost among them is the baseline.
     pub(super) before: Vec<&'a Load>,
     pub(super) after: &'a Load,
 }
@@ -133,7 +134,7 @@ impl<'a> Series<'a> {
             all.get(all.len() / 2).copied()
         };
         let others = median(measure);
-        // Nodes that run other statements still show a fleet-wide slowdown.
+        // If no comparison node runs this statement, use their mean latency, which still reveals a fleet-wide slowdown.
         let trend = others.or_else(|| matches!(measure, Measure::Latency(_)).then(|| median(Measure::MeanLatency))?);
         let expected = trend.map_or(before, predict);
         let excess = (after - expected) * self.after.cost(measure, 1.0)?.1;
@@ -142,7 +143,8 @@ impl<'a> Series<'a> {
         Some(Comparison { measure, own: (before, after), others, impact })
     }
 
-    /// The worst regression of each kind. The impacts of statements add up.
+    /// Returns the worst regression for each kind of measure. The impacts of all statements are summed to decide
+    /// whether a kind has regressed.
     pub(super) fn regressions(&self, controls: &[Series<'_>]) -> Vec<Comparison<'a>> {
         let digests = || self.after.statements.keys().filter(|digest| !digest.is_empty());
         let failures = self.after.failures.keys().map(|(table, name)| vec![Measure::Failures(table, name)]);

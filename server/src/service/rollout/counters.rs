@@ -52,7 +52,7 @@ const CHATTER: &str = "^(auth|client|config|hello|info|latency|ping|replconf|rol
 /// Maps the ID of each sample with new data from a node to the number of seconds that this data covers.
 pub(super) type Readings = BTreeMap<u64, f64>;
 
-/// A node ID, a label and numbers. NULL is empty or 0.
+/// A result row: a node ID, a label and `N` numbers. NULL becomes an empty string or 0.
 type Row<const N: usize> = (String, String, [f64; N]);
 
 pub(super) struct Reader<'a> {

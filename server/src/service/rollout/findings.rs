@@ -9,10 +9,12 @@ use super::observation::{Effect, Observation};
 use super::stage::Stage;
 use crate::service::rules::follows_incidents;
 
-/// The guard checks these conditions itself, and allows for planned restarts.
+/// Rules whose findings are ignored, because the rollout guard checks these conditions itself and allows for planned
+/// restarts.
 const CHECKED_DIRECTLY: [&str; 4] = ["config_change_failed", "config_drift", "database_down", "node_down"];
 
-/// Other kinds of incidents can follow from more traffic, and are left to the comparison of workloads.
+/// The kinds of incident that count against a rollout. Other kinds can result from higher traffic, so they are left to
+/// the workload comparison.
 const INCIDENT_KINDS: [&str; 2] = ["crash", "replication"];
 
 fn node_of(finding: &Finding) -> Option<NodeKey> {
@@ -60,7 +62,8 @@ fn is_relevant(stage: &Stage<'_>, id: u64, finding: &Finding) -> bool {
     2 * controls.iter().filter(|control| affected.contains(control)).count() < controls.len().max(1)
 }
 
-/// The absence of findings counts only if the rules have run since the change.
+/// Reports whether the rollout's rules have run successfully since the change. Until they have, the absence of findings
+/// proves nothing.
 fn coverage(stage: &Stage<'_>, rights: &Rights) -> Vec<Observation> {
     let Some(first_sample) = stage.current().first_sample else { return Vec::new() };
     let rules = stage.state.rules();

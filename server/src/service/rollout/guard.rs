@@ -60,7 +60,7 @@ impl Decision {
     }
 }
 
-/// Caches the workload's evidence between samples.
+/// The guard's state for one rollout. It caches the workload observations between samples.
 #[derive(Default)]
 pub(super) struct Guard {
     /// The cache key of `workload` (stage, sample and revision of the last node report), and when this leader first saw

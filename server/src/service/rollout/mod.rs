@@ -60,7 +60,7 @@ pub(crate) async fn run(group: Group, queries: Arc<QueryService>) {
                 commit(&group, &state, (id, rollout), reader.ok().as_ref(), decision).await;
             }
         }
-        // Limits the guard to half of one thread.
+        // Sleep for as long as this iteration took, which limits the guard to half of one thread.
         tokio::time::sleep(started.elapsed()).await;
     }
 }

@@ -78,7 +78,8 @@ impl<'a> Stage<'a> {
         self.current_targets().filter_map(|target| target.reported_at).max().unwrap_or(0)
     }
 
-    /// The changed nodes whose workload is judged. In the last stage, the earlier nodes serve for comparison instead.
+    /// The changed nodes whose workload is checked for regressions. In the last stage, the nodes of earlier stages
+    /// serve as comparison nodes instead.
     pub(super) fn subjects(&self) -> Vec<&'a NodeKey> {
         let (current, stages) = (self.rollout.stage, &self.rollout.stages);
         let first = if current as usize + 1 == stages.len() { current } else { 0 };
@@ -117,7 +118,8 @@ impl<'a> Stage<'a> {
         let is_published = || config_row(self.state, node, key)?.has(&self.state.config.desired_of(setting)?.value);
         match &target.state {
             TargetState::Waiting | TargetState::Cancelled(_) => None,
-            // An outage that began before the change is not its effect.
+            // The node has not applied the change, so the change cannot have caused an outage. Report `Gap` instead of
+            // `Harm`.
             TargetState::Pending => self
                 .check_node(node, Effect::Gap)
                 .or_else(|| of_target(delay, format!("the node has not applied {key}"))),

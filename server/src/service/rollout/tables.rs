@@ -13,7 +13,8 @@ pub(super) const ERRORS: &str = "database_errors";
 /// The tables that the guard reads.
 pub(in crate::service) const TABLES: [&str; 4] = [STATEMENTS, STATUS, SESSIONS, ERRORS];
 
-/// A condition for nodes of one type. Node names contain no quotes.
+/// Builds a SQL condition that selects `nodes`, which must all have the same type. Node names contain no quotes, so
+/// they need no escaping.
 pub(super) fn condition(nodes: &[&NodeKey]) -> String {
     let ids: Vec<_> = nodes.iter().map(|node| node.id.as_str()).collect();
     let node_type = nodes.first().map_or("", |node| node.node_type.as_str());

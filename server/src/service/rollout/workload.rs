@@ -23,7 +23,7 @@ const OBSERVED_S_MIN: f64 = 20.0;
 /// The minimum number of samples searched for workload data. Otherwise, the search covers three `BAKE` periods.
 const SEARCHED_SAMPLES_MIN: u64 = 30;
 
-/// Bounds the size of query results.
+/// Maximum nodes per query, which bounds the size of its result.
 const NODES_PER_QUERY: usize = 20;
 
 pub(super) async fn observe(stage: &Stage<'_>, reader: &Reader<'_>, first_sample: u64) -> Vec<Observation> {
@@ -95,7 +95,8 @@ impl Window {
     }
 }
 
-/// The latest sample after which at least two readings cover `seconds`.
+/// Finds the shortest trailing window that has at least two readings and spans `seconds`. Returns the ID of the sample
+/// just before that window.
 fn start_of(readings: &Readings, seconds: f64) -> Option<u64> {
     let mut covered_s = 0.0;
     readings.iter().rev().enumerate().find_map(|(later, (sample, interval_s))| {
@@ -209,7 +210,7 @@ fn source_of(measure: Measure<'_>, has_statements: bool) -> (String, &'static st
     const LATENCY: &str = "digest_text, exec_count, sum_errors, sum_latency / exec_count / 1e6 AS latency_ms";
     const WORK: &str = "digest_text, exec_count, sum_rows_examined, sum_blocks_hit, sum_blocks_read";
     let of_statement = |name: &str, columns, digest: &str| {
-        // A publisher can put any text into a digest.
+        // Sanitize the digest before embedding it in SQL, because a publisher can put any text into it.
         let prefix: String = digest.chars().take_while(|c| c.is_ascii_alphanumeric() || *c == '-').take(16).collect();
         (format!("{name} of statement {prefix}"), STATEMENTS, columns, format!(" AND digest LIKE '{prefix}%'"))
     };

@@ -34,7 +34,8 @@ const BATCH_TIME: Duration = Duration::from_secs(2);
 /// How late a sample can be before the rules run without it.
 const SAMPLE_GRACE: Duration = Duration::from_secs(5);
 
-/// How long an analysis waits for the stored increases of its sample. Computing them itself replays the whole open block.
+/// How long an analysis waits for its sample's counter increases to be stored. Without them, the analysis must compute
+/// the increases by replaying the whole open block.
 const INCREASES_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// One evaluation of all rules, and the catalog state that it reads.
@@ -98,8 +99,8 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
 }
 
 impl Lane {
-    /// Drops a waiting round that a newer sample is about to replace. Otherwise a long analysis would hold a third state
-    /// while that sample is written.
+    /// Drops the queued `Round` if it is older than `sample_id`. Otherwise a long analysis would keep three catalog
+    /// states in memory: the one being analyzed, the queued one and the one being written.
     fn discard_before(&self, sample_id: u64) {
         release(self.next.lock().take_if(|round| round.state.history().latest_id() < sample_id));
     }

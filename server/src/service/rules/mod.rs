@@ -30,7 +30,7 @@ use crate::service::history::HistoryService;
 use crate::service::proposal::try_commit;
 use crate::service::query::QueryService;
 
-/// How soon a change of the leader or the findings takes effect.
+/// How often to poll for changes to the leader and the findings.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Starts the evaluation of rules, and the delivery of alerts to Alertmanager.

@@ -14,7 +14,7 @@ pub enum Error {
     /// The request was rejected, a run failed, or the watch was killed.
     #[error(transparent)]
     Query(#[from] query::Error),
-    /// Another replica may accept it.
+    /// A limit on watches was reached. Another replica may accept the watch.
     #[error(transparent)]
     TooMany(#[from] TooManyWatches),
     /// A column was added, removed, renamed or given another type.

@@ -28,7 +28,8 @@ use crate::service::auth::principal::Requester;
 use crate::service::query::{self, QueryService};
 use crate::service::query_registry::OpenWatch;
 
-/// How long a run waits for a quorum. It outlasts an election, and lets the client leave an isolated replica soon.
+/// How long each run of the query waits for a quorum. This is longer than an election, yet short enough for the client
+/// to leave an isolated replica soon.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a client may take to read one batch.
@@ -37,7 +38,7 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// What a client asks for.
 #[derive(Debug)]
 pub struct Request {
-    /// Its timeout applies to each run, and its consistency level is ignored.
+    /// The watched query. Its timeout applies to each run, and its consistency level is ignored.
     pub query: Query,
     /// The time between runs.
     pub interval: Interval,

@@ -6,7 +6,7 @@ use unum_proto::model::Invalid;
 
 const INTERVAL_MS_DEFAULT: u32 = 1000;
 const INTERVAL_MS_MIN: u32 = 100;
-/// Proxies close streams that are idle for longer.
+/// The maximum watch interval. Proxies close streams that are idle for longer.
 const INTERVAL_MS_MAX: u32 = 60_000;
 
 /// The threads that all watches may keep busy: a quarter of the two that run short queries.

@@ -8,10 +8,10 @@ use unum_sdk::multiset::Multiset;
 use super::{Error, token};
 use crate::service::query::{Part, Parts};
 
-/// Rows of a watched result.
+/// Maximum rows in a watched result.
 const ROWS_MAX: usize = 10_000;
 
-/// Bytes of a watched result, as Arrow holds it.
+/// Maximum size of a watched result in Arrow's in-memory format.
 const BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// Reads all rows of a run.

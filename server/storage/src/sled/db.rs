@@ -133,7 +133,7 @@ impl SledDb {
 }
 
 fn write_atomically(tree: &sled::Tree, writes: &[Write]) -> sled::Result<()> {
-    // A batch has a header that sled sends to the device separately, which a single key does not need.
+    // Insert a single key directly, because sled writes a batch's header to the device separately.
     if let [(key, Some(value))] = writes {
         return tree.insert(key, &value[..]).map(drop);
     }

@@ -11,7 +11,8 @@ use crate::engine::{Error, Pairs, Tree, Write};
 /// The order in which trees are copied.
 const TREES: [Tree; 3] = [Tree::Log, Tree::Catalog, Tree::Meta];
 
-/// Syncing this often keeps the final sync short, which matters because it blocks all writes.
+/// The number of copied bytes after which the new store is synced. Frequent syncs shorten the final sync, which blocks
+/// all writes.
 const UNSYNCED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The replacement store and the progress of the copy.
@@ -46,7 +47,8 @@ impl Defragmenter {
         TREES.get(*at).map(|tree| from.after(*tree, last.as_deref(), bytes)).transpose()
     }
 
-    /// Writes the pairs from `wants` and advances the cursor. An empty list moves it to the next tree.
+    /// Writes the pairs from `next_pairs` to the new store and advances the cursor. An empty list moves the cursor to
+    /// the next tree.
     pub(super) fn take(&mut self, pairs: Pairs) -> Result<(), Error> {
         let (at, _) = self.at;
         let Some((last, _)) = pairs.last() else {

@@ -11,10 +11,11 @@
 
 use crate::record::PartSize;
 
-/// Shorter than any record part.
+/// The value of every spacer. It is shorter than any record part, so the two cannot be confused.
 const VALUE: &[u8] = b"\0gap";
 
-/// Larger values need spacers. Directories of formats 4 and 5 have none, so released binaries never see a spacer.
+/// The largest value that needs no spacers. Directories of formats 4 and 5 have no larger values, so released binaries
+/// never see a spacer.
 const BYTES_PER_KEY_MAX: usize = PartSize::Small.stored_bytes();
 
 /// The maximum number of spacers on one side of a key. sled splits a leaf with this many keys.
@@ -42,7 +43,8 @@ pub(super) fn remove(tree: &sled::Tree, key: &[u8]) -> sled::Result<()> {
     before(key).chain(after(key)).try_for_each(|spacer| tree.remove(spacer).map(drop))
 }
 
-/// Keys between `key` and the previous key of its length, behind that key's own spacers.
+/// The spacer keys that precede `key`. They sort after the previous key of the same length, and after that key's
+/// trailing spacers.
 fn before(key: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     key.iter().rposition(|byte| *byte > 0).into_iter().flat_map(move |borrowed| {
         let mut previous = key.to_vec();

@@ -55,7 +55,8 @@ async fn views_joins_and_system_tables_read_the_sample() {
     replica.query("CREATE VIEW deep AS SELECT node_id, depth FROM cluster_jobs WHERE depth > 4").await;
     replica.query("CREATE VIEW deepest AS SELECT MAX(depth) AS depth FROM deep").await;
     replica.check("SELECT * FROM deepest AS OF SAMPLE 1", "5").await;
-    // The internal form of the clause would bypass the checks on its text.
+    // The internal rewritten form of `AS OF` must be rejected as input, because it would bypass the checks on the
+    // clause's text.
     replica.fails("SELECT * FROM nodes('#AS OF SAMPLE' => 1)", "unsupported construct").await;
     replica.check("SELECT * FROM deepest", "99").await;
     replica.check("SELECT id, sequence FROM nodes AS OF SAMPLE 2 ORDER BY id", "a,2; b,1").await;

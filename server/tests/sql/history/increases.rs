@@ -125,7 +125,7 @@ async fn sorted_rows(replica: &mut Replica, sql: &str) -> Vec<String> {
     rows
 }
 
-/// Answers with the derived files, and then without any.
+/// Checks that results read from the derived files equal those computed after all derived files are discarded.
 async fn check_against_computation(mut replica: Replica, ranges: &[(u64, u64, u64)]) {
     let (mut answers, files) = (Vec::new(), replica.store.derived().len());
     for (sql, oracle) in ranges.iter().flat_map(|(from, to, step)| questions(*from, *to, *step)) {
@@ -168,7 +168,7 @@ async fn increases_backfilled_for_existing_history_equal_those_computed_at_query
     check_against_computation(replica, &[(1, 725, 1000), (2, 723, 120)]).await;
 }
 
-/// One execution per sample.
+/// Adds `count` samples, with a statement whose execution count grows by one per sample.
 fn add_samples(replica: &mut Replica, count: u64) {
     for _ in 0..count {
         let executions = replica.now_s / 60;

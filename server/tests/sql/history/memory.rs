@@ -12,7 +12,7 @@ use super::{Fixture, LIMITS, Replica};
 const MIB: usize = 1024 * 1024;
 const ROWS: usize = 1000;
 
-/// Each has [`ROWS`] rows of 4,000 bytes.
+/// Queries that each return [`ROWS`] rows of 4,000 bytes.
 const QUERIES: [&str; 7] = [
     "SELECT value FROM cluster_load",
     "SELECT value FROM information_schema.cluster_load",

@@ -198,7 +198,7 @@ impl Replica {
         }
     }
 
-    /// Checks that the last query has exactly one warning for each text, which contains it.
+    /// Checks that the last query returned exactly one warning for each substring in `expected`.
     #[track_caller]
     fn check_warnings(&self, expected: &[&str]) {
         let has = |text: &&str| self.warnings.iter().any(|warning| warning.contains(text));

@@ -139,7 +139,7 @@ impl Fleet {
             (DataType::UInt64, _) => Value::UInt64(text.parse().unwrap()),
             (DataType::Float64, _) => Value::Float64(text.parse().unwrap()),
             (DataType::Timestamp, _) => Value::Timestamp(time_us(text)),
-            // As PostgreSQL writes a time in JSON.
+            // Format the time as PostgreSQL does in JSON.
             (_, Some(seconds)) => {
                 let zone = chrono::FixedOffset::west_opt(5 * 3600).unwrap();
                 let time = chrono::DateTime::from_timestamp_micros(time_us(seconds) + 123_456).unwrap();
@@ -216,7 +216,8 @@ impl Fleet {
         self.apply(Command::ReportConfig { at_us: self.at_us, node, reports });
     }
 
-    /// The sorted rows of a rule's query, with `stale` after those that it marks.
+    /// Runs a rule's query and returns its rows as sorted lines. A line ends in `stale` if the row's `stale` column is
+    /// set.
     pub(super) async fn evaluate(&self, select: &str) -> Result<Vec<String>, Error> {
         let mut fixture = Fixture::of(self.state.clone(), LIMITS);
         fixture.store = Some(self.store.clone());

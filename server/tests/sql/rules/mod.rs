@@ -9,7 +9,8 @@ use unum_proto::stored::RuleDefinition;
 use self::cases::Case;
 use self::fleet::Fleet;
 
-/// Two rules need a replica; see the integration tests `analysis` and `rollouts`.
+/// The built-in rules, except for two that need a running replica. The integration tests `analysis` and `rollouts`
+/// cover those two.
 fn builtin() -> Vec<RuleDefinition> {
     let mut rules = unum_sql::rules::builtin_definitions().unwrap();
     rules.retain(|rule| !["incident", "rollout_stopped"].contains(&rule.name.as_str()));

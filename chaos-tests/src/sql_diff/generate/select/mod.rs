@@ -144,7 +144,7 @@ impl Generator<'_> {
             let key = self.sort_key(&body);
             keys.insert(0, key);
         }
-        // A `LIMIT` needs the order to be deterministic.
+        // Add a `LIMIT` only together with `ORDER BY`, so that the result is deterministic.
         let mut order = vec![words(" ORDER BY "), Tree::Node("", NodeKind::List(", ", count), keys)];
         if self.chance(0.5) {
             let (limit, offset) = (self.random.random_range(0..12), self.random.random_range(0..6));

@@ -15,10 +15,11 @@ const SOURCES: &[&str] = &[
     "cluster_w LEFT JOIN (SELECT k AS x FROM cluster_x) d ON x = v",
 ];
 
-/// The column names, and one alias that hides no column.
+/// The aliases to choose from: the three column names, and `z`, which shadows no column.
 const NAMES: [&str; 4] = ["k", "v", "s", "z"];
 
-/// Expressions that order rows differently than their operand, as the text before and after it.
+/// `(prefix, suffix)` pairs that wrap an operand in an expression, so that rows may sort differently than by the
+/// operand itself.
 const SCRAMBLES: &[(&str, &str)] =
     &[("(- ", ")"), ("(", " % 3)"), ("ABS(", " - 4)"), ("IFNULL(", ", 5)"), ("(", " + 0)")];
 
@@ -40,7 +41,7 @@ impl Generator<'_> {
             let direction = self.pick(&[", ", " DESC, "]);
             order.push(optional("ORDER BY expression", vec![key, words(direction)]));
         }
-        // The positions break ties, so that LIMIT is deterministic.
+        // Break ties by sorting on every column position, so that `LIMIT` is deterministic.
         order.push(words(["1", "2", "3"][..aliases.len()].join(", ")));
         let is_nested = self.chance(0.25);
         if is_nested || self.chance(0.5) {
@@ -133,7 +134,8 @@ impl Generator<'_> {
         list(self.pick(&[" AND ", " OR "]), conditions)
     }
 
-    /// A bare name in a window is the column in MySQL. MariaDB prefers the alias unless the name is in an expression.
+    /// Generates a column reference for a window definition. MySQL resolves a bare name there to the column. MariaDB
+    /// prefers an alias unless the name is inside an expression, so its variant is `(name + 0)`.
     fn window_name(&mut self) -> Tree {
         let name = self.pick(&NAMES[..3]);
         Tree::Dialects(name.into(), format!("({name} + 0)").into())

@@ -33,8 +33,8 @@ impl Generator<'_> {
             .map(|slot| self.column_or_literal(if slot == 'x' { letter } else { slot }, scope))
             .collect();
         let aggregate = filled(form.0, form.1, values);
-        // For empty input without GROUP BY, MySQL returns NULL instead of evaluating such a subquery. Only
-        // subqueries whose correct result is then NULL are generated.
+        // Move the aggregate into a subquery only if its correct result for empty input is NULL. For empty input
+        // without `GROUP BY`, MySQL returns NULL instead of evaluating the subquery.
         let can_move = aggregate.has_columns() && !form.0.starts_with("COUNT");
         if can_move && self.chance(0.15) { self.in_subquery_of_its_own(aggregate) } else { aggregate }
     }
@@ -44,7 +44,8 @@ impl Generator<'_> {
         let alias = self.alias();
         let (before, after) = match self.random.random_range(0..4) {
             0 => {
-                // MariaDB can return the value of one row for a subquery without FROM, so it gets the plain aggregate.
+                // Send MariaDB the aggregate without the subquery. For a subquery without `FROM`, MariaDB can return a
+                // single row's value instead of the aggregate.
                 let open = Tree::Dialects("(SELECT ".into(), "(".into());
                 return value("outer aggregate", vec![open, aggregate, words(")")]);
             }

@@ -55,7 +55,7 @@ const REST: [&str; 6] =
 
 /// One word of a line.
 struct Word {
-    /// Where it begins and ends in the line, quotes included.
+    /// The word's byte range in the line, including quotes.
     at: std::ops::Range<usize>,
     text: String,
     is_quoted: bool,

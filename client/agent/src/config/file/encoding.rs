@@ -33,7 +33,7 @@ impl Encoded {
             return Ok(Self { text: text.replace('\r', "\n"), encoding, has_cr_line_ends: true });
         }
         let hides_text = |line: &str| match line.trim().rsplit_once('\r') {
-            // To nginx, a CR is whitespace. It only fails to end a comment.
+            // nginx treats a CR as whitespace, so a CR hides text only within a comment, which it does not terminate.
             Some((before, _)) => format != Format::Nginx || before.contains('#'),
             None => false,
         };

@@ -28,7 +28,7 @@ pub(super) fn without_override(text: &str, name: &str) -> Option<String> {
     let header = format!("{OVERRIDE_HEADER}{}", line_end(text));
     let (before, rest) = text.rsplit_once(&format!("{header}{name} = "))?;
     let rest = rest.split_once('\n').map_or("", |(_, rest)| rest);
-    // Options that were added below it must stay in their group.
+    // Keep the group header if other options were added below the override, so that they stay in their group.
     let is_empty = rest.trim().is_empty() || rest.trim_start().starts_with('[');
     Some(format!("{before}{}{rest}", if is_empty { "" } else { &header }))
 }

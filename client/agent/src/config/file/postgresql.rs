@@ -13,7 +13,7 @@ const INCLUDES: [&str; 3] = ["include", "include_dir", "include_if_exists"];
 /// A setting in a line.
 struct Setting<'a> {
     name: &'a str,
-    /// Where its value begins in the line.
+    /// The offset of the setting's value in the line.
     at: usize,
     raw: &'a str,
 }

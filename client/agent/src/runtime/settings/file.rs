@@ -115,7 +115,8 @@ impl DatabaseFile {
                     result.details.warning.take_if(|_| update.removes_override);
                 }
                 (Err(outcome), Persistence::OnlyInFile) => *result = outcome.into(),
-                // The value is in effect, and `cluster_sources` reports why a restart loses it.
+                // The value is in effect but was not persisted. Keep the error as a warning, so that `cluster_sources`
+                // reports why a restart will lose the value.
                 (Err(outcome), _) => {
                     if let ConfigOutcome::Rejected(why) | ConfigOutcome::Failed(why) = outcome {
                         result.details.warning = Some(why);

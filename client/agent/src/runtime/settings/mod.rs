@@ -23,7 +23,8 @@ use super::update::FeedUpdate;
 use crate::config::SettableKeys;
 use crate::sources::{Kind, Persistence, TableSelection, Updated};
 
-/// How long one source may take to set the keys of a change, and the extra time for every four keys.
+/// The base time limit for one source to apply the keys of a change. `SET_LIMIT_PER_4_KEYS` is added for every four
+/// keys.
 const SET_LIMIT: Duration = Duration::from_secs(30);
 const SET_LIMIT_PER_4_KEYS: Duration = Duration::from_secs(1);
 
@@ -47,7 +48,7 @@ struct Setter {
     files: BTreeMap<usize, Mutex<DatabaseFile>>,
     /// The keys whose new values will not survive a restart, each with the cause if known, by source index.
     lost: Mutex<BTreeMap<usize, BTreeMap<String, Option<String>>>>,
-    /// By key, the last applied request whose value the source spells differently, and that spelling.
+    /// For each key, the last applied request whose value the source normalized, and the resulting canonical spelling.
     respelled: Mutex<BTreeMap<String, (ConfigRequest, String)>>,
 }
 
@@ -127,7 +128,8 @@ impl Setter {
         requests().map(report).collect()
     }
 
-    /// The number of the source that sets a key, or the outcome if the request goes no further.
+    /// Returns the index of the source that should apply `request`, or the final outcome if the request is not passed
+    /// to any source.
     async fn source_for(
         &self,
         request: &ConfigRequest,
@@ -144,8 +146,9 @@ impl Setter {
                 None => ConfigOutcome::Rejected(format!("no source of the node has the setting {key}")),
             });
         };
-        // If the cluster had stored the canonical spelling, it would have sent that. This cluster did not, and would
-        // repeat the request forever.
+        // Reject a repeat of a request whose value the source normalized. A cluster that had stored the canonical
+        // spelling would have sent that spelling, so this cluster did not store it and would repeat the request
+        // forever.
         if let Some((earlier, canonical)) = self.respelled.lock().await.remove(key)
             && (earlier.change, &earlier.value) == (*change, value)
         {

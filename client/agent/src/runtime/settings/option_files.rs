@@ -8,7 +8,7 @@ use unum_host::shared_file::look;
 
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
-/// The server ignores deeper includes.
+/// The maximum nesting depth of included option files. The server ignores deeper includes.
 const DEPTH_MAX: usize = 10;
 const FILES_MAX: usize = 1_000;
 
@@ -31,11 +31,12 @@ const ALIASES: [(&str, &str); 7] = [
 pub(super) struct Server {
     pub(super) version: String,
     pub(super) variables: BTreeSet<String>,
-    /// Empty if the agent cannot see the process.
+    /// The server's command-line arguments. Empty if the agent cannot see the process.
     pub(super) arguments: Vec<String>,
 }
 
-/// The arguments of the process in a PID file, if both are visible. Blocks.
+/// The command-line arguments of the server whose PID is in `pid_file`, if the agent can see both the file and the
+/// process. Blocks the calling thread.
 pub(super) fn arguments(pid_file: &Path) -> Option<Vec<String>> {
     let pid: u32 = text(pid_file).ok()?.trim().parse().ok()?;
     let line = text(format!("/proc/{pid}/cmdline").as_ref()).ok()?;
@@ -111,9 +112,9 @@ enum Origin {
 pub(super) enum Placement {
     /// Set this `group.option`.
     Key(String),
-    /// Append it, to override an included file or another spelling.
+    /// Append the option to the file, to override an included file or another spelling of the option's name.
     End,
-    /// It is not possible, for this reason.
+    /// The variable cannot be persisted in `config_file`, for the given reason.
     Overridden(String),
 }
 
@@ -144,7 +145,8 @@ impl OptionFiles {
         };
         roots.iter().for_each(|root| found.read_file(root, 0));
         if !found.is_past_config_file {
-            // Builds differ in their default files, so only an explicit choice proves that the file is not read.
+            // Default option files differ between server builds, so only `--no-defaults` or `--defaults-file` proves
+            // that the server ignores `config_file`.
             found.is_ignored =
                 ["--no-defaults", "--defaults-file=/"].iter().any(|flag| found.server.argument(flag).is_some());
             (found.options, found.files) = (Vec::new(), 0);

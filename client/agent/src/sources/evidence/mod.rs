@@ -205,7 +205,8 @@ impl Evidence {
                 Some(time.and_utc().timestamp_micros() - i64::from(offset_s) * 1_000_000)
             }
             (LogTime::Local(time), None) => {
-                // When clocks go back, a time occurs twice. A followed log is read soon after it is written.
+                // When clocks go back, a local time is ambiguous. Choose the instant closest to now, because log
+                // entries are read soon after they are written.
                 let local = time.and_local_timezone(Local);
                 let times = [local.earliest(), local.latest()].into_iter().flatten();
                 times.map(|time| time.timestamp_micros()).min_by_key(|time_us| time_us.abs_diff(now_us()))

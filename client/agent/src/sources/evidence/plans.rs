@@ -33,7 +33,7 @@ struct Known {
 pub(super) struct Plans {
     rows_max: usize,
     known: Vec<Known>,
-    /// The number of tables built so far.
+    /// The current poll number, which advances each time the table of plans is built.
     poll: u64,
 }
 
@@ -42,7 +42,8 @@ impl Plans {
         Self { rows_max: rows_max.min(PLANS_MAX), known: Vec::new(), poll: 0 }
     }
 
-    /// Adds a plan. Returns an event if it is new, and an earlier poll saw another one for its statement.
+    /// Adds a plan. Returns an event if the plan is new and an earlier poll saw a different plan for the same
+    /// statement.
     pub(super) fn add(&mut self, mut plan: Plan) -> Option<Event> {
         plan.schema = short_name(plan.schema.as_deref());
         plan.plan_digest = short_name(plan.plan_digest.as_deref()).or_else(|| Some(hash(&plan.plan)));

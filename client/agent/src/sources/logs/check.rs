@@ -17,7 +17,7 @@ static FORMATS: &[(Kind, &LogFormat)] = &[
     (Kind::Redis, &crate::sources::redis::log::FORMAT),
 ];
 
-/// Surrounds the planted values.
+/// A marker placed around each test value, to detect a value that leaks into a published table.
 const MARKER: &str = "zqmarkerqz";
 
 fn parse(format: &'static LogFormat, input: &[u8], chunk_bytes: usize) -> Vec<Record> {

@@ -9,13 +9,13 @@ use unum_host::tail::Followed;
 use super::lines::Lines;
 use super::{LINE_BYTES_MAX, LogFormat, Record};
 
-/// With more unread bytes, the reader skips ahead, because recent messages matter most.
+/// The maximum backlog of unread bytes. Beyond it, the reader skips ahead, because recent messages matter most.
 const BEHIND_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// The number of bytes parsed before yielding to other tasks.
 const BATCH_BYTES: usize = 64 * 1024;
 
-/// How long skipped input is reported, so that a history sample has it.
+/// How long the warning about skipped log input stays visible, so that a history sample records it.
 const LOSS_REPORTED_FOR: Duration = Duration::from_secs(120);
 
 #[derive(Debug)]
@@ -48,7 +48,8 @@ impl LogFile {
         self.file.path() == path && self.format.name == format.name
     }
 
-    /// Passes the new records to `add`, each with whether it precedes the first read.
+    /// Passes each new record to `add`, with a flag that is true if the record was written before the file was first
+    /// read.
     pub(in crate::sources) async fn read(&mut self, mut add: impl FnMut(Record, bool)) -> Result<(), String> {
         let mut records = Vec::new();
         for chunk in self.file.chunks().await? {

@@ -28,7 +28,8 @@ impl Lines {
     pub(super) fn feed(&mut self, bytes: &[u8], out: &mut Vec<Record>) {
         for mut piece in bytes.split_inclusive(|byte| *byte == b'\n') {
             if self.pending.is_empty() {
-                // A writer that does not append leaves a hole in a truncated file.
+                // Skip leading NUL bytes. A writer that is not in append mode leaves such a hole after its file is
+                // truncated.
                 piece = &piece[piece.iter().take_while(|byte| **byte == 0).count()..];
             }
             if !self.is_skipping && self.pending.len() + piece.len() > LINE_BYTES_MAX {

@@ -9,7 +9,7 @@ use std::fmt;
 pub(super) use self::file::LogFile;
 pub(crate) use super::records::Record;
 
-/// Longer lines are skipped. Parsers apply the same limit to entries of several lines.
+/// The maximum length of a log line. Longer lines are skipped. Parsers apply the same limit to multi-line entries.
 pub(crate) const LINE_BYTES_MAX: usize = 256 * 1024;
 
 /// Converts lines to records. A new parser may start within an entry, and must ignore the rest of it.
@@ -31,6 +31,6 @@ pub(crate) struct LogFormat {
     pub counts_errors: bool,
     /// The messages whose names and numbers are kept; see [`super::redact::message`].
     pub templates: &'static [&'static str],
-    /// A log excerpt with the value wherever application data can occur, escaped as the server would.
+    /// Builds a sample log with `value` wherever application data can occur, escaped as the server would escape it.
     pub example: fn(value: &str) -> String,
 }

@@ -14,8 +14,8 @@ const ER_UNKNOWN_SYSTEM_VARIABLE: u16 = 1193;
 /// Runs before the flavor is known, because an inherited value can hide or garble the result of `SELECT VERSION()`.
 const FOR_ALL_FLAVORS: [&str; 3] = [
     "SET NAMES utf8mb4 COLLATE utf8mb4_general_ci",
-    // Without autocommit, the first read starts a transaction that never ends. It stops InnoDB purge, keeps metadata
-    // locks and freezes the data dictionary's snapshot. The mode is not empty, because MariaDB can read '' as NULL.
+    // Without autocommit, the first read starts a transaction that never ends, which stops InnoDB purge, keeps metadata
+    // locks and freezes the data dictionary's snapshot. `sql_mode` is non-empty because MariaDB can read '' as NULL.
     "SET SESSION autocommit = 1, sql_mode = 'NO_ENGINE_SUBSTITUTION', sql_select_limit = 18446744073709551615",
     // `init_connect` may have left a transaction open, with an audit record in it. The options override `completion_type`.
     "COMMIT AND NO CHAIN NO RELEASE",
@@ -47,7 +47,8 @@ pub(super) async fn configure(conn: &mut Conn, flavor: Flavor, version: u32, lim
         settings.push("time_zone = 'SYSTEM'");
     } else {
         settings.extend([
-            // The slow log table has times in the zone of the session that ran the statement, usually this one.
+            // The slow log table stores times in the zone of the session that ran the statement, which is usually the
+            // global time zone.
             "time_zone = @@GLOBAL.time_zone",
             // Lifts `max_join_size`.
             "sql_big_selects = 1",

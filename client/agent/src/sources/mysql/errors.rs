@@ -23,7 +23,8 @@ use crate::sources::spec::SourceSpec;
 const PAUSE_FACTOR: u32 = 500;
 const PAUSE_POLLS_MAX: u32 = 6;
 
-/// The table by user has thousands of rows for each user, so it is read only for the codes that occurred.
+/// Selects error counts by user and error code. The per-user summary table has thousands of rows for each user, so it
+/// is read only for the codes that occurred.
 const BY_CODE: &str = "SELECT STRAIGHT_JOIN e.USER AS user, e.ERROR_NUMBER AS code, e.ERROR_NAME AS error_name, \
     e.SUM_ERROR_RAISED - LEAST(e.SUM_ERROR_HANDLED, e.SUM_ERROR_RAISED) AS count \
     FROM performance_schema.events_errors_summary_global_by_error g JOIN performance_schema.users u \
@@ -159,7 +160,8 @@ fn attribute(before: &Observed, now: &Observed, flavor: Flavor) -> Vec<(Named, u
         shares.push(([row.clone(), named([("error_name", name.into())])].concat(), 1));
         confirmed.insert(counter);
     }
-    // MySQL's counters include warnings. Prefer codes that were seen to fail, then those that the total can explain.
+    // MySQL's per-code counters include warnings. Attribute failures first to codes seen in failed statements, then to
+    // codes whose increase is closest to the total number of failures.
     let mut left = now.failures - before.failures;
     let mut grown: Vec<_> = grown.into_iter().filter(|(_, count)| *count > 0).collect();
     grown.sort_by_cached_key(|(key, count)| {

@@ -47,7 +47,8 @@ pub(super) fn refused(table: &'static str, error: &Error, server: &Server) -> Mi
     Missing::new(table, why, grant(privilege, server))
 }
 
-/// Runs the queries of one table that may fail without losing the others.
+/// Runs the queries that make up one table. If the server rejects an optional query, the table is reported as
+/// incomplete and the other queries' results are kept.
 pub(super) struct Parts<'a> {
     pub(super) conn: &'a mut Conn,
     pub(super) server: &'a Server,
@@ -56,7 +57,8 @@ pub(super) struct Parts<'a> {
 }
 
 impl Parts<'_> {
-    /// The rows of `sql`, which provide `what`. If the server refuses it, there are none, and the table is incomplete.
+    /// Runs `sql` and returns its rows. If the server rejects the query, returns no rows and reports the table as
+    /// incomplete, using `what` to name the missing data.
     pub(super) async fn optional(&mut self, what: &str, sql: &str) -> Result<Vec<Named>, Error> {
         let result = rows(self.conn, sql).await;
         self.or_missing(what, result)

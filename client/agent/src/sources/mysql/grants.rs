@@ -16,7 +16,8 @@ use crate::sources::spec::SourceSpec;
 /// MariaDB rejects a hashed password with this code if it has to validate passwords.
 const ER_OPTION_PREVENTS_STATEMENT: u16 = 1290;
 
-/// Reveals sizes and indexes but no rows, and covers databases that are created later.
+/// The privilege for reading table metadata. It reveals sizes and indexes but no rows, and covers databases that are
+/// created later.
 const METADATA: &str = "REFERENCES ON *.*";
 
 /// The host from which the server sees this client connect.
@@ -167,7 +168,8 @@ impl Accounts for MysqlAccounts {
         Ok(Script { statements: finish(session, statements).await?, notes: Vec::new() })
     }
 
-    /// An account for any host counts, because a new one could shadow it.
+    /// Whether an account named `user` exists for any host. The host is ignored because a new account could shadow the
+    /// existing one.
     async fn exists(&self, user: &str) -> Result<bool, String> {
         let mut session = self.open().await?;
         let found = rows(&mut session.conn, &format!("SELECT 1 FROM mysql.user WHERE User = {}", literal(user))).await;

@@ -19,10 +19,11 @@ use crate::sources::rows::{Named, text};
 const ER_NO_SUCH_THREAD: u16 = 1094;
 const ER_KILL_DENIED_ERROR: u16 = 1095;
 
-/// TiDB does not report its uptime while TiKV or PD is unavailable.
+/// The timeout for querying TiDB's uptime, which TiDB does not report while TiKV or PD is unavailable.
 const TIDB_UPTIME_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The time in its current state from which a session's own age can replace the uptime.
+/// The minimum time that a TiDB session must have spent in its current state for that time to serve as a fallback for
+/// the server's uptime.
 const OWN_AGE_MIN_S: u64 = 10;
 
 struct Target {

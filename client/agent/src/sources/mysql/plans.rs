@@ -33,7 +33,7 @@ const EXAMPLES_MAX: usize = 200;
 /// An example is kept for this long, so that different arguments do not look like a plan change.
 const EXAMPLE_AGE_MAX: Duration = Duration::from_secs(3600);
 
-/// The Performance Schema truncates statements at about 1,024 bytes.
+/// The maximum length of an example statement. The Performance Schema truncates statements at about 1,024 bytes.
 const EXAMPLE_BYTES_MAX: usize = 1_000;
 
 /// Words of queries that lock, wait, write or override the time limit.
@@ -215,7 +215,8 @@ fn explainable(sql: &str) -> Option<&str> {
 async fn explain(conn: &mut Conn, schema: Option<&str>, sql: &str) -> Result<Option<String>, Error> {
     // The default database marks the statement as the agent's.
     conn.query_drop("USE performance_schema").await?;
-    // With autocommit, no lock outlives the EXPLAIN. This is repeated because a stored function can change it.
+    // With autocommit, no lock outlives the `EXPLAIN`. Set the transaction mode every time, because a stored function
+    // can change it.
     conn.query_drop("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED, READ ONLY").await?;
     if let Some(schema) = schema {
         conn.query_drop(format!("USE {}", identifier(schema))).await?;

@@ -11,7 +11,7 @@ use super::session::{integer, named, rows};
 use crate::sources::redact::{self, Dialect};
 use crate::sources::rows::{Named, now_us, text};
 
-/// The default of `max_prepared_stmt_count`.
+/// The maximum number of prepared statement handles read per query. It equals the default of `max_prepared_stmt_count`.
 const HANDLES_MAX: usize = 16_382;
 
 /// Columns of `statements_summary` and their sources. The first two are the executions and their time.
@@ -28,10 +28,12 @@ const COUNTERS: [(&str, &str); 8] = [
 
 const HANDLES: &str = "performance_schema.prepared_statements_instances";
 
-/// Named statements are run with `EXECUTE`, which has a digest. MySQL's index on the name finds no row for `IS NULL`.
+/// A filter for unnamed prepared statements that have been executed. Named ones are run with `EXECUTE`, which already
+/// has a digest. `COALESCE` is needed because MySQL's index on the name finds no row for `IS NULL`.
 const IS_EXECUTED: &str = "COALESCE(STATEMENT_NAME, '') = '' AND COUNT_EXECUTE > 0";
 
-/// The checksum tells statements apart when a restarted server reuses the IDs.
+/// An SQL expression that identifies a prepared statement handle. The checksum tells statements apart when a restarted
+/// server reuses the IDs.
 const HANDLE_ID: &str = "CONCAT_WS(':', OWNER_THREAD_ID, STATEMENT_ID, CRC32(SQL_TEXT)) AS handle";
 
 /// When run as a prepared statement, this query returns a row if the server records digests for prepared statements.

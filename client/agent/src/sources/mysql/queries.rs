@@ -22,7 +22,8 @@ pub(super) fn row_lock_waits(server: &Server) -> &'static str {
     if server.flavor == Flavor::Mariadb { LOCK_WAITS_MARIADB } else { LOCK_WAITS_MYSQL }
 }
 
-/// InnoDB reports times in the system's time zone, whatever the session's is.
+/// Selects the open InnoDB transactions, oldest first. InnoDB reports times in the system time zone, regardless of the
+/// session's.
 pub(super) const TRANSACTIONS: &str = "SELECT t.trx_id AS id, t.trx_mysql_thread_id AS session_id, p.USER AS user, t.trx_state AS state, \
     UNIX_TIMESTAMP() - TIMESTAMPDIFF(SECOND, t.trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')) AS started_at, \
     TIMESTAMPDIFF(SECOND, t.trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')) AS seconds, \
@@ -46,8 +47,8 @@ const LOCK_WAITS_MYSQL: &str = "SELECT r.trx_mysql_thread_id AS waiting_id, b.tr
     JOIN information_schema.INNODB_TRX b ON b.trx_id = w.BLOCKING_ENGINE_TRANSACTION_ID \
     JOIN performance_schema.data_locks l ON l.ENGINE_LOCK_ID = w.REQUESTING_ENGINE_LOCK_ID";
 
-/// Every other holder of a lock on the object is listed, as in `sys.schema_table_lock_waits`. Without the metadata lock
-/// instrument, only the waiting session is known.
+/// Selects metadata lock waits. Every other session that holds a lock on the object is listed as a blocker, as in
+/// `sys.schema_table_lock_waits`. Without the metadata lock instrument, only the waiting session is known.
 pub(super) const METADATA_LOCK_WAITS: &str = "SELECT DISTINCT w.ID AS waiting_id, b.PROCESSLIST_ID AS blocking_id, w.TIME AS seconds, \
     COALESCE(CONCAT(p.OBJECT_SCHEMA, '.', p.OBJECT_NAME), p.OBJECT_SCHEMA, p.OBJECT_TYPE) AS object, \
     CONCAT_WS(' ', 'METADATA', p.LOCK_TYPE) AS mode, LEFT(w.INFO, 16384) AS waiting_query, b.PROCESSLIST_INFO AS blocking_query \

@@ -121,7 +121,8 @@ impl Session {
         let variables = installation(&mut conn, flavor).await.map_err(|e| error_text(&e))?;
         let has_performance_schema = variables.get("performance_schema").is_some_and(|value| value == "ON");
         let provider = Provider::detect(&version, &variables);
-        // TiDB needs its storage to answer, so its collector asks after it has read the sessions.
+        // TiDB cannot report its uptime while its storage is down, so the TiDB collector queries it later, after
+        // reading the sessions.
         let uptime = if flavor == Flavor::Tidb { None } else { uptime(&mut conn).await? };
         let started_at_us = uptime.and_then(|seconds| started_at_us(&seconds));
         let user = account(&mut conn).await?;

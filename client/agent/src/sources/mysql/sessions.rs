@@ -42,7 +42,8 @@ impl Applications {
     }
 }
 
-/// Keeps a sample whose details were refused. `processlist` and `transactions` read the same views and report why.
+/// Turns a rejected query for session details into an empty result, so that the sample is kept. `processlist` and
+/// `transactions` read the same views and report the error.
 fn or_default<T: Default>(details: Result<T, Error>) -> Result<T, Error> {
     details.or_else(|error| if is_refusal(&error) { Ok(T::default()) } else { Err(error) })
 }

@@ -224,7 +224,7 @@ fn with_user(mut row: Named) -> Named {
     row
 }
 
-/// Returns rows in insertion order.
+/// Selects the entries of `mysql.slow_log` in insertion order.
 const FROM_TABLE: &str = "SELECT UNIX_TIMESTAMP(start_time) AS time, user_host, thread_id AS conn_id, \
     FLOOR(TIME_TO_SEC(query_time)) + MICROSECOND(query_time) / 1000000 AS query_time, \
     FLOOR(TIME_TO_SEC(lock_time)) + MICROSECOND(lock_time) / 1000000 AS lock_time, NULLIF(db, '') AS db, rows_sent AS result_rows, \

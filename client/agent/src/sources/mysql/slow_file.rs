@@ -7,7 +7,7 @@ use crate::parsers::{Format, Reading};
 use crate::sources::redact::{self, Dialect};
 use crate::sources::rows::{Named, as_type, text};
 
-/// Longer entries are skipped.
+/// The maximum size of a slow log entry. Longer entries are skipped.
 const ENTRY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 #[derive(Debug, Default)]
@@ -28,7 +28,8 @@ impl Entries {
             let why = format!("an entry of over {} MiB was skipped", ENTRY_BYTES_MAX >> 20);
             return Err(Invalid::new(why, "check that the file is a slow query log"));
         }
-        // Binary values must not lose the other statements. The parser would remove an escape sequence with its quotes.
+        // Decode lossily, so that binary data in one statement does not fail the whole batch. Replace ESC, because the
+        // parser would strip a terminal escape sequence along with any quotes in it.
         let whole = String::from_utf8_lossy(&whole).replace('\u{1b}', "\u{fffd}");
         // Skip a partial first entry or the server's startup banner. Only TiDB logs the time in every entry.
         let is_first =

@@ -17,11 +17,13 @@ const BINLOG_INTERVAL: Duration = Duration::from_secs(60);
 /// The pause after `SHOW BINARY LOGS` hung, as it does on a full disk. MySQL has no time limit for `SHOW`.
 const BINLOG_PAUSE: Duration = Duration::from_secs(900);
 
-/// MariaDB has these as status variables.
+/// Selects the deadlock count and the history list length from `INNODB_METRICS`. MariaDB exposes both as status
+/// variables.
 const INNODB_METRICS: &str = "SELECT IF(NAME = 'lock_deadlocks', 'Innodb_deadlocks', 'Innodb_history_list_length') AS variable_name, \
     COUNT AS value FROM information_schema.INNODB_METRICS WHERE NAME IN ('lock_deadlocks', 'trx_rseg_history_len') AND STATUS = 'enabled'";
 
-/// Unlike the digests, these include prepared statements. Statements in stored programs have other event names.
+/// Selects the total count, time and errors of all statements. Unlike the digest summary, the totals include prepared
+/// statements. Statements inside stored programs have other event names and are excluded.
 pub(super) const STATEMENT_TOTALS: &str = "SELECT SUM(COUNT_STAR) AS count, SUM(SUM_TIMER_WAIT) / 1e12 AS time_s, SUM(SUM_ERRORS) AS errors \
     FROM performance_schema.events_statements_summary_global_by_event_name \
     WHERE EVENT_NAME LIKE 'statement/sql/%' OR EVENT_NAME LIKE 'statement/com/%'";
@@ -80,7 +82,7 @@ impl Status {
 
     pub(super) async fn read(&mut self, parts: &mut Parts<'_>) -> Result<TableSnapshot, Error> {
         if self.binlog_bytes.1 <= Instant::now() {
-            // This value stays if the poll is cancelled.
+            // Store the failure in advance, so that it remains if the query hangs and the poll is cancelled.
             self.binlog_bytes = ("unavailable: SHOW BINARY LOGS did not respond".into(), Instant::now() + BINLOG_PAUSE);
             let bytes = binlog_bytes(parts.conn).await;
             self.binlog_bytes.1 = Instant::now() + BINLOG_INTERVAL;

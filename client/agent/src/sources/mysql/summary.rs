@@ -31,8 +31,9 @@ struct Totals {
 }
 
 impl Totals {
-    /// Applies the changed rows. Returns false if none of them was known, which suggests that the table was truncated:
-    /// the agent's own statements are otherwise always among them.
+    /// Merges `changed` into the cached totals. Returns false if none of the changed rows was cached, which suggests
+    /// that the server's table was truncated: otherwise `changed` always includes the agent's own, already cached
+    /// statements.
     fn update(&mut self, changed: &[Named]) -> bool {
         fn key(row: &Named) -> [Option<&str>; 2] {
             ["schema_name", "digest"].map(|column| text_ref(row, column))

@@ -11,7 +11,8 @@ use super::session::{named, rows};
 use super::status::Status;
 use crate::sources::rows::{Named, text, text_ref};
 
-/// A replica announces its UUID (MySQL only) and semi-synchronous replication in user variables of its connection.
+/// Selects the connected replicas. A replica announces its UUID (MySQL only) and semi-synchronous replication in user
+/// variables of its connection.
 const DOWNSTREAMS: &str = "SELECT t.PROCESSLIST_HOST AS peer_host, \
     MAX(IF(v.VARIABLE_NAME IN ('slave_uuid', 'replica_uuid'), LEFT(v.VARIABLE_VALUE, 36), NULL)) AS peer_id, \
     MAX(v.VARIABLE_NAME IN ('rpl_semi_sync_slave', 'rpl_semi_sync_replica') AND v.VARIABLE_VALUE = '1') AS acknowledges \

@@ -9,7 +9,8 @@ use crate::sources::tls::{files, take_parameter};
 /// differently but quotes the expected name, so this is used as that name. The issuer is verified before the name.
 const ANY_HOST: &str = "NotValidForName";
 
-/// The driver's options, and whether a server without TLS is acceptable despite them.
+/// Parses the source's URL. Returns the driver's options, and whether to fall back to plaintext if the server lacks
+/// TLS.
 pub(super) fn parse(spec: &SourceSpec) -> Result<(Opts, bool), String> {
     let mut url = spec.url()?.to_owned();
     let mode = take_parameter(&mut url, "ssl-mode").map(|mode| mode.to_uppercase());

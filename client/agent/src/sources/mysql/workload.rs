@@ -34,7 +34,7 @@ pub(super) const IO_STATS: &str = "SELECT REPLACE(EVENT_NAME, 'wait/io/file/', '
     COUNT_MISC AS other_count, SUM_TIMER_MISC / 1e12 AS other_s \
     FROM performance_schema.file_summary_by_event_name WHERE COUNT_STAR > 0";
 
-/// `columns` of the user's base tables.
+/// Builds a query for `columns` of the base tables outside the system schemas, with the clauses in `rest` appended.
 pub(super) fn tables(columns: &str, rest: &str) -> String {
     format!(
         "SELECT TABLE_SCHEMA AS schema_name, {columns} FROM information_schema.TABLES \

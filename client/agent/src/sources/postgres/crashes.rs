@@ -25,7 +25,8 @@ impl Crashes {
             ["observed", "postmaster", "checkpointer", "stats_reset"].map(|column| number(&row, column));
         let before = std::mem::replace(self, Self { observed, postmaster, checkpointer });
         let crash = if postmaster == before.postmaster {
-            // When one process dies, the postmaster replaces all of them.
+            // When one server process crashes, the postmaster restarts all its children, so a new checkpointer
+            // indicates a crash.
             let is_replaced = before.checkpointer.is_some() && checkpointer != before.checkpointer;
             checkpointer.filter(|_| is_replaced).zip(Some("a server process crashed, and recovery ended all sessions"))
         } else {

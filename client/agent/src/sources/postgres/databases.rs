@@ -21,13 +21,15 @@ use crate::sources::source::{Missing, Reading};
 const PROVIDER_DATABASES: [&str; 6] =
     ["rdsadmin", "cloudsqladmin", "alloydbadmin", "alloydbmetadata", "azure_maintenance", "azure_sys"];
 
-/// The sustained rate. A visit costs the server about 20 ms of CPU time, so this is under 0.2% of a core.
+/// The sustained rate of visits (short connections to read another database). A visit costs the server about 20 ms of
+/// CPU time, so this is under 0.2% of a core.
 const VISITS_PER_MINUTE: usize = 5;
 
 /// The maximum number of databases visited in one pass. A server with few databases is fully read in the first pass.
 const VISITS_BURST: usize = 12;
 
-/// A pooler keeps a server connection after each visit. Without a limit, these would exhaust `max_connections`.
+/// The maximum number of databases in which the agent has a server connection. A pooler keeps the connection open after
+/// each visit, which could otherwise exhaust `max_connections`.
 const POOLED_MAX: usize = 12;
 
 /// A database is reported as overdue once it has not been read for this many times the expected interval.
@@ -274,7 +276,8 @@ impl Postgres {
         for name in databases.queue() {
             let Some(database) = databases.others.get_mut(&name) else { continue };
             let is_pool_full = databases.connected.len() >= POOLED_MAX && !databases.connected.contains(&database.oid);
-            // Visiting the pooled databases instead would keep their connections from expiring.
+            // When the pool is full, stop instead of moving on to the databases that have a pooled connection. Visiting
+            // those would keep their connections from expiring.
             if Instant::now() >= last_start || is_pool_full || !databases.limit.try_acquire(began) {
                 break;
             }

@@ -30,7 +30,7 @@ pub(super) enum Gap {
 }
 
 impl Gap {
-    /// `None` if the error ended the connection.
+    /// Classifies the error from a query for `table`. Returns `None` if the error ended the connection.
     pub(super) fn of(table: &'static str, error: &Error, session: &Session) -> Option<Self> {
         let reported = error.as_db_error().filter(|error| error.parsed_severity() == Some(Severity::Error))?;
         let missing = |remedy: &str| Missing::new(table, error_text(error), remedy);

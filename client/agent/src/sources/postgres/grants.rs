@@ -14,7 +14,8 @@ use crate::sources::rows::{text, text_ref};
 /// PostgreSQL's default.
 const SCRAM_ITERATIONS: u32 = 4096;
 
-/// Any role can read these facts, unlike `shared_preload_libraries`.
+/// Selects whether the role may kill sessions, and the state of `pg_stat_statements`. It avoids
+/// `shared_preload_libraries`, so that any role can run it.
 const FACTS: &str = "SELECT pg_has_role('pg_signal_backend', 'USAGE') AS may_kill, \
     EXISTS (SELECT FROM pg_settings WHERE name = 'pg_stat_statements.max') AS is_loaded, \
     EXISTS (SELECT FROM pg_available_extensions WHERE name = 'pg_stat_statements') AS is_available, \

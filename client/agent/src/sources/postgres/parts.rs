@@ -20,8 +20,8 @@ pub(super) struct Parts {
 }
 
 impl Parts {
-    /// The rows of the queries that succeed, or `None` if none does, and the reasons for the others. All queries must
-    /// have the same column names and types. They normally run as one statement.
+    /// Runs `queries`, normally as one statement, so all must have the same column names and types. Returns the rows of
+    /// the successful queries (`None` if all fail) and the reasons for any failures.
     pub(super) async fn read(
         &mut self,
         session: &Session,

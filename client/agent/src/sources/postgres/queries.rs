@@ -49,7 +49,8 @@ pub(super) fn transactions(most: usize) -> String {
     )
 }
 
-/// A prepared transaction blocks with ID 0. For a relation in another database, `object` is its OID and `database` is set.
+/// Builds the query for lock waits. `blocking_id` is 0 if the blocker is a prepared transaction. For a relation in
+/// another database, `object` is its OID and `database` is set.
 pub(super) fn lock_waits(version: u32, most: usize) -> String {
     let since = if version >= 140_000 { "coalesce(l.waitstart, clock_timestamp())" } else { "w.query_start" };
     let (waiting, blocking) = (lossy("w.query", "waiting_query"), lossy("b.query", "blocking_query"));
@@ -65,8 +66,9 @@ pub(super) fn lock_waits(version: u32, most: usize) -> String {
     )
 }
 
-/// Per database. Measuring a locked table would wait, so its sizes are NULL and the planner's estimate ranks it.
-/// A partitioned table has the sums of its partitions. `pg_partition_tree` is avoided because it locks them.
+/// Selects the table sizes of the current database. Measuring a locked table would block, so its sizes are NULL and it
+/// is ranked by the planner's estimate. A partitioned table reports the sum of its partitions. `pg_partition_tree` is
+/// avoided because it locks the partitions.
 pub(super) const TABLE_SIZES: &str = "WITH RECURSIVE locked AS (SELECT coalesce(i.indrelid, k.relation) AS oid FROM pg_locks k \
         LEFT JOIN pg_index i ON i.indexrelid = k.relation WHERE k.mode = 'AccessExclusiveLock' AND k.relation IS NOT NULL \
         AND k.database = (SELECT oid FROM pg_database WHERE datname = current_database())), \

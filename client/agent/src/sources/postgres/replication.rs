@@ -11,7 +11,8 @@ use crate::sources::rows::{Named, number, text_ref};
 pub(super) const POSITION: &str =
     "CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END";
 
-/// Includes a standby that has lost its primary, and inactive slots with the WAL that they retain.
+/// Builds the queries for the `replication` table. They also cover a standby that has lost its primary, and inactive
+/// slots with the WAL that they retain.
 pub(super) fn queries(server: &Server) -> Vec<String> {
     let mut all = vec![
         format!(

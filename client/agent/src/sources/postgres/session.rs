@@ -21,7 +21,8 @@ pub(super) const APPLICATION: &str = "unum agent";
 /// The timeout for acquiring a lock.
 const LOCK_LIMIT: Duration = Duration::from_millis(500);
 
-/// A serializable transaction fails on a standby, and a deferrable one waits for the application's transactions.
+/// Overrides the default isolation level. A serializable transaction fails on a standby, and a deferrable one waits for
+/// the application's transactions.
 const READ_COMMITTED: &str = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
 
 /// How a connection is encrypted.
@@ -160,8 +161,8 @@ impl Session {
     pub(super) async fn settings(&self, sql: &str) -> Result<Vec<Named>, tokio_postgres::Error> {
         match rows(&self.client, &format!("{READ_COMMITTED}; {sql}")).await {
             Err(error) if error.code() == Some(&SqlState::QUERY_CANCELED) => {
-                // The server's timeout is too short. The timer starts with the agent's value, which the query then
-                // resets so that it sees the server's.
+                // The server's `statement_timeout` is too short, so retry with the agent's. Once the timer has started,
+                // the query resets the setting, so that `pg_settings` still shows the server's value.
                 let retry = format!(
                     "{READ_COMMITTED}; SET LOCAL statement_timeout = {}; SELECT * FROM ({sql}) settings \
                      WHERE (SELECT pg_catalog.set_config('statement_timeout', NULL, true)) IS NOT NULL",
@@ -179,8 +180,9 @@ impl Session {
         self.client.batch_execute(&format!("SET LOCAL statement_timeout = {limit_ms}; {sql}")).await
     }
 
-    /// Runs `ALTER SYSTEM`. It cannot share a transaction with `SET LOCAL`, so a serializable default or a timeout below
-    /// 100 ms is overridden in the session for its duration. Such a timeout could prevent its own rollback.
+    /// Runs `ALTER SYSTEM`, which cannot share a transaction with `SET LOCAL`. A serializable default or a
+    /// `statement_timeout` below 100 ms is therefore temporarily overridden at session level. A timeout that short
+    /// could cancel the statement that reverts it.
     pub(super) async fn alter_system(&self, action: &str) -> Result<(), tokio_postgres::Error> {
         let statement = format!("ALTER SYSTEM {action}");
         let mut shown = rows(&self.client, "SHOW default_transaction_isolation").await?;
@@ -217,7 +219,8 @@ pub(super) fn error_text(error: &tokio_postgres::Error) -> String {
 /// Marks a column that [`rows`] decodes from hexadecimal.
 const HEX_SUFFIX: &str = "_hex";
 
-/// A select-list item for statement text. The server passes on the encoding of the session's database unchecked.
+/// Builds a select-list item that fetches statement text as hexadecimal, for lossy decoding. The server returns such
+/// text unvalidated, in the encoding of the originating session's database.
 pub(super) fn lossy(expression: &str, column: &str) -> String {
     format!("encode(textsend({expression}), 'hex') AS {column}{HEX_SUFFIX}")
 }

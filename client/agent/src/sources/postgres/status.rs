@@ -9,7 +9,8 @@ use super::session::Server;
 use crate::sources::rows::{Named, text, text_ref};
 use crate::sources::status::Variable;
 
-/// A database has about 30 variables, so those of hundreds would exceed the size limit of a push.
+/// The maximum number of databases whose counters are listed individually. Each has about 30 variables, so hundreds of
+/// databases would exceed the size limit of a push.
 const DATABASES_MAX: usize = 50;
 
 /// The number of databases whose wraparound ages are listed, the oldest first.

@@ -59,7 +59,8 @@ impl Extension {
             ..=7 => "",
             _ => ", s.wal_bytes AS sum_wal_bytes, (s.total_plan_time * 1e6)::bigint AS sum_compile_latency",
         };
-        // A superuser's statements cannot be told from the agent's.
+        // If the agent logs in as a superuser, its statements cannot be told apart from others of that role, so
+        // `is_monitoring` is NULL for them.
         format!(
             "SELECT {totals}, d.datname AS schema_name, r.rolname AS sample_user, s.query AS digest_text, \
              upper(substring(s.query FROM '^(?:[[:space:](]|/[*][^*]*[*]/)*([[:alpha:]]+)')) AS stmt_type, \
@@ -124,7 +125,8 @@ pub(super) fn database_sizes(databases: &[Named]) -> String {
     )
 }
 
-/// For a table in another database, `object` is its OID and `database` is set.
+/// Builds the query for the progress of maintenance operations. For a table in another database, `object` is its OID
+/// and `database` is set.
 pub(super) fn maintenance_progress(version: u32) -> String {
     let mut views = vec![
         "SELECT pid, datname, relid, 'VACUUM' AS operation, phase, heap_blks_scanned AS done, heap_blks_total AS total FROM pg_stat_progress_vacuum",
@@ -144,7 +146,7 @@ pub(super) fn maintenance_progress(version: u32) -> String {
     )
 }
 
-/// Per database; `rank` orders the rows of all databases, the highest first.
+/// Selects the table activity of the current database. Rows from all databases are merged by descending `rank`.
 pub(super) const TABLE_ACTIVITY: &str = "SELECT s.schemaname AS schema_name, s.relname AS table_name, \
     s.seq_tup_read + coalesce(s.idx_tup_fetch, 0) AS rows_read, s.seq_tup_read AS rows_scanned, s.n_tup_ins AS rows_inserted, \
     s.n_tup_upd AS rows_updated, s.n_tup_del AS rows_deleted, s.seq_scan AS table_scans, s.idx_scan AS index_scans, \
@@ -154,7 +156,8 @@ pub(super) const TABLE_ACTIVITY: &str = "SELECT s.schemaname AS schema_name, s.r
     CASE WHEN c.relkind <> 'p' THEN age(c.relfrozenxid) END AS xid_age, c.relpages AS rank \
     FROM pg_stat_user_tables s JOIN pg_class c ON c.oid = s.relid ORDER BY rank DESC";
 
-/// Per database. The size is the planner's, because measuring it would wait for locks.
+/// Builds the query for the index usage of the current database. Sizes are the planner's estimates, because measuring
+/// them would wait for locks.
 pub(super) fn index_usage(version: u32) -> String {
     let last_used = if version >= 160_000 { ", extract(epoch FROM s.last_idx_scan) AS last_used" } else { "" };
     format!(
@@ -166,8 +169,9 @@ pub(super) fn index_usage(version: u32) -> String {
     )
 }
 
-/// Per database. A sequence is limited by the narrowest column that stores its values: the owner, one whose default uses
-/// it without arithmetic, or a foreign key to either. A sequence that cycles within that limit cannot run out, and is omitted.
+/// Selects the sequence usage of the current database. A sequence is limited by the narrowest column that stores its
+/// values: the owning column, a column whose default uses the sequence without arithmetic, or a foreign key to either.
+/// A sequence that cycles within that limit cannot run out, and is omitted.
 pub(super) const SEQUENCE_USAGE: &str = "WITH direct (seq, rel, num, distance) AS ( \
         SELECT objid, refobjid, refobjsubid, 0 FROM pg_depend WHERE classid = 'pg_class'::regclass \
             AND refclassid = 'pg_class'::regclass AND deptype IN ('a', 'i') \

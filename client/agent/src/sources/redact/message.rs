@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 use std::sync::LazyLock;
 
-/// Longer names and numbers do not match a template.
+/// The maximum length of the text that a template's `{name}` or `{number}` can match.
 const NAME_BYTES_MAX: usize = 200;
 
 /// The maximum number of ways in which one template is tried. This bounds the time for repetitive text.

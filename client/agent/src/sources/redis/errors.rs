@@ -15,7 +15,8 @@ pub(super) fn is_free_text(field: &str) -> bool {
     field.strip_prefix(PREFIX).is_some_and(|code| !code.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_'))
 }
 
-/// The times are those of polls, and unknown for errors before the first poll.
+/// An error count, with the times of the polls that first and last saw the error. The times are unknown for errors that
+/// occurred before the first poll.
 #[derive(Debug, Clone, Copy, Default)]
 struct Counts {
     errors: u64,

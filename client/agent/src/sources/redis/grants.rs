@@ -16,7 +16,8 @@ const READ: [(&str, &str); 5] = [
     ("+latency|latest", "LATENCY LATEST"),
 ];
 
-/// The server checks the ACL before it rejects the invalid ID.
+/// The ACL rules needed to kill sessions, each with a harmless command that tests it. The server checks the ACL before
+/// it rejects the invalid ID.
 const KILL: [(&str, &str); 2] = [("+client|kill", "CLIENT KILL ID none"), ("+client|unblock", "CLIENT UNBLOCK none")];
 
 const TEMPORARY: &str = "a restart discards ACL changes until you save them with ACL SAVE or CONFIG REWRITE";

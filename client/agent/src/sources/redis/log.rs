@@ -31,7 +31,8 @@ pub(in crate::sources) static FORMAT: LogFormat = LogFormat {
     example,
 };
 
-/// A script's `redis.log`, and a crash report with the arguments of a command. Neither is escaped.
+/// Builds a sample log with `value` in a script's `redis.log` output and in a crash report's command arguments. Redis
+/// escapes neither.
 fn example(value: &str) -> String {
     format!(
         "7:M 27 Dec 2026 13:00:00.123 # {value}\n\n\
@@ -48,7 +49,7 @@ struct Parser;
 impl LogParser for Parser {
     fn line(&mut self, line: &str, out: &mut Vec<Record>) {
         let Some((role, mut entry)) = entry(line) else { return };
-        // The role of a forked child is C. The server outlives its crash.
+        // Ignore the crash of a forked child (role `C`), because the server survives it.
         let crash = crash(&entry.message).filter(|_| role != "C" && entry.severity == Severity::Warning);
         if crash.is_some() {
             entry.severity = Severity::Fatal;

@@ -40,7 +40,8 @@ use super::spec::{SourceSpec, Tls};
 use super::statements::Statements;
 use super::status::{Counters, Names, started_at_us};
 
-/// An idle primary pings its replicas every 10 s by default, so a shorter silence is no lag.
+/// The time without traffic from the primary after which a replica counts as lagging. An idle primary pings its
+/// replicas every 10 s by default.
 const PING_PERIOD_S: i64 = 11;
 
 /// How long latency events are not requested after a refusal, because each one is recorded in `ACL LOG`.

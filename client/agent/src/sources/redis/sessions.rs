@@ -10,7 +10,8 @@ use crate::sources::redact::Dialect;
 use crate::sources::rows::Named;
 use crate::sources::samples::Samples;
 
-/// With more clients, `CLIENT LIST` delays other commands too long to run it every second.
+/// The maximum number of clients for session sampling. With more, `CLIENT LIST` blocks other commands for too long to
+/// be run every second.
 pub(super) const CLIENTS_MAX: u64 = 2_000;
 
 /// Clients that are blocked in these commands are idle consumers.

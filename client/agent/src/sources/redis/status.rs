@@ -12,7 +12,8 @@ pub(super) fn pairs(info: &Info<'_>, latency_events: &[Vec<Reply>]) -> Vec<(Stri
         let numbers = fields.filter_map(|(field, text)| Some((field, text, text.parse::<f64>().ok()?)));
         if let Some(command) = name.strip_prefix("latency_percentiles_usec_") {
             pairs.extend(numbers.map(|(percentile, _, micros)| {
-                // Whole nanoseconds divide without a binary rounding error in the text.
+                // Round to whole nanoseconds before dividing, so that the formatted value shows no floating-point
+                // error.
                 (format!("latency_percentiles.{command}.{percentile}_s"), ((micros * 1e3).round() / 1e9).to_string())
             }));
             continue;

@@ -27,7 +27,7 @@ impl From<(String, String)> for Variable {
     }
 }
 
-/// The numbers of the previous poll.
+/// The numeric status variables of the previous poll, kept to compute rates.
 #[derive(Debug)]
 pub(super) struct Counters {
     names: Names,

@@ -151,13 +151,14 @@ fn cpu() -> Vec<(String, Option<String>)> {
     rows
 }
 
-/// The highest frequency in MHz: the current one changes all the time.
+/// The maximum CPU frequency in MHz. The current frequency is not used, because it changes constantly.
 fn frequency_max() -> Option<u64> {
     let khz: u64 = files::trimmed("/sys/devices/system/cpu/cpu0/cpufreq/cpuinfo_max_freq")?.parse().ok()?;
     Some(khz / 1000)
 }
 
-/// The first core's caches, from the fastest to the largest: `cache-l1-data` and `32K`, as the kernel writes it.
+/// The name and size of each cache of the first core, fastest first, such as `cache-l1-data` and `32K`. Sizes keep the
+/// kernel's format.
 fn caches() -> Vec<(String, String)> {
     let dir = "/sys/devices/system/cpu/cpu0/cache";
     let cache = |index: String| {

@@ -57,7 +57,7 @@ impl Reader {
         reader
     }
 
-    /// The rows, the busiest first. CPU times need a fifth of a second between two calls.
+    /// Returns a row per process, busiest first. Calls must be at least 200 ms apart to measure CPU usage.
     pub(in crate::collect) fn read(&mut self) -> Vec<Row> {
         let pids = self.busiest();
         let Some(system) = &mut self.system else { return Vec::new() };

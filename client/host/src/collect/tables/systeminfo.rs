@@ -28,7 +28,7 @@ const SYSCTLS_MAX: usize = 4000;
 /// Total size limit for parameter names and values, so that the table fits in one push.
 const SYSCTL_BYTES_MAX: usize = 256 * 1024;
 
-/// Longer values are reports rather than settings, and are skipped.
+/// The maximum length of a sysctl value. Longer values are reports rather than settings, and are skipped.
 const SYSCTL_VALUE_BYTES_MAX: usize = 512;
 
 /// Maximum files listed in `/proc/sys`; enough for the network devices of a thousand containers.
@@ -149,7 +149,7 @@ fn fitting(sysctls: &[(String, String)]) -> usize {
         .count()
 }
 
-/// `Europe/Berlin`, from the link that sets the time zone or the file that names it.
+/// The host's time zone name, such as `Europe/Berlin`, from the `/etc/localtime` symlink or else `/etc/timezone`.
 fn timezone() -> Option<String> {
     let link = std::fs::read_link("/etc/localtime").ok();
     let linked = link.and_then(|path| Some(path.to_str()?.split_once("zoneinfo/")?.1.to_owned()));

@@ -19,7 +19,8 @@ const ERRORS: Cause = Cause { symptoms: &[Errors], engines: SQL_ENGINES, needs: 
 /// Describes the most frequent matching error, if the matching errors are at least `SHARE_MIN` of the new errors.
 pub(super) fn matching(case: Case<'_>, test: impl Fn(&Record) -> bool) -> Outcome<Option<Link>> {
     let mut errors = case.new_errors()?;
-    // These only follow another error in the same transaction.
+    // Ignore errors without a code, and `25P02` and `EXECABORT`, which only follow another error in the same
+    // transaction.
     errors.retain(|(row, _)| !["", "25P02", "EXECABORT"].contains(&row.string("code")));
     let all: f64 = errors.iter().map(|(_, count)| count).sum();
     errors.retain(|(row, _)| test(row));

@@ -8,9 +8,9 @@ use crate::sql::quote;
 /// How close an explanation is to the root cause. A deeper explanation of a simultaneous symptom extends its chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::diagnosis) enum Depth {
-    /// It is usually the result of another problem, as a timeout is.
+    /// The explanation is usually itself the result of another problem, as a timeout is.
     Consequence,
-    /// It names the work or resource, but not why that changed.
+    /// The explanation names the work or resource that changed, but not why it changed.
     Proximate,
     Root,
 }

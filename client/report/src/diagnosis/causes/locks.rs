@@ -13,7 +13,8 @@ use crate::diagnosis::text::{client, is_maintenance, is_write, mentions, shape, 
 use crate::model::Link;
 use crate::units::{counted, number, seconds};
 
-/// A lock held for longer than this is blamed on its holder. Shorter waits are contention among many sessions.
+/// The minimum time for which a lock must be held to blame its holder. Shorter waits count as contention among many
+/// sessions.
 const HOLD_MIN_S: f64 = 2.0;
 
 /// Replaces `HOLD_MIN_S` if holder and waiter run the same statement, because the holder probably had to wait too.

@@ -35,11 +35,11 @@ use crate::model::{Check, Status, Unchecked};
 pub(super) struct Cause {
     pub(super) id: &'static str,
     pub(super) title: &'static str,
-    /// The symptoms that it can explain.
+    /// The symptom classes that this cause can explain.
     symptoms: &'static [Class],
-    /// Empty for all engines.
+    /// The database engines to which this cause applies. Empty means all.
     engines: &'static [Engine],
-    /// The tables without which it cannot be ruled out.
+    /// The tables needed to rule out this cause.
     needs: &'static [&'static str],
     /// Substrings of the names of settings that can trigger this cause. A recent change of such a setting is added to
     /// the causal chain.

@@ -66,7 +66,8 @@ pub(super) const SYNCHRONOUS: Cause = Cause {
     test: |case, symptom| {
         let is_synchronous = in_event(&["syncrep", "semi-sync", "replication or fsync"]);
         let mut activity = waits(case, symptom)?;
-        // Locks are held until the commit returns, and a group commit waits for its leader.
+        // Ignore other lock and commit waits, which can be side effects: locks are held until the commit returns, and a
+        // group commit waits for its leader.
         activity.extra.retain(|(row, _)| is_synchronous(row) || !in_class(&["lock", "commit"])(row));
         let is_main = activity.share(is_synchronous) >= 0.5
             && (symptom.class != Locks || activity.seconds(is_synchronous) >= 0.3 * case.range.seconds);

@@ -10,7 +10,7 @@ use crate::diagnosis::text::{from_to, is_maintenance, is_write, mentions, names,
 use crate::model::Link;
 use crate::units::{number, seconds};
 
-/// A younger transaction is not blamed for old row versions.
+/// The minimum age for a transaction to be blamed for old row versions.
 const AGE_MIN_S: f64 = 30.0;
 
 /// Finds a table of the statement whose dead rows have multiplied. Returns its name and the evidence.

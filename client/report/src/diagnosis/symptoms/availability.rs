@@ -12,7 +12,7 @@ pub(super) fn outages(case: Case<'_>) -> Outcome<Vec<Symptom>> {
     }
     let mut absences = ABSENT.symptoms(case, |_| "The node was not up: it stopped reporting.".into())?;
     for symptom in &mut absences {
-        // The status changes only when the TTL expires.
+        // Date the outage from the node's last push, because its status changes only when the TTL expires.
         let (sample, own) = (symptom.range.last_sample, case.nodes().condition_on("id"));
         let sql = format!("SELECT received_at FROM history.nodes WHERE sample_id = {sample} AND {own}");
         let pushed = case.query("Outages", sql)?.rows.first().and_then(|row| row.time("received_at"));

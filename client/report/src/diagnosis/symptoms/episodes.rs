@@ -3,12 +3,12 @@
 /// The maximum number of episodes of one series, besides the latest, which shows whether a problem persists.
 const EPISODES_MAX: usize = 3;
 
-/// The value of the interval that a sample ends.
+/// A metric's value over one sampling interval, which ends at `sample`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Point {
     pub(super) sample: u64,
     pub(super) value: f64,
-    /// Seconds for a rate, executions for a latency, and 1 for a gauge.
+    /// The point's weight in a mean: seconds for a rate, executions for a latency, and 1 for a gauge.
     pub(super) weight: f64,
 }
 
@@ -30,7 +30,7 @@ impl Threshold {
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Episode {
-    /// The first and last sample that show it.
+    /// The first and last sample of the episode.
     pub(super) first: u64,
     pub(super) last: u64,
     pub(super) mean: f64,

@@ -81,7 +81,7 @@ pub(super) fn errors(case: Case<'_>) -> Outcome<Vec<Symptom>> {
     Ok(symptoms)
 }
 
-/// Whether the failures are their usual share of the requests, or a negligible one.
+/// Whether the failures merely grew in proportion to the requests, or are a negligible share of the requests.
 fn follows_traffic(case: Case<'_>, episode: &Episode) -> Outcome<bool> {
     let mut requests = SERVER_REQUESTS.points(case)?;
     requests.retain(|point| (episode.first..=episode.last).contains(&point.sample));
@@ -89,7 +89,8 @@ fn follows_traffic(case: Case<'_>, episode: &Episode) -> Outcome<bool> {
     Ok(usual > 0.0 && episode.mean < 2.0 * episode.usual * now / usual || episode.peak < (1e-4 * now).min(1.0))
 }
 
-/// Many drivers end each read with `ROLLBACK`. PostgreSQL's statistics count that statement only if nothing failed.
+/// Whether the extra rollbacks are explicit `ROLLBACK` statements rather than failures. Many drivers end each read with
+/// one, and PostgreSQL's statistics count that statement only if nothing failed.
 fn is_deliberate(case: Case<'_>, episode: &Episode) -> Outcome<bool> {
     let workload = case.workload()?;
     let sent = workload.total(|one| if starts_with(one.text, &["rollback"]) { one.growth("exec_count") } else { 0.0 });

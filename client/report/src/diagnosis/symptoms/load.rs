@@ -18,7 +18,7 @@ const PART_SHARE_MIN: f64 = 0.1;
 
 const LONG_WAIT_S: f64 = 60.0;
 
-/// A shorter pause in the traffic is normal.
+/// The minimum duration for a drop in traffic to be reported. Shorter pauses are normal.
 const DROP_MIN_S: f64 = 25.0;
 
 pub(super) fn locks(case: Case<'_>) -> Outcome<Vec<Symptom>> {
@@ -43,7 +43,8 @@ pub(super) fn locks(case: Case<'_>) -> Outcome<Vec<Symptom>> {
     for symptom in &mut symptoms {
         split_time(case, symptom, in_class(&["lock"]))?;
     }
-    // Session samples can be off, or too few in a short range.
+    // Also report long waits on their own, because session sampling can be disabled, or yield too few samples in a
+    // short range.
     for episode in episodes::find(&long_waits, &[], Threshold { factor: 0.0, margin: LONG_WAIT_S, total: 0.0 }) {
         let text = format!("A session waited {} or more for a lock.", crate::units::seconds(episode.peak));
         let symptom = Symptom::new(Class::Locks, episode.within(case).range, BLOCKED.evidence(case)?.claim(text));
@@ -175,8 +176,8 @@ pub(super) fn traffic(case: Case<'_>) -> Outcome<Vec<Symptom>> {
         let (first, last) = (run[0].sample, run[run.len() - 1].sample);
         let mut requests = SERVER_REQUESTS.points(case)?;
         requests.retain(|point| (first..=last).contains(&point.sample));
-        // The server's own count must agree, or statistics were merely reset. It includes the agent's requests, and on
-        // PostgreSQL it counts transactions.
+        // The server's request counter must confirm the drop, or the statement statistics were merely reset. That
+        // counter includes the agent's requests, and on PostgreSQL it counts transactions.
         let usual_requests = mean(&SERVER_REQUESTS.points(case.usual())?);
         let is_confirmed = usual_requests - mean(&requests) > 0.5 * (mean(&reference) - mean(run)).min(usual_requests);
         let range = case.between(first.saturating_sub(1), last).range;

@@ -165,7 +165,8 @@ async fn unusual(reader: &mut Reader<'_>, feed: Feed) -> Result<Vec<Reading>, Er
     Ok(readings)
 }
 
-/// Among nodes whose total time has hardly changed, those with a statement that exceeds its own peaks.
+/// Among `nodes`, whose total statement time has hardly changed, finds those where one statement exceeds its peaks from
+/// the reference period.
 async fn with_regressed_statement(reader: &mut Reader<'_>, nodes: &BTreeSet<String>) -> Result<Vec<Suspect>, Error> {
     let (context, mut nodes, mut suspects) = (reader.context, nodes.clone(), Vec::new());
     let (range, reference) = (&context.screened, context.reference);

@@ -140,8 +140,8 @@ impl Feed {
         SIGNALS.iter().filter(move |signal| signal.feed == self)
     }
 
-    /// A query with a row per node and sample, and a column per signal. Of the status values, which are expensive to
-    /// read, it has every `stride`-th sample.
+    /// Builds a query with a row per node and sample, and a column per signal. Status values are expensive to read, so
+    /// only every `stride`-th sample of them is included.
     pub(super) fn sql(self, counters: Counters, range: &Range, nodes: &str, stride: u64) -> String {
         let samples = format!("sample_id BETWEEN {} AND {}", range.first_sample + 1, range.last_sample);
         let metrics =
@@ -212,7 +212,7 @@ impl Signal {
             return Ok(Vec::new());
         }
         let reference = if self.threshold.factor > 0.0 { self.points(case.usual())? } else { Vec::new() };
-        // An idle node has no rows either, but it has readings.
+        // An empty reference can mean missing data or an idle node. `was_read` tells the two apart.
         let is_always_bad = self.threshold.factor == 0.0 || matches!(self.class, Class::Lag | Class::Connections);
         if reference.is_empty() && !is_always_bad && !self.feed.was_read(case.usual())? {
             return Ok(Vec::new());

@@ -125,7 +125,8 @@ fn slower(case: Case<'_>, statement: &Statement<'_>, least_sessions: f64) -> Out
         let sessions =
             |row: &Record| (row.value("time_s") - rough.usual * row.value("executions")) / row.value("interval_s");
         let peak_sessions = rows.iter().filter(|row| is_in(&rough)(row)).map(sessions).fold(0.0, f64::max);
-        // Jitter before a large slowdown must not move its start away from its trigger.
+        // Detect the episode again with a margin scaled to its size, so that jitter before a large slowdown does not
+        // move the start ahead of the trigger.
         let own: Vec<_> = rows.iter().filter(|row| is_in(&rough)(row)).map(latency).collect();
         let sharper = Threshold { margin: (0.3 * (rough.mean - rough.usual)).min(6.0 * rough.usual), ..SLOWER };
         let episode = episodes::find(&own, &reference, sharper).first().copied().unwrap_or(rough);

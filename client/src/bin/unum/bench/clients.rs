@@ -6,7 +6,7 @@ use unum_sdk::{Certificates, Client, ClusterId, Consistency, Error};
 
 use super::etcd::Etcd;
 
-/// Publishers that share a connection: each has a stream of its own on it.
+/// The number of publishers that share a connection, each on its own stream.
 pub(super) const PUBLISHERS_PER_CONNECTION: usize = 256;
 
 /// Creates connections to the system under test.
@@ -38,7 +38,7 @@ impl Clients {
         share(count, per_connection, |number| self.connect(number))
     }
 
-    /// The same for etcd, or `None` if Unum is under test.
+    /// Like `shared`, but creates etcd clients. Returns `None` if Unum is under test.
     pub(super) fn shared_etcd(&self, count: usize, per_connection: usize) -> Result<Option<Vec<Etcd>>, Error> {
         let connect = |addr| share(count, per_connection, |_| Etcd::connect(addr, self.timeout, self.consistency));
         self.etcd.as_deref().map(connect).transpose()

@@ -13,7 +13,7 @@ use tonic_prost::ProstCodec;
 use unum_proto::net::connector::connect_lazy;
 use unum_sdk::{Consistency, Error};
 
-/// The same as in the SDK.
+/// The maximum HTTP/2 frame size, the same as the SDK's.
 const FRAME_BYTES_MAX: u32 = 512 * 1024;
 
 const PREFIX: &str = "unum_bench/";
@@ -48,7 +48,7 @@ struct PutRequest {
     value: String,
 }
 
-/// Clones share a connection.
+/// An etcd client. Clones share a connection.
 #[derive(Debug, Clone)]
 pub(super) struct Etcd {
     grpc: Grpc<Channel>,

@@ -9,7 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use unum_sdk::Error;
 
-/// Longer latencies are recorded as this value.
+/// The highest latency that the histogram records. Longer latencies are clamped to it.
 const LATENCY_US_MAX: u64 = 600_000_000;
 
 /// Significant digits of a latency.
@@ -29,7 +29,7 @@ pub(super) struct Period {
 pub(super) struct Measured {
     /// Latencies of successful operations, in microseconds.
     pub latencies: Histogram<u64>,
-    /// Includes the warm-up.
+    /// The number of failed operations, including those during the warm-up.
     pub errors: u64,
     pub first_error: Option<String>,
     /// Scheduled operations that were left out because an earlier one was late.

@@ -8,9 +8,10 @@ use super::report::Check;
 use super::report::Verdict::{Failed, Unknown, Warning};
 use super::survey::{Clock, Survey, unix_time};
 
-/// A difference between two clocks that makes timestamps misleading.
+/// The clock skew that triggers a warning, because it makes timestamps misleading.
 const SKEW_WARNING_S: f64 = 1.0;
-/// A difference between two replicas that visibly reorders history samples and audit entries after a leader change.
+/// The clock skew between replicas that fails the check, because it visibly reorders history samples and audit entries
+/// after a leader change.
 const SKEW_FAILURE_S: f64 = 10.0;
 
 /// The client certificate is reported when this much time, or a sixth of its lifetime if that is shorter, is left.

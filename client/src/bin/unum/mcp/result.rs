@@ -22,7 +22,8 @@ pub(super) fn rows(result: &QueryResult) -> impl Iterator<Item = Row> {
 }
 
 fn value(column: &ArrayRef, row: usize) -> Json {
-    /// Many clients read JSON numbers as doubles, which would round longer session IDs and digests.
+    /// The maximum length of an integer or decimal that is returned as a JSON number instead of a string. Many clients
+    /// parse numbers as doubles, which would round longer session IDs and digests.
     const DIGITS_MAX: usize = 15;
     let Some(text) = shown(column, row) else { return Json::Null };
     if let Some(booleans) = column.as_boolean_opt() {

@@ -135,7 +135,7 @@ impl ListFindings {
             resolved_at FROM inspection.findings WHERE ? OR state <> 'resolved' \
             ORDER BY state = 'resolved', CASE severity WHEN 'critical' THEN 0 WHEN 'warning' THEN 1 ELSE 2 END, id DESC";
         let mut findings = select(client, sql, vec![Value::Bool(self.include_resolved)]).await?;
-        // Without this, a fleet that no rule has examined would look healthy.
+        // Also list the rules whose status is not `ok`. Otherwise a fleet that no rule has examined would look healthy.
         let sql = "SELECT status, GROUP_CONCAT(name ORDER BY name) AS rules FROM inspection.rules \
             WHERE status <> 'ok' GROUP BY status ORDER BY status";
         findings["unchecked"] = select(client, sql, Vec::new()).await?["rows"].take();

@@ -207,7 +207,8 @@ impl LogStore {
             let uncached_end = shared.first_cached(end).min(end);
             (start, end, shared.end_within(start, uncached_end, bytes_max))
         };
-        // Entries are evicted only after they are stored. The cached rest of the range needs another read.
+        // Read the uncached start of the range from the store; entries are evicted only after they are stored. The rest
+        // of the range needs a separate read from the cache.
         let records = match self.store.scan(Tree::Log, &keys::log_entry(start), &keys::log_entry(cached_from)) {
             Ok(records) => records,
             // A concurrent purge removed the start of the range.

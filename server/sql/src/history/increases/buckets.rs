@@ -48,7 +48,7 @@ impl Step {
 #[derive(Debug)]
 pub(super) struct Bucket {
     pub(super) start_us: i64,
-    /// The indexes of the samples that end this bucket's intervals. Empty if the bucket lies in a gap in history.
+    /// The index of the closing sample of each interval in this bucket. Empty if the bucket lies in a gap in history.
     pub(super) ends: Range<usize>,
 }
 
@@ -57,8 +57,8 @@ pub(super) struct Bucket {
 pub(in crate::history) struct Buckets(pub(super) Vec<Bucket>);
 
 impl Buckets {
-    /// Omits empty buckets between regularly spaced samples, so that a `step` shorter than the sampling interval does
-    /// not look like missing data.
+    /// Groups the intervals between `samples` into buckets of width `step`. Omits empty buckets between regularly
+    /// spaced samples, so that a `step` shorter than the sampling interval does not look like missing data.
     pub(in crate::history) fn new(samples: &[Sample], step: Step, includes_gaps: bool) -> Result<Self, Error> {
         let mut buckets: Vec<Bucket> = Vec::new();
         for (end, pair) in (1..).zip(samples.windows(2)) {

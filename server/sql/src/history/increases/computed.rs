@@ -166,7 +166,7 @@ pub(super) fn part(
     Ok(part)
 }
 
-/// The files to read, and the reader's limits.
+/// The history store and sample index to read from, and the memory limits for reading them.
 #[derive(Debug, Clone)]
 pub(super) struct Access {
     pub(super) store: Store,

@@ -173,13 +173,15 @@ impl SeriesBuilder {
 #[derive(Debug, Clone)]
 pub(super) struct Records {
     pub(super) is_totals: bool,
-    /// The series, the step and the flags; for totals, the first step and the two peaks; then the selected counters.
+    /// The columns in order: series, step and flags; then, for totals only, first step, peak rate and peak average;
+    /// then the selected counters.
     pub(super) columns: Vec<ArrayRef>,
 }
 
 impl Records {
     pub(super) const SERIES: usize = 0;
-    /// The column with the index of the sample that ends the record's interval, or the last interval of a total.
+    /// The position of the step column, which holds the index of the sample at the end of the record's interval. For a
+    /// total, it refers to the last interval.
     pub(super) const STEP: usize = 1;
     /// The flags column. Bit 0 marks the increase as a lower bound, and the other bits are an index into [`KINDS`].
     pub(super) const FLAGS: usize = 2;
@@ -191,7 +193,7 @@ impl Records {
         self.columns[Self::SERIES].len()
     }
 
-    /// One of the integer columns.
+    /// Returns the values of the integer column at index `column`.
     pub(super) fn numbers(&self, column: usize) -> &[u64] {
         numbers(&self.columns[column])
     }
@@ -205,7 +207,7 @@ impl Records {
         self.columns[column] = array(self.numbers(column).iter().map(|number| map(*number)));
     }
 
-    /// Keeps the records whose value in an integer column is accepted.
+    /// Keeps only the records whose value in the integer column `column` satisfies `accepts`.
     pub(super) fn retain(&mut self, column: usize, accepts: impl Fn(u64) -> bool) -> Result<(), Error> {
         let keep: Vec<bool> = self.numbers(column).iter().map(|number| accepts(*number)).collect();
         let filter = FilterBuilder::new(&BooleanArray::from(keep)).optimize().build();

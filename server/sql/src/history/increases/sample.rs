@@ -21,7 +21,7 @@ use crate::history::functions::is_stored;
 use crate::history::resets::Resets;
 use crate::history::timeline::{Carry, Timeline};
 
-/// A node's reading and input columns.
+/// One node's table at a sample: its `Reading` metadata, and the columns from which increases are computed.
 type NodeRows = (Reading, Vec<ArrayRef>);
 
 /// One table at one sample.
@@ -109,7 +109,8 @@ impl Comparison<'_> {
     fn add(&mut self, mut item: NodeHistory) -> Result<(), Error> {
         self.end_nodes_before(Some(&item.node))?;
         let carry = match self.nodes.remove(&item.node) {
-            // Rows that span both samples need no comparison.
+            // The node's rows are identical in both samples, so extend their versions back to the previous sample
+            // instead of comparing them.
             Some((reading, columns)) if columns == item.columns => {
                 item.samples = [reading.sample, item.samples[0]].into();
                 item.readings.insert(0, reading);

@@ -26,7 +26,7 @@ use crate::history::request::{Request, StaleNodes};
 use crate::history::table::Function;
 use crate::history::timeline::arrow_failed;
 
-/// Increases are fetched in batches of up to this size, because each fetch switches threads.
+/// The size limit for one fetch of counter increases. Fetches are batched because each one switches threads.
 const FETCH_BYTES: usize = 512 * 1024;
 
 /// The columns that a scan reads, and whether each range of samples is read from a file or computed.
@@ -36,7 +36,8 @@ pub(in crate::history) struct Plan {
 }
 
 impl Plan {
-    /// `None` if the request is better answered from the row versions alone.
+    /// Plans a scan of counter increases. Returns `None` if the request is better served by scanning the row versions
+    /// directly.
     pub(in crate::history) async fn new(request: &Request, store: &Store, samples: &[Sample]) -> Option<Self> {
         let (selection, Request { view, table, .. }) = (Arc::new(select(request, samples)?), request);
         let plan = || {

@@ -13,7 +13,8 @@ use crate::history::counters::has_counters;
 use crate::history::functions::{is_stored, retain_known};
 use crate::history::samples;
 
-/// In an unsealed block, the files of this many consecutive samples are merged, because every file repeats the labels.
+/// The number of consecutive samples in an unsealed block whose derived files are merged into one. Merging saves space,
+/// because every file repeats the labels.
 const SHORT_RUN: u64 = 6;
 
 /// The number of samples covered by a file that stores only totals. 12 blocks minimize the number of files for a week
@@ -67,7 +68,8 @@ fn missing_of(store: &Store, history: &History, table: &TableName, through: u64)
     missing
 }
 
-/// Discards the files of another version, and those with data that was purged, has expired or has left this replica.
+/// Discards derived files that have a different format version, or whose source data was purged, has expired or is no
+/// longer stored on this replica.
 pub fn discard_invalid(store: &Store, history: &History) {
     // Files can be newer than the sample index while a restart replays the Raft log.
     let is_retained = |own: &SampleRef| {

@@ -110,7 +110,7 @@ fn label_columns(part: &Part) -> Vec<ArrayRef> {
     internal.into_iter().chain(part.labels.iter().cloned()).collect()
 }
 
-/// Drops all labels except those of `node_totals()`, and merges the series that become equal.
+/// Drops all labels except those that `node_totals()` uses, and merges series whose remaining labels are equal.
 fn keep_node_labels(selection: &Selection, part: &mut Part) -> Result<(), Error> {
     let columns = &selection.rules.node_labels;
     let positions = columns.iter().filter_map(|column| selection.label_position(*column));

@@ -23,12 +23,12 @@ use crate::history::pruning::Pruning;
 /// The estimated size of one series' hash table entries, in this module and in `Source`.
 const ENTRY_BYTES: usize = 64;
 
-/// How a function sums the increases.
+/// How a history function groups counter increases when it sums them.
 #[derive(Debug)]
 pub(in crate::history) struct Summing {
     pub(in crate::history) grain: Grain,
     pub(in crate::history) buckets: Buckets,
-    /// Whether a series also has rows for its buckets without an increase.
+    /// Whether a series also gets result rows for time buckets in which its counters did not increase.
     pub(in crate::history) is_dense: bool,
 }
 
@@ -54,8 +54,8 @@ struct NodeState {
     /// Maps a series hash to its index in `series`, or to `None` if the query's condition rejects its labels.
     positions: HashMap<u64, Option<usize>>,
     series: Vec<Series>,
-    /// The index of the bucket being accumulated. `covered_s` is how much of it the node's data covers, and `sums` has
-    /// its sums per series.
+    /// The index of the time bucket being accumulated. For this bucket, `covered_s` is the number of seconds covered by
+    /// the node's data, and `sums` holds the per-series sums.
     bucket: usize,
     covered_s: Option<f64>,
     sums: Sums,

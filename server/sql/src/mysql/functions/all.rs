@@ -6,7 +6,7 @@ use crate::mysql::functions::{
     zone,
 };
 
-/// The functions of each topic.
+/// The function definitions, grouped by topic.
 pub(crate) static TOPICS: &[&[Definition]] = &[
     bits::FUNCTIONS,
     hash::FUNCTIONS,

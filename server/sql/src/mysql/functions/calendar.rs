@@ -92,7 +92,7 @@ pub(crate) fn full_year(year: i64) -> i64 {
     }
 }
 
-/// The last day of that month.
+/// Returns the last day of the month that contains `date`.
 pub(crate) fn last_day(date: NaiveDate) -> Option<NaiveDate> {
     date.with_day(1)?.checked_add_months(Months::new(1))?.checked_sub_days(Days::new(1)).map(in_calendar)
 }

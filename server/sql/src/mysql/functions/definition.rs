@@ -35,7 +35,7 @@ pub(crate) type Eval = for<'a> fn(&Call<'a>) -> Outcome;
 /// The result of evaluating a function for one row.
 pub(crate) type Outcome = Result<Value<'static>, Stop>;
 
-/// Any number of arguments.
+/// The value of `Definition::most` for a function that accepts any number of arguments.
 pub(crate) const ANY: usize = usize::MAX;
 
 impl Definition {

@@ -16,7 +16,7 @@ struct Locale {
     others: usize,
 }
 
-/// Locales that MySQL does not know, and NULL, are `en_US`.
+/// Returns the number format of the locale `name`. NULL and locales that MySQL does not know fall back to `en_US`.
 fn locale(name: &str) -> Locale {
     let (group, point, others) = match name {
         "ar_SA" | "sr_RS" => ("", ".", 3),

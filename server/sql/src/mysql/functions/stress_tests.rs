@@ -23,7 +23,7 @@ const TIME: Duration = Duration::from_secs(2);
 /// How long a function may keep running after the timeout.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Close to the maximum size of a function result.
+/// The size of the large test strings, which is close to the maximum size of a function result.
 const BYTES: usize = 1_000_000;
 
 /// Maximum number of arguments passed to a variadic function.

@@ -216,7 +216,8 @@ fn lower(c: char) -> char {
     c.to_lowercase().next().unwrap_or(c)
 }
 
-/// Keeps characters whose uppercase form has several characters, so that the length never changes.
+/// Converts a character to uppercase. A character whose uppercase form has several characters is left unchanged, so
+/// that the string's length never changes.
 fn upper(c: char) -> char {
     let mut capital = c.to_uppercase();
     match (capital.next(), capital.next()) {

@@ -28,7 +28,8 @@ pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("from_base64", "from_base64(text)", (1, 1), returns::bytes, from_base64),
 ];
 
-/// The return type ignores the first argument, which is the bit mask.
+/// The string type returned by a function whose first argument is a bit mask. Only the remaining arguments determine
+/// it.
 fn set_type(args: &[Argument]) -> crate::mysql::types::Type {
     returns::letters(args.get(1..).unwrap_or_default())
 }
@@ -69,7 +70,7 @@ const DIGITS: &[u8; 36] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ";
 /// Hex-encodes the bytes of a string, or the 64-bit value of a number.
 fn hex(call: &Call<'_>) -> Outcome {
     match call.value(0)? {
-        // Out-of-range values give all ones.
+        // A value outside the 64-bit range gives `u64::MAX`.
         Value::Double(_) | Value::Decimal(_)
             if call.double(0)? <= i64::MIN as f64 || call.double(0)? >= u64::MAX as f64 =>
         {
@@ -250,7 +251,7 @@ fn export_set(call: &Call<'_>) -> Outcome {
     made(call, texts.join(&separator))
 }
 
-/// Like MySQL, it ignores the unused bits of the last character.
+/// The Base64 codec. As in MySQL, decoding ignores the unused bits of the last character.
 const BASE64: GeneralPurpose =
     GeneralPurpose::new(&base64::alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
 

@@ -88,7 +88,8 @@ fn week_mode(call: &Call<'_>) -> i64 {
     call.any(1).to_i64().unwrap_or(0) & 7
 }
 
-/// Never returns week 0: those days count toward the last week of the previous year.
+/// Returns the year and week as `YYYYWW`. Days before week 1 belong to the last week of the previous year, so the week
+/// is never 0.
 fn yearweek(call: &Call<'_>) -> Outcome {
     let (week, year) = calendar::week(call.date(0)?, week_mode(call) | 2);
     int(i64::from(year) * 100 + i64::from(week))
@@ -115,7 +116,7 @@ fn to_seconds(call: &Call<'_>) -> Outcome {
     int(calendar::day_number(time.date()) * 86_400 + i64::from(time.num_seconds_from_midnight()))
 }
 
-/// Strings and doubles give the maximum fractional-second precision.
+/// The return type of `SEC_TO_TIME`. A string or double argument gives the maximum fractional-second precision.
 fn sec_to_time_type(args: &[Argument]) -> Type {
     Type::Time(args.first().map_or(0, |arg| returns::unit_digits(arg.data_type.second_digits())))
 }

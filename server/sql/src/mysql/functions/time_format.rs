@@ -127,7 +127,7 @@ struct Read {
     hour_of_half: bool,
     afternoon: bool,
     day_of_year: i64,
-    /// Monday is 1.
+    /// The day of the week, where Monday is 1.
     weekday: i64,
     week: Option<i64>,
     week_year: Option<i64>,
@@ -240,7 +240,7 @@ fn read_letter(rest: &mut Rest<'_>, letter: char, read: &mut Read) -> Option<()>
         'd' | 'e' => read.day = rest.two()?,
         'D' => {
             read.day = rest.two()?;
-            // `st`, `nd`, `rd` or `th`.
+            // Skip the ordinal suffix: `st`, `nd`, `rd` or `th`.
             rest.0 = rest.0.char_indices().nth(2).and_then(|(end, _)| rest.0.get(end..)).unwrap_or("");
         }
         'h' | 'I' | 'l' => {

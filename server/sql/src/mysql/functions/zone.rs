@@ -83,7 +83,8 @@ impl Zone {
         match zone.from_local_datetime(&local) {
             LocalResult::Single(time) | LocalResult::Ambiguous(time, _) => Some(time.naive_utc()),
             LocalResult::None => {
-                // Gaps are multiples of 15 minutes and last at most a day.
+                // The number of 15-minute steps to search for the end of a gap in local time. Such gaps are multiples
+                // of 15 minutes and last at most a day.
                 const QUARTERS: i64 = 4 * 25;
                 let past = Duration::seconds(i64::from(local.num_seconds_from_midnight()) % 900)
                     + Duration::nanoseconds(i64::from(local.nanosecond()));
@@ -110,7 +111,7 @@ fn offset(name: &str) -> Option<i64> {
     (-13 * 3_600 - 59 * 60..=14 * 3_600).contains(&seconds).then_some(seconds)
 }
 
-/// An unknown zone gives NULL.
+/// Parses argument `at` as a time zone. An unknown zone makes the function return NULL.
 fn zone(call: &Call<'_>, at: usize) -> Result<Zone, Stop> {
     some(Zone::parse(&call.text(at)?))
 }
@@ -146,7 +147,8 @@ fn unix_timestamp(call: &Call<'_>) -> Outcome {
     })
 }
 
-/// The precision follows the argument's scale. Doubles and strings give the maximum.
+/// The return type of `FROM_UNIXTIME`: a DATETIME whose precision follows the argument's scale. Doubles and strings
+/// give the maximum precision.
 fn from_unixtime_type(args: &[Argument]) -> Type {
     Type::DateTime(args.get(1).map_or(0, |arg| unit_digits(arg.data_type.second_digits())))
 }

@@ -227,7 +227,7 @@ fn chain(mut args: Vec<Expr>, known: &[Argument], schema: &DFSchemaRef) -> Resul
     let as_values = ops.iter().filter(|op| op.is_comparison()).count() > COMPARISONS_MAX;
     let (mut steps, mut rest) = (Vec::new(), Vec::new());
     let mut left_type = type_of(&left, schema)?;
-    // `known` also describes the operator list and the first operand.
+    // Skip the first two entries of `known`, which describe the operator list and the first operand.
     for ((op, right), operand) in ops.into_iter().zip(args).zip(&known[2..]) {
         pitfalls::check_operator(left_type, op, operand);
         if op.is_comparison() && !as_values {
@@ -303,7 +303,7 @@ fn cast(mut args: Vec<Expr>, schema: &DFSchemaRef) -> Result<Expr> {
             Evaluated::call(&BYTES, returns, args)
         }
         Target::Float => {
-            // The Arrow type tells `shown` to display fewer digits. Every other use widens it to a DOUBLE.
+            // The `Float32` type tells `shown` to display fewer digits. Every other use widens the value to a DOUBLE.
             let rounded = Evaluated::call(&FLOAT, returns, args)?;
             Ok(Expr::Cast(Cast::new(Box::new(rounded), DataType::Float32)))
         }

@@ -196,7 +196,7 @@ pub(super) fn of_one_kind(args: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr
     if !types.iter().all(is_whole) || types.iter().all(|one| *one == Type::UInt) {
         return Ok(args);
     }
-    // MySQL compares them as signed BIGINT, so large unsigned values wrap to negative ones.
+    // MySQL compares integer arguments as signed BIGINT, so large unsigned values wrap to negative ones.
     let signed = |(arg, one)| if one == Type::UInt { Evaluated::call(&SIGNED, Type::Int, vec![arg]) } else { Ok(arg) };
     args.into_iter().zip(types).map(signed).collect()
 }

@@ -175,7 +175,7 @@ fn of_operator(operator: Operator, at: usize, types: &[Type], ops: &str) -> bool
         | Operator::Signed
         | Operator::Summand
         | Operator::Double => true,
-        // The WHEN conditions.
+        // Only the WHEN conditions are read as numbers.
         Operator::Case => at.is_multiple_of(2) && at + 1 < types.len(),
         // Operands follow the operator string. Every operator after the first has a numeric left operand.
         Operator::Chain => {

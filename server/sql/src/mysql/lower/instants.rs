@@ -33,7 +33,8 @@ use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::{COLUMN_DIGITS, Type};
 use crate::mysql::value::Value;
 
-/// Returns an instant as text with an offset, which survives as a result. Returns any other value unchanged.
+/// Formats an instant as text with a UTC offset, so that the query result does not convert it to local time. Returns
+/// any other value unchanged.
 pub(crate) static KEEP_INSTANT: Definition = Definition::new(
     "#keep_instant",
     "keep_instant(value)",
@@ -42,7 +43,8 @@ pub(crate) static KEEP_INSTANT: Definition = Definition::new(
     |call| Ok(call.args[0].clone().into_owned()),
 );
 
-/// The start of a time bucket in UTC. If its local start occurs twice, this is the one with the offset of the time.
+/// Converts the local start of a time bucket to UTC. If that local time occurs twice, picks the occurrence with the
+/// same UTC offset as the time being bucketed.
 static BUCKET_START: Definition = Definition::new(
     "#bucket_start",
     "bucket_start(zone, UTC time, local start)",
@@ -56,7 +58,8 @@ static BUCKET_START: Definition = Definition::new(
     },
 );
 
-/// The zone, if this is the type of an instant. Only DataFusion's own functions return nanoseconds.
+/// Returns the time zone if `data_type` is the type of an instant. Nanosecond timestamps are not instants, because only
+/// DataFusion's own functions return them.
 pub(super) fn zone_of(data_type: &DataType) -> Option<&Arc<str>> {
     match data_type {
         DataType::Timestamp(unit, zone) if *unit != TimeUnit::Nanosecond => zone.as_ref(),
@@ -71,7 +74,8 @@ fn with_zone(data_type: DataType, zone: Option<&Arc<str>>) -> DataType {
     }
 }
 
-/// The type that holds the values of both, without hidden digits. It is an instant unless one has other values.
+/// The common type of `left` and `right`, without a quotient's hidden digits. It is an instant only if each side is an
+/// instant or NULL.
 pub(super) fn merged(left: &DataType, right: &DataType) -> DataType {
     let are_instants = [left, right].into_iter().all(|side| side.is_null() || zone_of(side).is_some());
     let zone = zone_of(left).or(zone_of(right)).filter(|_| are_instants);
@@ -119,7 +123,8 @@ fn text_of(expr: &Expr) -> Option<&str> {
 }
 
 impl Lowering {
-    /// The session's form of a DATETIME in UTC.
+    /// Converts a UTC DATETIME to the session's representation: an instant in a named time zone, or local time at a
+    /// fixed offset.
     pub(super) fn in_session(&self, utc: Expr, schema: &DFSchema) -> Result<Expr> {
         match &self.named_zone {
             Some(zone) => relabel(utc, Some(zone), schema),
@@ -145,7 +150,8 @@ impl Lowering {
         args.into_iter().map(argument).collect()
     }
 
-    /// Calls one of DataFusion's functions. A time bucket that is shorter than a day starts at an instant.
+    /// Calls one of DataFusion's functions with local times. If `date_bin` or `date_trunc` puts an instant into a
+    /// bucket shorter than a day, the bucket's start is converted back to an instant.
     pub(super) fn native_call(&self, function: Arc<ScalarUDF>, args: Vec<Expr>, schema: &DFSchema) -> Result<Expr> {
         let width = match (function.name(), args.first().and_then(text_of)) {
             ("date_bin", Some(stride)) => parse_interval_month_day_nano(stride).ok(),
@@ -240,7 +246,7 @@ impl Lowering {
             let Some(time) = time.filter(|time| self.zone != UTC || time.offset().local_minus_utc() != 0) else {
                 continue;
             };
-            // A comparison expects a time only if its other side is one.
+            // In a comparison, treat the literal as a time only if the other operand is a DATE or DATETIME.
             let other = positions.iter().find(|other| **other != at).unwrap_or(&at);
             if matches!(callee, Callee::Function(_)) || type_of(&args[*other], schema)?.has_date() {
                 let digits = if time.timestamp_subsec_micros() == 0 { 0 } else { COLUMN_DIGITS };
@@ -252,7 +258,8 @@ impl Lowering {
     }
 }
 
-/// Changes the zone in the type of a timestamp, but not its value as a cast would. Other values are unchanged.
+/// Changes the time zone in a timestamp's type. Unlike a cast, this keeps the stored value. Expressions of other types
+/// are unchanged.
 fn relabel(expr: Expr, zone: Option<&Arc<str>>, schema: &DFSchema) -> Result<Expr> {
     let from = expr.get_type(schema)?;
     let function = Relabel { to: with_zone(from.clone(), zone), signature: Signature::any(1, Volatility::Immutable) };

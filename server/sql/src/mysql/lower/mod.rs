@@ -46,7 +46,7 @@ pub(crate) struct Lowering {
     now: DateTime<Utc>,
     /// The session's time zone.
     zone: String,
-    /// Its canonical name, unless it is a fixed offset. See [`instants`].
+    /// The canonical name of the session's time zone, or `None` for a fixed offset. See [`instants`].
     named_zone: Option<Arc<str>>,
     /// Whether the statement reads the clock, in which case its plan cannot be cached.
     pub asked_for_now: bool,
@@ -88,7 +88,8 @@ impl Lowering {
             LogicalPlan::TableScan(ref scan) if scan.source.table_type() == TableType::Temporary => return Ok(plan),
             LogicalPlan::TableScan(_) => return self.in_zone(plan),
             LogicalPlan::EmptyRelation(_) => return Ok(plan),
-            // GROUPING recognizes a key only if it stays a plain column, so hidden digits are dropped below.
+            // GROUPING recognizes a key only if it stays a plain column, so drop the hidden digits of quotients in the
+            // aggregate's input instead of in its keys.
             LogicalPlan::Aggregate(mut rollup) if matches!(rollup.group_expr[..], [Expr::GroupingSet(_)]) => {
                 let types = common_types(&[&rollup.input]);
                 rollup.input = typed(rollup.input, &types)?;
@@ -285,7 +286,7 @@ fn typed(plan: Arc<LogicalPlan>, types: &[DataType]) -> Result<Arc<LogicalPlan>>
     Ok(Arc::new(LogicalPlan::Projection(Projection::try_new(exprs, plan)?)))
 }
 
-/// The column types that hold the rows of all these plans, without hidden digits.
+/// Returns the common type of each column across `plans`, without the hidden digits of quotients.
 fn common_types(plans: &[&Arc<LogicalPlan>]) -> Vec<DataType> {
     let mut types = vec![DataType::Null; plans[0].schema().fields().len()];
     for plan in plans {
@@ -304,7 +305,7 @@ fn merged_union(union: Union) -> Result<LogicalPlan> {
     Union::try_new(inputs).map(LogicalPlan::Union)
 }
 
-/// The columns of a recursive query have the types of its first part, as in MySQL.
+/// Converts both terms of a recursive query to the column types of its non-recursive term, as MySQL does.
 fn typed_recursion(recursive: RecursiveQuery) -> Result<LogicalPlan> {
     let fields = recursive.static_term.schema().fields().iter();
     let types: Vec<DataType> = fields.map(|field| Type::from(field.data_type()).plain().arrow()).collect();

@@ -10,7 +10,8 @@ use crate::mysql::warnings;
 
 const UNITS: [&str; 13] = ["kb", "mb", "gb", "tb", "kib", "mib", "gib", "k", "m", "g", "ms", "s", "min"];
 
-/// The lengths of a current Unix time. No `YYYYMMDDhhmmss` number has them.
+/// The number of digits in a present-day Unix timestamp in seconds and, below, in milliseconds. No `YYYYMMDDhhmmss`
+/// number has either length.
 const UNIX_SECONDS_DIGITS: u32 = 10;
 const UNIX_MILLISECONDS_DIGITS: u32 = 13;
 
@@ -36,7 +37,7 @@ fn has_unit(text: &str) -> bool {
 pub(super) fn check_operator(left: Type, op: Binary, right: &Argument) {
     let is_not_numeric = || text(right).is_some_and(|text| !leading_number(text).1);
     let warning = match op {
-        // `NOW() + 0` is MySQL's idiom for that number.
+        // Do not warn about `NOW() + 0`, which is MySQL's idiom for converting a time to the number `YYYYMMDDhhmmss`.
         Binary::Add | Binary::Subtract if left.has_date() && !matches!(right.constant, Some(Value::Int(0))) => {
             "+ and - read a time as the number YYYYMMDDhhmmss; use time - INTERVAL 1 HOUR, or TIMESTAMPDIFF(SECOND, \
              from, to)"

@@ -21,7 +21,7 @@ impl Lowering {
         params.args = self.keys(params.args, schema)?;
         params.args = self.aggregated(fun.name(), params.args, schema)?;
         if let ("lag" | "lead", [value, _, otherwise]) = (fun.name(), params.args.as_mut_slice()) {
-            // The result holds both the value and a default of another type.
+            // The default may have a different type than the value, so convert both to their common type.
             let all = instants::merged(&value.get_type(schema)?, &otherwise.get_type(schema)?);
             for side in [value, otherwise] {
                 *side = instants::convert_to(side.clone(), &all, schema)?;
@@ -44,9 +44,10 @@ impl Lowering {
     }
 }
 
-/// A key with the same order, in a type to which DataFusion can add any offset.
+/// Converts a window key to a type to which DataFusion can add any frame offset, preserving the sort order.
 ///
-/// It must not depend on the frame or the clause: calls that DataFusion has grouped by their keys must keep equal ones.
+/// The conversion must not depend on the frame or the clause, because window calls that DataFusion has grouped by equal
+/// keys must still have equal keys afterwards.
 fn range_key(key: Expr, schema: &DFSchema) -> Result<Expr> {
     match (type_of(&key, schema)?, all::find("hex")) {
         (Type::Date | Type::DateTime(_), _) => {
@@ -60,7 +61,8 @@ fn range_key(key: Expr, schema: &DFSchema) -> Result<Expr> {
     }
 }
 
-/// Checks the offsets of a RANGE frame, which are still text, against the key's type. Converts those for a TIME.
+/// Checks the offsets of a RANGE frame, which are still text, against the sort key's type. For a TIME key, converts the
+/// offsets to microseconds.
 fn fit_offsets(frame: &mut WindowFrame, key: Type) -> Result<()> {
     for bound in [&mut frame.start_bound, &mut frame.end_bound] {
         let (WindowFrameBound::Preceding(offset) | WindowFrameBound::Following(offset)) = bound else { continue };

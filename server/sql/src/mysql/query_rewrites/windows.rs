@@ -10,7 +10,7 @@ use sqlparser::ast::{
 
 use crate::Error;
 
-/// MySQL's limit for the windows of one SELECT. Here it bounds the copies.
+/// The maximum number of copies of named window definitions. The value is MySQL's limit for the windows of one SELECT.
 const WINDOWS_MAX: usize = 127;
 
 /// Resolves the windows in a SELECT's list and WINDOW clause.
@@ -55,7 +55,8 @@ impl Resolver<'_> {
                 return refuse("only ORDER BY and a frame can be added, and only to a window that lacks them");
             }
             let mut base = base.clone();
-            // The copies of nested subqueries would multiply.
+            // Inheriting copies the base window, so reject subqueries in it: their copies would multiply at each
+            // nesting level.
             if base.visit(&mut FindSubquery).is_break() {
                 return refuse("it has a subquery; compute the key in a derived table");
             }

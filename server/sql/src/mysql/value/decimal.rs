@@ -241,7 +241,7 @@ pub(crate) fn quotient_digits(over: u8, under: u8) -> u8 {
 /// Divides, rounding ties away from zero.
 fn divided(over: i256, under: i256) -> i256 {
     let (quotient, rest) = (over.wrapping_div(under), over.wrapping_rem(under));
-    // |rest| < |under| <= 2^255 / 2 for every decimal of 65 digits.
+    // Doubling cannot overflow: `|rest| < |under| <= 2^255 / 2` for every decimal of 65 digits.
     let twice = rest.wrapping_abs().wrapping_add(rest.wrapping_abs());
     if twice < under.wrapping_abs() {
         return quotient;
@@ -308,7 +308,7 @@ impl fmt::Display for Decimal {
 mod tests {
     use super::*;
 
-    /// Values from MariaDB 10.11.
+    /// The expected values come from MariaDB 10.11.
     #[test]
     fn decimals_are_exact_and_round_away_from_zero() {
         let decimal = |text: &str| Decimal::parse(text).expect(text);

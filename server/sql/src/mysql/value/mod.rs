@@ -139,7 +139,7 @@ impl<'a> Value<'a> {
         match self {
             Self::Int(value) => Some(*value as f64),
             Self::UInt(value) => Some(*value as f64),
-            // The sign of "-0" is lost in a decimal.
+            // Restore the sign of `-0`, which is lost when the text is parsed as a decimal.
             Self::Text(text) if text.trim_start().starts_with("-0") => {
                 self.to_number().map(|number| match number.is_zero() {
                     true => -0.0,

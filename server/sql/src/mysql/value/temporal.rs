@@ -46,7 +46,7 @@ impl Clock {
         (micros / SECOND / 3_600, micros / SECOND / 60 % 60, micros / SECOND % 60, micros % SECOND)
     }
 
-    /// Its digits as a number: 12:30:05 is 123005.
+    /// Converts the time to the number `hhmmss`: 12:30:05 becomes 123005.
     pub fn number(self, digits: u8) -> Decimal {
         let (hours, minutes, seconds, micros) = self.parts();
         let whole = hours * 10_000 + minutes * 100 + seconds;
@@ -200,7 +200,8 @@ fn separated(year_text: &str, mut rest: Reader<'_>) -> Option<(NaiveDateTime, u8
     Some((later(time, micros)?, digits))
 }
 
-/// A number as a date and time: 20240301 or 240301120000, with a fraction of a second.
+/// Parses a number such as 20240301 or 240301120000 as a DATETIME. If it includes a time, its fractional part gives the
+/// fractional seconds.
 pub(crate) fn parse_number(number: Decimal) -> Option<(NaiveDateTime, u8)> {
     let whole = number.truncated(0).unscaled().to_i128().filter(|whole| *whole >= 101)?;
     let digits = match whole {
@@ -311,7 +312,7 @@ mod tests {
 
     use super::*;
 
-    /// Values from MariaDB 10.11.
+    /// The expected values come from MariaDB 10.11.
     #[test]
     fn text_and_numbers_are_read_as_times() {
         for (text, expected) in [
@@ -341,7 +342,7 @@ mod tests {
             ("5", Some("00:00:05")),
             ("900:00:00", Some("838:59:59")),
             ("2024-03-01 12:30:05", Some("12:30:05")),
-            // Too short for a date with a time of day.
+            // The text is too short to be a DATETIME, so its leading digits are read as a TIME.
             ("2024-03-01", Some("00:20:24")),
             ("1 10:11:12.500", Some("34:11:12.500")),
             ("2024-13-01 10:00:00", None),

@@ -26,7 +26,8 @@ impl PhysicalOptimizerRule for MaskAggregateConstraints {
     }
 
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, _: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
-        // A sort can be wrongly removed only if one operator provides an ordering and another requires one.
+        // The minimum number of order-dependent operators in a plan that needs this workaround. A sort can be wrongly
+        // removed only if one operator provides an ordering and another requires one.
         const ORDERS_MIN: usize = 2;
         let mut orders = 0;
         plan.apply(|plan| {

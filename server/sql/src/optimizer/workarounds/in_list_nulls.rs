@@ -56,7 +56,8 @@ fn connective(expr: &Expr) -> Option<Operator> {
 fn hide_lists(expr: Expr) -> Result<Transformed<Expr>> {
     let Some(op) = connective(&expr) else { return Ok(Transformed::no(expr)) };
     expr.map_children(|operand| {
-        // Within a chain of one operator the simplifier only forms unions of lists, which are correct.
+        // An operand with the same connective (AND or OR) as its parent needs no barrier. In such a chain, the
+        // simplifier only forms unions of IN lists, which is correct.
         let could_become_list = connective(&operand) != Some(op)
             && operand.exists(|part| Ok(matches!(part, Expr::InList(_)) || connective(part).is_some()))?;
         Ok(match could_become_list {

@@ -14,7 +14,7 @@ use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 
 use super::property_mask::{MaskedProperties, PropertyMask};
 
-/// The rule. It must run before the rules that add or remove sorts.
+/// Hides the properties of a ROLLUP's input from the optimizer. Must run before the rules that add or remove sorts.
 #[derive(Debug)]
 pub(crate) struct MaskRollupInput;
 

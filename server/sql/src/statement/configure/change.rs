@@ -84,7 +84,7 @@ pub struct RolloutClause {
     pub sizes: Vec<Canary>,
     /// How long each stage is observed.
     pub bake: Duration,
-    /// Rules whose findings trip the guard.
+    /// The names of the rules whose findings trip the rollout's guard.
     pub guards: Vec<String>,
 }
 

@@ -24,7 +24,8 @@ const BAKE_DEFAULT: Duration = Duration::from_secs(10 * 60);
 const BAKE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 const GUARDS_MAX: usize = 20;
 
-/// Separating standbys from primaries can add a stage.
+/// The maximum number of stage sizes in a ROLLOUT clause. It leaves room for the extra stage that separating standbys
+/// from primaries can add.
 const SIZES_MAX: usize = STAGES_MAX - 1;
 
 /// A parser for configuration statements.
@@ -137,7 +138,8 @@ impl<'a> ConfigureParser<'a> {
                 text.clone()
             }
             Token::Word(word) if sign.is_empty() && !nested && !word.value.eq_ignore_ascii_case("null") => {
-                // It cannot be rejected, because it is a valid value of settings such as log_error_verbosity.
+                // Warn about `DEFAULT` instead of rejecting it, because it is a valid value of settings such as
+                // `log_error_verbosity`.
                 if word.value.eq_ignore_ascii_case("default") {
                     let warning = "DEFAULT is sent as text and does not reset the setting; to restore the previous \
                                    value, use ROLLBACK CHANGE id";
@@ -294,7 +296,7 @@ impl<'a> ConfigureParser<'a> {
         Ok(name)
     }
 
-    /// Without a duration, waits as long as a statement can.
+    /// Parses the optional duration after WAIT, which defaults to `WAIT_MAX`.
     fn wait(&mut self) -> Result<Duration, Error> {
         match &self.cursor.peek().token {
             Token::EOF | Token::SemiColon => Ok(WAIT_MAX),

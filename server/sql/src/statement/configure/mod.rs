@@ -141,7 +141,7 @@ pub(super) fn parsed(sql: &str) -> Result<Ast, Error> {
     Ok(Parser::parse_sql(&UnumDialect, sql)?.remove(0))
 }
 
-// Names of earlier releases.
+// Compatibility aliases for the names that earlier releases exported.
 #[doc(hidden)]
 pub use self::{ConfigOperation as What, NodeSelector as Chosen};
 

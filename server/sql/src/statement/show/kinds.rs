@@ -16,7 +16,8 @@ pub(crate) struct Show {
     pub(super) kind: ResultKind,
     /// Whether this reports the status of the local replica.
     pub(super) is_status: bool,
-    /// Explains an empty result that could be mistaken for the state of the monitored databases.
+    /// A warning that explains an empty result, which users could otherwise mistake for the state of the monitored
+    /// databases.
     pub(super) warning: Option<&'static str>,
 }
 

@@ -96,7 +96,7 @@ pub(super) fn parse(
     let if_view = match (show.takes, &choice.table) {
         (ShowArgument::Table, Some(name)) if schema_of(name, context.session()) == DEFAULT_SCHEMA => {
             let name = last_part(name)?;
-            // It does not read the view, so that it also works for an invalid one.
+            // This query does not select from the view, so `SHOW CREATE` also works for an invalid view.
             let of_view =
                 Choice { schema: Some(DEFAULT_SCHEMA.into()), filter: Some(is("view", &name)), ..Choice::default() };
             Some((name, Box::new(select(&CREATE_VIEW, of_view, context)?)))
@@ -170,7 +170,7 @@ fn select(show: &Show, choice: Choice, context: &Context<'_>) -> Result<Select, 
 fn about(table: &ObjectName, context: &Context<'_>) -> Result<Expr, Error> {
     let name = last_part(table)?;
     let schema = schema_of(table, context.session());
-    // Only one of this table's two names is listed.
+    // `cluster_node_info` is listed only under its alias `cluster_node_infos`.
     let name = if schema == DEFAULT_SCHEMA && name == NODE_INFO { NODE_INFOS } else { &name };
     let mut nothing = parse_text("SELECT 1 FROM shown WHERE false")?;
     put_table(&mut nothing, "shown", table);

@@ -7,7 +7,7 @@ use crate::statement::select::Select;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
 
-/// TiDB's headings, followed by the node, and the expression of each.
+/// The heading and SQL expression of each result column. TiDB's columns come first, followed by the node.
 const COLUMNS: [(&str, &str); 15] = [
     ("SQL", "`query`"),
     ("START", "`time` - INTERVAL ROUND(query_time * 1000000) MICROSECOND"),

@@ -365,6 +365,6 @@ pub static USER_PRIVILEGES: SystemTable = absent(
     ],
 );
 
-// Its path in earlier releases.
+// A compatibility alias for the path that the `VIEWS` table had in earlier releases.
 #[doc(hidden)]
 pub use super::views::TABLE as VIEWS;

@@ -20,7 +20,8 @@ typed_rows! {
     "COMMENT": Text, "Description of a built-in account" => about;
 }
 
-/// User administrators see all accounts. Other users see their own accounts and the built-in roles.
+/// The table of users and roles. User administrators see all accounts. Other users see their own accounts and the
+/// built-in roles.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "accounts",

@@ -7,7 +7,7 @@ use super::pushed::{Column, mapped_rows, renamed};
 use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
-/// Per error.
+/// Errors and warnings returned to clients, per TiDB node and error.
 pub static GLOBAL: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "client_errors_summary_global",
@@ -17,7 +17,7 @@ pub static GLOBAL: SystemTable = SystemTable {
     rows: |view| rows(view, "global", GLOBAL.columns).collect(),
 };
 
-/// Per user and error.
+/// Errors and warnings returned to clients, per TiDB node, user and error.
 pub static BY_USER: SystemTable = SystemTable {
     name: "client_errors_summary_by_user",
     comment: "Errors and warnings returned to clients; one row per TiDB node, user and error",
@@ -26,7 +26,7 @@ pub static BY_USER: SystemTable = SystemTable {
     ..GLOBAL
 };
 
-/// Per client host and error.
+/// Errors and warnings returned to clients, per TiDB node, client host and error.
 pub static BY_HOST: SystemTable = SystemTable {
     name: "client_errors_summary_by_host",
     comment: "Errors and warnings returned to clients; one row per TiDB node, client host and error",

@@ -19,7 +19,8 @@ typed_rows! {
     "STATEMENT": Text, "Equivalent GRANT statement" => statement;
 }
 
-/// User administrators see all grants. Other users see those of their own account, their roles and the built-in roles.
+/// The table of grants. User administrators see all grants. Other users see the grants of their own account, their
+/// roles and the built-in roles.
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "grants",

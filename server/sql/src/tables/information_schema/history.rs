@@ -105,7 +105,7 @@ pub(super) static POLICY: SystemTable = SystemTable {
 typed_rows! {
     const TABLE_COLUMNS;
     fn table_row(history: &History, name: &str) {
-        // `nodes` has no versions, and is in every sample.
+        // The `nodes` table has no schema versions and exists in every sample, so default to the full range.
         let versions = name.parse::<TableName>().map(|name| history.versions(&name)).unwrap_or_default();
         let first = versions.first().map_or(0, |version| version.first_sample);
         let last = versions.last().map_or(u64::MAX, |version| version.last_sample);
@@ -153,7 +153,7 @@ pub(super) static USAGE: SystemTable = SystemTable {
 fn usage_rows(view: &ReadContext) -> Vec<Row> {
     let mut tables: BTreeMap<TableName, Usage> = BTreeMap::new();
     for part in view.live.history().iter().flat_map(unum_history::Store::usage) {
-        // Sizes would reveal something about hidden columns and nodes.
+        // Report only fully visible tables, because sizes would leak information about hidden columns and nodes.
         if view.rights().seen(part.table.as_str()) == TableVisibility::All {
             let usage = tables.entry(part.table).or_default();
             usage.bytes += part.bytes;

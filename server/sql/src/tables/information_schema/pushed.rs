@@ -36,7 +36,7 @@ pub(crate) const fn tidbs<const N: usize>(names: [&'static str; N], pushed: Colu
 pub(crate) const INSTANCE: Column =
     ("INSTANCE", DataType::Text, "The node's instance label, or its ID if the label is not set");
 
-/// The pushed column `source` under TiDB's `name`. A column that the table lacks does not compile.
+/// Returns the pushed column `source`, renamed to TiDB's `name`. It is a compile error if `pushed` has no such column.
 pub(crate) const fn renamed(name: &'static str, source: &str, pushed: Columns) -> Column {
     let mut found = 0;
     while !source.eq_ignore_ascii_case(pushed[found].0) {
@@ -48,7 +48,7 @@ pub(crate) const fn renamed(name: &'static str, source: &str, pushed: Columns) -
 /// TiDB's name of a column, and the pushed column that fills it.
 pub(crate) type Mapping = (&'static str, &'static str);
 
-/// The columns of a mapping.
+/// Builds TiDB's column definitions by renaming the columns of `pushed` according to `mapping`.
 pub(crate) const fn mapped<const N: usize>(mapping: [Mapping; N], pushed: Columns) -> [Column; N] {
     let (mut columns, mut at) = ([INSTANCE; N], 0);
     while at < N {

@@ -11,7 +11,7 @@ typed_rows! {
     const COLUMNS;
     fn row(own: &NodeKey, table: &Listed<'_>) {
         let rows = table.rows(own);
-        // Report BASE TABLE so that tools list these where users expect to find them.
+        // Report tables outside `information_schema` as BASE TABLE, so that tools list them where users expect.
         let kind = if table.schema == INFORMATION_SCHEMA { "SYSTEM VIEW" } else { "BASE TABLE" };
         let is_view = table.definition().is_some();
     }

@@ -43,7 +43,7 @@ const MAPPING: [Mapping; 19] = [
 
 const PUSHED: [Column; 19] = mapped(MAPPING, PD_STORES.columns);
 
-/// The columns whose format differs from the pushed one.
+/// The table's columns: `PUSHED`, with overrides for the columns that TiDB formats differently.
 const COLUMNS: [Column; 19] = {
     let mut columns = PUSHED;
     columns[4].2 = "Labels as a JSON array of key and value objects";

@@ -10,7 +10,8 @@ use crate::analysis::Analyzer;
 pub trait Live: std::fmt::Debug + Send + Sync {
     /// The members of the Raft group.
     fn replicas(&self) -> Vec<ReplicaRow>;
-    /// The current description of a built-in table's column. The catalog stores the one of feature level 1.
+    /// The current description of a built-in table's column. The catalog stores only the description from feature level
+    /// 1.
     fn built_in_comment(&self, _table: &str, _column: &str) -> Option<&'static str> {
         None
     }

@@ -160,7 +160,7 @@ impl Listed<'_> {
 }
 
 impl ReadContext {
-    /// The same statement's view of another state, or for another reader.
+    /// Copies this read context with a different catalog state and reader, keeping the statement's `NOW()` and rule.
     pub(super) fn with(&self, state: Arc<State>, mut reader: Reader) -> Self {
         reader.now_us = self.reader.now_us;
         reader.rule.clone_from(&self.reader.rule);
@@ -232,7 +232,7 @@ impl ReadContext {
     }
 
     pub(crate) fn source(&self, schema: &str, name: &str) -> Option<Source<'_>> {
-        // Names come first, because most differ in length and so need no comparison of bytes.
+        // Compare the table name before the schema, because most names differ in length and so need no byte comparison.
         if let Some(table) = self.system_tables.iter().find(|table| table.name == name && table.schema == schema) {
             return table.is_seen_by(&self.reader).then_some(Source::System(table));
         }
@@ -243,7 +243,8 @@ impl ReadContext {
         if schema != DEFAULT_SCHEMA {
             return None;
         }
-        // A later push under the name of a view cannot replace it. Its rows are in `cluster_T`.
+        // A view takes precedence over a table that is later pushed under the same name. That table's rows are still
+        // available in `cluster_T`.
         if let Some(definition) = self.state.view(name) {
             return Some(Source::View(definition));
         }
@@ -333,6 +334,6 @@ impl ReadContext {
     }
 }
 
-// Names of earlier releases.
+// A compatibility alias for the name that earlier releases exported.
 #[doc(hidden)]
 pub use self::ReadContext as View;

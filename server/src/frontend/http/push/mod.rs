@@ -30,14 +30,15 @@ use super::request::{change_key, drain_up_to, whole};
 use crate::service::ingest::quota::Limits;
 use crate::service::ingest::upload::{Upload, UploadError, UploadService};
 
-/// A body with a declared length up to this is small. The connection limit bounds the memory for receiving those.
+/// The largest declared body length for which a push counts as small. The connection limit bounds the memory used to
+/// receive small bodies.
 const SMALL_BYTES_MAX: u64 = 512 * 1024;
 
-/// Pushes with small and with other bodies that a replica processes at a time.
+/// Maximum number of small pushes that a replica processes concurrently. `LARGE_PUSHES_MAX` limits all other pushes.
 const SMALL_PUSHES_MAX: usize = 8;
 const LARGE_PUSHES_MAX: usize = 1;
 
-/// Pushes in progress or waiting. The port's other connections are left for health checks and queries.
+/// Maximum number of pushes in progress or waiting. The limit leaves connections free for health checks and queries.
 const REQUESTS_MAX: usize = 96;
 
 const SLOT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -120,7 +121,8 @@ impl PushApi {
         Ok(Input { head, parameters, node, body, limits: self.uploads.limits(), slot })
     }
 
-    /// The existing table without rows. A push may omit columns, so one is enough.
+    /// Returns an empty copy of the target table, if it exists. The copy has only the first column, because a push may
+    /// omit columns.
     async fn empty_table(&self, parameters: &Parameters) -> Result<Option<Table>, Problem> {
         let Some(known) = self.uploads.schema_of(&parameters.table).await? else { return Ok(None) };
         let schema = TableSchema::new(parameters.table.clone(), known.columns.iter().take(1).cloned().collect());
@@ -143,7 +145,7 @@ impl Input {
         let (reading, mut options) = self.parameters.input.clone().into_parts();
         options.max_rows = Some(options.max_rows.unwrap_or(u64::MAX).min(self.limits.table_rows));
         options.max_bytes = Some(options.max_bytes.unwrap_or(u64::MAX).min(self.limits.table_bytes));
-        // The media type counts like a file extension.
+        // Map the media type to a dummy file name, whose extension indicates the format.
         let file = match media_type(&self.head).as_str() {
             "text/csv" => Some("body.csv"),
             "text/tab-separated-values" => Some("body.tsv"),
@@ -162,7 +164,8 @@ impl Input {
             None => table.snapshot(),
         });
         let rows = table.as_ref().map_or(0, |table| table.rows.len());
-        // `curl -d @FILE` joins all lines. Read as a header, they would replace the node's rows with none.
+        // `curl -d @FILE` joins all lines into one. That line would parse as a header without rows, and the push would
+        // delete the node's existing rows.
         let is_json = matches!(body.trim_ascii_end().last(), None | Some(b']' | b'}'));
         if rows == 0 && !is_json && !body.contains(&b'\n') {
             return Err(Problem::wrong(
@@ -172,7 +175,8 @@ impl Input {
         }
         let mut upload = Upload::new(node, table).map_err(invalid)?;
         (upload.since_revision, upload.take_over) = (parameters.since_revision, parameters.take_over);
-        // A key that is reused for other data must not discard that data.
+        // Hash the table name and body into the idempotency key, so that different data sent with a reused key is not
+        // discarded as a duplicate.
         upload.key = change_key(&head.headers)?.map(|key| {
             let parts = [key, parameters.table.as_str().as_bytes(), &body];
             parts.iter().fold(0, |hash, part| xxh3_64_with_seed(part, hash)).into()

@@ -19,18 +19,19 @@ use super::{Claims, LogInError, LogInService, VALID};
 /// The time after a login beyond which a session is not renewed.
 const SESSION_MAX: Duration = Duration::from_secs(12 * 60 * 60);
 
-/// Logouts that a replica remembers.
+/// Maximum number of logged-out sessions that a replica remembers.
 const LOGOUTS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("it is not zero");
 
 /// The payload of a session token.
 #[derive(Debug, Serialize, Deserialize)]
 struct Payload {
     claims: Claims,
-    /// Microseconds since the epoch. With the user, it also identifies the session.
+    /// When the session ends, in microseconds since the epoch. Together with the user name, this time identifies the
+    /// session.
     ends_at_us: i64,
 }
 
-/// The same for all tokens of a session.
+/// Identifies a session by its user and end time, which are the same in all of its tokens.
 pub(super) type SessionId = (UserName, i64);
 
 impl Payload {
@@ -64,7 +65,8 @@ pub(crate) struct SessionToken {
     pub(crate) valid_for: Duration,
 }
 
-/// Sessions that logged out on this replica. Without them, a late response could restore the cookie by renewing it.
+/// Sessions that logged out on this replica. They are remembered so that a request still in flight cannot restore the
+/// cookie by renewing it.
 #[derive(Debug)]
 pub(super) struct Logouts(Mutex<LruCache<SessionId, ()>>);
 

@@ -31,11 +31,11 @@ pub struct Limits {
     pub nodes: usize,
     /// Maximum tables in the catalog.
     pub tables: usize,
-    /// Columns of all tables.
+    /// Maximum columns across all tables.
     pub columns: usize,
     /// Total size of column names, types and comments.
     pub schema_bytes: u64,
-    /// Rows of one table on one node.
+    /// Maximum rows in one table on one node.
     pub table_rows: u64,
     /// Size of the values in one table on one node.
     pub table_bytes: u64,
@@ -338,6 +338,6 @@ fn bytes(table: &TableSnapshot) -> u64 {
     values + ROW_BYTES * table.rows.len() as u64
 }
 
-// Names of earlier releases.
+// Alias for the name that earlier releases used.
 #[doc(hidden)]
 pub use self::NodeReservation as OnTheirWay;

@@ -33,7 +33,7 @@ pub(super) struct RecentKeys {
 
 impl RecentKeys {
     pub(super) fn of(node: &Node) -> Self {
-        // Other publishers replace the labels, which forgets all keys.
+        // The label may be missing, and its keys lost, because other publishers replace the node's labels.
         let stored = node.description.labels.get(KEYS_LABEL).and_then(|label| Self::parse(label));
         stored.unwrap_or(Self { complete_since: node.revision, keys: Vec::new() })
     }

@@ -28,10 +28,11 @@ use super::registration::PublisherService;
 /// All uploads share one instance ID, so that a retry never waits for the lease of a failed attempt.
 const INSTANCE: &str = "http";
 
-/// The time for a read barrier, and for the retries of one part.
+/// Timeout for each step of an upload: a read barrier, or sending one part including retries.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Uploads of one node would fence each other, so a replica runs them in turn. Nodes share this many locks.
+/// The number of lock stripes that serialize uploads by node. Concurrent uploads for the same node would fence each
+/// other.
 const LOCKS: usize = 256;
 
 /// A validated table, split into pushes that lack only their epoch.
@@ -81,7 +82,7 @@ pub(crate) struct Receipt {
     pub notes: Vec<String>,
 }
 
-/// Except for `OutcomeUnknown`, the attempt changed no rows.
+/// Why an upload failed. Except with `OutcomeUnknown`, the attempt changed no rows.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UploadError {
     #[error("{0}")]
@@ -112,7 +113,7 @@ impl From<ProposeError> for UploadError {
         match error {
             ProposeError::Denied(_) => Self::Denied(error.to_string()),
             ProposeError::Refused(why) => Self::Rejected(why),
-            // Only the outcome of a lease request is unknown.
+            // The unknown outcome concerns only a lease request, so no rows have changed.
             ProposeError::OutcomeUnknown(why) => Self::Unavailable(why),
             ProposeError::NotLeader { .. } | ProposeError::Unavailable(_) => Self::Unavailable(error.to_string()),
         }
@@ -149,7 +150,7 @@ impl UploadService {
     pub(crate) async fn run(&self, who: &Principal, address: &str, upload: Upload) -> Result<Receipt, UploadError> {
         self.authorize(who, &upload.node).await?;
         let _turn = self.locks[self.hasher.hash_one(&upload.node) as usize % LOCKS].lock().await;
-        // The first check keeps a late duplicate from fencing a newer publisher.
+        // Check for a duplicate before acquiring an epoch too, so that a late retry does not fence a newer publisher.
         let last_epoch = {
             let state = self.state().await?;
             if let Some(receipt) = upload.earlier_receipt(&state)? {
@@ -204,7 +205,8 @@ impl UploadService {
         Ok(epoch)
     }
 
-    /// Sends one part until it is decided. Returns its revision and notes.
+    /// Sends one part, retrying within `STEP_TIMEOUT` while it is known not to have been written. Returns its revision
+    /// and notes.
     async fn send(&self, who: &Principal, address: &str, push: Push) -> Result<(u64, Vec<String>), UploadError> {
         let (node, deadline) = (&push.node.key, Instant::now() + STEP_TIMEOUT);
         loop {

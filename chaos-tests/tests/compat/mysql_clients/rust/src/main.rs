@@ -38,7 +38,7 @@ fn code(refused: sqlx::Error) -> Option<u16> {
 
 async fn ask(options: &MySqlConnectOptions) -> Result<()> {
     let mut connection = options.connect().await?;
-    // As text, and then prepared.
+    // Run the query over the text protocol, and then as a prepared statement.
     check_values(&sqlx::raw_sql(VALUES).fetch_one(&mut connection).await?)?;
     check_values(&sqlx::query(VALUES).fetch_one(&mut connection).await?)?;
     let node = sqlx::query(NODE).bind(7_i64).bind("unum").bind(0_u64).bind(DateTime::<Utc>::UNIX_EPOCH);

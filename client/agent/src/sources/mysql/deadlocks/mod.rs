@@ -34,7 +34,8 @@ impl Deadlocks {
             let report = rows(parts.conn, "SHOW ENGINE INNODB STATUS").await?.concat();
             let offset_s = system_utc_offset_s(parts.conn).await?;
             let event = text_ref(&report, "status").and_then(|report| parse(report, offset_s));
-            // Without a report, the time is known only if the counter was seen to grow.
+            // Without a readable report, the deadlock's time is known only if the counter grew between two polls, so
+            // emit no event on the first poll.
             let unreadable = deadlock("a deadlock occurred; InnoDB's report of it is not readable".into());
             event.or(self.count.map(|_| unreadable)).into_iter().for_each(|event| context.event(event));
         }
@@ -51,12 +52,13 @@ struct Transaction<'a> {
     session_id: u64,
     user: Option<&'a str>,
     statement: &'a str,
-    /// The table of the lock that it waits for.
+    /// The table on which the transaction is waiting for a lock.
     table: Option<String>,
 }
 
-/// Statements are printed without escaping, so a literal can contain the report's own headings. Its text would then
-/// pass for a statement. A report with a repeated or misplaced heading is therefore rejected.
+/// Parses the latest deadlock from InnoDB's status report. InnoDB prints statements without escaping, so a literal can
+/// contain the report's own headings and be mistaken for a statement. A report with a repeated or misplaced heading is
+/// therefore rejected.
 pub(in crate::sources) fn parse(report: &str, utc_offset_s: i32) -> Option<Event> {
     let (section, victim) = split_unique(split_unique(report, HEADING)?.1, ENDING)?;
     let (time, _) = NaiveDateTime::parse_and_remainder(section, "%Y-%m-%d %H:%M:%S").ok()?;

@@ -99,7 +99,7 @@ fn parse(line: &str) -> Option<LogEntry> {
     entry(time, session_id, field(3).unwrap_or("ERROR"), field(4), &line[prefix[0].len()..])
 }
 
-/// `None` for the body of a crash report.
+/// Builds a log entry from its parsed fields. Returns `None` for the body of a crash report.
 pub(super) fn entry(
     time: LogTime,
     session_id: u64,

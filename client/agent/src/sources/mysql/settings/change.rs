@@ -19,7 +19,7 @@ const READ_ONLY: u16 = 1238;
 const NOT_PERMITTED: [u16; 2] = [1227, 1045];
 const WRONG_VALUE: [u16; 3] = [1231, 1232, 1286];
 
-/// Shutdown, timeouts, deadlock and interruption. A retry may succeed.
+/// The error codes for shutdown, timeouts, deadlock and interruption, after which a retry may succeed.
 const TRANSIENT: [u16; 6] = [1053, 1205, 1213, 1317, 1969, 3024];
 
 /// Substrings that identify duration variables by name. For these, `5m` must not become 5 MiB.
@@ -59,7 +59,8 @@ async fn set(
     let name = key.split('.').map(|part| format!("`{part}`")).collect::<Vec<_>>().join(".");
     let value = without_unit(key, value, &old);
     let is_startup_option = startup::is_option(server.flavor, key, &before);
-    // MariaDB has defaults outside the settable range, such as `innodb_lru_flush_size = 0`. Setting them changes them.
+    // Skip `SET` if the value is unchanged. Some MariaDB defaults are outside the settable range, such as
+    // `innodb_lru_flush_size = 0`, so setting the same value again would alter it.
     if text(&before, "fixed").as_deref() == Some("NO")
         && old.parse::<i128>().is_ok()
         && ConfigType::Integer.same(&old, &value)
@@ -92,7 +93,7 @@ async fn set(
     if server.flavor == Flavor::Mysql && update.removes_override {
         conn.query_drop(format!("RESET PERSIST IF EXISTS {name}")).await?;
     } else if server.flavor == Flavor::Mysql {
-        // If this cannot be read, a rollback keeps the override.
+        // If the persisted variables cannot be read, treat the override as pre-existing, so that a rollback keeps it.
         let is_new = is_persisted(conn, key).await == Some(false);
         match conn.query_drop(format!("SET PERSIST {name} = {literal}")).await {
             Ok(()) => updated.details.added_override = is_new,

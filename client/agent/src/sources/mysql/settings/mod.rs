@@ -83,7 +83,7 @@ async fn variables(conn: &mut Conn, server: &Server, only: Option<&str>) -> Resu
         if text(row, "value").is_some_and(|value| value.len() >= SHOWN_BYTES_MAX - 3)
             && let Some(name) = text(row, "variable_name").filter(|name| is_valid_name(name))
         {
-            // The first column of a name takes precedence.
+            // Prepend the complete value, because lookups use the first column with a given name.
             let complete = rows(conn, &format!("SELECT @@GLOBAL.{name} AS value")).await?;
             row.splice(0..0, complete.into_iter().flatten());
         }

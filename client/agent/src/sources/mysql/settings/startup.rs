@@ -11,7 +11,8 @@ use crate::sources::mysql::session::Server;
 use crate::sources::rows::{Named, text};
 use crate::sources::source::Updated;
 
-/// The program comes from the agent's `PATH`. A path that the server reports must not be executed.
+/// A shell script that checks one option with `mysqld --validate-config`. It runs `mysqld` from the agent's `PATH`,
+/// because a path that the server reports must not be executed.
 const VALIDATE: &str = r#"mysqld --version | grep -qF "Ver $UNUM_VERSION" || exit 127
 mysqld --no-defaults --validate-config --log-error-verbosity=2 "$UNUM_OPTION" 2>&1"#;
 const VALIDATE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,7 +48,7 @@ pub(super) fn is_option(flavor: Flavor, key: &str, variable: &Named) -> bool {
 }
 
 enum Verdict {
-    /// The value is valid. Holds it as the server will show it, except for case.
+    /// A valid value, spelled as the server will display it, except for case.
     Valid(String),
     Invalid(String),
     Unknown(&'static str),

@@ -7,7 +7,8 @@ use crate::sources::evidence::{Event, EventKind};
 use crate::sources::mysql::session::rows;
 use crate::sources::rows::{Named, number, text, text_ref};
 
-/// The maximum number of transactions of the latest deadlocks that are read. TiDB keeps 10 deadlocks by default.
+/// The maximum number of rows read from `DEADLOCKS`, which has one per participating transaction. TiDB keeps 10
+/// deadlocks by default.
 const PARTICIPANTS_MAX: usize = 100;
 
 /// Errors by code and user. TiDB's messages are templates without values.
@@ -20,7 +21,8 @@ pub(super) async fn counts(conn: &mut Conn, most: usize) -> Result<Vec<Named>, E
     rows(conn, &sql).await
 }
 
-/// The deadlocks after the ID `reported`, which is then advanced. TiDB does not say which transaction was rolled back.
+/// Returns the deadlocks whose ID is above `reported`, and advances `reported`. TiDB does not report which transaction
+/// was rolled back.
 pub(super) async fn deadlocks(conn: &mut Conn, reported: &mut u64) -> Result<Vec<Event>, Error> {
     let sql = format!(
         "SELECT DEADLOCK_ID AS id, UNIX_TIMESTAMP(OCCUR_TIME) AS time, CURRENT_SQL_DIGEST AS digest, \

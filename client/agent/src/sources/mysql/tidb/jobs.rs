@@ -11,17 +11,20 @@ use crate::sources::mysql::session::rows;
 use crate::sources::rows::{Named, number, text, text_ref};
 use crate::sources::spec::SourceSpec;
 
-/// Both tables are read from TiKV. While no job runs, they are read once in this many poll intervals.
+/// The number of poll intervals between reads of the DDL jobs and of the `ANALYZE` jobs while no job is running. TiDB
+/// reads both lists from TiKV.
 const DDL_INTERVALS: u32 = 6;
 const ANALYZE_INTERVALS: u32 = 12;
 
-/// TiDB returns the running jobs, then the latest finished ones. A filter or an order would make it read all history.
+/// Selects the running DDL jobs, followed by the latest finished ones. A `WHERE` or `ORDER BY` would make TiDB read the
+/// whole job history.
 const DDL_JOBS: &str = "SELECT JOB_ID AS id, DB_NAME AS db, CONCAT_WS('.', DB_NAME, NULLIF(TABLE_NAME, '')) AS object, \
     UPPER(JOB_TYPE) AS operation, SCHEMA_STATE AS phase, STATE AS state, UNIX_TIMESTAMP(END_TIME) AS ended_at, \
     UNIX_TIMESTAMP(COALESCE(END_TIME, NOW(6))) - UNIX_TIMESTAMP(START_TIME) AS seconds, LEFT(`QUERY`, 16384) AS statement \
     FROM information_schema.DDL_JOBS LIMIT 64";
 
-/// After a change of the global time zone, TiDB can report a start time in the future.
+/// Selects the running `ANALYZE` jobs. `seconds` is NULL for a start time in the future, which TiDB can report after a
+/// change of the global time zone.
 const ANALYZE_JOBS: &str = "SELECT 'ANALYZE' AS operation, CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS object, STATE AS phase, \
     CASE WHEN START_TIME <= NOW(6) THEN UNIX_TIMESTAMP(NOW(6)) - UNIX_TIMESTAMP(START_TIME) END AS seconds \
     FROM information_schema.ANALYZE_STATUS WHERE STATE = 'running' LIMIT 64";

@@ -20,7 +20,8 @@ const TABLE: &str = "lock_waits";
 
 const IS_ACTIVE: &str = "ID <> CONNECTION_ID() AND COMMAND IN ('Query', 'Execute')";
 
-/// The view runs with its reader's privileges, so its base tables need the grant too.
+/// TiDB's metadata lock view and its base tables. The view runs with its reader's privileges, so the agent needs a
+/// grant on all of them.
 const METADATA_TABLES: [&str; 3] = ["tidb_mdl_view", "tidb_mdl_info", "tidb_ddl_job"];
 
 static DDL: LazyLock<Regex> = LazyLock::new(|| {
@@ -41,7 +42,8 @@ impl Locks {
              WHERE {IS_ACTIVE} AND INFO IS NOT NULL LIMIT {SESSIONS_MAX}"
         );
         let mut sessions = rows(conn, &sql).await?;
-        // Planning a join would cost as much as this query, even without any session.
+        // Join in the agent. Merely planning an SQL join would cost as much as this second query, even when there are
+        // no sessions.
         if let Some(ids) = id_list(&sessions, "id") {
             let sql =
                 format!("SELECT SESSION_ID AS id, STATE FROM information_schema.TIDB_TRX WHERE SESSION_ID IN ({ids})");
@@ -143,7 +145,8 @@ async fn row_waits(conn: &mut Conn, waiters: Vec<Named>, missing: &mut Vec<Missi
     Ok(waits)
 }
 
-/// The view has a DDL job's statement but not its session, so the two are matched by their text.
+/// Reads the metadata lock waits of the sessions in `ddl`. `tidb_mdl_view` has a DDL job's statement but not its
+/// session, so jobs are matched to sessions by statement text.
 async fn metadata_waits(
     conn: &mut Conn,
     ddl: &[Named],
@@ -162,21 +165,24 @@ async fn metadata_waits(
         let waiter =
             ddl.iter().find(|session| text_ref(session, "waiting_query").is_some_and(|own| own.contains(job)))?;
         let is_own = text_ref(waiter, "waiting_id") == text_ref(&lock, "blocking_id");
-        // `information_schema.data_lock_waits` lists the rows that have transaction IDs.
+        // Drop the transaction ID, because `information_schema.data_lock_waits` would otherwise list this metadata lock
+        // wait.
         let waiter = waiter.iter().filter(|(name, _)| name != "waiting_transaction").cloned();
         (!is_own).then(|| waiter.chain(lock).collect())
     };
     let mut waits: Vec<Named> = rows(conn, &sql).await?.into_iter().filter_map(with_waiter).collect();
     add_holders(conn, &mut waits, ("SESSION_ID", "blocking_id"), missing).await?;
     for wait in &mut waits {
-        // A long index build has not waited for a transaction that has just started.
+        // Cap the wait at the blocking transaction's age, because a long index build may have started well before that
+        // transaction.
         let seconds = number(wait, "running_s").zip(number(wait, "holder_age_s")).map(|(a, b)| a.min(b));
         wait.push(("seconds".into(), seconds.into()));
     }
     Ok(waits)
 }
 
-/// Adds the holders' sessions and last statements. The waits' `column` has a value of `TIDB_TRX`'s `key`.
+/// Adds each lock holder's session and last statement to `waits`, by joining `column` of `waits` with the `key` column
+/// of `TIDB_TRX`.
 async fn add_holders(
     conn: &mut Conn,
     waits: &mut [Named],

@@ -57,7 +57,7 @@ const STATUS_INTERVALS: u32 = 12;
 
 const LAST_WINDOW: &str = "statements_summary_history";
 
-/// The period of [`LAST_WINDOW`] while no further window has ended.
+/// The number of poll intervals between reads of [`LAST_WINDOW`] while no new summary window has ended.
 const UNCHANGED_WINDOW_INTERVALS: u32 = 360;
 
 /// The state that is kept between polls of one server.
@@ -147,7 +147,8 @@ impl Tidb {
             periods.push((LAST_WINDOW, UNCHANGED_WINDOW_INTERVALS));
         }
         if !self.storage.is_available() {
-            // Skipping them is free, and they should return as soon as the storage does.
+            // Make the storage-dependent tables due at every poll. Skipping them costs nothing, and they should be read
+            // as soon as the storage recovers.
             periods.extend(storage::TABLES.map(|table| (table, 1)));
         }
         self.context.set_periods(periods.into_iter().collect());
@@ -193,7 +194,8 @@ impl Tidb {
             }
             "config" => {
                 reading.config = Some(self.run.settings.read(conn, server, scope).await?);
-                // Discovery has no status of its own, so the cluster's node shows what makes it fail.
+                // Member discovery has no status of its own, so report its errors on the node that represents the
+                // cluster.
                 if scope == Some(Scope::Cluster)
                     && let Err(why) = members::list(conn, &self.spec).await
                 {

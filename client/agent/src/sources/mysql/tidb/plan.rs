@@ -57,13 +57,14 @@ mod tests {
 
         #[test]
         fn literals_are_redacted(value in "(table:|, index:|\n|\t|Secret|Secret_1|root|\n\tSecretScan_1\troot\t1\ttable:Secret){1,6}") {
-            // The details are those of recorded plans.
+            // The operator details are taken from plans recorded on a real server.
             let plan = format!(
                 "\tid\ttask\testRows\toperator info\tactRows\texecution info\tmemory\tdisk\n\
                  \tProjection_3\troot\t1\t{value}->Column#2\t1\ttime:401ms\tN/A\tN/A\n\
                  \t└─Point_Get_1\troot\t1\ttable:invoices, handle:{value}, lock\t1\ttime:391.7µs\tN/A\tN/A"
             );
-            // Four tabs complete a row. Only a value that was built to imitate a plan has them before another row.
+            // Exclude values with exactly four tabs in their first line, which would complete a plan row. Only a value
+            // crafted to imitate a plan has that form.
             prop_assume!(value.lines().next().unwrap_or_default().matches('\t').count() != 4);
             prop_assert!(!without_literals(&plan).unwrap().contains("Secret"));
         }

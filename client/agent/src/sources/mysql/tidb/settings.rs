@@ -11,7 +11,8 @@ use crate::sources::mysql::session::{Server, rows};
 use crate::sources::rows::{Named, text, text_ref};
 use crate::sources::source::{Persistence, Updated};
 
-/// The values in this table are those of the agent's session, so they are not read.
+/// Selects the metadata of TiDB's system variables. Current values are omitted, because `VARIABLES_INFO` shows those of
+/// the agent's session.
 const VARIABLES: &str = "SELECT LOWER(VARIABLE_NAME) AS name, DEFAULT_VALUE AS standard, VARIABLE_SCOPE AS scope, IS_NOOP \
     FROM information_schema.VARIABLES_INFO";
 
@@ -70,7 +71,8 @@ impl Settings {
         entries.retain_mut(|entry| {
             let Some((effect, default)) = self.0.get(&entry.key) else { return scope != Some(Scope::Cluster) };
             let (owner, description) = match effect {
-                // A cluster's node is a valid canary among other clusters.
+                // Omit the shared-setting note: a node that represents a whole TiDB cluster is a valid canary in a
+                // rollout across clusters.
                 Effect::Cluster if scope.is_some() => (Scope::Cluster, ""),
                 Effect::Cluster => (Scope::Cluster, SHARED_SETTING),
                 Effect::Ignored => (Scope::Cluster, "Ignored by TiDB"),

@@ -25,7 +25,8 @@ const REST_INTERVALS_MAX: u32 = 12;
 #[derive(Debug)]
 pub(super) struct SlowLog {
     queries: SlowQueries,
-    /// Decided by the first entry, which creates the file. A later switch would repeat entries.
+    /// Whether entries are read from the log file instead of through SQL. Fixed at the first slow query, which creates
+    /// the file, because switching later would repeat entries.
     reads_file: Option<bool>,
     newest_us: Option<i64>,
     throttle: Throttle,

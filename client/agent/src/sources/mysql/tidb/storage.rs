@@ -17,7 +17,7 @@ use crate::sources::spec::SourceSpec;
 pub(super) const TABLES: [&str; 6] =
     ["config", "table_sizes", "database_sizes", "sequence_usage", "index_usage", "maintenance_progress"];
 
-/// An abandoned probe keeps its session on the server, so probes are replaced no faster than this.
+/// The timeout of a storage probe. It is long because each abandoned probe leaves a session on the server.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Default)]
@@ -48,7 +48,8 @@ impl Storage {
             return;
         }
         let probe = self.probe.get_or_insert_with(|| AbortOnDropHandle::new(tokio::spawn(responds(spec.clone()))));
-        // The runtime would pause a table that fails after a quarter of the timeout.
+        // Wait only a fifth of the timeout, because the runtime pauses a table whose read takes a quarter of the
+        // timeout and then fails.
         let wait = if std::mem::replace(&mut self.has_waited, true) { Duration::ZERO } else { spec.timeout / 5 };
         if let Ok(result) = timeout(wait, probe).await {
             let is_available = result.is_ok_and(|responded| responded);
@@ -57,7 +58,8 @@ impl Storage {
     }
 }
 
-/// Any other failure, such as a full server, says nothing about the storage. The tables then report their own errors.
+/// Probes TiDB's storage. Returns false only if the probe hangs or its query is slow to fail. Other failures, such as
+/// too many connections, say nothing about the storage, and each table then reports its own error.
 async fn responds(spec: SourceSpec) -> bool {
     let probe = async {
         let Ok(mut conn) = connect(&spec).await else { return true };

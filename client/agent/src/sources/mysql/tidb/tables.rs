@@ -18,7 +18,7 @@ const INDEXES_MAX: usize = 200_000;
 const IS_USER_SCHEMA: &str =
     "LOWER(TABLE_SCHEMA) NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', 'metrics_schema')";
 
-/// The history table includes the current window.
+/// A filter for the last summary window that has ended. The history table also includes the current window.
 const LAST_WINDOW: &str = "WHERE SUMMARY_END_TIME = \
     (SELECT MAX(SUMMARY_END_TIME) FROM information_schema.STATEMENTS_SUMMARY_HISTORY WHERE SUMMARY_END_TIME <= NOW())";
 

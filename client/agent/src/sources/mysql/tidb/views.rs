@@ -10,7 +10,8 @@ use crate::sources::mysql::session::{TEXT_CHARS, rows};
 use crate::sources::rows::text;
 use crate::sources::spec::SourceSpec;
 
-/// Redaction drops the plans, which TiDB decodes each time that they are selected.
+/// Whether `column` is published and therefore worth selecting. Redaction drops the plan columns, which TiDB decodes
+/// each time they are selected.
 pub(super) fn is_published(column: &str, spec: &SourceSpec) -> bool {
     !spec.redact || !matches!(column, "plan" | "binary_plan")
 }

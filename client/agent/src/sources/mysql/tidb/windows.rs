@@ -25,10 +25,11 @@ const COUNTERS: [&str; 10] = [
     CPU_TIME,
 ];
 
-/// TiDB has no such column, so it is derived from [`CPU_AVERAGES`].
+/// The column for total CPU time. TiDB lacks it, so it is derived from [`CPU_AVERAGES`].
 const CPU_TIME: &str = "sum_cpu_time";
 
-/// Nanoseconds per execution. TiDB's is 0 unless Top SQL is active, and older versions lack both.
+/// The columns for average CPU nanoseconds per execution. `avg_tidb_cpu_time` is 0 unless Top SQL is active, and older
+/// versions lack both columns.
 const CPU_AVERAGES: [&str; 2] = ["avg_tidb_cpu_time", "avg_tikv_cpu_time"];
 
 /// The columns that a series keeps from its first row.
@@ -105,7 +106,7 @@ fn minus(a: Counts, b: Counts) -> Counts {
     std::array::from_fn(|at| a[at].saturating_sub(b[at]))
 }
 
-/// The rows by window and key, the oldest window first, each with one of its rows.
+/// Groups `rows` by window and key, oldest window first. Returns each group's key, first row and summed counts.
 fn listings(rows: &[Named]) -> Vec<(Option<String>, &Named, Listing)> {
     let mut merged = HashMap::with_capacity(rows.len());
     for row in rows {
@@ -168,7 +169,8 @@ impl Windows {
             series.has_grown |= increase[0] > 0;
             series.last = listing;
         }
-        // An evicted statement takes its counts to the overflow row, but its series already has them.
+        // TiDB moves an evicted statement's counts to the overflow row. Subtract them there, because the statement's
+        // own series already includes them.
         for series in self.series.values_mut().filter(|series| series.listed_at != now) {
             if Some(series.last.window) >= self.open {
                 evicted = plus(evicted, std::mem::take(&mut series.last.counts));
@@ -189,7 +191,8 @@ impl Windows {
         self.series.values().map(|series| series.cells(2).collect()).collect()
     }
 
-    /// The latest of each series' full rows, with the series' identity and totals.
+    /// Keeps the latest row of each series, and replaces its identity and counter columns with the series' identity and
+    /// running totals.
     pub(super) fn continued(&self, mut rows: Vec<Named>) -> Vec<Named> {
         rows.sort_by_key(window);
         let latest: HashMap<_, _> = rows.into_iter().map(|row| (key(&row), row)).collect();

@@ -7,7 +7,7 @@ use super::entry::{Entry, parse_time};
 use crate::sources::evidence::LogTime;
 use crate::sources::logs::{LINE_BYTES_MAX, LogParser, Record};
 
-/// PostgreSQL 12 writes 23 fields, and 14 and later write 26.
+/// The minimum number of fields in a `csvlog` entry. PostgreSQL 12 writes 23, and 14 and later write 26.
 const FIELDS_MIN: usize = 23;
 const FIELDS_MAX: usize = 64;
 

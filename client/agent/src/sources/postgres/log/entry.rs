@@ -110,7 +110,8 @@ impl Entry {
         &statement[..end.unwrap_or(statement.len())]
     }
 
-    /// Whether an unknown column may be a string in double quotes. One that is named with its table is not.
+    /// Whether the name in an undefined-column error may really be a string value that was written in double quotes. A
+    /// name that is qualified by its table cannot be.
     fn may_name_a_value(&self) -> bool {
         let has_table = self.message.starts_with("column ")
             && (!self.message.contains('"') || self.message.contains("\" of relation \""));
@@ -155,8 +156,9 @@ impl Entry {
     fn plan(&self) -> Option<Plan> {
         let (duration, explained) = self.message.strip_prefix("duration: ")?.split_once(" ms  plan:\n")?;
         duration.parse::<f64>().ok()?;
-        // The entry's query ID is the session's current one. That is the caller's for a nested statement, and the next
-        // statement's if the plan is logged when a BIND or COMMIT closes its portal.
+        // The entry carries the session's current query ID, which may not be the plan's. For a nested statement it is
+        // the caller's ID, and if the plan is logged when a BIND or COMMIT closes its portal, it is the next
+        // statement's ID.
         let is_own = self.context.is_empty() && ["SELECT", "INSERT", "UPDATE", "DELETE", "MERGE"].contains(&&*self.ps);
         let plan = plan::parse(explained, self.digest().filter(|_| is_own))?;
         Some(Plan { schema: present(&self.dbname), ..plan })

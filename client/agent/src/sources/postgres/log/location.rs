@@ -38,7 +38,7 @@ impl LogLocation {
         Self::default()
     }
 
-    /// Follows the log. Returns the reason if that cannot fill `table`.
+    /// Starts following the server's log. If the log cannot provide the rows of `table`, returns the reason.
     pub(in crate::sources::postgres) async fn follow(
         &mut self,
         table: &'static str,

@@ -31,9 +31,10 @@ struct Explained {
     nodes: Vec<(usize, String)>,
 }
 
-/// Nothing delimits the statement, and a literal can look like a plan. All literals are therefore removed first.
+/// Parses text-format `auto_explain` output. Nothing separates the statement from the plan, and a literal can look like
+/// a plan, so all literals are removed first.
 fn from_text(text: &str) -> Option<Explained> {
-    // The end of such a literal is ambiguous, so redaction may remove nodes too.
+    // The end of a literal that contains `\'` is ambiguous, so redaction might remove plan nodes too.
     if text.contains("\\'") {
         return None;
     }

@@ -23,7 +23,8 @@ const RELOAD_PAUSE: Duration = Duration::from_millis(10);
 /// `pg_settings` prints real numbers with six significant digits.
 const REAL_PRECISION: f64 = 1e-5;
 
-/// Lists whose elements are quoted separately, besides those of libraries. The server does not publish which they are.
+/// The list-valued settings whose elements are quoted separately, other than library lists. The server does not expose
+/// which settings these are.
 const LISTS: [&str; 3] = ["search_path", "temp_tablespaces", "unix_socket_directories"];
 
 /// Sets the settings one by one.
@@ -82,7 +83,8 @@ impl Parameter {
             && !matches!(self.get("name").as_str(), "search_path" | "temp_tablespaces")
     }
 
-    /// A value in the server's notation, and as a number if it is one. An error says that it would be rounded.
+    /// Converts `value` to the server's notation, and also to a number if it is numeric. Fails if the server would
+    /// round the value.
     fn native(&self, value: &str) -> Result<(String, Option<f64>), String> {
         let (kind, unit) = (self.get("vartype"), text(&self.0, "unit"));
         let number = number(value, unit.as_deref(), kind == "integer").filter(|_| kind == "integer" || kind == "real");
@@ -183,7 +185,8 @@ async fn set(source: &Postgres, session: &Session, update: &ConfigUpdate) -> Res
         let why = "the server did not reload its configuration; check its configuration files for errors";
         return Ok(ConfigOutcome::Failed(why.into()).into());
     };
-    // These take effect only in new sessions, which an invalid value can lock out.
+    // These settings take effect only in new sessions, and an invalid value can prevent logins, so verify with a new
+    // connection.
     if now.get("context").ends_with("backend")
         || (now.get("context") != "postmaster" && key.ends_with("_preload_libraries"))
     {

@@ -47,7 +47,8 @@ pub(super) async fn missing_privilege(session: &Session) -> Result<Option<Missin
     }))
 }
 
-/// Makes a property of the agent's transaction describe the server: it is hidden if its default is.
+/// Makes the per-transaction setting `name` describe the server instead of the agent's transaction. It inherits the
+/// `source` of `default_<name>`, so it is hidden whenever that setting is.
 fn follow_default(rows: &mut [Named], name: &str) {
     let position = |name: &str| rows.iter().position(|row| text_ref(row, "name") == Some(name));
     let Some((own, default)) = position(name).zip(position(&format!("default_{name}"))) else { return };

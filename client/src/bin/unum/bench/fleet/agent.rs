@@ -27,7 +27,7 @@ impl Agent {
         Self { publisher, bases: None }
     }
 
-    /// Pushes a turn, which must follow the last successful one.
+    /// Pushes the replay step `turn`, which must directly follow the last step that was pushed successfully.
     pub(super) async fn push(&mut self, replay: &Replay, templates: &Templates, turn: Turn) -> Result<(), Error> {
         let collected_at_us = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_micros() as i64);
         let names = replay.tables.iter().map(|table| &table.schema.name).collect::<Vec<_>>();

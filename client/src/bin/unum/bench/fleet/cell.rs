@@ -8,20 +8,22 @@ use std::ops::Range;
 
 use unum_sdk::Value;
 
-/// Other integers, such as IDs, flags and hashes, are the same on every node.
+/// The range of integers that are varied between nodes. Integers outside it, such as IDs, flags and hashes, are the
+/// same on every node.
 const VARIED: Range<i64> = 100..1 << 48;
 
-/// A time that advances further in one lap is not a clock, and would soon be out of range.
+/// The most that a timestamp may advance in one pass through the recording and still be extrapolated. A faster one is
+/// not a clock, and would soon be out of range.
 const TIME_GROWTH_US_MAX: i64 = 86_400_000_000;
 
-/// Selects one of a cell's values.
+/// The node and the lap (pass through the recording) for which a cell's value is computed.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Variant {
     pub(super) node: u32,
     pub(super) lap: i64,
 }
 
-/// A value in the first lap, and its growth per lap.
+/// A recorded value, and the amount by which it grows in each lap (pass through the recording).
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Cell {
     Fixed(Value),
@@ -65,7 +67,8 @@ impl Cell {
         }
     }
 
-    /// The cells for one column of a row that is in all readings. The last one is the first of the next lap.
+    /// Builds one cell per reading for one column of a row that appears in every reading. The last cell also starts the
+    /// next pass through the recording.
     pub(super) fn series(values: &[&Value]) -> Vec<Self> {
         let (first, last) = (values[0], values[values.len() - 1]);
         if first != last
@@ -73,7 +76,8 @@ impl Cell {
         {
             return counter;
         }
-        // Starting with the last value keeps the end of a lap from changing more rows than the recording did.
+        // Replace the leading run of equal values with the last value, so that wrapping around changes no more rows
+        // than the recording did.
         let unchanged = values.iter().take_while(|value| **value == first).count();
         std::iter::repeat_n(last, unchanged).chain(values[unchanged..].iter().copied()).map(Self::repeating).collect()
     }
@@ -98,7 +102,7 @@ impl Cell {
         let share = i64::from(node.wrapping_mul(2_654_435_761) >> 22) + 1;
         Cow::Owned(match *self {
             Self::Fixed(ref value) => return Cow::Borrowed(value),
-            // Fractions shrink, so that ratios stay within their range.
+            // Scale fractional values down, never up, so that ratios stay within their range.
             Self::Fraction { value, growth } => ((value + growth * lap as f64) * (1.0 - share as f64 / 8192.0)).into(),
             Self::Integer { kind, value, growth } => {
                 let number = value.saturating_add(growth.saturating_mul(lap));

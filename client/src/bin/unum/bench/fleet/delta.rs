@@ -23,7 +23,8 @@ const VALUE_BYTES_TYPICAL: usize = 9;
 
 static NULL: Cell = Cell::Fixed(Value::Null);
 
-/// One step of a table, for any node and lap.
+/// A template for a table's delta between two consecutive readings. Its values are filled in for each node and each
+/// pass through the recording.
 pub(super) struct DeltaTemplate {
     without_values: TableDelta,
     /// The cells before and after each change.
@@ -87,7 +88,7 @@ fn write_change(to: &mut Vec<u8>, before: &Value, after: &Value) {
         (Value::UInt64(before), Value::UInt64(after)) => (ADD_UINT64, after.wrapping_sub(*before) as i64),
         (Value::Timestamp(before), Value::Timestamp(after)) => (ADD_TIMESTAMP, after.wrapping_sub(*before)),
         _ => {
-            // Whole values have postcard's encoding.
+            // A value that is not sent as a difference uses postcard's encoding.
             postcard::to_io(after, to).expect("model types always encode");
             return;
         }

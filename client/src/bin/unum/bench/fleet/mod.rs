@@ -31,10 +31,12 @@ use super::server_metrics::Usage;
 
 const NODE_TYPE: &str = "bench_fleet";
 
-/// First readings in flight. They are sent in full, and many at once would overload the cluster.
+/// The maximum number of concurrent pushes during the initial load. These are full snapshots, and many at once would
+/// overload the cluster.
 const FILLING: usize = 8;
 
-/// The generator's share of all CPU time above which it distorts a run on the replicas' machine.
+/// The load generator's share of the total CPU time above which a warning is printed. A higher share distorts a run on
+/// the replicas' machine.
 const GENERATOR_SHARE_MAX: f64 = 0.2;
 
 /// `unum bench record`.
@@ -53,7 +55,7 @@ pub(super) async fn record(args: &BenchArgs) -> Result<(), Error> {
 struct Node {
     number: u32,
     replay: Arc<Replay>,
-    /// Counts its readings. Nodes start at different points of their recording.
+    /// The node's position in the replay, in readings. Nodes start at different positions.
     count: usize,
     writer: Writer,
 }
@@ -126,7 +128,7 @@ async fn fill(
         Ok(Node { number, count: count % replay.steps, replay, writer: writer(number, recording)? })
     };
     let mut nodes = (0..args.nodes).map(node).collect::<Result<_, Error>>()?;
-    // The second round makes all nodes fresh again, however long the first took.
+    // Push every node twice. The second round refreshes the nodes that became stale during the slow initial load.
     for in_flight in [FILLING, args.clients as usize] {
         nodes = load::each(nodes, in_flight, async |mut node: Node| node.write().await.map(|()| node)).await?;
     }
@@ -149,7 +151,8 @@ impl Node {
     }
 }
 
-/// Each node on a fixed schedule, or with an interval of zero as many readings as `--clients` tasks can store.
+/// Pushes each node's readings on a fixed schedule. With an interval of zero, `--clients` tasks push as fast as they
+/// can.
 async fn pushes(nodes: Vec<Node>, args: &BenchArgs, period: Period) -> Measured {
     let (recorder, interval) = (Recorder::new(period), args.interval);
     let count = if interval.is_zero() { args.clients.min(args.nodes) } else { args.nodes };
@@ -178,7 +181,8 @@ async fn pushes(nodes: Vec<Node>, args: &BenchArgs, period: Period) -> Measured 
     recorder.sum(tasks).await
 }
 
-/// The turns that were due while a reading was under way. Like an agent, a node does not catch up on them.
+/// The number of scheduled pushes that were missed during a push of duration `took`. Like a real agent, a simulated
+/// node skips them.
 fn missed_turns(took: Duration, interval: Duration) -> u32 {
     took.as_micros().checked_div(interval.as_micros()).map_or(0, |turns| turns as u32)
 }

@@ -26,7 +26,7 @@ pub(super) struct Postgres {
 
 struct Writer {
     client: tokio_postgres::Client,
-    /// By recording and table: the upsert and the delete.
+    /// The prepared upsert and delete statements, indexed by recording and table.
     statements: Vec<Vec<(Statement, Statement)>>,
 }
 
@@ -44,7 +44,7 @@ pub(super) fn failed(error: tokio_postgres::Error) -> Error {
 
 pub(super) async fn connect(url: &str) -> Result<tokio_postgres::Client, Error> {
     let (client, connection) = tokio_postgres::connect(url, NoTls).await.map_err(failed)?;
-    // If it fails, so does the next statement.
+    // The task's result is ignored, because a connection error also fails the next statement.
     tokio::spawn(connection);
     client.batch_execute("SET search_path = unum_bench; SET synchronous_commit = on").await.map_err(failed)?;
     Ok(client)
@@ -82,7 +82,8 @@ impl Postgres {
         self.writers[0].lock().await.client.batch_execute("VACUUM ANALYZE").await.map_err(failed)
     }
 
-    /// Writes the rows that a turn changes, or all rows unless the previous turn `is_stored`.
+    /// Writes the rows that one replay step changes. Writes all rows if `is_stored` is false, meaning that the previous
+    /// step was not stored.
     pub(super) async fn write(
         &self,
         (recording, replay): (usize, &Replay),

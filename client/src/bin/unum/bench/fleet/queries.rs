@@ -14,7 +14,7 @@ use crate::bench::nodes::Nodes;
 pub(super) struct Query {
     pub(super) name: &'static str,
     pub(super) table: &'static str,
-    /// `{id}` is a different node each time.
+    /// The query text. `{id}` is replaced with a different node ID on each run.
     sql: &'static str,
 }
 
@@ -73,7 +73,7 @@ impl Queries {
         }
         let (count, length) = (self.queries.len() as u32, period.end - period.measured_from);
         let pause = Duration::try_from_secs_f64(f64::from(count) / self.rate).unwrap_or(length).min(length);
-        // The queries take turns, so that they do not wait for each other.
+        // Stagger the queries' start times, so that they do not wait for each other.
         let (mut due, mut turn) = (period.measured_from + pause * number / count, 0);
         while due < period.end {
             tokio::time::sleep_until(due).await;

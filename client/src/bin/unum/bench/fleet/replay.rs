@@ -16,7 +16,7 @@ const KEY_COLUMNS_MAX: usize = 4;
 
 pub(super) struct Replay {
     pub(super) tables: Vec<ReplayedTable>,
-    /// The steps from one reading to the next in a lap.
+    /// The number of steps (transitions between consecutive readings) in one pass through the recording.
     pub(super) steps: usize,
 }
 
@@ -33,7 +33,7 @@ pub(super) struct ReplayedRow {
     pub(super) cells: Vec<Cell>,
 }
 
-/// The step that a node takes next.
+/// A node's next position in the replay: the step within the recording, and the variant of the values to use.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Turn {
     pub(super) step: usize,
@@ -92,7 +92,7 @@ impl ReplayedTable {
         self.readings[step + 1].iter().map(move |row| (before.get(&row.key).copied(), row))
     }
 
-    /// All rows after a turn.
+    /// Returns a full snapshot of the table after the replay step `turn`.
     pub(super) fn snapshot(&self, node: &NodeKey, turn: Turn, collected_at_us: i64) -> TableSnapshot {
         let values = |row: &ReplayedRow| row.cells.iter().map(|cell| cell.value(turn.variant).into_owned()).collect();
         let mut rows: Vec<Vec<Value>> = self.readings[turn.step + 1].iter().map(values).collect();
@@ -106,7 +106,8 @@ impl ReplayedTable {
     }
 }
 
-/// Numbers the rows of all readings by the fewest leading text columns that tell them apart. Later ones may change.
+/// Assigns each row a number that identifies it across readings. Rows are matched on the fewest leading text columns
+/// that distinguish them, because later columns may change.
 fn row_keys(recorded: &[&TableSnapshot]) -> Vec<Vec<usize>> {
     let types = recorded[0].schema.columns.iter().map(|column| column.data_type).enumerate();
     let text_columns = types.filter_map(|(position, data_type)| (data_type == DataType::Text).then_some(position));

@@ -39,7 +39,8 @@ fn contains(call: &Call<'_>) -> Outcome {
     Ok(Value::bool(has(some(path.select(&target).first().copied())?, &candidate)))
 }
 
-/// Whether each part of the candidate is somewhere in the target, at the same keys.
+/// Whether `target` contains `candidate`, recursively. Array elements can match at any position, and object members
+/// must match under the same key.
 fn has(target: &Json, candidate: &Json) -> bool {
     match (target, candidate) {
         (Json::Array(items), Json::Array(wanted)) => wanted.iter().all(|one| !is_over() && has_item(items, one)),

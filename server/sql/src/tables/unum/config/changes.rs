@@ -72,7 +72,8 @@ fn is_applied(state: &TargetState) -> bool {
     matches!(state, TargetState::Decided(ConfigOutcome::Applied | ConfigOutcome::NeedsRestart))
 }
 
-/// A change reveals its values, so the reader needs access to all of its target nodes.
+/// Whether the reader may see change `id`. A change reveals its values, so the reader needs access to all of its target
+/// nodes.
 pub(crate) fn is_shown(view: &ReadContext, id: ChangeId) -> bool {
     let mut targets = view.state.config.targets.get(&id).into_iter().flatten();
     targets.all(|(setting, _)| view.shows_settings_of(&TABLE, &setting.node))

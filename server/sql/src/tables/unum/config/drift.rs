@@ -50,7 +50,8 @@ pub(crate) fn rows<'a>(
     equalities: &[(usize, String)],
     memory: &mut Reservation,
 ) -> Result<RowIter<'a>, Refused> {
-    // Comparing peers reads every setting of the fleet.
+    // Skip the comparison with peers if the query filters on another `reason`, because that comparison reads every
+    // setting of every node.
     if equalities.iter().any(|(column, text)| COLUMNS[*column].0 == "reason" && text != "peers") {
         return Ok(Box::new(from_desired(view)));
     }

@@ -2,7 +2,7 @@
 
 use unum_catalog::config::Database;
 
-/// Identities and replication positions.
+/// Settings that are expected to differ between nodes: node identities and replication positions.
 const PER_NODE: [&str; 30] = [
     "advertise-addr",
     "advertise-address",
@@ -64,7 +64,8 @@ pub(super) fn is_comparable(
 ) -> bool {
     match (database, value) {
         _ if is_per_node(key) => false,
-        // An override for the agent's session hides the server's value.
+        // PostgreSQL reports no server-wide value for a setting that is overridden in the agent's session, so there is
+        // nothing to compare.
         (Some(Database::Postgres), None) => false,
         (Some(Database::Mysql), Some(path)) if NAMED_AFTER_HOST.contains(&key) => {
             let file = path.rsplit('/').next().unwrap_or_default();
