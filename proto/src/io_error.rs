@@ -48,7 +48,7 @@ pub fn remedy(error: &Error) -> Option<&'static str> {
     Some(match error.kind() {
         ErrorKind::NotFound => "check the path, and that its directory exists",
         ErrorKind::PermissionDenied => {
-            "run the command as the path's owner, or choose a path that this user can access"
+            "use the service account if the path is its own; otherwise give this user access, for example with chown"
         }
         ErrorKind::IsADirectory => "specify a file",
         ErrorKind::NotADirectory => "specify a directory",

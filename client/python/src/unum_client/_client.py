@@ -195,4 +195,4 @@ def _check_statement(sql: object, parameters: object) -> None:
     if not isinstance(sql, str):
         raise ProgrammingError(f"the statement must be a str, not {type(sql).__name__}; pass its SQL text")
     if isinstance(parameters, str | bytes | Mapping | set | frozenset) or not isinstance(parameters, Iterable):
-        raise ProgrammingError("parameters must be a list or tuple, with one value for each ?")
+        raise ProgrammingError("parameters must be a list or tuple, with one value for each ?; write a single one as [value]")

@@ -113,7 +113,9 @@ class Transport:
         if not endpoints:
             raise errors.InterfaceError("no endpoints; pass the HTTP address of at least one replica")
         if password and (certs is None or user is None):
-            raise errors.InterfaceError("a password requires a user and TLS; pass user and certs")
+            raise errors.InterfaceError(
+                "a password requires a user and TLS; pass user and certs, a directory with replicas-authority.pem"
+            )
         self.addresses = [_address(endpoint.strip(), certs is not None) for endpoint in endpoints]
         self.preferred = 0
         self.revision = 0

@@ -27,6 +27,7 @@ mod push_log;
 mod report;
 mod rollout;
 mod setup;
+mod shell_quoting;
 mod sql;
 mod tasks;
 mod token;

@@ -12,6 +12,7 @@ use unum_sdk::{Consistency, Error, Invalid};
 
 use crate::Connection;
 use crate::output::warn;
+use crate::shell_quoting;
 
 #[derive(Debug, Args)]
 pub(crate) struct SqlArgs {
@@ -97,7 +98,12 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
     let script = Script { bail: args.bail, output: args.output.as_deref(), file, ..Script::default() };
     Ok(match unum_repl::run_script_as(&client, &text, script, format, &mut std::io::stdout()).await? {
         Verdict::Done => ExitCode::SUCCESS,
-        Verdict::Failed { exit_code } => ExitCode::from(exit_code),
+        Verdict::Failed { exit_code } => {
+            if let Some(advice) = args.execute.iter().find_map(|sql| shell_quoting::advice(sql)) {
+                warn(advice);
+            }
+            ExitCode::from(exit_code)
+        }
     })
 }
 

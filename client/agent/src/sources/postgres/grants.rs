@@ -135,7 +135,9 @@ impl Accounts for Postgres {
     async fn execute(&self, statement: &Statement) -> Result<Option<String>, String> {
         let session = self.open(statement.database.as_deref()).await.map_err(|error| error.to_string())?;
         let result = match session.server.is_standby {
-            true => Err("this server is a standby; add its primary first".into()),
+            true => Err("this server is a standby; add its primary with --admin, then the standby without it, \
+                         using the same UNUM_DB_PASSWORD for both"
+                .into()),
             false => session.execute(&statement.text).await.map_err(|error| error_text(&error)),
         };
         session.close().await;
