@@ -157,7 +157,7 @@ fn authorization(log: &mut Recorder) {
     log.change(CatalogChange::Account(drop));
 }
 
-/// Records of level 1 that are replaced after finalizing.
+/// Writes catalog records at feature level 1, finalizes the upgrade, and then overwrites them.
 fn upgrade(log: &mut Recorder) {
     log.state = State::default();
     log.push("a", one("t", 1));

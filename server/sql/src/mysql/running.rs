@@ -120,7 +120,7 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Watches the current statement.
+    /// Creates a cancellation check for the current statement.
     pub fn of_statement() -> Self {
         Self { ended: with(|running| running.ended.clone()), rows: 0 }
     }

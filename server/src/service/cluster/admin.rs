@@ -27,7 +27,7 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct AdminService {
     group: Group,
     audit: AuditLog,
-    /// What status replies report for endpoint discovery.
+    /// The latest peer probes, from which status replies list the other replicas' endpoints.
     pub peers: PeerMonitor,
 }
 

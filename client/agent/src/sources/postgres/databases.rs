@@ -76,7 +76,7 @@ struct VisitLimit {
 }
 
 impl VisitLimit {
-    /// Counts a visit if the limit allows it.
+    /// Whether the rate limit allows another connection to a database. If so, counts that connection.
     fn try_acquire(&mut self, now: Instant) -> bool {
         let spacing = Duration::from_secs(60) / VISITS_PER_MINUTE as u32;
         let empty_at = self.empty_at.map_or(now, |at| at.max(now)) + spacing;
