@@ -142,7 +142,7 @@ mod tests {
     use crate::{Cell, Timestamp};
 
     #[test]
-    fn statements_over_the_read_budget_are_excluded_from_the_node_and_sample_filters() {
+    fn scope_narrows_to_the_nodes_and_samples_of_statements_within_the_read_budget() {
         let row = |(node, digest, first, last): (&str, &str, i64, i64)| {
             let texts = [("node", node), ("digest", digest)].map(|(name, text)| (name, Cell::Text(text.into())));
             let numbers = [("first_sample", first), ("last_sample", last), ("increases", 10_000_000)];

@@ -28,7 +28,7 @@ async fn hints(fixture: &Fixture, sql: &str) -> String {
 }
 
 #[tokio::test]
-async fn mistaken_queries_are_explained() {
+async fn queries_with_likely_mistakes_return_a_warning() {
     for (sql, expected) in [
         ("SELECT * FROM nodes WHERE id = 'tikv/tikv_2'", "did you mean 'tikv_2'?"),
         ("SELECT * FROM cluster_node_info n WHERE n.node_type = 'TiDB'", "did you mean 'tidb'?"),

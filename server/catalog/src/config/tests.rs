@@ -397,7 +397,7 @@ impl Cluster {
 }
 
 #[test]
-fn feature_level_1_ignores_database_rules_and_rejects_detailed_reports() {
+fn feature_level_1_rejects_unitless_durations_and_config_reports_with_details() {
     let mut cluster = Cluster::database(FeatureLevel::V1);
     assert!(refusal(cluster.set("timeout", "1000", &[1])).contains("not a valid duration"));
     let change = cluster.set("timeout", "5000ms", &[1]).unwrap();
