@@ -35,7 +35,6 @@ use std::time::Instant;
 pub use format::{Format, OutputFormat};
 pub use prompt::{run_interactive, run_interactive_as};
 use unum_host::terminal;
-use unum_proto::io_error;
 use unum_sdk::{Client, Error};
 
 use self::runner::{Flow, Runner};
@@ -159,7 +158,7 @@ pub async fn show(client: &Client, sql: &str, out: &mut dyn Write) -> Result<(),
     let started = Instant::now();
     let result = client.query(sql).await?;
     format::write(&result, Some(started.elapsed()), OutputFormat::Table, out)
-        .map_err(|e| Error::Refused(format!("the result cannot be written: {}", io_error::explain(&e))))
+        .map_err(|e| Error::Refused(format!("the result cannot be written: {e}")))
 }
 
 fn report(error: &Error) {
