@@ -131,7 +131,9 @@ pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
             format!("{previous} takes no value: pass it alone, or omit it")
         }
         "--label" => "repeat --label for each NAME=VALUE, and quote spaces".to_owned(),
-        "--file" => "--file takes one path: run the command once per file, and quote spaces".to_owned(),
+        "--file" => {
+            "--file takes one path: quote spaces, and combine the files, since a push replaces all rows".to_owned()
+        }
         _ if flags.contains(&"config") && typed.ends_with(".toml") => "use --config FILE".to_owned(),
         _ if flags.contains(&"file") && (typed == "-" || std::path::Path::new(typed).is_file()) => {
             "use --file FILE".to_owned()
