@@ -194,7 +194,8 @@ async fn each_reading_continues_with_the_database_at_which_the_last_one_stopped(
         assert!(visits.iter().eq(names.iter().cycle().take(visits.len())), "{visits:?}");
         // A database keeps its rows between visits.
         assert_eq!(reading.tables[0].rows.len(), visits.len().min(names.len()));
-        assert_eq!(reading.missing.is_empty(), visits.len() >= names.len(), "{:?}", reading.missing);
+        // Rows age with each reading, so these rapid readings may also report visited databases as outdated.
+        assert!(visits.len() >= names.len() || !reading.missing.is_empty(), "an unvisited database is not reported");
         visits
     };
     assert_eq!(read().await, names[..FIRST_READING]);

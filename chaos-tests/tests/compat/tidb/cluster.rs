@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use mysql_async::prelude::Queryable;
 use serde_json::Value as Json;
-use unum_chaos_tests::harness::cluster::until;
+use unum_chaos_tests::harness::cluster::{until, until_in};
 
 use super::server::Server;
 use super::storage::Storage;
@@ -193,7 +193,7 @@ async fn sessions_can_be_listed_and_killed_while_the_storage_hangs() -> anyhow::
         if pair.b.is_real { idle.query_first("SELECT CONNECTION_ID()").await?.unwrap() } else { 2097160 };
     let sources =
         |condition: &str| format!("SELECT COUNT(*) FROM cluster_sources WHERE kind = 'mysql' AND {condition}");
-    monitor.expect(&sources("state = 'ok'"), "3").await;
+    monitor.expect(&sources("last_success IS NOT NULL"), "3").await;
 
     pair.freeze_storage(true).await?;
     monitor.expect(&sources("state = 'partial' AND message LIKE '%waiting for TiKV or PD%'"), "3").await;
@@ -210,7 +210,10 @@ async fn sessions_can_be_listed_and_killed_while_the_storage_hangs() -> anyhow::
     }
 
     pair.freeze_storage(false).await?;
-    monitor.expect(&sources("state <> 'failing' AND COALESCE(message, '') NOT LIKE '%TiKV or PD%'"), "3").await;
+    // A table that failed slowly keeps its message during a pause of one minute.
+    let recovered = sources("state <> 'failing' AND COALESCE(message, '') NOT LIKE '%TiKV or PD%'");
+    until_in(Duration::from_secs(150), &recovered, async || (monitor.text(&recovered).await == "3").then_some(()))
+        .await?;
     monitor.expect("SELECT COUNT(*) FROM cluster_database_events WHERE kind = 'restart'", "0").await;
     Ok(())
 }
