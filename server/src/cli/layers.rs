@@ -18,6 +18,10 @@ use super::{AUTO, Cli};
 
 const SERVE: &str = "serve";
 
+/// Flags that the client does not have, so that a `UNUM_` variable of that name must be meant for the server.
+const SERVER_ONLY: &str =
+    "DATA_DIR KEY_FILE LISTEN HTTP_LISTEN PEER_LISTEN MYSQL_LISTEN INITIAL_CLUSTER JOIN ADVERTISE";
+
 /// Example command lines for usage errors. There is none for `serve`, because copying `--single` would make a joining
 /// replica bootstrap its own cluster.
 const EXAMPLES: [&str; 5] = [
@@ -36,6 +40,7 @@ pub(in super::super) fn parse() -> Result<Cli, clap::Error> {
         let _ = error.print();
         if error.kind() == ErrorKind::MissingRequiredArgument && error.to_string().contains("\n  --id <ID|auto>") {
             let hint = match error.to_string() {
+                _ if Path::new("unumd.toml").exists() => "unumd.toml is not read by default; pass --config unumd.toml.",
                 usage if usage.contains("--join") => "Add --id with a number that the cluster has never used.",
                 usage if usage.contains("--initial-cluster") => "Add --id with this replica's number in --initial-cluster.",
                 _ => "For one replica, run `unumd serve --single --data-dir DIR`. For a cluster, start with `unum setup`.",
@@ -98,8 +103,9 @@ fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
         return Cli::from_arg_matches(&command.try_get_matches_from(words)?);
     };
     let value = |id: &str| named.get_raw(id).and_then(|mut raw| raw.next()).map(OsString::from).or_else(|| env(id));
+    let config = value("config");
     // `serve` reads the file again and reports its errors.
-    let file = value("config").and_then(|path| File::read(Path::new(&path)).ok()).unwrap_or_default().replica;
+    let file = config.as_ref().and_then(|path| File::read(Path::new(path)).ok()).unwrap_or_default().replica;
     let id = value("id").or_else(|| file.get("id")?.as_str().map(OsString::from));
     if id.is_none_or(|id| id != AUTO) {
         command = command.mut_subcommand(SERVE, |serve| serve.mut_args(exclude_join));
@@ -129,6 +135,7 @@ fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
     warn_of_unknown_variables(serve);
     let matches = command.clone().try_get_matches_from(&words)?;
     let named = matches.subcommand_matches(SERVE).unwrap_or(named);
+    let enrolls = named.contains_id("token") || file.contains_key("token");
     for (key, value) in file {
         let is_it = |flag: &&Arg| flag.get_id() == key.as_str() && !flag.is_global_set();
         let Some(flag) = serve.get_arguments().find(is_it).filter(|_| key != "config" && key != "help") else {
@@ -146,10 +153,22 @@ fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
         if is_overridden(serve, flag, named) || env(&key).is_some() {
             continue;
         }
-        let text: &'static str = text_of(value).leak();
+        let mut text = text_of(value);
+        // Enrollment creates a missing --certs directory.
+        if key == "key_file" || key == "authority" || (key == "certs" && !enrolls) {
+            text = config.as_ref().and_then(|config| beside_config(Path::new(config), &text)).unwrap_or(text);
+        }
+        let text: &'static str = text.leak();
         command = command.mut_subcommand(SERVE, |serve| serve.mut_arg(&key, |flag| flag.default_value(text)));
     }
     Cli::from_arg_matches(&command.try_get_matches_from(words)?)
+}
+
+/// Resolves `path` against the directory of the `config` file, if it exists there and not in the working directory.
+fn beside_config(config: &Path, path: &str) -> Option<String> {
+    let beside = config.parent()?.join(path);
+    let is_only_there = matches!(Path::new(path).try_exists(), Ok(false)) && beside.exists();
+    beside.to_str().filter(|_| is_only_there).map(str::to_owned)
 }
 
 fn warn_of_unknown_variables(serve: &Command) {
@@ -159,7 +178,8 @@ fn warn_of_unknown_variables(serve: &Command) {
     }
     let is_known = |name: &str| serve.get_arguments().any(|flag| variable(flag.get_id().as_str()) == name);
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    for name in names.filter(|name| name.starts_with(&variable("")) && !is_known(name)) {
+    let has_client_prefix = |name: &str| name.strip_prefix("UNUM_").is_some_and(|flag| usage::lists(SERVER_ONLY, flag));
+    for name in names.filter(|name| (name.starts_with(&variable("")) && !is_known(name)) || has_client_prefix(name)) {
         let remedy = "name it after a flag of `unumd serve --help`, as in UNUMD_LISTEN";
         // Standard error may be closed.
         let _ = writeln!(std::io::stderr(), "warning: the variable {name} is ignored; {remedy}");
