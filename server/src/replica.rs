@@ -305,6 +305,7 @@ impl Replica {
             data_dir = %options.data_dir.display(),
             "replica started"
         );
+        options.log_membership_warnings(&group);
         let replica = Self {
             group,
             settings,

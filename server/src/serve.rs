@@ -93,6 +93,7 @@ async fn serve(
 ) -> anyhow::Result<()> {
     reject_database_directory(&flags.data_dir)?;
     let file = read(config.as_deref())?;
+    let initial_flags = file.replica.clone();
     // Install the handlers now. Until this point, a signal terminates the process.
     let (mut end, mut hangups, mut questions) = (pin!(signal::end()), signal::hangups(), signal::questions());
     let options = tokio::select! {
@@ -149,7 +150,7 @@ async fn serve(
                 break Some(why);
             }
             why = &mut membership => break Some(why),
-            () = hangups.next() => reload(&replica, config.as_deref()),
+            () = hangups.next() => reload(&replica, config.as_deref(), &initial_flags),
             () = questions.next() => describe(&replica, &log),
             () = manager.next() => manager.notify_status(&replica).await,
         }
@@ -169,8 +170,12 @@ fn read(config: Option<&Path>) -> Result<File, Invalid> {
     config.map(File::read).transpose().map(Option::unwrap_or_default)
 }
 
-fn reload(replica: &Replica, config: Option<&Path>) {
-    match read(config).and_then(|file| replica.reload(file)) {
+fn reload(replica: &Replica, config: Option<&Path>, initial_flags: &toml::Table) {
+    let reloaded = read(config).and_then(|file| {
+        let changed_flags = (file.replica != *initial_flags).then_some("[replica]");
+        Ok(replica.reload(file)?.into_iter().chain(changed_flags).collect::<Vec<_>>())
+    });
+    match reloaded {
         Ok(at_start) if at_start.is_empty() => tracing::info!("configuration reloaded and applied"),
         Ok(at_start) => {
             tracing::info!(at_start = at_start.join(", "), "configuration reloaded; some settings require a restart")
