@@ -190,6 +190,11 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
             if auto.authority.is_some() && id != Id::Auto {
                 return Err(Invalid::new("--authority requires --id auto", "with a fixed ID, use --certs DIR").into());
             }
+            // Only a host's token ends with the endpoints.
+            if args.token.as_ref().is_some_and(|token| token.contains('@')) {
+                let remedy = "pass it to `unum agent --enroll`, or run `unum token create --replica ID`";
+                return Err(Invalid::new("--token is a token for a host's agent, not for a replica", remedy).into());
+            }
             let flags = Flags {
                 id: match id {
                     Id::Fixed(id) => id,

@@ -26,6 +26,7 @@ async fn cluster_bootstraps_once_and_late_initial_members_join() -> anyhow::Resu
     assert_eq!(cluster.http_get(1, "/livez")?.status, 200);
     let alone = cluster.unum(&["init", "--timeout", "3s"])?;
     assert!(alone.code == Some(5) && alone.stderr.contains("but reached only replica 1 ("), "{alone:?}");
+    assert!(alone.stderr.contains("start the others"), "{alone:?}");
     let asked = cluster.unum(&["sql", "--timeout", "3s", "-e", "SELECT 1"])?;
     assert!(asked.code == Some(5) && asked.stderr.contains("run `unum init` once"), "{asked:?}");
     let mut of_mysql = Vec::new();

@@ -75,8 +75,11 @@ pub(crate) async fn group_at(seed_member: SeedMember<'_>) -> anyhow::Result<(Clu
 
 async fn members_at(client: Client, endpoint: &Address) -> anyhow::Result<(ClusterId, Vec<KnownMember>)> {
     let status = client.status().await;
-    let status = status
-        .with_context(|| format!("cannot join at {endpoint}; set --join to the client address of a running replica"))?;
+    let remedy = match status {
+        Err(Error::NotPermitted(_)) => "pass --certs from `unum cert issue replica/ID`, issued by that cluster's CA",
+        _ => "set --join to the client address of a running replica",
+    };
+    let status = status.with_context(|| format!("cannot join at {endpoint}; {remedy}"))?;
     let member = |member: &MemberStatus| KnownMember {
         replica: member.id,
         addr: member.addr.clone(),
@@ -90,13 +93,16 @@ async fn members_at(client: Client, endpoint: &Address) -> anyhow::Result<(Clust
 
 /// Rejects a new replica whose ID belongs to a member at another address.
 pub(crate) fn check_id_is_free(id: ReplicaId, advertise: &Address, members: &[KnownMember]) -> Result<(), Invalid> {
-    match members.iter().find(|member| member.replica == id && member.addr != advertise.to_string()) {
-        Some(member) => Err(Invalid::new(
-            format!("replica {id} is already a member, at {}", member.addr),
-            "give this replica an --id that has never been used (`unum status` lists the members)",
-        )),
-        None => Ok(()),
+    let other = members.iter().find(|member| member.replica == id && member.addr != advertise.to_string());
+    let Some(member) = other else { return Ok(()) };
+    let mut remedy = "give this replica an --id that has never been used (see `unum member list`)".to_owned();
+    if !member.votes {
+        remedy = format!(
+            "if `unum member add` had the wrong address, run `unum member update {id} --addr {advertise}`; otherwise, \
+             {remedy}"
+        );
     }
+    Err(Invalid::new(format!("replica {id} is already a member, at {}", member.addr), remedy))
 }
 
 /// Joins the cluster unless this replica is already a member.

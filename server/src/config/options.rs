@@ -313,8 +313,15 @@ fn certificates(
     if dir.is_relative() && matches!(dir.try_exists(), Ok(false)) {
         return Err(Invalid::new(
             format!("--certs: {} does not exist in the working directory", dir.display()),
-            "start unumd in the directory that contains it, or use an absolute path (also in the --config file); if \
-             you have no certificates yet, run `unum cert issue`",
+            "use an absolute path, or copy the whole replica-N directory from `unum setup`, including certs; for a \
+             new replica, run `unum cert issue`",
+        ));
+    }
+    if dir.is_file() {
+        return Err(Invalid::new(
+            format!("--certs: {} is a file, not a directory", dir.display()),
+            "specify the whole directory from `unum setup` or `unum cert issue`; for your own certificates, see \
+             docs/SECURITY.md#use-an-external-ca",
         ));
     }
     let certificates = Certificates::read(dir).map_err(|wrong| of_flag("--certs", wrong))?;
@@ -330,7 +337,7 @@ fn certificates(
     };
     Err(Invalid::new(
         format!("--certs {}: the certificate was issued to {owner}, but this is replica {}", dir.display(), flags.id),
-        format!("issue one with `unum cert issue replica/{}`", flags.id),
+        format!("use replica-{0}/certs from `unum setup`, or run `unum cert issue replica/{0}`", flags.id),
     ))
 }
 

@@ -58,7 +58,9 @@ impl Listener {
         let socket = listen(addr).map_err(|error| {
             let remedy = match error.kind() {
                 ErrorKind::AddrInUse => format!("stop the process that is using it, or choose another {flag}"),
-                ErrorKind::AddrNotAvailable => format!("set {flag} to an IP address of this host"),
+                ErrorKind::AddrNotAvailable => {
+                    format!("set {flag} to an IP address of this host, or pass this host's own --config file")
+                }
                 ErrorKind::PermissionDenied if addr.port() < 1024 => format!("give {flag} a port above 1023"),
                 _ => format!("choose another {flag}"),
             };

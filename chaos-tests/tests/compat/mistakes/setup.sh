@@ -7,6 +7,16 @@ http() { curl --silent --show-error --fail-with-body "http://$HTTP$1" "${@:2}"; 
 serve() {
     timeout 30 unumd serve --single --data-dir new --listen "127.0.0.1:$SPARE_PORT" --http-listen 127.0.0.1:0 "$@"
 }
+# Runs a replica until it has logged the text $1, prints its log, and fails.
+serve_until() {
+    : >serve.log
+    timeout 30 unumd serve --listen "127.0.0.1:$SPARE_PORT" --http-listen 127.0.0.1:0 "${@:2}" 2>serve.log &
+    while kill -0 $! && ! grep -q "$1" serve.log; do sleep 0.1; done
+    kill $!
+    wait $!
+    cat serve.log
+    false
+}
 node_with_source() { printf '%s\n' '[[node]]' 'type = "postgres"' 'id = "pg_1"' '[[node.source]]' "$@"; }
 check() { node_with_source "$@" >check.toml && unum agent --config check.toml --check; }
 

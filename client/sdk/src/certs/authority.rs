@@ -80,7 +80,10 @@ pub fn finish_rotation(dir: &Path) -> Result<String, String> {
 pub fn create(dir: &Path, id: AuthorityId) -> Result<String, String> {
     let id_file = dir.join(ID_FILE);
     if id_file.exists() {
-        return Err(format!("{} already contains a CA; choose a different directory", dir.display()));
+        return Err(format!(
+            "{} already contains a CA; use it with `unum cert issue`, or choose a different directory for a new CA",
+            dir.display()
+        ));
     }
     make_dir(dir)?;
     let mut files = Vec::new();
@@ -116,6 +119,13 @@ pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16
     let path = out.join(CERTIFICATE_FILE);
     if path.exists() {
         let owner = identity_of(&certificates_in(&path)?[0]).map_err(|e| format!("{}: {e}", path.display()))?;
+        if owner.who == identity.who && owner.authority != id {
+            return Err(format!(
+                "{} has a certificate from another cluster's CA; to renew it, pass that CA as --authority, or else \
+                 choose a different directory with --out",
+                out.display()
+            ));
+        }
         if owner != identity {
             return Err(format!(
                 "{} already contains the certificate of {owner}; choose a different directory with --out",

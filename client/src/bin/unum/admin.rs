@@ -221,6 +221,12 @@ pub(crate) async fn member(command: MemberCommand) -> Result<(), Error> {
         MemberCommand::Replace { old, new, within, force, connection } => {
             let (new, add) = added(&new)?;
             let client = connection.open().await?.with_user(user());
+            // Check first, so that a mistyped ID leaves no learner behind. A retry may find only the new member.
+            let members = client.status().await?.members;
+            if !members.is_empty() && members.iter().all(|member| member.id != old && member.id != new) {
+                let why = format!("replica {old} is not a cluster member; choose one from `unum member list`");
+                return Err(Error::Refused(why));
+            }
             print(&client.change(add).await?)?;
             let replace = Change::ReplaceMember { old, new, force };
             print(&client.with_timeout(within).change(replace).await?)

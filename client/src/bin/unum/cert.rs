@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use unum_proto::model::{AuthorityId, Who};
-use unum_proto::pki::tls::{CERTIFICATE_FILE, certificates_in, hosts_of};
+use unum_proto::pki::tls::{CERTIFICATE_FILE, REPLICAS_AUTHORITY_FILE, certificates_in, hosts_of};
 use unum_sdk::certs::authority;
 use unum_sdk::{Certificates, Error};
 use x509_cert::der::Decode;
@@ -102,7 +102,15 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
             issue(who, &out, hosts, &authority, days)
         }
         CertCommand::Rotate { authority, out } => authority::rotate(&authority, &out),
-        CertCommand::FinishRotation { authority } => authority::finish_rotation(&authority),
+        CertCommand::FinishRotation { authority } => {
+            if certificates_in(&authority.join(REPLICAS_AUTHORITY_FILE)).is_ok_and(|trusted| trusted.len() == 1) {
+                warn("no rotation is in progress, so nothing changes; to start one, run `unum cert rotate`");
+            }
+            authority::finish_rotation(&authority)
+        }
+        CertCommand::Show { dir } if dir.is_file() => {
+            Err(format!("{} is a file, not a directory; specify the directory that contains it", dir.display()))
+        }
         CertCommand::Show { dir } => show(&dir),
     };
     print(&done.map_err(Error::Refused)?)

@@ -112,7 +112,9 @@ fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
     for (taken, flag) in [(&args.out, "--out"), (&profile, "--profile")] {
         if taken.exists() {
             return Err(format!(
-                "{} already exists and may belong to another cluster; choose a different {flag}",
+                "{} already exists and setup only creates new clusters; to add a replica to a running one, run `unum \
+                 cert issue replica/ID` and `unumd serve --join` (docs/CLUSTERING.md#add-a-replica); to renew a \
+                 certificate, run `unum cert issue`; to start over or create another cluster, choose a different {flag}",
                 taken.display()
             ));
         }

@@ -49,7 +49,8 @@ impl Group {
         }
         if let Some(member) = members.members.iter().find(|member| member.addr == addr) {
             return Err(refused(format!(
-                "{addr} is already the address of replica {}; use a different address",
+                "{addr} is already the address of replica {}; use a different address, or if that replica is \
+                 permanently lost, remove it first with `unum member remove`",
                 member.id
             )));
         }
@@ -227,7 +228,7 @@ impl Group {
             Some(to) if voter(to) => to,
             Some(to) => {
                 return Err(refused(format!(
-                    "replica {to} is not a voter; list the members with SELECT * FROM replicas"
+                    "replica {to} is not a voter; choose one from `unum member list`, or promote a learner first"
                 )));
             }
             None => {
@@ -419,16 +420,19 @@ impl Group {
 
 /// Checks that a member has caught up enough to become a voter.
 fn require_caught_up(member: &Member) -> Result<(), String> {
-    // Treat unknown progress as unlimited lag.
-    let lag = member.lag.filter(|_| member.last_log.is_some()).unwrap_or(u64::MAX);
+    let Some(lag) = member.lag.filter(|_| member.last_log.is_some()) else {
+        return Err(format!(
+            "replica {} has not reported its progress and cannot be promoted; start it with `unumd serve --join`, \
+             check that {} is its peer address, and try again when it has caught up",
+            member.id, member.addr,
+        ));
+    };
     if lag <= PROMOTE_LAG_MAX {
         return Ok(());
     }
-    let lacks =
-        if lag == u64::MAX { "has not reported its progress".to_owned() } else { format!("lags by {lag} entries") };
     Err(format!(
-        "replica {} {lacks} and cannot be promoted; the maximum lag is {PROMOTE_LAG_MAX} entries: try again when it \
-         has caught up (SELECT id, lag FROM replicas)",
+        "replica {} lags by {lag} entries and cannot be promoted; the maximum lag is {PROMOTE_LAG_MAX} entries: try \
+         again when it has caught up (SELECT id, lag FROM replicas)",
         member.id,
     ))
 }

@@ -70,7 +70,8 @@ impl EnrolmentService {
         let authority = self.certificates()?.authority_fingerprint().map_err(refused)?;
         if uses == 0 || ttl.is_zero() || ttl > TTL_MAX {
             let why = format!(
-                "a token must allow at least one use and have a positive lifetime of at most {} days",
+                "a token must allow at least one use and have a positive lifetime of at most {0} days; pass --ttl \
+                 {0}d or less, since an enrolled agent no longer needs its token",
                 TTL_MAX.as_secs() / 86_400
             );
             return Err(ProposeError::Refused(why));

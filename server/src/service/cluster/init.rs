@@ -165,7 +165,9 @@ impl InitialMember {
             let missing = missing.join("; ");
             let (there, all) = (listed(&there), listed(self.0.founders.keys()));
             return Err(Error::NotYet(format!(
-                "bootstrap requires a quorum of {majority} among {all}, but reached only {there} ({missing})"
+                "bootstrap requires a quorum of {majority} among {all}, but reached only {there} ({missing}); start the \
+                 others with the same --initial-cluster and CA, let the replicas reach each other's peer ports, and \
+                 repeat `unum init`"
             )));
         }
         self.begin(Group {

@@ -22,9 +22,13 @@ use crate::service::error::Error;
 use crate::service::history::HistoryService;
 use crate::service::query_registry::QueryHandle;
 
-/// The warning for a password that is set while authentication is disabled.
-const PASSWORD_NOT_ENFORCED: &str = "authentication is disabled on this cluster, so the password has no effect and \
-    every client has full access; start the replicas with --certs to enable authentication (see docs/SECURITY.md)";
+/// The warning for a security measure that is taken while authentication is disabled.
+fn not_enforced(measure: &str) -> String {
+    format!(
+        "authentication is disabled on this cluster, so the {measure} has no effect and every client has full access; \
+         start the replicas with --certs to enable authentication (see docs/SECURITY.md)"
+    )
+}
 
 /// The query task in which a mutating statement runs.
 pub(in crate::service) trait StatementTask: ReadState {
@@ -79,7 +83,7 @@ impl<T: StatementTask> Mutation<'_, T> {
         let sets_password = matches!(change, CatalogChange::Account(account) if account.has_password());
         let mut warnings = Vec::new();
         if sets_password && self.author.asker.who == Principal::Anybody {
-            warnings.push(PASSWORD_NOT_ENFORCED.to_owned());
+            warnings.push(not_enforced("password"));
         }
         warnings.extend(history::warning_after(change, &changed));
         if let CatalogChange::Account(account) = change {
@@ -91,6 +95,9 @@ impl<T: StatementTask> Mutation<'_, T> {
                 Who::Node(node) => changed.nodes.contains_key(node),
                 Who::User(user) => user.as_str() == ROOT || changed.accounts.contains_key(user),
             };
+            if self.author.asker.who == Principal::Anybody {
+                warnings.push(not_enforced("revocation"));
+            }
             warnings.extend((!is_known).then(|| format!("{of} is unknown to this cluster; check the spelling")));
         }
         Ok(Reply::done(&changed, warnings))
