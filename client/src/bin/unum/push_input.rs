@@ -21,6 +21,10 @@ struct Limits {
 /// The server's defaults. The cluster is asked for its settings only when the input exceeds them.
 const DEFAULT_LIMITS: Limits = Limits { rows: 1_000_000, bytes: 64 * 1024 * 1024 };
 
+/// The remedy for an attempt to push several files at once.
+pub(crate) const SEVERAL_FILES: &str =
+    "to load several files, push each with --append; without it, a push replaces the node's rows in the table";
+
 /// An input and how to parse it.
 pub(crate) struct Input {
     table: TableName,
@@ -106,7 +110,9 @@ impl Input {
                 .map(Some)
                 .map_err(|e| Error::Refused(format!("standard input: {}", io_error::explain(&e))));
         };
-        let Some(contents) = file.read(self.known).await.map_err(Error::Refused)? else { return Ok(None) };
+        let is_list = file.path().to_string_lossy().contains(['*', ',']);
+        let refused = |why: String| Error::Refused(if is_list { format!("{why}; {SEVERAL_FILES}") } else { why });
+        let Some(contents) = file.read(self.known).await.map_err(refused)? else { return Ok(None) };
         self.known = Some(contents.stamp);
         Ok(Some(contents.bytes))
     }

@@ -6,6 +6,7 @@ use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 use clap::{Arg, Command};
 use unum_host::usage::{self, is_correction, lists};
 
+use crate::push_input::SEVERAL_FILES;
 use crate::tasks;
 
 const COMMAND_FIRST: &str = "put the command before its flags, as in `unum sql --endpoints HOST:PORT -e 'SQL'`";
@@ -27,6 +28,12 @@ pub(crate) fn exit(mut error: Error, root: &Command) -> ! {
                 let _ = writeln!(std::io::stderr(), "\ntip: -h prints the help and takes no host; {tip}");
             }
             std::process::exit(error.exit_code())
+        }
+        ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument if line.has_joined_words(&error) => {
+            vec![
+                r#"pass each word as its own argument: without quotes in a shell, or as ["--flag", "value"] in a list"#
+                    .into(),
+            ]
         }
         ErrorKind::InvalidSubcommand => line.command_tips(&mut error),
         ErrorKind::UnknownArgument => line.argument_tips(&mut error),
@@ -87,6 +94,15 @@ impl<'a> CommandLine<'a> {
         self.search(tasks::named_by).filter(|_| self.path.len() == 1)
     }
 
+    /// Whether the rejected argument is a valid command or flag together with the words after it.
+    fn has_joined_words(&self, error: &Error) -> bool {
+        let typed = context(error, ContextKind::InvalidArg) + &context(error, ContextKind::InvalidSubcommand);
+        typed.split_once(' ').is_some_and(|(first, _)| match first.strip_prefix("--") {
+            Some(flag) => self.flags().contains(&flag),
+            None => self.command.find_subcommand(first).is_some(),
+        })
+    }
+
     fn command_tips(&self, error: &mut Error) -> Vec<String> {
         let typed = context(error, ContextKind::InvalidSubcommand).to_lowercase();
         let is_misspelled = keep_corrections(error, ContextKind::SuggestedSubcommand, &typed);
@@ -125,6 +141,21 @@ impl<'a> CommandLine<'a> {
             error.remove(ContextKind::SuggestedArg);
             return vec![tip.to_owned()];
         }
+        let after = |distance: usize| {
+            let words = self.arguments.windows(distance + 1).find(|words| words[distance] == typed)?;
+            let flag = words[0].strip_prefix("--").filter(|_| !typed.starts_with('-'))?;
+            self.command.get_arguments().find(|argument| argument.get_long() == Some(flag))
+        };
+        let is_file = std::path::Path::new(&typed).is_file();
+        if self.path == ["push"] && is_file && after(2).is_some_and(|flag| flag.get_id() == "file") {
+            return vec![format!("--file takes one path; {SEVERAL_FILES}")];
+        }
+        if let Some(flag) = after(1).filter(|flag| !flag.get_action().takes_values()).and_then(Arg::get_long)
+            && !is_file
+            && humantime::parse_duration(&typed).is_ok()
+        {
+            return vec![format!("--{flag} takes no value: pass it alone")];
+        }
         let general = (!is_misspelled).then(|| usage::unexpected(&typed, &self.arguments, &flags));
         let is_listing = !is_misspelled && matches!(self.path.last(), Some(&("list" | "status")));
         let example = if is_listing { Some(USE_SQL.to_owned()) } else { self.example() };
@@ -151,6 +182,16 @@ impl<'a> CommandLine<'a> {
     fn value_tips(&self, error: &Error) -> Vec<String> {
         let Some(remedy) = usage::remedy(&error.to_string()) else { return Vec::new() };
         let name = context(error, ContextKind::InvalidArg);
+        let is_conflict = error.kind() == ErrorKind::ArgumentConflict;
+        let others = context(error, ContextKind::PriorArg);
+        let involves = |flag: &str| is_conflict && (name.contains(flag) || others.contains(flag));
+        let remedy = match self.path[..] {
+            ["push"] if involves("--file ") => SEVERAL_FILES,
+            ["agent"] if involves("--config ") => {
+                "pass one --config, and define all nodes and tables in that file instead of with flags (see docs/SOURCES.md)"
+            }
+            _ => remedy,
+        };
         // Arguments can be displayed only after the command is built.
         let mut command = self.command.clone();
         command.build();
