@@ -1,5 +1,8 @@
 //! Golden-file tests of the interactive prompt in a real terminal.
 
+use std::path::Path;
+use std::time::Duration;
+
 use unum_chaos_tests::harness::cluster::{Cluster, binary, until};
 use unum_chaos_tests::harness::terminal::Terminal;
 use unum_client::{DataType, NodeDescription, NodeKey, Table};
@@ -24,6 +27,16 @@ fn masked(text: &str) -> String {
     masked
 }
 
+async fn open_prompt(cluster: &Cluster, home: &Path) -> anyhow::Result<Terminal> {
+    let command = format!(
+        "env -u XDG_CONFIG_HOME -u XDG_STATE_HOME -u NO_COLOR HOME={} USER=dba PS1= {} sql --endpoints {}",
+        home.display(),
+        binary("unum")?.display(),
+        cluster.member(1).addr,
+    );
+    Terminal::start(&command, "unum>").await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: needs tmux"]
 async fn interactive_session_matches_the_golden_transcript() -> anyhow::Result<()> {
@@ -41,13 +54,7 @@ async fn interactive_session_matches_the_golden_transcript() -> anyhow::Result<(
     std::fs::create_dir_all(home.join(".config/unum"))?;
     std::fs::write(home.join(".config/unum/sqlrc"), "SET @rc = 42;\nSELEC 1;\n\\pager off\n")?;
     let out = cluster.dir().join("out.csv");
-    let command = format!(
-        "env -u XDG_CONFIG_HOME -u XDG_STATE_HOME -u NO_COLOR HOME={} USER=dba PS1= {} sql --endpoints {}",
-        home.display(),
-        binary("unum")?.display(),
-        cluster.member(1).addr,
-    );
-    let terminal = Terminal::start(&command, "unum>").await?;
+    let terminal = open_prompt(&cluster, &home).await?;
     let hostile = "WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 3000) \
                    SELECT count(*) FROM n a, n b, n c WHERE a.i + b.i * c.i = -1;";
     for (text, key, shown) in [
@@ -88,4 +95,20 @@ async fn interactive_session_matches_the_golden_transcript() -> anyhow::Result<(
     until("\\q leaves", async || terminal.has_ended().then_some(())).await?;
     assert!(std::fs::read_to_string(home.join(".local/state/unum/history"))?.contains("cluster_backlog"));
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs tmux"]
+async fn tab_completes_once_a_slow_server_has_sent_the_names() -> anyhow::Result<()> {
+    if Terminal::is_missing() {
+        return Ok(());
+    }
+    let cluster = Cluster::start(1).await?;
+    cluster.signal(1, "STOP")?;
+    let terminal = open_prompt(&cluster, cluster.dir()).await?;
+    terminal.type_in("SELECT * FROM config_dr", "Tab", "config_dr").await?;
+    // A pending completion shows nothing that the test could wait for.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    cluster.signal(1, "CONT")?;
+    terminal.shows("unum> SELECT * FROM config_drift", 1).await
 }

@@ -10,8 +10,8 @@ use unum_sdk::Client;
 /// How long cached names are used before a refresh.
 const FRESH_FOR: Duration = Duration::from_secs(10);
 
-/// Timeout for the queries that fetch the names.
-const TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout for each query that fetches names. They run in the background, so it allows for a slow link.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Limit on the cached names of one kind, far above what completion needs.
 const NAMES_MAX: usize = 50_000;
@@ -35,31 +35,47 @@ pub(crate) struct Names {
 #[derive(Debug, Clone)]
 pub(crate) struct LiveNames {
     client: Client,
-    known: Arc<Mutex<(Arc<Names>, Option<Instant>)>>,
+    cache: Arc<Mutex<Cache>>,
+}
+
+#[derive(Debug, Default)]
+struct Cache {
+    names: Arc<Names>,
+    loaded_at: Option<Instant>,
+    is_loading: bool,
 }
 
 impl LiveNames {
     /// The cache is empty until the first refresh.
     pub(crate) fn new(client: Client) -> Self {
-        Self { client: client.with_timeout(TIMEOUT), known: Arc::default() }
+        Self { client: client.with_timeout(TIMEOUT), cache: Arc::default() }
     }
 
     pub(crate) fn get(&self) -> Arc<Names> {
-        Arc::clone(&self.known.lock().0)
+        Arc::clone(&self.cache.lock().names)
     }
 
-    /// Reloads stale names. Keeps the old ones on failure, because completion is best effort.
-    pub(crate) async fn refresh(&self) {
-        let fresh = |asked: &Instant| asked.elapsed() < FRESH_FOR;
-        {
-            let mut known = self.known.lock();
-            if known.1.as_ref().is_some_and(fresh) {
-                return;
-            }
-            known.1 = Some(Instant::now());
+    pub(crate) fn is_loading(&self) -> bool {
+        self.cache.lock().is_loading
+    }
+
+    /// Reloads stale names in the background. After a failure, the old ones remain and the next call tries again.
+    pub(crate) fn refresh(&self) {
+        let mut cache = self.cache.lock();
+        if cache.is_loading || cache.loaded_at.is_some_and(|at| at.elapsed() < FRESH_FOR) {
+            return;
         }
-        if let Some(names) = fetch(&self.client, &self.get()).await {
-            self.known.lock().0 = Arc::new(names);
+        cache.is_loading = true;
+        // The task can be detached, because its queries have a timeout.
+        tokio::spawn(self.clone().load());
+    }
+
+    async fn load(self) {
+        let fetched = fetch(&self.client, &self.get()).await;
+        let mut cache = self.cache.lock();
+        cache.is_loading = false;
+        if let Some(names) = fetched {
+            (cache.names, cache.loaded_at) = (Arc::new(names), Some(Instant::now()));
         }
     }
 }

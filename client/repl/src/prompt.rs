@@ -46,9 +46,7 @@ pub async fn run_interactive_as(client: &Client, format: OutputFormat, rc: bool)
         startup(&mut runner).await;
     }
     loop {
-        let refreshing = names.clone();
-        // The task can be detached, because its queries have a timeout.
-        tokio::spawn(async move { refreshing.refresh().await });
+        names.refresh();
         // Reading the terminal blocks; nothing else runs on this thread meanwhile.
         let (back, signal) = tokio::task::spawn_blocking(move || {
             let signal = editor.read_line(&UnumPrompt);
@@ -135,7 +133,7 @@ fn editor(names: LiveNames) -> Reedline {
     let menu = ColumnarMenu::default().with_name(MENU).with_columns(4).with_column_padding(2);
     let mut editor = Reedline::create()
         .with_validator(Box::new(StatementValidator))
-        .with_completer(Box::new(LiveCompleter(names)))
+        .with_completer(Box::new(LiveCompleter::new(names)))
         .with_menu(ReedlineMenu::EngineCompleter(Box::new(menu)))
         .with_quick_completions(true)
         .with_partial_completions(true)

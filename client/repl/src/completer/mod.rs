@@ -7,7 +7,7 @@ mod fleet;
 
 use std::collections::BTreeSet;
 
-use reedline::{Completer, CompletionResult, Span, Suggestion};
+use reedline::{Completer, CompletionResult, CompletionStatus, Span, Suggestion};
 
 use crate::meta;
 use crate::names::{LiveNames, Names};
@@ -100,11 +100,27 @@ const BEFORE_TABLE: [&str; 6] = ["from", "join", "desc", "describe", "table", "\
 const SUGGESTIONS_MAX: usize = 200;
 
 /// Completes from the live catalog.
-pub(crate) struct LiveCompleter(pub LiveNames);
+pub(crate) struct LiveCompleter {
+    names: LiveNames,
+    /// Whether the last completion found nothing while names were loading, so that the editor must repeat it.
+    is_pending: bool,
+}
+
+impl LiveCompleter {
+    pub(crate) fn new(names: LiveNames) -> Self {
+        Self { names, is_pending: false }
+    }
+}
 
 impl Completer for LiveCompleter {
     fn complete(&mut self, line: &str, cursor: usize) -> CompletionResult {
-        let (start, values) = candidates(line, cursor, &self.0.get());
+        // Check this first, because loading can finish during the search.
+        let is_loading = self.names.is_loading();
+        let (start, values) = candidates(line, cursor, &self.names.get());
+        self.is_pending = is_loading && values.is_empty();
+        if self.is_pending {
+            return CompletionResult::Pending;
+        }
         let suggestion = |value: String| Suggestion {
             append_whitespace: !value.ends_with(['(', '.']),
             value,
@@ -112,6 +128,14 @@ impl Completer for LiveCompleter {
             ..Suggestion::default()
         };
         CompletionResult::fresh(values.into_iter().map(suggestion).collect::<Vec<_>>())
+    }
+
+    fn poll_completion(&mut self) -> CompletionStatus {
+        if !self.is_pending {
+            return CompletionStatus::Idle;
+        }
+        self.is_pending = self.names.is_loading();
+        if self.is_pending { CompletionStatus::Pending } else { CompletionStatus::Ready }
     }
 }
 
