@@ -164,7 +164,7 @@ impl Databases {
         self.others.iter().filter(|(_, database)| is_selected(database)).map(|(name, _)| name.as_str()).collect()
     }
 
-    fn gaps(&self, table: &'static str, server: &Server) -> Vec<Gap> {
+    fn gaps(&self, table: &'static str, server: &Server, now: Instant) -> Vec<Gap> {
         let mut gaps = Vec::new();
         let closed = self.names(|database| !database.is_open());
         if let Some(first) = closed.first() {
@@ -175,9 +175,7 @@ impl Databases {
             gaps.push(Gap::Unavailable(Missing::new(table, format!("no access to {}", listed(&closed)), remedy)));
         }
         let rounds_max = OVERDUE_CYCLES * self.others.len().div_ceil(VISITS_PER_MINUTE);
-        let waiting = self.names(|database| {
-            database.is_open() && (database.visited_at.is_none() || database.rounds_since_visit > rounds_max)
-        });
+        let waiting = self.names(|database| database.is_open() && database.is_overdue(rounds_max, now));
         if !waiting.is_empty() {
             let remedy = if self.connected.len() >= POOLED_MAX {
                 "connect directly, or wait for the pooler to close idle connections".to_owned()
@@ -200,6 +198,12 @@ impl Databases {
 impl Database {
     fn is_open(&self) -> bool {
         self.may_connect && self.refusal.is_none()
+    }
+
+    /// A visit needs both a pass and room in the rate limit, so passes count at most once a minute.
+    fn is_overdue(&self, rounds_max: usize, now: Instant) -> bool {
+        let age_max = Duration::from_secs(60 * rounds_max as u64);
+        self.visited_at.is_none_or(|at| self.rounds_since_visit > rounds_max && now > at + age_max)
     }
 }
 
@@ -297,7 +301,7 @@ impl Postgres {
         databases.prune();
         for table in tables {
             self.add(table, databases.tables[table].rows.iter().map(|(.., row)| row.clone()).collect(), reading);
-            self.report(databases.gaps(table, server), reading);
+            self.report(databases.gaps(table, server, began), reading);
         }
     }
 
@@ -356,12 +360,14 @@ mod tests {
                     visited.push(name);
                 }
             }
-            assert_eq!(databases.gaps("table_sizes", &Server::default()).is_empty(), minute >= 58, "{minute}");
+            assert_eq!(databases.gaps("table_sizes", &Server::default(), now).is_empty(), minute >= 58, "{minute}");
         }
         assert_eq!(visited[..600], [names.clone(), names].concat());
 
         databases.others.get_mut("d007").unwrap().rounds_since_visit = 181;
-        let gaps = databases.gaps("table_sizes", &Server::default());
+        let gaps_at = |minute| databases.gaps("table_sizes", &Server::default(), start + Duration::from_mins(minute));
+        assert!(gaps_at(120).is_empty(), "rapid passes made recent rows overdue");
+        let gaps = gaps_at(301);
         assert!(matches!(&gaps[..], [Gap::Missing(gap)] if gap.why.ends_with("database d007")), "{gaps:?}");
     }
 }
