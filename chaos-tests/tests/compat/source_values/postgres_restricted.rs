@@ -22,9 +22,16 @@ fn intercept(view: &str, statement: &str) -> String {
     )
 }
 
+/// A query for the current findings of a built-in rule, which does not wait for the rule's schedule.
+async fn findings_query(monitor: &Monitor, rule: &str) -> anyhow::Result<String> {
+    let sql = format!("SELECT definition FROM inspection.rules WHERE name = '{rule}'");
+    let definition = until(&sql, async || Some(monitor.text(&sql).await).filter(|text| !text.is_empty())).await?;
+    Ok(format!("SELECT item, value FROM ({definition}) findings ORDER BY 1"))
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn source_stays_healthy_under_simulated_aurora_and_cloud_sql_restrictions() -> anyhow::Result<()> {
-    let Some((server, _)) = start(&["--allow_system_table_mods=on"]).await? else { return Ok(()) };
+    let Some((server, _)) = start(&["--allow_system_table_mods=on", "--autovacuum=off"]).await? else { return Ok(()) };
     for database in ["rdsadmin", "cloudsqladmin", "tenant_1", "closed"] {
         server.query(&format!("CREATE DATABASE {database}"))?;
     }
@@ -39,6 +46,9 @@ async fn source_stays_healthy_under_simulated_aurora_and_cloud_sql_restrictions(
         &hba,
         format!("host rdsadmin,cloudsqladmin,tenant_1 all all reject\n{}", std::fs::read_to_string(&hba)?),
     )?;
+    // Transaction IDs wrap around, so this one is 1.29 billion in the past.
+    server.query("UPDATE pg_database SET datfrozenxid = '3000000000' WHERE datname = 'rdsadmin'")?;
+    server.query("ALTER SYSTEM SET superuser_reserved_connections = 90")?;
     let reader = server.replica().await?;
     let url = format!("postgres://unum@127.0.0.1:{}/postgres", reader.port);
     let keys = "exclude_databases = ['tenant_*']\nlocal = false";
@@ -46,6 +56,8 @@ async fn source_stays_healthy_under_simulated_aurora_and_cloud_sql_restrictions(
 
     let age = reader.query("SELECT age(datfrozenxid) FROM pg_database WHERE datname = 'rdsadmin'")?;
     monitor.expect("SELECT value FROM cluster_status WHERE name = 'rdsadmin.xid_age'", &age).await;
+    let old_databases = findings_query(&monitor, "transaction_id_age").await?;
+    monitor.expect(&old_databases, &format!("rdsadmin.xid_age {age}")).await;
     monitor
         .expect("SELECT server_role, port FROM cluster_replication_topology", &format!("replica {}", reader.port))
         .await;
@@ -63,6 +75,17 @@ async fn source_stays_healthy_under_simulated_aurora_and_cloud_sql_restrictions(
     let report = check(&url, keys).unwrap();
     assert!(report.contains("GRANT CONNECT ON DATABASE closed TO unum;"), "{report}");
     assert!(!log().contains("pg_hba.conf rejects"), "{}", log());
+
+    let near_limit = findings_query(&monitor, "connections_near_limit").await?;
+    monitor.expect(&near_limit, "").await;
+    let _clients = (0..7).map(|_| reader.begin("SELECT pg_sleep(600)")).collect::<anyhow::Result<Vec<_>>>()?;
+    let usage = "SELECT format('max_connections %s of %s', count(*), \
+            current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int) \
+        FROM pg_stat_activity WHERE client_port IS NOT NULL AND pid <> pg_backend_pid()";
+    until("connections_near_limit reports the server's connection count", async || {
+        (monitor.text(&near_limit).await == reader.query(usage).unwrap()).then_some(())
+    })
+    .await?;
     monitor.finish()
 }
 
@@ -92,11 +115,9 @@ async fn slow_locked_or_forbidden_objects_do_not_block_the_rows_of_other_objects
     monitor.expect(sizes, &format!("locked NULL\nparent {size}")).await;
     let sequences = "SELECT sequence_name, column_name, remaining FROM cluster_sequence_usage ORDER BY 1";
     monitor.expect(sequences, "b_id_seq b_id 7\nhidden NULL NULL\nshared narrow 47483647").await;
-    let rule = "FROM inspection.rules WHERE name = 'sequence_near_limit'";
-    monitor.expect(&format!("SELECT COUNT(*) {rule}"), "1").await;
-    let rule = monitor.text(&format!("SELECT definition {rule}")).await;
+    let near_limit = findings_query(&monitor, "sequence_near_limit").await?;
     let findings = "public.b_id_seq 100% used, 7 left\npublic.shared 98% used, 47483647 left";
-    monitor.expect(&format!("SELECT item, value FROM ({rule}) findings ORDER BY 1"), findings).await;
+    monitor.expect(&near_limit, findings).await;
     monitor
         .expect("SELECT name FROM cluster_status WHERE name = 'connections' OR name LIKE 'archiver%'", "connections")
         .await;
@@ -194,8 +215,7 @@ async fn each_reading_continues_with_the_database_at_which_the_last_one_stopped(
         assert!(visits.iter().eq(names.iter().cycle().take(visits.len())), "{visits:?}");
         // A database keeps its rows between visits.
         assert_eq!(reading.tables[0].rows.len(), visits.len().min(names.len()));
-        // Rows age with each reading, so these rapid readings may also report visited databases as outdated.
-        assert!(visits.len() >= names.len() || !reading.missing.is_empty(), "an unvisited database is not reported");
+        assert_eq!(reading.missing.is_empty(), visits.len() >= names.len(), "{:?}", reading.missing);
         visits
     };
     assert_eq!(read().await, names[..FIRST_READING]);
