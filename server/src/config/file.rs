@@ -137,7 +137,7 @@ settings! {
 /// A parser error quotes the line, which can have a password, a token or a webhook's secret URL.
 fn without_secrets(error: &toml::de::Error) -> String {
     let is_secret = |line: &str| {
-        let words = ["pass", "token", "secret", "auth", "_key"];
+        let words = ["pass", "pwd", "token", "secret", "auth", "_key"];
         line.contains(" | ") && words.iter().any(|word| line.to_lowercase().contains(word))
     };
     let hide = |line: &str| match line.split_once("://") {

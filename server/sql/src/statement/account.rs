@@ -156,7 +156,12 @@ fn name(statement: &mut Cursor<'_>) -> Result<UserName, Error> {
 /// `IDENTIFIED [WITH method] BY 'password'`.
 fn password(statement: &mut Cursor<'_>) -> Result<Option<Verifier>, Error> {
     if !statement.take("IDENTIFIED") {
-        return Ok(None);
+        return match statement.peek().token {
+            Token::SingleQuotedString(_) | Token::DoubleQuotedString(_) => {
+                statement.expected_redacted("IDENTIFIED BY and a password")
+            }
+            _ => Ok(None),
+        };
     }
     let is_native = match statement.take("WITH") {
         false => false,
@@ -168,6 +173,12 @@ fn password(statement: &mut Cursor<'_>) -> Result<Option<Verifier>, Error> {
         return statement.expected_redacted("BY and a password in quotes");
     }
     let password = statement.secret("a password in quotes")?;
+    // After an unescaped quote, the next token is the rest of the password.
+    if !matches!(statement.peek().token, Token::EOF | Token::SemiColon | Token::Comma)
+        && !is_next(statement, &["CHANGE"])
+    {
+        return statement.expected_redacted("end of statement or CHANGE KEY 'text'");
+    }
     let verifier = match is_native {
         true => Verifier::native(&password),
         false => Verifier::sha2(&password, &Alphanumeric.sample_string(&mut rand::rng(), SALT_CHARS)),
@@ -375,7 +386,13 @@ mod tests {
 
     #[test]
     fn syntax_error_omits_a_misplaced_password() {
-        for start in ["CREATE USER a IDENTIFIED", "CREATE USER a IDENTIFIED WITH", "ALTER USER a"] {
+        for start in [
+            "CREATE USER a IDENTIFIED",
+            "CREATE USER a IDENTIFIED WITH",
+            "ALTER USER a",
+            "CREATE USER a",
+            "CREATE USER a IDENTIFIED BY 'long enough'",
+        ] {
             let error = parsed(&format!("{start} 'hunter2'")).expect_err(start);
             assert!(error.contains("Expected") && !error.contains("hunter2"), "{error}");
         }
