@@ -27,16 +27,17 @@ impl ResultHints {
             bound = input;
         }
         let scan = bound.downcast_ref::<TableScan>().cloned();
-        let text = select.and_then(|select| select.hint.clone()).filter(|hint| match hint {
-            TextHint::IfColumn(name) => scan.as_ref().is_some_and(|scan| scan.table_has_column(name)),
-            TextHint::Always(_) | TextHint::IfEmpty(_) => true,
+        let is_column = |name: &String| scan.as_ref().is_some_and(|scan| scan.table_has_column(name));
+        let text = select.and_then(|select| select.hint.clone()).and_then(|hint| match hint {
+            TextHint::IfColumn { names, if_empty } if !names.iter().any(is_column) => if_empty.map(TextHint::IfEmpty),
+            hint => Some(hint),
         });
         Self { text, scan, is_newly_planned: select.is_some() }
     }
 
     /// Whether the statement gets a warning whatever its result.
     pub(crate) fn always_warns(&self) -> bool {
-        matches!(self.text, Some(TextHint::Always(_) | TextHint::IfColumn(_)))
+        matches!(self.text, Some(TextHint::Always(_) | TextHint::IfColumn { .. }))
     }
 
     /// Drops the evidence that only an empty result needs, so that a slow client does not keep the state alive.
@@ -48,7 +49,7 @@ impl ResultHints {
     pub(crate) fn into_warning(self) -> Option<String> {
         match self.text {
             Some(TextHint::Always(text) | TextHint::IfEmpty(text)) => Some(text.to_owned()),
-            Some(TextHint::IfColumn(_)) => Some(QUOTED_NAME.to_owned()),
+            Some(TextHint::IfColumn { .. }) => Some(QUOTED_NAME.to_owned()),
             None => values::unmatched(&self.scan?, self.is_newly_planned),
         }
     }

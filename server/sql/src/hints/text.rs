@@ -12,8 +12,11 @@ const TOKENS_MAX: usize = 512;
 pub(crate) enum TextHint {
     Always(&'static str),
     IfEmpty(&'static str),
-    /// A selected string in double quotes, which is a mistake only if the table has such a column.
-    IfColumn(String),
+    /// Selected strings in double quotes, which are a mistake only if the table has a column with one of these names.
+    IfColumn {
+        names: Vec<String>,
+        if_empty: Option<&'static str>,
+    },
 }
 
 impl TextHint {
@@ -22,8 +25,8 @@ impl TextHint {
         let mut positions = 0..words.all.len();
         let always = positions.clone().find_map(|at| misread(&words, at)).map(Self::Always);
         let if_empty = positions.find_map(|at| condition(&words, at)).or_else(|| empty_show(&words));
-        let selected = (0..words.all.len()).find_map(|at| selected_string(&words, at));
-        always.or(if_empty.map(Self::IfEmpty)).or(selected.map(Self::IfColumn))
+        let names: Vec<_> = (0..words.all.len()).filter_map(|at| selected_string(&words, at)).collect();
+        always.or(if names.is_empty() { if_empty.map(Self::IfEmpty) } else { Some(Self::IfColumn { names, if_empty }) })
     }
 }
 
