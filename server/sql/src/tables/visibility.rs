@@ -117,11 +117,6 @@ impl ReadContext {
             TableVisibility::All | TableVisibility::Configured => false,
         };
         match granted_as.filter(is_unseen) {
-            // Name `granted_as` in the error, because the error suggests a grant, and a grant on the rollout table
-            // itself would have no effect.
-            Some(granted_as) if own.is_some_and(|table| rollouts::contains(table)) => {
-                Err(self.rights().unseen(granted_as, granted_as))
-            }
             Some(granted_as) => Err(self.rights().unseen(granted_as, name)),
             None => Ok(()),
         }
