@@ -13,6 +13,7 @@ const TOML: Remedies = &[
     (&["expected a map", "expected struct"], "write a table, as in { name = \"value\" }"),
     (&[", expected u"], "write an integer in the key's unit, without quotes"),
     (&["expected `=`", "expected key"], "write TOML, as in key = \"value\", with # before comments"),
+    (&["opening quote"], "put the value in straight quotes, and retype any non-breaking spaces"),
     (&["escape"], "put a value that has backslashes in single quotes"),
     (&["basic string", "literal string"], "close the quote on the same line"),
     (&["unclosed", "expected `]", "expected `}"], "add the closing bracket"),

@@ -6,6 +6,7 @@ use unum_proto::model::Invalid;
 
 use super::envelope;
 use super::error::{at, quoted};
+use super::json_syntax;
 use super::json_text::{self, Json};
 use super::ndjson::{self, KeyOrder};
 use super::sheet::Sheet;
@@ -66,15 +67,9 @@ pub(super) fn read(text: &str, path: Option<&Path>, sheet: &mut Sheet) -> Result
     let mut reader = Reader { text, offset: 0, line: 1, first_source: None, sheet };
     for document in json_text::documents(text) {
         let document = document.map_err(|e| {
-            let remedy = match e.is_eof() {
-                true => "provide a complete document, or one object per line",
-                false if !text.trim_start().starts_with(['{', '[']) => {
-                    "remove any text before the JSON, or name the actual format, as in --format csv"
-                }
-                false => {
-                    "put keys and strings in double quotes, write null for NaN and None, and remove comments, \
-                     trailing commas and other text"
-                }
+            let remedy = match text.trim_start().starts_with(['{', '[']) {
+                true => json_syntax::remedy(text, &e),
+                false => "remove any text before the JSON, or name the actual format, as in --format csv",
             };
             Invalid::new(format!("invalid JSON: {e}"), remedy)
         })?;

@@ -26,6 +26,8 @@ mod error;
 mod format;
 mod infer;
 mod json;
+#[doc(hidden)]
+pub mod json_syntax;
 mod json_text;
 mod logfmt;
 mod names;
@@ -128,7 +130,10 @@ impl Reading {
             false => ParseError::Invalid(error),
         };
         let format = self.fill(file, bytes, options, &mut sheet).map_err(|error| classify(&sheet, error))?;
-        if self.columns.is_none() {
+        if let Some(declared) = &self.columns {
+            declared.check_reserved(&name)?;
+            sheet.adopt_names(&declared.0);
+        } else {
             if sheet.columns.is_empty() && sheet.rows() == 0 {
                 return Err(if format == Some(Format::Json) { ParseError::EmptyList } else { ParseError::NoColumns });
             }
@@ -157,7 +162,11 @@ impl Reading {
             ));
         }
         let text = decode::text(bytes, !options.verbatim, &mut sheet.report)?;
+        let had_text = !text.trim().is_empty();
         let text = decode::skip_lines(text, options.skip_lines.unwrap_or(0));
+        if had_text && text.trim().is_empty() && self.columns.is_none() {
+            return Err(Invalid::new("the input is empty after --skip-lines", "skip only the lines above the header"));
+        }
         let (text, stated_rows) = decode::split_row_count(&text);
         decode::check_code_fence(text)?;
         let is_delimited = options.delimiter.is_some() || options.no_header || options.comment.is_some();

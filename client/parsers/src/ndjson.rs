@@ -3,11 +3,13 @@
 use unum_proto::model::Invalid;
 use unum_proto::model::limits::COLUMNS_MAX;
 
-use super::envelope;
 use super::error::{at, quoted};
 use super::json_text::Json;
 use super::report::Report;
 use super::sheet::Sheet;
+use super::{envelope, json_syntax};
+
+const ONE_PER_LINE: &str = "provide one complete object per line, or read a document with --format json";
 
 /// The order in which the keys of an object add columns.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -18,12 +20,14 @@ pub(super) enum KeyOrder {
 
 pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
     for (line, text) in (1..).zip(text.lines()).filter(|(_, text)| !text.trim().is_empty()) {
-        let invalid = |detail: String| {
-            at(line, format!("{} is not a JSON object{detail}", quoted(text)), "provide one complete object per line")
-        };
-        let object = Json::parse(text).map_err(|e| invalid(format!(": {e}")))?;
+        let invalid =
+            |detail: String, remedy: &str| at(line, format!("{} is not a JSON object{detail}", quoted(text)), remedy);
+        let object = Json::parse(text).map_err(|e| {
+            let is_whole = text.trim_start().starts_with('{') && !e.is_eof();
+            invalid(format!(": {e}"), if is_whole { json_syntax::remedy(text, &e) } else { ONE_PER_LINE })
+        })?;
         if !object.is_object() {
-            return Err(invalid(String::new()));
+            return Err(invalid(String::new(), ONE_PER_LINE));
         }
         add_object(object, line, KeyOrder::Written, sheet)?;
     }

@@ -393,3 +393,27 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn schema_names_match_despite_normalization() {
+    for (text, name) in [("node_id_\n1\n", "node_id_"), ("node_id\n1\n", "node_id_"), ("a__b\n1\n", "a__b")] {
+        let schema = format!("{name} BIGINT");
+        assert_eq!(shown(parse_with("csv", text, &["--schema", &schema]).unwrap()), format!("{schema} | 1"));
+    }
+}
+
+#[test]
+fn input_that_contradicts_an_option_or_a_limit_gets_a_remedy() {
+    let long = format!("a,b\n1,2\n1,{}\n", "x".repeat(70_000));
+    for (text, flag, expected) in [
+        ("node_id\n1\n", "--schema=node_id INT", "call it node_id_ in the schema"),
+        ("x,1\ny,2\n", "--schema=a TEXT, b INT", "--no-header"),
+        ("t\n1766800000\n", "--schema=t TIMESTAMP", "FROM_UNIXTIME"),
+        ("a,b\n1,2\n", "--delimiter=;", "omit --delimiter"),
+        ("a,b\n1,2\n", "--skip-lines=9", "skip only"),
+        (long.as_str(), "--format=csv", "line 3: the row exceeds"),
+    ] {
+        let message = parse_with("csv", text, &[flag]).map_or_else(|e| e.to_string(), |ok| ok.warnings.concat());
+        assert!(message.contains(expected), "{flag}: {message}");
+    }
+}

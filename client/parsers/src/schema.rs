@@ -6,7 +6,7 @@ use sqlparser::ast::{ColumnDef, ColumnOption, DataType as Sql};
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Token, Tokenizer};
-use unum_proto::model::{Column, DataType, Invalid};
+use unum_proto::model::{Column, DataType, Invalid, PROVENANCE_COLUMNS, TableName};
 
 /// Columns with their types, in the table's order. Lengths and precisions do not count; MySQL's narrow types are
 /// widened to the catalog's.
@@ -20,6 +20,19 @@ use unum_proto::model::{Column, DataType, Invalid};
 pub struct Columns(pub Vec<Column>);
 
 const LEGAL: &str = "use BOOL, BIGINT, BIGINT UNSIGNED, DOUBLE, TEXT, BLOB or TIMESTAMP";
+
+impl Columns {
+    /// Rejects the column names that no push to `table` may use.
+    pub(super) fn check_reserved(&self, table: &TableName) -> Result<(), Invalid> {
+        match self.0.iter().map(|column| column.name.as_str()).find(|name| PROVENANCE_COLUMNS.contains(name)) {
+            Some(name) if table.as_str() != "node_info" => Err(Invalid::new(
+                format!("the column name {name} is reserved, because Unum adds that column to every row"),
+                format!("call it {name}_ in the schema; the input can stay as it is"),
+            )),
+            _ => Ok(()),
+        }
+    }
+}
 
 impl FromStr for Columns {
     type Err = Invalid;

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 use unum_proto::model::limits::{COLUMNS_MAX, TABLE_BYTES_MAX, TABLE_ROWS_MAX};
-use unum_proto::model::{ColumnName, Invalid, PROVENANCE_COLUMNS};
+use unum_proto::model::{Column, ColumnName, Invalid, PROVENANCE_COLUMNS};
 
 use super::error::{at, quoted};
 use super::names;
@@ -279,6 +279,23 @@ impl Sheet {
             let line = rows.checked_sub(1).map_or(1, |last| self.line(last));
             let remedy = "if values have line breaks, export the rows as CSV, for example with psql --csv";
             self.report.warn(line, format_args!("the footer counts {stated} rows, but {rows} were read; {remedy}"));
+        }
+    }
+
+    /// Gives an undeclared column the declared name that differs only by normalization, such as `node_id_`.
+    pub(super) fn adopt_names(&mut self, declared: &[Column]) {
+        for Column { name, .. } in declared {
+            if self.columns.iter().any(|read| read.name == *name) {
+                continue;
+            }
+            let normalized = names::legal(name.as_str(), 0, &HashMap::new());
+            let is_match = |read: &&mut SheetColumn| {
+                (read.name == normalized || read.header == name.as_str())
+                    && declared.iter().all(|other| other.name != read.name)
+            };
+            if let Some(read) = self.columns.iter_mut().find(is_match) {
+                read.name = name.clone();
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! Conversion of a sheet's cells to typed rows.
 
+use unum_proto::model::limits::ROW_BYTES_MAX;
 use unum_proto::model::{Column, DataType, Invalid, Row, Value};
 
 use super::conversion::Conversion;
@@ -42,6 +43,10 @@ pub(super) fn convert(
             return Err(at(sheet.line(row), format!("column {name} is NULL"), remedy));
         }
     }
+    if let Some(row) = rows.iter().position(|row| row.iter().map(Value::bytes).sum::<usize>() > ROW_BYTES_MAX) {
+        let (line, remedy) = (sheet.line(row), "shorten its longest value, or select nested JSON rows with --path");
+        sheet.report.warn(line, format_args!("the row exceeds the limit of {ROW_BYTES_MAX} bytes; {remedy}"));
+    }
     Ok((columns.into_iter().map(|(column, _)| column).collect(), rows))
 }
 
@@ -54,10 +59,12 @@ fn plan(sheet: &mut Sheet, declared: Option<&Columns>, options: &Options) -> Res
         && let Some(extra) = sheet.columns.iter().find(|read| columns.iter().all(|column| column.name != read.name))
     {
         let names = columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ");
-        return Err(Invalid::new(
-            format!("the column {} is not in the schema, which has {names}", extra.name),
-            "add it to the schema or remove it from the input",
-        ));
+        let is_unrelated = sheet.columns.iter().all(|read| columns.iter().all(|column| column.name != read.name));
+        let remedy = match is_unrelated && sheet.delimiter.is_some() {
+            true => "use the header's names in the schema, or pass --no-header if the first line is data",
+            false => "add it to the schema or remove it from the input",
+        };
+        return Err(Invalid::new(format!("the column {} is not in the schema, which has {names}", extra.name), remedy));
     }
     let mut report = std::mem::take(&mut sheet.report);
     let inference = Inference::new(sheet, options);
@@ -94,6 +101,9 @@ fn remedy(data_type: DataType, text: &str) -> &'static str {
         DataType::UInt64 => "use an unsigned 64-bit integer, change the type in --schema, or list the text in --null",
         DataType::Float64 => "use a finite number, change the type in --schema, or list the text in --null",
         DataType::Timestamp if datetime::is_date(text) => "specify --date-order dmy or --date-order mdy",
+        DataType::Timestamp if text.parse::<f64>().is_ok() => {
+            "use the form 2026-01-31 23:59:59, or declare Unix time as a number and query it with FROM_UNIXTIME"
+        }
         DataType::Timestamp => {
             "use the form 2026-01-31 23:59:59.123456 (UTC), optionally followed by Z or an offset such as +02:00"
         }

@@ -25,6 +25,9 @@ pub(super) fn recognize(text: &str, format: Option<Format>) -> Option<Invalid> {
         }
         Some(Format::Csv | Format::Tsv | Format::Columns) if starts(&["{\"", "[{"]) => ("JSON", "use --format json"),
         Some(Format::Logfmt) if text.contains('&') && text.split('&').all(is_field) => ("form data", CONVERT),
+        Some(Format::Csv) | None if !text.contains('\n') && text.contains("\\n") => {
+            ("one line with a literal \\n", "write real line breaks, for example with printf instead of echo")
+        }
         _ => return None,
     };
     Some(Invalid::new(format!("the input looks like {name}"), remedy))
@@ -63,6 +66,7 @@ mod tests {
             ("-", "a=1&b=2", "form data"),
             ("-", "name: a\nport: 1\n", "convert YAML"),
             ("-", "jobs 3.14\n", "--format prometheus"),
+            ("-", "a,b\\n1,2\n", "printf"),
             ("-", "42\n", "--no-header"),
         ] {
             let message = parse_with(extension, text, &[]).map_or_else(|e| e.to_string(), |ok| ok.warnings.concat());

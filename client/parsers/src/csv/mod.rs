@@ -69,6 +69,16 @@ pub(super) fn read(
         let message = format!("the rows contain {unused:?}, but are read as one column; {remedy}");
         sheet.report.warn(line + first_line - 1, message);
     }
+    if layout.is_none()
+        && chosen.is_some()
+        && let Some((unused, 1)) = layout::unused_delimiter(text, syntax)
+        && unused != delimiter
+        && !options.no_header
+    {
+        let (used, unused) = (char::from(delimiter), char::from(unused));
+        let message = format!("the header contains {unused:?}, but is split at {used:?}; correct or omit --delimiter");
+        sheet.report.warn(first_line, message);
+    }
     let mut records =
         Records { rest: text, line: first_line, delimiter, has_quotes: options.quotes.unwrap_or(true), syntax };
     if let Some((header_line, start)) = layout.and_then(|layout| layout.header) {
