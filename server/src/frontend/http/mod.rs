@@ -200,6 +200,12 @@ async fn add_security_headers(mut response: Response) -> Response {
 fn no_route(status: StatusCode) -> impl Fn(Method, Uri) -> Ready<Problem> + Clone + Send + Sync + 'static {
     move |method, uri| {
         let remedy = match status {
+            _ if method == Method::DELETE && uri.path() == "/v1/push" => {
+                "to delete a node's rows, POST [] as its table"
+            }
+            _ if matches!(uri.path(), "/mcp" | "/sse") => {
+                "MCP is not served over HTTP: let the assistant start `unum mcp`"
+            }
             StatusCode::METHOD_NOT_ALLOWED => {
                 "use a method from the Allow header, such as POST for /v1/query and /v1/push"
             }

@@ -38,6 +38,14 @@ impl Problem {
         Self::new(status, self.failure)
     }
 
+    /// Adds a remedy that depends on how an invalid request was sent.
+    pub(super) fn with_remedy(mut self, remedy: Option<&str>) -> Self {
+        if let Some(remedy) = remedy.filter(|_| self.status.is_client_error()) {
+            self.failure.message.extend(["; ", remedy]);
+        }
+        self
+    }
+
     pub(super) fn with_header(self, name: HeaderName, value: HeaderValue) -> Self {
         Self { header: Some((name, value)), ..self }
     }

@@ -22,7 +22,7 @@ use unum_proto::model::ResultFooter;
 use super::api::QueryApi;
 use super::auth::Caller;
 use super::problem::Problem;
-use super::request::{ParsedRequest, drain};
+use super::request::{ParsedRequest, drain, joined_lines_remedy};
 use super::response::{PIECE_BYTES, ResultEncoder, Rows};
 use crate::service::auth::principal::Requester;
 use crate::service::query::{Head, Part, Parts};
@@ -75,7 +75,9 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
         return Err(Problem::wrong("interval_ms applies only to /v1/watch; omit it"));
     }
     let requester = Requester { who, host: caller.host(), connection: None };
-    let (head, mut parts) = api.queries.execute(query, requester).await?.head().await?;
+    let remedy = joined_lines_remedy(&head.headers, &query.sql);
+    let started = async { Ok(api.queries.execute(query, requester).await?.head().await?) };
+    let (head, mut parts) = started.await.map_err(|problem: Problem| problem.with_remedy(remedy))?;
     let mut written = ResultEncoder::begin(format, bigint, &head)?;
     let mut headers = known_first(&head);
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(format.media()));
@@ -110,7 +112,8 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
         }
     }
     if !goes_in_pieces {
-        let why = "a result of this size requires HTTP/1.1, because HTTP/1.0 clients cannot detect truncation";
+        let why = "a result of this size requires HTTP/1.1, because HTTP/1.0 clients cannot detect truncation; \
+                   add a LIMIT, or use HTTP/1.1 (in nginx: proxy_http_version 1.1)";
         return Err(Problem::wrong(why).with_status(StatusCode::HTTP_VERSION_NOT_SUPPORTED));
     }
     headers.insert(TRAILER, HeaderValue::from_static("unum-rows, unum-warnings"));

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::header::{ACCEPT, CONTENT_ENCODING};
+use axum::http::header::{ACCEPT, CONTENT_ENCODING, USER_AGENT};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use http_body_util::BodyExt;
@@ -14,6 +14,7 @@ use serde::de::{DeserializeOwned, MapAccess, Visitor};
 use serde_json::{Map, Value as Json};
 use sha2::{Digest, Sha256};
 use unum_common::text::hex;
+use unum_parsers::json_syntax;
 use unum_proto::model::limits::{MESSAGE_BYTES_MAX, PARAMETERS_MAX};
 use unum_proto::model::{Query, SqlSession, Value};
 
@@ -81,7 +82,7 @@ impl ParsedRequest {
         // No SQL statement starts with a brace.
         if body.trim_start().starts_with('{') {
             let Members(more) = read_json(&body).map_err(|why| {
-                Problem::wrong(format!("the body is not a valid JSON object: {why}; send {{\"sql\": \"…\"}}"))
+                Problem::wrong(format!("the body is not a valid JSON object: {why}; or send plain SQL as the body"))
             })?;
             more.into_iter().try_for_each(|(name, value)| add(&mut said, name, value))?;
         } else if body.starts_with("--") && body.lines().nth(1).is_some_and(is_form_part) {
@@ -101,7 +102,7 @@ impl ParsedRequest {
         }
         if said.params.len() > PARAMETERS_MAX {
             return Err(Problem::wrong(format!(
-                "the request has {} parameters; the limit is {PARAMETERS_MAX}",
+                "the request has {} parameters; the limit is {PARAMETERS_MAX}: split the query, or push the values",
                 said.params.len()
             )));
         }
@@ -122,6 +123,15 @@ impl ParsedRequest {
         })?;
         Ok(Self { query, format, bigint: said.bigint, interval_ms: said.interval_ms })
     }
+}
+
+/// The remedy for a statement such as `SELECT idFROM nodes`, which curl seems to have joined from several lines.
+pub(super) fn joined_lines_remedy(headers: &HeaderMap, sql: &str) -> Option<&'static str> {
+    let is_curl = headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"curl/"));
+    let sql = (is_curl && !sql.contains('\n')).then(|| sql.to_ascii_lowercase())?;
+    let is_joined = |clause: &str| sql.match_indices(clause).any(|(at, _)| sql[..at].ends_with(char::is_alphanumeric));
+    let has_joined = ["from ", "where ", "join ", "group by ", "order by ", "limit "].into_iter().any(is_joined);
+    has_joined.then_some("curl -d removes a file's line breaks, so send a file with --data-binary @FILE")
 }
 
 fn is_form_part(line: &str) -> bool {
@@ -145,7 +155,11 @@ pub(super) fn change_key(headers: &HeaderMap) -> Result<Option<&[u8]>, Problem> 
 pub(super) async fn json_body<T: DeserializeOwned>(head: &Parts, body: Body, bytes_max: usize) -> Result<T, Problem> {
     let body = whole(head, body, bytes_max, "send a smaller one").await?;
     serde_json::from_slice(&body).map_err(|error| {
-        Problem::wrong(format!("invalid JSON body: {error}; send the object that /v1/openapi.json describes"))
+        let remedy = match error.is_syntax() {
+            true => json_syntax::remedy(&String::from_utf8_lossy(&body), &error),
+            false => "send the object that /v1/openapi.json describes",
+        };
+        Problem::wrong(format!("invalid JSON body: {error}; {remedy}"))
     })
 }
 
@@ -227,7 +241,7 @@ fn read_json<T: DeserializeOwned>(json: &str) -> Result<T, String> {
     if let Some(number) = numbers(json).find(|number| !is_kept(number)) {
         return Err(format!("{number} cannot be represented without losing digits; send it as a string"));
     }
-    serde_json::from_str(json).map_err(|error| error.to_string())
+    serde_json::from_str(json).map_err(|error| format!("{error}; {}", json_syntax::remedy(json, &error)))
 }
 
 /// The tokens outside strings that may be numbers.
