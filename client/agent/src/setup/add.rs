@@ -12,8 +12,8 @@ use unum_proto::model::HostName;
 use unum_sdk::{Error, NodeKey, NodeName};
 
 use super::edit::{AgentFile, name};
-use super::remedies;
 use super::target::{REDIS_DEFAULT_USER, Target, sanitize};
+use super::{identity_warnings, remedies};
 use crate::runtime::check::{self, Print, SCRIPT_TIMEOUT, within};
 use crate::runtime::manifest::{File, NodeSpec};
 use crate::runtime::warnings;
@@ -115,6 +115,9 @@ impl Addition<'_> {
         let id = self.id()?;
         let requested = self.section(&self.node_type(""), &id, self.args.password_file.as_deref())?;
         let requested = File::parse(requested.as_bytes()).map_err(Error::Refused)?.nodes.remove(0);
+        if let Some(why) = identity_warnings(&requested.node_type, None).next() {
+            return Err(Error::Refused(why.into()));
+        }
         for warning in warnings::of_labels(&requested.labels).chain(warnings::of_node(&requested)) {
             note(&format!("warning: {warning}"))?;
         }
@@ -135,6 +138,9 @@ impl Addition<'_> {
         let own_file = file.directory().join(self.password_name());
         let external = source.spec.password.clone().filter(|secret| *secret != Secret::File(own_file.clone()));
         let may_save = external.is_none() && (existing.is_none() || source.spec.password.is_some());
+        if external.is_some() && variable(PASSWORD_VARIABLE)?.is_some() {
+            note(&format!("warning: the configured password overrides {PASSWORD_VARIABLE}; unset the variable"))?;
+        }
         let mut password = match (external, variable(PASSWORD_VARIABLE)?) {
             (Some(secret), _) => Some(self.explained(&source.spec, secret.now().await).await?),
             (None, None) if may_save && own_file.exists() => {

@@ -8,7 +8,7 @@ use clap::Args;
 use clap::error::ErrorKind;
 use unum_agent::runtime::lease::{Kind, publisher};
 use unum_agent::runtime::warnings;
-use unum_agent::setup::parse_label;
+use unum_agent::setup::{identity_warnings, parse_label};
 use unum_proto::model::HostName;
 use unum_sdk::{Client, Error, NodeDescription, NodeKey, Publisher};
 
@@ -94,6 +94,8 @@ impl Identity {
     /// wins.
     fn describe(self, found: IpAddr, ttl: Duration) -> Result<NodeDescription, Error> {
         let mut node = NodeDescription::new(self.node()?);
+        identity_warnings(node.key.node_type.as_str(), self.ip.as_deref())
+            .for_each(|warning| tracing::warn!("{warning}"));
         node.ip = self.ip.unwrap_or_else(|| found.to_string());
         node.version = self.version;
         node.labels = self.labels.into_iter().collect();
