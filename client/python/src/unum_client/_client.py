@@ -5,6 +5,7 @@ import os
 import re
 import ssl
 import uuid
+import warnings
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Self
@@ -12,9 +13,9 @@ from urllib.parse import urlencode
 
 from ._transport import Attempts, Transport, read_json
 from ._usage import AttributeHint, example
-from ._values import Column, Row, decode_columns, decode_rows, encode, encode_rows
+from ._values import Column, ResultRow, Row, decode_columns, decode_rows, encode, encode_rows
 from ._watch import Batch, Follower
-from .errors import Error, InterfaceError, ProgrammingError
+from .errors import Error, InterfaceError, ProgrammingError, Warning
 
 # An unanswered attempt of these statements cannot have changed anything.
 _READ = re.compile(
@@ -112,7 +113,8 @@ class Client(AttributeHint):
                 attempts.failed(error)
             else:
                 columns = decode_columns(result["columns"])
-                rows = decode_rows(columns, result["rows"])
+                rows = decode_rows(columns, [ResultRow(row) for row in result["rows"]])
+                _warn(result["warnings"])
                 return Result(columns, rows, result["revision"], result["replica"], result["warnings"])
 
     @example('client.push("app/web_1", "jobs", [{"ok": 1}], labels={"zone": "a"}); for a file, pass its contents')
@@ -154,6 +156,7 @@ class Client(AttributeHint):
             except Error as error:
                 attempts.failed(error)
             else:
+                _warn(ack["warnings"])
                 return Ack(ack["revision"], ack["rows"], ack["duplicate"], ack["notes"], ack["warnings"])
 
     @example('for batch in client.watch("SELECT * FROM nodes", interval=5): print(batch.rows)')
@@ -189,6 +192,12 @@ class Client(AttributeHint):
     def _statement(self, sql: str, parameters: Sequence[object], **options: object) -> bytes:
         options |= {"min_revision": self._transport.revision, "timeout_ms": math.ceil(self._timeout * 1000)}
         return encode({"sql": sql, "params": list(parameters), "bigint": "string", **options})
+
+
+def _warn(messages: Iterable[str]) -> None:
+    for message in messages:
+        # Skips this function, the client's method and its decorator.
+        warnings.warn(message, Warning, stacklevel=4)
 
 
 def _check_statement(sql: object, parameters: object) -> None:

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._transport import NoResponseError, error_of
-from ._usage import AttributeHint
-from ._values import Column, Row, decode_columns, decode_rows
+from ._usage import AttributeHint, example
+from ._values import Column, ResultRow, Row, decode_columns, decode_rows
 
 SCHEMA_CHANGED = 1412
 
@@ -27,6 +27,10 @@ class Batch(AttributeHint):
 
     def __iter__(self) -> Iterator[Row]:
         return iter(self.rows)
+
+    @example('a batch holds all rows: [row["id"] for row in batch]')
+    def __getitem__(self, index: int) -> Row:
+        return self.rows[index]
 
 
 class Follower:
@@ -72,4 +76,4 @@ class Follower:
         return Batch(list(self._columns), rows, listed, data["revision"], data["warnings"])
 
     def _row(self, values: tuple[object, ...]) -> Row:
-        return {column.name: value for column, value in zip(self._columns, values, strict=True)}
+        return ResultRow((column.name, value) for column, value in zip(self._columns, values, strict=True))

@@ -2,7 +2,6 @@
 
 import datetime
 import time
-import warnings
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Any, Self
@@ -123,8 +122,6 @@ class Cursor(_Closable, AttributeHint):
             self.description = [(name, base_type(of), None, None, None, None, None) for name, of in result.columns]
             self.rowcount = len(result.rows)
         self._rows = (tuple(row.values()) for row in result)
-        for warning in result.warnings:
-            warnings.warn(warning, Warning, stacklevel=2)
         return self
 
     def executemany(self, operation: str, seq_of_parameters: Iterable[Sequence[object]]) -> None:
