@@ -173,6 +173,17 @@ fn negated(expr: Expr, negated: bool) -> Expr {
     if negated { operator(Operator::Not, vec![expr]) } else { expr }
 }
 
+/// The escape character of a pattern, as a string that is empty if there is none.
+fn escape(clause: Option<ValueWithSpan>, context: &Context<'_>) -> Result<Expr, Error> {
+    match clause.map(|escape| escape.value) {
+        None => Ok(text(context.escape())),
+        Some(Value::SingleQuotedString(escape) | Value::DoubleQuotedString(escape)) if escape.chars().count() <= 1 => {
+            Ok(text(&escape))
+        }
+        Some(other) => Err(Error::Invalid(format!("ESCAPE must be a single character, not {other}"))),
+    }
+}
+
 fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
     Ok(match expr {
         Expr::Array(_) => {
@@ -221,16 +232,10 @@ fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
         }
         Expr::InList { expr, list, negated: not } => negated(in_list(*expr, list)?, not),
         Expr::Like { negated: not, expr, pattern, escape_char, .. } => {
-            let escape = match escape_char.map(|escape| escape.value) {
-                None => context.escape().to_owned(),
-                Some(Value::SingleQuotedString(escape) | Value::DoubleQuotedString(escape))
-                    if escape.chars().count() <= 1 =>
-                {
-                    escape
-                }
-                Some(other) => return Err(Error::Invalid(format!("ESCAPE must be a single character, not {other}"))),
-            };
-            negated(call("like", vec![*expr, *pattern, text(&escape)]), not)
+            negated(call("like", vec![*expr, *pattern, escape(escape_char, context)?]), not)
+        }
+        Expr::SimilarTo { negated: not, expr, pattern, escape_char } => {
+            negated(call("similar_to", vec![*expr, *pattern, escape(escape_char, context)?]), not)
         }
         Expr::RLike { negated: not, expr, pattern, .. } => negated(call("regexp_like", vec![*expr, *pattern]), not),
         Expr::Cast { expr, data_type, .. } => operator(Operator::Cast, vec![*expr, text(&data_type.to_string())]),

@@ -2,8 +2,8 @@
 
 use crate::mysql::functions::definition::Definition;
 use crate::mysql::functions::{
-    bits, hash, json, misc, net, number, number_format, readable, text, text_codes, text_search, time, time_arithmetic,
-    zone,
+    bits, hash, json, misc, net, number, number_format, readable, similar_to, text, text_codes, text_search, time,
+    time_arithmetic, zone,
 };
 
 /// The function definitions, grouped by topic.
@@ -15,6 +15,7 @@ pub(crate) static TOPICS: &[&[Definition]] = &[
     number::FUNCTIONS,
     number_format::FUNCTIONS,
     readable::FUNCTIONS,
+    similar_to::FUNCTIONS,
     text::FUNCTIONS,
     text_codes::FUNCTIONS,
     text_search::FUNCTIONS,

@@ -20,6 +20,7 @@ pub(crate) mod number;
 pub(crate) mod number_format;
 pub(crate) mod readable;
 mod returns;
+mod similar_to;
 #[cfg(test)]
 mod stress_tests;
 pub(crate) mod text;
