@@ -87,6 +87,10 @@ const EQUIVALENTS: &[(&[&str], &str)] = &[
     (&["\\dp", "\\z"], "SHOW GRANTS"),
     (&["\\dv"], "SELECT * FROM information_schema.views"),
     (&["\\di", ".indexes"], "SELECT * FROM cluster_index_usage"),
+    (&["\\df", "\\dx", "\\ds", "\\db"], "psql on the database itself, or \\d to list Unum's tables"),
+    (&["\\dt+"], "SELECT * FROM cluster_table_sizes, or \\d to list Unum's tables"),
+    (&["\\l+"], "SELECT * FROM cluster_database_sizes, or \\l to list Unum's schemas"),
+    (&["\\!", ".shell"], "another terminal for system commands, or \\q to quit"),
     (&["\\dn", "\\list"], "\\l"),
     (&["\\dconfig"], "SHOW CONFIG"),
     (&["\\copy", ".import", ".dump"], "\\format csv and \\o FILE to export, or `unum push` to import"),
@@ -336,6 +340,7 @@ mod tests {
             ("\\watch soon", Err("invalid \\watch interval \"soon\"")),
             ("\\watch 0", Err("invalid \\watch interval \"0\"")),
             (".mode xml", Err("unknown format \"xml\"; use table, vertical, csv")),
+            ("\\dx", Err("unknown command \\dx; use psql on the database itself, or \\d to list Unum's tables")),
             ("\\timin", Err("unknown command \\timin; did you mean \\timing?")),
             ("\\frobnicate", Err("unknown command \\frobnicate; type \\? for help")),
         ] {

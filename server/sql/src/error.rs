@@ -119,7 +119,7 @@ impl From<ParserError> for Error {
     fn from(error: ParserError) -> Self {
         let what = match error {
             ParserError::TokenizerError(what) if what.starts_with("Unterminated") || what.contains("close delim") => {
-                format!("{what}; add the closing quote, and double a quote that is part of the text")
+                format!("{what}; add the closing quote, and double a quote or backslash that is part of the text")
             }
             ParserError::TokenizerError(what) if what.contains("multi-line comment") => format!("{what}; add */"),
             ParserError::TokenizerError(what) | ParserError::ParserError(what) => what,

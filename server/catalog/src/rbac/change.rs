@@ -24,6 +24,9 @@ pub(super) const ROLE_GRANTS_MAX: usize = 5_000;
 /// The maximum number of grants to all accounts together.
 pub(super) const ALL_GRANTS_MAX: usize = 100_000;
 
+/// Starts the remedy for an unknown account, because creating it would not help a statement sent to the wrong server.
+const WHICH_SERVER: &str = "for a monitored database, run the statement in that database's own client; for Unum,";
+
 /// A change to users, roles or their grants.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccountChange {
@@ -128,7 +131,7 @@ impl State {
         check_name(name)?;
         let known = self.accounts.get(name).map(|account| account.value());
         known.ok_or_else(|| {
-            format!("unknown user or role {name}; create it with CREATE USER {name} or CREATE ROLE {name}")
+            format!("unknown user or role {name}; {WHICH_SERVER} run CREATE USER {name} or CREATE ROLE {name}")
         })
     }
 }
@@ -234,7 +237,7 @@ impl Transition<'_> {
             let is_role = BUILT_IN.iter().any(|known| known.name == role.as_str());
             if !is_role && self.state.account(role, Kind::Role).is_none() {
                 return Err(format!(
-                    "unknown role {role}; create it with CREATE ROLE {role}, or see SHOW PRIVILEGES for \
+                    "unknown role {role}; {WHICH_SERVER} run CREATE ROLE {role}, or see SHOW PRIVILEGES for \
                      privilege names; the built-in roles are {}",
                     BUILT_IN.iter().map(|role| role.name).collect::<Vec<_>>().join(", "),
                 ));
@@ -478,7 +481,7 @@ mod tests {
         for (change, why) in [
             (grant(&[], &["b"], "a"), "a would become a member of itself"),
             (grant(&[], &["a"], "a"), "a would become a member of itself"),
-            (grant(&[], &["x"], "a"), "unknown role x"),
+            (grant(&[], &["x"], "a"), "unknown role x; for a monitored database"),
             (grant(&[], &["reader"], "x"), "unknown user or role x"),
             (create(Kind::User, &["a"]), "role a already exists"),
             (create(Kind::User, &["new", "Root"]), "built-in superuser"),

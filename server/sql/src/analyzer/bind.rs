@@ -260,7 +260,8 @@ impl<'a> Binder<'a> {
                 (None, _) => self.bind(key)?,
             }
             if contains(key, |part| self.catalog.aggregates(part) || is_window(part)) {
-                let why = "cannot group by an aggregate or window function; compute it in a derived table";
+                let why = "cannot group by an aggregate or window function; list only the other columns in GROUP BY, \
+                           or compute it in a derived table";
                 return Err(Error::Invalid(why.to_owned()));
             }
         }

@@ -97,9 +97,7 @@ impl RowStream {
     pub async fn next(&mut self) -> Result<Option<RecordBatch>, Error> {
         let Some(batch) = self.stream.next().await.transpose()? else { return Ok(None) };
         let rows = batch.num_rows();
-        if rows > 0 {
-            self.hints.mark_nonempty();
-        }
+        self.hints.observe(&batch);
         self.tally.take(Columns { columns: batch.into_parts().1, rows }).map(Some)
     }
 

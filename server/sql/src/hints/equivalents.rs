@@ -11,7 +11,7 @@ pub(super) fn find(equivalents: Equivalents, name: &str) -> impl Iterator<Item =
 
 #[rustfmt::skip]
 pub(super) const TABLES: Equivalents = &[
-    ("cluster_processlist", "pg_stat_activity threads session sessions connections clients activity events_statements_current v$session dm_exec_sessions dm_exec_requests"),
+    ("cluster_processlist", "pg_stat_activity threads session sessions connections clients activity events_statements_current v$session gv$session sysprocesses dm_exec_sessions dm_exec_requests"),
     ("cluster_statements_summary", "pg_stat_statements pg_stat_monitor events_statements_summary_by_digest statement_analysis statements queries top_queries digests commandstats v$sql v$sqlarea dm_exec_query_stats"),
     ("cluster_slow_query", "slow slow_log slowlog slow_queries slow_query_log query_log events_statements_history events_statements_history_long"),
     ("cluster_lock_waits", "pg_locks data_locks innodb_locks innodb_lock_waits metadata_locks schema_table_lock_waits locks blocking v$lock dm_tran_locks"),
@@ -103,9 +103,9 @@ pub(super) const FUNCTIONS: Equivalents = &[
     ("DATE_FORMAT(time, '%Y-%m-%d')", "to_char strftime"),
     ("STR_TO_DATE(text, '%Y-%m-%d') or FROM_UNIXTIME(seconds)", "to_date to_timestamp"),
     ("DATE_BIN(INTERVAL 5 MINUTE, time)", "time_bucket tostartofinterval"),
-    ("TIMESTAMPDIFF(SECOND, from, to)", "age date_diff"),
-    ("NOW() - INTERVAL 1 HOUR", "ago dateadd"),
-    ("NOW()", "getdate clock_timestamp statement_timestamp"),
+    ("TIMESTAMPDIFF(SECOND, from, to)", "age date_diff months_between"),
+    ("NOW() - INTERVAL 1 HOUR", "ago dateadd add_months"),
+    ("NOW()", "getdate getutcdate sysdatetime clock_timestamp statement_timestamp"),
     ("GROUP_CONCAT(value)", "listagg array_to_string array_agg grouparray collect_list"),
     ("WITH RECURSIVE", "generate_series"),
     ("JSON_OBJECT('name', value)", "json_build_object jsonb_build_object row_to_json to_json to_jsonb"),

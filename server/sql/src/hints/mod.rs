@@ -10,3 +10,7 @@ pub(crate) mod statement;
 pub(crate) mod text;
 mod values;
 mod words;
+
+/// The remedy for a statement that Unum has too, but that may have been meant for another server.
+pub(crate) const IF_FOR_DATABASE: &str =
+    "if this is meant for a monitored database, run it in that database's own client: Unum does not forward statements";

@@ -121,8 +121,9 @@ pub(crate) fn column(field: &Column, valid: &[Column]) -> String {
             "for past rows, read the table in the schema history, as in history.status"
         }
         _ if name == "count" => "count rows with COUNT(*)",
+        _ if name == "distinct" || name == "unique" => "write DISTINCT once, directly after SELECT",
         _ if name == "rownum" => "use LIMIT n, or ROW_NUMBER() OVER (ORDER BY …)",
-        _ if ["now", "sysdate", "today", "yesterday"].contains(&name) => {
+        _ if ["now", "sysdate", "systimestamp", "today", "yesterday"].contains(&name) => {
             "write a time as NOW() or NOW() - INTERVAL 1 DAY"
         }
         _ if valid.is_empty() => "no table is in scope here: write a number or a string in single quotes, or add FROM",

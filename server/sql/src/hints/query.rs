@@ -27,8 +27,16 @@ const IDIOMS: &[(&str, &str)] = &[
     ("SORT BY", "use ORDER BY"),
     ("MINUS SELECT", "use EXCEPT"),
     ("CONNECT BY", "use WITH RECURSIVE"),
-    ("<number> - <number> - <number>", "quote the time, as in '2026-03-01 12:00:00'"),
+    ("<number> - <number> - <number>", QUOTE_TIME),
+    (": <number>", QUOTE_TIME),
     ("<number> SECOND|SECONDS|MINUTE|MINUTES|HOUR|HOURS|DAY|DAYS", "write NOW() - INTERVAL 5 MINUTE, or a plain number in the column's unit"),
+    ("<number> KB|MB|GB|TB|MS|S|SEC|MIN", "write a plain number in the column's unit (see SHOW FULL COLUMNS)"),
+    (">|>=|<|<= <number> , <number>", "write a number without thousands separators, and with . before its fraction"),
+    ("AND|OR =|<>|<|>|<=|>=|LIKE", "repeat the column in each condition, as in a > 1 AND a < 5"),
+    ("OVER ORDER|PARTITION BY", "put the window in parentheses, as in OVER (ORDER BY a)"),
+    ("COUNT DISTINCT", "write COUNT(DISTINCT column)"),
+    ("<number> * *", "use POWER(base, exponent)"),
+    ("OPTION ( _", "omit the query hint"),
     ("<number> <number>", "put a string or an address in single quotes, and a comma between numbers"),
     ("FROM|JOIN _ -|/", "use a table from SHOW TABLES, and choose a node with WHERE node_id = '…'"),
     ("$ {", "replace the template variable with its value, or define it in the Grafana dashboard"),
@@ -41,6 +49,24 @@ const IDIOMS: &[(&str, &str)] = &[
     ("\\", "backslash commands work only in a shell such as `unum sql`"),
 ];
 
+/// Keywords that start a clause or an expression, and its syntax.
+#[rustfmt::skip]
+const FORMS: &[(&str, &str)] = &[
+    ("SELECT", "SELECT a, b AS name FROM t"),
+    ("FROM|JOIN", "FROM t [JOIN u ON t.a = u.b] [WHERE condition]"),
+    ("USING", "USING (column)"),
+    ("WHERE|HAVING|ON", "conditions such as a = 'x', a <> 1, a [NOT] IN (1, 2), a [NOT] LIKE 'x%' or a IS [NOT] NULL, joined by AND or OR"),
+    ("OVER (", "OVER (PARTITION BY a ORDER BY b)"),
+    ("GROUP BY", "GROUP BY a, b [HAVING condition]"),
+    ("ORDER BY", "ORDER BY a DESC, b [LIMIT 10]"),
+    ("LIMIT|OFFSET", "LIMIT 10 [OFFSET 20]"),
+    ("CASE|IF", "CASE WHEN condition THEN a ELSE b END, or IF(condition, a, b)"),
+    ("CAST|CONVERT (", "CAST(value AS type)"),
+    ("EXTRACT (", "EXTRACT(HOUR FROM time)"),
+    ("GROUP_CONCAT (", "GROUP_CONCAT(a ORDER BY b SEPARATOR ',')"),
+];
+
+const QUOTE_TIME: &str = "quote the time, as in '2026-03-01 12:00:00'";
 const IS: &str = "compare values with = or <>, and use IS only with NULL, TRUE or FALSE";
 const AS_OF: &str = "directly after the table, write AS OF TIMESTAMP NOW() - INTERVAL 1 HOUR, or AS OF SAMPLE id";
 
@@ -77,7 +103,29 @@ pub(super) fn remedy(words: &Words<'_>) -> String {
         _ if words.get(at.saturating_sub(2)) == "AS" => {
             "add a comma before it, or put an alias of several words in backticks"
         }
+        _ if let Some(form) = enclosing_form(words) => {
+            return format!("look for a missing comma, keyword or quote, and write {form}");
+        }
         _ => "look for a missing comma, operator or quote before it (Unum uses MySQL's syntax, see docs/SQL.md)",
     }
     .to_owned()
+}
+
+/// The syntax of the innermost clause or expression that is still open where parsing failed.
+fn enclosing_form(words: &Words<'_>) -> Option<&'static str> {
+    // The form at each level of nesting.
+    let mut open = vec![None];
+    for at in 0..words.failed_at {
+        let form = |at| FORMS.iter().find(|(start, _)| words.matches(at, start)).map(|(_, form)| *form);
+        match words.get(at) {
+            "(" => open.push(at.checked_sub(1).and_then(form)),
+            "CASE" => open.push(form(at)),
+            ")" | "END" if open.len() > 1 => open.truncate(open.len() - 1),
+            // The form of a call applies only inside its parentheses.
+            _ if words.matches(at, "OVER|IF|CAST|CONVERT|EXTRACT|GROUP_CONCAT (") => {}
+            _ if let Some(form) = form(at) => *open.last_mut()? = Some(form),
+            _ => {}
+        }
+    }
+    open.into_iter().flatten().next_back()
 }

@@ -4,7 +4,10 @@
 
 use std::sync::Arc;
 
+use datafusion::arrow::array::{ArrayRef, AsArray, RecordBatch};
+use datafusion::arrow::datatypes::Int64Type;
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::aggregates::AggregateExec;
 
 use super::text::{QUOTED_NAME, TextHint};
 use super::values;
@@ -18,12 +21,16 @@ pub(crate) struct ResultHints {
     /// The plan's only scan. It holds the catalog state.
     scan: Option<TableScan>,
     is_newly_planned: bool,
+    /// Whether the plan aggregates without GROUP BY, and so returns a row even if nothing matches.
+    is_total: bool,
 }
 
 impl ResultHints {
     /// Collects the inputs for hints from a statement and its plan. `select` is `None` for a cached plan.
     pub(crate) fn new(select: Option<&Select>, mut bound: &Arc<dyn ExecutionPlan>) -> Self {
+        let mut is_total = false;
         while let [input] = bound.children()[..] {
+            is_total |= bound.downcast_ref::<AggregateExec>().is_some_and(|total| total.group_expr().is_empty());
             bound = input;
         }
         let scan = bound.downcast_ref::<TableScan>().cloned();
@@ -32,7 +39,7 @@ impl ResultHints {
             TextHint::IfColumn { names, if_empty } if !names.iter().any(is_column) => if_empty.map(TextHint::IfEmpty),
             hint => Some(hint),
         });
-        Self { text, scan, is_newly_planned: select.is_some() }
+        Self { text, scan, is_newly_planned: select.is_some(), is_total }
     }
 
     /// Whether the statement gets a warning whatever its result.
@@ -40,8 +47,15 @@ impl ResultHints {
         matches!(self.text, Some(TextHint::Always(_) | TextHint::IfColumn { .. }))
     }
 
-    /// Drops the evidence that only an empty result needs, so that a slow client does not keep the state alive.
-    pub(crate) fn mark_nonempty(&mut self) {
+    /// Once a batch shows that rows matched, drops the evidence that only an empty result needs, so that a slow client
+    /// does not keep the state alive.
+    pub(crate) fn observe(&mut self, batch: &RecordBatch) {
+        let is_null_or_zero = |column: &ArrayRef| {
+            column.is_null(0) || column.as_primitive_opt::<Int64Type>().is_some_and(|counts| counts.value(0) == 0)
+        };
+        if batch.num_rows() == 0 || (self.is_total && batch.columns().iter().all(is_null_or_zero)) {
+            return;
+        }
         self.scan = None;
         self.text.take_if(|hint| matches!(hint, TextHint::IfEmpty(_)));
     }

@@ -3,7 +3,7 @@
 use sqlparser::tokenizer::TokenWithSpan;
 
 use super::words::{Words, is_typo};
-use super::{names, query};
+use super::{IF_FOR_DATABASE, names, query};
 use crate::statement::heads::{self, HEADS};
 use crate::{Error, Named};
 
@@ -16,6 +16,7 @@ const SILENCE: &str = "silence alerts in Alertmanager (see docs/ALERTS.md), or s
                        RULE r DISABLE until you ENABLE it";
 const ACCOUNTS: &str =
     "set a password with CREATE USER or ALTER USER u IDENTIFIED BY 'password', and privileges with GRANT or REVOKE";
+const SHELL: &str = "`unum sql` has commands such as \\format, \\o FILE, \\pager, \\timing and \\s; \\? lists them";
 const RETENTION: &str = "samples expire by age: ALTER HISTORY RETENTION n DAY deletes those that are older";
 
 /// How statements of other systems start, and what to do instead. The first match applies.
@@ -30,6 +31,13 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("UPDATE PG_SETTINGS|CONFIG|SETTINGS", SET_CONFIG),
     ("SET CLUSTER SETTING", SET_CONFIG),
     ("SET PASSWORD", "use ALTER USER u IDENTIFIED BY 'password'"),
+    ("ALTER SESSION", "use SET name = value; SHOW VARIABLES lists the names"),
+    ("SET NOCOUNT|LINESIZE|PAGESIZE|SERVEROUTPUT|TIMING", SHELL),
+    ("SPOOL|TEE|PAGER|STATUS", SHELL),
+    ("DELIMITER|GO", "omit it, and end each statement with a semicolon"),
+    ("CONNECT", "choose a database with WHERE node_id = '…', or a cluster with `unum sql --endpoints`"),
+    ("SHOW PARAMETER", "use SHOW CONFIG LIKE '%name%'"),
+    ("CREATE LOGIN", ACCOUNTS),
     ("SET STATEMENT_TIMEOUT", "use SET max_execution_time = milliseconds, or SET CONFIG for a database's setting"),
     ("SHOW CREATE RULE", "use SELECT * FROM inspection.rules"),
     ("SET TIME ZONE", "use SET time_zone = 'Europe/Berlin'"),
@@ -61,13 +69,15 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("STOP|ABORT|CANCEL|PAUSE|RESUME|ROLLBACK ROLLOUT", "use PAUSE CHANGE id, or RESUME, CANCEL or ROLLBACK CHANGE id"),
     ("RESTORE DATABASE|BACKUP|FROM|CLUSTER", "to restore a backup of Unum itself, run `unumd restore` (see docs/BACKUP.md)"),
     ("UNDO|REVERT", "use ROLLBACK CHANGE id; config_changes lists the IDs"),
+    ("EXEC|EXECUTE SP_WHO|SP_WHO2", "use SELECT * FROM cluster_processlist"),
     ("CLIENT LIST", "use SELECT * FROM cluster_processlist"),
     ("SLOWLOG", "use SELECT * FROM cluster_slow_query"),
     ("INFO", "use SELECT * FROM cluster_status"),
     ("SHOW ENGINE INNODB STATUS", "read cluster_status, cluster_transactions and cluster_lock_waits"),
     ("SHOW ENGINE INNODB", ON_DATABASE),
     ("FLUSH PRIVILEGES", "omit it, because GRANT and REVOKE take effect immediately"),
-    ("VACUUM|REINDEX|OPTIMIZE|REPAIR|CHECKPOINT|ANALYZE|CALL|FLUSH|CHECK", ON_DATABASE),
+    ("DBCC|ACL|INSTALL|VACUUM|REINDEX|OPTIMIZE|REPAIR|CHECKPOINT|ANALYZE|CALL|FLUSH|CHECK", ON_DATABASE),
+    ("UPDATE|TRUNCATE PERFORMANCE_SCHEMA|MYSQL|STATISTICS", ON_DATABASE),
     ("CREATE|DROP EXTENSION|INDEX", ON_DATABASE),
     ("START|STOP|RESET|CHANGE SLAVE|REPLICA|MASTER|REPLICATION", ON_DATABASE),
     ("CREATE|ADD|ATTACH DATABASE|SERVER|NODE|SOURCE", "to monitor a database, run `unum database add URL`"),
@@ -145,6 +155,9 @@ pub(crate) fn explain(error: Error, tokens: &[TokenWithSpan]) -> Error {
 
 fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
     let words = Words::new(tokens, message);
+    if words.failed_at == 0 && ["_ >|=> SELECT|SHOW|SET", "_ = <end>"].iter().any(|prompt| words.matches(0, prompt)) {
+        return Some(format!("{message}; remove the prompt before the statement"));
+    }
     // A file name, such as backup.sql, is not a statement.
     if !words.matches(1, ". SQL|JSON|TXT")
         && let Some((pattern, remedy)) = UNSUPPORTED.iter().find(|(pattern, _)| words.matches(0, pattern))
@@ -167,7 +180,12 @@ fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
         Some((_, count)) => misspelled(&words).unwrap_or_else(|| usage(&words.all[..count].join(" "))),
         None => return Some(unknown_statement(message, &words)),
     };
-    Some(format!("{message}; {remedy}"))
+    let is_administration = ["GRANT|REVOKE", "CREATE|ALTER USER|ROLE"].iter().any(|start| words.matches(0, start));
+    Some(if is_administration {
+        format!("{message}; {remedy}; {IF_FOR_DATABASE}")
+    } else {
+        format!("{message}; {remedy}")
+    })
 }
 
 fn clause_remedy(words: &Words<'_>) -> Option<&'static str> {
@@ -221,7 +239,7 @@ fn unknown_statement(message: &str, words: &Words<'_>) -> String {
             "this looks like a file name: use `unum sql -f FILE`, or curl --data-binary @FILE".to_owned()
         }
         _ if let Some(related) = &related => related.clone(),
-        _ => "start a query with SELECT; \\h in `unum sql` lists all statements".to_owned(),
+        _ => format!("start a query with SELECT (in `unum sql`, \\h and \\? list the commands); {IF_FOR_DATABASE}"),
     });
     // The parser would list the keywords of all its dialects.
     match message.split_once(", found: ") {

@@ -1,5 +1,6 @@
 //! Finds valid syntax that is probably a mistake, such as `= NULL`.
 
+use chrono::NaiveDate;
 use sqlparser::tokenizer::TokenWithSpan;
 
 use super::words::Words;
@@ -33,16 +34,30 @@ impl TextHint {
 pub(super) const QUOTED_NAME: &str =
     "a name in quotes is a string, as in MySQL; write a column without quotes, or in backticks";
 
-/// Returns a warning if the syntax at word index `at` means something different in PostgreSQL.
+/// Returns a warning if the syntax at word index `at` does not mean what it seems to.
 fn misread(words: &Words<'_>, at: usize) -> Option<&'static str> {
-    if words.matches(at, "SIMILAR TO") {
-        return Some("SIMILAR TO does not expand % and _; use LIKE or REGEXP");
+    if is_unquoted_date(words, at) {
+        return Some("a date without quotes is computed as a subtraction or division; quote it, as in '2026-03-01'");
+    }
+    if matches!(words.integer(at), Some(1000 | 1024)) && words.matches(at + 1, "^ <number>") {
+        return Some("^ is a bitwise XOR, as in MySQL; use POWER(base, exponent)");
+    }
+    if words.matches(at, "WHERE|AND|OR <number>|<string> <|<=|>|>= _ <|<=|>|>=") {
+        return Some("a < b < c compares c with the 0 or 1 from a < b; write a < b AND b < c");
     }
     let is_operand = || words.matches(at, "WHERE|AND|OR _ =|<>|<|>|<=|>=|LIKE <string>|<number>");
     let is_name = words.matches(at, "BY <string> ,|ASC|DESC|ORDER|LIMIT|<end>")
         || (words.is_double_quoted(at + 1) && is_operand())
         || (words.is_double_quoted(at + 2) && words.matches(at, "SUM|AVG|MIN|MAX|COUNT ( _ )"));
     (is_name && words.all.iter().any(|word| word == "FROM")).then_some(QUOTED_NAME)
+}
+
+fn is_unquoted_date(words: &Words<'_>, at: usize) -> bool {
+    (words.matches(at, "<number> - _ -") || words.matches(at, "<number> / _ /"))
+        && matches!(
+            [0, 2, 4].map(|offset| words.integer(at + offset)),
+            [Some(1970..2100), Some(1..=12), Some(1..=31)] | [Some(1..=31), Some(1..=31), Some(1970..2100)]
+        )
 }
 
 /// The double-quoted string after `at`, if it starts or ends a select list and has no alias.
@@ -55,6 +70,10 @@ fn selected_string(words: &Words<'_>, at: usize) -> Option<String> {
 /// Returns a hint if the condition at word index `at` could explain an empty result.
 fn condition(words: &Words<'_>, at: usize) -> Option<&'static str> {
     let text = words.string(at + 1).unwrap_or_default();
+    let left = words.get(at.saturating_sub(1));
+    let is_day = || text.parse::<NaiveDate>().is_ok() || words.matches(at + 1, "CURDATE|CURRENT_DATE");
+    // Drivers look up exact names with LIKE.
+    let reads_metadata = || words.all.iter().any(|word| word == "SHOW" || word == "INFORMATION_SCHEMA");
     Some(match words.get(at) {
         "=" | "<>" if words.get(at + 1) == "NULL" => "a comparison with NULL is never true; use IS NULL or IS NOT NULL",
         "=" if words.matches(at + 1, "~ <string>") => "=~ does not match a pattern; use REGEXP 'pattern'",
@@ -62,9 +81,38 @@ fn condition(words: &Words<'_>, at: usize) -> Option<&'static str> {
             "= does not expand wildcards; for a pattern, use LIKE with %"
         }
         "LIKE" if text.contains('*') && !text.contains('%') => "* is not a wildcard in LIKE; use % for any text",
+        "LIKE" if text.contains('[') && text.contains(']') => "LIKE has no [character classes]; for those, use REGEXP",
+        "LIKE" | "ILIKE" if !text.is_empty() && !text.contains(['%', '_']) && !reads_metadata() => {
+            "LIKE without % matches only the whole value; to find a part, write LIKE '%text%'"
+        }
+        "REGEXP" | "RLIKE" if text.starts_with('%') || text.ends_with('%') => {
+            "% is not a wildcard in REGEXP; use .* or LIKE"
+        }
+        "=" if left != ")" && is_day() => {
+            "a time equals a date only at midnight; for the whole day, compare DATE(column)"
+        }
+        "=" if words.matches(at + 1, "<string> AND _ = <string>")
+            && left != "<name>"
+            && left == words.get(at + 3)
+            && words.string(at + 5) != Some(text) =>
+        {
+            "a column cannot equal two values at once; use IN ('a', 'b')"
+        }
+        "(" if left == "IN" && text.contains(',') && words.get(at + 2) == ")" => {
+            "the IN list is a single string; quote each value, as in IN ('a', 'b')"
+        }
+        "BETWEEN" if is_descending_range(words, at + 1) => {
+            "BETWEEN matches nothing if its bounds are reversed; put the earlier time first"
+        }
         "WHERE" | "AND" if words.matches(at + 1, "<string> =|LIKE <string> AND|GROUP|ORDER|LIMIT|<end>") => QUOTED_NAME,
         _ => return None,
     })
+}
+
+/// Whether the words at `at` are a time, AND, and an earlier time.
+fn is_descending_range(words: &Words<'_>, at: usize) -> bool {
+    let day = |at| words.string(at)?.split([' ', 'T']).next()?.parse::<NaiveDate>().ok();
+    words.matches(at, "NOW ( ) AND NOW ( ) -") || day(at).zip(day(at + 2)).is_some_and(|(from, to)| from > to)
 }
 
 fn empty_show(words: &Words<'_>) -> Option<&'static str> {

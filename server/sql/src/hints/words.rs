@@ -52,6 +52,13 @@ impl<'a> Words<'a> {
         }
     }
 
+    pub(super) fn integer(&self, index: usize) -> Option<u64> {
+        match self.tokens.get(index)? {
+            Token::Number(digits, _) => digits.parse().ok(),
+            _ => None,
+        }
+    }
+
     pub(super) fn is_double_quoted(&self, index: usize) -> bool {
         matches!(self.tokens.get(index), Some(Token::DoubleQuotedString(_)))
     }

@@ -133,7 +133,7 @@ fn no_function(name: &str, session: &SessionState, place: &str) -> Error {
     let own = scalar.chain(session.aggregate_functions().keys()).chain(session.window_functions().keys());
     let mut known: Vec<&str> = own.map(String::as_str).filter(|name| !call_rewrites::is_inner(name)).collect();
     call_rewrites::names().for_each(|name| known.push(name));
-    let near = suggest::nearest(&name, known);
+    let near = suggest::nearest(&name, known).filter(|near| suggest::is_misspelling(&name, near));
     suggest::unknown(
         Named::Function,
         &format!("{name}{place}"),
@@ -171,6 +171,7 @@ fn usage<'a>(name: &str, session: &'a SessionState) -> Option<&'a str> {
     Some(match name {
         "date_bin" => "DATE_BIN(INTERVAL 5 MINUTE, time)",
         "date_trunc" => "DATE_TRUNC('hour', time)",
+        "trunc" => "DATE(time) or TRUNCATE(number, digits)",
         "max" => "MAX(column) or GREATEST(a, b)",
         "min" => "MIN(column) or LEAST(a, b)",
         _ => {

@@ -27,6 +27,7 @@ use unum_proto::model::{
 };
 
 use super::view::is_next;
+use crate::hints::IF_FOR_DATABASE;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table, current_schema};
 use crate::variables::Context;
@@ -212,7 +213,7 @@ fn granted(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<Granted,
             if is_foreign && is_next(statement, &["ON"]) {
                 return Err(Error::Invalid(format!(
                     "Unum has no privilege {role}; use PUSH AS TYPE t to write rows, or CONFIG ON TYPE t to change \
-                     settings (see SHOW PRIVILEGES)"
+                     settings (see SHOW PRIVILEGES); {IF_FOR_DATABASE}"
                 )));
             }
             granted.roles.insert(role);
@@ -323,7 +324,7 @@ fn table(schema: &str, name: &str) -> Result<Object, Error> {
     if schema != DEFAULT_SCHEMA {
         return Err(Error::Invalid(format!(
             "cannot grant privileges on {schema}.{name}; grant them on the underlying {CLUSTER_PREFIX}* table \
-             in schema {DEFAULT_SCHEMA}"
+             in schema {DEFAULT_SCHEMA}; {IF_FOR_DATABASE}"
         )));
     }
     let own = if RESERVED_TABLES.contains(&name) { name } else { cluster_table(name).unwrap_or(name) };

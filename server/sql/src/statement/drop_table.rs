@@ -5,6 +5,7 @@ use unum_catalog::change::CatalogChange;
 use unum_proto::model::{CLUSTER_PREFIX, TableName};
 
 use crate::Error;
+use crate::hints::IF_FOR_DATABASE;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table, last_part, schema_of};
 use crate::variables::Context;
@@ -33,7 +34,7 @@ pub(super) fn pushed_table(statement: &mut Cursor<'_>, context: &Context<'_>, wh
     let pushed = cluster_table(&table).filter(|_| schema == DEFAULT_SCHEMA).ok_or_else(|| {
         Error::Invalid(format!(
             "{schema}.{table} cannot be {what}; specify a pushed table in the form \
-             {DEFAULT_SCHEMA}.{CLUSTER_PREFIX}t"
+             {DEFAULT_SCHEMA}.{CLUSTER_PREFIX}t; {IF_FOR_DATABASE}"
         ))
     })?;
     TableName::of_record(pushed).map_err(|invalid| Error::Invalid(invalid.to_string()))

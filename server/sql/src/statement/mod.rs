@@ -42,6 +42,7 @@ pub use self::set::{NewSession, with_values};
 pub use self::text::StatementText;
 pub use self::view::{NewView, ViewChange};
 use crate::Error;
+use crate::hints::IF_FOR_DATABASE;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::{Fingerprint, Tokens, as_of, complexity};
 use crate::variables::Context;
@@ -353,7 +354,9 @@ fn refused(statement: &Ast) -> Error {
                 Ast::Update(_) => "use `unum push` for data, SET CONFIG for settings, or ALTER RULE for rules",
                 _ => "use `unum push --table t --file FILE`, or `unum database add URL` for a database",
             };
-            Error::ReadsOnly(format!("{words} is not supported; rows change only when nodes push them: {remedy}"))
+            Error::ReadsOnly(format!(
+                "{words} is not supported; rows change only when nodes push them: {remedy}; {IF_FOR_DATABASE}"
+            ))
         }
         Ast::AlterView { .. } => Error::ReadsOnly("ALTER VIEW is not supported; use CREATE OR REPLACE VIEW".into()),
         _ if words.to_uppercase().starts_with("SHOW") => {
@@ -361,7 +364,8 @@ fn refused(statement: &Ast) -> Error {
         }
         _ if words.to_uppercase().starts_with("CREATE") || words.to_uppercase().starts_with("ALTER") => {
             Error::ReadsOnly(format!(
-                "{words} is not supported; `unum push` creates tables and adds columns, and CREATE VIEW saves a query"
+                "{words} is not supported; `unum push` creates tables and adds columns, and CREATE VIEW saves a query; \
+                 {IF_FOR_DATABASE}"
             ))
         }
         _ => Error::ReadsOnly(format!(

@@ -69,6 +69,7 @@ impl Lowering {
             Callee::Function(definition) => return Evaluated::call(definition, returns, args),
             Callee::Operator(operator) => operator,
         };
+        pitfalls::check_conditions(operator, &known);
         let conditions = |args: Vec<Expr>| args.into_iter().map(|arg| truth(arg, schema)).collect::<Result<Vec<_>>>();
         match operator {
             Operator::Chain => chain(args, &known, schema),

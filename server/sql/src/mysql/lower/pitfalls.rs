@@ -3,12 +3,10 @@
 use super::compare::is_number;
 use crate::mysql::functions::definition::Argument;
 use crate::mysql::functions::zone::Zone;
-use crate::mysql::operator::Binary;
+use crate::mysql::operator::{Binary, Operator};
 use crate::mysql::types::Type;
 use crate::mysql::value::{Value, leading_number};
-use crate::mysql::warnings;
-
-const UNITS: [&str; 13] = ["kb", "mb", "gb", "tb", "kib", "mib", "gib", "k", "m", "g", "ms", "s", "min"];
+use crate::mysql::warnings::{self, has_unit};
 
 /// The number of digits in a present-day Unix timestamp in seconds and, below, in milliseconds. No `YYYYMMDDhhmmss`
 /// number has either length.
@@ -29,11 +27,6 @@ fn digits(argument: &Argument) -> Option<u32> {
     }
 }
 
-fn has_unit(text: &str) -> bool {
-    let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
-    unit.len() < text.len() && UNITS.iter().any(|known| known.eq_ignore_ascii_case(unit.trim()))
-}
-
 pub(super) fn check_operator(left: Type, op: Binary, right: &Argument) {
     let is_not_numeric = || text(right).is_some_and(|text| !leading_number(text).1);
     let warning = match op {
@@ -46,6 +39,10 @@ pub(super) fn check_operator(left: Type, op: Binary, right: &Argument) {
         _ if !op.is_comparison() => return,
         _ if left.has_date() && matches!(digits(right), Some(UNIX_SECONDS_DIGITS | UNIX_MILLISECONDS_DIGITS)) => {
             "a number that is compared with a time is not read as Unix time; use FROM_UNIXTIME(seconds)"
+        }
+        _ if left.has_date() && matches!(digits(right), Some(1..=3)) => {
+            "a point in time is compared with a number; compare it with NOW() - INTERVAL 5 MINUTE, or use a duration \
+             column (see SHOW FULL COLUMNS)"
         }
         _ if left == Type::Bool && is_not_numeric() => {
             "a string that is compared with a boolean is read as a number; write TRUE or FALSE without quotes"
@@ -64,12 +61,30 @@ pub(super) fn check_operator(left: Type, op: Binary, right: &Argument) {
     warnings::add(warning.to_owned());
 }
 
+pub(super) fn check_conditions(operator: Operator, operands: &[Argument]) {
+    if matches!(operator, Operator::Truth | Operator::And | Operator::Or)
+        && operands.iter().any(|operand| operand.data_type == Type::Text)
+    {
+        let warning = "a string used as a condition is read as a number; write a = b or a IN ('x', 'y'), and separate \
+                       columns with commas";
+        warnings::add(warning.to_owned());
+    }
+}
+
 pub(super) fn check_call(name: &str, arguments: &[Argument]) {
     let warning = match (name, arguments) {
         ("date_format" | "time_format" | "str_to_date", [_, format])
             if text(format).is_some_and(|text| !text.contains('%')) =>
         {
             "the time format has no % specifiers; write it as in '%Y-%m-%d %H:%i:%s'"
+        }
+        ("date_format" | "time_format" | "str_to_date", [_, format])
+            if text(format).is_some_and(|text| text.contains("%H:%M") || text.contains("%H:%m")) =>
+        {
+            "%M and %m are the month; write %i for minutes"
+        }
+        ("format", [value, ..]) if value.data_type.has_date() => {
+            "FORMAT reads a time as a number; use DATE_FORMAT(time, '%Y-%m-%d')"
         }
         ("from_unixtime_in", [_, time]) if digits(time) == Some(UNIX_MILLISECONDS_DIGITS) => {
             "FROM_UNIXTIME accepts seconds; divide milliseconds by 1000"

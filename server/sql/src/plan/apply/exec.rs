@@ -235,7 +235,10 @@ async fn ask(asked: &RowSubquery, values: Vec<ScalarValue>, tasks: &Arc<TaskCont
             Kind::Scalar => {
                 for row in 0..batch.num_rows() {
                     if value.is_some() {
-                        return exec_err!("scalar subquery returned more than one row; add LIMIT 1 or an aggregate");
+                        return exec_err!(
+                            "scalar subquery returned more than one row; to match any of them, write IN (SELECT …) \
+                             instead of =, or reduce them to one with WHERE or an aggregate"
+                        );
                     }
                     value = Some(ScalarValue::try_from_array(batch.column(0), row)?);
                 }
