@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use unum_host::Program;
+use unum_proto::io_error;
 use unum_sdk::{Error, NodeKey};
 
 use super::discovery::Membership;
@@ -48,6 +49,15 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
     let mut incomplete = Vec::new();
     for (source, reading) in sources.iter().zip(readings) {
         let title = format!("{} {} {}", source.node, source.name, source.spec.address());
+        if let Some(path) = &source.spec.config_file
+            && let Err(error) = std::fs::metadata(path)
+        {
+            tracing::warn!(
+                "{title}: cannot use config_file {}: {}",
+                path.display(),
+                io_error::explain_at(path, &error)
+            );
+        }
         match reading {
             Err(why) => {
                 failing += 1;

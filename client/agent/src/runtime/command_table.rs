@@ -44,6 +44,9 @@ pub fn start(args: TablesArgs, program: &Program, node: &mut Node) -> Result<(),
     if args.every.is_zero() {
         tracing::warn!("--every 0s repeats the commands without a pause; raise it, or publish once with `unum push`");
     }
+    if args.tables.is_empty() && args.every != Duration::from_secs(10) {
+        tracing::warn!("--every is ignored without --table; set the time between pushes with --interval");
+    }
     let mut names = BTreeSet::new();
     for (name, command) in args.tables {
         if !names.insert(name.to_string()) {

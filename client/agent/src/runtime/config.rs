@@ -95,6 +95,11 @@ impl AgentConfig {
     fn new(args: ConfigArgs, program: &Program, node: &mut Node) -> Result<Option<Self>, Error> {
         let ConfigArgs { config_file, config_format, config_from, on_config, config_timeout: timeout, config_keys } =
             args;
+        if config_keys.is_some() && config_file.is_none() && config_from.is_none() {
+            tracing::warn!(
+                "--config-keys is ignored because the node has no settings; add --config-file or --config-from"
+            );
+        }
         let keys = config_keys.unwrap_or_default();
         let source = match (config_file, config_from) {
             (Some(path), _) => {

@@ -7,6 +7,7 @@ use unum_proto::model::limits::{TTL_MS_MAX, TTL_MS_MIN};
 use super::manifest::NodeSpec;
 use super::push_loop::ttl_of;
 use super::source_entry::SourceEntry;
+use crate::setup::identity_warnings;
 use crate::sources::Kind::{self, Command, File, Mysql, Pd, Postgres, Prometheus, Redis, Tidb, Tikv};
 
 const SERVERS: &[Kind] = &[Mysql, Postgres, Redis, Tidb, Pd, Tikv, Prometheus];
@@ -40,6 +41,7 @@ pub(crate) fn of_node(node: &NodeSpec) -> Vec<String> {
             "its type names another engine than its URL; correct the type, which is only a name",
         ),
     ]);
+    let own = own.chain(identity_warnings(&node.node_type, node.ip.as_deref()).map(str::to_owned));
     let all = own.chain(node.sources.iter().flat_map(of_source));
     all.map(|warning| format!("{}/{}: {warning}", node.node_type, node.id)).collect()
 }
@@ -101,6 +103,7 @@ mod tests {
     #[test]
     fn each_ineffective_setting_gets_one_warning() {
         for (keys, expected) in [
+            ("host = true\nip = '1.2.3'", "not an IP address"),
             ("", "monitors nothing"),
             ("host = true\nttl = '1s'", "shorter than interval"),
             ("host = true\ninterval = '10h'", "reject its TTL"),
