@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
 use tokio::time::MissedTickBehavior;
+use unum_host::process::CpuMeter;
 use unum_proto::schemas;
 use unum_sdk::config::{ConfigEntry, config_table};
 use unum_sdk::{Table, TableSnapshot, Value};
@@ -61,8 +62,7 @@ struct State {
     /// Problems by table name. Kept across polls, because some tables are read infrequently.
     missing: BTreeMap<&'static str, String>,
     duration: Duration,
-    /// The CPU seconds that the last poll reported, and its time.
-    cpu: Option<(f64, Instant)>,
+    cpu: CpuMeter,
     /// The CPU usage between the last two polls, in percent of one core.
     cpu_percent: Option<f64>,
     unavailable: Vec<Missing>,
@@ -118,14 +118,6 @@ impl Shared {
 }
 
 impl State {
-    fn measure_cpu(&mut self, seconds: Option<f64>, now: Instant) {
-        // The CPU time decreases when the process has restarted.
-        let readings = seconds.zip(self.cpu).filter(|(seconds, (before, at))| seconds >= before && now > *at);
-        self.cpu_percent = readings
-            .map(|(seconds, (before, at))| ((seconds - before) / (now - at).as_secs_f64() * 1e4).round() / 100.0);
-        self.cpu = seconds.map(|seconds| (seconds, now));
-    }
-
     fn row(&self, note: Option<&String>) -> Vec<Value> {
         let texts = self.message.iter().chain(note).map(String::as_str).collect::<Vec<_>>().join("; ");
         let message: String = texts.chars().take(MESSAGE_CHARS_MAX).collect();
@@ -210,7 +202,7 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
         let publish = |tables| feeder.push(FeedUpdate { tables, ..FeedUpdate::default() });
         let (read, published) = poll::run_publishing(&source, &wanted, publish).await;
         state.duration = began.elapsed();
-        state.measure_cpu(read.as_ref().ok().and_then(|poll| poll.reading.process.cpu_s), began);
+        state.cpu_percent = state.cpu.measure(read.as_ref().ok().and_then(|poll| poll.reading.process.cpu_s), began);
         let mut news = FeedUpdate::default();
         let pause = match read {
             Ok(Poll { mut reading, interrupted_at, slow }) => {

@@ -1,21 +1,50 @@
 //! Resource usage of a process and its children, from `/proc`.
 
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use procfs::process::{FDTarget, Process, Status};
 use procfs::{CurrentSI, KernelStats};
 
 use super::facts::{ProcessFacts, ProcessSelector};
 
-pub(super) fn read(found_by: ProcessSelector) -> Option<ProcessFacts> {
-    let pid = match found_by {
-        ProcessSelector::Pid(pid, name) => named(i32::try_from(pid).ok()?, &name)?,
-        ProcessSelector::Child(pid, name) => {
-            named(Process::new(i32::try_from(pid).ok()?).ok()?.stat().ok()?.ppid, &name)?
-        }
-        ProcessSelector::PidFile(path, port) => in_file(&path).or_else(|| listening(port))?,
-    };
-    facts(pid)
+/// How long the result of a search by port is reused. The search reads every socket and open file on the host.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(300);
+
+#[derive(Debug, Default)]
+pub(super) struct Reader {
+    listener: Option<Listener>,
+}
+
+#[derive(Debug)]
+struct Listener {
+    port: u16,
+    /// `None` if the agent may not inspect the process. The handle fails after an exit, even if the PID is reused.
+    process: Option<Process>,
+    found_at: Instant,
+}
+
+impl Reader {
+    pub(super) fn read(&mut self, found_by: ProcessSelector) -> Option<ProcessFacts> {
+        let pid = match found_by {
+            ProcessSelector::Pid(pid, name) => named(i32::try_from(pid).ok()?, &name)?,
+            ProcessSelector::Child(pid, name) => {
+                named(Process::new(i32::try_from(pid).ok()?).ok()?.stat().ok()?.ppid, &name)?
+            }
+            ProcessSelector::PidFile(path, port) => in_file(&path).or_else(|| self.listening(port))?,
+        };
+        facts(pid)
+    }
+
+    fn listening(&mut self, port: u16) -> Option<i32> {
+        let is_current = |known: &Listener| {
+            known.port == port
+                && known.found_at.elapsed() < SEARCH_INTERVAL
+                && known.process.as_ref().is_none_or(Process::is_alive)
+        };
+        self.listener = self.listener.take().filter(is_current).or_else(|| find_listener(port));
+        Some(self.listener.as_ref()?.process.as_ref()?.pid)
+    }
 }
 
 fn named(pid: i32, name: &str) -> Option<i32> {
@@ -26,21 +55,25 @@ fn in_file(path: &Path) -> Option<i32> {
     std::fs::read_to_string(path).ok()?.lines().next()?.trim().parse().ok()
 }
 
-/// The PID listening on `port`, if this process is allowed to inspect it.
-fn listening(port: u16) -> Option<i32> {
+/// Returns `None` if nothing listens on `port`.
+fn find_listener(port: u16) -> Option<Listener> {
     let four = procfs::net::tcp().ok()?.into_iter();
     let all = four.chain(procfs::net::tcp6().into_iter().flatten());
     let is_it = |socket: &procfs::net::TcpNetEntry| {
         socket.state == procfs::net::TcpState::Listen && socket.local_address.port() == port
     };
     let inodes: Vec<u64> = all.filter(is_it).map(|socket| socket.inode).collect();
+    if inodes.is_empty() {
+        return None;
+    }
     let has = |process: &Process| {
         let mut files = process.fd().into_iter().flatten().flatten();
         files.any(|file| matches!(file.target, FDTarget::Socket(inode) if inodes.contains(&inode)))
     };
-    let found = procfs::process::all_processes().ok()?.flatten().find(has)?;
+    let found = procfs::process::all_processes().ok()?.flatten().find(has);
     // docker-proxy only forwards to the real server in a container.
-    (found.stat().ok()?.comm != "docker-proxy").then_some(found.pid)
+    let process = found.filter(|found| found.stat().is_ok_and(|stat| stat.comm != "docker-proxy"));
+    Some(Listener { port, process, found_at: Instant::now() })
 }
 
 /// Converts seconds since boot to a Unix timestamp.

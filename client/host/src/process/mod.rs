@@ -2,6 +2,7 @@
 //!
 //! Reads run in a helper subprocess because the process may have mapped files on a hung mount.
 
+mod cpu;
 mod facts;
 #[cfg(target_os = "linux")]
 mod linux;
@@ -10,6 +11,7 @@ mod other;
 
 use std::time::{Duration, Instant};
 
+pub use self::cpu::CpuMeter;
 pub use self::facts::{ProcessFacts, ProcessSelector};
 #[cfg(not(target_os = "linux"))]
 use self::other as linux;
@@ -19,7 +21,7 @@ use crate::subprocess::{Helper, Kind, Program};
 #[derive(Debug)]
 pub struct ProcessWatch {
     helper: Helper<ProcessInspector>,
-    before: Option<(f64, Instant)>,
+    cpu: CpuMeter,
 }
 
 /// Timeout for the helper process.
@@ -28,7 +30,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 impl ProcessWatch {
     /// Creates a watch without a CPU baseline.
     pub fn new(program: &Program) -> Self {
-        Self { helper: Helper::new(program), before: None }
+        Self { helper: Helper::new(program), cpu: CpuMeter::default() }
     }
 
     /// Completes `said` with local data if the process runs on this host. Also returns its CPU usage since the last
@@ -39,20 +41,14 @@ impl ProcessWatch {
             Some(by) => said.clone().or(self.helper.ask(by, RESPONSE_TIMEOUT).await.ok().flatten().unwrap_or_default()),
             None => said,
         };
-        let now = facts.cpu_s.map(|seconds| (seconds, Instant::now()));
-        let used = now.zip(self.before).and_then(|((now, at), (before, since))| {
-            let seconds = (at - since).as_secs_f64();
-            // The CPU time decreases when the process has restarted.
-            (now >= before && seconds > 0.0).then(|| ((now - before) / seconds * 10_000.0).round() / 100.0)
-        });
-        self.before = now;
+        let used = self.cpu.measure(facts.cpu_s, Instant::now());
         (facts, used)
     }
 }
 
 /// The helper process that reads a local process and its descendants.
 #[derive(Debug)]
-pub(crate) struct ProcessInspector;
+pub(crate) struct ProcessInspector(linux::Reader);
 
 impl Kind for ProcessInspector {
     const NAME: &'static str = "process";
@@ -60,11 +56,11 @@ impl Kind for ProcessInspector {
     type Answer = Option<ProcessFacts>;
 
     fn start() -> Self {
-        Self
+        Self(linux::Reader::default())
     }
 
     fn answer(&mut self, question: ProcessSelector) -> Option<ProcessFacts> {
-        linux::read(question)
+        self.0.read(question)
     }
 }
 
@@ -84,7 +80,7 @@ mod tests {
         let found: Vec<_> =
             [ProcessSelector::Pid(own, name(own)), ProcessSelector::Child(child.id(), name(own)), by_port]
                 .into_iter()
-                .map(|by| ProcessInspector.answer(by).expect("the process is running"))
+                .map(|by| ProcessInspector::start().answer(by).expect("the process is running"))
                 .collect();
         child.kill().unwrap();
         child.wait().unwrap();
@@ -95,7 +91,26 @@ mod tests {
                 "{facts:?}"
             );
         }
-        assert_eq!(ProcessInspector.answer(ProcessSelector::Pid(u32::MAX, String::new())), None);
-        assert_eq!(ProcessInspector.answer(ProcessSelector::Pid(own, "another".into())), None);
+        assert_eq!(ProcessInspector::start().answer(ProcessSelector::Pid(u32::MAX, String::new())), None);
+        assert_eq!(ProcessInspector::start().answer(ProcessSelector::Pid(own, "another".into())), None);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn restarted_server_is_found_by_its_port_without_delay() {
+        use super::*;
+
+        let (mut inspector, mut port) = (ProcessInspector::start(), 0);
+        for _ in 0..2 {
+            let listener = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
+            port = listener.local_addr().unwrap().port();
+            let socket = std::os::fd::OwnedFd::from(listener);
+            let mut server = std::process::Command::new("sleep").arg("60").stdin(socket).spawn().unwrap();
+            let mut threads = || inspector.answer(ProcessSelector::PidFile("/no/such/file".into(), port))?.threads;
+            let running = threads();
+            server.kill().unwrap();
+            server.wait().unwrap();
+            assert_eq!((running, threads()), (Some(1), None));
+        }
     }
 }

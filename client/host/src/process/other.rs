@@ -2,6 +2,11 @@
 
 use super::facts::{ProcessFacts, ProcessSelector};
 
-pub(super) fn read(_found_by: ProcessSelector) -> Option<ProcessFacts> {
-    None
+#[derive(Debug, Default)]
+pub(super) struct Reader {}
+
+impl Reader {
+    pub(super) fn read(&mut self, _found_by: ProcessSelector) -> Option<ProcessFacts> {
+        None
+    }
 }

@@ -50,17 +50,6 @@ fn faulty(tables: [&str; 3]) -> Numbered {
     }
 }
 
-#[test]
-fn cpu_usage_spans_two_polls_and_is_unknown_after_a_failure_or_restart() {
-    let (mut state, start) = (State::default(), Instant::now());
-    let polls = [(0, Some(10.0)), (15, Some(13.0)), (30, Some(1.0)), (60, Some(31.0)), (75, None), (90, Some(40.0))];
-    let usage = polls.map(|(at_s, cpu_s)| {
-        state.measure_cpu(cpu_s, start + Duration::from_secs(at_s));
-        state.cpu_percent
-    });
-    assert_eq!(usage, [None, Some(20.0), None, Some(100.0), None, None]);
-}
-
 #[tokio::test]
 async fn panic_in_a_source_is_reported_as_a_failed_poll() {
     let source = faulty(["processlist", "status", "replication"]);
