@@ -177,6 +177,13 @@ async fn rules_and_the_report_name_a_lock_holder_on_another_server() -> anyhow::
     );
     assert_has_rows(&report, "long_transactions");
 
+    if !b.is_real {
+        b.run("AFTER 1500").await?;
+        let select = monitor.rule("long_transaction").await?;
+        let sql = format!("SELECT node_id FROM ({select}) r WHERE value LIKE '18__ s in session {holder} of shop'");
+        monitor.expect(&sql, &on_b).await;
+    }
+
     kill(&monitor, b, holder).await?;
     if b.is_real {
         monitor.expect(&waits, "").await;
@@ -195,12 +202,18 @@ async fn sessions_can_be_listed_and_killed_while_the_storage_hangs() -> anyhow::
         |condition: &str| format!("SELECT COUNT(*) FROM cluster_sources WHERE kind = 'mysql' AND {condition}");
     monitor.expect(&sources("last_success IS NOT NULL"), "3").await;
 
+    let [_, waiter, _] = pair.a.stage_locks(&pair.b).await?;
+    let holder = format!("SELECT blocking_id IS NOT NULL, status FROM cluster_lock_waits WHERE waiting_id = {waiter}");
+    monitor.expect(&holder, "1|up").await;
+
     pair.freeze_storage(true).await?;
     monitor.expect(&sources("state = 'partial' AND message LIKE '%waiting for TiKV or PD%'"), "3").await;
     monitor
         .expect(&format!("SELECT node_id, status FROM cluster_processlist WHERE id = {session}"), &format!("{on_b}|up"))
         .await;
+    // A real statement gives up on its lock while the store is frozen.
     if !pair.b.is_real {
+        monitor.expect(&holder, "0|up").await;
         pair.b.run("AFTER 60").await?;
     }
     monitor.expect(&format!("SELECT `time` >= 15 FROM cluster_processlist WHERE id = {session}"), "1").await;
@@ -215,6 +228,22 @@ async fn sessions_can_be_listed_and_killed_while_the_storage_hangs() -> anyhow::
     until_in(Duration::from_secs(150), &recovered, async || (monitor.text(&recovered).await == "3").then_some(()))
         .await?;
     monitor.expect("SELECT COUNT(*) FROM cluster_database_events WHERE kind = 'restart'", "0").await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn auto_increment_headroom_is_unknown_until_the_monitored_server_inserts() -> anyhow::Result<()> {
+    let Some(pair) = Pair::start().await? else { return Ok(()) };
+    let Pair { a, b, .. } = &pair;
+    match a.is_real {
+        true => {
+            b.run("CREATE TABLE app.tiny (id TINYINT PRIMARY KEY AUTO_INCREMENT); INSERT INTO app.tiny VALUES (120)")
+                .await?
+        }
+        false => a.run("LOAD cluster/auto-increment").await?,
+    }
+    let monitor = pair.monitor("").await?;
+    monitor.expect("SELECT table_name, remaining, used_ratio FROM cluster_sequence_usage", "tiny|NULL|NULL").await;
     Ok(())
 }
 

@@ -6,6 +6,8 @@ use unum_chaos_tests::harness::cluster::until;
 use super::server::{Server, file};
 use super::{Monitor, sql_source};
 
+const SLOW_LOG: &str = include_str!("../../../../client/tests/outputs/tidb-slow.log");
+
 #[tokio::test(flavor = "multi_thread")]
 async fn recorded_tidb_responses_are_published_in_tidb_compatible_tables() -> anyhow::Result<()> {
     let Some(server) = Server::mock().await? else { return Ok(()) };
@@ -105,12 +107,46 @@ async fn statement_totals_include_evicted_statements_and_cpu_time() -> anyhow::R
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn many_tables_are_read_in_turns_and_reported_as_partial_until_then() -> anyhow::Result<()> {
+    let Some(server) = Server::mock().await? else { return Ok(()) };
+    server
+        .run(
+            "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 600) \
+         INSERT INTO TABLES (TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, DATA_LENGTH, INDEX_LENGTH) \
+         SELECT IIF(i > 550, 'skipped', 'wide'), 't' || i, TABLE_TYPE, DATA_LENGTH, INDEX_LENGTH \
+         FROM n, TABLES WHERE TABLE_NAME = 'orders'",
+        )
+        .await?;
+    let source = sql_source(&server, "exclude_databases = ['skip*']\ntimeout = '60s'");
+    let monitor = Monitor::start(&format!("type = 'tidb'\nid = 'a'\n{source}")).await?;
+    monitor.expect("SELECT state FROM cluster_sources WHERE message LIKE '%54 of 554 tables%'", "partial").await;
+    monitor.expect("SELECT schema_name FROM cluster_database_sizes", "app").await;
+    // The recorded table has 120,000 bytes.
+    monitor.expect("SELECT total_bytes FROM cluster_database_sizes WHERE schema_name <> 'app'", "66000000").await;
+    monitor.expect("SELECT state FROM cluster_sources WHERE unavailable LIKE '%read in turns%'", "ok").await;
+    let log = server.process.log();
+    let sizes = log.lines().filter(|line| line.contains("AS data_bytes"));
+    assert_eq!(sizes.filter_map(|line| line.split(' ').next()?.parse::<u32>().ok()).max(), Some(100));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_log_that_appears_later_is_read_as_a_file() -> anyhow::Result<()> {
+    let Some(server) = Server::mock().await? else { return Ok(()) };
+    server.run("DELETE FROM SLOW_QUERY").await?;
+    let monitor = Monitor::of(&server, "").await?;
+    std::fs::write(server.dir.path().join("tidb-slow.log"), SLOW_LOG)?;
+    monitor.expect("SELECT COUNT(*) FROM cluster_slow_query WHERE node_id = 'a'", "6").await;
+    Ok(())
+}
+
 /// The file and the table were recorded from the same server. The mock shifts the table's times.
 #[tokio::test(flavor = "multi_thread")]
 async fn local_slow_log_is_preferred_and_gives_the_rows_of_the_slow_query_table() -> anyhow::Result<()> {
     let (Some(a), Some(b)) = tokio::try_join!(Server::mock(), Server::mock())? else { return Ok(()) };
     a.run("LOAD statements/slow-log-rows").await?;
-    std::fs::write(b.dir.path().join("tidb-slow.log"), include_str!("../../../../client/tests/outputs/tidb-slow.log"))?;
+    std::fs::write(b.dir.path().join("tidb-slow.log"), SLOW_LOG)?;
     let nodes = [("table", &a), ("file", &b)]
         .map(|(id, server)| format!("type = 'tidb'\nid = '{id}'\n{}", sql_source(server, "")));
     let monitor = Monitor::start(&nodes.join("[[node]]\n")).await?;

@@ -34,6 +34,10 @@ impl Options {
     pub(crate) fn is_local(&self, spec: &SourceSpec) -> bool {
         self.local.unwrap_or_else(|| spec.is_local())
     }
+
+    pub(crate) fn excludes(&self, database: &str) -> bool {
+        self.exclude_databases.iter().any(|pattern| super::metrics::matches(pattern, database))
+    }
 }
 
 /// Whether a source describes one member of a TiDB cluster or the whole cluster.
@@ -180,9 +184,8 @@ impl Context {
         spec: &SourceSpec,
     ) -> TableSelection {
         let (by_default, state) = (tables.due(read_at), self.state());
-        tables.clone().without(|table| match state.periods.get(table).zip(read_at.get(table)) {
-            // Polls start slightly early or late.
-            Some((period, at)) => at.elapsed() + spec.interval / 2 < spec.period(*period),
+        tables.clone().without(|table| match state.periods.get(table) {
+            Some(polls) => !spec.is_due(read_at.get(table).copied(), *polls),
             None => !by_default.has(table),
         })
     }

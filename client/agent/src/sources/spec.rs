@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Deserializer};
 use unum_proto::schemas;
@@ -262,6 +262,11 @@ impl SourceSpec {
     /// before multiplying, but the result is at least one poll interval.
     pub(crate) fn period(&self, polls: u32) -> Duration {
         (self.interval.min(interval()) * polls).max(self.interval)
+    }
+
+    /// Whether data that is read every `polls` polls is due. Allows for polls that start slightly early or late.
+    pub(crate) fn is_due(&self, read_at: Option<Instant>, polls: u32) -> bool {
+        read_at.is_none_or(|at| at.elapsed() + self.interval / 2 >= self.period(polls))
     }
 
     /// A source with default settings.

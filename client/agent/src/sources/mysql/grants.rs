@@ -7,10 +7,9 @@ use mysql_async::{Conn, Error};
 use super::flavor::Flavor;
 use super::gaps::{Parts, grant, hidden_databases};
 use super::sequences::sequences;
-use super::session::{Server, Session, connect, error_text, identifier, is_forbidden, is_refusal, one, rows};
+use super::session::{Server, Session, connect, error_text, identifier, is_forbidden, is_refusal, literal, one, rows};
 use crate::sources::context::Options;
 use crate::sources::grants::{Accounts, COMPOUND, Script, Statement};
-use crate::sources::matches_pattern;
 use crate::sources::spec::SourceSpec;
 
 /// MariaDB rejects a hashed password with this code if it has to validate passwords.
@@ -26,10 +25,6 @@ const CLIENT_HOST: &str = "SELECT SUBSTRING_INDEX(USER(), '@', -1)";
 pub(in crate::sources) struct MysqlAccounts {
     pub spec: SourceSpec,
     pub options: Options,
-}
-
-fn literal(text: &str) -> String {
-    mysql_async::Value::from(text).as_sql(false)
 }
 
 fn replica_status(server: &Server) -> &'static str {
@@ -105,8 +100,7 @@ impl MysqlAccounts {
         }
         if server.flavor != Flavor::Tidb && !has_global(&["SELECT", "REFERENCES"]) {
             let mut hidden = Vec::new();
-            let is_excluded =
-                |name: &str| self.options.exclude_databases.iter().any(|pattern| matches_pattern(pattern, name));
+            let is_excluded = |name: &str| self.options.excludes(name);
             hidden_databases(&mut Parts { conn, server, table: "table_sizes", missing: &mut hidden }, is_excluded)
                 .await?;
             privileges.extend((!server.sees_all || !hidden.is_empty()).then(|| METADATA.to_owned()));

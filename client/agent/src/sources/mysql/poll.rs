@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use mysql_async::Error;
 use unum_host::Program;
-use unum_host::process::ProcessSelector;
+use unum_host::process::{ProcessFacts, ProcessSelector};
 use unum_proto::model::TableSnapshot;
 use unum_proto::schemas::current;
 
@@ -84,21 +84,13 @@ impl Collectors {
     pub(super) async fn poll(&mut self, session: &mut Session, wanted: &TableSelection) -> Result<Reading, String> {
         let server = &session.server.clone();
         let mut reading = Reading { version: Some(server.version.clone()), ..Reading::default() };
-        reading.process.started_at_us = server.started_at_us;
-        if self.is_local(session) {
-            reading.process.found_by =
-                Some(ProcessSelector::PidFile(server.pid_file.clone(), session.conn.opts().tcp_port()));
-        }
-        if self.context.options().scope == Some(Scope::Cluster) {
-            // Any server may answer for the cluster, so a change of the process is not a restart.
-            reading.process = Default::default();
-        }
+        reading.process = self.process(session);
         self.status.expire();
         let last_session_table = wanted.names().iter().rfind(|table| SESSION_TABLES.contains(table));
         let mut session_tables = Vec::new();
         let mut order = wanted.names().to_vec();
         if server.flavor == Flavor::Tidb {
-            self.tidb.begin_poll(&mut order, &mut reading);
+            self.tidb.begin_poll(&mut order);
         }
         for table in &order {
             self.context.begin(table, &mut reading);
@@ -108,6 +100,8 @@ impl Collectors {
                 Err(error) if is_refusal(&error) => reading.missing.push(gaps::refused(table, &error, server)),
                 Err(error) => return Err(error_text(&error)),
             }
+            // TiDB reports its start time only during a poll.
+            reading.process = self.process(session);
             tracing::trace!(table, took = ?began.elapsed(), "read");
             if matches!(*table, "processlist" | "session_samples") && !server.sees_all {
                 let why = "only the monitoring user's own sessions are visible";
@@ -136,6 +130,21 @@ impl Collectors {
             self.tidb.end_poll();
         }
         Ok(reading)
+    }
+
+    fn process(&self, session: &Session) -> ProcessFacts {
+        // Any server may answer for a cluster, so a change of the process is not a restart.
+        if self.context.options().scope == Some(Scope::Cluster) {
+            return ProcessFacts::default();
+        }
+        let Session { conn, server, .. } = session;
+        let found_by =
+            self.is_local(session).then(|| ProcessSelector::PidFile(server.pid_file.clone(), conn.opts().tcp_port()));
+        ProcessFacts {
+            started_at_us: server.started_at_us.or(self.tidb.started_at_us()),
+            found_by,
+            ..ProcessFacts::default()
+        }
     }
 
     fn is_local(&self, session: &Session) -> bool {
@@ -208,24 +217,16 @@ impl Collectors {
             "database_errors" => self.errors.read(parts, &mut self.status, &self.spec).await.map(Some),
             "table_sizes" => {
                 let sizes = tables::read(parts, rows_max + 1).await?;
-                let checked = gaps::hidden_databases(parts, |name| self.is_excluded(name)).await;
+                let checked = gaps::hidden_databases(parts, |name| self.context.options().excludes(name)).await;
                 parts.or_missing("databases without a grant", checked).map(|()| sizes)
             }
             _ => tables::read(parts, rows_max + 1).await,
         }
     }
 
-    fn is_excluded(&self, database: &str) -> bool {
-        self.context
-            .options()
-            .exclude_databases
-            .iter()
-            .any(|pattern| crate::sources::matches_pattern(pattern, database))
-    }
-
     fn add(&self, table: &str, mut found: Vec<Named>, reading: &mut Reading) {
         if OBJECT_TABLES.contains(&table) {
-            found.retain(|row| !text_ref(row, "schema_name").is_some_and(|name| self.is_excluded(name)));
+            found.retain(|row| !text_ref(row, "schema_name").is_some_and(|name| self.context.options().excludes(name)));
         }
         reading.add(current::table(table).expect("a built-in table"), found, Dialect::MySql, &self.spec);
     }

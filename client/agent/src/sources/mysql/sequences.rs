@@ -18,15 +18,24 @@ pub(super) async fn read(parts: &mut Parts<'_>, most: usize) -> Result<Vec<Named
     Ok(fullest_first(found))
 }
 
-/// Auto-increment columns, those closest to exhaustion first.
-pub(super) async fn auto_increments(conn: &mut Conn) -> Result<Vec<Named>, Error> {
-    let mut found = rows(conn, &columns("", "EXTRA LIKE '%auto_increment%'")).await?;
+async fn auto_increments(conn: &mut Conn) -> Result<Vec<Named>, Error> {
+    let mut found = rows(conn, &format!("{} LIMIT {OBJECTS_MAX}", auto_increment_columns())).await?;
     join(conn, &mut found, &TABLE_KEY, &tables("TABLE_NAME AS table_name, AUTO_INCREMENT AS next", "")).await?;
+    Ok(with_headroom(found))
+}
+
+/// Selects the auto-increment columns. The query ends with its `WHERE` clause.
+pub(super) fn auto_increment_columns() -> String {
+    columns("", "EXTRA LIKE '%auto_increment%'")
+}
+
+/// Adds the headroom to auto-increment columns that have a `next` value, and puts those closest to exhaustion first.
+pub(super) fn with_headroom(mut found: Vec<Named>) -> Vec<Named> {
     for row in &mut found {
         let known = type_range(row).zip(integer(row, "next"));
         row.extend(known.into_iter().flat_map(|((_, max), next)| usage(1, max, 1, next)));
     }
-    Ok(fullest_first(found))
+    fullest_first(found)
 }
 
 pub(super) async fn sequences(parts: &mut Parts<'_>, most: usize) -> Result<Vec<Named>, Error> {
@@ -39,7 +48,7 @@ pub(super) async fn sequences(parts: &mut Parts<'_>, most: usize) -> Result<Vec<
         return Ok(listed);
     }
     let users = columns(", COLUMN_DEFAULT AS expression", "COLUMN_DEFAULT LIKE 'nextval(%'");
-    let users = parts.optional("the columns of sequences", &users).await?;
+    let users = parts.optional("the columns of sequences", &format!("{users} LIMIT {OBJECTS_MAX}")).await?;
     let mut found = Vec::new();
     for sequence in listed {
         let name =
@@ -82,7 +91,7 @@ fn columns(more: &str, condition: &str) -> String {
     format!(
         "SELECT TABLE_SCHEMA AS schema_name, TABLE_NAME AS table_name, COLUMN_NAME AS column_name, DATA_TYPE AS type, \
          COLUMN_TYPE LIKE '%unsigned%' AS is_unsigned{more} FROM information_schema.COLUMNS \
-         WHERE {condition} AND TABLE_SCHEMA NOT IN {SYSTEM_SCHEMAS} LIMIT {OBJECTS_MAX}"
+         WHERE {condition} AND TABLE_SCHEMA NOT IN {SYSTEM_SCHEMAS}"
     )
 }
 

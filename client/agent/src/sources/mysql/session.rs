@@ -160,6 +160,10 @@ pub(super) fn identifier(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
+pub(super) fn literal(text: &str) -> String {
+    mysql_async::Value::from(text).as_sql(false)
+}
+
 /// The value of an ID or counter column, or 0 for NULL.
 pub(super) fn integer(row: &Named, column: &str) -> u64 {
     cells::text_ref(row, column).and_then(|text| text.parse().ok()).unwrap_or(0)

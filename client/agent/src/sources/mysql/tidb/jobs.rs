@@ -1,20 +1,16 @@
 //! The cluster's DDL and `ANALYZE` jobs. Finished DDL jobs are events, and running jobs are `maintenance_progress`.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use mysql_async::{Conn, Error};
 
+use super::schedule;
 use crate::sources::context::Context;
 use crate::sources::evidence::{Event, EventKind};
 use crate::sources::mysql::session::rows;
 use crate::sources::rows::{Named, number, text, text_ref};
 use crate::sources::spec::SourceSpec;
-
-/// The number of poll intervals between reads of the DDL jobs and of the `ANALYZE` jobs while no job is running. TiDB
-/// reads both lists from TiKV.
-const DDL_INTERVALS: u32 = 6;
-const ANALYZE_INTERVALS: u32 = 12;
 
 /// Selects the running DDL jobs, followed by the latest finished ones. A `WHERE` or `ORDER BY` would make TiDB read the
 /// whole job history.
@@ -31,8 +27,6 @@ const ANALYZE_JOBS: &str = "SELECT 'ANALYZE' AS operation, CONCAT(TABLE_SCHEMA, 
 
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
-    ddl_pause: Duration,
-    analyze_pause: Duration,
     ddl: Running,
     analyze: Running,
     /// The finished jobs of the last reading.
@@ -50,20 +44,15 @@ impl Running {
         Self { jobs, read_at: Some(Instant::now()) }
     }
 
-    fn is_due(&self, idle_pause: Duration) -> bool {
-        !self.jobs.is_empty() || self.read_at.is_none_or(|at| at.elapsed() >= idle_pause)
+    fn is_due(&self, spec: &SourceSpec, idle_polls: u32) -> bool {
+        spec.is_due(self.read_at, if self.jobs.is_empty() { idle_polls } else { 1 })
     }
 }
 
 impl Jobs {
-    pub(super) fn new(spec: &SourceSpec) -> Self {
-        let pause = |polls| spec.period(polls) - spec.interval / 2;
-        Self { ddl_pause: pause(DDL_INTERVALS), analyze_pause: pause(ANALYZE_INTERVALS), ..Self::default() }
-    }
-
     /// Reports the DDL jobs that have changed the schema since the last call.
-    pub(super) async fn refresh(&mut self, conn: &mut Conn, context: &Context) -> Result<(), Error> {
-        if !self.ddl.is_due(self.ddl_pause) {
+    pub(super) async fn refresh(&mut self, conn: &mut Conn, spec: &SourceSpec, context: &Context) -> Result<(), Error> {
+        if !self.ddl.is_due(spec, schedule::DDL_JOBS) {
             return Ok(());
         }
         let mut jobs = rows(conn, DDL_JOBS).await?;
@@ -91,9 +80,14 @@ impl Jobs {
         Ok(())
     }
 
-    pub(super) async fn progress(&mut self, conn: &mut Conn, context: &Context) -> Result<Vec<Named>, Error> {
-        self.refresh(conn, context).await?;
-        if self.analyze.is_due(self.analyze_pause) {
+    pub(super) async fn progress(
+        &mut self,
+        conn: &mut Conn,
+        spec: &SourceSpec,
+        context: &Context,
+    ) -> Result<Vec<Named>, Error> {
+        self.refresh(conn, spec, context).await?;
+        if self.analyze.is_due(spec, schedule::ANALYZE_JOBS) {
             self.analyze = Running::new(rows(conn, ANALYZE_JOBS).await?);
         }
         Ok([self.ddl.jobs.as_slice(), &self.analyze.jobs].concat())

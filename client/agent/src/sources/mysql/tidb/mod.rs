@@ -1,10 +1,12 @@
 //! The tables of TiDB's SQL port. TiDB has no Performance Schema; its memory tables are in `information_schema`.
 
+mod catalog;
 mod errors;
 mod jobs;
 mod locks;
 mod members;
 mod plan;
+mod schedule;
 mod settings;
 mod slow;
 mod status;
@@ -20,6 +22,7 @@ use mysql_async::{Conn, Error};
 use unum_host::Program;
 use unum_proto::schemas::current;
 
+use self::catalog::Catalog;
 use self::jobs::Jobs;
 use self::locks::Locks;
 pub(crate) use self::members::{MEMBERS_MAX, Member, members};
@@ -41,24 +44,7 @@ use crate::sources::unified_log;
 /// Start times are computed from uptimes, so they vary this much without a restart.
 const START_JITTER_US: u64 = 5_000_000;
 
-/// The number of poll intervals between two reads of a table. A statement costs TiDB several times what it costs MySQL.
-const PERIODS: [(&str, u32); 7] = [
-    ("status", 3),
-    ("statements_summary", 3),
-    ("database_errors", 3),
-    ("deadlocks", 6),
-    ("memory_usage", 6),
-    ("config", 12),
-    ("table_sizes", 60),
-];
-
-/// The maximum age of TiDB's own status variables, in poll intervals.
-const STATUS_INTERVALS: u32 = 12;
-
 const LAST_WINDOW: &str = "statements_summary_history";
-
-/// The number of poll intervals between reads of [`LAST_WINDOW`] while no new summary window has ended.
-const UNCHANGED_WINDOW_INTERVALS: u32 = 360;
 
 /// The state that is kept between polls of one server.
 #[derive(Debug)]
@@ -66,6 +52,7 @@ pub(super) struct Tidb {
     spec: SourceSpec,
     context: Context,
     slow: SlowLog,
+    catalog: Catalog,
     jobs: Jobs,
     locks: Locks,
     storage: Storage,
@@ -114,13 +101,13 @@ impl Run {
 
 impl Tidb {
     pub(super) fn new(spec: &SourceSpec, program: &Program, context: Context) -> Self {
-        let (slow, jobs, locks) = (SlowLog::new(spec, program), Jobs::new(spec), Locks::default());
         Self {
             spec: spec.clone(),
             context,
-            slow,
-            jobs,
-            locks,
+            slow: SlowLog::new(spec, program),
+            catalog: Catalog::default(),
+            jobs: Jobs::default(),
+            locks: Locks::default(),
             storage: Storage::default(),
             status: GlobalStatus::default(),
             check_before: None,
@@ -134,17 +121,16 @@ impl Tidb {
     }
 
     /// Orders a poll's tables. The load in `status` is derived from the statements, so it follows them.
-    pub(super) fn begin_poll(&mut self, tables: &mut [&'static str], reading: &mut Reading) {
+    pub(super) fn begin_poll(&mut self, tables: &mut [&'static str]) {
         tables.sort_by_key(|table| (!URGENT.contains(table), *table != "statements_summary"));
         self.check_before = tables.iter().find(|table| !URGENT.contains(table)).or(tables.first()).copied();
-        self.add_start_time(reading);
     }
 
     /// Tells the runtime when each table is due again.
     pub(super) fn end_poll(&self) {
-        let mut periods = Vec::from(PERIODS);
+        let mut periods = Vec::from(schedule::TABLES);
         if self.run.window_at_last_read.is_some() && self.run.window_at_last_read == self.run.summary.open_window() {
-            periods.push((LAST_WINDOW, UNCHANGED_WINDOW_INTERVALS));
+            periods.push((LAST_WINDOW, schedule::UNCHANGED_WINDOW));
         }
         if !self.storage.is_available() {
             // Make the storage-dependent tables due at every poll. Skipping them costs nothing, and they should be read
@@ -154,15 +140,13 @@ impl Tidb {
         self.context.set_periods(periods.into_iter().collect());
     }
 
-    fn add_start_time(&self, reading: &mut Reading) {
-        // Any server may answer for the cluster, so a change of the process is not a restart.
-        if self.context.options().scope != Some(Scope::Cluster) {
-            reading.process.started_at_us = self.run.started_at_us;
-        }
+    /// The last known start time. A new connection cannot read it while the storage is down.
+    pub(super) fn started_at_us(&self) -> Option<i64> {
+        self.run.started_at_us
     }
 
     /// On a new connection, detects an outage of the storage and a restart. TiDB cannot start without its storage.
-    async fn check(&mut self, session: &mut Session, reading: &mut Reading) -> Result<(), Error> {
+    async fn check(&mut self, session: &mut Session) -> Result<(), Error> {
         self.storage.check(&self.spec).await;
         if self.storage.is_available() && session.server.started_at_us.is_none() {
             let variables = self.status.get(&mut session.conn, self.spec.interval).await?;
@@ -171,7 +155,6 @@ impl Tidb {
                 self.run = Run::new(started);
             }
             (session.server.started_at_us, self.run.started_at_us) = (started, started);
-            self.add_start_time(reading);
         }
         Ok(())
     }
@@ -184,7 +167,7 @@ impl Tidb {
         reading: &mut Reading,
     ) -> Result<Option<Vec<Named>>, Error> {
         if self.check_before == Some(table) {
-            self.check(session, reading).await?;
+            self.check(session).await?;
         }
         let Session { conn, server, .. } = session;
         let scope = self.context.options().scope;
@@ -218,7 +201,7 @@ impl Tidb {
             "database_events" => {
                 if scope != Some(Scope::Server) {
                     match self.storage.is_available() {
-                        true => self.jobs.refresh(conn, &self.context).await?,
+                        true => self.jobs.refresh(conn, &self.spec, &self.context).await?,
                         false => reading.missing.push(storage::missing(table)),
                     }
                 }
@@ -234,7 +217,10 @@ impl Tidb {
                     "lock_waits" => {
                         Some(self.locks.waits(conn, &server.user, &self.storage, most, &mut reading.missing).await?)
                     }
-                    "maintenance_progress" => Some(self.jobs.progress(conn, &self.context).await?),
+                    "maintenance_progress" => Some(self.jobs.progress(conn, &self.spec, &self.context).await?),
+                    "table_sizes" | "database_sizes" | "sequence_usage" => {
+                        Some(self.catalog.read(conn, table, &self.spec, &self.context, &mut reading.missing).await?)
+                    }
                     "database_errors" => Some(errors::counts(conn, most).await?),
                     _ => tables::read(conn, &mut self.run.views, schema, &self.spec).await?,
                 };
@@ -257,7 +243,7 @@ impl Tidb {
         let mut variables = status::variables(conn, status::CONNECTIONS).await?;
         variables.extend(self.run.summary.take_load());
         match self.storage.is_available() {
-            true => variables.extend(self.status.get(conn, self.spec.period(STATUS_INTERVALS)).await?),
+            true => variables.extend(self.status.get(conn, self.spec.period(schedule::GLOBAL_STATUS)).await?),
             false => reading.missing.push(storage::missing("status")),
         }
         reading.tables.push(self.run.counters.table(variables));

@@ -22,38 +22,47 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Default)]
 pub(super) struct Storage {
-    is_available: bool,
-    /// Whether a poll has already waited for this outage to end.
-    has_waited: bool,
+    state: State,
     probe: Option<AbortOnDropHandle<bool>>,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+enum State {
+    #[default]
+    Untested,
+    Available,
+    /// A probe has hung or failed.
+    Down,
 }
 
 impl Storage {
     pub(super) fn is_available(&self) -> bool {
-        self.is_available
+        self.state == State::Available
     }
 
-    /// Whether a probe has hung or failed. Before the first probe, the storage is neither available nor down.
     pub(super) fn is_down(&self) -> bool {
-        self.has_waited
+        self.state == State::Down
     }
 
     pub(super) fn connection_lost(&mut self) {
-        self.is_available = false;
+        if self.is_available() {
+            self.state = State::Untested;
+        }
     }
 
     /// Starts or collects a probe, unless the storage is known to be available.
     pub(super) async fn check(&mut self, spec: &SourceSpec) {
-        if self.is_available {
-            return;
-        }
+        let wait = match self.state {
+            State::Available => return,
+            // The runtime pauses a table whose read takes a quarter of the timeout and then fails.
+            State::Untested => spec.timeout / 5,
+            State::Down => Duration::ZERO,
+        };
+        self.state = State::Down;
         let probe = self.probe.get_or_insert_with(|| AbortOnDropHandle::new(tokio::spawn(responds(spec.clone()))));
-        // Wait only a fifth of the timeout, because the runtime pauses a table whose read takes a quarter of the
-        // timeout and then fails.
-        let wait = if std::mem::replace(&mut self.has_waited, true) { Duration::ZERO } else { spec.timeout / 5 };
         if let Ok(result) = timeout(wait, probe).await {
-            let is_available = result.is_ok_and(|responded| responded);
-            *self = Self { is_available, has_waited: !is_available, probe: None };
+            let state = if result.is_ok_and(|responded| responded) { State::Available } else { State::Down };
+            *self = Self { state, probe: None };
         }
     }
 }
@@ -70,5 +79,5 @@ async fn responds(spec: SourceSpec) -> bool {
 }
 
 pub(super) fn missing(table: &'static str) -> Missing {
-    Missing::new(table, "TiDB is waiting for TiKV or PD", "check those servers")
+    Missing::new(table, "TiDB is overloaded, or waiting for TiKV or PD", "check those servers")
 }

@@ -6,8 +6,8 @@ use mysql_async::{Conn, Error};
 use unum_proto::schemas::PublishedTable;
 
 use super::views::{Views, is_published};
+use crate::sources::mysql::queries;
 use crate::sources::mysql::session::rows;
-use crate::sources::mysql::{queries, sequences, workload};
 use crate::sources::rows::{Named, text};
 use crate::sources::spec::SourceSpec;
 
@@ -15,7 +15,7 @@ use crate::sources::spec::SourceSpec;
 const INDEXES_MAX: usize = 200_000;
 
 /// TiDB compares these names case-sensitively, and spells some in upper case.
-const IS_USER_SCHEMA: &str =
+pub(super) const IS_USER_SCHEMA: &str =
     "LOWER(TABLE_SCHEMA) NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', 'metrics_schema')";
 
 /// A filter for the last summary window that has ended. The history table also includes the current window.
@@ -53,9 +53,6 @@ pub(super) async fn read(
                 view(conn, views, "TIDB_INDEX_USAGE", table, &format!("WHERE {IS_USER_SCHEMA} {limit}")).await?;
             with_definitions(conn, usage).await?
         }
-        "table_sizes" => rows(conn, &format!("{} {limit}", queries::TABLE_SIZES)).await?,
-        "database_sizes" => rows(conn, &workload::database_sizes(most)).await?,
-        "sequence_usage" => sequences::auto_increments(conn).await?,
         "client_errors" => {
             let mut errors = Vec::new();
             for (scope, name) in [
