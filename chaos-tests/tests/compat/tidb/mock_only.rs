@@ -118,9 +118,9 @@ async fn many_tables_are_read_in_turns_and_reported_as_partial_until_then() -> a
          FROM n, TABLES WHERE TABLE_NAME = 'orders'",
         )
         .await?;
-    let source = sql_source(&server, "exclude_databases = ['skip*']\ntimeout = '60s'");
+    let source = sql_source(&server, "exclude_databases = ['skip*']\ntimeout = '60s'").replace("500ms", "2s");
     let monitor = Monitor::start(&format!("type = 'tidb'\nid = 'a'\n{source}")).await?;
-    monitor.expect("SELECT state FROM cluster_sources WHERE message LIKE '%54 of 554 tables%'", "partial").await;
+    monitor.expect("SELECT state FROM cluster_sources WHERE message LIKE '%not been read yet%'", "partial").await;
     monitor.expect("SELECT schema_name FROM cluster_database_sizes", "app").await;
     // The recorded table has 120,000 bytes.
     monitor.expect("SELECT total_bytes FROM cluster_database_sizes WHERE schema_name <> 'app'", "66000000").await;
@@ -128,6 +128,16 @@ async fn many_tables_are_read_in_turns_and_reported_as_partial_until_then() -> a
     let log = server.process.log();
     let sizes = log.lines().filter(|line| line.contains("AS data_bytes"));
     assert_eq!(sizes.filter_map(|line| line.split(' ').next()?.parse::<u32>().ok()).max(), Some(100));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn known_auto_increment_headroom_is_kept_when_the_server_forgets_it() -> anyhow::Result<()> {
+    let Some(server) = Server::mock().await? else { return Ok(()) };
+    let monitor = Monitor::of(&server, "").await?;
+    server.run("UPDATE TABLES SET AUTO_INCREMENT = 1;; UPDATE COLUMNS SET DATA_TYPE = 'smallint'").await?;
+    // The recorded table has used 120 values.
+    monitor.expect("SELECT 32767 - remaining FROM cluster_sequence_usage", "120").await;
     Ok(())
 }
 

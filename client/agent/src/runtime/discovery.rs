@@ -24,6 +24,9 @@ const LIST_INTERVALS: u32 = 6;
 /// about a megabyte of metrics.
 const STATUS_INTERVALS: u32 = 3;
 
+/// The same for TiDB servers, whose SQL source already detects a failure.
+const TIDB_STATUS_INTERVALS: u32 = 6;
+
 /// How long a member is monitored after it was last listed.
 const ABSENCE_MAX: Duration = Duration::from_secs(3600);
 
@@ -103,7 +106,7 @@ fn member_node(cluster: &NodeSpec, status_tls: &Tls, member: &Member) -> NodeSpe
     let spec = SourceSpec {
         url: Some(format!("{scheme}://{}", member.status_address)),
         tls: status_tls.clone(),
-        interval: sql.spec.period(STATUS_INTERVALS),
+        interval: sql.spec.period(if member.kind == Kind::Tidb { TIDB_STATUS_INTERVALS } else { STATUS_INTERVALS }),
         timeout: sql.spec.timeout,
         redact: sql.spec.redact,
         ..SourceSpec::new(member.kind)

@@ -13,7 +13,6 @@ use super::gaps::Gap;
 use super::quoting::identifier;
 use super::session::{APPLICATION, OpenError, Server, Session, error_text};
 use super::{Postgres, queries, workload};
-use crate::sources::metrics::matches;
 use crate::sources::rows::{Named, number, text, text_ref};
 use crate::sources::source::{Missing, Reading};
 
@@ -228,8 +227,7 @@ async fn connected(session: &Session) -> Result<BTreeSet<String>, Error> {
 
 impl Postgres {
     pub(super) fn is_excluded(&self, database: &str) -> bool {
-        PROVIDER_DATABASES.contains(&database)
-            || self.context.options().exclude_databases.iter().any(|pattern| matches(pattern, database))
+        PROVIDER_DATABASES.contains(&database) || self.context.options().excludes(database)
     }
 
     /// The databases that are not excluded.

@@ -4,7 +4,7 @@
 //! therefore asks for a bounded number of tables by name, those with the oldest values first.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use mysql_async::{Conn, Error};
@@ -19,14 +19,16 @@ use crate::sources::rows::{Named, text, text_ref};
 use crate::sources::source::Missing;
 use crate::sources::spec::SourceSpec;
 
+pub(super) const TABLES: [&str; 3] = ["table_sizes", "database_sizes", "sequence_usage"];
+
 const TABLES_PER_QUERY: usize = 100;
-const QUERIES_PER_REFRESH: usize = 5;
+const TABLES_PER_REFRESH: usize = 500;
 
 /// `AUTO_INCREMENT` comes from this server's cache of IDs. It is 1 until this server inserts a row, however many rows
 /// other servers have inserted.
 const DETAILS: &str = "SELECT TABLE_SCHEMA AS schema_name, TABLE_NAME AS table_name, ENGINE AS engine, \
     TABLE_ROWS AS row_count, DATA_LENGTH AS data_bytes, INDEX_LENGTH AS index_bytes, \
-    DATA_LENGTH + INDEX_LENGTH AS total_bytes, NULLIF(AUTO_INCREMENT, 1) AS next \
+    DATA_LENGTH + INDEX_LENGTH AS total_bytes, NULLIF(AUTO_INCREMENT, 1) AS next, TIDB_TABLE_ID AS table_id \
     FROM information_schema.TABLES WHERE TABLE_TYPE = 'BASE TABLE'";
 
 /// A database name and a table name.
@@ -45,8 +47,30 @@ struct Entry {
     row: Option<Named>,
 }
 
+impl Entry {
+    /// Keeps the last known auto-increment value, so that a restart or a change of server does not hide a full column.
+    fn update(&mut self, mut row: Option<Named>, now: Instant) {
+        if let (Some(old), Some(new)) = (&self.row, &mut row)
+            && text_ref(new, "next").is_none()
+            && text_ref(old, "table_id") == text_ref(new, "table_id")
+        {
+            new.push(("next".into(), text(old, "next").into()));
+        }
+        *self = Self { read_at: Some(now), row };
+    }
+}
+
 impl Catalog {
-    /// The rows of `table_sizes`, `database_sizes` or `sequence_usage`.
+    fn is_complete(&self) -> bool {
+        self.tables.values().all(|entry| entry.read_at.is_some())
+    }
+
+    /// The number of poll intervals between two refreshes.
+    pub(super) fn period(&self) -> u32 {
+        if self.is_complete() { schedule::CATALOG } else { schedule::INCOMPLETE_CATALOG }
+    }
+
+    /// The rows of one of [`TABLES`].
     pub(super) async fn read(
         &mut self,
         conn: &mut Conn,
@@ -56,22 +80,25 @@ impl Catalog {
         missing: &mut Vec<Missing>,
     ) -> Result<Vec<Named>, Error> {
         // The three tables are normally due in the same poll, and share one refresh.
-        if spec.is_due(self.refreshed_at, schedule::CATALOG / 2) {
+        if spec.is_due(self.refreshed_at, self.period() / 2) {
             self.refresh(conn, spec, context).await?;
         }
-        let unread = self.tables.values().filter(|entry| entry.read_at.is_none()).count();
-        let oldest = self.tables.values().filter_map(|entry| entry.read_at).min();
-        if unread > 0 {
-            let why = format!("{unread} of {} tables have not been read yet", self.tables.len());
-            missing.push(Missing::new(table, why, "wait, or set exclude_databases"));
-        } else if let Some(oldest) = oldest.filter(|_| oldest < self.refreshed_at) {
-            let why = format!("tables are read in turns, so values are up to {} s old", oldest.elapsed().as_secs());
-            context.unavailable(Missing::new(table, why, "set exclude_databases to shorten that"));
+        if !self.is_complete() {
+            missing.push(Missing::new(table, "some tables have not been read yet", "wait, or set exclude_databases"));
+        }
+        if self.tables.values().any(|entry| entry.read_at < self.refreshed_at) {
+            let why = "tables are read in turns, so some values are older than collected_at";
+            context.unavailable(Missing::new(table, why, "set exclude_databases to read fewer"));
         }
         let known = self.tables.values().filter_map(|entry| entry.row.clone());
         Ok(match table {
             "sequence_usage" => {
-                sequences::with_headroom(known.filter(|row| text_ref(row, "column_name").is_some()).collect())
+                let columns: Vec<_> = known.filter(|row| text_ref(row, "column_name").is_some()).collect();
+                if columns.iter().any(|column| text_ref(column, "next").is_none()) {
+                    let why = "this server knows the headroom only of tables into which it has inserted";
+                    context.unavailable(Missing::new(table, why, ""));
+                }
+                sequences::with_headroom(columns)
             }
             "database_sizes" => largest_first(self.database_sizes()),
             _ => largest_first(known.collect()),
@@ -103,10 +130,13 @@ impl Catalog {
         names.retain(|[database, _]| !context.options().excludes(database));
         self.tables = names.iter().map(|name| (name.clone(), self.tables.remove(name).unwrap_or_default())).collect();
         names.sort_by_cached_key(|name| (self.tables[name].read_at, name.clone()));
-        for batch in names.chunks(TABLES_PER_QUERY).take(QUERIES_PER_REFRESH) {
+        names.truncate(TABLES_PER_REFRESH);
+        let batches: Vec<_> =
+            names.chunk_by(|a, b| a[0] == b[0]).flat_map(|same| same.chunks(TABLES_PER_QUERY)).collect();
+        for batch in batches {
             let mut found = details(conn, batch).await?;
             for name in batch {
-                self.tables.insert(name.clone(), Entry { read_at: Some(began), row: found.remove(name) });
+                self.tables.entry(name.clone()).or_default().update(found.remove(name), began);
             }
             if began.elapsed() > spec.timeout / 4 {
                 break;
@@ -117,13 +147,10 @@ impl Catalog {
     }
 }
 
-/// Each table's sizes, joined with its auto-increment column if it has one.
+/// Each table's sizes, joined with its auto-increment column if it has one. The tables are in one database.
 async fn details(conn: &mut Conn, names: &[Name]) -> Result<BTreeMap<Name, Named>, Error> {
-    let [databases, tables] = [0, 1].map(|part| {
-        let distinct: BTreeSet<_> = names.iter().map(|name| literal(&name[part])).collect();
-        Vec::from_iter(distinct).join(", ")
-    });
-    let filter = format!("TABLE_SCHEMA IN ({databases}) AND TABLE_NAME IN ({tables})");
+    let tables: Vec<_> = names.iter().map(|[_, table]| literal(table)).collect();
+    let filter = format!("TABLE_SCHEMA = {} AND TABLE_NAME IN ({})", literal(&names[0][0]), tables.join(", "));
     let mut found = rows(conn, &format!("{DETAILS} AND {filter}")).await?;
     join(conn, &mut found, &TABLE_KEY, &format!("{} AND {filter}", sequences::auto_increment_columns())).await?;
     Ok(found.into_iter().map(|row| (name_of(&row), row)).collect())

@@ -32,9 +32,30 @@ static DDL: LazyLock<Regex> = LazyLock::new(|| {
 pub(super) struct Locks {
     /// The ID and digest of each session that waited for a metadata lock at the last poll.
     metadata_waiters: BTreeSet<[Option<String>; 2]>,
+    excluded: Excluded,
+}
+
+/// The kinds of wait that this poll's earlier tables have ruled out.
+#[derive(Debug, Default)]
+struct Excluded {
+    row_waits: bool,
+    metadata_waits: bool,
 }
 
 impl Locks {
+    pub(super) fn begin_poll(&mut self) {
+        self.excluded = Excluded::default();
+    }
+
+    /// Notes whether the complete `rows` of another table rule out a kind of wait, which can save a query.
+    pub(super) fn observe(&mut self, table: &str, rows: &[Named]) {
+        match table {
+            "processlist" => self.excluded.metadata_waits = !rows.iter().any(|row| is_ddl(row, "info")),
+            "transactions" => self.excluded.row_waits = !rows.iter().any(is_waiting),
+            _ => {}
+        }
+    }
+
     pub(super) async fn active_sessions(&self, conn: &mut Conn) -> Result<Vec<Named>, Error> {
         let sql = format!(
             "SELECT ID, DB AS schema_name, USER, HOST AS client, NULLIF(DIGEST, '') AS digest, \
@@ -73,6 +94,9 @@ impl Locks {
         missing: &mut Vec<Missing>,
     ) -> Result<Vec<Named>, Error> {
         self.metadata_waiters.clear();
+        if self.excluded.row_waits && self.excluded.metadata_waits {
+            return Ok(Vec::new());
+        }
         let sql = format!(
             "SELECT p.ID AS waiting_id, t.ID AS waiting_transaction, p.DIGEST AS digest, t.STATE AS state, \
              LEFT(p.INFO, {TEXT_CHARS}) AS waiting_query, p.TIME AS running_s, \
@@ -80,9 +104,8 @@ impl Locks {
              FROM information_schema.PROCESSLIST p LEFT JOIN information_schema.TIDB_TRX t ON t.SESSION_ID = p.ID \
              WHERE p.{IS_ACTIVE} AND (t.STATE = 'LockWaiting' OR p.TIME > 0) ORDER BY p.TIME DESC LIMIT {most}"
         );
-        let is_waiting = |session: &Named| text_ref(session, "state") == Some("LockWaiting");
         let (waiters, mut ddl): (Vec<_>, Vec<_>) = rows(conn, &sql).await?.into_iter().partition(is_waiting);
-        ddl.retain(|session| text_ref(session, "waiting_query").is_some_and(|query| DDL.is_match(query)));
+        ddl.retain(|session| is_ddl(session, "waiting_query"));
 
         if storage.is_down() && !(waiters.is_empty() && ddl.is_empty()) {
             missing.push(storage::missing(TABLE));
@@ -107,6 +130,14 @@ impl Locks {
         }
         Ok(waits)
     }
+}
+
+fn is_waiting(transaction: &Named) -> bool {
+    text_ref(transaction, "state") == Some("LockWaiting")
+}
+
+fn is_ddl(session: &Named, column: &str) -> bool {
+    text_ref(session, column).is_some_and(|query| DDL.is_match(query))
 }
 
 /// The numbers in a column, as an SQL list; none if it is empty.

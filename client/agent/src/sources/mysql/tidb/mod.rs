@@ -122,6 +122,7 @@ impl Tidb {
 
     /// Orders a poll's tables. The load in `status` is derived from the statements, so it follows them.
     pub(super) fn begin_poll(&mut self, tables: &mut [&'static str]) {
+        self.locks.begin_poll();
         tables.sort_by_key(|table| (!URGENT.contains(table), *table != "statements_summary"));
         self.check_before = tables.iter().find(|table| !URGENT.contains(table)).or(tables.first()).copied();
     }
@@ -129,6 +130,7 @@ impl Tidb {
     /// Tells the runtime when each table is due again.
     pub(super) fn end_poll(&self) {
         let mut periods = Vec::from(schedule::TABLES);
+        periods.extend(catalog::TABLES.map(|table| (table, self.catalog.period())));
         if self.run.window_at_last_read.is_some() && self.run.window_at_last_read == self.run.summary.open_window() {
             periods.push((LAST_WINDOW, schedule::UNCHANGED_WINDOW));
         }
@@ -218,12 +220,15 @@ impl Tidb {
                         Some(self.locks.waits(conn, &server.user, &self.storage, most, &mut reading.missing).await?)
                     }
                     "maintenance_progress" => Some(self.jobs.progress(conn, &self.spec, &self.context).await?),
-                    "table_sizes" | "database_sizes" | "sequence_usage" => {
+                    _ if catalog::TABLES.contains(&table) => {
                         Some(self.catalog.read(conn, table, &self.spec, &self.context, &mut reading.missing).await?)
                     }
                     "database_errors" => Some(errors::counts(conn, most).await?),
                     _ => tables::read(conn, &mut self.run.views, schema, &self.spec).await?,
                 };
+                if let Some(complete) = found.as_ref().filter(|rows| rows.len() < most) {
+                    self.locks.observe(table, complete);
+                }
                 if table == LAST_WINDOW {
                     self.run.window_at_last_read = self.run.summary.open_window();
                 }

@@ -1,22 +1,26 @@
 //! How often TiDB's data is read, in poll intervals. A statement costs TiDB several times what it costs MySQL.
 
 /// The tables whose period differs from that of other engines.
-pub(super) const TABLES: [(&str, u32); 9] = [
+pub(super) const TABLES: [(&str, u32); 8] = [
+    // TiDB searches its statement summary for each row's text. `transactions` is read at every poll.
+    ("tidb_trx", 3),
+    ("slow_query", 3),
     ("status", 3),
     ("statements_summary", 3),
     ("database_errors", 3),
     ("deadlocks", 6),
     ("memory_usage", 6),
     ("config", 12),
-    ("table_sizes", CATALOG),
-    ("database_sizes", CATALOG),
-    ("sequence_usage", CATALOG),
 ];
 
+/// Sizes and auto-increments.
 pub(super) const CATALOG: u32 = 60;
 
-/// TiDB's own status variables.
-pub(super) const GLOBAL_STATUS: u32 = 12;
+/// Replaces [`CATALOG`] until each table has been read once.
+pub(super) const INCOMPLETE_CATALOG: u32 = 6;
+
+/// TiDB's own status variables. The GC safe point among them advances every ten minutes by default.
+pub(super) const GLOBAL_STATUS: u32 = 60;
 
 /// `statements_summary_history`, while no new summary window has ended.
 pub(super) const UNCHANGED_WINDOW: u32 = 360;
