@@ -59,16 +59,12 @@ def test_missing_certs_names_the_argument(endpoint):
         unum_client.Client(endpoint).query("SELECT 1")
 
 
-def test_wrong_row_access_names_the_right_one(client):
-    for rows in client.query("SELECT 1 AS n"), next(client.watch("SELECT 1 AS n")):
-        with pytest.raises(KeyError) as missing:
-            rows[0][0]
-        assert "['n']" in missing.value.__notes__[0]
-        with pytest.raises(AttributeError, match="a row is a dict"):
-            _ = rows[0].n
-
-
-def test_ambiguous_push_warns_at_the_call(client):
-    with pytest.warns(unum_client.errors.Warning, match="no-header") as caught:
-        client.push("app/usage", "headless", "mail,12\nbilling,3\n")
+def test_query_warns_at_the_call(client):
+    with pytest.warns(unum_client.errors.Warning, match="POWER") as caught:
+        client.query("SELECT 1024^3")
     assert caught[0].filename == __file__
+
+
+def test_ambiguous_push_logs_a_warning(client, caplog):
+    client.push("app/usage", "headless", "mail,12\nbilling,3\n")
+    assert "no-header" in caplog.text

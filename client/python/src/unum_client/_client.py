@@ -1,6 +1,8 @@
 """The client: queries, pushes and watches."""
 
 import math
+import inspect
+import logging
 import os
 import re
 import ssl
@@ -13,7 +15,7 @@ from urllib.parse import urlencode
 
 from ._transport import Attempts, Transport, read_json
 from ._usage import AttributeHint, example
-from ._values import Column, ResultRow, Row, decode_columns, decode_rows, encode, encode_rows
+from ._values import Column, Row, decode_columns, decode_rows, encode, encode_rows
 from ._watch import Batch, Follower
 from .errors import Error, InterfaceError, ProgrammingError, Warning
 
@@ -113,7 +115,7 @@ class Client(AttributeHint):
                 attempts.failed(error)
             else:
                 columns = decode_columns(result["columns"])
-                rows = decode_rows(columns, [ResultRow(row) for row in result["rows"]])
+                rows = decode_rows(columns, result["rows"])
                 _warn(result["warnings"])
                 return Result(columns, rows, result["revision"], result["replica"], result["warnings"])
 
@@ -156,7 +158,9 @@ class Client(AttributeHint):
             except Error as error:
                 attempts.failed(error)
             else:
-                _warn(ack["warnings"])
+                # `warnings.warn` can raise, which would make a committed push look as if it had failed.
+                for message in ack["warnings"]:
+                    logging.getLogger("unum_client").warning("%s", message)
                 return Ack(ack["revision"], ack["rows"], ack["duplicate"], ack["notes"], ack["warnings"])
 
     @example('for batch in client.watch("SELECT * FROM nodes", interval=5): print(batch.rows)')
@@ -195,9 +199,12 @@ class Client(AttributeHint):
 
 
 def _warn(messages: Iterable[str]) -> None:
+    """Issues warnings that point at the first caller outside this package."""
+    level, frame = 1, inspect.currentframe()
+    while frame and frame.f_globals.get("__package__") == __package__:
+        level, frame = level + 1, frame.f_back
     for message in messages:
-        # Skips this function, the client's method and its decorator.
-        warnings.warn(message, Warning, stacklevel=4)
+        warnings.warn(message, Warning, stacklevel=level)
 
 
 def _check_statement(sql: object, parameters: object) -> None:

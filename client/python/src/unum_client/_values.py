@@ -6,23 +6,11 @@ import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
-from typing import Any, NamedTuple, NoReturn
+from typing import Any, NamedTuple
 
-from ._usage import AttributeHint
 from .errors import DataError
 
 Row = dict[str, Any]
-
-
-class ResultRow(Row, AttributeHint):
-    """A dict whose failed lookups list the columns."""
-
-    _hint = 'a row is a dict, so write row["name"]'
-
-    def __missing__(self, key: object) -> NoReturn:
-        error = KeyError(key)
-        error.add_note(f"the row has no such column; use one of the names {list(self)}, or name a column with AS")
-        raise error
 
 
 class Column(NamedTuple):

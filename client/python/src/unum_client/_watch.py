@@ -8,7 +8,7 @@ from typing import Any
 
 from ._transport import NoResponseError, error_of
 from ._usage import AttributeHint, example
-from ._values import Column, ResultRow, Row, decode_columns, decode_rows
+from ._values import Column, Row, decode_columns, decode_rows
 
 SCHEMA_CHANGED = 1412
 
@@ -76,4 +76,4 @@ class Follower:
         return Batch(list(self._columns), rows, listed, data["revision"], data["warnings"])
 
     def _row(self, values: tuple[object, ...]) -> Row:
-        return ResultRow((column.name, value) for column, value in zip(self._columns, values, strict=True))
+        return {column.name: value for column, value in zip(self._columns, values, strict=True)}
