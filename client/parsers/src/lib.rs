@@ -131,7 +131,7 @@ impl Reading {
         };
         let format = self.fill(file, bytes, options, &mut sheet).map_err(|error| classify(&sheet, error))?;
         if let Some(declared) = &self.columns {
-            declared.check_reserved(&name)?;
+            sheet.report.warnings.extend(declared.reserved_name_warning(&name));
             sheet.adopt_names(&declared.0);
         } else {
             if sheet.columns.is_empty() && sheet.rows() == 0 {

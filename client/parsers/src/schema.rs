@@ -22,15 +22,13 @@ pub struct Columns(pub Vec<Column>);
 const LEGAL: &str = "use BOOL, BIGINT, BIGINT UNSIGNED, DOUBLE, TEXT, BLOB or TIMESTAMP";
 
 impl Columns {
-    /// Rejects the column names that no push to `table` may use.
-    pub(super) fn check_reserved(&self, table: &TableName) -> Result<(), Invalid> {
-        match self.0.iter().map(|column| column.name.as_str()).find(|name| PROVENANCE_COLUMNS.contains(name)) {
-            Some(name) if table.as_str() != "node_info" => Err(Invalid::new(
-                format!("the column name {name} is reserved, because Unum adds that column to every row"),
-                format!("call it {name}_ in the schema; the input can stay as it is"),
-            )),
-            _ => Ok(()),
-        }
+    /// Explains a column name for which a push to `table` will be refused.
+    pub(super) fn reserved_name_warning(&self, table: &TableName) -> Option<String> {
+        let name = self.0.iter().map(|column| column.name.as_str()).find(|name| PROVENANCE_COLUMNS.contains(name))?;
+        (table.as_str() != "node_info").then(|| format!(
+            "the column name {name} is reserved, because Unum adds that column to every row; call it {name}_ in the \
+             schema, and leave the input as it is"
+        ))
     }
 }
 

@@ -124,8 +124,8 @@ impl StoreKey {
             (None, Some(_)) if !is_new => Err(refused(
                 dir,
                 "it has no store-key file: either it was created without --key-file, or the file is lost and the data \
-                 is unreadable; encryption can only be enabled on a new directory, so omit --key-file, and to encrypt \
-                 the data, replace this replica with a new one (docs/CLUSTERING.md#replace-a-failed-replica)",
+                 is unreadable; if it was never encrypted, omit --key-file; encryption can only be enabled on a new \
+                 directory, so otherwise replace this replica with a new one (docs/CLUSTERING.md#replace-a-failed-replica)",
             )),
             (None, Some(key_file)) => {
                 let drawn = Self::drawn();

@@ -92,6 +92,8 @@ async fn plausible_queries_get_no_hint() {
         "SELECT COUNT(*) FROM nodes WHERE node_type LIKE 'tikv'",
         "SELECT 86400 / 60 / 60, 5 ^ 1 FROM nodes WHERE DATE(received_at) = '2001-02-03'",
         "SHOW TABLES LIKE 'orders'",
+        "SELECT MAX(LENGTH(id) - LENGTH(id)) FROM nodes WHERE node_type LIKE 'tikv'",
+        "SELECT * FROM nodes WHERE id ILIKE 'root' OR id LIKE '%[ERROR]%' OR version = '2026-03-01'",
         "SELECT \"total\", COUNT(*) FROM nodes",
         "SELECT * FROM inspection.findings WHERE node_id = 'tikv_9'",
         "SELECT * FROM cluster_config WHERE value = '80%' OR value = '*' OR value = '%'",

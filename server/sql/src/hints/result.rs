@@ -21,7 +21,7 @@ pub(crate) struct ResultHints {
     /// The plan's only scan. It holds the catalog state.
     scan: Option<TableScan>,
     is_newly_planned: bool,
-    /// Whether the plan aggregates without GROUP BY, and so returns a row even if nothing matches.
+    /// Whether the plan counts without GROUP BY, and so returns a row even if nothing matches.
     is_total: bool,
 }
 
@@ -30,7 +30,9 @@ impl ResultHints {
     pub(crate) fn new(select: Option<&Select>, mut bound: &Arc<dyn ExecutionPlan>) -> Self {
         let mut is_total = false;
         while let [input] = bound.children()[..] {
-            is_total |= bound.downcast_ref::<AggregateExec>().is_some_and(|total| total.group_expr().is_empty());
+            is_total |= bound.downcast_ref::<AggregateExec>().is_some_and(|total| {
+                total.group_expr().is_empty() && total.aggr_expr().iter().any(|call| call.fun().name() == "count")
+            });
             bound = input;
         }
         let scan = bound.downcast_ref::<TableScan>().cloned();

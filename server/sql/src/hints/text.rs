@@ -81,14 +81,16 @@ fn condition(words: &Words<'_>, at: usize) -> Option<&'static str> {
             "= does not expand wildcards; for a pattern, use LIKE with %"
         }
         "LIKE" if text.contains('*') && !text.contains('%') => "* is not a wildcard in LIKE; use % for any text",
-        "LIKE" if text.contains('[') && text.contains(']') => "LIKE has no [character classes]; for those, use REGEXP",
-        "LIKE" | "ILIKE" if !text.is_empty() && !text.contains(['%', '_']) && !reads_metadata() => {
+        "LIKE" if ["a-z]", "A-Z]", "0-9]"].iter().any(|range| text.contains(range)) => {
+            "LIKE has no [character classes]; for those, use REGEXP"
+        }
+        "LIKE" if left != "NOT" && !text.is_empty() && !text.contains(['%', '_']) && !reads_metadata() => {
             "LIKE without % matches only the whole value; to find a part, write LIKE '%text%'"
         }
         "REGEXP" | "RLIKE" if text.starts_with('%') || text.ends_with('%') => {
             "% is not a wildcard in REGEXP; use .* or LIKE"
         }
-        "=" if left != ")" && is_day() => {
+        "=" if (left.ends_with("_AT") || left.ends_with("TIME")) && is_day() => {
             "a time equals a date only at midnight; for the whole day, compare DATE(column)"
         }
         "=" if words.matches(at + 1, "<string> AND _ = <string>")

@@ -63,7 +63,7 @@ pub(super) fn check_operator(left: Type, op: Binary, right: &Argument) {
 
 pub(super) fn check_conditions(operator: Operator, operands: &[Argument]) {
     if matches!(operator, Operator::Truth | Operator::And | Operator::Or)
-        && operands.iter().any(|operand| operand.data_type == Type::Text)
+        && operands.iter().filter_map(text).any(|text| !leading_number(text).1)
     {
         let warning = "a string used as a condition is read as a number; write a = b or a IN ('x', 'y'), and separate \
                        columns with commas";
