@@ -1,8 +1,8 @@
 """The client: queries, pushes and watches."""
 
-import math
 import inspect
 import logging
+import math
 import os
 import re
 import ssl
