@@ -69,6 +69,7 @@ async fn queries_with_likely_mistakes_return_a_warning() {
         ("SELECT * FROM nodes WHERE id LIKE '[a-z]%'", "use REGEXP"),
         ("SELECT * FROM nodes WHERE id REGEXP 'ti%'", "use .*"),
         ("SELECT COUNT(*), MAX(ip) FROM nodes WHERE id = 'pd1'", "did you mean 'pd_1'?"),
+        ("SELECT id FROM processlist WHERE time > 900", "cluster_processlist"),
         ("SELECT 1024^3", "POWER"),
         ("SELECT '4MB' * 2", "convert each unit"),
         ("SELECT DATE_FORMAT(NOW(), '%H:%M')", "%i"),

@@ -211,7 +211,6 @@ async fn sessions_can_be_listed_and_killed_while_the_storage_hangs() -> anyhow::
     monitor
         .expect(&format!("SELECT node_id, status FROM cluster_processlist WHERE id = {session}"), &format!("{on_b}|up"))
         .await;
-    // A real statement gives up on its lock while the store is frozen.
     if !pair.b.is_real {
         monitor.expect(&holder, "0|up").await;
         pair.b.run("AFTER 60").await?;

@@ -284,6 +284,9 @@ impl Addition<'_> {
             )));
         }
         let admin_password = variable(ADMIN_PASSWORD_VARIABLE)?.map_or_else(|| prompt(admin), |set| Ok(Some(set)))?;
+        if admin != user && password.is_some() && *password == admin_password {
+            note("warning: the monitoring password, which this host stores, is also the administrator's; use another")?;
+        }
         let login = self.login(spec, admin, admin_password.as_deref())?;
         let accounts = self.explained(spec, accounts(&login, &Options::default(), program)).await?;
         let exists = match within(spec.timeout, accounts.exists(user)).await {

@@ -9,6 +9,11 @@ use unum_sdk::{Address, Change, Error, NodeKey, NodeName, ReplicaId};
 use crate::output::warn;
 use crate::{Connection, print};
 
+/// The remedy for endpoints that belong to different clusters.
+pub(crate) const CONFLICTING_CLUSTERS: &str = "check --endpoints and --cluster-id, and stop the replicas of an obsolete \
+    cluster. Each --single server is its own cluster: to form one, start the others with --join and a new --data-dir \
+    (docs/CLUSTERING.md#add-a-replica)";
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum MemberCommand {
     /// List the replicas with their roles and replication progress.
@@ -175,7 +180,7 @@ pub(crate) async fn status(connection: Connection) -> Result<(), Error> {
         // run `unum init`.
         _ if clusters.is_empty() => Ok(()),
         _ if expected.len() > 1 => Err(Error::OtherCluster(format!(
-            "conflicting cluster IDs {}; check --endpoints and --cluster-id, and stop the replicas of an obsolete cluster",
+            "conflicting cluster IDs {}; {CONFLICTING_CLUSTERS}",
             Vec::from_iter(expected).join(" and "),
         ))),
         _ if !has_leader => Err(Error::Refused(

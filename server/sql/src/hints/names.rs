@@ -138,7 +138,12 @@ pub(crate) fn column(field: &Column, valid: &[Column]) -> String {
     if let Some(near) = suggest::nearest(name, valid.iter().map(|column| column.name.as_str())) {
         return format!("did you mean {near}?");
     }
-    let columns = available_columns(valid);
+    let mut columns = available_columns(valid);
+    if find("labels").is_some() {
+        columns.push_str("; read a label with labels ->> '$.name'");
+    } else if find("node_id").is_some() {
+        columns.push_str("; for a node's label, join nodes and read labels ->> '$.name'");
+    }
     match find("key").or_else(|| find("name")).filter(|_| find("value").is_some()) {
         Some(key) => format!("{columns}; select a setting or counter with WHERE `{}` = '…'", key.name),
         None => columns,

@@ -105,6 +105,7 @@ const QUOTE_VALUE: &str = "write each setting as key = 'value', with the whole v
 /// How a statement starts, a pattern at the position of its syntax error, and the remedy. The first match applies.
 #[rustfmt::skip]
 const CLAUSES: &[(&str, &str, &str)] = &[
+    ("SET CONFIG", "- - DRY|WAIT|CANARY|ROLLOUT|ENFORCE", "write an option as words without dashes, as in DRY RUN or WAIT 30s"),
     ("SET CONFIG", "AND", "separate settings with commas"),
     ("SET CONFIG", "WHERE", BY_CONDITION),
     ("SET CONFIG", "= NULL", "write '' for an empty value, or restore the previous one with ROLLBACK CHANGE id"),

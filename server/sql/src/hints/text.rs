@@ -75,6 +75,9 @@ fn condition(words: &Words<'_>, at: usize) -> Option<&'static str> {
     // Drivers look up exact names with LIKE.
     let reads_metadata = || words.all.iter().any(|word| word == "SHOW" || word == "INFORMATION_SCHEMA");
     Some(match words.get(at) {
+        "PROCESSLIST" if left == "FROM" => {
+            "processlist lists only Unum's own queries; for the databases' sessions, read cluster_processlist"
+        }
         "=" | "<>" if words.get(at + 1) == "NULL" => "a comparison with NULL is never true; use IS NULL or IS NOT NULL",
         "=" if words.matches(at + 1, "~ <string>") => "=~ does not match a pattern; use REGEXP 'pattern'",
         "=" if text.ends_with(['%', '*']) && text.contains(char::is_alphabetic) => {

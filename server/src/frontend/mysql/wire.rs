@@ -65,6 +65,15 @@ impl Wire {
     pub async fn read_greeting(&mut self) -> Result<Vec<u8>, ConnectionError> {
         let mut head = [0; HEAD_BYTES];
         self.stream.read_exact(&mut head).await?;
+        if head[3] != self.number {
+            // The client cannot read a MySQL error. Log only once, because anyone can connect.
+            static WARNED: std::sync::Once = std::sync::Once::new();
+            WARNED.call_once(|| {
+                tracing::warn!(
+                    "a client such as psql or curl used another protocol on the MySQL port; use mysql or `unum sql`"
+                )
+            });
+        }
         let length = length(&head);
         if length > GREETING_BYTES_MAX {
             return Err(ConnectionError::TooLarge(length));

@@ -7,6 +7,7 @@ use super::alarms::{self, CERTIFICATES, DISK, OTHER, PEER_LATENCY, QUORUM};
 use super::report::Check;
 use super::report::Verdict::{Failed, Unknown, Warning};
 use super::survey::{Clock, Survey, unix_time};
+use crate::admin::CONFLICTING_CLUSTERS;
 
 /// The clock skew that triggers a warning, because it makes timestamps misleading.
 const SKEW_WARNING_S: f64 = 1.0;
@@ -103,8 +104,7 @@ fn quorum(survey: &Survey) -> Check {
     if found.is_empty() {
         check.add(Failed, "the cluster is not bootstrapped", "run `unum init` once");
     } else if clusters.len() > 1 {
-        let remedy = "check --endpoints and --cluster-id, and stop the replicas of an obsolete cluster";
-        check.add(Failed, format!("conflicting cluster IDs: {}", list(clusters)), remedy);
+        check.add(Failed, format!("conflicting cluster IDs: {}", list(clusters)), CONFLICTING_CLUSTERS);
     } else if let Err(why) = &survey.read {
         let remedy = format!(
             "start or reconnect replicas until {} of the {voters} voters can reach each other; if they are permanently \
