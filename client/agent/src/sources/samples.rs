@@ -99,6 +99,11 @@ impl Samples {
         self.is_running
     }
 
+    /// Whether a source that uses only one in every `ticks` chances to sample should use this one.
+    pub(super) fn is_due(&self, ticks: u32) -> bool {
+        self.sampled_at.is_none_or(|at| at.elapsed() + SAMPLE_INTERVAL / 2 >= SAMPLE_INTERVAL * ticks)
+    }
+
     /// Marks sampling as failed until [`Self::add`] completes the sample.
     pub(super) fn begin(&mut self) {
         self.is_running = false;

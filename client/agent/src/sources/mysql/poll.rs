@@ -245,6 +245,9 @@ impl Collectors {
     }
 
     pub(super) async fn sample(&mut self, session: &mut Session) -> Result<(), Error> {
+        if session.server.flavor == Flavor::Tidb && self.is_sampling() && !self.samples.is_due(tidb::SAMPLE_TICKS) {
+            return Ok(());
+        }
         self.samples.begin();
         let Session { conn, server, .. } = session;
         let active = match server.flavor {

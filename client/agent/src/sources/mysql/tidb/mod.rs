@@ -26,6 +26,7 @@ use self::catalog::Catalog;
 use self::jobs::Jobs;
 use self::locks::Locks;
 pub(crate) use self::members::{MEMBERS_MAX, Member, members};
+pub(super) use self::schedule::SAMPLE_TICKS;
 use self::settings::Settings;
 pub(super) use self::settings::check_change;
 use self::slow::SlowLog;

@@ -13,6 +13,9 @@ pub(super) const TABLES: [(&str, u32); 8] = [
     ("config", 12),
 ];
 
+/// Session samples, in sampling intervals instead of poll intervals. They are the most frequent statement.
+pub(in crate::sources::mysql) const SAMPLE_TICKS: u32 = 2;
+
 /// Sizes and auto-increments.
 pub(super) const CATALOG: u32 = 60;
 
