@@ -151,6 +151,14 @@ fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
         // Check the environment too, because a boolean flag that its environment variable turned off does not appear on
         // the command line.
         if is_overridden(serve, flag, named) || env(&key).is_some() {
+            if (key == "initial_cluster" || key == "join") && named.get_flag("single") {
+                // Standard error may be closed.
+                let _ = writeln!(
+                    std::io::stderr(),
+                    "warning: --single overrides {key} in the config file, so a new replica forms a cluster of its own; \
+                     to use the file's cluster, omit --single and use a new data directory"
+                );
+            }
             continue;
         }
         let mut text = text_of(value);

@@ -70,6 +70,7 @@ async fn queries_with_likely_mistakes_return_a_warning() {
         ("SELECT * FROM nodes WHERE id REGEXP 'ti%'", "use .*"),
         ("SELECT COUNT(*), MAX(ip) FROM nodes WHERE id = 'pd1'", "did you mean 'pd_1'?"),
         ("SELECT id FROM processlist WHERE time > 900", "cluster_processlist"),
+        ("SELECT * FROM cluster_node_info WHERE collected_at BETWEEN '2001-01-01' AND '2001-01-02'", "sampled_at"),
         ("SELECT 1024^3", "POWER"),
         ("SELECT '4MB' * 2", "convert each unit"),
         ("SELECT DATE_FORMAT(NOW(), '%H:%M')", "%i"),

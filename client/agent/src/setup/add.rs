@@ -24,6 +24,9 @@ use crate::sources::{Kind, Missing, Secret, SourceSpec, accounts};
 const PASSWORD_VARIABLE: &str = "UNUM_DB_PASSWORD";
 const ADMIN_PASSWORD_VARIABLE: &str = "UNUM_ADMIN_PASSWORD";
 
+/// Paths that name an open file of the current process, as the shell's `<(command)` does.
+const DESCRIPTOR_PATHS: [&str; 3] = ["/dev/fd", "/dev/stdin", "/proc/self"];
+
 /// The flags that describe a new database.
 #[derive(Debug, Args)]
 pub struct AddArgs {
@@ -112,6 +115,14 @@ fn path_value(path: &Path) -> Result<Value, Error> {
 impl Addition<'_> {
     async fn run(&self) -> Result<(), Error> {
         let Environment { file, note, program, .. } = self.environment;
+        let is_descriptor = |path: &&PathBuf| DESCRIPTOR_PATHS.iter().any(|prefix| path.starts_with(prefix));
+        if let Some(path) = [&self.args.password_file, &self.args.tls_ca].into_iter().flatten().find(is_descriptor) {
+            return Err(Error::Refused(format!(
+                "{} exists only while this command runs, so the agent could not read it; name a permanent file, or pass \
+                 a password in {PASSWORD_VARIABLE}",
+                path.display()
+            )));
+        }
         let id = self.id()?;
         let requested = self.section(&self.node_type(""), &id, self.args.password_file.as_deref())?;
         let requested = File::parse(requested.as_bytes()).map_err(Error::Refused)?.nodes.remove(0);

@@ -121,11 +121,11 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         _ if why.starts_with("the file ") => {
             "specify the path of a file that contains the password and that the agent's user can read"
         }
-        _ if has(&["(os error 2)"])
+        _ if has(&["(os error 2)", "(os error 20)"])
             && spec.tls.ca.is_none()
             && url.as_ref().is_some_and(|url| tcp_address(spec.kind, url).is_none()) =>
         {
-            "check that the server is running, and the path of its socket (for PostgreSQL, the directory and the port)"
+            "check that the server is running, and the path of its socket (for PostgreSQL, only the directory, and the port)"
         }
         Kind::Redis if is_rejected_login(&why) && url.is_some_and(|url| url.username().is_empty()) => {
             "check the password; for an ACL user, put its name in the URL, as in redis://unum@HOST:6379"

@@ -42,7 +42,7 @@ const NODES: Layout = Layout {
 const WAITS: Layout = Layout {
     id: "waits",
     title: "Database time by wait",
-    note: "Estimated by sampling active sessions once a second. A figure based on few samples is imprecise.",
+    note: "Estimated by sampling active sessions once a second (TiDB: every two). A figure based on few samples is imprecise.",
     columns: &[
         Column::new("wait_class", "Class", Text),
         Column::new("event", "Event", Text),

@@ -109,6 +109,10 @@ fn condition(words: &Words<'_>, at: usize) -> Option<&'static str> {
         "BETWEEN" if is_descending_range(words, at + 1) => {
             "BETWEEN matches nothing if its bounds are reversed; put the earlier time first"
         }
+        "BETWEEN" if left == "COLLECTED_AT" && !words.all.iter().any(|word| word == "HISTORY" || word == "OF") => {
+            "a cluster_ table has only each node's latest rows; for past ones, filter a table such as history.processlist \
+             by sampled_at"
+        }
         "WHERE" | "AND" if words.matches(at + 1, "<string> =|LIKE <string> AND|GROUP|ORDER|LIMIT|<end>") => QUOTED_NAME,
         _ => return None,
     })
