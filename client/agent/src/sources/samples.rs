@@ -15,11 +15,11 @@ use super::redact::{self, Dialect};
 use super::rows::{Named, Rows, host_of, now_us, rounded, short_name, shortened, text, text_ref};
 use super::source::TableSelection;
 
-/// The time between two samples.
+/// The time between two samples, unless a source sets a longer one.
 pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The maximum time credited to a late sample. Activity in the rest of a longer gap is unknown.
-const GAP_MAX: Duration = Duration::from_secs(3);
+/// The maximum number of intervals credited to a late sample. Activity during a longer gap is unknown.
+const GAP_INTERVALS_MAX: u32 = 3;
 
 /// The maximum number of active sessions in one sample.
 pub(super) const SESSIONS_MAX: usize = 10_000;
@@ -88,6 +88,8 @@ pub(super) struct Samples {
     /// The rows of `session_activity`.
     activity: Tally,
     is_running: bool,
+    /// Overrides [`SAMPLE_INTERVAL`].
+    interval: Option<Duration>,
     sampled_at: Option<Instant>,
     /// The total time covered by the samples since the table was last built.
     covered: Duration,
@@ -99,9 +101,18 @@ impl Samples {
         self.is_running
     }
 
-    /// Whether a source that uses only one in every `ticks` chances to sample should use this one.
-    pub(super) fn is_due(&self, ticks: u32) -> bool {
-        self.sampled_at.is_none_or(|at| at.elapsed() + SAMPLE_INTERVAL / 2 >= SAMPLE_INTERVAL * ticks)
+    /// Sets an interval that is a multiple of [`SAMPLE_INTERVAL`], or restores that default.
+    pub(super) fn set_interval(&mut self, interval: Option<Duration>) {
+        self.interval = interval;
+    }
+
+    /// Whether to use this chance to sample. The runtime offers one about every [`SAMPLE_INTERVAL`].
+    pub(super) fn is_due(&self, now: Instant) -> bool {
+        !self.is_running
+            || self
+                .sampled_at
+                .zip(self.interval)
+                .is_none_or(|(at, interval)| now - at + SAMPLE_INTERVAL / 2 >= interval)
     }
 
     /// Marks sampling as failed until [`Self::add`] completes the sample.
@@ -113,7 +124,8 @@ impl Samples {
     pub(super) fn add(&mut self, sessions: &[Named], dialect: Dialect, rows_max: usize, now: Instant) {
         self.is_running = true;
         let gap = self.sampled_at.replace(now).map(|at| now - at);
-        let weight = gap.filter(|gap| *gap <= GAP_MAX).unwrap_or(SAMPLE_INTERVAL);
+        let interval = self.interval.unwrap_or(SAMPLE_INTERVAL);
+        let weight = gap.filter(|gap| *gap <= interval * GAP_INTERVALS_MAX).unwrap_or(interval);
         self.covered += weight;
         self.totals.expire(rows_max, now);
         self.activity.expire(rows_max / 2, now);
@@ -276,6 +288,20 @@ mod tests {
         assert_eq!(rows(&mut samples), [["linked".into(), 6u64.into(), 8.0.into(), 2.0.into()]]);
         samples.add(&[], Dialect::MySql, 10, start + Duration::from_secs(101));
         assert_eq!(rows(&mut samples), [["linked".into(), 6u64.into(), 8.0.into(), 0.0.into()]]);
+    }
+
+    #[test]
+    fn longer_interval_skips_samples_and_credits_each_with_more_time() {
+        let (mut samples, start) = (Samples::default(), Instant::now());
+        samples.set_interval(Some(Duration::from_secs(2)));
+        for (second, is_due) in [(0, true), (1, false), (2, true), (6, true), (100, true)] {
+            let now = start + Duration::from_secs(second);
+            assert_eq!(samples.is_due(now), is_due, "second {second}");
+            if is_due {
+                samples.add(&[session("digest", "a")], Dialect::MySql, 10, now);
+            }
+        }
+        assert_eq!(rows(&mut samples), [["a".into(), 4u64.into(), 10.0.into(), 1.0.into()]]);
     }
 
     #[test]

@@ -86,6 +86,7 @@ impl Collectors {
         let mut reading = Reading { version: Some(server.version.clone()), ..Reading::default() };
         reading.process = self.process(session);
         self.status.expire();
+        self.samples.set_interval((server.flavor == Flavor::Tidb).then_some(tidb::SAMPLE_INTERVAL));
         let last_session_table = wanted.names().iter().rfind(|table| SESSION_TABLES.contains(table));
         let mut session_tables = Vec::new();
         let mut order = wanted.names().to_vec();
@@ -101,7 +102,9 @@ impl Collectors {
                 Err(error) => return Err(error_text(&error)),
             }
             // TiDB reports its start time only during a poll.
-            reading.process = self.process(session);
+            if session.server.started_at_us != server.started_at_us {
+                reading.process = self.process(session);
+            }
             tracing::trace!(table, took = ?began.elapsed(), "read");
             if matches!(*table, "processlist" | "session_samples") && !server.sees_all {
                 let why = "only the monitoring user's own sessions are visible";
@@ -245,7 +248,7 @@ impl Collectors {
     }
 
     pub(super) async fn sample(&mut self, session: &mut Session) -> Result<(), Error> {
-        if session.server.flavor == Flavor::Tidb && self.is_sampling() && !self.samples.is_due(tidb::SAMPLE_TICKS) {
+        if !self.samples.is_due(Instant::now()) {
             return Ok(());
         }
         self.samples.begin();

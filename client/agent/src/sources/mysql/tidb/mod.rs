@@ -26,7 +26,7 @@ use self::catalog::Catalog;
 use self::jobs::Jobs;
 use self::locks::Locks;
 pub(crate) use self::members::{MEMBERS_MAX, Member, members};
-pub(super) use self::schedule::SAMPLE_TICKS;
+pub(super) use self::schedule::SAMPLE_INTERVAL;
 use self::settings::Settings;
 pub(super) use self::settings::check_change;
 use self::slow::SlowLog;
@@ -131,14 +131,15 @@ impl Tidb {
     /// Tells the runtime when each table is due again.
     pub(super) fn end_poll(&self) {
         let mut periods = Vec::from(schedule::TABLES);
-        periods.extend(catalog::TABLES.map(|table| (table, self.catalog.period())));
+        let catalog_period = self.catalog.period();
+        periods.extend(catalog::TABLES.map(|table| (table, catalog_period)));
         if self.run.window_at_last_read.is_some() && self.run.window_at_last_read == self.run.summary.open_window() {
             periods.push((LAST_WINDOW, schedule::UNCHANGED_WINDOW));
         }
         if !self.storage.is_available() {
             // Make the storage-dependent tables due at every poll. Skipping them costs nothing, and they should be read
             // as soon as the storage recovers.
-            periods.extend(storage::TABLES.map(|table| (table, 1)));
+            periods.extend(storage::tables().map(|table| (table, 1)));
         }
         self.context.set_periods(periods.into_iter().collect());
     }
@@ -175,7 +176,7 @@ impl Tidb {
         let Session { conn, server, .. } = session;
         let scope = self.context.options().scope;
         match table {
-            _ if storage::TABLES.contains(&table) && !self.storage.is_available() => {
+            _ if !self.storage.is_available() && storage::tables().any(|name| name == table) => {
                 reading.missing.push(storage::missing(table))
             }
             "config" => {

@@ -1,5 +1,7 @@
 //! How often TiDB's data is read, in poll intervals. A statement costs TiDB several times what it costs MySQL.
 
+use std::time::Duration;
+
 /// The tables whose period differs from that of other engines.
 pub(super) const TABLES: [(&str, u32); 8] = [
     // TiDB searches its statement summary for each row's text. `transactions` is read at every poll.
@@ -13,8 +15,8 @@ pub(super) const TABLES: [(&str, u32); 8] = [
     ("config", 12),
 ];
 
-/// Session samples, in sampling intervals instead of poll intervals. They are the most frequent statement.
-pub(in crate::sources::mysql) const SAMPLE_TICKS: u32 = 2;
+/// The time between session samples, which are the most frequent statement.
+pub(in crate::sources::mysql) const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Sizes and auto-increments.
 pub(super) const CATALOG: u32 = 60;

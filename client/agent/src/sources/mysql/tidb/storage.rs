@@ -8,14 +8,16 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::catalog;
 use super::status::GLOBAL_STATUS;
 use crate::sources::mysql::session::{connect, rows};
 use crate::sources::source::Missing;
 use crate::sources::spec::SourceSpec;
 
 /// The tables that cannot be read without the storage. Some global variables are fetched from it on each access.
-pub(super) const TABLES: [&str; 6] =
-    ["config", "table_sizes", "database_sizes", "sequence_usage", "index_usage", "maintenance_progress"];
+pub(super) fn tables() -> impl Iterator<Item = &'static str> {
+    ["config", "index_usage", "maintenance_progress"].into_iter().chain(catalog::TABLES)
+}
 
 /// The timeout of a storage probe. It is long because each abandoned probe leaves a session on the server.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(300);
