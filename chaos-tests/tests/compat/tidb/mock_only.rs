@@ -132,6 +132,23 @@ async fn many_tables_are_read_in_turns_and_reported_as_partial_until_then() -> a
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn truncated_table_list_is_reported_and_yields_no_database_sizes() -> anyhow::Result<()> {
+    let Some(server) = Server::mock().await? else { return Ok(()) };
+    server
+        .run(
+            "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200000) \
+         INSERT INTO TABLES (TABLE_SCHEMA, TABLE_NAME) SELECT 'skipped', 't' || i FROM n",
+        )
+        .await?;
+    let source = sql_source(&server, "exclude_databases = ['skipped']\ntimeout = '60s'").replace("500ms", "2s");
+    let monitor = Monitor::start(&format!("type = 'tidb'\nid = 'a'\n{source}")).await?;
+    monitor.expect("SELECT state FROM cluster_sources WHERE message LIKE '%only 200000 tables%'", "partial").await;
+    monitor.expect("SELECT total_bytes FROM cluster_table_sizes WHERE table_name = 'orders'", "120000").await;
+    monitor.expect("SELECT COUNT(*) FROM cluster_database_sizes", "0").await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn known_auto_increment_headroom_is_kept_when_the_server_forgets_it() -> anyhow::Result<()> {
     let Some(server) = Server::mock().await? else { return Ok(()) };
     let monitor = Monitor::of(&server, "").await?;

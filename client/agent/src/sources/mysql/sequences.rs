@@ -5,13 +5,16 @@ use mysql_async::{Conn, Error};
 use super::flavor::Flavor;
 use super::gaps::{Parts, grant};
 use super::session::{identifier, named, rows};
-use super::workload::{OBJECTS_MAX, SYSTEM_SCHEMAS, TABLE_KEY, join, tables};
+use super::workload::{OBJECTS_MAX, SYSTEM_SCHEMAS, TABLE_KEY, join, tables, too_many_tables};
 use crate::sources::rows::{Named, number, text_ref};
 
 /// Reads auto-increment columns and sequences, those closest to exhaustion first. Reads at most `most` sequences,
 /// because each needs a query.
 pub(super) async fn read(parts: &mut Parts<'_>, most: usize) -> Result<Vec<Named>, Error> {
     let mut found = auto_increments(parts.conn).await?;
+    if found.len() == OBJECTS_MAX {
+        parts.missing.push(too_many_tables(parts.table));
+    }
     if parts.server.flavor == Flavor::Mariadb {
         found.extend(sequences(parts, most).await?);
     }

@@ -6,6 +6,7 @@ use mysql_async::Conn;
 
 use super::session::rows;
 use crate::sources::rows::{Named, text, text_ref};
+use crate::sources::source::Missing;
 
 /// The maximum number of tables or indexes that one query of the catalog returns.
 pub(super) const OBJECTS_MAX: usize = 200_000;
@@ -61,6 +62,11 @@ pub(super) async fn join(
         row.extend(right.remove(&key_of(row)).unwrap_or_default());
     }
     Ok(())
+}
+
+/// The gap in `table` on a server with more than [`OBJECTS_MAX`] tables.
+pub(super) fn too_many_tables(table: &'static str) -> Missing {
+    Missing::new(table, format!("only {OBJECTS_MAX} tables are read"), "grant the monitoring user fewer databases")
 }
 
 pub(super) const TABLE_KEY: [&str; 2] = ["schema_name", "table_name"];

@@ -14,7 +14,7 @@ use super::tables::IS_USER_SCHEMA;
 use crate::sources::context::Context;
 use crate::sources::mysql::sequences;
 use crate::sources::mysql::session::{integer, literal, named, rows};
-use crate::sources::mysql::workload::{OBJECTS_MAX, TABLE_KEY, join};
+use crate::sources::mysql::workload::{OBJECTS_MAX, TABLE_KEY, join, too_many_tables};
 use crate::sources::rows::{Named, text, text_ref};
 use crate::sources::source::Missing;
 use crate::sources::spec::SourceSpec;
@@ -38,6 +38,8 @@ type Name = [String; 2];
 pub(super) struct Catalog {
     tables: BTreeMap<Name, Entry>,
     refreshed_at: Option<Instant>,
+    /// Whether the server has more than [`OBJECTS_MAX`] tables.
+    is_truncated: bool,
 }
 
 #[derive(Debug, Default)]
@@ -83,6 +85,9 @@ impl Catalog {
         if spec.is_due(self.refreshed_at, self.period() / 2) {
             self.refresh(conn, spec, context).await?;
         }
+        if self.is_truncated {
+            missing.push(too_many_tables(table));
+        }
         if !self.is_complete() {
             missing.push(Missing::new(table, "some tables have not been read yet", "wait, or set exclude_databases"));
         }
@@ -100,6 +105,8 @@ impl Catalog {
                 }
                 sequences::with_headroom(columns)
             }
+            // Any database may have tables that were not listed.
+            "database_sizes" if self.is_truncated => Vec::new(),
             "database_sizes" => largest_first(self.database_sizes()),
             _ => largest_first(known.collect()),
         })
@@ -124,9 +131,11 @@ impl Catalog {
         // TiDB answers from memory if a query mentions only these two columns.
         let sql = format!(
             "SELECT TABLE_SCHEMA AS schema_name, TABLE_NAME AS table_name FROM information_schema.TABLES \
-             WHERE {IS_USER_SCHEMA} LIMIT {OBJECTS_MAX}"
+             WHERE {IS_USER_SCHEMA} LIMIT {}",
+            OBJECTS_MAX + 1
         );
         let mut names: Vec<Name> = rows(conn, &sql).await?.iter().map(name_of).collect();
+        self.is_truncated = names.len() > OBJECTS_MAX;
         names.retain(|[database, _]| !context.options().excludes(database));
         self.tables = names.iter().map(|name| (name.clone(), self.tables.remove(name).unwrap_or_default())).collect();
         names.sort_by_cached_key(|name| (self.tables[name].read_at, name.clone()));
