@@ -21,7 +21,6 @@ use crate::mysql::warnings;
 use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
 use crate::tables::past::Past;
 use crate::tables::read_context::{ReadContext, Reads};
-use crate::tables::stored_views::has_as_of;
 use crate::tables::unum::nodes;
 use crate::{Error, Named};
 
@@ -37,22 +36,11 @@ struct Needed {
 
 impl Needed {
     /// Expands views to their tables, and rejects tables that the sample does not contain.
-    fn of(view: &ReadContext, sample: &Sample, mut open: Vec<(String, String)>) -> Result<Self, Error> {
-        let (mut needed, mut visited) = (Self::default(), BTreeSet::new());
-        while let Some((schema, name)) = open.pop() {
-            if !visited.insert((schema.clone(), name.clone())) {
-                continue;
-            }
-            view.may_read(&schema, &name)?;
-            if let Some(definition) = view.stored_view(&schema, &name) {
-                view.may_see_view(definition)?;
-                if has_as_of(definition) {
-                    let why = format!("view {name} does not support AS OF, because it has its own; remove the clause");
-                    return Err(Error::Invalid(why));
-                }
-                open.extend(definition.reads.iter().map(|read| (read.schema.clone(), read.table.clone())));
-                continue;
-            }
+    fn of(view: &ReadContext, sample: &Sample, named: Vec<(String, String)>) -> Result<Self, Error> {
+        let mut needed = Self::default();
+        let nested =
+            |name: &str| format!("view {name} does not support AS OF, because it has its own; remove the clause");
+        for (schema, name) in view.expand_views(named, nested)? {
             let system = view.system_tables.iter().find(|table| table.schema == schema && table.name == name);
             let (tables, pushed) = match system.map(|table| table.reads) {
                 Some(_) if schema == DEFAULT_SCHEMA && name == nodes::TABLE.name => continue,

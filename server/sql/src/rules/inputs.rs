@@ -16,7 +16,6 @@ use crate::statement::Select;
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema};
 use crate::tables::inspection;
 use crate::tables::read_context::{ReadContext, Reads};
-use crate::tables::stored_views::has_as_of;
 use crate::tables::unum::nodes;
 
 /// System tables that need no privilege and are the same for every reader.
@@ -46,8 +45,8 @@ pub(super) struct Missing<'a> {
 impl Inputs {
     /// Collects the tables that `select` reads. Fails if the reader lacks the privilege to read one of them.
     pub(crate) fn of(view: &ReadContext, session: &SessionState, select: &Select) -> Result<Self, Error> {
-        let mut open = named_tables(session, current_schema(&view.session), &select.statement)?;
-        let (mut inputs, mut visited) = (Self::default(), BTreeSet::new());
+        let named = named_tables(session, current_schema(&view.session), &select.statement)?;
+        let mut inputs = Self::default();
         if first_analysis(&select.statement)?.is_some() {
             inputs.has_analysis = true;
             for table in view.analyzer()?.tables() {
@@ -55,19 +54,9 @@ impl Inputs {
                 inputs.reads.insert((*table).to_owned());
             }
         }
-        while let Some((schema, name)) = open.pop() {
-            if !visited.insert((schema.clone(), name.clone())) {
-                continue;
-            }
-            view.may_read(&schema, &name)?;
-            if let Some(definition) = view.stored_view(&schema, &name) {
-                view.may_see_view(definition)?;
-                if has_as_of(definition) {
-                    let why = format!("a rule cannot read view {name}, because it uses AS OF; use schema history");
-                    return Err(Error::Invalid(why));
-                }
-                open.extend(definition.reads.iter().map(|read| (read.schema.clone(), read.table.clone())));
-            } else if let Some(table) = view.system_tables.iter().find(|own| own.schema == schema && own.name == name) {
+        let as_of = |name: &str| format!("a rule cannot read view {name}, because it uses AS OF; use schema history");
+        for (schema, name) in view.expand_views(named, as_of)? {
+            if let Some(table) = view.system_tables.iter().find(|own| own.schema == schema && own.name == name) {
                 if inspection::has_findings(table) {
                     let why = format!(
                         "a rule cannot read {schema}.{name}, because it would find its own findings; read the \

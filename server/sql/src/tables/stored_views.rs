@@ -11,6 +11,7 @@ use unum_proto::stored;
 
 use super::read_context::{ReadContext, Source, select_columns};
 use super::reader::Reader;
+use crate::Error;
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 use crate::syntax::{Tokens, as_of};
 
@@ -35,6 +36,34 @@ impl ReadContext {
     /// The stored view with this name, whether or not the reader may see it.
     pub(crate) fn stored_view(&self, schema: &str, name: &str) -> Option<&Hashed<stored::View>> {
         (schema == DEFAULT_SCHEMA).then(|| self.state.view(name)).flatten()
+    }
+
+    /// Replaces each stored view among these schema and table names by the tables below it, without duplicates.
+    ///
+    /// # Errors
+    /// Fails if the reader lacks a privilege, or with `as_of_message(name)` if a view has an `AS OF` clause.
+    pub(crate) fn expand_views(
+        &self,
+        mut open: Vec<(String, String)>,
+        as_of_message: fn(&str) -> String,
+    ) -> Result<Vec<(String, String)>, Error> {
+        let (mut tables, mut visited) = (Vec::new(), BTreeSet::new());
+        while let Some((schema, name)) = open.pop() {
+            if !visited.insert((schema.clone(), name.clone())) {
+                continue;
+            }
+            self.may_read(&schema, &name)?;
+            let Some(definition) = self.stored_view(&schema, &name) else {
+                tables.push((schema, name));
+                continue;
+            };
+            self.may_see_view(definition)?;
+            if has_as_of(definition) {
+                return Err(Error::Invalid(as_of_message(&name)));
+            }
+            open.extend(definition.reads.iter().map(|read| (read.schema.clone(), read.table.clone())));
+        }
+        Ok(tables)
     }
 
     /// Returns the read context for planning a view's definition. It hides the columns that were added to the view's
