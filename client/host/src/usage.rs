@@ -144,7 +144,7 @@ pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
             "use --file FILE".to_owned()
         }
         _ if flags.contains(&"password-file") && (previous.is_empty() || typed.contains(':')) => {
-            "pass one URL per command, as in postgres://USER@HOST:PORT".to_owned()
+            "pass one URL per command, as in postgres://USER@HOST:PORT, and its name with --id NAME".to_owned()
         }
         _ if flags.contains(&"config") && typed.contains("://") => {
             "to monitor a database, run `unum database add URL`".to_owned()
