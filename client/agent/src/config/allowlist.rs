@@ -33,7 +33,8 @@ impl SettableKeys {
 
     /// The outcome for a key that may not be set.
     pub(crate) fn refusal(&self, key: &str) -> Option<ConfigOutcome> {
-        let why = || format!("the node's agent does not allow setting {key} (--config-keys)");
+        let remedy = "add it there, or to config_keys in agent.toml, and restart the agent";
+        let why = || format!("the node's agent does not allow setting {key} (--config-keys); {remedy}");
         (!self.has(key)).then(|| ConfigOutcome::Rejected(why()))
     }
 

@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use unum_host::Program;
-use unum_proto::io_error;
 use unum_sdk::{Error, NodeKey};
 
 use super::discovery::Membership;
 use super::manifest::Manifest;
 use super::poll::{self, Abort, Numbered};
-use super::warnings;
+use super::{settings, warnings};
 use crate::setup::remedies;
 use crate::sources::grants::native_client;
 use crate::sources::{Reading, accounts};
@@ -38,38 +37,37 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
             && let Err(why) = membership.refresh(&declared.sources[0].spec).await
         {
             failing += 1;
+            let why = remedies::for_source(&declared.sources[0].spec, why);
             print(&format!("{}/{} discovery: FAILS: {why}", declared.node_type, declared.id))?;
         }
         for node in membership.nodes(declared) {
-            sources.extend(node.numbered(Some(program)).map_err(|why| manifest.error(&why))?);
+            let numbered = node.numbered(Some(program)).map_err(|why| manifest.error(&why))?;
+            sources.extend(numbered.into_iter().zip(node.sources.iter().map(|entry| entry.allow_kill)));
         }
     }
     // Read concurrently, so that the timeouts of hung sources overlap.
-    let readings = join_all(sources.iter().map(read)).await;
+    let readings = join_all(sources.iter().map(|(source, _)| read(source))).await;
     let mut incomplete = Vec::new();
-    for (source, reading) in sources.iter().zip(readings) {
+    for ((source, allow_kill), reading) in sources.iter().zip(readings) {
         let title = format!("{} {} {}", source.node, source.name, source.spec.address());
-        if let Some(path) = &source.spec.config_file
-            && let Err(error) = std::fs::metadata(path)
-        {
-            tracing::warn!(
-                "{title}: cannot use config_file {}: {}",
-                path.display(),
-                io_error::explain_at(path, &error)
-            );
+        if let Err(why) = settings::check_file(source).await {
+            tracing::warn!("{title}: cannot use config_file, which must be the database's own settings file: {why}");
         }
         match reading {
             Err(why) => {
                 failing += 1;
-                incomplete.extend(remedies::is_denied(&why).then_some(source));
+                incomplete.extend(remedies::is_denied(&why).then_some((source, *allow_kill)));
                 print(&format!("{title}: FAILS: {}", remedies::after_probing(&source.spec, why).await))?;
             }
             Ok(reading) => {
                 print(&format!("{title}: {}", reading.version.as_deref().unwrap_or("ok")))?;
                 show(&source.node, &reading, print)?;
-                incomplete.extend((!reading.missing.is_empty()).then_some(source));
+                incomplete.extend((*allow_kill || !reading.missing.is_empty()).then_some((source, *allow_kill)));
                 for missing in source.context.unavailable_data() {
                     print(&format!("  unavailable {missing}"))?;
+                }
+                for warning in warnings::of_reading(&source.spec, source.context.options(), &reading) {
+                    print(&format!("  warning: {warning}"))?;
                 }
                 for pattern in source.mask_settings.unmatched(&reading) {
                     print(&format!("  warning: {pattern:?} in mask_settings matches no setting"))?;
@@ -77,8 +75,8 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
             }
         }
     }
-    for source in incomplete {
-        show_script(source, print).await?;
+    for (source, allow_kill) in incomplete {
+        show_script(source, allow_kill, print).await?;
     }
     match failing {
         0 => Ok(()),
@@ -90,9 +88,10 @@ pub(crate) async fn within<T>(limit: Duration, call: impl Future<Output = Result
     tokio::time::timeout(limit, call).await.map_err(|_| Abort::Timeout(limit).to_string())?
 }
 
-async fn show_script(source: &Numbered, print: Print) -> Result<(), Error> {
+async fn show_script(source: &Numbered, allow_kill: bool, print: Print) -> Result<(), Error> {
     let Some(client) = native_client(source.spec.kind) else { return Ok(()) };
-    let missing = async { accounts(&source.spec, source.context.options(), &source.program)?.missing(false).await };
+    let missing =
+        async { accounts(&source.spec, source.context.options(), &source.program)?.missing(allow_kill).await };
     let script = match within(SCRIPT_TIMEOUT, missing).await {
         Ok(script) => script,
         Err(why) => return print(&format!("{}: cannot list the missing privileges: {why}", source.node)),

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 use unum_host::Program;
-use unum_proto::schemas::evidence::SESSION_ACTIVITY;
+use unum_proto::schemas::evidence::{PLANS, SESSION_ACTIVITY};
 use unum_proto::schemas::workload::SESSION_SAMPLES;
 use unum_sdk::{NodeKey, TableSnapshot};
 
@@ -66,6 +66,11 @@ pub(super) async fn run(source: &Numbered, wanted: &TableSelection) -> Result<Po
             interrupted_at = Some(*table);
         }
         (Err(abort), _) => return Err(abort.to_string()),
+    }
+    for gap in reading.missing.iter_mut().filter(|gap| gap.remedy.is_empty()) {
+        let change =
+            if gap.table == PLANS.name { "remove plans = true" } else { "list only the others in tables = […]" };
+        gap.remedy = format!("to do without this table, {change} in agent.toml");
     }
     let ends = begun.iter().skip(1).map(|(_, at)| *at).chain([Instant::now()]);
     let slow = begun.iter().zip(ends).filter(|((_, start), end)| *end - *start > source.spec.timeout / 4);

@@ -9,6 +9,8 @@ use super::push_loop::ttl_of;
 use super::source_entry::SourceEntry;
 use crate::setup::identity_warnings;
 use crate::sources::Kind::{self, Command, File, Mysql, Pd, Postgres, Prometheus, Redis, Tidb, Tikv};
+use crate::sources::context::Options;
+use crate::sources::{Reading, SourceSpec};
 
 const SERVERS: &[Kind] = &[Mysql, Postgres, Redis, Tidb, Pd, Tikv, Prometheus];
 const METRICS: &[Kind] = &[Tidb, Pd, Tikv, Prometheus];
@@ -51,6 +53,8 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
     let keys: &[(&str, bool, &[Kind])] = &[
         ("url", spec.url.is_some(), SERVERS),
         ("password", spec.password.is_some(), SERVERS),
+        ("tls", spec.tls != Default::default(), SERVERS),
+        ("config_file", spec.config_file.is_some(), &[Mysql, Postgres, Redis, Tidb, Pd, Tikv]),
         ("slow_log", spec.slow_log.is_some(), &[Mysql]),
         ("exclude_databases", !options.exclude_databases.is_empty(), &[Mysql, Postgres]),
         ("allow", spec.allow.is_some(), METRICS),
@@ -68,7 +72,25 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
         format!("a {} source ignores {key}; remove it, or move it to a source of kind {kinds}", spec.kind)
     });
     let mut patterns = spec.allow.iter().flatten().chain(&spec.deny).chain(&options.exclude_databases);
+    let omits = |tables: &[&str]| {
+        spec.tables.as_ref().is_some_and(|named| !named.iter().any(|name| tables.contains(&name.as_str())))
+    };
+    let url = spec.url.as_deref().unwrap_or_default().to_lowercase();
     let others = applicable([
+        (
+            options.error_log.is_some()
+                && omits(&["database_log", "database_errors", "database_events", "statement_plans"]),
+            "error_log is ignored; add database_log to tables",
+        ),
+        (spec.slow_log.is_some() && omits(&["slow_query"]), "slow_log is ignored; add slow_query to tables"),
+        (
+            spec.tls != Default::default() && url.contains("ssl-mode=disabled"),
+            "tls is ignored, so the connection is not encrypted; remove ssl-mode from the url",
+        ),
+        (
+            spec.password.is_some() && url::Url::parse(&url).is_ok_and(|url| url.password().is_some()),
+            "password overrides the one in the url; remove that one",
+        ),
         (spec.rows_max == 0, "rows_max = 0 means no rows, not no limit; raise or omit it"),
         (spec.tables.as_ref().is_some_and(Vec::is_empty), "tables = [] selects no table; omit it for all tables"),
         (
@@ -81,6 +103,30 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
         ),
     ]);
     ignored.chain(others).collect()
+}
+
+/// Warnings about settings that select data, if a reading has none of it and does not say why.
+pub(super) fn of_reading(spec: &SourceSpec, options: &Options, reading: &Reading) -> Vec<String> {
+    let is_empty = |name: &str| {
+        !reading.lacks(name)
+            && reading.tables.iter().any(|table| table.schema.name.as_str() == name && table.rows.is_empty())
+    };
+    applicable([
+        (
+            options.error_log.is_some() && is_empty("database_log"),
+            "error_log has no entries to publish; check that it is the file to which the server now logs errors",
+        ),
+        (
+            spec.slow_log.is_some() && is_empty("slow_query"),
+            "slow_log has no entries; if there were slow queries, check that it is the server's slow_query_log_file, \
+             and that slow_query_log is ON",
+        ),
+        (
+            (spec.allow.is_some() || !spec.deny.is_empty()) && is_empty("metrics"),
+            "allow and deny leave no metrics; a pattern must match a whole name, as in allow = [\"node_*\"]",
+        ),
+    ])
+    .collect()
 }
 
 fn applicable<const N: usize>(warnings: [(bool, &'static str); N]) -> impl Iterator<Item = String> {
@@ -109,6 +155,9 @@ mod tests {
             ("host = true\ninterval = '10h'", "reject its TTL"),
             ("source = [{ kind = 'mysql' }]", "another engine"),
             ("source = [{ kind = 'redis', slow_log = 'a' }]", "ignores slow_log"),
+            ("source = [{ kind = 'redis', error_log = 'a', tables = ['status'] }]", "add database_log"),
+            ("source = [{ kind = 'redis', url = 'redis://:a@db', password = { env = 'A' } }]", "overrides"),
+            ("source = [{ kind = 'file', config_file = 'a' }]", "ignores config_file"),
             ("source = [{ kind = 'redis', rows_max = 0 }]", "no rows"),
             ("source = [{ kind = 'prometheus', allow = ['go_.*'] }]", "wildcard"),
         ] {

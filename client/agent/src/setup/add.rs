@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -87,12 +88,13 @@ struct Addition<'a> {
     args: AddArgs,
     target: Target,
     environment: &'a Environment<'a>,
+    has_created_account: AtomicBool,
 }
 
 /// Adds a database. For one that the file already has, repeats the checks and grants.
 pub async fn add(args: AddArgs, environment: &Environment<'_>) -> Result<(), Error> {
     let target = Target::resolve(&args.url, args.admin.is_some()).await?;
-    Addition { args, target, environment }.run().await
+    Addition { args, target, environment, has_created_account: AtomicBool::new(false) }.run().await
 }
 
 fn variable(name: &str) -> Result<Option<String>, Error> {
@@ -194,17 +196,17 @@ impl Addition<'_> {
     }
 
     fn id(&self) -> Result<String, Error> {
-        let Self { args, target, environment } = self;
+        let Self { args, target, environment, .. } = self;
         if let Some(id) = &args.id {
             return Ok(id.to_string());
         }
         let key = |host: &str, suffix: &str| NodeKey::parse(&self.node_type(""), &HostName::node_id(host, suffix));
-        let (server, port) = (target.short_host(), target.port().to_string());
+        let (server, instance) = (target.short_host(), target.instance());
         let spec = SourceSpec { url: Some(target.url(&target.user, None)), ..SourceSpec::new(target.kind) };
-        let key = match key(&server, &port) {
-            _ if spec.is_local() => key(&environment.host, &port),
+        let key = match key(&server, &instance) {
+            _ if spec.is_local() => key(&environment.host, &instance),
             Ok(key) if (environment.authorize)(&key).is_ok() => Ok(key),
-            _ => key(&environment.host, &format!("{server}_{port}")),
+            _ => key(&environment.host, &format!("{server}_{instance}")),
         };
         key.map(|key| key.id.to_string()).map_err(|invalid| Error::Refused(format!("{invalid}; pass --id")))
     }
@@ -301,6 +303,23 @@ impl Addition<'_> {
         let login = self.login(spec, admin, admin_password.as_deref())?;
         let accounts = self.explained(spec, accounts(&login, &Options::default(), program)).await?;
         let exists = match within(spec.timeout, accounts.exists(user)).await {
+            // Some providers' user names contain @, so the login is tried first.
+            Err(why) if remedies::is_rejected_login(&why) && admin.contains('@') => Err(Error::Refused(format!(
+                "cannot log in as {admin}: {why}; --admin takes a user name without @HOST or quotes. If the @ is part \
+                 of the name, check the password"
+            ))),
+            Err(why)
+                if remedies::is_rejected_login(&why)
+                    && admin_password.is_none()
+                    && password.is_some()
+                    && !remedies::uses_system_user(&why) =>
+            {
+                Err(Error::Refused(format!(
+                    "cannot log in as {admin}: {why}; --password-file and {PASSWORD_VARIABLE} are for the account \
+                     {user}. For the administrator, check the name, and enter its password at the prompt or set \
+                     {ADMIN_PASSWORD_VARIABLE}"
+                )))
+            }
             Err(why) if remedies::uses_system_user(&why) => Err(Error::Refused(format!(
                 "cannot log in as {admin}: {why}; this login is authenticated by its system user, not by a password. \
                  Use an administrator with a password over TCP, or omit --admin after running in the database's client: {}",
@@ -316,6 +335,11 @@ impl Addition<'_> {
             exists => self.explained(spec, exists).await,
         };
         if !exists? {
+            if spec.kind == Kind::Mysql && user.contains('@') {
+                return Err(Error::Refused(format!(
+                    "no account has the user name {user}; omit its @HOST, since --admin creates it for the agent's host"
+                )));
+            }
             if password.is_none() && !may_save {
                 return Err(entry_without_password());
             }
@@ -330,6 +354,7 @@ impl Addition<'_> {
                 Err(why) if remedies::is_denied(&why) => return Err(self.not_an_admin(admin, &why)),
                 created => self.explained(spec, created).await?,
             }
+            self.has_created_account.store(true, Ordering::Relaxed);
             note(&format!("Created the account {user}."))?;
         }
         Ok(accounts)
@@ -395,7 +420,12 @@ impl Addition<'_> {
             Err(why) => (why, &self.target),
         };
         let mut advice = String::new();
-        if remedies::is_rejected_login(&why) {
+        if remedies::is_rejected_login(&why) && self.has_created_account.load(Ordering::Relaxed) {
+            advice =
+                "\nThe new account's password is correct. Look for a proxy, an authentication rule or an anonymous \
+                      account that takes precedence."
+                    .into();
+        } else if remedies::is_rejected_login(&why) {
             advice = match self.args.password_file {
                 Some(_) => {
                     "\nThe first line of --password-file must be only the password, unlike in .pgpass, .my.cnf or .env."
@@ -403,6 +433,10 @@ impl Addition<'_> {
                 }
                 None => format!("\nEnter the password of {} at the prompt, or set {PASSWORD_VARIABLE}.", target.user),
             };
+            if self.args.admin.is_some() {
+                advice += "\nThe account already exists, and --admin does not change it. To create another, put a new \
+                           user name in the URL.";
+            }
             // Do not suggest creating the built-in administrator account: setting a password for Redis's default user
             // would lock out its other clients.
             if self.args.admin.is_none() && target.user != self.usual_admin() {

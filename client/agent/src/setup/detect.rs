@@ -17,8 +17,14 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 const POSTGRES_SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 const POSTGRES_GSS_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 48];
 
+pub(super) enum Protocol {
+    Database(Kind),
+    /// The name of a protocol that no database source uses.
+    Other(&'static str),
+}
+
 /// The protocol of the server at `address`, if it is known. Fails if no connection can be made.
-pub(super) async fn protocol(address: &str) -> io::Result<Option<Kind>> {
+pub(super) async fn protocol(address: &str) -> io::Result<Option<Protocol>> {
     for request in [&POSTGRES_SSL_REQUEST[..], b"PING\r\n"] {
         let mut stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await??;
         let mut reply = [0; 8];
@@ -30,10 +36,13 @@ pub(super) async fn protocol(address: &str) -> io::Result<Option<Kind>> {
         let Ok(Ok(length)) = timeout(REPLY_TIMEOUT, exchange).await else { continue };
         match reply[..length] {
             // MySQL sends a greeting or an error, whatever the request.
-            [_, _, 0, 0, 10 | 0xff, ..] => return Ok(Some(Kind::Mysql)),
-            [b'S'] => return Ok(Some(Kind::Postgres)),
-            [b'N'] => return Ok((!is_unum(&mut stream).await).then_some(Kind::Postgres)),
-            [b'+' | b'-', ..] => return Ok(Some(Kind::Redis)),
+            [_, _, 0, 0, 10 | 0xff, ..] => return Ok(Some(Protocol::Database(Kind::Mysql))),
+            [b'S'] => return Ok(Some(Protocol::Database(Kind::Postgres))),
+            [b'N'] => return Ok((!is_unum(&mut stream).await).then_some(Protocol::Database(Kind::Postgres))),
+            [b'+' | b'-', ..] => return Ok(Some(Protocol::Database(Kind::Redis))),
+            [5, 0, 0, 0, 11, ..] => return Ok(Some(Protocol::Other("MySQL's X Protocol"))),
+            [b'H', b'T', b'T', b'P', ..] => return Ok(Some(Protocol::Other("HTTP"))),
+            [b'S', b'S', b'H', b'-', ..] => return Ok(Some(Protocol::Other("SSH"))),
             _ => {}
         }
     }

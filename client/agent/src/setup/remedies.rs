@@ -3,10 +3,10 @@
 use unum_host::remedy;
 use url::Url;
 
-use super::detect;
-use super::target::{has_inline_password, tcp_address};
+use super::detect::{self, Protocol};
+use super::target::{default_port, has_inline_password, tcp_address};
 use crate::sources::grants::native_client;
-use crate::sources::{Kind, SourceSpec};
+use crate::sources::{Kind, SourceSpec, check_tls_files};
 
 const WRONG_PROTOCOL: &[&str] = &[
     "no answer within",
@@ -36,13 +36,28 @@ const HTTP: &[(&[&str], &str)] = &[
     (&["timed out", "no answer within", "unreachable", "no route to"], "check the address and the firewall"),
 ];
 
+/// Errors that resemble a rejected login or a timeout but have another cause, mostly a proxy, with their remedies.
+#[rustfmt::skip]
+const MISLEADING: &[(&[&str], &str)] = &[
+    (&["without any password configured"], "the default user has no password, so unset UNUM_DB_PASSWORD and UNUM_ADMIN_PASSWORD and supply none, or name an ACL user"),
+    (&["proxysql admin error", "proxysql error", "reaching hostgroup"], "this is ProxySQL, so use the address of each MySQL server behind it"),
+    (&["no such database"], "this is a pooler, so use PostgreSQL's own port, or end the URL with a name in the pooler's [databases]"),
+    (&["no such user", "wrong password type"], "this is a pooler, so use PostgreSQL's own port, or correct the user's entry in the pooler's auth_file"),
+    (&["max_client_conn", "query_wait_timeout", "server_login_retry"], "this is a pooler without a usable connection, so use PostgreSQL's own port"),
+];
+
+fn look_up(table: &[(&[&str], &'static str)], why: &str) -> Option<&'static str> {
+    table.iter().find(|(causes, _)| mentions(why, causes)).map(|(_, remedy)| *remedy)
+}
+
 fn mentions(why: &str, phrases: &[&str]) -> bool {
     let why = why.to_lowercase();
     phrases.iter().any(|phrase| why.contains(phrase))
 }
 
 pub(super) fn is_rejected_login(why: &str) -> bool {
-    mentions(why, REJECTED_LOGIN) || (why.starts_with("role ") && why.contains(" does not exist"))
+    (mentions(why, REJECTED_LOGIN) && look_up(MISLEADING, why).is_none())
+        || (why.starts_with("role ") && why.contains(" does not exist"))
 }
 
 /// Whether a login failed under socket, peer or ident authentication, where no password helps.
@@ -63,6 +78,9 @@ pub(super) fn mysql_client_host(why: &str) -> Option<&str> {
 
 /// Appends a remedy to the error of a source that has never worked.
 pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
+    if let Some(remedy) = native_client(spec.kind).and_then(|_| look_up(MISLEADING, &why)) {
+        return format!("{why}; {remedy}");
+    }
     let has = |phrases: &[&str]| mentions(&why, phrases);
     let text = spec.url.as_deref().unwrap_or_default();
     let url = Url::parse(text).ok();
@@ -76,8 +94,8 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         _ if has(&["os error 13"]) => "give the agent's user access to it, without opening it to all users",
         _ if has(&["needs a url"]) => "add url = \"SCHEME://HOST:PORT\" to its [[node.source]] section",
         kind if native_client(kind).is_none() && (url.is_none() || !why.starts_with("the file ")) => {
-            match HTTP.iter().find(|(causes, _)| url.is_some() && has(causes)) {
-                Some((_, remedy)) => *remedy,
+            match look_up(HTTP, &why).filter(|_| url.is_some()) {
+                Some(remedy) => remedy,
                 None => return why,
             }
         }
@@ -121,11 +139,17 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         _ if why.starts_with("the file ") => {
             "specify the path of a file that contains the password and that the agent's user can read"
         }
-        _ if has(&["(os error 2)", "(os error 20)"])
+        _ if has(&["(os error 2)", "(os error 20)", "connection refused"])
             && spec.tls.ca.is_none()
             && url.as_ref().is_some_and(|url| tcp_address(spec.kind, url).is_none()) =>
         {
             "check that the server is running, and the path of its socket (for PostgreSQL, only the directory, and the port)"
+        }
+        Kind::Postgres if url.as_ref().is_some_and(|url| url.path() == "/pgbouncer") => {
+            "pgbouncer is the pooler's admin console, so use PostgreSQL's own port and a database such as /postgres"
+        }
+        Kind::Postgres if has(&["sasl authentication failed"]) => {
+            "a pooler rejected the login, so use PostgreSQL's own port, or check the password and its auth_file"
         }
         Kind::Redis if is_rejected_login(&why) && url.is_some_and(|url| url.username().is_empty()) => {
             "check the password; for an ACL user, put its name in the URL, as in redis://unum@HOST:6379"
@@ -150,7 +174,8 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
             "use a monitoring role that has LOGIN (ALTER ROLE … LOGIN)"
         }
         Kind::Postgres if has(&["pg_hba.conf"]) => {
-            "if pg_hba.conf has no line for this host and user, add a scram-sha-256 line for only them, and reload"
+            "check the user name, and if pg_hba.conf has no line for this host and user, add a scram-sha-256 line \
+             for only them, and reload"
         }
         Kind::Postgres if has(&["permission denied for database"]) => {
             "run GRANT CONNECT ON DATABASE for this user, or end the URL with another database"
@@ -165,10 +190,16 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
             "if it is the monitoring account, run ALTER USER … ACCOUNT UNLOCK"
         }
         Kind::Mysql if has(&["(1819)"]) => "set UNUM_DB_PASSWORD to a password that satisfies the server's policy",
-        _ if has(&["read-only"]) => "create the account on the primary, and omit --admin",
+        Kind::Mysql if has(&["(1226)"]) => "raise the monitoring account's limit with ALTER USER … WITH",
+        Kind::Mysql if has(&["skip-grant-tables"]) => "restart the server without skip-grant-tables",
+        _ if has(&["\" is reserved", "(1470)"]) => "put another user name in the URL, or omit it for unum",
+        _ if has(&["read-only"]) => {
+            "create the account on the primary, and omit --admin; if this is the primary, the administrator needs \
+             write access"
+        }
         Kind::Redis if has(&["unknown command"]) && has(&["acl"]) => "this server has no ACL command, so omit --admin",
         Kind::Redis if has(&["unknown command"]) => {
-            "connect directly to a server that has this command, not to a proxy"
+            "connect directly, not to a proxy, and check that rename-command does not disable the command"
         }
         Kind::Redis if has(&["loading", "busy"]) => "try again when the server has finished",
         Kind::Mysql if has(&["(1820)", "(1862)"]) => "the password has expired, so run ALTER USER … IDENTIFIED BY",
@@ -200,6 +231,10 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         }
         _ if has(&["connection refused"]) => "check that the server is running and listens on this address and port",
         _ if has(&["lookup address"]) => "check the host name",
+        Kind::Redis if has(&["reset by peer", "broken pipe", "unexpected end of file"]) => {
+            "check the port: a TLS port needs rediss://, and a cluster bus port (usually the client port + 10000) \
+             serves no clients"
+        }
         _ if has(WRONG_PROTOCOL) => "check the port, the kind of database, the TLS options and the firewall",
         _ if has(&["unreachable", "no route"]) => "check the address and the firewall",
         _ => return why,
@@ -209,10 +244,24 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
 
 /// Like [`for_source`], but may probe the port to find out which database it belongs to.
 pub(crate) async fn after_probing(spec: &SourceSpec, why: String) -> String {
+    if mentions(&why, &["(os error 2)", "(os error 13)", "(os error 21)", "unknownissuer"])
+        && let Err(unusable) = check_tls_files(&spec.tls)
+    {
+        return unusable;
+    }
     let address = spec.url.as_deref().and_then(|url| tcp_address(spec.kind, &Url::parse(url).ok()?));
     if let Some(address) = address.filter(|_| !is_rejected_login(&why))
         && let Ok(Some(found)) = detect::protocol(&address).await
     {
+        let found = match found {
+            Protocol::Database(kind) => kind,
+            Protocol::Other(name) => {
+                let (kind, port) = (spec.kind, default_port(spec.kind).unwrap_or_default());
+                return format!(
+                    "{why}; {address} serves {name}, so check the port, which for {kind} is usually {port}"
+                );
+            }
+        };
         if found != spec.kind {
             return format!(
                 "{address} is a {found} server, not {}; use the kind and URL scheme {found}, or correct the port",
@@ -227,7 +276,14 @@ pub(crate) async fn after_probing(spec: &SourceSpec, why: String) -> String {
             );
         }
     }
-    for_source(spec, why)
+    let why = for_source(spec, why);
+    match native_client(spec.kind).filter(|_| !why.contains("; ")) {
+        Some(client) => format!(
+            "{why}; try the same address and user in {client} on this host, and check the server's log and that its \
+             version is supported (docs/SOURCES.md)"
+        ),
+        None => why,
+    }
 }
 
 /// Whether a TOML error rejects `key` itself. Such a message quotes no part of the value.
@@ -345,5 +401,31 @@ mod tests {
             let why = after_probing(&spec, "timed out".to_owned()).await;
             assert_eq!(why.contains("tls-port"), has_hint, "{why}");
         }
+    }
+
+    #[tokio::test]
+    async fn errors_that_no_password_fixes_get_their_own_remedy() {
+        for (kind, why, remedy) in [
+            (Kind::Redis, "ERR AUTH <password> called without any password configured", "supply none"),
+            (Kind::Mysql, "ProxySQL Admin Error: no such function: UNIX_TIMESTAMP (1045)", "behind it"),
+            (Kind::Postgres, "no such database: app", "PostgreSQL's own port"),
+            (Kind::Postgres, "failure", "in psql"),
+        ] {
+            let explained = after_probing(&SourceSpec::new(kind), why.into()).await;
+            assert!(!is_rejected_login(why) && explained.contains(remedy), "{explained}");
+        }
+    }
+
+    #[tokio::test]
+    async fn mysql_x_port_is_recognized() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = Some(format!("mysql://unum@{}", listener.local_addr().unwrap()));
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            stream.read_exact(&mut [0; 8]).await.unwrap();
+            stream.write_all(b"\x05\0\0\0\x0b\x08\x05\x1a\0").await.unwrap();
+        });
+        let why = after_probing(&SourceSpec { url, ..SourceSpec::new(Kind::Mysql) }, "timed out".into()).await;
+        assert!(why.contains("X Protocol") && why.ends_with("3306"), "{why}");
     }
 }

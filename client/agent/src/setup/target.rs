@@ -1,10 +1,12 @@
 //! The database URL of `unum database add`, and the names that are derived from it.
 
+use std::path::Path;
+
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use unum_sdk::Invalid;
 use url::Url;
 
-use super::detect;
+use super::detect::{self, Protocol};
 use crate::sources::Kind;
 
 const DEFAULT_USER: &str = "unum";
@@ -27,14 +29,27 @@ fn parameter(url: &Url, names: &[&str]) -> Option<String> {
     url.query_pairs().find(|(name, _)| names.contains(&&**name)).map(|(_, value)| value.into_owned())
 }
 
+pub(super) fn default_port(kind: Kind) -> Option<u16> {
+    match kind {
+        Kind::Mysql => Some(3306),
+        Kind::Postgres => Some(5432),
+        Kind::Redis => Some(6379),
+        _ => None,
+    }
+}
+
 fn port(kind: Kind, url: &Url) -> Option<u16> {
-    let default = match kind {
-        Kind::Mysql => 3306,
-        Kind::Postgres => 5432,
-        Kind::Redis => 6379,
-        _ => return None,
-    };
+    let default = default_port(kind)?;
     Some(url.port().or_else(|| parameter(url, &["port"])?.parse().ok()).unwrap_or(default))
+}
+
+/// The path of a MySQL or Redis socket. Unlike PostgreSQL's, it does not depend on a port.
+fn socket_file(kind: Kind, url: &Url) -> Option<String> {
+    match kind {
+        Kind::Mysql => parameter(url, &["socket"]),
+        Kind::Redis if !url.has_host() => Some(url.path().into()),
+        _ => None,
+    }
 }
 
 /// `HOST:PORT`, unless the URL selects a Unix socket or is not a database's.
@@ -49,7 +64,8 @@ pub(super) fn server(kind: Kind, url: &Url) -> Option<String> {
         let path = parameter(url, &["socket", "host"]).unwrap_or_else(|| url.host_str().unwrap_or(url.path()).into());
         Some(format!("{path}:{}", port(kind, url)?))
     };
-    tcp_address(kind, url).map(|address| address.replace("localhost:", "127.0.0.1:")).or_else(socket)
+    let address = tcp_address(kind, url).map(|address| address.replace("localhost:", "127.0.0.1:"));
+    address.or_else(|| socket_file(kind, url)).or_else(socket)
 }
 
 /// Replaces the characters that node IDs cannot contain.
@@ -95,11 +111,18 @@ impl Target {
             let forms = "for a socket, use postgres:///?host=DIR, mysql://localhost?socket=PATH or redis+unix://PATH";
             return Err(Invalid::new("a path is not a database URL", forms));
         }
+        if text.split(['?', '/']).next().is_some_and(|start| start.contains(['=', '('])) {
+            return Err(invalid_url("a driver's connection string is not supported"));
+        }
         let url = Url::parse(&format!("tcp://{text}")).map_err(invalid_url)?;
         let (host, port) = url.host_str().zip(url.port()).ok_or_else(|| invalid_url("it has no scheme or port"))?;
         let address = format!("{host}:{port}");
         match detect::protocol(&address).await {
-            Ok(Some(kind)) => Self::parse(&kind.to_string(), text, creates_account),
+            Ok(Some(Protocol::Database(kind))) => Self::parse(&kind.to_string(), text, creates_account),
+            Ok(Some(Protocol::Other(name))) => Err(Invalid::new(
+                format!("{address} serves {name}, and does not respond like PostgreSQL, MySQL or Redis"),
+                "check the port, which is usually 5432, 3306 or 6379",
+            )),
             Ok(None) => Err(Invalid::new(
                 format!("{address} does not respond like PostgreSQL, MySQL or Redis"),
                 "check the port; for Redis with TLS, use rediss://HOST:PORT",
@@ -181,8 +204,12 @@ impl Target {
         server(self.kind, &self.url).unwrap_or_default()
     }
 
-    pub(super) fn port(&self) -> u16 {
-        port(self.kind, &self.url).unwrap_or_default()
+    /// Distinguishes the servers of one host: the port, or the name of a socket file.
+    pub(super) fn instance(&self) -> String {
+        match socket_file(self.kind, &self.url) {
+            Some(path) => sanitize(&Path::new(&path).file_stem().unwrap_or_default().to_string_lossy()),
+            None => port(self.kind, &self.url).unwrap_or_default().to_string(),
+        }
     }
 
     /// The server's IP address, or the first label of its DNS name.
@@ -203,7 +230,7 @@ pub fn check_url(input: &[u8]) {
     let Ok(target) = Target::parse(scheme, rest, false) else { return };
     let saved = target.url(&target.user, None);
     assert!(!Url::parse(&saved).is_ok_and(|url| url.password().is_some()), "{saved}");
-    assert!(target.short_host().is_ascii() && target.server().contains(':'), "{target:?}");
+    assert!(target.short_host().is_ascii() && server(target.kind, &target.url).is_some(), "{target:?}");
 }
 
 /// Seeds for [`check_url`].
@@ -242,6 +269,18 @@ mod tests {
         for text in ["mysql://u:hush#1@db", "u:hush@db:1", "redis://:hush@db", "postgres://db?password=hush"] {
             let why = Target::resolve(text, false).await.unwrap_err().to_string();
             assert!(why.contains("UNUM_DB_PASSWORD") && !why.contains("hush"), "{why}");
+        }
+    }
+
+    #[tokio::test]
+    async fn only_postgres_sockets_have_a_port() {
+        for (text, server, instance) in [
+            ("mysql://localhost?socket=/run/mysqld.sock", "/run/mysqld.sock", "mysqld"),
+            ("redis+unix:///run/cache.sock", "/run/cache.sock", "cache"),
+            ("postgres:///?host=/run&port=5433", "/run:5433", "5433"),
+        ] {
+            let target = Target::resolve(text, false).await.unwrap();
+            assert_eq!([target.server(), target.instance()], [server, instance]);
         }
     }
 

@@ -254,7 +254,7 @@ impl Context {
         slot.take_if(|file| !file.is(&path, format));
         let file = slot.get_or_insert_with(|| LogFile::new(program, path, format));
         match file.read(|record, is_backlog| self.state().evidence.add(record, format, is_backlog)).await {
-            Ok(()) => (true, file.gap().map(|why| Missing::new(LOG.name, why, ""))),
+            Ok(()) => (true, file.gap()),
             Err(why) => (
                 false,
                 Some(Missing::new(LOG.name, why, "let the agent read the log, or correct its path with error_log")),

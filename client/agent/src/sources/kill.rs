@@ -17,6 +17,9 @@ use super::context::{Context, Options};
 use super::spec::{Kind, SourceSpec};
 use super::{mysql, postgres, redis};
 
+/// The remedy for a failure that has no specific one.
+pub(super) const BY_HAND: &str = "try again, or kill the session in the database's own client as an administrator";
+
 /// A database whose sessions can be killed.
 #[async_trait]
 pub(crate) trait Database: Send + Sync {
@@ -66,11 +69,12 @@ pub(super) fn ended() -> KillOutcome {
 pub(crate) async fn kill(database: &dyn Database, request: &SessionKill, deadline: Instant) -> KillOutcome {
     let found = match timeout_at(deadline, database.find(request.session_id)).await {
         Ok(Ok(None)) => return ended(),
-        Ok(Err(why)) => return KillOutcome::Failed(why),
+        Ok(Err(why)) if why.contains("; ") => return KillOutcome::Failed(why),
+        Ok(Err(why)) => return KillOutcome::Failed(format!("{why}; {BY_HAND}")),
         // Check the deadline again, because a timeout does not fire if the result is ready, however late the future is
         // polled.
         Ok(Ok(Some(found))) if Instant::now() < deadline => found,
-        _ => return KillOutcome::Failed("the database did not respond before the request expired".into()),
+        _ => return KillOutcome::Failed(format!("the database did not respond before the request expired; {BY_HAND}")),
     };
     // Measure the row's age after the database has responded, so that latency can only make the check stricter.
     let collected_at = UNIX_EPOCH + Duration::from_micros(request.collected_at_us.try_into().unwrap_or(0));

@@ -54,6 +54,7 @@ pub use self::source::Updated;
 pub use self::source::{Cluster, Missing, Persistence, Reading, SetOutcome, Source, TableSelection};
 pub use self::spec::{Kind, Secret, SourceSpec, Tls, duration};
 pub(crate) use self::tidb::labels as tidb_labels;
+pub(crate) use self::tls::check_files as check_tls_files;
 
 /// Creates the source for `spec`, without connecting.
 ///

@@ -53,8 +53,13 @@ pub(super) fn client_config(tls: &Tls, verify: Verify) -> Result<ClientConfig, S
                 .map_err(|e| format!("{}: {e}; set tls.key to this certificate's key", cert.display()))
         }
         (None, None) => Ok(builder.with_no_client_auth()),
-        _ => Err("tls.cert and tls.key must be set together".into()),
+        _ => Err("tls.cert and tls.key must be set together; add the missing one".into()),
     }
+}
+
+/// Fails if a certificate or key file is unusable. Unlike a driver's error, this one names the file.
+pub(crate) fn check_files(tls: &Tls) -> Result<(), String> {
+    client_config(tls, Verify::Full).map(drop)
 }
 
 /// The CA path and the client certificate and key paths, for drivers that load the files themselves.

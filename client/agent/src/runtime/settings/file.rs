@@ -36,6 +36,10 @@ impl DatabaseFile {
         Some(file.map(|file| Self { file: file.adding(), path, kind: spec.kind }))
     }
 
+    pub(super) async fn check(mut self) -> Result<(), String> {
+        self.file.read().await.map(drop)
+    }
+
     /// Runs the source's `update`, and then writes the settings that it did not persist.
     pub(super) async fn update(
         &mut self,

@@ -55,6 +55,14 @@ struct Setter {
 /// The node's settings by key, each with the number of its source.
 type Known = BTreeMap<String, (usize, ConfigEntry)>;
 
+/// Fails if the source's `config_file` cannot be read or parsed.
+pub(super) async fn check_file(source: &Numbered) -> Result<(), String> {
+    match DatabaseFile::of(&source.spec, &source.program) {
+        Some(file) => file?.check().await,
+        None => Ok(()),
+    }
+}
+
 /// Routes the node's `SET CONFIG` requests to its sources while this agent holds the lease.
 pub(super) fn start(node: &mut Node, of: Settings, program: &Program) -> Result<(), String> {
     let file = |source: &Numbered| {
@@ -143,7 +151,9 @@ impl Setter {
         let Some((number, ConfigEntry { data_type, .. })) = known else {
             return Err(match silent {
                 Some(why) => ConfigOutcome::Failed(why.to_owned()),
-                None => ConfigOutcome::Rejected(format!("no source of the node has the setting {key}")),
+                None => {
+                    ConfigOutcome::Rejected(format!("no source of the node has the setting {key}; see SHOW CONFIG"))
+                }
             });
         };
         // Reject a repeat of a request whose value the source normalized. A cluster that had stored the canonical
@@ -173,7 +183,8 @@ impl Setter {
         let limit = SET_LIMIT + SET_LIMIT_PER_4_KEYS * (updates.len() / 4) as u32;
         let update = async {
             tokio::time::timeout(limit, source.source.update(updates)).await.unwrap_or_else(|_| {
-                let why = format!("no answer within {}", humantime::format_duration(limit));
+                let why =
+                    format!("no answer within {}; check the value with SHOW CONFIG", humantime::format_duration(limit));
                 vec![ConfigOutcome::Failed(why).into(); updates.len()]
             })
         };
@@ -191,7 +202,9 @@ impl Setter {
                     let is_secret = has_secret(request, known);
                     let cause = details.warning.clone().filter(|_| *outcome == ConfigOutcome::Applied && !is_secret);
                     if *outcome == ConfigOutcome::Applied && !removes_override {
-                        let why = cause.as_deref().unwrap_or("it is in no file that the database reads at startup");
+                        let why = cause.as_deref().unwrap_or(
+                            "it is in no file that the database reads at startup; add it to one, or set config_file",
+                        );
                         details.warning = Some(format!("the value will be lost when the database restarts: {why}"));
                     }
                     lost.insert(request.key.clone(), cause);

@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 
 use unum_host::Program;
 use unum_host::tail::Followed;
+use unum_proto::schemas::evidence::LOG;
 
 use super::lines::Lines;
 use super::{LINE_BYTES_MAX, LogFormat, Record};
+use crate::sources::Missing;
 
 /// The maximum backlog of unread bytes. Beyond it, the reader skips ahead, because recent messages matter most.
 const BEHIND_BYTES_MAX: u64 = 16 * 1024 * 1024;
@@ -26,7 +28,7 @@ pub(in crate::sources) struct LogFile {
     was_read: bool,
     has_content: bool,
     has_records: bool,
-    loss: Option<(Instant, String)>,
+    loss: Option<(Instant, Missing)>,
 }
 
 impl LogFile {
@@ -59,9 +61,10 @@ impl LogFile {
             // After a hang, a new helper process reads the end of the file again.
             let is_repeated = std::mem::replace(&mut self.was_read, true) && chunk.is_backlog;
             if is_repeated {
-                self.lose("entries were skipped while the file was unresponsive".into());
+                self.lose("entries were skipped while the file was unresponsive", "check its file system");
             } else if chunk.skipped_bytes > 0 && !chunk.is_backlog {
-                self.lose(format!("{} bytes were skipped because the log grows too fast", chunk.skipped_bytes));
+                let why = format!("{} bytes were skipped because the log grows too fast", chunk.skipped_bytes);
+                self.lose(&why, "make the server log less, or lower the source's interval");
             }
             self.has_content |= chunk.bytes.contains(&b'\n') || chunk.bytes.contains(&b'\r');
             let mut deliver = |records: &mut Vec<Record>| {
@@ -79,21 +82,28 @@ impl LogFile {
             deliver(&mut records);
         }
         if std::mem::take(&mut self.lines.oversized) > 0 {
-            self.lose(format!("lines of over {} KiB were skipped", LINE_BYTES_MAX / 1024));
+            self.lose(&format!("lines of over {} KiB were skipped", LINE_BYTES_MAX / 1024), "read them in the file");
         }
         Ok(())
     }
 
-    fn lose(&mut self, why: String) {
-        self.loss = Some((Instant::now(), why));
+    fn lose(&mut self, why: &str, remedy: &str) {
+        self.loss = Some((Instant::now(), self.missing(why, remedy)));
+    }
+
+    fn missing(&self, why: &str, remedy: &str) -> Missing {
+        Missing::new(LOG.name, format!("{}: {why}", self.file.path().display()), remedy)
     }
 
     /// Why the records may be incomplete.
-    pub(in crate::sources) fn gap(&self) -> Option<String> {
-        let loss = self.loss.as_ref().filter(|(at, _)| at.elapsed() < LOSS_REPORTED_FOR).map(|(_, why)| why.clone());
-        let is_foreign = self.has_content && !self.has_records;
-        let why =
-            loss.or_else(|| is_foreign.then(|| format!("no entry in the {} format was found", self.format.name)))?;
-        Some(format!("{}: {why}", self.file.path().display()))
+    pub(in crate::sources) fn gap(&self) -> Option<Missing> {
+        match &self.loss {
+            Some((at, loss)) if at.elapsed() < LOSS_REPORTED_FOR => Some(loss.clone()),
+            _ if self.has_content && !self.has_records => Some(self.missing(
+                &format!("no entry in the {} format was found", self.format.name),
+                "set error_log to the error log that this server writes, not to a query log, syslog or archive",
+            )),
+            _ => None,
+        }
     }
 }

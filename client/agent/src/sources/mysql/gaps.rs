@@ -31,12 +31,34 @@ pub(super) fn grant(privilege: &str, server: &Server) -> String {
     format!("GRANT {privilege} TO {};", server.user)
 }
 
+/// The remedy for an error that no grant fixes. Empty if unknown.
+fn remedy(error: &Error) -> &'static str {
+    let Error::Server(error) = error else { return "" };
+    match error.code {
+        // ER_BAD_FIELD_ERROR, ER_UNKNOWN_TABLE, ER_NO_SUCH_TABLE, ER_WRONG_NATIVE_TABLE_STRUCTURE
+        1054 | 1109 | 1146 | 1682 => {
+            "check that the version is supported (docs/SOURCES.md), and that its system tables were upgraded"
+        }
+        // ER_CRASHED_ON_USAGE
+        1194 => "run CHECK TABLE on it, and back it up before a repair",
+        // ER_LOCK_WAIT_TIMEOUT
+        1205 => "wait for the session that holds the lock, which cluster_lock_waits may show",
+        // ER_USER_LIMIT_REACHED
+        1226 => "raise the monitoring account's limit with ALTER USER … WITH",
+        // ER_QUERY_INTERRUPTED
+        1317 => "exempt the monitoring account from tools that kill queries",
+        // MariaDB's ER_STATEMENT_TIMEOUT, MySQL's ER_QUERY_TIMEOUT
+        1969 | 3024 => "raise timeout, or omit the table from tables",
+        _ => "",
+    }
+}
+
 /// The explanation for an error that the server returned for a query of `table`.
 pub(super) fn refused(table: &'static str, error: &Error, server: &Server) -> Missing {
     let why = error_text(error);
     let is_mariadb = server.flavor == Flavor::Mariadb;
     let privilege = match table {
-        _ if !is_forbidden(error) => return Missing::new(table, why, ""),
+        _ if !is_forbidden(error) => return Missing::new(table, why, remedy(error)),
         _ if server.flavor == Flavor::Tidb || why.contains("PROCESS privilege") => "PROCESS ON *.*",
         "slow_query" => "SELECT ON mysql.slow_log",
         _ if is_mariadb && why.contains("BINLOG MONITOR") => "BINLOG MONITOR ON *.*",

@@ -114,9 +114,8 @@ impl MysqlAccounts {
                 .await?;
             match privileges.iter().any(|privilege| privilege == METADATA) {
                 true => statements.push(grant_all_sequences(server)),
-                false => {
-                    statements.extend(denied.into_iter().map(|gap| gap.remedy).filter(|remedy| !remedy.is_empty()))
-                }
+                false => statements
+                    .extend(denied.into_iter().map(|gap| gap.remedy).filter(|remedy| remedy.starts_with("GRANT "))),
             }
         }
         Ok(statements)

@@ -13,7 +13,7 @@ use super::flavor::Flavor;
 use super::provider::Provider;
 use super::session::{account, connect, error_text, installation, integer, is_forbidden, rows, uptime};
 use super::{Mysql, defaults};
-use crate::sources::kill::{Database, Found, Handle, ended, uptime_at_least};
+use crate::sources::kill::{BY_HAND, Database, Found, Handle, ended, uptime_at_least};
 use crate::sources::rows::{Named, text};
 
 const ER_NO_SUCH_THREAD: u16 = 1094;
@@ -109,7 +109,7 @@ impl Handle for Target {
                 let (why, user) = (error_text(&error), account(conn).await.unwrap_or_else(|_| "unum".into()));
                 KillOutcome::Failed(format!("{why}; run on the database: GRANT {privilege} TO {user};{note}"))
             }
-            Err(error @ Error::Server(_)) => KillOutcome::Failed(error_text(&error)),
+            Err(error @ Error::Server(_)) => KillOutcome::Failed(format!("{}; {BY_HAND}", error_text(&error))),
             Err(error) => KillOutcome::Unknown(error_text(&error)),
         }
     }

@@ -202,7 +202,9 @@ impl SlowQueries {
             )
         };
         let bytes = file.news().await.map_err(missing)?;
-        let invalid = |error| Missing::new(SLOW_QUERY.name, format!("{}: {error}", file.path().display()), "");
+        let invalid = |error: unum_sdk::Invalid| {
+            Missing::new(SLOW_QUERY.name, format!("{}: {}", file.path().display(), error.what), error.remedy)
+        };
         self.new.extend(self.entries.feed(&bytes, flavor).map_err(invalid)?);
         Ok(())
     }

@@ -53,7 +53,14 @@ impl Gap {
             SqlState::FEATURE_NOT_SUPPORTED | SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE => {
                 Self::Unavailable(missing(""))
             }
+            SqlState::QUERY_CANCELED => Self::Missing(missing("raise timeout, or omit the table from tables")),
+            SqlState::LOCK_NOT_AVAILABLE => {
+                Self::Missing(missing("wait for the session that holds the lock, which pg_locks shows"))
+            }
             _ if reported.message().contains("not supported") => Self::Unavailable(missing("")),
+            SqlState::UNDEFINED_COLUMN | SqlState::UNDEFINED_FUNCTION | SqlState::UNDEFINED_TABLE => Self::Missing(
+                missing("check that the version is supported (docs/SOURCES.md), or omit the table from tables"),
+            ),
             _ => Self::Missing(missing("")),
         })
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio_postgres::error::SqlState;
+use tokio_postgres::error::{DbError, SqlState};
 use unum_sdk::kill::KillOutcome;
 
 use super::Postgres;
@@ -49,6 +49,11 @@ impl Database for Postgres {
     }
 }
 
+/// Whether no grant would allow the signal. From PostgreSQL 16 on, only the detail says so.
+fn needs_superuser(error: &DbError) -> bool {
+    error.detail().unwrap_or(error.message()).to_lowercase().contains("superuser")
+}
+
 #[async_trait]
 impl Handle for Target {
     async fn kill(self: Box<Self>, query_only: bool) -> KillOutcome {
@@ -64,12 +69,19 @@ impl Handle for Target {
             Ok(Some(row)) if text(&row, "sent").as_deref() == Some("t") => KillOutcome::Killed,
             Ok(Some(row)) => match text(&row, "backend_type").unwrap_or_default().as_str() {
                 "client backend" => ended(),
-                other => KillOutcome::Failed(format!("PostgreSQL does not signal its {other} process")),
+                other => KillOutcome::Failed(format!(
+                    "PostgreSQL does not signal its {other} process; choose a client's session"
+                )),
             },
             Err(error) => match error.code() {
+                Some(&SqlState::INSUFFICIENT_PRIVILEGE) if error.as_db_error().is_some_and(needs_superuser) => {
+                    KillOutcome::Failed(format!(
+                        "{}; only a superuser can kill a superuser's session, so run SELECT {signal}({pid}) as one",
+                        error_text(&error)
+                    ))
+                }
                 Some(&SqlState::INSUFFICIENT_PRIVILEGE) => KillOutcome::Failed(format!(
-                    "{}; run on the database: GRANT pg_signal_backend TO {}; (only a superuser can kill a \
-                     superuser's session)",
+                    "{}; run on the database: GRANT pg_signal_backend TO {};",
                     error_text(&error),
                     session.server.user
                 )),

@@ -4,7 +4,7 @@ use ::redis::{RedisError, Value as Reply, cmd};
 use async_trait::async_trait;
 use sha2::{Digest, Sha256};
 
-use super::{MultiplexedConnection, Redis, error_text, is_refusal};
+use super::{Info, MultiplexedConnection, Redis, error_text, gaps, is_refusal, text};
 use crate::sources::grants::{Accounts, Script, Statement};
 
 /// Each ACL rule, with a command that is denied without it and has no effect.
@@ -31,7 +31,12 @@ async fn run(connection: &mut MultiplexedConnection, line: &str) -> Result<Reply
 #[async_trait]
 impl Accounts for Redis {
     async fn log_in(&self) -> Result<(), String> {
-        self.open().await.map(drop)
+        match text(&mut self.open().await?, &["INFO"]).await {
+            Ok(info) => gaps::sentinel(&Info::of(&info)).map_or(Ok(()), Err),
+            // A new user may not run INFO yet.
+            Err(error) if is_refusal(&error) => Ok(()),
+            Err(error) => Err(error_text(&error)),
+        }
     }
 
     async fn missing(&self, allow_kill: bool) -> Result<Script, String> {
@@ -46,12 +51,14 @@ impl Accounts for Redis {
         if rules.is_empty() {
             return Ok(Script::default());
         }
-        let user = self.info.redis_settings().username().unwrap_or("default");
+        let user = self.user();
         let statement = format!("ACL SETUSER {user} {}", rules.join(" "));
         Ok(Script { statements: vec![statement.into()], notes: vec![TEMPORARY.into()] })
     }
 
     async fn exists(&self, user: &str) -> Result<bool, String> {
+        // Recognize a Sentinel before an account is created on it.
+        self.log_in().await?;
         let reply = cmd("ACL").arg("GETUSER").arg(user).query_async::<Reply>(&mut self.open().await?).await;
         Ok(reply.map_err(|error| error_text(&error))? != Reply::Nil)
     }

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use unum_sdk::kill::KillOutcome;
 
 use super::{Redis, error_text, is_refusal, text};
-use crate::sources::kill::{Database, Found, Handle, ended, uptime_at_least};
+use crate::sources::kill::{BY_HAND, Database, Found, Handle, ended, uptime_at_least};
 
 struct Target {
     connection: MultiplexedConnection,
@@ -32,7 +32,7 @@ impl Database for Redis {
         // Session IDs are not reused until the server restarts, so check its uptime.
         let info = text(&mut connection, &["INFO", "server"]).await.map_err(|e| error_text(&e))?;
         let id_age = uptime_at_least(info.lines().find_map(|line| line.strip_prefix("uptime_in_seconds:")))?;
-        let user = self.info.redis_settings().username().unwrap_or("default").to_owned();
+        let user = self.user().to_owned();
         let handle = Box::new(Target { connection, id, user });
         Ok(Some(Found { user: field(client, "user").into(), host: field(client, "addr").into(), id_age, handle }))
     }
@@ -54,7 +54,7 @@ impl Handle for Target {
                 error_text(&error),
                 self.user
             )),
-            Err(error) if is_refusal(&error) => KillOutcome::Failed(error_text(&error)),
+            Err(error) if is_refusal(&error) => KillOutcome::Failed(format!("{}; {BY_HAND}", error_text(&error))),
             Err(error) => KillOutcome::Unknown(error_text(&error)),
         }
     }

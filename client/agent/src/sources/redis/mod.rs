@@ -5,6 +5,7 @@
 //! `+config|set +config|rewrite`, and latency events need `+latency|latest`.
 
 mod errors;
+mod gaps;
 mod grants;
 mod kill;
 pub(super) mod log;
@@ -111,9 +112,13 @@ impl Redis {
         client.get_multiplexed_async_connection_with_config(&config).await.map_err(|e| error_text(&e))
     }
 
+    fn user(&self) -> &str {
+        self.info.redis_settings().username().unwrap_or("default")
+    }
+
     /// The ACL command that fixes a permission error. Empty for other errors.
     fn remedy(&self, error: &RedisError) -> String {
-        let user = self.info.redis_settings().username().unwrap_or("default");
+        let user = self.user();
         match error.code() {
             Some("NOPERM") => format!("ACL SETUSER {user} +info +client|list +slowlog|get +config|get"),
             _ => String::new(),
@@ -218,11 +223,13 @@ impl Redis {
                 Ok(threshold) if matches!(threshold.as_str(), "" | "0") => return Ok(Vec::new()),
                 Ok(_) => match cmd("LATENCY").arg("LATEST").query_async(connection).await {
                     Err(error) if is_refusal(&error) => {
-                        let user = self.info.redis_settings().username().unwrap_or("default");
-                        let remedy =
-                            (error.code() == Some("NOPERM")).then(|| format!("ACL SETUSER {user} +latency|latest"));
+                        let user = self.user();
+                        let remedy = match error.code() {
+                            Some("NOPERM") => format!("ACL SETUSER {user} +latency|latest"),
+                            _ => "enable the LATENCY command, or set latency-monitor-threshold to 0".into(),
+                        };
                         let why = format!("latency events are unavailable: {}", error_text(&error));
-                        Some(Missing::new("status", why, remedy.unwrap_or_default()))
+                        Some(Missing::new("status", why, remedy))
                     }
                     events => return events,
                 },
@@ -301,7 +308,10 @@ impl Source for Redis {
             self.context.begin(table, &mut reading);
             match self.read_table(&mut connection, &info, table, wanted, &mut reading).await {
                 Err(error) if is_refusal(&error) => {
-                    reading.missing.push(Missing::new(table, error_text(&error), self.remedy(&error)));
+                    let why = error_text(&error);
+                    let remedy =
+                        if gaps::is_unknown_command(&why) { gaps::unknown_command(&info) } else { self.remedy(&error) };
+                    reading.missing.push(Missing::new(table, why, remedy));
                 }
                 read => read.map_err(|error| error_text(&error))?,
             }
@@ -326,7 +336,7 @@ impl Source for Redis {
 
     async fn update(&self, updates: &[ConfigUpdate]) -> Vec<Updated> {
         match self.open().await {
-            Ok(mut connection) => settings::update(&mut connection, updates).await,
+            Ok(mut connection) => settings::update(&mut connection, self.user(), updates).await,
             Err(why) => vec![ConfigOutcome::Failed(why).into(); updates.len()],
         }
     }

@@ -6,7 +6,7 @@ use unum_proto::model::config::{parse_boolean, parse_size};
 use unum_proto::model::{ConfigOutcome, ConfigType};
 use unum_sdk::config::{ConfigEntry, ConfigRequest, ConfigUpdate};
 
-use super::{Info, error_text, is_refusal, text};
+use super::{Info, error_text, gaps, is_refusal, text};
 use crate::sources::config::is_adjusted;
 use crate::sources::source::{Persistence, Updated, adjusted_message};
 
@@ -108,11 +108,15 @@ pub(super) async fn read(
 }
 
 /// Runs `CONFIG SET` for each setting, and then `CONFIG REWRITE`.
-pub(super) async fn update(connection: &mut MultiplexedConnection, updates: &[ConfigUpdate]) -> Vec<Updated> {
+pub(super) async fn update(
+    connection: &mut MultiplexedConnection,
+    user: &str,
+    updates: &[ConfigUpdate],
+) -> Vec<Updated> {
     let mut results = Vec::with_capacity(updates.len());
     for ConfigUpdate { request: ConfigRequest { key, value, .. }, .. } in updates {
         results.push(set(connection, key, value).await.unwrap_or_else(|error| match is_refusal(&error) {
-            true => Updated::rejected(error_text(&error)),
+            true => Updated::rejected(refusal(&error, user)),
             false => ConfigOutcome::Failed(error_text(&error)).into(),
         }));
     }
@@ -123,6 +127,18 @@ pub(super) async fn update(connection: &mut MultiplexedConnection, updates: &[Co
         applied.into_iter().for_each(|result| result.settled.lasting = Persistence::Lost);
     }
     results
+}
+
+fn refusal(error: &RedisError, user: &str) -> String {
+    match error_text(error) {
+        why if error.code() == Some("NOPERM") => {
+            format!("{why}; run on the database: ACL SETUSER {user} +config|get +config|set +config|rewrite")
+        }
+        why if gaps::is_unknown_command(&why) || why.contains("protected config") => {
+            format!("{why}; change it in the server's configuration file, or with its provider")
+        }
+        why => why,
+    }
 }
 
 async fn set(connection: &mut MultiplexedConnection, key: &str, value: &str) -> Result<Updated, RedisError> {

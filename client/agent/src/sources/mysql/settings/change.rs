@@ -170,6 +170,10 @@ fn refused(error: &mysql_async::Error, server: &Server) -> ConfigOutcome {
             privileges(&why, server.flavor),
             server.user
         )),
+        // ER_WRONG_VALUE_FOR_VAR, ER_WRONG_TYPE_FOR_VAR
+        Some(1231 | 1232) => ConfigOutcome::Rejected(format!(
+            "{why}; write it like the value in SHOW CONFIG, and see the database's manual for the allowed values"
+        )),
         Some(code) if !TRANSIENT.contains(&code) => ConfigOutcome::Rejected(why),
         _ => ConfigOutcome::Failed(why),
     }
