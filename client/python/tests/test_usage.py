@@ -68,3 +68,23 @@ def test_query_warns_at_the_call(client):
 def test_ambiguous_push_logs_a_warning(client, caplog):
     client.push("app/usage", "headless", "mail,12\nbilling,3\n")
     assert "no-header" in caplog.text
+
+
+@pytest.mark.filterwarnings("error")
+def test_warnings_as_errors_fail_only_reads(client, caplog):
+    client.query("SET time_zone = '+01:00'")
+    assert "does not persist" in caplog.text
+    with pytest.raises(unum_client.errors.Warning, match="POWER"):
+        client.query("SELECT 1024^3")
+
+
+def test_watch_used_as_a_result_names_the_loop(client):
+    with pytest.raises(AttributeError, match="for batch in"):
+        _ = client.watch("SELECT 1").rows
+
+
+def test_cursor_row_indexed_by_name_points_to_query(client):
+    row = unum_client.dbapi.Connection(client).cursor().execute("SELECT 1 AS n").fetchone()
+    assert row[0] == 1
+    with pytest.raises(TypeError, match="rows as dicts"):
+        row["n"]

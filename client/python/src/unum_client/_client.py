@@ -16,8 +16,10 @@ from urllib.parse import urlencode
 from ._transport import Attempts, Transport, read_json
 from ._usage import AttributeHint, example
 from ._values import Column, Row, decode_columns, decode_rows, encode, encode_rows
-from ._watch import Batch, Follower
+from ._watch import Batch, Follower, Watch
 from .errors import Error, InterfaceError, ProgrammingError, Warning
+
+_LOG = logging.getLogger("unum_client")
 
 # An unanswered attempt of these statements cannot have changed anything.
 _READ = re.compile(
@@ -106,7 +108,8 @@ class Client(AttributeHint):
         _check_statement(sql, parameters)
         body = self._statement(sql, parameters, consistency=self._consistency)
         headers = {"Idempotency-Key": uuid.uuid4().hex}
-        attempts = Attempts(self._transport, self._retry_for, writes=not _READ.match(sql))
+        writes = not _READ.match(sql)
+        attempts = Attempts(self._transport, self._retry_for, writes=writes)
         while True:
             try:
                 with self._transport.post(attempts.replica, "/v1/query", body, headers, self._timeout) as response:
@@ -116,7 +119,7 @@ class Client(AttributeHint):
             else:
                 columns = decode_columns(result["columns"])
                 rows = decode_rows(columns, result["rows"])
-                _warn(result["warnings"])
+                _warn(result["warnings"], committed=writes)
                 return Result(columns, rows, result["revision"], result["replica"], result["warnings"])
 
     @example('client.push("app/web_1", "jobs", [{"ok": 1}], labels={"zone": "a"}); for a file, pass its contents')
@@ -160,7 +163,7 @@ class Client(AttributeHint):
             else:
                 # `warnings.warn` can raise, which would make a committed push look as if it had failed.
                 for message in ack["warnings"]:
-                    logging.getLogger("unum_client").warning("%s", message)
+                    _LOG.warning("%s", message)
                 return Ack(ack["revision"], ack["rows"], ack["duplicate"], ack["notes"], ack["warnings"])
 
     @example('for batch in client.watch("SELECT * FROM nodes", interval=5): print(batch.rows)')
@@ -173,7 +176,7 @@ class Client(AttributeHint):
         if callable(parameters):
             raise ProgrammingError("watch takes no callback; iterate over it: for batch in client.watch(sql)")
         _check_statement(sql, parameters)
-        return self._batches(sql, parameters, interval)
+        return Watch(self._batches(sql, parameters, interval))
 
     def _batches(self, sql: str, parameters: Sequence[object], interval: float) -> Generator[Batch, None, None]:
         body = self._statement(sql, parameters, interval_ms=round(interval * 1000))
@@ -198,13 +201,19 @@ class Client(AttributeHint):
         return encode({"sql": sql, "params": list(parameters), "bigint": "string", **options})
 
 
-def _warn(messages: Iterable[str]) -> None:
+def _warn(messages: Iterable[str], *, committed: bool) -> None:
     """Issues warnings that point at the first caller outside this package."""
     level, frame = 1, inspect.currentframe()
     while frame and frame.f_globals.get("__package__") == __package__:
         level, frame = level + 1, frame.f_back
     for message in messages:
-        warnings.warn(message, Warning, stacklevel=level)
+        try:
+            warnings.warn(message, Warning, stacklevel=level)
+        except Warning:
+            if not committed:
+                raise
+            # Under `-W error`, raising would make a committed change look as if it had failed.
+            _LOG.warning("%s", message)
 
 
 def _check_statement(sql: object, parameters: object) -> None:

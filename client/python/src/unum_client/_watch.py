@@ -2,7 +2,7 @@
 
 import json
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -31,6 +31,21 @@ class Batch(AttributeHint):
     @example('a batch holds all rows: [row["id"] for row in batch]')
     def __getitem__(self, index: int) -> Row:
         return self.rows[index]
+
+
+class Watch(Generator[Batch, None, None], AttributeHint):
+    """A generator of batches, with a hint for callers who mistake it for a result."""
+
+    _hint = "iterate over it, as in for batch in client.watch(sql): print(batch.rows), or use query for one result"
+
+    def __init__(self, batches: Generator[Batch, None, None]) -> None:
+        self._batches = batches
+
+    def send(self, value: None) -> Batch:
+        return self._batches.send(value)
+
+    def throw(self, *error: Any) -> Batch:
+        return self._batches.throw(*error)
 
 
 class Follower:
