@@ -7,8 +7,10 @@
 
 pub mod collect;
 mod dispatch;
+mod identity;
 pub mod log_filter;
 pub mod log_writer;
+mod loopback;
 pub mod memory;
 pub mod process;
 pub mod remedy;
@@ -22,6 +24,8 @@ pub mod usage;
 mod user_path;
 
 pub use dispatch::this_program;
+pub use identity::identity_warnings;
+pub use loopback::is_loopback;
 pub use shared_file::{Contents, SharedFile, Stamp};
 pub use subprocess::Program;
 pub use user_path::user_path;

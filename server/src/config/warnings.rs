@@ -1,7 +1,8 @@
 //! Warnings about flags that are valid but probably a mistake.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
+use unum_host::is_loopback;
 use unum_raft::{Group, listed};
 use unum_storage::SledEngine;
 
@@ -100,10 +101,6 @@ fn may_accept(listener: SocketAddr, address: &str) -> bool {
         Err(_) => is_loopback(host) == listener.ip().is_loopback(),
     };
     (has_host || listener.ip().is_unspecified()) && (listener.port() == 0 || port.parse() == Ok(listener.port()))
-}
-
-fn is_loopback(host: &str) -> bool {
-    host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 #[cfg(test)]

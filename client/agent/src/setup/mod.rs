@@ -3,11 +3,10 @@
 mod add;
 mod detect;
 mod edit;
-mod identity;
 pub(crate) mod remedies;
 mod target;
 
 pub use self::add::{AddArgs, Environment, add, parse_label};
 pub use self::edit::{AgentFile, Entry};
-pub use self::identity::identity_warnings;
 pub use self::target::{check_url, system_host_name, url_examples};
+pub use unum_host::identity_warnings;
