@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use tracing_subscriber::EnvFilter;
-use tracing_subscriber::filter::LevelFilter;
 use unum_common::ticker;
 use unum_host::log_writer::LogLines;
 
@@ -38,17 +37,14 @@ pub enum LogFormat {
 
 /// Sends the process's logs to `log`. `filter` uses the syntax of `RUST_LOG`: `unum_server=debug,openraft=warn`.
 pub fn init_logs(filter: &str, format: LogFormat, log: LogLines) -> Result<(), String> {
-    // Any unknown word is a valid module name, so a misspelled level or a file name silences the log.
-    if !filter.contains(['=', ',', ':']) && !filter.starts_with("unum_") && filter.parse::<LevelFilter>().is_err() {
-        let _ = writeln!(
-            std::io::stderr(),
-            "warning: the log filter {filter:?} is not a level, so only a module of that name is logged; use error, \
-             warn, info or debug, and 2>FILE for a log file"
-        );
-    }
+    let warning = unum_host::log_filter::warning(filter);
     let filter = EnvFilter::try_new(unum_host::log_filter::expand(filter)).map_err(|e| {
         format!("the log filter {filter:?} is not valid: {e}; use a level such as info, and 2>FILE for a log file")
     })?;
+    if let Some(warning) = warning {
+        // A failed write to stderr cannot be reported.
+        let _ = writeln!(std::io::stderr(), "warning: {warning}");
+    }
     let builder =
         tracing_subscriber::fmt().with_env_filter(filter).with_ansi(std::io::stderr().is_terminal()).with_writer(log);
     match format {

@@ -7,6 +7,7 @@
 
 pub mod collect;
 mod dispatch;
+pub mod file_kind;
 mod identity;
 pub mod log_filter;
 pub mod log_writer;

@@ -1,5 +1,7 @@
 //! Log filters, including those that name the crates and modules of earlier releases.
 
+use tracing::level_filters::LevelFilter;
+
 /// Former and current log targets.
 const MOVED: [(&str, &str); 14] = [
     ("unum_server::base", "unum_common"),
@@ -35,6 +37,17 @@ pub fn expand(filter: &str) -> String {
         }
     }
     expanded + filter
+}
+
+/// The warning for a valid filter that silences the log, because any unknown word is taken as a module's name.
+pub fn warning(filter: &str) -> Option<String> {
+    let is_module = filter.contains(['=', ',', ':']) || filter == "unum" || filter.starts_with("unum_");
+    (!is_module && filter.parse::<LevelFilter>().is_err()).then(|| {
+        format!(
+            "the log filter {filter:?} is not a level, so only a module of that name is logged; use error, warn, \
+             info or debug, and 2>FILE for a log file"
+        )
+    })
 }
 
 #[cfg(test)]

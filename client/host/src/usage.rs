@@ -87,6 +87,10 @@ const VALUES: Remedies = &[
     (&[" is not in "], "use a number in that range"),
 ];
 
+/// The remedy for an attempt to push several files at once.
+pub const SEVERAL_FILES: &str =
+    "to load several files, push each with --append; without it, a push replaces the node's rows in the table";
+
 const LIST_FLAGS: &str = "--endpoints --replicas --initial-cluster --join --metrics-from --cert-hosts --config-keys";
 
 /// The arguments of this process, without the program's name.
@@ -136,9 +140,7 @@ pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
             format!("{previous} takes no value: pass it alone, or omit it")
         }
         "--label" => "repeat --label for each NAME=VALUE, and quote spaces".to_owned(),
-        "--file" => {
-            "--file takes one path: quote spaces, and combine the files, since a push replaces all rows".to_owned()
-        }
+        "--file" => format!("--file takes one path, in quotes if it has spaces; {SEVERAL_FILES}"),
         _ if flags.contains(&"config") && typed.ends_with(".toml") => "use --config FILE".to_owned(),
         _ if flags.contains(&"file") && (typed == "-" || std::path::Path::new(typed).is_file()) => {
             "use --file FILE".to_owned()

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use unum_host::file_kind::FileKind;
 use unum_proto::model::Invalid;
 
 use super::error::{at, line_of};
@@ -92,7 +93,12 @@ fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, Invalid> {
     let remedy = "convert the input, for example with iconv -f latin1 -t utf-8";
     std::str::from_utf8(bytes).map(Cow::Borrowed).map_err(|e| {
         if bytes.contains(&0) {
-            return Invalid::new("the input is binary, not UTF-8 text", "export its rows as CSV or JSON");
+            return match FileKind::of(bytes) {
+                Some(FileKind::Dump) | None => {
+                    Invalid::new("the input is binary, not UTF-8 text", "export its rows as CSV or JSON")
+                }
+                Some(kind) => kind.advice(),
+            };
         }
         let line = bytes[..e.valid_up_to()].iter().filter(|byte| **byte == b'\n').count() + 1;
         Invalid::new(format!("line {line} is not UTF-8"), remedy)

@@ -1,11 +1,16 @@
 //! Explanations for input that is in no supported format.
 
+use unum_host::file_kind::FileKind;
 use unum_proto::model::Invalid;
 
 use super::format::Format;
 use super::{decode, prometheus};
 
 const CONVERT: &str = "convert it to JSON or CSV";
+
+/// How the errors of shells and database clients start.
+const ERROR_STARTS: &[&str] =
+    &["error: ", "fatal: ", "psql: ", "curl: (", "bash: ", "sh: ", "traceback (most", "could not connect "];
 
 /// The number of input lines examined to choose a remedy.
 const LINES: usize = 5;
@@ -17,8 +22,15 @@ pub(super) fn recognize(text: &str, format: Option<Format>) -> Option<Invalid> {
         starts.iter().any(|start| text.get(..start.len()).is_some_and(|own| own.eq_ignore_ascii_case(start)))
     };
     let is_field = |field: &str| field.matches('=').count() == 1 && !field.contains(char::is_whitespace);
+    let is_mysql_error = text
+        .strip_prefix("ERROR ")
+        .and_then(|rest| rest.split_once(" ("))
+        .is_some_and(|(code, _)| code.parse::<u16>().is_ok());
     let (name, remedy) = match format {
         _ if starts(&["<!doctype html", "<html"]) => ("an HTML page", "check the URL and login of its download"),
+        _ if starts(ERROR_STARTS) || is_mysql_error => {
+            ("an error message", "fix the command that printed it and omit 2>&1, or read log lines with --pattern")
+        }
         _ if starts(&["<?xml"]) => ("XML", CONVERT),
         _ if starts(&["insert into ", "create table ", "-- mysql dump", "-- mariadb dump", "--\n-- postgresql"]) => {
             ("SQL", "export the rows instead, for example with psql --csv or mysql --batch")
@@ -28,7 +40,7 @@ pub(super) fn recognize(text: &str, format: Option<Format>) -> Option<Invalid> {
         Some(Format::Csv) | None if !text.contains('\n') && text.contains("\\n") => {
             ("one line with a literal \\n", "write real line breaks, for example with printf instead of echo")
         }
-        _ => return None,
+        _ => return FileKind::of(text.as_bytes()).map(FileKind::advice),
     };
     Some(Invalid::new(format!("the input looks like {name}"), remedy))
 }
@@ -63,6 +75,9 @@ mod tests {
             ("-", "INSERT INTO t VALUES (1,2);\n", "SQL; export"),
             ("csv", "{\"a\":1}\n{\"a\":2}\n", "--format json"),
             ("json", "a,b\n1,2\n", "--format csv"),
+            ("-", "ERROR 1045 (28000): Access denied\n", "an error message"),
+            ("-", "-----BEGIN CERTIFICATE-----\nAAAA\n", "a certificate or key"),
+            ("-", "SELECT 1;\n", "unum sql -f"),
             ("-", "a=1&b=2", "form data"),
             ("-", "name: a\nport: 1\n", "convert YAML"),
             ("-", "jobs 3.14\n", "--format prometheus"),

@@ -1,8 +1,9 @@
 //! Shows where in a statement a syntax error is.
 
 use unum_host::terminal::is_command;
-use unum_proto::model::secrets::is_secret_statement;
 use unum_sdk::Error;
+
+use crate::secrets::may_contain_secret;
 
 /// Characters shown on each side of the error, so that the line does not wrap.
 const CONTEXT_CHARS: usize = 34;
@@ -10,7 +11,7 @@ const CONTEXT_CHARS: usize = 34;
 /// Appends the failing line and a caret to a syntax error, unless the statement may contain a secret.
 pub(crate) fn add(error: Error, sql: &str) -> Error {
     match &error {
-        Error::Refused(message) if message.starts_with("syntax error") && !is_secret_statement(sql) => {
+        Error::Refused(message) if message.starts_with("syntax error") && !may_contain_secret(sql) => {
             excerpt(message, sql).map(|excerpt| Error::Refused(format!("{message}\n{excerpt}"))).unwrap_or(error)
         }
         _ => error,

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use reedline::{
     FileBackedHistory, History, HistoryItem, HistoryItemId, HistorySessionId, ReedlineError, Result, SearchQuery,
 };
-use unum_proto::model::secrets::is_secret_statement;
+
+use crate::secrets::may_contain_secret;
 
 /// Maximum number of stored statements.
 const ENTRIES_MAX: usize = 10_000;
@@ -31,7 +32,7 @@ impl FilteredHistory {
 
 impl History for FilteredHistory {
     fn save(&mut self, item: HistoryItem) -> Result<HistoryItem> {
-        if is_secret_statement(&item.command_line) { Ok(item) } else { self.0.save(item) }
+        if may_contain_secret(&item.command_line) { Ok(item) } else { self.0.save(item) }
     }
 
     fn load(&self, id: HistoryItemId) -> Result<HistoryItem> {

@@ -25,6 +25,7 @@ mod pager;
 mod prompt;
 pub mod rollout;
 mod runner;
+mod secrets;
 mod split;
 mod watch;
 
@@ -68,6 +69,7 @@ impl StatementLocation {
         };
         let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let statement = match words.char_indices().nth(SHOWN_MAX) {
+            _ if secrets::may_contain_secret(text) => "(hidden because it may contain a secret)".to_owned(),
             Some((end, _)) => format!("{}…", &words[..end]),
             None => words,
         };

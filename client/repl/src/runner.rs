@@ -6,6 +6,7 @@ use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::time::{Duration, Instant};
 
+use unum_host::file_kind::{self, FileKind};
 use unum_proto::io_error;
 use unum_proto::model::Value;
 use unum_sdk::{Client, Error};
@@ -222,7 +223,8 @@ impl<'a> Runner<'a> {
                 "includes are nested more than {READS_NESTED_MAX} levels deep; remove the cycle"
             )));
         }
-        let text = std::fs::read_to_string(path).map_err(|e| refused(io_error::explain_text_at(path, &e)))?;
+        let text =
+            std::fs::read_to_string(path).map_err(|e| refused(file_kind::explain(path.as_ref(), FileKind::Sql, &e)))?;
         self.reads += 1;
         let flow = Box::pin(self.all(&text)).await;
         self.reads -= 1;

@@ -95,10 +95,10 @@ fn usage_errors_suggest_the_intended_command_and_no_harmful_one() {
 }
 
 #[test]
-fn short_help_flag_with_a_host_adds_a_tip_and_exits_0() {
+fn short_help_flag_with_a_host_adds_a_tip_and_fails() {
     let dir = tempfile::tempdir().unwrap();
     for args in [&["sql", "-h", "localhost"][..], &["sql", "-hlocalhost"], &["-h", "localhost"]] {
-        check(dir.path(), args, 0, "takes no host");
+        check(dir.path(), args, 2, "takes no host");
     }
 }
 
@@ -159,5 +159,5 @@ fn invalid_backups_are_reported_with_their_cause() {
         std::fs::write(dir.path().join("backup"), bytes).unwrap();
         check(dir.path(), &["backup", "inspect", "backup"], 1, message);
     }
-    check(dir.path(), &["backup", "inspect", "."], 1, "Is a directory");
+    check(dir.path(), &["backup", "inspect", "."], 1, "is a directory");
 }

@@ -17,7 +17,7 @@ use anyhow::Context;
 use unum_catalog::State;
 use unum_catalog::rbac::Kind;
 use unum_common::clock;
-use unum_proto::io_error;
+use unum_host::file_kind::{self, FileKind};
 use unum_proto::model::{ClusterId, FeatureLevel, Invalid, ReplicaId};
 use unum_raft::{Content, Contents, format_1, seed};
 use unum_sdk::backup::Reader;
@@ -55,13 +55,14 @@ pub async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String
     replica.addr()?;
     let (path, scratch) = (file.to_owned(), std::env::temp_dir());
     let read = move || -> io::Result<(State, bool, Reader<BufReader<File>>)> {
-        let explained = |error: io::Error| io::Error::new(error.kind(), io_error::explain_at(&path, &error));
+        let explained =
+            |error: io::Error| io::Error::new(error.kind(), file_kind::explain(&path, FileKind::Backup, &error));
         let file = if path == Path::new("-") {
             io::stdin().as_fd().try_clone_to_owned()?.into()
         } else {
             File::open(&path).map_err(explained)?
         };
-        let mut reader = Reader::begin(BufReader::new(file))?;
+        let mut reader = Reader::begin(BufReader::new(file)).map_err(explained)?;
         let (revision, was_secured) = (reader.header().revision, reader.header().is_secured);
         let state = Content::state_from(&mut archive::catalog_of(&mut reader)?, revision, &scratch)?;
         Ok((state, was_secured, reader))

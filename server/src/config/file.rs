@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use unum_catalog::{NODES_MAX, TABLES_MAX};
+use unum_host::file_kind::FileKind;
 use unum_proto::io_error;
 use unum_proto::model::Invalid;
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
@@ -134,22 +135,18 @@ settings! {
     }
 }
 
-/// A parser error quotes the line, which can have a password, a token or a webhook's secret URL.
-fn without_secrets(error: &toml::de::Error) -> String {
-    let is_secret = |line: &str| {
-        let words = ["pass", "pwd", "token", "secret", "auth", "_key"];
-        line.contains(" | ") && words.iter().any(|word| line.to_lowercase().contains(word))
-    };
-    let hide = |line: &str| match line.split_once("://") {
-        _ if is_secret(line) => {
-            let (number, text) = line.split_once(" | ").unwrap_or_default();
-            let key: String = text.trim_start().chars().take_while(|c| c.is_alphabetic() || *c == '_').collect();
-            format!("{number} | {key} ***")
-        }
-        Some((before, _)) if before.contains(" | ") || before.contains('"') => format!("{before}://***"),
-        _ => line.to_owned(),
-    };
-    error.to_string().trim_end().lines().map(hide).collect::<Vec<_>>().join("\n")
+/// Describes a parser error by its line number and key. Any line or string may be a secret, so neither is quoted.
+fn without_secrets(mut error: toml::de::Error, text: &str) -> String {
+    let before = error.span().and_then(|span| text.get(..span.start));
+    let line = before.map(|before| format!(" at line {}", before.matches('\n').count() + 1)).unwrap_or_default();
+    error.set_input(None);
+    let mut message = error.to_string();
+    if let Some((start, end)) = message.find("string \"").zip(message.rfind('"')) {
+        message.replace_range(start..=end, "string");
+    }
+    let words: Vec<_> =
+        message.split_whitespace().map(|word| if word.contains("://") { "***" } else { word }).collect();
+    format!("TOML parse error{line}: {}", words.join(" "))
 }
 
 /// The remedy for a TOML error.
@@ -186,15 +183,18 @@ impl File {
 
     /// Reads and parses the file, without validating its values.
     pub fn read(path: &Path) -> Result<Self, Invalid> {
+        let invalid = |cause: String, remedy: &str| {
+            let other = FileKind::at(path).filter(|kind| *kind != FileKind::ServerConfig);
+            let remedy = other.map_or_else(|| remedy.to_owned(), |kind| kind.advice().to_string());
+            Invalid::new(format!("the config file {} {cause}", path.display()), remedy)
+        };
         let text = std::fs::read_to_string(path).map_err(|e| {
             let remedy = io_error::path_remedy(path, &e).unwrap_or("set --config to a TOML file in UTF-8");
-            Invalid::new(format!("the config file {} cannot be read: {e}", path.display()), remedy)
+            invalid(format!("cannot be read: {e}"), remedy)
         })?;
         toml::from_str(&text).map_err(|e| {
-            Invalid::new(
-                format!("the config file {} is not valid: {}", path.display(), without_secrets(&e)),
-                format!("{}, and see docs/SETTINGS.md for the valid keys", remedy(e.message())),
-            )
+            let remedy = format!("{}, and see docs/SETTINGS.md for the valid keys", remedy(e.message()));
+            invalid(format!("is not valid: {}", without_secrets(e, &text)), &remedy)
         })
     }
 
@@ -259,10 +259,12 @@ mod tests {
     use super::{File, without_secrets};
 
     #[test]
-    fn parser_error_shows_only_the_key_of_a_secret() {
-        for line in ["password \"hunter2\"", "password 'hunter2=='", "password: hunter2", "password = hunter2"] {
-            let message = without_secrets(&toml::from_str::<File>(line).unwrap_err());
-            assert!(message.contains("password ***") && !message.contains("hunter2"), "{message}");
+    fn parser_error_has_the_line_number_but_no_secret() {
+        for line in ["hunter2", "hunter2==", "password: hunter2", "password = 'hunter2'", "queries_max = 'a\"hunter2'"]
+        {
+            let text = format!("[sql]\n{line}\n");
+            let message = without_secrets(toml::from_str::<File>(&text).unwrap_err(), &text);
+            assert!(message.contains("at line 2") && !message.contains("hunter2"), "{message}");
         }
     }
 }

@@ -201,10 +201,16 @@ impl Slots {
         let (all_max, of_address) = (self.bounds.all + more, self.bounds.of_address + more);
         let now_ms = self.now_ms();
         if all >= all_max && !taken.make_room(None, now_ms) && !taken.share(own, &self.members) {
-            return Err(format!("{all} connections are open, the maximum under the open file limit (ulimit -n)"));
+            return Err(format!(
+                "{all} connections are open, the maximum under the open file limit (ulimit -n); close unused ones, or \
+                 raise the replica's limit"
+            ));
         }
         if own >= of_address && !taken.make_room(Some(address), now_ms) {
-            return Err(format!("{own} connections from {address} are open, the maximum for one address"));
+            return Err(format!(
+                "{own} connections from {address} are open, the maximum for one address; close unused ones, or \
+                 raise the replica's open file limit"
+            ));
         }
         taken.by_address.insert(address, own + 1);
         let activity = Activity {

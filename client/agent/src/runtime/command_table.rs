@@ -12,6 +12,8 @@ use super::update::FeedUpdate;
 use crate::sources;
 use crate::sources::{Kind, SourceSpec, TableSelection};
 
+const EVERY_DEFAULT: &str = "10s";
+
 /// The flags that define command tables.
 #[derive(Debug, Args)]
 pub struct TablesArgs {
@@ -20,7 +22,7 @@ pub struct TablesArgs {
     #[arg(long = "table", value_name = "NAME=COMMAND", value_parser = parse_table)]
     tables: Vec<(TableName, String)>,
     /// Time between runs of each --table command.
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = EVERY_DEFAULT, value_parser = humantime::parse_duration)]
     every: Duration,
     /// Timeout for each run of a --table command.
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
@@ -44,7 +46,7 @@ pub fn start(args: TablesArgs, program: &Program, node: &mut Node) -> Result<(),
     if args.every.is_zero() {
         tracing::warn!("--every 0s repeats the commands without a pause; raise it, or publish once with `unum push`");
     }
-    if args.tables.is_empty() && args.every != Duration::from_secs(10) {
+    if args.tables.is_empty() && humantime::parse_duration(EVERY_DEFAULT) != Ok(args.every) {
         tracing::warn!("--every is ignored without --table; set the time between pushes with --interval");
     }
     let mut names = BTreeSet::new();

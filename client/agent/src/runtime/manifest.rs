@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer};
 use unum_host::collect::PUBLISHED_TABLES;
+use unum_host::file_kind::FileKind;
 use unum_host::{Program, SharedFile, Stamp};
 use unum_proto::model::secrets::{is_secret, is_secret_value};
 use unum_proto::schemas::evidence::{EVENTS, LOG, PLANS};
@@ -151,7 +152,10 @@ fn warn_of_readers(_path: &Path, _text: &[u8]) {}
 
 impl File {
     pub(crate) fn parse(text: &[u8]) -> Result<Self, String> {
-        let text = std::str::from_utf8(text).map_err(|e| format!("the file is not UTF-8: {e}; save it as UTF-8"))?;
+        let text = std::str::from_utf8(text).map_err(|e| match FileKind::of(text) {
+            Some(FileKind::AgentConfig) | None => format!("the file is not UTF-8: {e}; save it as UTF-8"),
+            Some(kind) => kind.advice().to_string(),
+        })?;
         let file: Self = toml::from_str(text).map_err(|e| describe_parse_error(text, &e))?;
         let mut keys = Vec::new();
         for node in &file.nodes {

@@ -5,6 +5,7 @@ use std::io::{BufReader, BufWriter, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use unum_host::file_kind::{self, FileKind};
 use unum_proto::io_error;
 use unum_sdk::backup::{HISTORY_MAGIC, Header, Reader};
 use unum_sdk::{Client, Error};
@@ -51,7 +52,9 @@ pub(crate) async fn run(command: BackupCommand) -> Result<(), Error> {
         BackupCommand::Save { file, stale, history, connection } => save(&file, stale, history, &connection).await,
         BackupCommand::Inspect { file } => {
             let opened = File::open(&file).map_err(failed(&file))?;
-            let mut reader = Reader::begin(BufReader::new(opened)).map_err(failed(&file))?;
+            let mut reader = Reader::begin(BufReader::new(opened)).map_err(|error| {
+                Error::Refused(format!("{}: {}", file.display(), file_kind::explain(&file, FileKind::Backup, &error)))
+            })?;
             let mut start = Vec::new();
             reader.by_ref().take(HISTORY_MAGIC.len() as u64).read_to_end(&mut start).map_err(failed(&file))?;
             std::io::copy(&mut reader, &mut std::io::sink()).map_err(failed(&file))?;
@@ -82,6 +85,14 @@ async fn save(path: &Path, stale: bool, history: bool, connection: &Connection) 
     if path.metadata().is_ok_and(|found| !found.is_file()) {
         let why = format!("{} is not a regular file; specify a file, or - for standard output", path.display());
         return Err(Error::Refused(why));
+    }
+    if let Some(extension @ ("sql" | "csv" | "json" | "gz" | "tgz" | "zst" | "zip" | "tar" | "gpg")) =
+        path.extension().and_then(|extension| extension.to_str())
+    {
+        warn(&format!(
+            "the extension .{extension} has no effect: a backup has Unum's own data, in a format for `unumd restore`; \
+             pipe `unum backup save -` to compress or encrypt it, or export rows with `unum sql --format csv`"
+        ));
     }
     // Write to a temporary file, so that `path` never holds a partial backup.
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));

@@ -8,6 +8,7 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, FromArgMatches};
 use serde::{Deserialize, Serialize};
+use unum_host::file_kind::FileKind;
 use unum_host::user_path;
 use unum_proto::pki::tls::{CERTIFICATE_FILE, REPLICAS_AUTHORITY_FILE};
 use unum_sdk::certs::authority::has_signing_key;
@@ -108,8 +109,24 @@ impl Profile {
             format!("the profile {} cannot be read: {e}; {remedy}", path.display())
         })?;
         toml::from_str(&text).map_err(|e| {
-            format!("the profile {} is not valid: {}; write endpoints = [\"HOST:PORT\"]", path.display(), e.message())
+            format!("the profile {} is not valid: {}; {}", path.display(), e.message(), profile_remedy(e.message()))
         })
+    }
+}
+
+/// The remedy for a TOML error in a profile.
+fn profile_remedy(message: &str) -> &'static str {
+    const SYNTAX: &str = r#"write only endpoints = ["HOST:PORT"] and, for a password login, user = "NAME""#;
+    let Some(key) = message.strip_prefix("unknown field `") else { return SYNTAX };
+    let starts = |starts: &[&str]| starts.iter().any(|start| key.starts_with(start));
+    if starts(&["pass", "pw", "secret"]) {
+        "remove it, and enter the password at the prompt or set UNUM_PASSWORD"
+    } else if starts(&["cert", "ca", "key", "tls", "ssl"]) {
+        "remove it, and keep the files from `unum cert issue` next to profile.toml, or pass --certs DIR"
+    } else if starts(&["timeout", "cluster_id", "format", "consistency"]) {
+        "remove it, and pass the flag of that name to each command"
+    } else {
+        SYNTAX
     }
 }
 
@@ -117,9 +134,10 @@ impl WithProfile {
     fn read(self) -> Result<Connection, String> {
         if let Some(file) = self.named.certs.as_ref().filter(|certs| certs.is_file()) {
             let is_identity = |dir: &Path| dir.join(CERTIFICATE_FILE).exists() && !has_signing_key(dir);
-            let remedy = match file.parent().is_some_and(is_identity) {
-                true => "specify the directory that contains it",
-                false => INSTEAD_OF_CA,
+            let remedy = match FileKind::at(file) {
+                Some(kind) if kind != FileKind::Pem => &kind.advice().to_string(),
+                _ if file.parent().is_some_and(is_identity) => "specify the directory that contains it",
+                _ => INSTEAD_OF_CA,
             };
             return Err(format!("--certs {} is a file, not a directory; {remedy}", file.display()));
         }

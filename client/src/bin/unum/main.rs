@@ -22,6 +22,7 @@ mod output;
 #[cfg(unix)]
 mod pid1;
 mod push;
+mod push_advice;
 mod push_input;
 mod push_log;
 mod report;
@@ -43,7 +44,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use unum_host::log_writer::LogLines;
-use unum_host::{Program, terminal};
+use unum_host::{Program, log_filter, terminal};
 
 use self::connection::Connection;
 use self::output::print;
@@ -173,11 +174,24 @@ impl Write for EscapedLines {
     }
 }
 
+/// The filter in `RUST_LOG`, if it is set and valid.
+fn configured_log_filter() -> Option<EnvFilter> {
+    let text = std::env::var(EnvFilter::DEFAULT_ENV).ok()?;
+    let filter = EnvFilter::try_new(log_filter::expand(&text));
+    let warning = match &filter {
+        Ok(_) => log_filter::warning(&text),
+        Err(error) => Some(format!("{error}, so it is ignored; use a level such as debug")),
+    };
+    if let Some(warning) = warning {
+        output::warn(&format!("RUST_LOG: {warning}"));
+    }
+    filter.ok()
+}
+
 async fn start(program: Program) -> ExitCode {
     let done = |()| ExitCode::SUCCESS;
     let command = Cli::try_parse().unwrap_or_else(|error| usage::exit(error, &Cli::command())).command;
-    let filter = std::env::var(EnvFilter::DEFAULT_ENV).ok().map(|filter| unum_host::log_filter::expand(&filter));
-    let filter = filter.and_then(|filter| EnvFilter::try_new(filter).ok()).unwrap_or_else(|| EnvFilter::new("info"));
+    let filter = configured_log_filter().unwrap_or_else(|| EnvFilter::new("info"));
     // An agent must not block on its log. For other commands, the log is part of the output and must not be dropped.
     let log = match command {
         Command::Agent(_) => match LogLines::to(EscapedLines(std::io::stderr())) {

@@ -1,4 +1,4 @@
-//! Standard output of the subcommands.
+//! Output of the subcommands.
 
 use std::io::Write;
 
@@ -15,4 +15,10 @@ pub(crate) fn print(line: &str) -> Result<(), Error> {
 pub(crate) fn warn(message: &str) {
     // A failed write to stderr cannot be reported.
     let _ = writeln!(std::io::stderr(), "warning: {}", terminal::escape_message(message));
+}
+
+/// Prints a remark to standard error, where it does not mix with the command's result.
+pub(crate) fn note(message: &str) {
+    // A failed write to stderr cannot be reported.
+    let _ = writeln!(std::io::stderr(), "note: {message}");
 }

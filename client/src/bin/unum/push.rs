@@ -13,6 +13,7 @@ use unum_proto::model::limits::TTL_MS_MAX;
 use unum_sdk::{Ack, Client, Error, Publisher, TableName, TableSnapshot};
 
 use crate::identity::Identity;
+use crate::output::note;
 use crate::push_input::Input;
 use crate::push_log::Log;
 use crate::{Connection, print};
@@ -85,7 +86,9 @@ pub(crate) async fn run(args: PushArgs, program: &Program) -> Result<(), Error> 
     let table = table.map_or_else(|| "input".parse(), Ok)?;
     let mut input = Input::new(table, file, reading, options, append.retention().map(Log::new));
     if dry_run {
-        return input.preview(PREVIEW_ROWS).await?.iter().try_for_each(|line| print(line));
+        input.preview(PREVIEW_ROWS).await?.iter().try_for_each(|line| print(line))?;
+        note("nothing was pushed; to publish the rows, omit --dry-run");
+        return Ok(());
     }
     let client = connection.long_lived()?;
     let rows = input.load(&client).await?.unwrap_or_default();

@@ -9,6 +9,7 @@ use unum_proto::io_error;
 use unum_proto::model::TableSchema;
 use unum_sdk::{Client, Error, Table, TableName, TableSnapshot};
 
+use crate::push_advice;
 use crate::push_log::Log;
 
 /// The per-table quotas of a cluster.
@@ -20,10 +21,6 @@ struct Limits {
 
 /// The server's defaults. The cluster is asked for its settings only when the input exceeds them.
 const DEFAULT_LIMITS: Limits = Limits { rows: 1_000_000, bytes: 64 * 1024 * 1024 };
-
-/// The remedy for an attempt to push several files at once.
-pub(crate) const SEVERAL_FILES: &str =
-    "to load several files, push each with --append; without it, a push replaces the node's rows in the table";
 
 /// An input and how to parse it.
 pub(crate) struct Input {
@@ -66,7 +63,7 @@ impl Input {
         match self.parse(&bytes) {
             Ok(parsed) => Ok(parsed.preview(rows_max)),
             Err(ParseError::EmptyList) => Ok(vec!["rows: 0".to_owned()]),
-            Err(error) => Err(self.refused(&error)),
+            Err(error) => Err(self.refused(&error, &bytes)),
         }
     }
 
@@ -89,7 +86,7 @@ impl Input {
         let table = match parsed {
             Ok(parsed) => Some(parsed.table),
             Err(ParseError::EmptyList) => self.empty_table(client).await?,
-            Err(error) => return Err(self.refused(&error)),
+            Err(error) => return Err(self.refused(&error, &bytes)),
         };
         let Some(rows) = table.map(Table::snapshot) else { return Ok(Some(Vec::new())) };
         if has_header && rows.rows.is_empty() && self.schema.is_none() && self.reading.columns.is_none() {
@@ -110,9 +107,11 @@ impl Input {
                 .map(Some)
                 .map_err(|e| Error::Refused(format!("standard input: {}", io_error::explain(&e))));
         };
-        let is_list = file.path().to_string_lossy().contains(['*', ',']);
-        let refused = |why: String| Error::Refused(if is_list { format!("{why}; {SEVERAL_FILES}") } else { why });
-        let Some(contents) = file.read(self.known).await.map_err(refused)? else { return Ok(None) };
+        let contents = file.read(self.known).await.map_err(|why| match push_advice::for_missing_file(file.path()) {
+            Some(advice) => Error::Refused(format!("{why}; {advice}")),
+            None => Error::Refused(why),
+        })?;
+        let Some(contents) = contents else { return Ok(None) };
         self.known = Some(contents.stamp);
         Ok(Some(contents.bytes))
     }
@@ -145,7 +144,10 @@ impl Input {
         let sql = "SELECT column_name, data_type FROM unum.columns WHERE table_name = ? LIMIT 1";
         let result = client.query_with(sql, [self.table.as_str().into()]).await.map_err(|error| match error {
             Error::Unreachable { .. } => error,
-            _ => Error::Refused(format!("{} (looking them up failed: {error})", self.refused(&ParseError::EmptyList))),
+            _ => Error::Refused(format!(
+                "{} (looking them up failed: {error})",
+                self.refused(&ParseError::EmptyList, &[])
+            )),
         })?;
         let Some(row) = result.rows().next() else {
             let remedy = "pass --schema to create it, or to empty it if you lack the privilege to see it";
@@ -161,14 +163,16 @@ impl Input {
         self.file.as_ref().map_or_else(|| "standard input".to_owned(), |file| file.path().display().to_string())
     }
 
-    fn refused(&self, error: &ParseError) -> Error {
-        let settings = match error {
+    fn refused(&self, error: &ParseError, bytes: &[u8]) -> Error {
+        let detail = match error {
             ParseError::TooLarge(_) => {
                 ", or raise limits.table_rows_max and limits.table_bytes_max (--max-rows and --max-bytes override this check)"
             }
+            // Unlike a file, piped input cannot be examined afterwards.
+            _ if self.file.is_none() => &push_advice::excerpt(bytes).unwrap_or_default(),
             _ => "",
         };
-        Error::Refused(format!("{}: {error}{settings}", self.name()))
+        Error::Refused(format!("{}: {error}{detail}", self.name()))
     }
 }
 

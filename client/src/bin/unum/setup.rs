@@ -3,7 +3,7 @@
 //! It contacts no host and starts nothing. The operator copies each replica's directory to its host.
 
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -136,10 +136,7 @@ fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
 /// Warns about replicas that are valid but probably not intended.
 fn warn_of_layout(places: &[ReplicaAddress]) {
     const AGAIN: &str = "repeat the command with a new --out and --profile";
-    let is_local = |place: &ReplicaAddress| {
-        place.host == "localhost"
-            || place.host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
-    };
+    let is_local = |place: &ReplicaAddress| unum_host::is_loopback(&place.host);
     if places.len() == 2 {
         warn(&format!("two replicas stop when either one fails; to list one or three, {AGAIN}"));
     }
@@ -155,7 +152,8 @@ fn warn_of_layout(places: &[ReplicaAddress]) {
 fn check_conflicts(places: &[ReplicaAddress]) -> Result<(), String> {
     if places.len() > MEMBERS_MAX {
         return Err(format!(
-            "a cluster can have at most {MEMBERS_MAX} replicas, but --replicas lists {}",
+            "a cluster can have at most {MEMBERS_MAX} replicas, but --replicas lists {}; list three or five Unum \
+             servers, and add database hosts later with `unum token create --host NAME`",
             places.len()
         ));
     }

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{Args, ValueEnum};
+use unum_host::file_kind::FileKind;
 use unum_proto::io_error;
 use unum_repl::{OutputFormat, Script, Verdict};
 use unum_sdk::{Consistency, Error, Invalid};
@@ -70,13 +71,8 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
     let format = if args.csv_safe { OutputFormat::CsvSafe } else { args.format };
     let client = args.connection.open().await?.with_consistency(args.consistency).with_user(user);
     let text = if let Some(path) = file {
-        std::fs::read_to_string(path).map_err(|e| {
-            Error::Refused(format!(
-                "the file {} cannot be read: {}",
-                path.display(),
-                io_error::explain_text_at(path, &e)
-            ))
-        })?
+        read_script(path, std::fs::File::open(path))
+            .map_err(|why| Error::Refused(format!("the file {} cannot be read: {why}", path.display())))?
     } else if !args.execute.is_empty() {
         // Each -e is a statement of its own, with or without its semicolon. The line break ends a trailing comment.
         args.execute.join("\n;\n")
@@ -86,11 +82,8 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         }
         return unum_repl::run_interactive_as(&client, format, !args.no_rc).await.map(|()| ExitCode::SUCCESS);
     } else {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text).map_err(|e| {
-            Error::Refused(format!("standard input cannot be read: {}", io_error::explain_text_at("-", &e)))
-        })?;
-        text
+        read_script(Path::new("-"), Ok(std::io::stdin()))
+            .map_err(|why| Error::Refused(format!("standard input cannot be read: {why}")))?
     };
     if text.trim().is_empty() {
         warn("there is no statement to run; pass one with -e 'SQL', or use a terminal (docker exec -it, ssh -t)");
@@ -105,6 +98,20 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
             ExitCode::from(exit_code)
         }
     })
+}
+
+/// Reads a script, and reports input of another kind. Secrets are rejected, because syntax errors would quote them.
+fn read_script(path: &Path, input: std::io::Result<impl Read>) -> Result<String, String> {
+    let explain = |error| io_error::explain_text_at(path, &error);
+    let mut bytes = Vec::new();
+    input.and_then(|mut input| input.read_to_end(&mut bytes)).map_err(explain)?;
+    let text = std::io::read_to_string(bytes.as_slice());
+    match FileKind::of(&bytes).or_else(|| FileKind::at(path)) {
+        Some(FileKind::Sql) | None => {}
+        Some(kind) if text.is_err() || kind.is_secret() => return Err(kind.advice().to_string()),
+        Some(kind) => warn(&kind.advice().to_string()),
+    }
+    text.map_err(explain)
 }
 
 /// Warns if -o was probably meant to choose the format.

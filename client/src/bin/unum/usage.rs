@@ -4,10 +4,11 @@ use std::io::Write;
 
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 use clap::{Arg, Command};
-use unum_host::usage::{self, is_correction, lists};
+use unum_host::usage::{self, SEVERAL_FILES, is_correction, lists};
 
-use crate::push_input::SEVERAL_FILES;
 use crate::tasks;
+
+const USAGE_EXIT_CODE: i32 = 2;
 
 const COMMAND_FIRST: &str = "put the command before its flags, as in `unum sql --endpoints HOST:PORT -e 'SQL'`";
 
@@ -26,6 +27,8 @@ pub(crate) fn exit(mut error: Error, root: &Command) -> ! {
                     writeln!(std::io::stderr(), "\ntip: -h prints the help; put the whole value of {flag} in quotes");
             } else if let Some(tip) = line.host_flag_tip() {
                 let _ = writeln!(std::io::stderr(), "\ntip: -h prints the help and takes no host; {tip}");
+                // A script must not conclude that the command ran.
+                std::process::exit(USAGE_EXIT_CODE)
             }
             std::process::exit(error.exit_code())
         }
@@ -141,17 +144,11 @@ impl<'a> CommandLine<'a> {
             error.remove(ContextKind::SuggestedArg);
             return vec![tip.to_owned()];
         }
-        let after = |distance: usize| {
-            let words = self.arguments.windows(distance + 1).find(|words| words[distance] == typed)?;
-            let flag = words[0].strip_prefix("--").filter(|_| !typed.starts_with('-'))?;
-            self.command.get_arguments().find(|argument| argument.get_long() == Some(flag))
-        };
-        let is_file = std::path::Path::new(&typed).is_file();
-        if self.path == ["push"] && is_file && after(2).is_some_and(|flag| flag.get_id() == "file") {
-            return vec![format!("--file takes one path; {SEVERAL_FILES}")];
-        }
-        if let Some(flag) = after(1).filter(|flag| !flag.get_action().takes_values()).and_then(Arg::get_long)
-            && !is_file
+        let previous = self.arguments.windows(2).find(|words| words[1] == typed).map(|words| &words[0]);
+        let mut switches = self.command.get_arguments().filter(|flag| !flag.get_action().takes_values());
+        if let Some(flag) = previous.and_then(|word| word.strip_prefix("--"))
+            && switches.any(|switch| switch.get_long() == Some(flag))
+            && !std::path::Path::new(&typed).is_file()
             && humantime::parse_duration(&typed).is_ok()
         {
             return vec![format!("--{flag} takes no value: pass it alone")];

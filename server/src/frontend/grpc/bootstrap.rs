@@ -49,7 +49,8 @@ impl Founding for BootstrapApi {
         let who = principal(&request)?;
         if who != Principal::Anybody && who.user().is_none_or(|user| user.as_str() != ROOT) {
             return Err(Status::permission_denied(format!(
-                "only {ROOT} can bootstrap a cluster, but the client is {who}"
+                "only {ROOT} can bootstrap a cluster, but the client is {who}; use the profile from `unum setup`, or \
+                 --certs from `unum cert issue user/{ROOT}`"
             )));
         }
         match &self.group {

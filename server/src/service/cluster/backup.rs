@@ -41,7 +41,7 @@ pub enum BackupError {
     #[error("cannot back up the history: {0}; retry later or try another replica")]
     History(String),
     /// The temporary file could not be written.
-    #[error("the backup cannot be written: {0}")]
+    #[error("the backup cannot be written to the replica's own disk: {0}; check that disk, or use another replica")]
     Disk(#[from] std::io::Error),
 }
 

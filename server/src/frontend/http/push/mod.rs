@@ -84,6 +84,8 @@ impl PushApi {
             }
             Err(error) => return Err(Problem::wrong(error.to_string())),
         };
+        let identity = unum_host::identity_warnings(input.node.key.node_type.as_str(), Some(&input.node.ip));
+        warnings.extend(identity.map(str::to_owned));
         if table.is_none() {
             warnings.push("the input has no rows and the table does not exist; pass schema to create it".to_owned());
         }
