@@ -223,3 +223,31 @@ async fn wait_clause_extends_the_statement_timeout() -> anyhow::Result<()> {
     assert_eq!(result.rows().next().expect("a row").get::<String>("state")?, "pending");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn statements_warn_of_what_they_leave_in_place() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?.with_timeout(WAIT_TIMEOUT);
+    until("the replica accepts a setting", async || {
+        client.query("SET CONFIG unum sql.queries_max = 300 WAIT 20s").await.ok()
+    })
+    .await?;
+    for (sql, expected) in [
+        ("RESET CONFIG unum sql.queries_max", Some("ROLLBACK CHANGE")),
+        ("CREATE USER IF NOT EXISTS ann IDENTIFIED BY 'first-password'", None),
+        ("CREATE USER IF NOT EXISTS ann IDENTIFIED BY 'second-password'", Some("keeps its password")),
+        ("GRANT NODE_ADMIN, USER_ADMIN TO ann", None),
+        ("REVOKE USER_ADMIN FROM ann", None),
+        ("GRANT admin TO ann", None),
+        ("REVOKE NODE_ADMIN FROM ann", Some("ann still has NODE_ADMIN")),
+        ("REVOKE TOKENS", Some("keep their access")),
+    ] {
+        let result = client.query(sql).await?;
+        let warning = result.warnings.iter().find(|warning| !warning.starts_with("authentication is disabled"));
+        match expected {
+            Some(text) => assert!(warning.is_some_and(|warning| warning.contains(text)), "{sql}: {warning:?}"),
+            None => assert_eq!(warning, None, "{sql}"),
+        }
+    }
+    Ok(())
+}

@@ -7,7 +7,7 @@ use unum_catalog::State;
 use unum_catalog::config::{Phase, Setting, Target, TargetState};
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, ValueRef};
 use unum_proto::stored::{Rollout, RolloutState};
-use unum_sql::configure::Configure;
+use unum_sql::configure::{ConfigOperation, Configure};
 use unum_sql::tables::rollouts::state_name;
 use unum_sql::tables::unum::config::changes::is_failed;
 
@@ -66,7 +66,7 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
         return stages.chain(restarts).chain(privileges).collect();
     }
     if configure.options.wait.is_none() {
-        return Vec::new();
+        return Vec::from_iter(kept_after_cancel(state, configure));
     }
     let rollback = rollout.and_then(|rollout| rollout.rollback).map(ChangeId::from);
     let verdict = rollout.and_then(|rollout| verdict(state, change, rollout));
@@ -75,7 +75,7 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
     let failures = [verdict, own, rollback.and_then(|rollback| failure(state, rollback))];
     let failures: Vec<_> = failures.into_iter().flatten().collect();
     let latest = rollback.unwrap_or(change);
-    let notes = by_node(state, latest, |setting, target| match target.state {
+    let mut notes = by_node(state, latest, |setting, target| match target.state {
         TargetState::Pending => Some(format!(
             "{} is still pending; check that the agent is running, and see config_change_nodes",
             setting.key
@@ -88,7 +88,18 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
         }
         _ => None,
     });
+    notes.extend(kept_after_cancel(state, configure));
     (!failures.is_empty()).then(|| format!("{FAILURE}{}", failures.join("; "))).into_iter().chain(notes).collect()
+}
+
+fn kept_after_cancel(state: &State, configure: &Configure) -> Option<String> {
+    let ConfigOperation::Cancel(change) = configure.what else { return None };
+    let is_changed = targets(state, change).any(|(_, target)| {
+        matches!(target.state, TargetState::Decided(ConfigOutcome::Applied | ConfigOutcome::NeedsRestart))
+    });
+    is_changed.then(|| {
+        format!("nodes that were already changed keep the new value; to undo that, run ROLLBACK CHANGE {change}")
+    })
 }
 
 /// Describes a rollout that has not completed.

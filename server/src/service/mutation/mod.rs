@@ -23,6 +23,7 @@ pub mod replica_settings;
 mod rollout;
 mod shared_settings;
 pub(super) mod statement;
+mod unaffected;
 
 use std::sync::OnceLock;
 use std::time::Duration;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use unum_catalog::change::CatalogChange;
-use unum_catalog::rbac::{Denied, Rights};
+use unum_catalog::rbac::{AccountChange, Denied, Rights};
 use unum_catalog::{State, rules, views};
 use unum_proto::model::{Change, ChangeRequest, NodeKey, Principal, ROOT, Who};
 use unum_proto::stored::{RecordEvent, RuleChange, change, rule_change};
@@ -16,7 +16,7 @@ use unum_sql::{Engine, KillSession, Read, ReadContext, ViewChange};
 
 use super::catalog::Start;
 use super::config::ReadState;
-use super::{Author, catalog, config, config_outcome, event, grant_warnings, history, kill};
+use super::{Author, catalog, config, config_outcome, event, grant_warnings, history, kill, unaffected};
 use crate::service::cluster::admin;
 use crate::service::error::Error;
 use crate::service::history::HistoryService;
@@ -85,6 +85,14 @@ impl<T: StatementTask> Mutation<'_, T> {
         if sets_password && self.author.asker.who == Principal::Anybody {
             warnings.push(not_enforced("password"));
         }
+        let revokes = matches!(
+            change,
+            CatalogChange::Account(AccountChange::Revoke { .. }) | CatalogChange::RevokeCertificates { .. }
+        );
+        if revokes && self.author.asker.who == Principal::Anybody {
+            warnings.push(not_enforced("revocation"));
+        }
+        warnings.extend(unaffected::warning(change, &changed));
         warnings.extend(history::warning_after(change, &changed));
         if let CatalogChange::Account(account) = change {
             warnings.extend(grant_warnings::warnings(account, &changed));
@@ -95,9 +103,6 @@ impl<T: StatementTask> Mutation<'_, T> {
                 Who::Node(node) => changed.nodes.contains_key(node),
                 Who::User(user) => user.as_str() == ROOT || changed.accounts.contains_key(user),
             };
-            if self.author.asker.who == Principal::Anybody {
-                warnings.push(not_enforced("revocation"));
-            }
             warnings.extend((!is_known).then(|| format!("{of} is unknown to this cluster; check the spelling")));
         }
         Ok(Reply::done(&changed, warnings))
@@ -110,7 +115,10 @@ impl<T: StatementTask> Mutation<'_, T> {
 
     pub(in crate::service) async fn change_rules(&self, change: rule_change::Kind) -> Result<Reply, Error> {
         let check = |view| async move {
-            let (change, warnings) = self.engine.check_rule_change(change, view, &self.handle().memory).await?;
+            let (change, mut warnings) = self.engine.check_rule_change(change, view, &self.handle().memory).await?;
+            if matches!(change, rule_change::Kind::Acknowledge(_)) {
+                warnings.push(unaffected::ACKNOWLEDGED.to_owned());
+            }
             Ok((change::Kind::Rules(RuleChange { kind: Some(change) }), warnings))
         };
         self.change_checked(rules::FEATURE, rules::permit, check).await
