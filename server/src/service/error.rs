@@ -74,7 +74,7 @@ pub enum Error {
     #[error(transparent)]
     TooMany(#[from] AdmissionError),
     /// The replica that runs the query to be killed did not answer.
-    #[error("cannot kill query {query}: replica {replica} is unreachable: {why}")]
+    #[error("cannot kill query {query}: replica {replica} is unreachable: {why}; check it with `unum status`")]
     KillFailed {
         /// The target of `KILL`.
         query: QueryId,

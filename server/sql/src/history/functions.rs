@@ -79,7 +79,7 @@ const SECONDS_LIKE_MIN: u64 = 30;
 
 /// The result of a call with these argument values.
 pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) -> Result<HistoryTable, Error> {
-    if !SIGNATURES.iter().any(|(name, counts, _)| *name == function && counts.contains(&arguments.len())) {
+    if !SIGNATURES.iter().any(|(name, counts, ..)| *name == function && counts.contains(&arguments.len())) {
         return Err(usage(function));
     }
     let text = |position: usize| match &arguments[position] {

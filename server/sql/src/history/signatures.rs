@@ -2,22 +2,24 @@
 
 use crate::Error;
 
-/// Each function's name, the argument counts that it accepts, and its usage.
-pub(super) const SIGNATURES: [(&str, &[usize], &str); 9] = [
-    ("totals", &[3, 4, 6], "totals('table', from, to [, step [, 'key columns', 'counter columns']])"),
-    ("rates", &[3, 4, 6], "rates('table', from, to [, step [, 'key columns', 'counter columns']])"),
-    ("node_totals", &[3, 4], "node_totals('table', from, to [, step])"),
-    ("deltas", &[3, 5], "deltas('table', from, to [, 'key columns', 'counter columns'])"),
-    ("diff", &[3, 4], "diff('table', from, to [, 'key columns'])"),
-    ("changes", &[3], "changes('table', from, to)"),
-    ("readings", &[3], "readings('table', from, to)"),
-    (
-        "diagnose",
-        &[1, 2, 3, 5],
-        "diagnose(from, to [, 'nodes' [, reference_from, reference_to]]) or diagnose(finding_id)",
-    ),
-    ("current_incidents", &[0], "current_incidents()"),
+/// Each function's name, the argument counts that it accepts, its usage and its purpose.
+#[rustfmt::skip]
+pub(super) const SIGNATURES: [(&str, &[usize], &str, &str); 9] = [
+    ("totals", &[3, 4, 6], "totals('table', from, to [, step [, 'key columns', 'counter columns']])", "sums the increases of counters"),
+    ("rates", &[3, 4, 6], "rates('table', from, to [, step [, 'key columns', 'counter columns']])", "returns the increases of counters per second"),
+    ("node_totals", &[3, 4], "node_totals('table', from, to [, step])", "sums the increases of counters per node"),
+    ("deltas", &[3, 5], "deltas('table', from, to [, 'key columns', 'counter columns'])", "returns the increases of counters between samples"),
+    ("diff", &[3, 4], "diff('table', from, to [, 'key columns'])", "compares two times (to compare nodes, read config_drift, or join a cluster_ table with itself)"),
+    ("changes", &[3], "changes('table', from, to)", "lists added and removed rows"),
+    ("readings", &[3], "readings('table', from, to)", "shows when each node collected a table"),
+    ("diagnose", &[1, 2, 3, 5], "diagnose(from, to [, 'nodes' [, reference_from, reference_to]]) or diagnose(finding_id)", "finds incidents and their causes"),
+    ("current_incidents", &[0], "current_incidents()", "finds incidents in the latest samples"),
 ];
+
+const RANGE: &str = "; from and to are quoted times ('2026-03-01 12:00'), expressions (NOW() - INTERVAL 1 HOUR) or \
+                     sample IDs";
+const FILTER: &str = "; choose nodes and rows with WHERE";
+const WRONG_ARGUMENTS: &str = "wrong arguments";
 
 /// Whether a lowercase name is that of a history function.
 pub(crate) fn exists(name: &str) -> bool {
@@ -26,11 +28,30 @@ pub(crate) fn exists(name: &str) -> bool {
 
 /// The name and usage of each function.
 pub(crate) fn usages() -> impl Iterator<Item = (&'static str, &'static str)> {
-    SIGNATURES.into_iter().map(|(name, _, usage)| (name, usage))
+    SIGNATURES.into_iter().map(|(name, _, usage, _)| (name, usage))
+}
+
+/// A function's usage and purpose, and the meaning of its arguments.
+pub(crate) fn help(function: &str) -> Option<String> {
+    let (.., usage, purpose) = SIGNATURES.iter().find(|(known, ..)| *known == function)?;
+    let range = if usage.contains("from, to") { RANGE } else { "" };
+    let filter = if usage.contains("'nodes'") { "" } else { FILTER };
+    Some(format!("{usage}, which {purpose}{range}{filter}"))
 }
 
 /// The error for a call with the wrong arguments.
 pub(crate) fn usage(function: &str) -> Error {
-    let usage = SIGNATURES.iter().find(|(known, ..)| *known == function).map_or(function, |(.., usage)| usage);
-    Error::Invalid(format!("wrong arguments for {function}(); use {usage}"))
+    let help = help(function).unwrap_or_else(|| function.to_owned());
+    Error::Invalid(format!("{WRONG_ARGUMENTS} for {function}(); use {help}"))
+}
+
+/// Adds a function's help to an error in one of its arguments.
+pub(crate) fn with_help(function: &str, error: Error) -> Error {
+    let Some(help) = help(function).filter(|_| !error.is_unavailable()) else { return error };
+    let extend = |why: String| format!("{why}{} usage: {help}", if why.ends_with('?') { "" } else { ";" });
+    match error {
+        Error::Invalid(why) if !why.starts_with(WRONG_ARGUMENTS) => Error::Invalid(extend(why)),
+        Error::Unknown(named, why) => Error::Unknown(named, extend(why)),
+        other => other,
+    }
 }

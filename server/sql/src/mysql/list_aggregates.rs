@@ -88,13 +88,13 @@ impl AggregateUDFImpl for Aggregate {
     }
 
     fn coerce_types(&self, given: &[DataType]) -> Result<Vec<DataType>> {
-        let fits = match self.kind {
-            Collected::GroupConcat => given.len() >= 3,
-            Collected::JsonArray => given.len() == 1,
-            Collected::JsonObject => given.len() == 2,
+        let (fits, usage) = match self.kind {
+            Collected::GroupConcat => (given.len() >= 3, "value [ORDER BY key] [SEPARATOR ',']"),
+            Collected::JsonArray => (given.len() == 1, "value"),
+            Collected::JsonObject => (given.len() == 2, "key, value"),
         };
         if !fits {
-            return plan_err!("{} does not accept {} arguments", self.name(), given.len());
+            return plan_err!("{0} does not accept {1} arguments; usage: {0}({usage})", self.name(), given.len());
         }
         Ok(given.iter().map(|given| Type::from(given).arrow()).collect())
     }

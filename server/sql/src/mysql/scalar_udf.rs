@@ -59,7 +59,7 @@ impl Evaluated {
             match (self.definition.eval)(&call) {
                 Ok(value) => made.push(&value, name)?,
                 Err(Stop::Null) => made.push(&Value::Null, name)?,
-                Err(Stop::Error(what)) => return exec_err!("{what}"),
+                Err(Stop::Error(what)) => return exec_err!("{}", self.definition.with_usage(what)),
             }
         }
         // A cancelled evaluation may have stopped early with an arbitrary result.

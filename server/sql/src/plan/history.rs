@@ -31,6 +31,7 @@ use crate::statement::{ColumnNames, Select};
 use crate::syntax::as_of::{Unit, clause_of};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::names::HISTORY;
+use crate::tables::information_schema::pushed;
 use crate::tables::past::{Call, Past, TableAsOf};
 use crate::tables::provider::ViewCatalog;
 use crate::tables::read_context::ReadContext;
@@ -225,7 +226,11 @@ impl Expansion {
 /// Resolves the calls, and loads one state for each sample that an `AS OF` clause selects.
 async fn load(view: &Arc<ReadContext>, session: &SessionState, replaced: Vec<Replaced>) -> Result<Past, Error> {
     let arguments = Select::uncached(select_arguments(&replaced)?, ColumnNames::default());
-    let mut values = evaluate(view, session, &arguments).await?.into_iter();
+    let values = evaluate(view, session, &arguments).await.map_err(|error| match replaced.as_slice() {
+        [only] if only.unit.is_none() => call_error(view, &only.name, "", error),
+        _ => error,
+    });
+    let mut values = values?.into_iter();
     let (mut past, mut by_sample) = (Past::default(), BTreeMap::new());
     for one in replaced {
         let arguments: Vec<Value<'_>> = values.by_ref().take(one.arguments.len()).collect();
@@ -234,12 +239,14 @@ async fn load(view: &Arc<ReadContext>, session: &SessionState, replaced: Vec<Rep
             Some(Unit::Sample) => Point::Sample(time::number(&arguments[0], "sample ID")?),
             Some(Unit::Revision) => Point::Revision(time::number(&arguments[0], "revision")?),
             None if one.is_analysis() => {
-                past.analyses.push(Arc::new(analysis::Call::new(view, one.generated, &one.name, &arguments)?));
+                let call = analysis::Call::new(view, one.generated, &one.name, &arguments);
+                past.analyses.push(Arc::new(call.map_err(|error| call_error(view, &one.name, "", error))?));
                 continue;
             }
             None => {
-                let result = Arc::new(functions::call(view, &one.name, &arguments)?);
-                let table = arguments[0].to_text().unwrap_or_default().to_lowercase();
+                let table = arguments.first().and_then(|table| table.to_text()).unwrap_or_default().to_lowercase();
+                let result = functions::call(view, &one.name, &arguments);
+                let result = Arc::new(result.map_err(|error| call_error(view, &one.name, &table, error))?);
                 past.calls.push(Call { generated: one.generated, table, result });
                 continue;
             }
@@ -257,6 +264,12 @@ async fn load(view: &Arc<ReadContext>, session: &SessionState, replaced: Vec<Rep
         }
     }
     Ok(past)
+}
+
+/// Adds the function's help to an error, unless the likely cause is missing data, which rules and reports show.
+fn call_error(view: &ReadContext, function: &str, table: &str, error: Error) -> Error {
+    let lacks_data = matches!(error, Error::Unknown(..)) && pushed::is_documented(table);
+    if lacks_data || view.reader.is_rule() { error } else { signatures::with_help(function, error) }
 }
 
 /// Runs a single-row SELECT and returns the row's values.

@@ -228,3 +228,20 @@ async fn identical_appended_rows_are_separate_changes() {
     let sql = "SELECT sample_id, COUNT(*) FROM changes('log', 1, 62) WHERE change_type = 'added' GROUP BY 1";
     replica.check(sql, "2,2").await;
 }
+
+#[tokio::test]
+async fn argument_errors_show_the_usage_once() {
+    let mut replica = three_samples();
+    for (call, expected) in [
+        ("diff('jobs', 'shop', 'maria')", "to compare nodes"),
+        ("rates('jobs', 2026-01-01, NOW())", "quoted times"),
+        ("rates(jobs, 1, 2)", "usage: rates('table'"),
+        ("totals('shop', 1, 2)", "choose nodes and rows with WHERE"),
+        ("changes()", "use changes('table'"),
+    ] {
+        let error = replica.fails(&format!("SELECT * FROM {call}"), expected).await.to_string();
+        assert_eq!(error.matches("('table', from, to").count(), 1, "{error}");
+    }
+    let missing = replica.fails("SELECT * FROM changes('lock_waits', 1, 2)", "lock_waits").await.to_string();
+    assert!(!missing.contains("usage:"), "{missing}");
+}

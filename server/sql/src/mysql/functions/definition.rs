@@ -6,6 +6,7 @@ use std::cell::RefCell;
 use chrono::{NaiveDate, NaiveDateTime};
 use regex::Regex;
 
+use crate::error_messages::OUT_OF_RANGE;
 use crate::mysql::types::Type;
 use crate::mysql::value::{Clock, Decimal, Number, Value};
 use crate::mysql::warnings;
@@ -48,6 +49,14 @@ impl Definition {
         eval: Eval,
     ) -> Self {
         Self { name, usage, least, most, returns, eval }
+    }
+
+    /// Adds the call syntax to an evaluation error, unless the error has a remedy or users cannot call the function.
+    pub(crate) fn with_usage(&self, error: String) -> String {
+        if error.contains("; ") || error.contains(OUT_OF_RANGE) || self.name.starts_with('#') {
+            return error;
+        }
+        format!("{}; usage: {}", error.trim_end_matches('.'), self.usage)
     }
 }
 
