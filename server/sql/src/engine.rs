@@ -138,7 +138,7 @@ impl Engine {
             statement::parse(&tokens, fingerprint, &Context::new(session, &limits, own, user, query_id))
                 .map_err(|error| crate::hints::statement::explain(error, tokens.all()))?;
         if let Statement::Select(select) = &mut statement {
-            select.hint = TextHint::find(tokens.all());
+            select.hint = TextHint::find(tokens.all(), session);
         }
         Ok(Prepared::new(sql, &tokens, statement))
     }

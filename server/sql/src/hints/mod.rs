@@ -7,6 +7,7 @@ pub(crate) mod names;
 mod query;
 pub(crate) mod result;
 pub(crate) mod statement;
+mod subjects;
 pub(crate) mod text;
 mod values;
 mod words;

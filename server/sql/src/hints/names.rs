@@ -58,7 +58,11 @@ pub(crate) fn unknown_table(view: &ReadContext, schema: &str, name: &str) -> Err
     }
     let list = "SHOW TABLES, or run the query on the database itself (Unum has statistics about monitored databases, \
                 not their own tables)";
-    suggest::unknown(Named::Table, &shown, near.as_deref(), list)
+    let error = suggest::unknown(Named::Table, &shown, near.as_deref(), list);
+    match super::subjects::instead_of_table(name) {
+        Some(remedy) => Error::Unknown(Named::Table, format!("{error} ({remedy})")),
+        None => error,
+    }
 }
 
 /// A message suffix that explains how to populate a built-in table.

@@ -24,6 +24,7 @@ const IDIOMS: &[(&str, &str)] = &[
     ("IN ( )", "list at least one value"),
     ("/ /", "start a comment with -- and a space"),
     ("TABLESAMPLE", "use ORDER BY RAND() LIMIT n"),
+    ("GO SELECT|SHOW|<end>", "replace GO with a semicolon"),
     ("SORT BY", "use ORDER BY"),
     ("MINUS SELECT", "use EXCEPT"),
     ("CONNECT BY", "use WITH RECURSIVE"),

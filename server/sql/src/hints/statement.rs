@@ -2,6 +2,7 @@
 
 use sqlparser::tokenizer::TokenWithSpan;
 
+use super::subjects::{self, FINDINGS, SILENCE};
 use super::words::{Words, is_typo};
 use super::{IF_FOR_DATABASE, names, query};
 use crate::statement::heads::{self, HEADS};
@@ -9,11 +10,6 @@ use crate::{Error, Named};
 
 const SET_CONFIG: &str = "change a setting with SET CONFIG type key = value, and read it with SHOW CONFIG LIKE 'key'";
 const ON_DATABASE: &str = "Unum does not forward statements, so run it on the database itself";
-const REMOVE_NODE: &str =
-    "to stop monitoring a database, run `unum database remove`; DROP NODE 'type/id' then deletes its rows";
-const RESOLVE: &str = "a finding resolves when its condition ends; until then, use ACKNOWLEDGE FINDING id";
-const SILENCE: &str = "silence alerts in Alertmanager (see docs/ALERTS.md), or stop a rule on all nodes with ALTER \
-                       RULE r DISABLE until you ENABLE it";
 const ACCOUNTS: &str =
     "set a password with CREATE USER or ALTER USER u IDENTIFIED BY 'password', and privileges with GRANT or REVOKE";
 const SHELL: &str = "`unum sql` has commands such as \\format, \\o FILE, \\pager, \\timing and \\s; \\? lists them";
@@ -25,8 +21,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("ALTER SYSTEM RESET", "undo a change with ROLLBACK CHANGE id, or stop managing a setting with RESET CONFIG type key"),
     ("ALTER SYSTEM KILL", "use KILL id ON NODE 'type/id'"),
     ("CLIENT KILL", "use KILL id ON NODE 'type/id'"),
-    ("CANCEL|TERMINATE QUERY|SESSION", "use KILL [QUERY] id ON NODE 'type/id'"),
-    ("ALTER SYSTEM|DATABASE|INSTANCE|CONFIG|NODE", SET_CONFIG),
+    ("ALTER SYSTEM", SET_CONFIG),
     ("CONFIG SET|GET", SET_CONFIG),
     ("UPDATE PG_SETTINGS|CONFIG|SETTINGS", SET_CONFIG),
     ("SET CLUSTER SETTING", SET_CONFIG),
@@ -37,9 +32,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("DELIMITER|GO", "omit it, and end each statement with a semicolon"),
     ("CONNECT", "choose a database with WHERE node_id = '…', or a cluster with `unum sql --endpoints`"),
     ("SHOW PARAMETER", "use SHOW CONFIG LIKE '%name%'"),
-    ("CREATE LOGIN", ACCOUNTS),
     ("SET STATEMENT_TIMEOUT", "use SET max_execution_time = milliseconds, or SET CONFIG for a database's setting"),
-    ("SHOW CREATE RULE", "use SELECT * FROM inspection.rules"),
     ("SET TIME ZONE", "use SET time_zone = 'Europe/Berlin'"),
     ("SET TIDB_SNAPSHOT", "read the past with SELECT … FROM t AS OF TIMESTAMP '2026-03-01 12:00:00'"),
     ("SHOW ALL", "use SHOW CONFIG for settings, or SHOW TABLES for everything else"),
@@ -49,24 +42,16 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("EXPLAIN FOR CONNECTION", "read cluster_statement_plans, or run it on the database itself"),
     ("EXPLAIN INSERT|UPDATE|DELETE", ON_DATABASE),
     ("SOURCE", "run a file with \\i FILE in `unum sql`, or with `unum sql -f FILE`"),
-    ("MEMBER LIST", "use SELECT * FROM replicas"),
     ("TABLE", "use SELECT * FROM t"),
     ("SET SEARCH_PATH", "choose a schema with USE"),
     ("CREATE FUNCTION|PROCEDURE", "save a query with CREATE VIEW"),
-    ("CREATE WEBHOOK|CHANNEL|NOTIFICATION", "add [[webhook]] to the replicas' configuration file (see docs/ALERTS.md)"),
-    ("RESOLVE|CLOSE|DISMISS", RESOLVE),
-    ("DROP|DELETE|CLEAR FINDING|FINDINGS", RESOLVE),
-    ("DELETE FROM INSPECTION . FINDINGS", RESOLVE),
-    ("UPDATE INSPECTION . FINDINGS", RESOLVE),
-    ("DELETE FROM HISTORY", RETENTION),
-    ("DROP|DELETE SAMPLE|SAMPLES", RETENTION),
+    ("RESOLVE|CLOSE|DISMISS", FINDINGS),
     ("ALTER ROLE", ACCOUNTS),
     ("RENAME USER", "create the new user, and repeat the grants from SHOW GRANTS FOR u"),
     ("SET DEFAULT ROLE", "omit it, because all granted roles are active by default"),
     ("DECLARE", "use SET @name = value"),
     ("SHOW VERSION", "use SELECT VERSION() for Unum, or SELECT id, version FROM nodes"),
     ("CREATE|ADD EVENT|ANNOTATION", "mark a deployment with RECORD EVENT 'text', or schedule a check with CREATE RULE"),
-    ("STOP|ABORT|CANCEL|PAUSE|RESUME|ROLLBACK ROLLOUT", "use PAUSE CHANGE id, or RESUME, CANCEL or ROLLBACK CHANGE id"),
     ("RESTORE DATABASE|BACKUP|FROM|CLUSTER", "to restore a backup of Unum itself, run `unumd restore` (see docs/BACKUP.md)"),
     ("UNDO|REVERT", "use ROLLBACK CHANGE id; config_changes lists the IDs"),
     ("EXEC|EXECUTE SP_WHO|SP_WHO2", "use SELECT * FROM cluster_processlist"),
@@ -80,16 +65,11 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("UPDATE|TRUNCATE PERFORMANCE_SCHEMA|MYSQL|STATISTICS", ON_DATABASE),
     ("CREATE|DROP EXTENSION|INDEX", ON_DATABASE),
     ("START|STOP|RESET|CHANGE SLAVE|REPLICA|MASTER|REPLICATION", ON_DATABASE),
-    ("CREATE|ADD|ATTACH DATABASE|SERVER|NODE|SOURCE", "to monitor a database, run `unum database add URL`"),
-    ("DROP|REMOVE DATABASE|SERVER|SOURCE", REMOVE_NODE),
-    ("DELETE|REMOVE NODE", REMOVE_NODE),
     ("CREATE ALERT|ALARM|TRIGGER", "use CREATE RULE r SEVERITY WARNING AS SELECT … (see docs/RULES.md)"),
     ("SILENCE|MUTE|SNOOZE|SUPPRESS", SILENCE),
-    ("CREATE|ADD|DROP|SHOW SILENCE|SILENCES|DOWNTIME|MAINTENANCE", SILENCE),
     ("ACK", "use ACKNOWLEDGE FINDING id"),
     ("DISABLE|ENABLE", "use ALTER RULE r ENABLE | DISABLE, or ALTER HISTORY ON | OFF"),
     ("CREATE MATERIALIZED VIEW", "use CREATE VIEW"),
-    ("CREATE SNAPSHOT", "use CREATE SAMPLE"),
     ("BACKUP", "to back up Unum itself, run `unum backup save FILE`"),
     ("COPY", "import with `unum push --table t --file FILE`, and export with `unum sql --format csv -o FILE`"),
     ("LISTEN|SUBSCRIBE", "in `unum sql`, use WATCH SELECT …"),
@@ -106,6 +86,7 @@ const QUOTE_VALUE: &str = "write each setting as key = 'value', with the whole v
 #[rustfmt::skip]
 const CLAUSES: &[(&str, &str, &str)] = &[
     ("SET CONFIG", "- - DRY|WAIT|CANARY|ROLLOUT|ENFORCE", "write an option as words without dashes, as in DRY RUN or WAIT 30s"),
+    ("SET CONFIG", "CANARY _ BAKE|GUARD", "BAKE and GUARD belong to ROLLOUT: replace CANARY with ROLLOUT 1, 100% BAKE 10m"),
     ("SET CONFIG", "AND", "separate settings with commas"),
     ("SET CONFIG", "WHERE", BY_CONDITION),
     ("SET CONFIG", "= NULL", "write '' for an empty value, or restore the previous one with ROLLBACK CHANGE id"),
@@ -164,11 +145,16 @@ fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
         && let Some((pattern, remedy)) = UNSUPPORTED.iter().find(|(pattern, _)| words.matches(0, pattern))
     {
         let typed: Vec<&str> = (0..pattern.split(' ').count()).map(|index| words.get(index)).collect();
-        return Some(format!("{} is not supported; {remedy}", typed.join(" ").replace(" . ", ".")));
+        let is_foreign = *remedy == ON_DATABASE;
+        let depends_on_subject = is_foreign || words.matches(0, "DISABLE|ENABLE|CLOSE");
+        let own = depends_on_subject.then(|| subjects::remedy(&words, is_foreign)).flatten();
+        let remedy = own.as_deref().unwrap_or(remedy);
+        return Some(format!("{} is not supported; {remedy}", typed.join(" ")));
     }
+    let subject = || may_be_invented(&words, tokens).then(|| subjects::remedy(&words, false)).flatten();
     if !message.starts_with("syntax error") {
         let (cause, _) = message.split_once(" is not supported; ")?;
-        let remedy = misspelled(&words).or_else(|| listing(&words));
+        let remedy = misspelled(&words).or_else(|| listing(&words)).or_else(subject);
         let remedy = remedy.or_else(|| words.matches(0, "DROP|RESET").then(|| related(&words)).flatten())?;
         return Some(format!("{cause} is not supported; {remedy}"));
     }
@@ -178,7 +164,10 @@ fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
         }
         _ if let Some(remedy) = clause_remedy(&words) => remedy.to_owned(),
         _ if words.matches(0, "SET CONFIG _ ,") => BY_CONDITION.to_owned(),
-        Some((_, count)) => misspelled(&words).unwrap_or_else(|| usage(&words.all[..count].join(" "))),
+        Some((_, count)) => misspelled(&words).unwrap_or_else(|| {
+            let usage = usage(&words.all[..count].join(" "));
+            subject().map(|subject| format!("{subject}; {usage}")).unwrap_or(usage)
+        }),
         None => return Some(unknown_statement(message, &words)),
     };
     let is_administration = ["GRANT|REVOKE", "CREATE|ALTER USER|ROLE"].iter().any(|start| words.matches(0, start));
@@ -186,6 +175,15 @@ fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
         format!("{message}; {remedy}; {IF_FOR_DATABASE}")
     } else {
         format!("{message}; {remedy}")
+    })
+}
+
+/// Whether the statement shares at most its verb with a supported one, as `SET LABEL` does.
+fn may_be_invented(words: &Words<'_>, tokens: &[TokenWithSpan]) -> bool {
+    heads::find(tokens).is_none_or(|(_, count)| {
+        count == 1
+            && words.matches(0, "SET|UPDATE|ROLLBACK|COMMIT|KILL|EXPLAIN|DESC|DESCRIBE")
+            && !words.matches(1, "SESSION|CLUSTER_CONFIG")
     })
 }
 
@@ -230,14 +228,15 @@ fn unknown_statement(message: &str, words: &Words<'_>) -> String {
     let verb = words.get(0);
     let related = related(words);
     let remedy = misspelled(words).or_else(|| listing(words)).unwrap_or_else(|| match verb {
-        "INSERT" | "DELETE" | "LOAD" => {
-            "rows change only when nodes push them, for example with `unum push`".to_owned()
-        }
         _ if let Some((_, remedy)) = NOT_SQL.iter().find(|(pattern, _)| words.matches(0, pattern)) => {
             (*remedy).to_owned()
         }
         _ if words.matches(words.all.len().saturating_sub(2), ". SQL|JSON|TXT") => {
             "this looks like a file name: use `unum sql -f FILE`, or curl --data-binary @FILE".to_owned()
+        }
+        _ if let Some(remedy) = subjects::remedy(words, false) => remedy,
+        "INSERT" | "DELETE" | "LOAD" => {
+            "rows change only when nodes push them, for example with `unum push`".to_owned()
         }
         _ if let Some(related) = &related => related.clone(),
         _ => format!("start a query with SELECT (in `unum sql`, \\h and \\? list the commands); {IF_FOR_DATABASE}"),
@@ -254,6 +253,10 @@ fn unknown_statement(message: &str, words: &Words<'_>) -> String {
 /// Suggests the longest statement name that the first words match with typos. Returns `None` if they exactly match a
 /// name at least as long.
 fn misspelled(words: &Words<'_>) -> Option<String> {
+    // These are not typos of SET and USE.
+    if words.matches(0, "GET|USER") {
+        return None;
+    }
     let is_similar = |spelling: &&str| {
         spelling.split(' ').enumerate().all(|(at, word)| word == words.get(at) || is_typo(words.get(at), word))
     };
@@ -264,7 +267,7 @@ fn misspelled(words: &Words<'_>) -> Option<String> {
 
 /// The query for `SHOW things`, or for PostgreSQL's `SHOW setting`.
 fn listing(words: &Words<'_>) -> Option<String> {
-    if !words.matches(0, "SHOW|LIST") {
+    if !words.matches(0, "SHOW|LIST|GET") {
         return None;
     }
     let name = words.get(1).to_lowercase();

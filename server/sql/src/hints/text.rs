@@ -2,6 +2,7 @@
 
 use chrono::NaiveDate;
 use sqlparser::tokenizer::TokenWithSpan;
+use unum_proto::model::SqlSession;
 
 use super::words::Words;
 
@@ -21,11 +22,13 @@ pub(crate) enum TextHint {
 }
 
 impl TextHint {
-    pub(crate) fn find(tokens: &[TokenWithSpan]) -> Option<Self> {
+    pub(crate) fn find(tokens: &[TokenWithSpan], session: &SqlSession) -> Option<Self> {
         let words = (tokens.len() <= TOKENS_MAX).then(|| Words::new(tokens, ""))?;
         let mut positions = 0..words.all.len();
         let always = positions.clone().find_map(|at| misread(&words, at)).map(Self::Always);
-        let if_empty = positions.find_map(|at| condition(&words, at)).or_else(|| empty_show(&words));
+        let if_empty = positions
+            .find_map(|at| condition(&words, at).or_else(|| unset_variable(&words, at, session)))
+            .or_else(|| empty_show(&words));
         let names: Vec<_> = (0..words.all.len()).filter_map(|at| selected_string(&words, at)).collect();
         always.or(if names.is_empty() { if_empty.map(Self::IfEmpty) } else { Some(Self::IfColumn { names, if_empty }) })
     }
@@ -44,6 +47,9 @@ fn misread(words: &Words<'_>, at: usize) -> Option<&'static str> {
     }
     if words.matches(at, "WHERE|AND|OR <number>|<string> <|<=|>|>= _ <|<=|>|>=") {
         return Some("a < b < c compares c with the 0 or 1 from a < b; write a < b AND b < c");
+    }
+    if words.matches(at, "FROM _ GO <end>") && !words.all[..at].iter().any(|word| word == "GO") {
+        return Some("GO is read as an alias; end a statement with a semicolon");
     }
     let is_operand = || words.matches(at, "WHERE|AND|OR _ =|<>|<|>|<=|>=|LIKE <string>|<number>");
     let is_name = words.matches(at, "BY <string> ,|ASC|DESC|ORDER|LIMIT|<end>")
@@ -106,6 +112,12 @@ fn condition(words: &Words<'_>, at: usize) -> Option<&'static str> {
         "(" if left == "IN" && text.contains(',') && words.get(at + 2) == ")" => {
             "the IN list is a single string; quote each value, as in IN ('a', 'b')"
         }
+        "IN" if left == "NOT" && lists_null(words, at + 1) => {
+            "NOT IN is never true if its list contains NULL; remove the NULL"
+        }
+        "BETWEEN" if left != "NOT" && is_descending_numbers(words, at + 1) => {
+            "BETWEEN matches nothing if its bounds are reversed; put the smaller number first"
+        }
         "BETWEEN" if is_descending_range(words, at + 1) => {
             "BETWEEN matches nothing if its bounds are reversed; put the earlier time first"
         }
@@ -118,10 +130,39 @@ fn condition(words: &Words<'_>, at: usize) -> Option<&'static str> {
     })
 }
 
+/// Returns a hint if the word at `at` compares with a user variable that has no value.
+fn unset_variable(words: &Words<'_>, at: usize, session: &SqlSession) -> Option<&'static str> {
+    let name = words.get(at + 1);
+    let is_unset = name.strip_prefix('@').is_some_and(|name| name.starts_with(char::is_alphabetic))
+        && words.matches(at, "=|<>|<|>|<=|>=|LIKE|BETWEEN")
+        && !session.variables.contains_key(&name.to_lowercase())
+        && !words.all.windows(2).any(|pair| pair[0] == name && matches!(pair[1].as_str(), ":=" | "IS"));
+    is_unset.then_some("an unset @variable is NULL and matches nothing; run SET @name = value in the same session")
+}
+
+/// Whether a list of literals starts at `at` and contains NULL.
+fn lists_null(words: &Words<'_>, at: usize) -> bool {
+    let mut items = (at..).step_by(2).take_while(|at| words.matches(*at, "(|, <string>|<number>|NULL"));
+    items.any(|at| words.get(at + 1) == "NULL")
+}
+
+fn is_descending_numbers(words: &Words<'_>, at: usize) -> bool {
+    words.matches(at, "<number> AND <number> AND|)|GROUP|ORDER|LIMIT|<end>") && is_greater(words, at, at + 2)
+}
+
+fn is_greater(words: &Words<'_>, left: usize, right: usize) -> bool {
+    words.integer(left).zip(words.integer(right)).is_some_and(|(left, right)| left > right)
+}
+
 /// Whether the words at `at` are a time, AND, and an earlier time.
 fn is_descending_range(words: &Words<'_>, at: usize) -> bool {
     let day = |at| words.string(at)?.split([' ', 'T']).next()?.parse::<NaiveDate>().ok();
-    words.matches(at, "NOW ( ) AND NOW ( ) -") || day(at).zip(day(at + 2)).is_some_and(|(from, to)| from > to)
+    let ends_longer_ago = words.matches(at, "NOW ( ) - INTERVAL _ _ AND NOW ( ) - INTERVAL")
+        && words.get(at + 6) == words.get(at + 14)
+        && is_greater(words, at + 13, at + 5);
+    ends_longer_ago
+        || words.matches(at, "NOW ( ) AND NOW ( ) -")
+        || day(at).zip(day(at + 2)).is_some_and(|(from, to)| from > to)
 }
 
 fn empty_show(words: &Words<'_>) -> Option<&'static str> {
