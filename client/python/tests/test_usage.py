@@ -81,10 +81,3 @@ def test_warnings_as_errors_fail_only_reads(client, caplog):
 def test_watch_used_as_a_result_names_the_loop(client):
     with pytest.raises(AttributeError, match="for batch in"):
         _ = client.watch("SELECT 1").rows
-
-
-def test_cursor_row_indexed_by_name_points_to_query(client):
-    row = unum_client.dbapi.Connection(client).cursor().execute("SELECT 1 AS n").fetchone()
-    assert row[0] == 1
-    with pytest.raises(TypeError, match="rows as dicts"):
-        row["n"]

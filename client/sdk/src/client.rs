@@ -254,8 +254,8 @@ impl Client {
     /// - [`Error::OutcomeUnknown`] if the bootstrap may have succeeded. Check with [`Client::status`].
     pub async fn init(&self) -> Result<String, Error> {
         if self.timeout <= INIT_TIMEOUT_MIN {
-            let why = format!("a bootstrap needs a timeout above {INIT_TIMEOUT_MIN:?}; raise or omit --timeout");
-            return Err(Error::Refused(why));
+            let last = format!("a bootstrap needs a timeout above {INIT_TIMEOUT_MIN:?}; raise or omit --timeout");
+            return Err(Error::Unreachable { endpoints: self.endpoints.addresses(), last });
         }
         let attempt = |endpoint: Endpoint, time: Time| async move {
             // An attempt that times out could bootstrap the cluster without the caller learning of it.

@@ -62,15 +62,6 @@ DATETIME = _TypeGroup("DATE", "TIME", "DATETIME", "TIMESTAMP")
 ROWID = _TypeGroup()
 
 
-class _Row(tuple[Any, ...]):
-    __slots__ = ()
-
-    def __getitem__(self, index: Any) -> Any:
-        if isinstance(index, str):
-            raise TypeError("a cursor's rows are tuples; use row[0], or connection.client.query(sql) for rows as dicts")
-        return super().__getitem__(index)
-
-
 class _Closable:
     _is_closed = False
 
@@ -130,7 +121,7 @@ class Cursor(_Closable, AttributeHint):
         if result.columns:
             self.description = [(name, base_type(of), None, None, None, None, None) for name, of in result.columns]
             self.rowcount = len(result.rows)
-        self._rows = (_Row(row.values()) for row in result)
+        self._rows = (tuple(row.values()) for row in result)
         return self
 
     def executemany(self, operation: str, seq_of_parameters: Iterable[Sequence[object]]) -> None:

@@ -8,8 +8,6 @@ use unum_host::usage::{self, SEVERAL_FILES, is_correction, lists};
 
 use crate::tasks;
 
-const USAGE_EXIT_CODE: i32 = 2;
-
 const COMMAND_FIRST: &str = "put the command before its flags, as in `unum sql --endpoints HOST:PORT -e 'SQL'`";
 
 const USE_SQL: &str = "to filter, format or WATCH a list, query the table nodes or replicas, as in \
@@ -27,8 +25,6 @@ pub(crate) fn exit(mut error: Error, root: &Command) -> ! {
                     writeln!(std::io::stderr(), "\ntip: -h prints the help; put the whole value of {flag} in quotes");
             } else if let Some(tip) = line.host_flag_tip() {
                 let _ = writeln!(std::io::stderr(), "\ntip: -h prints the help and takes no host; {tip}");
-                // A script must not conclude that the command ran.
-                std::process::exit(USAGE_EXIT_CODE)
             }
             std::process::exit(error.exit_code())
         }
