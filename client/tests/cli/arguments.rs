@@ -95,10 +95,18 @@ fn usage_errors_suggest_the_intended_command_and_no_harmful_one() {
 }
 
 #[test]
-fn short_help_flag_with_a_host_adds_a_tip_and_fails() {
+fn sql_output_cannot_overwrite_its_script() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("q.sql"), "SELECT 1;").unwrap();
+    check(dir.path(), &["sql", "-f", "q.sql", "-o", "./q.sql"], 1, "would overwrite the script");
+    assert_eq!(std::fs::read_to_string(dir.path().join("q.sql")).unwrap(), "SELECT 1;");
+}
+
+#[test]
+fn short_help_flag_with_a_host_adds_a_tip_and_exits_0() {
     let dir = tempfile::tempdir().unwrap();
     for args in [&["sql", "-h", "localhost"][..], &["sql", "-hlocalhost"], &["-h", "localhost"]] {
-        check(dir.path(), args, 2, "takes no host");
+        check(dir.path(), args, 0, "takes no host");
     }
 }
 

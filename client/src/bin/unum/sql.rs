@@ -67,6 +67,10 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
     }
     warn_of_output(&args);
     let file = args.file.as_deref().filter(|path| *path != Path::new("-"));
+    let resolve = |path: &Path| path.canonicalize().ok().filter(|path| path.is_file());
+    if file.and_then(resolve).is_some_and(|script| args.output.as_deref().and_then(resolve) == Some(script)) {
+        return Err(Error::Refused("-o would overwrite the script of -f; choose another output file".to_owned()));
+    }
     let user = args.connection.user.clone().or_else(|| std::env::var("USER").ok()).unwrap_or_default();
     let format = if args.csv_safe { OutputFormat::CsvSafe } else { args.format };
     let client = args.connection.open().await?.with_consistency(args.consistency).with_user(user);
