@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 use unum_catalog::rbac::ActiveRoles;
+use unum_client::Table;
+use unum_proto::model::DataType;
 use unum_sql::running::{self, Running};
 use unum_sql::{QueryMemory, RowStream, warnings};
 
@@ -12,6 +14,9 @@ use super::fixture::{Fixture, LIMITS};
 fn fixture() -> Fixture {
     let mut fixture = Fixture::new(LIMITS);
     fixture.configure("postgres", "log_statement", "ddl");
+    let replication =
+        Table::new("replication", &[("role", DataType::Text, ""), ("state", DataType::Text, "")]).unwrap();
+    fixture.push("postgres", "configured", replication.row(["replica".into(), "streaming".into()]).snapshot());
     fixture
 }
 
@@ -33,7 +38,13 @@ async fn queries_with_likely_mistakes_return_a_warning() {
         ("SELECT * FROM nodes WHERE id = 'tikv/tikv_2'", "did you mean 'tikv_2'?"),
         ("SELECT * FROM cluster_node_info n WHERE n.node_type = 'TiDB'", "did you mean 'tidb'?"),
         ("SELECT * FROM cluster_node_info WHERE node_id = 'shop'", "use one of: configured, pd_1"),
-        ("SELECT * FROM nodes WHERE status = 'healthy'", "up, stale, down, removed"),
+        ("SELECT * FROM nodes WHERE status = 'healthy'", "Node status: up, stale"),
+        ("SELECT * FROM nodes WHERE status IN ('down', 'failing')", "Node status: up, stale"),
+        ("SELECT * FROM nodes WHERE status IN ('a', 'b', 'c', 'd', 'e')", "Node status: up, stale"),
+        ("SELECT * FROM cluster_config WHERE status = 'pending'", "that of the row's node"),
+        ("SELECT * FROM cluster_replication WHERE role = 'standby'", "or replica"),
+        ("SELECT * FROM cluster_replication WHERE status = 'streaming'", "the column state"),
+        ("SELECT * FROM config_changes WHERE state = 'waiting'", "running, canary"),
         ("SELECT * FROM inspection.findings WHERE state = 'open'", "pending, firing"),
         ("SELECT * FROM information_schema.tables WHERE table_schema = 'public'", "cluster_table_sizes"),
         ("SELECT * FROM cluster_config WHERE `key` = 'log_statements'", "did you mean 'log_statement'?"),
@@ -100,6 +111,9 @@ async fn plausible_queries_get_no_hint() {
         "SELECT 86400 / 60 / 60, 5 ^ 1 FROM nodes WHERE DATE(received_at) = '2001-02-03'",
         "SHOW TABLES LIKE 'orders'",
         "SELECT go.id FROM nodes go",
+        "SELECT * FROM cluster_replication WHERE role IN ('source', 'replica') AND status = 'down'",
+        "SELECT * FROM config_changes WHERE state IN ('running', 'canary', 'done', 'needs restart', 'cancelled')",
+        "SELECT * FROM cluster_agents WHERE problem = 'not read'",
         "SELECT id FROM nodes WHERE LENGTH(id) BETWEEN 900 AND 2 * 500",
         "SELECT id FROM nodes WHERE id NOT IN ('a') AND id IS NULL",
         "SELECT id FROM nodes WHERE (@node IS NULL OR id = @node) AND id = @@version_comment || id",

@@ -2,6 +2,7 @@
 //!
 //! Hints never change an error's code. They do not quote string literals, which can be secrets.
 
+mod enumerations;
 mod equivalents;
 pub(crate) mod names;
 mod query;

@@ -10,7 +10,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
 
 use super::text::{QUOTED_NAME, TextHint};
-use super::values;
+use super::{enumerations, values};
 use crate::statement::Select;
 use crate::tables::scan::TableScan;
 
@@ -66,7 +66,10 @@ impl ResultHints {
         match self.text {
             Some(TextHint::Always(text) | TextHint::IfEmpty(text)) => Some(text.to_owned()),
             Some(TextHint::IfColumn { .. }) => Some(QUOTED_NAME.to_owned()),
-            None => values::unmatched(&self.scan?, self.is_newly_planned),
+            None => {
+                let scan = self.scan?;
+                enumerations::unmatched(&scan).or_else(|| values::unmatched(&scan, self.is_newly_planned))
+            }
         }
     }
 }

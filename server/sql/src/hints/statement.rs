@@ -71,6 +71,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("DISABLE|ENABLE", "use ALTER RULE r ENABLE | DISABLE, or ALTER HISTORY ON | OFF"),
     ("CREATE MATERIALIZED VIEW", "use CREATE VIEW"),
     ("BACKUP", "to back up Unum itself, run `unum backup save FILE`"),
+    ("LOAD DATA|XML", "import a file with `unum push --table t --file FILE`; rows change only when nodes push them"),
     ("COPY", "import with `unum push --table t --file FILE`, and export with `unum sql --format csv -o FILE`"),
     ("LISTEN|SUBSCRIBE", "in `unum sql`, use WATCH SELECT …"),
     ("HELP", "type \\h in `unum sql`, or read information_schema.statement_help"),

@@ -20,14 +20,6 @@ const SEARCHED_ROWS_MAX: usize = 20_000;
 /// With more nodes, cached plans do not look for a similar node name.
 const CACHED_SEARCH_NODES_MAX: usize = 100;
 
-/// Columns of system tables that have a fixed set of values.
-const ENUMERATIONS: &[(&str, &str, &[&str])] = &[
-    ("nodes", "status", &["up", "stale", "down", "removed"]),
-    ("findings", "state", &["pending", "firing", "unknown", "resolved"]),
-    ("findings", "severity", &["info", "warning", "critical"]),
-    ("rules", "severity", &["info", "warning", "critical"]),
-];
-
 /// Returns a hint for a string condition that matches no rows, naming only values that the user may see. Searches table
 /// rows only if `may_search` is set, because that is too expensive for cached plans.
 pub(super) fn unmatched(scan: &TableScan, may_search: bool) -> Option<String> {
@@ -50,13 +42,8 @@ pub(super) fn unmatched(scan: &TableScan, may_search: bool) -> Option<String> {
 }
 
 fn system_value(table: &str, column: &str, value: &str) -> Option<String> {
-    if matches!((table, column), ("tables" | "columns", "table_schema")) && !ALL_SCHEMAS.contains(&value) {
-        return Some(
-            "information_schema describes only Unum; for a database's tables, read cluster_table_sizes".into(),
-        );
-    }
-    let (.., known) = ENUMERATIONS.iter().find(|known| (known.0, known.1) == (table, column))?;
-    (!known.contains(&value)).then(|| format!("{column} never has this value; use one of: {}", known.join(", ")))
+    (matches!((table, column), ("tables" | "columns", "table_schema")) && !ALL_SCHEMAS.contains(&value))
+        .then(|| "information_schema describes only Unum; for a database's tables, read cluster_table_sizes".into())
 }
 
 /// Returns a hint if `value` matches no node's id or type. If `has_known_nodes` is false, the column can also contain

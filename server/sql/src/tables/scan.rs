@@ -19,7 +19,7 @@ use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, Operator, TableProviderFilterPushDown, TableType};
-use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
+use datafusion::physical_expr::expressions::{BinaryExpr, Column, InListExpr, Literal};
 use datafusion::physical_expr::{
     AcrossPartitions, ConstExpr, EquivalenceProperties, Partitioning, PhysicalExpr, split_conjunction,
 };
@@ -203,6 +203,13 @@ pub(super) fn equality(expr: &Arc<dyn PhysicalExpr>) -> Option<(&Column, &Arc<dy
     }
 }
 
+fn string_literal(expr: &Arc<dyn PhysicalExpr>) -> Option<&str> {
+    match expr.downcast_ref::<Literal>()?.value() {
+        ScalarValue::Utf8(Some(text)) => Some(text),
+        _ => None,
+    }
+}
+
 /// The physical operator that scans a table.
 #[derive(Debug, Clone)]
 pub struct TableScan {
@@ -302,12 +309,29 @@ impl TableScan {
 
     /// The predicate's `column = 'string'` conjuncts.
     pub(crate) fn string_conditions(&self) -> impl Iterator<Item = (&Column, &str)> {
-        equalities(self.predicate.as_ref()).filter_map(|(column, value)| {
-            match value.downcast_ref::<Literal>()?.value() {
-                ScalarValue::Utf8(Some(text)) => Some((column, text.as_str())),
-                _ => None,
+        equalities(self.predicate.as_ref()).filter_map(|(column, value)| Some((column, string_literal(value)?)))
+    }
+
+    /// Like [`Self::string_conditions`], but includes the alternatives of `OR` and `IN`.
+    pub(crate) fn string_alternatives(&self) -> Vec<(&Column, &str)> {
+        let (mut open, mut found) = (Vec::from_iter(&self.predicate), Vec::new());
+        while let Some(expr) = open.pop() {
+            if let Some(both) = expr.downcast_ref::<BinaryExpr>().filter(|both| both.op().is_logic_operator()) {
+                open.extend([both.right(), both.left()]);
+            } else if let Some(list) = expr.downcast_ref::<InListExpr>().filter(|list| !list.negated())
+                && let Some(column) = list.expr().downcast_ref::<Column>()
+            {
+                found.extend(list.list().iter().map(|value| (column, value)));
+            } else {
+                found.extend(equality(expr));
             }
-        })
+        }
+        found.into_iter().filter_map(|(column, value)| Some((column, string_literal(value)?))).collect()
+    }
+
+    /// The scanned table's name, without its schema.
+    pub(crate) fn table_name(&self) -> &str {
+        &self.name.table
     }
 
     /// The string conditions by column position, for pruning.
