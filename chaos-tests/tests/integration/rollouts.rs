@@ -70,7 +70,7 @@ async fn failed_and_untested_rollouts_exit_with_1_and_need_force_to_continue() -
     until_rows(&client, "SELECT 1 FROM inspection.findings WHERE item LIKE 'rollback of%' AND state = 'firing'", 1)
         .await?;
     set("static ROLLOUT 1, 100% WAIT", 1, "untested: app/n1: mode takes effect only after a restart")?;
-    client.query(&format!("CANCEL CHANGE {}", latest().await?)).await?;
+    exits(&["sql", "-e", &format!("CANCEL CHANGE {}", latest().await?)], 0, "keep the new value")?;
 
     set("a ROLLOUT 100% BAKE 1s WAIT", 1, "untested: there are no workload counters")?;
     let id = latest().await?;

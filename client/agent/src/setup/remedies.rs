@@ -39,7 +39,7 @@ const HTTP: &[(&[&str], &str)] = &[
 /// Errors that resemble a rejected login or a timeout but have another cause, mostly a proxy, with their remedies.
 #[rustfmt::skip]
 const MISLEADING: &[(&[&str], &str)] = &[
-    (&["without any password configured"], "the default user has no password, so unset UNUM_DB_PASSWORD and UNUM_ADMIN_PASSWORD and supply none, or name an ACL user"),
+    (&["without any password configured"], "the default user has no password, so unset UNUM_DB_PASSWORD and UNUM_ADMIN_PASSWORD and supply none, or name an ACL user, as in redis://unum@HOST:6379"),
     (&["proxysql admin error", "proxysql error", "reaching hostgroup"], "this is ProxySQL, so use the address of each MySQL server behind it"),
     (&["no such database"], "this is a pooler, so use PostgreSQL's own port, or end the URL with a name in the pooler's [databases]"),
     (&["no such user", "wrong password type"], "this is a pooler, so use PostgreSQL's own port, or correct the user's entry in the pooler's auth_file"),
