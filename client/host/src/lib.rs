@@ -20,6 +20,7 @@ pub mod shared_file;
 pub mod signal;
 mod subprocess;
 pub mod tail;
+pub mod tasks;
 pub mod terminal;
 pub mod usage;
 mod user_path;

@@ -30,7 +30,6 @@ mod rollout;
 mod setup;
 mod shell_quoting;
 mod sql;
-mod tasks;
 mod token;
 mod upgrade;
 mod usage;

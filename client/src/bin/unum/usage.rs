@@ -4,9 +4,8 @@ use std::io::Write;
 
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 use clap::{Arg, Command};
+use unum_host::tasks;
 use unum_host::usage::{self, SEVERAL_FILES, is_correction, lists};
-
-use crate::tasks;
 
 const COMMAND_FIRST: &str = "put the command before its flags, as in `unum sql --endpoints HOST:PORT -e 'SQL'`";
 
@@ -218,4 +217,32 @@ fn keep_corrections(error: &mut Error, kind: ContextKind, typed: &str) -> bool {
         error.insert(kind, ContextValue::String(name.to_owned()));
     }
     correction.is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+    use crate::Cli;
+
+    #[test]
+    fn task_examples_parse_after_shell_splitting() {
+        for line in tasks::examples().filter(|line| line.starts_with("unum ")) {
+            let script = format!("printf '%s\\n' {}", line.replace("REPLICA_ID", "2"));
+            let words = std::process::Command::new("sh").args(["-c", &script]).output().unwrap().stdout;
+            if let Err(error) = Cli::command().try_get_matches_from(String::from_utf8(words).unwrap().lines()) {
+                assert!(!error.use_stderr(), "{line}: {error}");
+            }
+        }
+    }
+
+    #[test]
+    fn task_examples_cover_every_command() {
+        fn check(path: &str, command: &Command) {
+            assert!(tasks::example(path).is_some(), "{path}");
+            command.get_subcommands().for_each(|child| check(&format!("{path} {}", child.get_name()), child));
+        }
+        check("unum", &Cli::command());
+    }
 }

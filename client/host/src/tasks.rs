@@ -2,7 +2,7 @@
 //!
 //! An example always states its purpose, because the match is a guess and the command may change something.
 
-use unum_host::usage::lists;
+use crate::usage::lists;
 
 /// A task that usage errors can suggest: the nouns and the verbs that match it, its purpose, and an example command
 /// line.
@@ -121,19 +121,24 @@ const TASKS: &[Task] = &[
 ];
 
 /// The tasks that `words` name with both a noun and a verb, in any order.
-pub(crate) fn named_by(words: &[&str]) -> Vec<String> {
+pub fn named_by(words: &[&str]) -> Vec<String> {
     select(usize::MAX, |(nouns, verbs, ..)| mentions(nouns, words) && mentions(verbs, words))
 }
 
 /// The most common tasks for a noun in `words`, or else for a verb.
-pub(crate) fn related_to(words: &[&str]) -> Vec<String> {
+pub fn related_to(words: &[&str]) -> Vec<String> {
     let tasks = select(GUESSES_MAX, |(nouns, ..)| mentions(nouns, words));
     if tasks.is_empty() { select(GUESSES_MAX, |(_, verbs, ..)| mentions(verbs, words)) } else { tasks }
 }
 
 /// The first example of a command such as `unum backup save`.
-pub(crate) fn example(command: &str) -> Option<String> {
+pub fn example(command: &str) -> Option<String> {
     select(1, |(.., line)| line.starts_with(command)).pop()
+}
+
+/// The command lines of all tasks.
+pub fn examples() -> impl Iterator<Item = &'static str> {
+    TASKS.iter().map(|(.., line)| *line)
 }
 
 fn select(limit: usize, wanted: impl Fn(&Task) -> bool) -> Vec<String> {
@@ -148,30 +153,7 @@ fn mentions(known: &str, words: &[&str]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use clap::{Command, CommandFactory};
-
     use super::*;
-    use crate::Cli;
-
-    #[test]
-    fn task_examples_parse_after_shell_splitting() {
-        for (.., line) in TASKS.iter().filter(|(.., line)| line.starts_with("unum ")) {
-            let script = format!("printf '%s\\n' {}", line.replace("REPLICA_ID", "2"));
-            let words = std::process::Command::new("sh").args(["-c", &script]).output().unwrap().stdout;
-            if let Err(error) = Cli::command().try_get_matches_from(String::from_utf8(words).unwrap().lines()) {
-                assert!(!error.use_stderr(), "{line}: {error}");
-            }
-        }
-    }
-
-    #[test]
-    fn task_examples_cover_every_command() {
-        fn check(path: &str, command: &Command) {
-            assert!(example(path).is_some(), "{path}");
-            command.get_subcommands().for_each(|child| check(&format!("{path} {}", child.get_name()), child));
-        }
-        check("unum", &Cli::command());
-    }
 
     #[test]
     fn task_that_removes_a_replica_is_never_guessed_from_one_word() {
