@@ -32,7 +32,7 @@ async fn typical_mistakes_get_a_cause_and_a_remedy() -> Result<()> {
         let command = case.lines().next().context("an empty case")?;
         let output = shell.output(&format!("({command}) 2>&1 || echo FAILED"))?;
         let has = |marker: &str| {
-            let expected = case.lines().find_map(|line| line.strip_prefix(marker));
+            let expected = case.lines().skip(1).find_map(|line| line.strip_prefix(marker));
             expected.is_some_and(|expected| output.contains(expected))
         };
         if !(output.ends_with("FAILED\n") && has("! ") && has("> ")) {
