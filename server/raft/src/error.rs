@@ -63,7 +63,8 @@ pub enum BarrierError {
     /// No quorum confirmed the read before the deadline.
     #[error(
         "replica {replica} could not confirm the read with a quorum within {} ms ({last}); try another replica, or \
-         wait until quorum is restored",
+         start or reconnect the voters that are down; to read possibly outdated data meanwhile, use `unum sql \
+         --consistency stale`",
         waited.as_millis()
     )]
     NoQuorum {

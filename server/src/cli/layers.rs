@@ -11,7 +11,7 @@ use std::path::Path;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory, FromArgMatches};
-use unum_host::usage;
+use unum_host::{tasks, usage};
 use unum_server::config::File;
 
 use super::{AUTO, Cli};
@@ -24,10 +24,11 @@ const SERVER_ONLY: &str =
 
 /// Example command lines for usage errors. There is none for `serve`, because copying `--single` would make a joining
 /// replica bootstrap its own cluster.
-const EXAMPLES: [&str; 5] = [
+const EXAMPLES: [&str; 6] = [
     "check --data-dir DIR",
     "restore FILE --id 1 --data-dir NEW_DIR --initial-cluster 1=HOST:7402",
     "recover --data-dir DIR",
+    "recover --data-dir DIR --new-cluster --to NEW_DIR --id 1 --initial-cluster 1=HOST:7402",
     "test-alert --config unumd.toml",
     "demo --scenario incident",
 ];
@@ -65,8 +66,15 @@ fn subcommand() -> Option<Command> {
 
 /// Adds a remedy and an example to the parser's error.
 fn with_tip(mut error: clap::Error) -> clap::Error {
+    if error.kind() == ErrorKind::InvalidSubcommand {
+        return with_command_tips(error);
+    }
     let Some(command) = subcommand().filter(|_| error.use_stderr()) else { return error };
-    let example = EXAMPLES.iter().find(|example| example.starts_with(command.get_name()));
+    // Choose the first example that has the most of the user's flags.
+    let arguments = usage::arguments();
+    let flags = arguments.iter().filter_map(|word| word.split('=').next()).filter(|word| word.starts_with("--"));
+    let examples = EXAMPLES.iter().filter(|example| example.starts_with(command.get_name()));
+    let example = examples.min_by_key(|example| flags.clone().filter(|flag| !usage::lists(example, flag)).count());
     let example = example.map(|example| format!("for example, run `unumd {example}`"));
     let tips = match error.kind() {
         ErrorKind::UnknownArgument => [argument_tip(&mut error, &command), example],
@@ -77,6 +85,21 @@ fn with_tip(mut error: clap::Error) -> clap::Error {
     if !tips.is_empty() {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
     }
+    error
+}
+
+/// Replaces the parser's guess at an unknown command, such as `restore` for `stop`, with the way to do the task.
+fn with_command_tips(mut error: clap::Error) -> clap::Error {
+    let typed = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).unwrap_or_default();
+    let next = usage::arguments().into_iter().skip_while(|word| *word != typed).nth(1).unwrap_or_default();
+    let (typed, root) = (typed.to_lowercase(), Cli::command());
+    let names: Vec<_> = root.get_subcommands().map(Command::get_name).collect();
+    let correction = names.iter().find(|name| usage::is_correction(&typed, name) && !tasks::is_dangerous(name));
+    let mut tips = Vec::from_iter(correction.map(|name| format!("did you mean `unumd {name}`?")));
+    tips.extend(tasks::for_server(&typed, &next));
+    tips.push(format!("the commands are: {}", names.join(", ")));
+    error.remove(ContextKind::SuggestedSubcommand);
+    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips.into_iter().map(Into::into).collect()));
     error
 }
 

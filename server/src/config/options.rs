@@ -382,9 +382,15 @@ fn own_address(flags: &Flags) -> Result<Address, Invalid> {
         None => {
             let listen = peer_listen(flags)?;
             Address::of_peer(&listen.to_string()).map_err(|_| {
+                let authentication = match flags.certs.is_none() && !flags.insecure && !listen.ip().is_loopback() {
+                    true => {
+                        "; serving other hosts also requires authentication, so run `unum setup` and pass --certs DIR"
+                    }
+                    false => "",
+                };
                 Invalid::new(
                     format!("the other replicas cannot reach {listen}"),
-                    "specify this host's address and that port with --advertise HOST:PORT",
+                    format!("specify this host's address and that port with --advertise HOST:PORT{authentication}"),
                 )
             })
         }

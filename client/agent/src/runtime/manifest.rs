@@ -93,9 +93,7 @@ impl Manifest {
         let invalid = |why: &str| Error::Refused(format!("{}: {why}", path.display()));
         let mut shared = SharedFile::new(program, path, FILE_BYTES_MAX);
         let contents = shared.read(None).await.map_err(|why| {
-            Error::Refused(format!(
-                "{why}; check the path, or create the file with `unum database add URL --config PATH`"
-            ))
+            Error::Refused(format!("{why}; to create a configuration file, run `unum database add URL --config PATH`"))
         })?;
         let contents = contents.ok_or_else(|| invalid("internal error: the first read returned no contents"))?;
         warn_of_readers(path, &contents.bytes);

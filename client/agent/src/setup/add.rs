@@ -41,7 +41,7 @@ pub struct AddArgs {
     /// File from which the agent reads the monitoring account's password.
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// Node ID. Default: HOST__PORT.
+    /// Node ID. Default: HOST__PORT, or HOST__NAME for a MySQL or Redis socket NAME.sock.
     #[arg(long)]
     id: Option<NodeName>,
     /// Node type. Default: postgres, mysql, mariadb, tidb or redis.

@@ -47,7 +47,10 @@ pub(super) async fn register(
     let time = deadline.saturating_duration_since(Instant::now());
     match retry::over_endpoints(endpoints, time, Repeat::Read, attempt).await? {
         Ok(epoch) => Ok(epoch),
-        Err(NotRegistered::Held(held)) => Err(Error::NameHeld(held)),
+        Err(NotRegistered::Held(held)) => Err(Error::NameHeld(format!(
+            "{held}. Removing a node deletes its rows. To add a table to an agent's node instead, add a file source to \
+             its agent.toml, or use `unum agent --table` if it has no such file"
+        ))),
         Err(NotRegistered::Late(_)) => unreachable!("it is asked again"),
     }
 }

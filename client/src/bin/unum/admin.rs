@@ -1,6 +1,8 @@
 //! Administrative commands for cluster membership, nodes and leadership.
 
 use std::collections::BTreeSet;
+use std::io::Write;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Subcommand, ValueEnum};
@@ -128,11 +130,14 @@ fn replica_id(text: &str) -> Result<ReplicaId, &'static str> {
     })
 }
 
-pub(crate) async fn status(connection: Connection) -> Result<(), Error> {
+/// The exit code of `status` if no endpoint returns one, whatever the cause.
+const NO_STATUS: u8 = 3;
+
+pub(crate) async fn status(connection: Connection) -> Result<ExitCode, Error> {
     let client = connection.builder()?.build()?;
     // Each replica reports the whole cluster's alarms, so deduplicate them.
     let (mut answered, mut alarms, mut asked) = (0, BTreeSet::new(), Vec::new());
-    let (mut clusters, mut has_leader) = (BTreeSet::new(), false);
+    let (mut clusters, mut has_leader, mut is_denied) = (BTreeSet::new(), false, false);
     for (addr, status) in client.statuses().await {
         match status {
             Ok(status) => {
@@ -162,6 +167,7 @@ pub(crate) async fn status(connection: Connection) -> Result<(), Error> {
             Err(why) => {
                 print(&format!("{addr}: no answer ({why})"))?;
                 asked.push(addr.to_string());
+                is_denied |= why.starts_with(&Error::NotPermitted(String::new()).to_string());
             }
         }
     }
@@ -170,6 +176,12 @@ pub(crate) async fn status(connection: Connection) -> Result<(), Error> {
     }
     let expected: BTreeSet<_> = clusters.iter().chain(&connection.cluster_id).map(ToString::to_string).collect();
     match answered {
+        0 if is_denied => {
+            let why = "access denied; pass valid credentials for this cluster with --certs DIR or --profile NAME";
+            // A failed write to stderr cannot be reported.
+            let _ = writeln!(std::io::stderr(), "error: {why}");
+            Ok(ExitCode::from(NO_STATUS))
+        }
         0 => Err(Error::Unreachable {
             endpoints: asked,
             last:
@@ -178,7 +190,7 @@ pub(crate) async fn status(connection: Connection) -> Result<(), Error> {
         }),
         // Succeed if the replicas are running but not yet bootstrapped, because scripts poll this command before they
         // run `unum init`.
-        _ if clusters.is_empty() => Ok(()),
+        _ if clusters.is_empty() => Ok(ExitCode::SUCCESS),
         _ if expected.len() > 1 => Err(Error::OtherCluster(format!(
             "conflicting cluster IDs {}; {CONFLICTING_CLUSTERS}",
             Vec::from_iter(expected).join(" and "),
@@ -186,7 +198,7 @@ pub(crate) async fn status(connection: Connection) -> Result<(), Error> {
         _ if !has_leader => Err(Error::Refused(
             "no endpoint reports a leader; check that a quorum of replicas is running and connected".into(),
         )),
-        _ => Ok(()),
+        _ => Ok(ExitCode::SUCCESS),
     }
 }
 

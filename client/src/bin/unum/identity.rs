@@ -33,7 +33,7 @@ pub(crate) struct Identity {
     /// $XDG_STATE_HOME/unum or ~/.local/state/unum; /var/lib/unum-agent for root.
     #[arg(long, env = "UNUM_STATE_DIR", value_name = "DIRECTORY")]
     state_dir: Option<PathBuf>,
-    /// Take over the node's lease from a running publisher, which then exits.
+    /// Take over the node's lease from a running publisher. Stop an agent that monitors a database first, or it retakes the lease.
     #[arg(long)]
     take_over: bool,
 }

@@ -228,7 +228,7 @@ async fn start(program: Program) -> ExitCode {
         Command::Setup(args) => setup::run(&args).map(done),
         Command::Init(args) => init::run(args).await.map(done),
         Command::Database(command) => database::run(command, &program).await.map(done),
-        Command::Status(connection) => admin::status(connection).await.map(done),
+        Command::Status(connection) => admin::status(connection).await,
         Command::Rollout(args) => rollout::run(args).await,
         Command::Doctor(connection) => doctor::run(connection).await.map(done),
         Command::Member(command) => admin::member(command).await.map(done),

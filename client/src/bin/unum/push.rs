@@ -34,7 +34,7 @@ use crate::{Connection, print};
 /// while this command runs.
 ///
 /// A node has one publisher at a time. A push for a node whose agent is running is rejected, unless you pass
-/// --take-over, which makes the agent exit.
+/// --take-over. To add a table to that node, give its agent a file source instead.
 #[derive(Debug, Args)]
 pub(crate) struct PushArgs {
     #[command(flatten)]

@@ -27,6 +27,15 @@ pub(crate) fn exit(mut error: Error, root: &Command) -> ! {
             }
             std::process::exit(error.exit_code())
         }
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand if !line.path.is_empty() => {
+            // As in `Error::exit`, a closed pipe is not an error.
+            let _ = error.print();
+            let _ = writeln!(std::io::stderr(), "\nerror: `unum {}` requires a subcommand", line.path.join(" "));
+            for tip in tasks::named_by(&line.path).into_iter().chain(line.example()) {
+                let _ = writeln!(std::io::stderr(), "  tip: {tip}");
+            }
+            std::process::exit(error.exit_code())
+        }
         ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument if line.has_joined_words(&error) => {
             vec![
                 r#"pass each word as its own argument: without quotes in a shell, or as ["--flag", "value"] in a list"#
@@ -108,8 +117,10 @@ impl<'a> CommandLine<'a> {
             return vec!["open a replica's --http-listen address in a browser (default: http://127.0.0.1:7401)".into()];
         }
         self.search(tasks::named_by).unwrap_or_else(|| {
-            let guesses = self.search(tasks::related_to).filter(|_| !is_misspelled);
-            guesses.into_iter().flatten().chain([self.commands()]).collect()
+            let guesses = self.search(tasks::related_to).filter(|_| !is_misspelled).unwrap_or_default();
+            let of_server =
+                tasks::example(&format!("unumd {typed}")).filter(|tip| self.path.is_empty() && !guesses.contains(tip));
+            guesses.into_iter().chain(of_server).chain([self.commands()]).collect()
         })
     }
 
@@ -212,7 +223,9 @@ fn context(error: &Error, kind: ContextKind) -> String {
 fn keep_corrections(error: &mut Error, kind: ContextKind, typed: &str) -> bool {
     let suggested = error.remove(kind).map(|names| names.to_string()).unwrap_or_default();
     // The most similar name is the last.
-    let correction = suggested.rsplit(", ").find(|name| !name.is_empty() && is_correction(typed, name));
+    let correction = suggested
+        .rsplit(", ")
+        .find(|name| !name.is_empty() && is_correction(typed, name) && !tasks::is_dangerous(name));
     if let Some(name) = correction {
         error.insert(kind, ContextValue::String(name.to_owned()));
     }

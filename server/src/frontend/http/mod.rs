@@ -7,6 +7,7 @@ mod api;
 mod assets;
 mod auth;
 mod cookie;
+mod json_fields;
 mod origin;
 mod probes;
 mod problem;

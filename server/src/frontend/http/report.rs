@@ -32,6 +32,8 @@ use crate::service::auth::principal::Requester;
 use crate::service::query::{self, Part, QueryService};
 
 const BODY_BYTES_MAX: usize = 64 * 1024;
+const EXAMPLE: &str =
+    r#"{"from": "2026-03-01T03:00:00Z", "to": "2026-03-01T04:00:00Z", "nodes": ["TYPE/ID"], "format": "html"}"#;
 
 /// Maximum number of reports that a replica builds concurrently. Further requests are rejected.
 const CONCURRENT_MAX: usize = 2;
@@ -119,7 +121,7 @@ async fn report(
             return Err(problem);
         }
     };
-    let body: Body = json_body(&head, body, BODY_BYTES_MAX).await?;
+    let body: Body = json_body(&head, body, BODY_BYTES_MAX, EXAMPLE).await?;
     let (request, (format, media_type), zone) = (body.request()?, body.format()?, body.zone()?);
     let slot = slots.try_acquire_owned().map_err(|_| {
         let why = format!("this replica is already building {CONCURRENT_MAX} reports; retry later or use another one");

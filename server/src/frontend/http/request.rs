@@ -18,6 +18,7 @@ use unum_parsers::json_syntax;
 use unum_proto::model::limits::{MESSAGE_BYTES_MAX, PARAMETERS_MAX};
 use unum_proto::model::{Query, SqlSession, Value};
 
+use super::json_fields::mistyped;
 use super::problem::Problem;
 use super::response::{BigInt, Format};
 
@@ -90,8 +91,11 @@ impl ParsedRequest {
         } else if !body.is_empty() {
             add(&mut said, "sql".to_owned(), Json::String(body))?;
         }
-        let said: Said = serde_json::from_value(Json::Object(said))
-            .map_err(|e| Problem::wrong(format!("invalid request option: {e}; follow the form {EXAMPLE}")))?;
+        let options = Json::Object(said);
+        let said = Said::deserialize(&options).map_err(|error| {
+            let why = mistyped::<Said>(&options).unwrap_or_else(|| error.to_string());
+            Problem::wrong(format!("invalid request option: {why}; follow the form {EXAMPLE}"))
+        })?;
         let wrong = |invalid: unum_proto::model::Invalid| Problem::wrong(invalid.to_string());
         let sql = said
             .sql
@@ -151,15 +155,22 @@ pub(super) fn change_key(headers: &HeaderMap) -> Result<Option<&[u8]>, Problem> 
     }
 }
 
-/// Reads a JSON body of at most `bytes_max` bytes.
-pub(super) async fn json_body<T: DeserializeOwned>(head: &Parts, body: Body, bytes_max: usize) -> Result<T, Problem> {
+/// Reads a JSON body of at most `bytes_max` bytes. Errors show the valid body `example`.
+pub(super) async fn json_body<T: DeserializeOwned>(
+    head: &Parts,
+    body: Body,
+    bytes_max: usize,
+    example: &str,
+) -> Result<T, Problem> {
     let body = whole(head, body, bytes_max, "send a smaller one").await?;
     serde_json::from_slice(&body).map_err(|error| {
         let remedy = match error.is_syntax() {
-            true => json_syntax::remedy(&String::from_utf8_lossy(&body), &error),
-            false => "send the object that /v1/openapi.json describes",
+            true => json_syntax::remedy(&String::from_utf8_lossy(&body), &error).to_owned(),
+            false => format!("follow the form {example} (see /v1/openapi.json)"),
         };
-        Problem::wrong(format!("invalid JSON body: {error}; {remedy}"))
+        let field = serde_json::from_slice(&body).ok().and_then(|object| mistyped::<T>(&object));
+        let why = field.unwrap_or_else(|| error.to_string());
+        Problem::wrong(format!("invalid JSON body: {why}; {remedy}"))
     })
 }
 

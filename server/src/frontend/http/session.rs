@@ -23,6 +23,7 @@ use super::request::{drain, json_body};
 use crate::service::auth::login::{Session, SessionToken};
 
 const BODY_BYTES_MAX: usize = 8 * 1024;
+const EXAMPLE: &str = r#"{"user": "NAME", "password": "PASSWORD"}"#;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -87,7 +88,7 @@ async fn log_in(
         drain(body).await;
         return Err(problem);
     }
-    let Credentials { user, password } = json_body(&head, body, BODY_BYTES_MAX).await?;
+    let Credentials { user, password } = json_body(&head, body, BODY_BYTES_MAX, EXAMPLE).await?;
     let (user, SessionToken { text, valid_for }) = api.log_ins.open_session(&user, password, &caller.host()).await?;
     Ok((api.cookie(&caller).write(&head.headers, &text, valid_for), api.describe_session(Some(&user))).into_response())
 }

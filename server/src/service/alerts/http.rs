@@ -59,7 +59,7 @@ pub(super) enum Credentials {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("status {status}: {body}; {}", status_remedy(*.status))]
+#[error("status {status}{}{body}; {}", if .body.is_empty() { "" } else { ": " }, status_remedy(*.status))]
 pub(super) struct Rejected {
     pub(super) status: StatusCode,
     body: String,
