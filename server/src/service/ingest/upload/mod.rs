@@ -89,7 +89,7 @@ pub(crate) enum UploadError {
     Denied(String),
     #[error("{0}")]
     Rejected(String),
-    #[error("{0}")]
+    #[error("{0}. Removing a node deletes its rows")]
     LeaseHeld(String),
     #[error(
         "the node's idempotency keys do not go back to since_revision; if no earlier attempt can have been applied, \
