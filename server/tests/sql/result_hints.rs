@@ -14,9 +14,14 @@ use super::fixture::{Fixture, LIMITS};
 fn fixture() -> Fixture {
     let mut fixture = Fixture::new(LIMITS);
     fixture.configure("postgres", "log_statement", "ddl");
-    let replication =
-        Table::new("replication", &[("role", DataType::Text, ""), ("state", DataType::Text, "")]).unwrap();
-    fixture.push("postgres", "configured", replication.row(["replica".into(), "streaming".into()]).snapshot());
+    for (table, columns, row) in [
+        ("replication", ["role", "state"], ["replica", "streaming"]),
+        ("processlist", ["db", "state"], ["shop", "active"]),
+        ("table_sizes", ["schema_name", "table_name"], ["public", "orders"]),
+    ] {
+        let table = Table::new(table, &columns.map(|name| (name, DataType::Text, ""))).unwrap();
+        fixture.push("postgres", "configured", table.row(row.map(Into::into)).snapshot());
+    }
     fixture
 }
 
@@ -82,6 +87,17 @@ async fn queries_with_likely_mistakes_return_a_warning() {
         ("SELECT COUNT(*), MAX(ip) FROM nodes WHERE id = 'pd1'", "did you mean 'pd_1'?"),
         ("SELECT id FROM processlist WHERE time > 900", "cluster_processlist"),
         ("SELECT * FROM cluster_node_info WHERE collected_at BETWEEN '2001-01-01' AND '2001-01-02'", "sampled_at"),
+        ("SELECT * FROM cluster_node_info WHERE node_id IN ('pd1', 'tidb1')", "did you mean"),
+        ("SELECT 1 FROM cluster_config JOIN nodes n ON n.id = node_id WHERE n.status = 'online'", "Node status"),
+        ("SELECT 1 FROM cluster_config JOIN nodes n ON n.id = node_id WHERE n.node_type = 'postgresql'", "'postgres'?"),
+        ("SHOW CONFIG WHERE type = 'postgresql'", "'postgres'?"),
+        ("SELECT * FROM cluster_config WHERE `key` = 'Threads_connected'", "cluster_status"),
+        ("SELECT * FROM cluster_processlist WHERE state = 'blocked'", "cluster_lock_waits"),
+        ("SELECT * FROM cluster_processlist WHERE db = 'configured'", "use node_id"),
+        ("SELECT * FROM cluster_table_sizes WHERE table_name = 'public.orders'", "schema_name"),
+        ("SELECT * FROM inspection.findings WHERE rule = 'absent'", "inspection.rules"),
+        ("SELECT * FROM inspection.findings WHERE severity >= 'warning'", "alphabetically"),
+        ("SELECT * FROM nodes WHERE labels LIKE '%env=prod%'", "JSON object"),
         ("SELECT id FROM nodes GO", "semicolon"),
         ("SELECT id FROM nodes WHERE id NOT IN ('a', NULL)", "remove the NULL"),
         ("SELECT id FROM nodes WHERE id = @node", "SET @name"),
@@ -111,6 +127,9 @@ async fn plausible_queries_get_no_hint() {
         "SELECT 86400 / 60 / 60, 5 ^ 1 FROM nodes WHERE DATE(received_at) = '2001-02-03'",
         "SHOW TABLES LIKE 'orders'",
         "SELECT go.id FROM nodes go",
+        "SELECT * FROM nodes WHERE (node_type IN ('pd_1', 'pd_2') OR id IN ('pd_1', 'pd_2')) AND status = 'down'",
+        "SELECT * FROM nodes WHERE node_type IN ('mysql', 'tidb') AND status = 'down'",
+        "SELECT * FROM cluster_processlist WHERE state = 'idle in transaction' AND db = 'app'",
         "SELECT * FROM cluster_replication WHERE role IN ('source', 'replica') AND status = 'down'",
         "SELECT * FROM config_changes WHERE state IN ('running', 'canary', 'done', 'needs restart', 'cancelled')",
         "SELECT * FROM cluster_agents WHERE problem = 'not read'",
@@ -162,5 +181,9 @@ async fn hints_name_nothing_that_the_user_cannot_read() {
     fixture.change("GRANT CONFIG ON TYPE tikv TO u");
     fixture.ask_as("u", &ActiveRoles::All);
     assert_eq!(hints(&fixture, "SELECT * FROM cluster_node_info WHERE node_id = 'x'").await, "");
-    assert_eq!(hints(&fixture, "SELECT * FROM cluster_config WHERE `key` = 'log_statements'").await, "");
+    // A hidden setting is indistinguishable from one that does not exist. The aliases prevent plan reuse.
+    for key in ["log_statement", "log_statements", "absent"] {
+        let hint = hints(&fixture, &format!("SELECT 1 AS {key} FROM cluster_config WHERE `key` = '{key}'")).await;
+        assert_eq!(hint, "no row has this key; search with ILIKE '%part%', or read counters from cluster_status");
+    }
 }

@@ -8,6 +8,7 @@ use crate::tables::scan::TableScan;
 
 /// Columns whose comment lists all their values, each with the space-separated tables in which it does.
 const ENUMERATED: &[(&str, &str)] = &[
+    ("device_type", "hardware load"),
     ("direction", "replication_topology"),
     ("holder", "catalog_usage"),
     ("kind", "sources status accounts"),
@@ -40,24 +41,26 @@ pub(super) fn unmatched(scan: &TableScan) -> Option<String> {
         Source::History(_) => !columns.is_empty() && columns.iter().all(|(name, ..)| *name != "status"),
         _ => false,
     };
-    scan.string_alternatives().into_iter().find_map(|(column, value)| {
+    scan.string_alternatives().find_map(|(column, values)| {
+        let is_unlisted = |comment: &str| values.iter().any(|value| !lists(comment, value));
         let column = column.name().to_lowercase();
         if column == "status" && has_node_status {
             let remedy = match scan.table_has_column("state") {
                 true => "did you mean the column state?",
                 false => "DESCRIBE lists the table's own columns",
             };
-            return (!lists(NODE_STATUS, value)).then(|| format!("{NODE_STATUS}; {remedy}"));
+            return is_unlisted(NODE_STATUS).then(|| format!("{NODE_STATUS}; {remedy}"));
         }
         ENUMERATED.iter().find(|(name, tables)| *name == column && tables.split(' ').any(|name| name == table))?;
         let (.., comment) = columns.iter().find(|(name, ..)| name.eq_ignore_ascii_case(&column))?;
-        (!lists(comment, value)).then(|| format!("{column} never has this value; use one of these. {comment}"))
+        is_unlisted(comment).then(|| format!("{column} never has this value; use one of these. {comment}"))
     })
 }
 
 /// Whether `value` is an item of a comment such as `State: a, b (explanation) or c`.
 fn lists(comment: &str, value: &str) -> bool {
     let outside_parentheses = comment.split(['(', ')']).step_by(2);
-    let mut items = outside_parentheses.flat_map(|text| text.split([':', ',', ';'])).flat_map(|text| text.split(" or "));
+    let mut items =
+        outside_parentheses.flat_map(|text| text.split([':', ',', ';'])).flat_map(|text| text.split(" or "));
     !value.is_empty() && items.any(|item| item.trim_start_matches("One of ").trim_matches([' ', '\'']) == value)
 }

@@ -14,15 +14,30 @@ use super::{enumerations, values};
 use crate::statement::Select;
 use crate::tables::scan::TableScan;
 
+/// Statements with more scans are rarely typed by hand, and one condition seldom explains their result.
+const SCANS_MAX: usize = 3;
+
 /// The evidence for a warning about one result.
 #[derive(Default)]
 pub(crate) struct ResultHints {
     text: Option<TextHint>,
-    /// The plan's only scan. It holds the catalog state.
-    scan: Option<TableScan>,
+    /// The plan's scans, unless there are too many. They hold the catalog state.
+    scans: Vec<TableScan>,
     is_newly_planned: bool,
     /// Whether the plan counts without GROUP BY, and so returns a row even if nothing matches.
     is_total: bool,
+}
+
+fn scans_of(plan: &Arc<dyn ExecutionPlan>) -> Vec<TableScan> {
+    let (mut open, mut scans) = (vec![plan], Vec::new());
+    while let Some(plan) = open.pop() {
+        scans.extend(plan.downcast_ref::<TableScan>().cloned());
+        if scans.len() > SCANS_MAX {
+            return Vec::new();
+        }
+        open.extend(plan.children());
+    }
+    scans
 }
 
 impl ResultHints {
@@ -35,13 +50,13 @@ impl ResultHints {
             });
             bound = input;
         }
-        let scan = bound.downcast_ref::<TableScan>().cloned();
-        let is_column = |name: &String| scan.as_ref().is_some_and(|scan| scan.table_has_column(name));
+        let scans = scans_of(bound);
+        let is_column = |name: &String| scans.iter().any(|scan| scan.table_has_column(name));
         let text = select.and_then(|select| select.hint.clone()).and_then(|hint| match hint {
             TextHint::IfColumn { names, if_empty } if !names.iter().any(is_column) => if_empty.map(TextHint::IfEmpty),
             hint => Some(hint),
         });
-        Self { text, scan, is_newly_planned: select.is_some(), is_total }
+        Self { text, scans, is_newly_planned: select.is_some(), is_total }
     }
 
     /// Whether the statement gets a warning whatever its result.
@@ -58,7 +73,7 @@ impl ResultHints {
         if batch.num_rows() == 0 || (self.is_total && batch.columns().iter().all(is_null_or_zero)) {
             return;
         }
-        self.scan = None;
+        self.scans.clear();
         self.text.take_if(|hint| matches!(hint, TextHint::IfEmpty(_)));
     }
 
@@ -66,10 +81,9 @@ impl ResultHints {
         match self.text {
             Some(TextHint::Always(text) | TextHint::IfEmpty(text)) => Some(text.to_owned()),
             Some(TextHint::IfColumn { .. }) => Some(QUOTED_NAME.to_owned()),
-            None => {
-                let scan = self.scan?;
-                enumerations::unmatched(&scan).or_else(|| values::unmatched(&scan, self.is_newly_planned))
-            }
+            None => self.scans.iter().find_map(|scan| {
+                enumerations::unmatched(scan).or_else(|| values::unmatched(scan, self.is_newly_planned))
+            }),
         }
     }
 }

@@ -51,6 +51,9 @@ fn misread(words: &Words<'_>, at: usize) -> Option<&'static str> {
     if words.matches(at, "FROM _ GO <end>") && !words.all[..at].iter().any(|word| word == "GO") {
         return Some("GO is read as an alias; end a statement with a semicolon");
     }
+    if words.matches(at, "SEVERITY <|<=|>|>= <string>") {
+        return Some("severities are strings and compare alphabetically; list them, as in IN ('warning', 'critical')");
+    }
     let is_operand = || words.matches(at, "WHERE|AND|OR _ =|<>|<|>|<=|>=|LIKE <string>|<number>");
     let is_name = words.matches(at, "BY <string> ,|ASC|DESC|ORDER|LIMIT|<end>")
         || (words.is_double_quoted(at + 1) && is_operand())
@@ -85,6 +88,9 @@ fn condition(words: &Words<'_>, at: usize) -> Option<&'static str> {
             "processlist lists only Unum's own queries; for the databases' sessions, read cluster_processlist"
         }
         "=" | "<>" if words.get(at + 1) == "NULL" => "a comparison with NULL is never true; use IS NULL or IS NOT NULL",
+        "=" | "LIKE" if left == "LABELS" && text.contains(['=', ':']) && !text.contains('"') => {
+            "labels is a JSON object; compare one label, as in labels->>'$.env' = 'prod'"
+        }
         "=" if words.matches(at + 1, "~ <string>") => "=~ does not match a pattern; use REGEXP 'pattern'",
         "=" if text.ends_with(['%', '*']) && text.contains(char::is_alphabetic) => {
             "= does not expand wildcards; for a pattern, use LIKE with %"

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use unum_catalog::Table;
-use unum_proto::model::{CONFIG_TABLE, ValueRef};
+use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, ValueRef};
 
 use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA};
+use crate::tables::inspection;
 use crate::tables::read_context::Source;
 use crate::tables::scan::TableScan;
 use crate::{ReadContext, suggest};
@@ -24,9 +25,8 @@ const CACHED_SEARCH_NODES_MAX: usize = 100;
 /// rows only if `may_search` is set, because that is too expensive for cached plans.
 pub(super) fn unmatched(scan: &TableScan, may_search: bool) -> Option<String> {
     let (view, source) = scan.bound_source()?;
-    let mut conditions =
-        scan.string_conditions().filter(|(_, value)| value.len() <= VALUE_BYTES_MAX).take(CONDITIONS_MAX);
-    conditions.find_map(|(column, value)| match (&source, column.name()) {
+    let hint = |column: &str, value: &str, may_search: bool| match (&source, column) {
+        _ if value.len() > VALUE_BYTES_MAX => None,
         (_, "id" | "node_id" | "node_type") if !may_search && view.state.nodes.len() > CACHED_SEARCH_NODES_MAX => None,
         (Source::System(table), column @ ("id" | "node_type")) if table.name == "nodes" => {
             node(view, column, value, true)
@@ -35,9 +35,27 @@ pub(super) fn unmatched(scan: &TableScan, may_search: bool) -> Option<String> {
             node(view, column, value, table.schema.position(column).is_none())
         }
         (_, column @ ("node_id" | "node_type")) => node(view, column, value, false),
+        (Source::System(table), "type") if may_search && table.name.starts_with(CLUSTER_PREFIX) => {
+            node(view, "node_type", value, true)
+        }
+        (Source::System(table), "rule") if may_search && table.name == "findings" => rule(view, value),
         (Source::System(table), column) => system_value(table.name, column, value),
-        (Source::Cluster(table), column) if may_search => pushed_value(table, column, value),
+        (Source::Cluster(table), column) if may_search => pushed_value(view, table, column, value),
         _ => None,
+    };
+    let conditions = scan.string_alternatives().filter(|(_, values)| values.len() <= LISTED_VALUES_MAX);
+    conditions.take(CONDITIONS_MAX).find_map(|(column, values)| {
+        // A list such as IN ('mysql', 'mariadb') is plausible if any of its values is.
+        let hints = values.iter().map(|value| hint(column.name(), value, may_search && values.len() == 1));
+        hints.collect::<Option<Vec<_>>>()?.into_iter().next()
+    })
+}
+
+fn rule(view: &ReadContext, value: &str) -> Option<String> {
+    let known = inspection::rule_names(view);
+    (!known.contains(&value)).then(|| match suggest::nearest(value, known.iter().copied()) {
+        Some(near) => format!("no rule has this name; did you mean '{near}'?"),
+        None => "no rule has this name; see SELECT name FROM inspection.rules".to_owned(),
     })
 }
 
@@ -70,8 +88,8 @@ fn node(view: &ReadContext, column: &str, value: &str, has_known_nodes: bool) ->
     Some(format!("no node has this {column}; {remedy}"))
 }
 
-/// Finds the value in another case or, for the name of a setting or counter, with a typo.
-fn pushed_value(table: &Table, column: &str, value: &str) -> Option<String> {
+/// Explains a value that no row has. Looks for it in another case and, for a setting or counter, with a typo.
+fn pushed_value(view: &ReadContext, table: &Table, column: &str, value: &str) -> Option<String> {
     let position = table.schema.position(column).filter(|_| table.rows() <= SEARCHED_ROWS_MAX)?;
     let is_name = matches!((table.schema.name.as_str(), column), (CONFIG_TABLE, "key") | ("status", "name"));
     let rows = table.snapshots.values().flat_map(|snapshot| snapshot.rows.refs());
@@ -85,11 +103,32 @@ fn pushed_value(table: &Table, column: &str, value: &str) -> Option<String> {
         return None;
     }
     let edits = |text: &str| strsim::osa_distance(&text.to_lowercase(), &value.to_lowercase());
-    match similar.into_iter().map(|text| (edits(text), text)).min()? {
-        (0, _) if !is_name => {
+    match similar.into_iter().map(|text| (edits(text), text)).min() {
+        Some((0, _)) if !is_name => {
             Some(format!("= is case-sensitive, and {column} has this value in another case; use ILIKE"))
         }
-        (0 | 1, near) => Some(format!("no row has this {column} (= is case-sensitive); did you mean '{near}'?")),
+        Some((0 | 1, near)) => Some(format!("no row has this {column} (= is case-sensitive); did you mean '{near}'?")),
+        _ => instead(view, table.schema.name.as_str(), column, value)
+            .map(|remedy| format!("no row has this {column}; {remedy}")),
+    }
+}
+
+/// Where to look for a value that probably belongs to another column or table.
+fn instead(view: &ReadContext, table: &str, column: &str, value: &str) -> Option<&'static str> {
+    let is_node =
+        || view.has_table(DEFAULT_SCHEMA, "nodes") && view.state.nodes.keys().any(|node| node.id.as_str() == value);
+    match (table, column) {
+        (CONFIG_TABLE, "key") => Some("search with ILIKE '%part%', or read counters from cluster_status"),
+        ("status", "name") => Some("search with ILIKE '%part%', or read settings from cluster_config"),
+        ("processlist", "state")
+            if ["running", "sleep", "sleeping", "blocked", "waiting"].contains(&&*value.to_lowercase()) =>
+        {
+            Some(
+                "each engine has its own: see SELECT DISTINCT command, state FROM cluster_processlist, and cluster_lock_waits for blocked sessions",
+            )
+        }
+        (_, "table_name") if value.contains('.') => Some("the part before the dot is in schema_name"),
+        (_, "db" | "host" | "schema_name") if is_node() => Some("to choose the node of that name, use node_id"),
         _ => None,
     }
 }

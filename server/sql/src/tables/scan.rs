@@ -203,6 +203,23 @@ pub(super) fn equality(expr: &Arc<dyn PhysicalExpr>) -> Option<(&Column, &Arc<dy
     }
 }
 
+fn alternatives(condition: &Arc<dyn PhysicalExpr>) -> Option<(&Column, Vec<&str>)> {
+    let (mut open, mut found) = (vec![condition], Vec::new());
+    while let Some(expr) = open.pop() {
+        if let Some(either) = expr.downcast_ref::<BinaryExpr>().filter(|expr| *expr.op() == Operator::Or) {
+            open.extend([either.right(), either.left()]);
+        } else if let Some(list) = expr.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
+            let column = list.expr().downcast_ref::<Column>()?;
+            found.extend(list.list().iter().map(|value| (column, value)));
+        } else {
+            found.push(equality(expr)?);
+        }
+    }
+    let first = found.first()?.0;
+    let values = found.into_iter().map(|(column, value)| string_literal(value).filter(|_| column == first));
+    Some((first, values.collect::<Option<_>>()?))
+}
+
 fn string_literal(expr: &Arc<dyn PhysicalExpr>) -> Option<&str> {
     match expr.downcast_ref::<Literal>()?.value() {
         ScalarValue::Utf8(Some(text)) => Some(text),
@@ -308,25 +325,13 @@ impl TableScan {
     }
 
     /// The predicate's `column = 'string'` conjuncts.
-    pub(crate) fn string_conditions(&self) -> impl Iterator<Item = (&Column, &str)> {
+    fn string_conditions(&self) -> impl Iterator<Item = (&Column, &str)> {
         equalities(self.predicate.as_ref()).filter_map(|(column, value)| Some((column, string_literal(value)?)))
     }
 
-    /// Like [`Self::string_conditions`], but includes the alternatives of `OR` and `IN`.
-    pub(crate) fn string_alternatives(&self) -> Vec<(&Column, &str)> {
-        let (mut open, mut found) = (Vec::from_iter(&self.predicate), Vec::new());
-        while let Some(expr) = open.pop() {
-            if let Some(both) = expr.downcast_ref::<BinaryExpr>().filter(|both| both.op().is_logic_operator()) {
-                open.extend([both.right(), both.left()]);
-            } else if let Some(list) = expr.downcast_ref::<InListExpr>().filter(|list| !list.negated())
-                && let Some(column) = list.expr().downcast_ref::<Column>()
-            {
-                found.extend(list.list().iter().map(|value| (column, value)));
-            } else {
-                found.extend(equality(expr));
-            }
-        }
-        found.into_iter().filter_map(|(column, value)| Some((column, string_literal(value)?))).collect()
+    /// The predicate's conjuncts that restrict one column to a list of strings, with `=`, `OR` or `IN`.
+    pub(crate) fn string_alternatives(&self) -> impl Iterator<Item = (&Column, Vec<&str>)> {
+        self.predicate.iter().flat_map(split_conjunction).filter_map(alternatives)
     }
 
     /// The scanned table's name, without its schema.
