@@ -181,9 +181,9 @@ async fn hints_name_nothing_that_the_user_cannot_read() {
     fixture.change("GRANT CONFIG ON TYPE tikv TO u");
     fixture.ask_as("u", &ActiveRoles::All);
     assert_eq!(hints(&fixture, "SELECT * FROM cluster_node_info WHERE node_id = 'x'").await, "");
-    // A hidden setting is indistinguishable from one that does not exist. The aliases prevent plan reuse.
+    // A hidden setting is indistinguishable from one that does not exist.
     for key in ["log_statement", "log_statements", "absent"] {
-        let hint = hints(&fixture, &format!("SELECT 1 AS {key} FROM cluster_config WHERE `key` = '{key}'")).await;
+        let hint = hints(&fixture, &format!("SELECT * FROM cluster_config WHERE `key` = '{key}'")).await;
         assert_eq!(hint, "no row has this key; search with ILIKE '%part%', or read counters from cluster_status");
     }
 }

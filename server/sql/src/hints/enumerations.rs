@@ -8,7 +8,6 @@ use crate::tables::scan::TableScan;
 
 /// Columns whose comment lists all their values, each with the space-separated tables in which it does.
 const ENUMERATED: &[(&str, &str)] = &[
-    ("device_type", "hardware load"),
     ("direction", "replication_topology"),
     ("holder", "catalog_usage"),
     ("kind", "sources status accounts"),

@@ -21,11 +21,11 @@ const SEARCHED_ROWS_MAX: usize = 20_000;
 /// With more nodes, cached plans do not look for a similar node name.
 const CACHED_SEARCH_NODES_MAX: usize = 100;
 
-/// Returns a hint for a string condition that matches no rows, naming only values that the user may see. Searches table
-/// rows only if `may_search` is set, because that is too expensive for cached plans.
+/// Returns a hint for a string condition that matches no rows, naming only values that the user may see. Without
+/// `may_search`, as for cached plans, the only rows that it searches are the names of settings and counters.
 pub(super) fn unmatched(scan: &TableScan, may_search: bool) -> Option<String> {
     let (view, source) = scan.bound_source()?;
-    let hint = |column: &str, value: &str, may_search: bool| match (&source, column) {
+    let hint = |column: &str, value: &str, is_only_value: bool| match (&source, column) {
         _ if value.len() > VALUE_BYTES_MAX => None,
         (_, "id" | "node_id" | "node_type") if !may_search && view.state.nodes.len() > CACHED_SEARCH_NODES_MAX => None,
         (Source::System(table), column @ ("id" | "node_type")) if table.name == "nodes" => {
@@ -38,15 +38,17 @@ pub(super) fn unmatched(scan: &TableScan, may_search: bool) -> Option<String> {
         (Source::System(table), "type") if may_search && table.name.starts_with(CLUSTER_PREFIX) => {
             node(view, "node_type", value, true)
         }
-        (Source::System(table), "rule") if may_search && table.name == "findings" => rule(view, value),
+        (Source::System(table), "rule") if table.name == "findings" => rule(view, value),
         (Source::System(table), column) => system_value(table.name, column, value),
-        (Source::Cluster(table), column) if may_search => pushed_value(view, table, column, value),
+        (Source::Cluster(table), column) if is_only_value && (may_search || is_name(table, column)) => {
+            pushed_value(view, table, column, value)
+        }
         _ => None,
     };
     let conditions = scan.string_alternatives().filter(|(_, values)| values.len() <= LISTED_VALUES_MAX);
     conditions.take(CONDITIONS_MAX).find_map(|(column, values)| {
         // A list such as IN ('mysql', 'mariadb') is plausible if any of its values is.
-        let hints = values.iter().map(|value| hint(column.name(), value, may_search && values.len() == 1));
+        let hints = values.iter().map(|value| hint(column.name(), value, values.len() == 1));
         hints.collect::<Option<Vec<_>>>()?.into_iter().next()
     })
 }
@@ -88,10 +90,15 @@ fn node(view: &ReadContext, column: &str, value: &str, has_known_nodes: bool) ->
     Some(format!("no node has this {column}; {remedy}"))
 }
 
+/// Whether the column has the names of settings or counters.
+fn is_name(table: &Table, column: &str) -> bool {
+    matches!((table.schema.name.as_str(), column), (CONFIG_TABLE, "key") | ("status", "name"))
+}
+
 /// Explains a value that no row has. Looks for it in another case and, for a setting or counter, with a typo.
 fn pushed_value(view: &ReadContext, table: &Table, column: &str, value: &str) -> Option<String> {
     let position = table.schema.position(column).filter(|_| table.rows() <= SEARCHED_ROWS_MAX)?;
-    let is_name = matches!((table.schema.name.as_str(), column), (CONFIG_TABLE, "key") | ("status", "name"));
+    let is_name = is_name(table, column);
     let rows = table.snapshots.values().flat_map(|snapshot| snapshot.rows.refs());
     let similar = rows.filter_map(|row| match row.value(position) {
         ValueRef::Text(text) if is_name && text.len().abs_diff(value.len()) <= 1 => Some(text),
