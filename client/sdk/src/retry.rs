@@ -132,6 +132,9 @@ where
                     so_far.last = why;
                     busy_for = busy_for.max(retry_after);
                 }
+                // The deadline cut this attempt short, so the reason that a replica gave before is more informative.
+                Err(Attempt::Unknown(_))
+                    if repeat == Repeat::Read && so_far.reached > 0 && Instant::now() >= deadline => {}
                 Err(attempt @ (Attempt::Unknown(_) | Attempt::Died(_))) => {
                     so_far.reached += 1;
                     so_far.unknown |= repeat != Repeat::Read;
@@ -208,6 +211,24 @@ mod tests {
             }
         };
         over_endpoints(&endpoints, Duration::from_secs(5), Repeat::Idempotent, attempt).await.expect_err("refused")
+    }
+
+    #[tokio::test]
+    async fn read_that_is_cut_short_by_the_deadline_keeps_the_earlier_reason() {
+        let endpoints = Endpoints::parse(vec!["127.0.0.1:1".into()], &Dialer::default()).unwrap();
+        let mut reason = Some("no quorum");
+        let attempt = |_: Endpoint, time: Time| {
+            let reason = reason.take();
+            async move {
+                if let Some(reason) = reason {
+                    return Err::<(), _>(Attempt::Retry(reason.into()));
+                }
+                tokio::time::sleep(time.share).await;
+                Err(Attempt::Unknown("no answer".into()))
+            }
+        };
+        let error = until_deadline(&endpoints, Duration::from_millis(500), Repeat::Read, attempt).await.unwrap_err();
+        assert!(matches!(&error, Error::Deadline { last, .. } if last == "no quorum"), "{error}");
     }
 
     #[tokio::test]

@@ -117,7 +117,8 @@ pub(super) fn connect_failure(error: &io::Error) -> String {
 /// Describes a request that `addr` did not answer in `time`.
 pub(crate) fn no_answer(addr: &str, time: Duration) -> String {
     format!(
-        "{addr}: no answer within {} ms; raise --timeout, or check --endpoints with `unum doctor`",
+        "{addr}: no answer within {} ms; it may be slow or have no quorum, so check the replicas with `unum doctor`, \
+         or raise --timeout",
         time.as_millis()
     )
 }

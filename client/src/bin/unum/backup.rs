@@ -65,10 +65,17 @@ pub(crate) async fn run(command: BackupCommand) -> Result<(), Error> {
 }
 
 async fn write<W: Write>(client: &Client, stale: bool, history: bool, to: W) -> Result<(Header, W), Error> {
-    match history {
+    let mut result = match history {
         true => client.backup_with_history(stale, to).await,
         false => client.backup(stale, to).await,
+    };
+    if let Err(Error::Deadline { last, .. }) = &mut result
+        && !stale
+        && !last.contains("--stale")
+    {
+        last.push_str("; without a quorum, --stale saves one replica's local state");
     }
+    result
 }
 
 async fn save(path: &Path, stale: bool, history: bool, connection: &Connection) -> Result<(), Error> {

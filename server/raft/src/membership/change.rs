@@ -250,7 +250,10 @@ impl Group {
         self.wait_for(TRANSFER_TIMEOUT, |metrics| metrics.current_leader.filter(|leader| *leader != me))
             .await
             .ok_or_else(|| {
-                unknown(&format!("leadership transfer did not complete within {} ms", TRANSFER_TIMEOUT.as_millis()))
+                unknown(&format!(
+                    "leadership transfer did not complete within {} ms; check replica {to} with `unum status`",
+                    TRANSFER_TIMEOUT.as_millis()
+                ))
             })
     }
 
