@@ -124,6 +124,11 @@ pub(crate) fn column(field: &Column, valid: &[Column]) -> String {
         _ if name == "sampled_at" && find("bucket").is_none() => {
             "for past rows, read the table in the schema history, as in history.status"
         }
+        _ if matches!(name, "node_id" | "node_type")
+            && let Some(table) = local_table(valid) =>
+        {
+            return format!("{table} has only this replica's own rows; for those of all nodes, read cluster_{table}");
+        }
         _ if name == "count" => "count rows with COUNT(*)",
         _ if name == "distinct" || name == "unique" => "write DISTINCT once, directly after SELECT",
         _ if name == "rownum" => "use LIMIT n, or ROW_NUMBER() OVER (ORDER BY …)",
@@ -152,6 +157,11 @@ pub(crate) fn column(field: &Column, valid: &[Column]) -> String {
         Some(key) => format!("{columns}; select a setting or counter with WHERE `{}` = '…'", key.name),
         None => columns,
     }
+}
+
+/// The built-in table that the columns belong to, if the query names it without the `cluster_` prefix.
+fn local_table(columns: &[Column]) -> Option<&str> {
+    Some(columns.first()?.relation.as_ref()?.table()).filter(|table| pushed::is_documented(table))
 }
 
 fn available_columns(valid: &[Column]) -> String {

@@ -7,6 +7,7 @@ use super::words::{Words, is_typo};
 const IDIOMS: &[(&str, &str)] = &[
     ("SELECT TOP", "use LIMIT n at the end of the query"),
     ("_ AS OF _", AS_OF),
+    ("ON|FOR|AT NODE|NODES|TYPE|CLUSTER", "a cluster_ table has the rows of all nodes: choose some with WHERE node_id = '…' or node_type = '…'"),
     ("FOR SYSTEM_TIME", AS_OF),
     ("INTERVAL _", "write an interval as INTERVAL 5 MINUTE, without quotes and with a singular unit"),
     ("IN <string>|<number>", "put the list in parentheses, as in IN ('a', 'b')"),

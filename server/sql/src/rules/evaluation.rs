@@ -87,6 +87,10 @@ impl Engine {
             {
                 warnings.push("this rule needs history samples, which are off; run ALTER HISTORY ON".to_owned());
             }
+            if let Some(table) = &inputs.local {
+                warnings
+                    .push(format!("{table} has only one replica's own rows; to check all nodes, read cluster_{table}"));
+            }
             definition.reads = inputs.reads.iter().cloned().collect();
             Ok((Change::Create(CreateRule { definition: Some(definition), or_replace }), warnings))
         }

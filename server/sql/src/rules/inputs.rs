@@ -27,6 +27,8 @@ pub(crate) struct Inputs {
     pub(crate) reads: BTreeSet<String>,
     /// The pushed tables whose current rows the rule reads.
     current: BTreeSet<String>,
+    /// A table that the rule names without the `cluster_` prefix.
+    pub(super) local: Option<String>,
     /// The pushed tables whose history the rule reads.
     sampled: BTreeSet<String>,
     /// The pushed tables that the rule reads indirectly, through system tables. These pushed tables need not exist.
@@ -72,6 +74,9 @@ impl Inputs {
             } else if schema == DEFAULT_SCHEMA || schema == HISTORY {
                 let pushed = cluster_table(&name).unwrap_or(&name).to_owned();
                 inputs.reads.insert(pushed.clone());
+                if schema == DEFAULT_SCHEMA && pushed == name {
+                    inputs.local = Some(name);
+                }
                 if schema == HISTORY { &mut inputs.sampled } else { &mut inputs.current }.insert(pushed);
             }
         }

@@ -353,6 +353,9 @@ fn no_key(state: &State, nodes: &[&NodeKey], chosen: &NodeSelector, key: &str) -
             "set the history's interval, retention and size with ALTER HISTORY".to_owned()
         }
         (Some(near), false) => format!("did you mean {near}?"),
+(None, false) if nodes.iter().all(|node| node.node_type.as_str() == "unum") => {
+"see SHOW CONFIG LIKE '%part%'; webhooks, Alertmanager and addresses are set in each replica's configuration \
+             file (docs/SETTINGS.md)".to_owned() }
         (None, false) => "see SHOW CONFIG LIKE '%part%'".to_owned(),
     };
     format!("unknown config key {key} for {of}; {remedy}")
