@@ -2,31 +2,40 @@
 
 use crate::remedy::{Remedies, first_match};
 
-/// Tips for the flags of other programs. Each entry has a flag that identifies the commands it applies to, the foreign
-/// flags separated by spaces, and the tip.
+/// Tips for the flags of other programs. Each entry has the flags that a command must all have, the foreign flags, and
+/// the tip. The first match applies.
+///
+/// A tip states the purpose that it assumes, and names another command's flags only together with that command. It
+/// never advises omitting a flag that limits or previews an action.
 #[rustfmt::skip]
 const FLAGS: &[(&str, &str, &str)] = &[
-    ("execute", "-c -q --command --query --sql", "use -e 'SQL'"),
-    ("execute", "-d -D --database --dbname --node --id", "omit it, and choose a database with WHERE node_id = '…'"),
-    ("execute", "-x -E --expanded --vertical", "use --format vertical"),
-    ("execute", "--dry-run --check", "end SET CONFIG with DRY RUN, or start a query with EXPLAIN; other statements have no preview"),
-    ("execute", "--wait", "end SET CONFIG with WAIT 30s"),
-    ("execute", "--watch --follow", "start the query with WATCH"),
-    ("execute", "-B -A --batch --no-align", "use --format tsv-raw"),
-    ("execute", "-N -t -s --tuples-only --skip-column-names --no-header --no-headers", "for rows without a header, use --format tsv-raw | tail -n +2"),
-    ("execute", "-l --list", "to list the monitored databases, run `unum node list`"),
-    ("execute", "-v --set --variable", "use -e 'SET @name = value' for a variable, --bail for ON_ERROR_STOP, or RUST_LOG=debug for a log"),
+    ("execute", "-c -q --command --query --sql", "to run a statement, use -e 'SQL'"),
+    ("bail", "-d -D --database --dbname --node --id", "statements cover all monitored databases; to query only one, add WHERE node_id = '…'"),
+    ("bail", "-x -E --expanded --vertical", "for one value per line, use --format vertical"),
+    ("execute", PREVIEW_FLAGS, "end SET CONFIG with DRY RUN, or start a query with EXPLAIN; other statements have no preview"),
+    ("bail", "--wait", "to wait for a change, end SET CONFIG with WAIT 30s"),
+    ("bail", "--watch --follow", "to follow a result, start the query with WATCH"),
+    ("bail", "-B -A --batch --no-align", "for unaligned output, use --format tsv-raw"),
+    ("bail", "-N -t -s --tuples-only --skip-column-names --no-header --no-headers", "for rows without a header, use --format tsv-raw | tail -n +2"),
+    ("bail", "-l --list", "to list the monitored databases, run `unum node list`"),
+    ("bail", "-v --set --variable", "use -e 'SET @name = value' for a variable, --bail for ON_ERROR_STOP, or RUST_LOG=debug for a log"),
     ("password-file", "--url --uri --dsn --address", "pass the URL without a flag: unum database add postgres://USER@HOST:PORT"),
     ("password-file", "-S --socket", "put it in the URL: postgres:///?host=DIR, mysql://localhost?socket=PATH or redis+unix://PATH"),
     ("password-file", "--admin-password", "enter it at the prompt, or set UNUM_ADMIN_PASSWORD"),
-    ("password-file", "--interval --tables --slow-log --query-source", "add the database without it, then set its options in agent.toml (see docs/SOURCES.md)"),
-    ("password-file", "--dry-run --check", "omit it: the entry is saved only if the check passes, and only --admin changes the database"),
+    ("password-file", "--interval --tables --slow-log --query-source", "to choose what is collected and how often, set the source's options in agent.toml (see docs/SOURCES.md)"),
+    ("password-file", "--config-file --defaults-file", "the URL selects the database; to let SET CONFIG write to the database's own file, set config_file in agent.toml"),
+    ("password-file", PREVIEW_FLAGS, "there is no preview, and --admin changes the database at once. Without --admin, the command only prints the SQL that is needed, but starts monitoring if the login works"),
     ("password-file", "--cluster --replication-set", "to group databases, use --label NAME=VALUE"),
     ("tls-ca", "--insecure --tls-skip-verify", "pass the server's CA with --tls-ca FILE, or choose a mode from docs/SOURCES.md#tls"),
     ("check", "--url --dsn --database --postgres --mysql --redis", "to monitor a database, run `unum database add URL`; Unum's own address goes in --endpoints"),
     ("enroll", "--profile", "agents do not use profiles: pass --enroll TOKEN from `unum token create --host NAME`, or --endpoints and --certs"),
     ("no-header", "--header", "omit it, because a header is the default"),
     ("no-header", "--data --value --stdin", "pipe the data to --file -"),
+    ("append", "-k --key --primary-key --unique --upsert --update --merge --on-conflict", "rows cannot be updated by key: a push replaces all of the node's rows in the table, so push the complete set, or add rows with --append"),
+    ("node-type", "--host", "to name the node, use --id ID; for the address of a Unum server, use --endpoints HOST:PORT"),
+    ("from node", "--host --id --database --instance", "to report on one node, use --node; for the address of a Unum server, use --endpoints HOST:PORT"),
+    ("addr", "--host --port --url --address --peer-urls", "for the replica's new address, use --addr HOST:PORT"),
+    ("key-file", "--key", "for the key that encrypts the data directory, use --key-file FILE; for TLS, see docs/SECURITY.md"),
     ("node-type", "--node --type", "name the node with --node-type TYPE --id ID"),
     (
         "password-file",
@@ -34,45 +43,53 @@ const FLAGS: &[(&str, &str, &str)] = &[
         "put it in the URL: postgres://USER@HOST:PORT/DB",
     ),
     ("password-file", "-p -W --password --passwd", "enter the password at the prompt, or use --password-file or UNUM_DB_PASSWORD"),
-    ("tls-ca", "--tls --ssl --sslmode --ssl-mode --ssl-ca --cacert", "use --tls-ca FILE, or end the URL with ?sslmode=require (MySQL: ?ssl-mode=REQUIRED)"),
-    ("endpoints", "-H -P --host --port --server --server-url --server-address --url --addr --address", "use --endpoints HOST:PORT for the address of a Unum server"),
-    ("user", "-u -U --username", "use --user NAME"),
+    ("tls-ca", "--cert --key --cert-file --tls-cert --tls-key --ssl-cert --ssl-key", "for a client certificate that the database requires, set tls.cert and tls.key in agent.toml; for Unum's own TLS, use --certs DIR"),
+    ("tls-ca", "--tls --ssl --sslmode --ssl-mode --ssl-ca --cacert --ca --ca-file --sslrootcert", "for TLS to the database, use --tls-ca FILE, or end the URL with ?sslmode=require (MySQL: ?ssl-mode=REQUIRED)"),
+    ("endpoints", "-H -P --host --port --server --server-url --server-address --url --addr --address", "to choose the Unum server to connect to, use --endpoints HOST:PORT"),
+    ("admin profile", "-u -U --username -p -W --password", "to create the first login, use --admin NAME, and enter its password at the prompt"),
+    ("user", "-u -U --username", "to log in to Unum, use --user NAME"),
     ("user", "-W --password", "with --user, enter the password at the prompt or set UNUM_PASSWORD"),
     ("user", "-p", "use --endpoints HOST:PORT for a port, or --user NAME to be prompted for a password"),
-    ("certs", "--tls --ssl --sslmode --ssl-ca --cacert --ca --key --ca-file --cert-file --tls-cert --tls-key --ssl-cert --ssl-key", "use --certs DIR, with a directory from `unum cert issue`"),
-    ("endpoints", "-k --insecure --insecure-skip-tls-verify --server-insecure-tls", "omit it; a cluster that uses TLS needs --certs DIR, and is always verified"),
-    ("format", "--json --csv --tsv --html --markdown --output-format", "use --format FORMAT"),
-    ("from", "--since --start --last --begin", "use --from TIME, such as --from -1h"),
-    ("to", "--until --end", "use --to TIME"),
-    ("file", "-f -i --input", "use --file FILE"),
-    ("config", "-c -f --conf --file --defaults-file", "use --config FILE"),
-    ("id", "--name --alias --service-name --instance --hostname --server-id", "use --id ID"),
-    ("label", "-l --tag --tags --env --environment --custom-labels", "use --label NAME=VALUE, once per label"),
-    ("delimiter", "-d -F --sep --separator", "use --delimiter CHARACTER"),
+    ("certs", "--tls --ssl --sslmode --ssl-ca --cacert --ca --key --ca-file --cert-file --tls-cert --tls-key --ssl-cert --ssl-key", "for Unum's own TLS, use --certs DIR, with a directory from `unum cert issue`"),
+    ("endpoints", "-k --insecure --insecure-skip-tls-verify --server-insecure-tls", "TLS verification cannot be skipped: a cluster with TLS needs --certs DIR, and one without needs no flag"),
+    ("format append", "--json --csv --tsv --input-format", "for the format of the input, use --format FORMAT"),
+    ("format", "--json --csv --tsv --html --markdown --output-format", "to choose a format, use --format with a value that --help lists"),
+    ("from", "--since --start --last --begin", "for the start of the period, use --from TIME, such as --from -1h"),
+    ("from to", "--until --end", "for the end of the period, use --to TIME"),
+    ("file", "-f -i --input", "to read the input from a file, use --file FILE"),
+    ("config", "-c -f --conf --file --defaults-file", "for Unum's own configuration file, use --config FILE"),
+    ("id label", "--name --alias --service-name --instance --hostname --server-id", "to name the node, use --id ID"),
+    ("id data-dir", "--name --instance --server-id", "to identify the replica, use --id with a positive integer"),
+    ("label", "-l --tag --tags --env --environment --custom-labels", "to label the node, use --label NAME=VALUE, once per label"),
+    ("delimiter", "-d -F --sep --separator", "to set the field separator, use --delimiter CHARACTER"),
     ("watch", "--interval --every --follow", "use --watch to push each change, or `unum agent --table` to repeat a command"),
-    ("enroll", "--token --api-key", "use --enroll TOKEN"),
-    ("check", "--dry-run --test --validate", "use --check"),
-    ("data-dir", "-D --datadir --dir --store", "use --data-dir DIR"),
+    ("enroll", "--token --api-key", "to enroll this host, use --enroll TOKEN"),
+    ("check", PREVIEW_FLAGS, "to test the agent's configuration, use --check"),
+    ("dry-run", PREVIEW_FLAGS, "to preview the rows without pushing them, use --dry-run"),
+    ("", PREVIEW_FLAGS, "this command has no preview, and any change takes effect at once; see --help for what it does"),
+    ("data-dir", "-D --datadir --dir --store", "for the replica's data directory, use --data-dir DIR"),
     ("listen", "-p -P --port --host --bind --bind-address", "use --listen IP:PORT, and --http-listen IP:PORT for the console"),
-    ("listen", "--http-port --web-port --console-port --metrics-port --web.listen-address", "use --http-listen 127.0.0.1:PORT"),
+    ("listen", "--http-port --web-port --console-port --metrics-port --web.listen-address", "for the console, the HTTP API and metrics, use --http-listen 127.0.0.1:PORT"),
     ("listen", "--peers --seeds --endpoints", "use --join HOST:PORT for a running cluster, or `unum setup` for a new one"),
     ("scenario", "--listen --http-listen --port --data-dir", "the demo chooses its ports and keeps no data; use `unumd serve --single --data-dir DIR`"),
     ("listen", "--retention", "set it in SQL, as in ALTER HISTORY RETENTION 14 DAY"),
     ("listen", "--user --password --auth", "enable authentication with `unum setup`, and add logins with CREATE USER"),
-    ("config", "-d --daemon --daemonize --detach --background", "run it in the background with systemd (see docs/INSTALL.md)"),
+    ("check", "-d --daemon --daemonize --detach --background", "run it in the background with systemd (see docs/INSTALL.md)"),
+    ("listen", "-d --daemon --daemonize --detach --background", "run it in the background with systemd (see docs/INSTALL.md)"),
     ("config", "--log-file --logfile", "the log goes to standard error; redirect it with 2>FILE"),
-    ("data-dir", "-v --verbose --debug --log-level", "use --log debug"),
-    ("endpoints", "-v --verbose --debug --log --log-level", "set RUST_LOG=debug"),
-    ("profile", "--context", "use --profile NAME"),
+    ("log", "-v --verbose --debug --log-level", "for a detailed log, use --log debug"),
+    ("endpoints", "-v --verbose --debug --log --log-level", "for a detailed log, set RUST_LOG=debug"),
+    ("profile", "--context", "to name a connection profile, use --profile NAME"),
     ("stale", "-o -f --out --output --file", "pass the file without a flag: unum backup save FILE"),
-    ("stale", "-d -t --node --id --database --dbname --table --all", "omit it: a backup has all of Unum's own data; back up a monitored database with its own tool, such as pg_dump"),
+    ("stale", "-d -t --node --id --database --dbname --table --all", "a backup always has all of Unum's own data; back up a monitored database with its own tool, such as pg_dump"),
     ("stale", "--schedule --every --incremental --compress --gzip --encrypt", "each run writes one full, unencrypted backup; schedule it with cron, or pipe `unum backup save -` to another tool"),
     ("wan", "--add --join --force --overwrite", "setup only creates new clusters: choose a new --out and --profile, or see docs/CLUSTERING.md#add-a-replica"),
-    ("wan", "--admin --user --password", "omit it, and create the login with `unum init --admin NAME` after starting the replicas"),
-    ("profile", "--single --initial-cluster --join --data-dir", "that is a flag of `unumd serve`; this command connects to running replicas with --endpoints HOST:PORT"),
-    ("out", "-o --output --dir", "use --out DIR"),
-    ("endpoints", "--json --csv --write-out", "for structured output, query a table such as nodes or replicas with `unum sql --format json`"),
-    ("endpoints", "-y --yes", "omit it, because there is no confirmation prompt"),
+    ("wan", "--admin --user --password", "to create a login, run `unum init --admin NAME` after starting the replicas"),
+    ("wan", "--single --initial-cluster --data-dir", "that is a flag of `unumd serve`; to list the new cluster's servers, use --replicas"),
+    ("endpoints profile", "--single --initial-cluster --join --data-dir", "that is a flag of `unumd serve`; this command connects to running replicas with --endpoints HOST:PORT"),
+    ("out", "-o --output --dir", "for the output directory, use --out DIR"),
+    ("endpoints profile", "--json --csv --write-out", "for structured output, query a table such as nodes or replicas with `unum sql --format json`"),
+    ("endpoints", "-y --yes", "there is no confirmation prompt to skip: the command acts at once"),
 ];
 
 #[rustfmt::skip]
@@ -81,8 +98,9 @@ const VALUES: Remedies = &[
     (&["invalid digit found", "invalid float literal"], "use a plain number, without a unit or a name"),
     (&["expected number at", "invalid character at"], "use a duration such as 30s, 5m or 7d"),
     (&["not a valid replica address"], "list each replica's address, separated with commas and no spaces"),
+    (&["'--dry-run' cannot be used with", "with '--dry-run'", "'--check' cannot be used with", "with '--check'"], "to preview, remove the other flag"),
     (&["cannot be used with", "cannot be used multiple times"], "remove one of them"),
-    (&["no more were expected"], "this flag takes no value: pass it alone, or omit it"),
+    (&["no more were expected"], "this flag takes no value: pass it alone to turn it on; it is off by default"),
     (&["but none was supplied"], "put a value after the flag, and check that any shell variable in it is set"),
     (&[" is not in "], "use a number in that range"),
 ];
@@ -91,7 +109,11 @@ const VALUES: Remedies = &[
 pub const SEVERAL_FILES: &str =
     "to load several files, push each with --append; without it, a push replaces the node's rows in the table";
 
+const PREVIEW_FLAGS: &str = "--dry-run --dryrun --check --test --validate --preview --plan --noop";
+
 const LIST_FLAGS: &str = "--endpoints --replicas --initial-cluster --join --metrics-from --cert-hosts --config-keys";
+
+const ENGINES: &str = "postgres postgresql mysql mariadb tidb redis valkey";
 
 /// The arguments of this process, without the program's name.
 pub fn arguments() -> Vec<String> {
@@ -116,7 +138,8 @@ pub fn equivalent(typed: &str, flags: &[&str]) -> Option<&'static str> {
     {
         return None;
     }
-    FLAGS.iter().find(|(flag, others, _)| flags.contains(flag) && lists(others, typed)).map(|(.., tip)| *tip)
+    let has_all = |required: &str| required.split_whitespace().all(|flag| flags.contains(&flag));
+    FLAGS.iter().find(|(required, others, _)| has_all(required) && lists(others, typed)).map(|(.., tip)| *tip)
 }
 
 /// The tip for an unexpected argument, based on the arguments before it.
@@ -129,6 +152,8 @@ pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
     let word = arguments.iter().find(|word| word.starts_with(typed)).map_or(typed, |word| name(word));
     let bare = word.trim_start_matches(['-', '–', '—']);
     let list = || format!("the flags are --{}", [flags, &["help"]].concat().join(", --"));
+    let is_daemon = flags.contains(&"listen") || flags.contains(&"check");
+    let follows_engine = before.last().is_some_and(|word| lists(ENGINES, word));
     match previous {
         _ if flags.contains(&bare) => format!("write --{bare}, with two hyphens"),
         _ if typed.starts_with('-') && typed.contains(' ') => {
@@ -137,13 +162,19 @@ pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
         _ if typed.starts_with('-') && typed != "-" => list(),
         _ if lists(LIST_FLAGS, previous) => format!("separate the values of {previous} with commas, without spaces"),
         _ if lists("true false yes no on off", typed) && before.last().is_some_and(|last| last == previous) => {
-            format!("{previous} takes no value: pass it alone, or omit it")
+            format!("{previous} takes no value: pass it alone to turn it on; it is off by default")
         }
         "--label" => "repeat --label for each NAME=VALUE, and quote spaces".to_owned(),
-        "--file" => format!("--file takes one path, in quotes if it has spaces; {SEVERAL_FILES}"),
+        "--file" if flags.contains(&"append") => {
+            format!("--file takes one path, in quotes if it has spaces; {SEVERAL_FILES}")
+        }
+        "--file" => "--file takes one path, in quotes if it has spaces".to_owned(),
         _ if flags.contains(&"config") && typed.ends_with(".toml") => "use --config FILE".to_owned(),
         _ if flags.contains(&"file") && (typed == "-" || std::path::Path::new(typed).is_file()) => {
             "use --file FILE".to_owned()
+        }
+        _ if flags.contains(&"password-file") && previous.is_empty() && follows_engine => {
+            "write the engine and the address as one URL, as in mysql://HOST:PORT or postgres://HOST:PORT".to_owned()
         }
         _ if flags.contains(&"password-file") && (previous.is_empty() || typed.contains(':')) => {
             "pass one URL per command, as in postgres://USER@HOST:PORT, and its name with --id NAME".to_owned()
@@ -154,10 +185,10 @@ pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
         _ if flags.contains(&"config") && typed == "status" => {
             "to check a running cluster, run `unum status`".to_owned()
         }
-        _ if flags.contains(&"config") && lists("stop restart", typed) => {
+        _ if is_daemon && lists("stop restart", typed) => {
             "use Ctrl-C, or a service manager such as systemctl".to_owned()
         }
-        _ if flags.contains(&"config") && lists("start run", typed) => {
+        _ if is_daemon && lists("start run", typed) => {
             "omit it: the command runs until it is stopped with Ctrl-C or by a service manager".to_owned()
         }
         "" => format!("the command takes no further value without a flag; {}", list()),

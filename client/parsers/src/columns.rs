@@ -71,6 +71,13 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
         Some(columns) => (columns, split_by_position),
         None => (words_of(header.1), split_by_words),
     };
+    if columns.len() > 1 && !body.is_empty() && body.iter().all(|(_, line)| is_unsplit(line)) {
+        sheet.report.warn(
+            header.0,
+            "the format does not match, because no row splits into this header's columns; specify --delimiter, or \
+             for NAME:VALUE lines, --pattern '^(?<name>[^:]+):(?<value>.*)'",
+        );
+    }
     for column in &columns {
         sheet.add_column(header.0, &column.name)?;
     }
@@ -97,6 +104,11 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
         }
     }
     pending.map_or(Ok(()), add)
+}
+
+/// Whether a line is one word that contains another format's separator.
+fn is_unsplit(line: &str) -> bool {
+    line.split_whitespace().count() == 1 && line.contains([':', '=', ',', ';', '|'])
 }
 
 /// Warns about comments inside the table, and about rows that a blank or short line has cut off.

@@ -28,7 +28,11 @@ impl std::str::FromStr for Path {
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
         let wrong = || {
-            Invalid::new(format!("invalid JSON path {}", quoted(text)), "use a path such as .items[] or .data.result[]")
+            let remedy = match text.contains(['|', '{', '(']) {
+                true => "use a path such as .items[]; to filter rows or select fields, pipe the input through `jq -c`",
+                false => "use a path such as .items[] or .data.result[]",
+            };
+            Invalid::new(format!("invalid JSON path {}", quoted(text)), remedy)
         };
         let mut steps = Vec::new();
         let mut rest = text.trim();

@@ -165,6 +165,7 @@ fn remedy(error: &str) -> &'static str {
         Some("tls" | "ssl" | "auth" | "security") if is_section => "run `unum setup`, which sets certs in [replica]",
         Some(_) if is_section => "put flags such as listen and data_dir under [replica]",
         Some("password" | "token" | "bearer_token" | "headers") => "keep secrets in password_file or bearer_token_file",
+        Some("channel") => "remove it: a Slack webhook's URL selects the channel, so use one [[webhook]] per channel",
         Some(_) => "use one of those keys or move it to its own section",
         _ if error.starts_with("unknown variant") => "use one of those values",
         _ if error.contains("invalid type: map") && !error.contains("a string") => {

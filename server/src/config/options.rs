@@ -411,7 +411,10 @@ pub(crate) fn parse_members(text: &str) -> Result<BTreeMap<ReplicaId, String>, I
         let (id, addr) = part.split_once('=').ok_or_else(|| unclear(format!("{part:?} has no '='")))?;
         let id = id.parse().ok().filter(|id| u64::from(*id) != 0);
         let id = id.ok_or_else(|| unclear(format!("{part:?} needs a positive integer id before '='")))?;
-        let addr = Address::of_peer(addr).map_err(|wrong| invalid(wrong.what, wrong.remedy))?;
+        let addr = Address::of_peer(addr).map_err(|wrong| match addr.contains("://") {
+            true => invalid(wrong.what, "use ID=HOST:PORT without a scheme, with the peer port (default: 7402)".into()),
+            false => invalid(wrong.what, wrong.remedy),
+        })?;
         if let Some((other, _)) = members.iter().find(|(_, known)| **known == addr) {
             return Err(unclear(format!("{addr} is already the address of replica {other}")));
         }

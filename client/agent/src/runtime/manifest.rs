@@ -172,7 +172,10 @@ impl File {
 /// Describes a parse error with its line number. Omits the line itself, which may contain a password.
 fn describe_parse_error(text: &str, error: &toml::de::Error) -> String {
     if remedies::is_database_config(text) {
-        return "this is a database's configuration, not the agent's; pass it with --config-file, or run `unum database add URL`".to_owned();
+        return "this is a database's configuration, not the agent's; to monitor the database, run \
+                `unum database add URL` without --config; to publish only this file's settings, run \
+                `unum agent --node-type TYPE --id ID --config-file FILE`"
+            .to_owned();
     }
     let at = error.span().map_or(0, |span| span.start.min(text.len()));
     let number = text.as_bytes()[..at].iter().filter(|byte| **byte == b'\n').count() + 1;

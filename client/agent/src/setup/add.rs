@@ -444,6 +444,9 @@ impl Addition<'_> {
                 advice += &format!("\nIf the account does not exist, pass --admin USER, or run: {create}");
             }
         }
+        if let Some(port) = target.port_in_path() {
+            advice += &format!("\nIn the URL, /{port} names a database. For a port, write HOST:{port}.");
+        }
         let spec = SourceSpec { url: Some(target.url(&target.user, None)), ..spec.clone() };
         let why = remedies::after_probing(&spec, why).await;
         Err(Error::Refused(format!("cannot add {}: {why}{advice}", target.server())))

@@ -148,6 +148,10 @@ impl Target {
             other if other.starts_with("postgresql+") || other.starts_with("mysql+") => {
                 return Err(invalid_url("the scheme includes a driver's name"));
             }
+            other if other.starts_with(['"', '\'', '“', '‘']) => {
+                let remedy = "remove the quotes from the value, or from the file or variable that supplies it";
+                return Err(Invalid::new("the URL starts with a quote", remedy));
+            }
             other => return Err(Invalid::new(format!("unsupported database {other:?}"), URL_FORMS)),
         };
         // libpq allows a user without a host, which `Url` does not.
@@ -198,6 +202,12 @@ impl Target {
         } else {
             self.url.as_str().replacen("://", &format!("://{login}@"), 1)
         }
+    }
+
+    /// The number in `HOST/NUMBER`, if it is probably meant as the port. Small numbers are Redis databases.
+    pub(super) fn port_in_path(&self) -> Option<u16> {
+        let number: u16 = self.url.path_segments()?.next()?.parse().ok()?;
+        (self.url.port().is_none() && number >= 1024).then_some(number)
     }
 
     pub(super) fn server(&self) -> String {

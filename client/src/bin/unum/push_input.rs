@@ -164,6 +164,14 @@ impl Input {
     }
 
     fn refused(&self, error: &ParseError, bytes: &[u8]) -> Error {
+        if *error == ParseError::NoColumns && !bytes.trim_ascii().is_empty() {
+            return Error::Refused(format!(
+                "{}: {}; if no rows are expected, pass --schema to publish an empty table{}",
+                self.name(),
+                push_advice::for_unmatched_input(&self.reading),
+                push_advice::excerpt(bytes).filter(|_| self.file.is_none()).unwrap_or_default()
+            ));
+        }
         let detail = match error {
             ParseError::TooLarge(_) => {
                 ", or raise limits.table_rows_max and limits.table_bytes_max (--max-rows and --max-bytes override this check)"

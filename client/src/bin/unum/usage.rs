@@ -143,7 +143,7 @@ impl<'a> CommandLine<'a> {
         }
         if self.path == ["mcp"] && lists("--port --listen --transport --http --sse --stdio --read-only", &typed) {
             return vec![
-                "omit it: MCP is read-only, on standard input and output; --endpoints selects the cluster".into(),
+                "MCP is always read-only, on standard input and output; --endpoints selects the cluster".into(),
             ];
         }
         if let Some(tip) = usage::equivalent(&typed, &flags) {

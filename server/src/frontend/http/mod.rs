@@ -213,6 +213,9 @@ fn no_route(status: StatusCode) -> impl Fn(Method, Uri) -> Ready<Problem> + Clon
             _ if uri.path().starts_with("/metrics/job/") => {
                 "Unum is not a Pushgateway: POST rows as JSON or CSV to /v1/push?node_type=app&id=ID&table=NAME"
             }
+            _ if ["/nodes", "/replicas", "/tables"].iter().any(|name| uri.path().ends_with(name)) => {
+                "there are no REST resources: POST a statement such as SELECT * FROM nodes to /v1/query"
+            }
             _ => "use POST /v1/query, /v1/push or /v1/watch, or GET /healthz, /readyz, /metrics or / (the console)",
         };
         let why = format!("no route for {method} {}; {remedy}; see /v1/openapi.json", uri.path());

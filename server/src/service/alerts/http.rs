@@ -59,17 +59,21 @@ pub(super) enum Credentials {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("status {status}{}{body}; {}", if .body.is_empty() { "" } else { ": " }, status_remedy(*.status))]
+#[error("status {status}{}{body}; {}", if .body.is_empty() { "" } else { ": " }, status_remedy(*.status, .body))]
 pub(super) struct Rejected {
     pub(super) status: StatusCode,
     body: String,
 }
 
-fn status_remedy(status: StatusCode) -> &'static str {
+fn status_remedy(status: StatusCode, body: &str) -> &'static str {
     match status.as_u16() {
         300..400 => "redirects are not followed, so use the final URL",
         401 | 403 => "check user and password_file, bearer_token_file, or the token in the URL",
         404 | 405 | 410 => "check the URL's path and port",
+        400 if body.contains("PostableAlerts") => {
+            "this is an Alertmanager: replace the [[webhook]] with [alertmanager], and list its URL in urls, without \
+             /api/v2/alerts"
+        }
         400 | 415 | 422 => "check the URL's scheme and the format: chat services need format = \"slack\"",
         _ => "check the destination's log",
     }
