@@ -8,7 +8,7 @@ use unum_proto::wire;
 use unum_proto::wire::access_client::AccessClient;
 
 use super::Endpoint;
-use super::status::{no_answer, to_attempt};
+use super::status::{late, to_attempt};
 use crate::attempt::Attempt;
 
 /// A request for a certificate.
@@ -27,10 +27,6 @@ pub(crate) enum SigningRequest {
     },
 }
 
-fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
-    Attempt::Unknown(no_answer(&endpoint.addr, time))
-}
-
 /// Requests a certificate and the CA certificates to trust.
 pub(crate) async fn certificate(
     endpoint: &Endpoint,
@@ -46,7 +42,7 @@ pub(crate) async fn certificate(
             }
         }
     };
-    let reply = tokio::time::timeout(time, made).await.map_err(|_| late(endpoint, time))?;
+    let reply = tokio::time::timeout(time, made).await.map_err(|_| late(&endpoint.addr, time))?;
     let wire::EnrollReply { certificates, authority, clients_authority } =
         reply.map_err(|status| to_attempt(&endpoint.addr, &status))?.into_inner();
     let clients_authority = (!clients_authority.is_empty()).then_some(clients_authority);
@@ -73,7 +69,7 @@ pub(crate) async fn token(
 ) -> Result<String, Attempt> {
     let mut client = AccessClient::new(endpoint.channel.clone());
     let reply = tokio::time::timeout(time, client.create_token(request.clone())).await;
-    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
     Ok(reply.into_inner().token)
 }
 

@@ -13,7 +13,7 @@ use unum_proto::wire::upgrade_client::UpgradeClient;
 use super::Endpoint;
 use super::channel::Channel;
 use super::download::Download;
-use super::status::{no_answer, to_attempt, to_attempt_if_served};
+use super::status::{late, to_attempt, to_attempt_if_served};
 use crate::Error;
 use crate::attempt::Attempt;
 use crate::backup::Header;
@@ -22,15 +22,11 @@ fn client(endpoint: &Endpoint) -> AdminClient<Channel> {
     AdminClient::new(endpoint.channel.clone())
 }
 
-pub(super) fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
-    Attempt::Unknown(no_answer(&endpoint.addr, time))
-}
-
 /// Returns the replica's view of its cluster.
 pub(crate) async fn status(endpoint: &Endpoint, time: Duration) -> Result<ReplicaStatus, Attempt> {
     let mut client = AdminClient::new(endpoint.channel.unpinned());
     let reply = tokio::time::timeout(time, client.status(wire::StatusRequest {})).await;
-    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
     Ok(reply.into_inner().into())
 }
 
@@ -38,7 +34,7 @@ pub(crate) async fn status(endpoint: &Endpoint, time: Duration) -> Result<Replic
 pub(crate) async fn member_endpoints(endpoint: &Endpoint, time: Duration) -> Result<Vec<String>, Attempt> {
     let mut client = client(endpoint);
     let reply = tokio::time::timeout(time, client.status(wire::StatusRequest {})).await;
-    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
     Ok(reply.into_inner().endpoints)
 }
 
@@ -46,7 +42,7 @@ pub(crate) async fn member_endpoints(endpoint: &Endpoint, time: Duration) -> Res
 pub(crate) async fn change(endpoint: &Endpoint, request: &ChangeRequest, time: Duration) -> Result<String, Attempt> {
     let mut client = client(endpoint);
     let reply = tokio::time::timeout(time, client.change(wire::ChangeRequest::from(request))).await;
-    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
     Ok(reply.into_inner().done)
 }
 
@@ -54,7 +50,7 @@ pub(crate) async fn change(endpoint: &Endpoint, request: &ChangeRequest, time: D
 pub(crate) async fn init(endpoint: &Endpoint, time: Duration) -> Result<String, Attempt> {
     let mut client = FoundingClient::new(endpoint.channel.unpinned());
     let reply = tokio::time::timeout(time, client.init(wire::InitRequest {})).await;
-    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
     Ok(reply.into_inner().done)
 }
 
@@ -62,7 +58,7 @@ pub(crate) async fn init(endpoint: &Endpoint, time: Duration) -> Result<String, 
 pub(crate) async fn upgrade_status(endpoint: &Endpoint, time: Duration) -> Result<UpgradeStatus, Attempt> {
     let mut client = UpgradeClient::new(endpoint.channel.clone());
     let reply = tokio::time::timeout(time, client.status(wire::UpgradeStatusRequest {})).await;
-    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| upgrade_failed(endpoint, &status))?;
+    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| upgrade_failed(endpoint, &status))?;
     Ok(reply.into_inner().into())
 }
 
@@ -74,7 +70,7 @@ pub(crate) async fn finalize_upgrade(
 ) -> Result<FeatureLevel, Attempt> {
     let mut client = UpgradeClient::new(endpoint.channel.clone());
     let reply = tokio::time::timeout(time, client.finalize(wire::FinalizeRequest { user })).await;
-    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| upgrade_failed(endpoint, &status))?;
+    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| upgrade_failed(endpoint, &status))?;
     Ok(FeatureLevel::new(reply.into_inner().feature_level))
 }
 
@@ -102,7 +98,7 @@ pub(crate) async fn backup(
         let first = pieces.message().await?;
         Ok((first.map(|first| first.header).unwrap_or_default(), pieces))
     };
-    let begun = tokio::time::timeout(time, begin).await.map_err(|_| late(endpoint, time))?;
+    let begun = tokio::time::timeout(time, begin).await.map_err(|_| late(&endpoint.addr, time))?;
     let (header, pieces) = begun.map_err(|status: Status| to_attempt(&endpoint.addr, &status))?;
     let header = serde_json::from_str(&header)
         .map_err(|e| Attempt::Final(Error::Protocol(format!("{}: invalid backup header: {e}", endpoint.addr))))?;

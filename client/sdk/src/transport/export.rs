@@ -8,10 +8,9 @@ use unum_proto::wire;
 use unum_proto::wire::history_export_client::HistoryExportClient;
 
 use super::Endpoint;
-use super::admin::late;
 use super::channel::Channel;
 use super::download::Download;
-use super::status::to_attempt_if_served;
+use super::status::{late, to_attempt_if_served};
 use crate::attempt::Attempt;
 
 pub(crate) type ExportStream = Download<wire::ExportPiece>;
@@ -26,12 +25,12 @@ fn failed(endpoint: &Endpoint, status: &Status) -> Attempt {
 
 pub(crate) async fn list_blocks(endpoint: &Endpoint, time: Duration) -> Result<Vec<wire::ExportableBlock>, Attempt> {
     let reply = tokio::time::timeout(time, client(endpoint).list_blocks(wire::ListBlocksRequest {})).await;
-    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| failed(endpoint, &status))?;
+    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| failed(endpoint, &status))?;
     Ok(reply.into_inner().blocks)
 }
 
 pub(crate) async fn export_block(endpoint: &Endpoint, block: u64, time: Duration) -> Result<ExportStream, Attempt> {
     let reply = tokio::time::timeout(time, client(endpoint).export_block(wire::ExportBlockRequest { block })).await;
-    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| failed(endpoint, &status))?;
+    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| failed(endpoint, &status))?;
     Ok(Download::new(endpoint, "export", reply.into_inner(), |piece| (&piece.data, piece.crc32)))
 }

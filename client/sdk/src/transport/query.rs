@@ -19,7 +19,7 @@ use super::arrow_result::Schemas;
 use super::lookups::Answer;
 use super::raw_result::{RawResult, Rows};
 use super::replies::Replies;
-use super::status::{no_answer, to_attempt_at_statement};
+use super::status::{late, to_attempt_at_statement};
 use super::unplanned::Planning;
 use super::{Endpoint, arrow_result};
 use crate::Error;
@@ -100,7 +100,7 @@ async fn run(endpoint: &Endpoint, query: &Query, time: Time, number: &AtomicU32)
             let lookup = pin!(lookups.ask(channel, schemas, query, time.share));
             tokio::time::timeout_at(started + time.share + GRACE, lookup)
                 .await
-                .map_err(|_| late(endpoint, time.share))?
+                .map_err(|_| late(&endpoint.addr, time.share))?
         }
     };
     match answer {
@@ -109,12 +109,6 @@ async fn run(endpoint: &Endpoint, query: &Query, time: Time, number: &AtomicU32)
         // Boxed, because callers move this future several times, even for a lookup.
         Answer::SentBack(planning) => Box::pin(run_execute(endpoint, query, started, time, planning, number)).await,
     }
-}
-
-/// The failure for an attempt that timed out. Its outcome is unknown, because only the replica can tell whether the
-/// statement makes changes.
-fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
-    Attempt::Unknown(no_answer(&endpoint.addr, time))
 }
 
 async fn run_execute(
@@ -133,13 +127,13 @@ async fn run_execute(
     let opened = tokio::time::timeout(left(time.share) + GRACE, opening).await;
     drop(planning);
     let replies =
-        opened.map_err(|_| late(endpoint, time.share))?.map_err(|status| failed(endpoint, &status, number))?;
+        opened.map_err(|_| late(&endpoint.addr, time.share))?.map_err(|status| failed(endpoint, &status, number))?;
     // Only a statement with a WAIT clause may extend the caller's timeout.
     let may_wait = query.sql.to_ascii_lowercase().contains("wait");
     let mut receiver = Receiver { endpoint, replies, deadline: started + time.rest + GRACE, may_wait };
     match receiver.receive(number).await {
         Some(received) => received,
-        None => Err(late(endpoint, receiver.deadline - started - GRACE)),
+        None => Err(late(&endpoint.addr, receiver.deadline - started - GRACE)),
     }
 }
 

@@ -114,6 +114,11 @@ pub(super) fn connect_failure(error: &io::Error) -> String {
     format!("{error}; {remedy}")
 }
 
+/// The failure of an attempt that timed out. The request may still have taken effect.
+pub(super) fn late(addr: &str, time: Duration) -> Attempt {
+    Attempt::Unknown(no_answer(addr, time))
+}
+
 /// Describes a request that `addr` did not answer in `time`.
 pub(crate) fn no_answer(addr: &str, time: Duration) -> String {
     format!(

@@ -12,10 +12,9 @@ use unum_proto::wire;
 use unum_proto::wire::query_watch_client::QueryWatchClient;
 
 use super::Endpoint;
-use super::admin::late;
 use super::arrow_result::Pieces;
 use super::query::is_dead;
-use super::status::{to_attempt, to_attempt_if_served};
+use super::status::{late, to_attempt, to_attempt_if_served};
 use crate::Error;
 use crate::attempt::{Attempt, Time};
 use crate::multiset::Multiset;
@@ -76,7 +75,7 @@ impl WatchStream {
                 number.store(error_number::of(&status), Ordering::Relaxed);
                 Err(to_attempt_if_served(&endpoint.addr, &status, "QueryWatch", "WATCH"))
             }
-            Err(_) => Err(late(&endpoint, time.share)),
+            Err(_) => Err(late(&endpoint.addr, time.share)),
         }
     }
 
@@ -104,7 +103,7 @@ impl WatchStream {
                     return Err(Attempt::Unknown(format!("{}: the watch was interrupted", self.endpoint.addr)));
                 }
                 Ok(Err(status)) => return Err(self.failed(&status, number)),
-                Err(_) => return Err(late(&self.endpoint, self.silence_max)),
+                Err(_) => return Err(late(&self.endpoint.addr, self.silence_max)),
             };
             bytes += reply.arrow_stream.len();
             if bytes > BATCH_BYTES_MAX {
