@@ -1,5 +1,6 @@
-//! Explains an empty result by a value that a column never has. The column's comment is the list of its values.
+//! Finds a comparison with a value that a column never has. The column's comment is the list of its values.
 
+use datafusion::physical_expr::expressions::Column;
 use unum_proto::schemas::current;
 
 use crate::syntax::names::cluster_table;
@@ -25,8 +26,19 @@ const ENUMERATED: &[(&str, &str)] = &[
 
 const NODE_STATUS: &str = "status is that of the row's node: up, stale or down";
 
-/// Returns a hint if the scan compares an enumerated column with a value outside its list.
+/// Returns a hint if the scan requires a value that its column never has.
 pub(super) fn unmatched(scan: &TableScan) -> Option<String> {
+    scan.string_alternatives().find_map(|(column, values)| unlisted(scan, column, &values))
+}
+
+/// Returns a hint if the scan excludes a value that its column never has, as in `status <> 'ok'`.
+pub(super) fn needless_exclusion(scan: &TableScan) -> Option<String> {
+    let mut exclusions = scan.string_exclusions().filter(|(_, values)| values != &[""]);
+    let hint = exclusions.find_map(|(column, values)| unlisted(scan, column, &values))?;
+    Some(format!("a value after <> or NOT IN excludes no rows: {hint}"))
+}
+
+fn unlisted(scan: &TableScan, column: &Column, values: &[&str]) -> Option<String> {
     let (_, source) = scan.bound_source()?;
     let (table, columns) = match &source {
         Source::System(table) => (table.name, table.columns),
@@ -40,20 +52,18 @@ pub(super) fn unmatched(scan: &TableScan) -> Option<String> {
         Source::History(_) => !columns.is_empty() && columns.iter().all(|(name, ..)| *name != "status"),
         _ => false,
     };
-    scan.string_alternatives().find_map(|(column, values)| {
-        let is_unlisted = |comment: &str| values.iter().any(|value| !lists(comment, value));
-        let column = column.name().to_lowercase();
-        if column == "status" && has_node_status {
-            let remedy = match scan.table_has_column("state") {
-                true => "did you mean the column state?",
-                false => "DESCRIBE lists the table's own columns",
-            };
-            return is_unlisted(NODE_STATUS).then(|| format!("{NODE_STATUS}; {remedy}"));
-        }
-        ENUMERATED.iter().find(|(name, tables)| *name == column && tables.split(' ').any(|name| name == table))?;
-        let (.., comment) = columns.iter().find(|(name, ..)| name.eq_ignore_ascii_case(&column))?;
-        is_unlisted(comment).then(|| format!("{column} never has this value; use one of these. {comment}"))
-    })
+    let is_unlisted = |comment: &str| values.iter().any(|value| !lists(comment, value));
+    let column = column.name().to_lowercase();
+    if column == "status" && has_node_status {
+        let remedy = match scan.table_has_column("state") {
+            true => "did you mean the column state?",
+            false => "DESCRIBE lists the table's own columns",
+        };
+        return is_unlisted(NODE_STATUS).then(|| format!("{NODE_STATUS}; {remedy}"));
+    }
+    ENUMERATED.iter().find(|(name, tables)| *name == column && tables.split(' ').any(|name| name == table))?;
+    let (.., comment) = columns.iter().find(|(name, ..)| name.eq_ignore_ascii_case(&column))?;
+    is_unlisted(comment).then(|| format!("{column} never has this value; use one of these. {comment}"))
 }
 
 /// Whether `value` is an item of a comment such as `State: a, b (explanation) or c`.

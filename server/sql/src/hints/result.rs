@@ -23,6 +23,8 @@ pub(crate) struct ResultHints {
     text: Option<TextHint>,
     /// The plan's scans, unless there are too many. They hold the catalog state.
     scans: Vec<TableScan>,
+    /// A warning that applies even if rows match.
+    exclusion: Option<String>,
     is_newly_planned: bool,
     /// Whether the plan counts without GROUP BY, and so returns a row even if nothing matches.
     is_total: bool,
@@ -56,7 +58,8 @@ impl ResultHints {
             TextHint::IfColumn { names, if_empty } if !names.iter().any(is_column) => if_empty.map(TextHint::IfEmpty),
             hint => Some(hint),
         });
-        Self { text, scans, is_newly_planned: select.is_some(), is_total }
+        let exclusion = scans.iter().find_map(enumerations::needless_exclusion);
+        Self { text, scans, exclusion, is_newly_planned: select.is_some(), is_total }
     }
 
     /// Whether the statement gets a warning whatever its result.
@@ -81,6 +84,7 @@ impl ResultHints {
         match self.text {
             Some(TextHint::Always(text) | TextHint::IfEmpty(text)) => Some(text.to_owned()),
             Some(TextHint::IfColumn { .. }) => Some(QUOTED_NAME.to_owned()),
+            None if self.exclusion.is_some() => self.exclusion,
             None => self.scans.iter().find_map(|scan| {
                 enumerations::unmatched(scan).or_else(|| values::unmatched(scan, self.is_newly_planned))
             }),

@@ -220,6 +220,18 @@ fn alternatives(condition: &Arc<dyn PhysicalExpr>) -> Option<(&Column, Vec<&str>
     Some((first, values.collect::<Option<_>>()?))
 }
 
+/// The column and strings of `column <> 'a'` or `column NOT IN ('a', 'b')`.
+fn exclusions(condition: &Arc<dyn PhysicalExpr>) -> Option<(&Column, Vec<&str>)> {
+    let (column, values) = match condition.downcast_ref::<BinaryExpr>() {
+        Some(other) if *other.op() == Operator::NotEq => (other.left(), std::slice::from_ref(other.right())),
+        _ => {
+            let list = condition.downcast_ref::<InListExpr>().filter(|list| list.negated())?;
+            (list.expr(), list.list())
+        }
+    };
+    Some((column.downcast_ref()?, values.iter().map(string_literal).collect::<Option<_>>()?))
+}
+
 fn string_literal(expr: &Arc<dyn PhysicalExpr>) -> Option<&str> {
     match expr.downcast_ref::<Literal>()?.value() {
         ScalarValue::Utf8(Some(text)) => Some(text),
@@ -332,6 +344,11 @@ impl TableScan {
     /// The predicate's conjuncts that restrict one column to a list of strings, with `=`, `OR` or `IN`.
     pub(crate) fn string_alternatives(&self) -> impl Iterator<Item = (&Column, Vec<&str>)> {
         self.predicate.iter().flat_map(split_conjunction).filter_map(alternatives)
+    }
+
+    /// The predicate's conjuncts that exclude strings from one column, with `<>` or `NOT IN`.
+    pub(crate) fn string_exclusions(&self) -> impl Iterator<Item = (&Column, Vec<&str>)> {
+        self.predicate.iter().flat_map(split_conjunction).filter_map(exclusions)
     }
 
     /// The scanned table's name, without its schema.
