@@ -54,7 +54,9 @@ impl Group {
                 ForwardReason::LeadershipTransfer => {
                     ProposeError::Unavailable("a leadership transfer is in progress".into())
                 }
-                ForwardReason::LeaseExpired => ProposeError::Unavailable("the leader has no quorum yet".into()),
+                ForwardReason::LeaseExpired => ProposeError::Unavailable(
+                    "the leader has no quorum; start or reconnect the voters that are down".into(),
+                ),
             },
             RaftError::APIError(error) => ProposeError::OutcomeUnknown(error.to_string()),
             RaftError::Fatal(fatal) => ProposeError::OutcomeUnknown(fatal.to_string()),

@@ -350,13 +350,15 @@ impl Group {
         let mut then = now.clone();
         change(&mut then);
         // Joint consensus needs a quorum of both configurations.
-        for (voters, are) in [(now, "are"), (then, "would be")] {
+        let recover =
+            "start them first; if they are permanently lost, see docs/BACKUP.md#disaster-recovery-after-quorum-loss";
+        for (voters, are, remedy) in [(now, "are", recover), (then, "would be", "start or remove them first")] {
             let majority = voters.len() / 2 + 1;
             let silent = self.unreachable_members(&voters, majority).await?;
             if !silent.is_empty() {
                 return Err(refused(format!(
                     "this membership change would lose quorum: the voters {are} {} (quorum: {majority}), and \
-                     the leader cannot reach {}; start or remove the unreachable replicas first",
+                     the leader cannot reach {}; {remedy}",
                     listed(&voters),
                     listed(&silent),
                 )));
