@@ -3,6 +3,7 @@
 mod databases;
 mod fleet;
 mod independent;
+mod outage;
 mod rules;
 
 use std::collections::BTreeSet;

@@ -3,20 +3,26 @@
 use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use chrono::{Local, Utc};
 use clap::error::ErrorKind;
 use clap::{Args, ValueEnum};
 use unum_host::terminal;
 use unum_proto::io_error;
-use unum_report::model::Status;
+use unum_report::model::{Caveat, Status};
 use unum_report::{Format, Nodes, Progress, Reference, Request, TimeError, Timestamp, When};
-use unum_sdk::Error;
+use unum_sdk::{Client, Consistency, Error};
 
 use crate::Connection;
 
 /// The length of the range without --from.
 const RANGE_DEFAULT_S: f64 = 3600.0;
+
+/// How often a running report checks that the cluster serves reads, and how long it waits before it warns.
+const PROBE_PERIOD: Duration = Duration::from_secs(3);
+
+const STALE: &str = "a quorum did not confirm this data (--stale), so the latest samples and findings may be missing";
 
 /// Moves to the start of the terminal's line and erases it.
 const CLEAR_LINE: &str = "\r\x1b[K";
@@ -54,6 +60,9 @@ pub(crate) struct ReportArgs {
     /// Output format. Default: by the file's extension, or markdown on standard output.
     #[arg(long, value_enum)]
     format: Option<FormatName>,
+    /// Read a replica's local state, even without a quorum. The latest samples may be missing.
+    #[arg(long)]
+    stale: bool,
     #[command(flatten)]
     connection: Connection,
 }
@@ -107,20 +116,53 @@ fn print_status(text: &str) {
     let _ = write!(std::io::stderr(), "{text}");
 }
 
+/// Warns as soon as the cluster stops serving reads, and returns once that has lasted for the client's timeout.
+/// Otherwise, each of the report's queries would silently wait for the whole timeout.
+async fn outage(client: &Client, warn: impl Fn()) -> Error {
+    let probe = async |timeout| {
+        let sql = "SELECT interval_s FROM information_schema.history_policy";
+        let error = client.clone().with_timeout(timeout).query_aside(sql).await.err();
+        // Any other error is an answer, which the report's own queries get too.
+        error.filter(|error| matches!(error, Error::Deadline { .. } | Error::Unreachable { .. }))
+    };
+    loop {
+        tokio::time::sleep(PROBE_PERIOD).await;
+        if probe(PROBE_PERIOD).await.is_some() {
+            warn();
+            if let Some(error) = probe(client.timeout()).await {
+                return error;
+            }
+        }
+    }
+}
+
 pub(crate) async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
     let (format, request) = (args.format(), args.request().unwrap_or_else(|error| usage_error(error)));
-    let client = args.connection.open().await?;
+    let consistency = if args.stale { Consistency::Stale } else { Consistency::Linearizable };
+    let client = args.connection.open().await?.with_consistency(consistency);
     let is_interactive = std::io::stderr().is_terminal();
     let mut progress = |Progress { step, steps, title }| {
         if is_interactive {
             print_status(&format!("{CLEAR_LINE}[{step}/{steps}] {title}"));
         }
     };
-    let report = unum_report::collect(&client, &request, &mut progress).await;
-    if is_interactive {
-        print_status(CLEAR_LINE);
+    let clear = if is_interactive { CLEAR_LINE } else { "" };
+    let warn = || {
+        let timeout = humantime::format_duration(client.timeout());
+        let instead = if args.stale { "" } else { "; without a quorum, use --stale" };
+        print_status(&format!(
+            "{clear}warning: the cluster does not answer; waiting up to {timeout}. Check it with `unum doctor`{instead}\n"
+        ));
+    };
+    let report = tokio::select! {
+        report = unum_report::collect(&client, &request, &mut progress) => report,
+        error = outage(&client, warn) => Err(error),
+    };
+    print_status(clear);
+    let mut report = report?;
+    if args.stale {
+        report.caveats.insert(0, Caveat { subject: "Range".into(), status: Status::NoData, message: STALE.into() });
     }
-    let report = report?;
     let text = unum_report::render(&report, format, Local).map_err(|error| Error::Refused(error.to_string()))?;
     match &args.output {
         Some(path) => {
