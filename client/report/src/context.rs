@@ -95,7 +95,8 @@ impl Caveat {
         Some(Self { subject: subject.into(), status: source.status, message: source.message.clone()? })
     }
 
-    pub(crate) fn no_data(subject: &str, message: String) -> Self {
+    /// A caveat about data that is or may be missing.
+    pub fn no_data(subject: &str, message: String) -> Self {
         Self { subject: subject.into(), status: Status::NoData, message }
     }
 }

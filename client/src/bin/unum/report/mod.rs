@@ -1,9 +1,10 @@
 //! `unum report`: writes a workload report for a range of history.
 
+mod outage;
+
 use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Duration;
 
 use chrono::{Local, Utc};
 use clap::error::ErrorKind;
@@ -12,15 +13,13 @@ use unum_host::terminal;
 use unum_proto::io_error;
 use unum_report::model::{Caveat, Status};
 use unum_report::{Format, Nodes, Progress, Reference, Request, TimeError, Timestamp, When};
-use unum_sdk::{Client, Consistency, Error};
+use unum_sdk::{Consistency, Error};
 
+use self::outage::CircuitBreaker;
 use crate::Connection;
 
 /// The length of the range without --from.
 const RANGE_DEFAULT_S: f64 = 3600.0;
-
-/// How often a running report checks that the cluster serves reads, and how long it waits before it warns.
-const PROBE_PERIOD: Duration = Duration::from_secs(3);
 
 const STALE: &str = "a quorum did not confirm this data (--stale), so the latest samples and findings may be missing";
 
@@ -116,26 +115,6 @@ fn print_status(text: &str) {
     let _ = write!(std::io::stderr(), "{text}");
 }
 
-/// Warns as soon as the cluster stops serving reads, and returns once that has lasted for the client's timeout.
-/// Otherwise, each of the report's queries would silently wait for the whole timeout.
-async fn outage(client: &Client, warn: impl Fn()) -> Error {
-    let probe = async |timeout| {
-        let sql = "SELECT interval_s FROM information_schema.history_policy";
-        let error = client.clone().with_timeout(timeout).query_aside(sql).await.err();
-        // Any other error is an answer, which the report's own queries get too.
-        error.filter(|error| matches!(error, Error::Deadline { .. } | Error::Unreachable { .. }))
-    };
-    loop {
-        tokio::time::sleep(PROBE_PERIOD).await;
-        if probe(PROBE_PERIOD).await.is_some() {
-            warn();
-            if let Some(error) = probe(client.timeout()).await {
-                return error;
-            }
-        }
-    }
-}
-
 pub(crate) async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
     let (format, request) = (args.format(), args.request().unwrap_or_else(|error| usage_error(error)));
     let consistency = if args.stale { Consistency::Stale } else { Consistency::Linearizable };
@@ -154,14 +133,11 @@ pub(crate) async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
             "{clear}warning: the cluster does not answer; waiting up to {timeout}. Check it with `unum doctor`{instead}\n"
         ));
     };
-    let report = tokio::select! {
-        report = unum_report::collect(&client, &request, &mut progress) => report,
-        error = outage(&client, warn) => Err(error),
-    };
+    let report = unum_report::collect(&CircuitBreaker::new(&client, warn), &request, &mut progress).await;
     print_status(clear);
     let mut report = report?;
     if args.stale {
-        report.caveats.insert(0, Caveat { subject: "Range".into(), status: Status::NoData, message: STALE.into() });
+        report.caveats.insert(0, Caveat::no_data("Range", STALE.into()));
     }
     let text = unum_report::render(&report, format, Local).map_err(|error| Error::Refused(error.to_string()))?;
     match &args.output {
