@@ -21,8 +21,9 @@ use unum_catalog::columnar::chunks::ChunkView;
 use unum_proto::model::{CellsWriter, ValueRef};
 
 use super::parameter;
+use super::predicate::equality;
 use super::read_context::{ReadContext, Source};
-use super::scan::{TableScan, equality};
+use super::scan::TableScan;
 
 /// Maximum rows that a lookup scans: a few chunks of a table with one row per node.
 const ROWS_READ_MAX: usize = 1024;

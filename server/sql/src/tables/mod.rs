@@ -20,6 +20,7 @@ pub mod lookup;
 pub mod mysql_user;
 pub mod parameter;
 pub(crate) mod past;
+mod predicate;
 pub mod provider;
 pub mod read_context;
 pub mod reader;

@@ -14,12 +14,12 @@ use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::stats::Precision;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
-use datafusion::common::{DFSchema, DataFusionError, Result, ScalarValue, Statistics, internal_err};
+use datafusion::common::{DFSchema, DataFusionError, Result, Statistics, internal_err};
 use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::utils::conjunction;
-use datafusion::logical_expr::{Expr, Operator, TableProviderFilterPushDown, TableType};
-use datafusion::physical_expr::expressions::{BinaryExpr, Column, InListExpr, Literal};
+use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
+use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_expr::{
     AcrossPartitions, ConstExpr, EquivalenceProperties, Partitioning, PhysicalExpr, split_conjunction,
 };
@@ -33,7 +33,7 @@ use futures::{Stream, TryStreamExt, stream};
 use unum_catalog::columnar::chunks;
 use unum_catalog::{State, Table, columnar};
 
-use super::parameter;
+use super::predicate::{alternatives, equalities, exclusions, string_literal};
 use super::read_context::{ReadContext, SHOWN_AS, Source, select_columns};
 use super::system_scan::SystemScan;
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT, compact, result_bytes, rows_per_batch};
@@ -186,57 +186,6 @@ fn is_plain(filter: &Expr) -> bool {
         )
     };
     !filter.exists(|expr| Ok(!is_plain(expr))).unwrap_or(true)
-}
-
-/// The conjuncts of the form `column = value`, where the value is a literal or a parameter.
-fn equalities(predicate: Option<&Arc<dyn PhysicalExpr>>) -> impl Iterator<Item = (&Column, &Arc<dyn PhysicalExpr>)> {
-    predicate.into_iter().flat_map(split_conjunction).filter_map(equality)
-}
-
-/// Splits `column = value` into its operands. Returns `None` for any other expression.
-pub(super) fn equality(expr: &Arc<dyn PhysicalExpr>) -> Option<(&Column, &Arc<dyn PhysicalExpr>)> {
-    let is_value = |expr: &Arc<dyn PhysicalExpr>| expr.downcast_ref::<Literal>().is_some() || parameter::is_open(expr);
-    let equality = expr.downcast_ref::<BinaryExpr>().filter(|expr| *expr.op() == Operator::Eq)?;
-    match (equality.left(), equality.right()) {
-        (column, value) | (value, column) if is_value(value) => Some((column.downcast_ref::<Column>()?, value)),
-        _ => None,
-    }
-}
-
-fn alternatives(condition: &Arc<dyn PhysicalExpr>) -> Option<(&Column, Vec<&str>)> {
-    let (mut open, mut found) = (vec![condition], Vec::new());
-    while let Some(expr) = open.pop() {
-        if let Some(either) = expr.downcast_ref::<BinaryExpr>().filter(|expr| *expr.op() == Operator::Or) {
-            open.extend([either.right(), either.left()]);
-        } else if let Some(list) = expr.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
-            let column = list.expr().downcast_ref::<Column>()?;
-            found.extend(list.list().iter().map(|value| (column, value)));
-        } else {
-            found.push(equality(expr)?);
-        }
-    }
-    let first = found.first()?.0;
-    let values = found.into_iter().map(|(column, value)| string_literal(value).filter(|_| column == first));
-    Some((first, values.collect::<Option<_>>()?))
-}
-
-/// The column and strings of `column <> 'a'` or `column NOT IN ('a', 'b')`.
-fn exclusions(condition: &Arc<dyn PhysicalExpr>) -> Option<(&Column, Vec<&str>)> {
-    let (column, values) = match condition.downcast_ref::<BinaryExpr>() {
-        Some(other) if *other.op() == Operator::NotEq => (other.left(), std::slice::from_ref(other.right())),
-        _ => {
-            let list = condition.downcast_ref::<InListExpr>().filter(|list| list.negated())?;
-            (list.expr(), list.list())
-        }
-    };
-    Some((column.downcast_ref()?, values.iter().map(string_literal).collect::<Option<_>>()?))
-}
-
-fn string_literal(expr: &Arc<dyn PhysicalExpr>) -> Option<&str> {
-    match expr.downcast_ref::<Literal>()?.value() {
-        ScalarValue::Utf8(Some(text)) => Some(text),
-        _ => None,
-    }
 }
 
 /// The physical operator that scans a table.
