@@ -11,7 +11,7 @@ use unum_proto::wire;
 use unum_proto::wire::config_client::ConfigClient;
 
 use super::Endpoint;
-use super::status::{no_answer, to_attempt};
+use super::status::{late, no_answer, to_attempt};
 use crate::Error;
 use crate::attempt::Attempt;
 
@@ -66,7 +66,6 @@ pub(crate) async fn report_config(
     }
     let mut client = ConfigClient::new(endpoint.channel.clone());
     let reported = tokio::time::timeout(time, client.report(request)).await;
-    let late = || Attempt::Unknown(no_answer(&endpoint.addr, time));
-    reported.map_err(|_| late())?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    reported.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
     Ok(())
 }

@@ -9,7 +9,7 @@ use unum_proto::wire;
 use unum_proto::wire::sessions_client::SessionsClient;
 
 use super::Endpoint;
-use super::status::{no_answer, to_attempt};
+use super::status::{late, no_answer, to_attempt};
 use crate::attempt::Attempt;
 
 /// An open stream of a node's kill requests.
@@ -41,6 +41,6 @@ impl KillWatch {
 pub(crate) async fn report_kill(endpoint: &Endpoint, report: &KillReport, time: Duration) -> Result<bool, Attempt> {
     let mut client = SessionsClient::new(endpoint.channel.clone());
     let reply = tokio::time::timeout(time, client.report_kill(wire::KillReport::from(report))).await;
-    let reply = reply.map_err(|_| Attempt::Unknown(no_answer(&endpoint.addr, time)))?;
+    let reply = reply.map_err(|_| late(&endpoint.addr, time))?;
     Ok(reply.map_err(|status| to_attempt(&endpoint.addr, &status))?.into_inner().accepted)
 }

@@ -13,7 +13,7 @@ use unum_proto::wire;
 
 use super::Endpoint;
 use super::shared_pushes::{Participant, client};
-use super::status::{no_answer, to_attempt};
+use super::status::{late, to_attempt};
 use crate::Error;
 use crate::attempt::Attempt;
 
@@ -44,8 +44,7 @@ async fn answered<T>(
     time: Duration,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, Attempt> {
-    let late = || Attempt::Unknown(no_answer(&endpoint.addr, time));
-    let reply = tokio::time::timeout(time, call).await.map_err(|_| late())?;
+    let reply = tokio::time::timeout(time, call).await.map_err(|_| late(&endpoint.addr, time))?;
     reply.map(Response::into_inner).map_err(|status| to_attempt(&endpoint.addr, &status))
 }
 
