@@ -185,6 +185,25 @@ async fn membership_change_that_would_lose_quorum_is_rejected() -> anyhow::Resul
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn refusals_without_a_quorum_advise_starting_the_voters() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    cluster.make_leader(1).await?;
+    cluster.kill(2)?;
+    cluster.kill(3)?;
+
+    let removal = cluster.unum(&["member", "remove", "3"])?;
+    assert!(removal.stderr.contains("start them first; if they are permanently lost"), "{removal:?}");
+    // Until its lease expires, the leader accepts writes, whose outcome then stays unknown.
+    let client = cluster.client(1)?.with_timeout(Duration::from_secs(2));
+    until("a push is refused with a remedy", async || {
+        let error = publisher(&client, "a").push(counter(1)).await.unwrap_err();
+        error.to_string().contains("start or reconnect the voters").then_some(())
+    })
+    .await
+}
+
 /// Growing from two voters to three needs both old voters until joint consensus ends. If completion were reported
 /// earlier, stopping the leader would lose quorum.
 #[tokio::test(flavor = "multi_thread")]

@@ -349,9 +349,9 @@ impl Group {
         let now = self.voters();
         let mut then = now.clone();
         change(&mut then);
-        // Joint consensus needs a quorum of both configurations.
         let recover =
             "start them first; if they are permanently lost, see docs/BACKUP.md#disaster-recovery-after-quorum-loss";
+        // Joint consensus needs a quorum of both configurations.
         for (voters, are, remedy) in [(now, "are", recover), (then, "would be", "start or remove them first")] {
             let majority = voters.len() / 2 + 1;
             let silent = self.unreachable_members(&voters, majority).await?;
