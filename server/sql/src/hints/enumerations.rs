@@ -39,6 +39,8 @@ pub(super) fn needless_exclusion(scan: &TableScan) -> Option<String> {
 }
 
 fn unlisted(scan: &TableScan, column: &Column, values: &[&str]) -> Option<String> {
+    // Every execution gets here, also of a cached plan, so rule out other columns before looking up the table.
+    let &(column, tables) = ENUMERATED.iter().find(|(name, _)| name.eq_ignore_ascii_case(column.name()))?;
     let (_, source) = scan.bound_source()?;
     let (table, columns) = match &source {
         Source::System(table) => (table.name, table.columns),
@@ -53,7 +55,6 @@ fn unlisted(scan: &TableScan, column: &Column, values: &[&str]) -> Option<String
         _ => false,
     };
     let is_unlisted = |comment: &str| values.iter().any(|value| !lists(comment, value));
-    let column = column.name().to_lowercase();
     if column == "status" && has_node_status {
         let remedy = match scan.table_has_column("state") {
             true => "did you mean the column state?",
@@ -61,8 +62,8 @@ fn unlisted(scan: &TableScan, column: &Column, values: &[&str]) -> Option<String
         };
         return is_unlisted(NODE_STATUS).then(|| format!("{NODE_STATUS}; {remedy}"));
     }
-    ENUMERATED.iter().find(|(name, tables)| *name == column && tables.split(' ').any(|name| name == table))?;
-    let (.., comment) = columns.iter().find(|(name, ..)| name.eq_ignore_ascii_case(&column))?;
+    tables.split(' ').find(|name| *name == table)?;
+    let (.., comment) = columns.iter().find(|(name, ..)| name.eq_ignore_ascii_case(column))?;
     is_unlisted(comment).then(|| format!("{column} never has this value; use one of these. {comment}"))
 }
 
