@@ -1,6 +1,9 @@
 """Calls in the style of other libraries either work or name the right call."""
 
+import enum
 import io
+import uuid
+from datetime import datetime, timedelta
 
 import pytest
 
@@ -81,3 +84,57 @@ def test_warnings_as_errors_fail_only_reads(client, caplog):
 def test_watch_used_as_a_result_names_the_loop(client):
     with pytest.raises(AttributeError, match="for batch in"):
         _ = client.watch("SELECT 1").rows
+
+
+def test_timedelta_parameter_names_a_conversion_that_works(client):
+    start, span = datetime.fromisoformat("2026-03-01"), timedelta(hours=25, milliseconds=500)
+    with pytest.raises(unum_client.DataError, match=r"total_seconds.*INTERVAL \? SECOND"):
+        client.query("SELECT NOW() - ?", [span])
+    shifted = client.query("SELECT CAST(? AS DATETIME) - INTERVAL ? SECOND AS t", [start, span.total_seconds()])
+    assert shifted[0]["t"] == start - span
+
+
+def test_common_scalar_types_are_sent(client):
+    import numpy
+    import pandas
+
+    key = uuid.uuid4()
+    values = [numpy.int64(7), numpy.float32(0.5), pandas.NA, enum.Enum("State", {"UP": "up"}).UP, key]
+    assert [client.query("SELECT ? AS v", [value])[0]["v"] for value in values] == [7, 0.5, None, "up", str(key)]
+    with pytest.raises(unum_client.DataError, match="datetime64 is not supported"):
+        client.query("SELECT ?", [numpy.datetime64(1, "ns")])
+
+
+def test_push_options_accept_a_timedelta(client):
+    assert client.push("app/usage", "kept", [{"n": 1}], append=True, keep=timedelta(days=7)).rows == 1
+
+
+def test_watch_is_a_context_manager(client):
+    with client.watch("SELECT 1 AS n") as batches:
+        assert next(batches).rows == [{"n": 1}]
+    assert list(batches) == []
+
+
+def test_cursor_is_an_iterator(endpoint, certs):
+    assert next(unum_client.connect(endpoint, certs=certs).cursor().execute("SELECT 1")) == (1,)
+
+
+def test_timeout_names_the_argument(endpoint, certs):
+    with pytest.raises(unum_client.OperationalError, match="timeout=SECONDS"):
+        unum_client.Client(endpoint, certs=certs, timeout=1).query("SELECT SLEEP(30)")
+
+
+@pytest.mark.parametrize(
+    ("call", "remedy"),
+    [
+        (lambda client: client.query("SELECT 1 IN (?)", [{1, 2}]), "each item"),
+        (lambda client: client.query("SELECT 1 LIMIT 0")[0], "has 0 rows"),
+        (lambda client: client.watch("SELECT 1")[0], "for batch in"),
+        (lambda client: client.push("app/usage", [{"n": 1}], "t"), "example: client.push"),
+        (lambda client: client.push("app/usage", "t", [], schema=["a TEXT", "b TEXT"]), "one string"),
+        (lambda _: unum_client.Client(user="ann", password=None), "pass it as a str"),
+    ],
+)
+def test_wrong_call_names_the_right_one(client, call, remedy):
+    with pytest.raises((unum_client.Error, TypeError, IndexError), match=remedy):
+        call(client)

@@ -10,12 +10,13 @@ import uuid
 import warnings
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from typing import Self
 from urllib.parse import urlencode
 
 from ._transport import Attempts, Transport, read_json
 from ._usage import AttributeHint, example
-from ._values import Column, Row, decode_columns, decode_rows, encode, encode_rows
+from ._values import Column, Row, decode_columns, decode_rows, encode, encode_option, encode_rows
 from ._watch import Batch, Follower, Watch
 from .errors import Error, InterfaceError, ProgrammingError, Warning
 
@@ -50,12 +51,17 @@ class Result(AttributeHint):
 
     @example('result[0]["id"], or [row["id"] for row in result]')
     def __getitem__(self, index: int) -> Row:
-        return self.rows[index]
+        try:
+            return self.rows[index]
+        except IndexError:
+            raise IndexError(f"the result has {len(self)} rows; check len(result) first") from None
 
 
 @dataclass(frozen=True)
-class Ack:
+class Ack(AttributeHint):
     """A committed push. `duplicate` means that an attempt whose response was lost had applied it."""
+
+    _hint = "the push succeeded: use its revision, rows and warnings attributes"
 
     revision: int
     rows: int
@@ -131,12 +137,14 @@ class Client(AttributeHint):
         *,
         append: bool = False,
         labels: Mapping[str, str] | None = None,
-        **options: str | int | Sequence[str] | None,
+        **options: str | int | timedelta | Sequence[str] | None,
     ) -> Ack:
         """Replaces or appends to the rows of `node` ("type/id") in `table`, exactly once.
 
         `rows` are mappings, or text in a format of `unum push`. `options` are its flags, such as `keep="7d"`.
         """
+        if not isinstance(table, str):
+            raise TypeError(f"the table name must be a str, not {type(table).__name__}")
         node_type, _, node_id = node.partition("/")
         if not node_id:
             raise ProgrammingError(f"invalid node {node!r}; use TYPE/ID, such as app/web_1")
@@ -146,8 +154,7 @@ class Client(AttributeHint):
             body = encode_rows(rows)
             options["format"] = "json"
         options |= {"node_type": node_type, "id": node_id, "table": table, "append": append}
-        options = {name: value for name, value in options.items() if value is not None}
-        pairs = [(name, str(value).lower() if isinstance(value, bool) else value) for name, value in options.items()]
+        pairs = [(name, encode_option(name, value)) for name, value in options.items() if value is not None]
         pairs += [("label", f"{name}={value}") for name, value in (labels or {}).items()]
         headers = {"Idempotency-Key": uuid.uuid4().hex}
         timeout = self._timeout + len(body) / _PUSH_BYTES_PER_S

@@ -29,6 +29,12 @@ COSTLY_CODES = (1041, 3024)
 
 _ERRORS = {400: errors.ProgrammingError, 413: errors.DataError, 500: errors.InternalError}
 
+# The arguments of `Client` that apply the server's remedy, by MySQL error number.
+_ARGUMENTS = {
+    1045: 'to authenticate, pass certs="DIR" from `unum cert issue user/NAME --out DIR`, or certs, user and password',
+    3024: "to wait longer, pass timeout=SECONDS to Client or connect",
+}
+
 
 class NotConnectedError(errors.OperationalError):
     """The request was not sent."""
@@ -41,6 +47,8 @@ class NoResponseError(errors.OperationalError):
 def error_of(problem: Mapping[str, Any]) -> errors.Error:
     error = _ERRORS.get(problem["status"], errors.OperationalError)(problem["detail"])
     error.status, error.code, error.sqlstate = problem["status"], problem.get("code"), problem.get("sqlstate")
+    if error.code in _ARGUMENTS:
+        error.add_note(_ARGUMENTS[error.code])
     return error
 
 
@@ -112,6 +120,8 @@ class Transport:
     ) -> None:
         if not endpoints:
             raise errors.InterfaceError("no endpoints; pass the HTTP address of at least one replica")
+        if user is not None and not isinstance(password, str):
+            raise errors.InterfaceError(f"the password is of type {type(password).__name__}; pass it as a str")
         if password and (certs is None or user is None):
             raise errors.InterfaceError(
                 "a password requires a user and TLS; pass user and certs, a directory with replicas-authority.pem"
@@ -159,10 +169,7 @@ class Transport:
         if response.status == 200:
             return
         if response.headers.get_content_type() == "application/problem+json":
-            error = error_of(json.loads(response.read(PROBLEM_BYTES_MAX)))
-            if response.status == 401 and not self._tls:
-                error.add_note('pass certs="DIR", a directory from `unum cert issue user/NAME --out DIR`')
-            raise error
+            raise error_of(json.loads(response.read(PROBLEM_BYTES_MAX)))
         detail = f"HTTP status {response.status} {response.reason}"
         if response.status == 400 and response.headers.get_content_type() == "text/plain":
             # A replica's other ports name the right one.
@@ -202,7 +209,8 @@ class Attempts:
             should_retry &= time.monotonic() < self._deadline
         if not should_retry:
             if self.may_have_written:
-                raise errors.OutcomeUnknownError(f"the request may have been applied; last error: {error}") from error
+                why = f"the request may have been applied, so query its effect before repeating it; last error: {error}"
+                raise errors.OutcomeUnknownError(why) from error
             raise error
         time.sleep(self._backoff_s * random.uniform(0.5, 1))
         self._backoff_s = min(2 * self._backoff_s, BACKOFF_MAX_S)

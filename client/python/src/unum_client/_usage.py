@@ -26,7 +26,7 @@ def example(call: str) -> Callable[[Callable[_P, _T]], Callable[_P, _T]]:
 
 
 class AttributeHint:
-    """Appends `_hint` to the error for an unknown attribute."""
+    """Appends `_hint` to the error for an unknown attribute or a subscript."""
 
     _hint: ClassVar[str]
 
@@ -35,3 +35,6 @@ class AttributeHint:
 
         def __getattr__(self, name: str) -> NoReturn:
             raise AttributeError(f"{type(self).__name__} has no attribute {name!r}; {self._hint}")
+
+        def __getitem__(self, key: object) -> NoReturn:
+            raise TypeError(f"{type(self).__name__} is not a list or dict; {self._hint}")

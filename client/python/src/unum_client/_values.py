@@ -4,9 +4,13 @@ import io
 import json
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from datetime import UTC, date, datetime, time
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
+from enum import Enum
+from ipaddress import IPv4Address, IPv6Address
+from pathlib import PurePath
 from typing import Any, NamedTuple
+from uuid import UUID
 
 from .errors import DataError
 
@@ -51,30 +55,53 @@ def decode_rows(columns: Sequence[Column], rows: list[Row]) -> list[Row]:
     return rows
 
 
-def _as_text(value: object) -> str | None:
+_NUMPY_KINDS = {"b": bool, "i": int, "u": int, "f": float}
+
+_CONVERSIONS: dict[Any, str] = {
+    # As a number or a string, a duration would make NOW() - ? subtract from the digits of the time.
+    timedelta: "pass value.total_seconds(), and to shift a time write NOW() - INTERVAL ? SECOND",
+    bytes | bytearray | memoryview: "pass value.decode() for text, or pass value.hex() and use UNHEX in SQL",
+    Iterable: "pass each item as its own value, as in IN (?, ?), or push a list or dict",
+    object: "pass a str, int, float, bool, Decimal, datetime or None",
+}
+
+
+def _as_json(value: Any) -> object:
+    # The missing values of pandas.
+    if type(value).__name__ in ("NaTType", "NAType"):
+        return None
     if isinstance(value, datetime):
-        # The missing time of pandas is a datetime too.
-        if str(value) == "NaT":
-            return None
         return str(value.astimezone(UTC).replace(tzinfo=None) if value.tzinfo else value)
     if isinstance(value, Decimal):
         if not value.is_finite() or abs(value.adjusted()) > sys.float_info.max_10_exp:
             raise ValueError(f"{value!r} is out of range; pass None for a missing value")
         # A cast to an integer would read 1E+3 as 1.
         return f"{value:f}"
-    if isinstance(value, date | time):
+    if isinstance(value, date | time | UUID | PurePath | IPv4Address | IPv6Address):
         return str(value)
-    if isinstance(value, bytes):
-        raise TypeError("bytes are not supported; pass value.hex(), and use UNHEX in SQL")
-    raise TypeError(f"{type(value).__name__} is not supported; convert it to a string or a number")
+    if isinstance(value, Enum):
+        return value.value
+    if type(value).__module__ == "numpy" and value.ndim == 0 and value.dtype.kind in _NUMPY_KINDS:
+        return _NUMPY_KINDS[value.dtype.kind](value)
+    remedy = next(remedy for kind, remedy in _CONVERSIONS.items() if isinstance(value, kind))
+    raise TypeError(f"{type(value).__name__} is not supported; {remedy}")
+
+
+def encode_option(name: str, value: object) -> object:
+    """Converts a keyword argument of `push` to a URL parameter."""
+    if name == "schema" and not isinstance(value, str):
+        raise DataError(f'schema is a {type(value).__name__}; pass one string, as in schema="queue TEXT, depth BIGINT"')
+    if isinstance(value, timedelta):
+        return f"{value // timedelta(milliseconds=1)}ms"
+    return str(value).lower() if isinstance(value, bool) else value
 
 
 def encode(value: object) -> bytes:
     try:
-        return json.dumps(value, default=_as_text, allow_nan=False, ensure_ascii=False).encode()
+        return json.dumps(value, default=_as_json, allow_nan=False, ensure_ascii=False).encode()
     except (TypeError, ValueError) as error:
         remedy = "; pass None instead of NaN or infinity" if str(error).startswith("Out of range float") else ""
-        raise DataError(f"cannot send a value: {error}{remedy}") from error
+        raise DataError(f"cannot send a value: {error}{remedy}") from None
 
 
 def encode_rows(rows: Iterable[Mapping[str, object]]) -> bytes:

@@ -4,7 +4,7 @@ import json
 from collections import Counter
 from collections.abc import Generator, Iterable, Iterator
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Self
 
 from ._transport import NoResponseError, error_of
 from ._usage import AttributeHint, example
@@ -46,6 +46,12 @@ class Watch(Generator[Batch, None, None], AttributeHint):
 
     def throw(self, *error: Any) -> Batch:
         return self._batches.throw(*error)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
 
 
 class Follower:

@@ -149,6 +149,9 @@ class Cursor(_Closable, AttributeHint):
             raise ProgrammingError("there is no result to fetch; execute a query first")
         return self._rows
 
+    def __next__(self) -> tuple[Any, ...]:
+        return next(iter(self))
+
     def _check_open(self) -> None:
         super()._check_open()
         self.connection._check_open()
