@@ -105,11 +105,13 @@ def test_results_are_bounded(call, value, limit, rows, truncated):
 
 def test_mistakes_are_explained(call):
     assert "unknown field `query`" in call("query", query="SELECT 1")
+    assert "ID of a finding" in call("diagnose", finding="node_down")
+    assert "SCHEMA.TABLE" in call("query", sql="USE history")
     assert "nodez" in call("describe_table", table="nodez")
     assert "unknown schema" in call("list_tables", schema="public")
     assert "either finding" in call("diagnose", finding=1, to="1m")
     assert "last night" in call("diagnose", **{"from": "last night"})
-    with pytest.raises(MCPError, match="unknown tool"):
+    with pytest.raises(MCPError, match="unknown tool; use list_tables"):
         call("execute")
 
 

@@ -72,7 +72,10 @@ impl ServerHandler for Server {
         };
         let result = match context.ct.run_until_cancelled(call).await {
             None => return Err(ErrorData::internal_error("the call was cancelled", None)),
-            Some(Ok(None)) => return Err(ErrorData::invalid_params("unknown tool; see tools/list", None)),
+            Some(Ok(None)) => {
+                let names: Vec<_> = tools::list().into_iter().map(|tool| tool.name).collect();
+                return Err(ErrorData::invalid_params(format!("unknown tool; use {}", names.join(", ")), None));
+            }
             Some(Ok(Some(result))) => CallToolResult::structured(result),
             // The model sees the error of a tool, and can correct its call.
             Some(Err(error)) => CallToolResult::error(vec![ContentBlock::text(result::shorten(error.to_string()))]),

@@ -40,9 +40,11 @@ pub(super) fn list() -> Vec<Tool> {
 
 /// Returns `None` for an unknown tool.
 pub(super) async fn call(client: &Client, name: &str, arguments: JsonObject) -> Result<Option<Json>, Error> {
-    fn parse<T: DeserializeOwned>(arguments: JsonObject) -> Result<T, Error> {
-        serde_json::from_value(arguments.into())
-            .map_err(|error| Error::Refused(format!("invalid arguments: {error}; see the tool's input schema")))
+    fn parse<T: DeserializeOwned + JsonSchema>(arguments: JsonObject) -> Result<T, Error> {
+        serde_json::from_value(arguments.into()).map_err(|error| {
+            let schema = schemars::schema_for!(T).to_value();
+            Error::Refused(format!("invalid arguments: {error}; use these arguments: {}", schema["properties"]))
+        })
     }
     Ok(Some(match name {
         "list_tables" => parse::<ListTables>(arguments)?.run(client).await?,
@@ -62,7 +64,9 @@ async fn read(client: &Client, sql: &str, parameters: Vec<Value>) -> Result<Quer
 async fn select(client: &Client, sql: &str, parameters: Vec<Value>) -> Result<Json, Error> {
     let result = read(client, sql, parameters).await?;
     if result.schema.fields().is_empty() {
-        return Err(Error::Refused("the statement had no effect: each call has its own read-only session".to_owned()));
+        let why = "the statement had no effect: each call has its own read-only session; send one SELECT, with \
+                   SCHEMA.TABLE instead of USE and values instead of variables";
+        return Err(Error::Refused(why.to_owned()));
     }
     Ok(bounded(&result, rows(&result)))
 }
