@@ -14,6 +14,8 @@ async fn until_waits(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
         async || cluster.http_get(id, "/readyz").ok().filter(|ready| ready.text().contains("run `unum init` once"));
     let ready = until("the replica waits for bootstrap", waits).await?;
     assert_eq!(ready.status, 503, "{ready}");
+    let query = cluster.http_get(id, "/v1/query")?;
+    assert!(query.status == 503 && query.text().contains("run `unum init` once"), "{query}");
     Ok(())
 }
 

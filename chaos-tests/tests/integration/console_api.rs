@@ -153,6 +153,12 @@ async fn session_has_the_grants_of_its_user_until_logout_or_an_account_change() 
     assert_eq!(ann.send("POST /v1/query", WHO)?.json()?["rows"], json!([{"who": "ann"}]));
     assert_eq!(ann.status("CREATE USER eve")?, 403);
     assert_eq!(program.with("Cookie", &cookie).status(WHO)?, 401);
+    for (header, value) in [("X-Api-Key", "a"), ("Authorization", "a"), ("Authorization", "Bearer a")] {
+        for route in ["POST /v1/query", "POST /v1/push"] {
+            let rejected = program.with(header, value).send(route, LOGIN)?;
+            assert!(rejected.status == 401 && rejected.text().contains("curl -u USER"), "{rejected}");
+        }
+    }
     assert_eq!(program.with("Cookie", &cookie).with("Sec-Fetch-Site", "none").status(WHO)?, 401);
     assert_eq!(ann.with("Origin", &format!("http://{}", cluster.member(2).http_addr)).status(WHO)?, 403);
     assert_eq!(console.with("Cookie", &cookie[..cookie.len() - 8]).status(WHO)?, 401);

@@ -7,6 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 import jsonschema
 import pytest
 
+PUSH = "/push?node_type=app&id=errors&table=errors"
+
 
 @pytest.fixture
 def push(http):
@@ -125,3 +127,24 @@ def test_truncated_body_is_not_pushed(http, sql):
         connection.shutdown(socket.SHUT_WR)
         assert b" 200 " not in connection.recv(100)
     assert sql("SELECT id FROM nodes WHERE id = 'cut'") == []
+
+
+@pytest.mark.parametrize(
+    ("path", "body", "remedy"),
+    [
+        ("/query", '{"sql": "SELECT ?"}', '"params"'),
+        ("/push/backlog", "", "/v1/push?node_type=app&id=ID&table=NAME"),
+        ("/login", "", "Authorization header"),
+        ("/session", "", "Authorization header"),
+        (f"{PUSH}&dry_run", "", "unum push --dry-run"),
+        (f"{PUSH}&depth=12", "", "rows as the body"),
+        (f"{PUSH}&format=csv", "mail,12", '[{"depth": 12}]'),
+        (f"{PUSH}&format=json", "[1]", "as parameters"),
+    ],
+)
+def test_error_shows_the_correct_form(http, path, body, remedy):
+    assert remedy in http.post(path, content=body).json()["detail"]
+
+
+def test_null_params_are_no_params(http):
+    assert http.post("/query", json={"sql": "SELECT 1 AS n", "params": None}).json()["rows"] == [{"n": 1}]

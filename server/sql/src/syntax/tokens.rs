@@ -50,7 +50,7 @@ impl Tokens {
             let given = values.len();
             return Err(Error::Invalid(format!(
                 "the statement has {wanted} parameters (?) but {given} values were supplied; bind one value \
-                 per parameter, and write each parameter as an unquoted ?"
+                 per parameter (over HTTP, in the array \"params\"), and write each parameter as an unquoted ?"
             )));
         }
         if wanted == 0 {

@@ -15,6 +15,10 @@ use super::origin::{self, Initiator};
 use super::problem::Problem;
 use crate::frontend::credentials::Claim;
 
+/// Where a program puts its credentials.
+pub(super) const SEND_CREDENTIALS: &str = "send the user and password in each request's Authorization header (HTTP Basic, \
+    as with curl -u USER), or a client certificate over https:// (curl --cert FILE --key FILE)";
+
 /// The hosts that may read metrics and detailed health checks without authenticating.
 #[derive(Debug, Clone)]
 pub enum Trusted {
@@ -135,26 +139,39 @@ impl QueryApi {
         self.log_ins.is_needed() && !caller.is_tls && !caller.host.is_loopback()
     }
 
+    /// Identifies the caller. A program that fails to authenticate is told where credentials belong.
+    async fn authenticate(
+        &self,
+        caller: &Caller,
+        initiator: Initiator,
+        headers: &HeaderMap,
+    ) -> Result<(Principal, String), Problem> {
+        self.identify(caller, initiator, headers).await.map_err(|problem| {
+            let remedy = if self.log_ins.is_needed() { SEND_CREDENTIALS } else { "send no Authorization header" };
+            let applies = initiator == Initiator::Program && problem.is_unauthenticated();
+            problem.with_remedy(applies.then_some(remedy))
+        })
+    }
+
     /// Uses the `Authorization` header, the session cookie or the client certificate, in this order.
-    pub(super) async fn authenticate(
+    async fn identify(
         &self,
         caller: &Caller,
         initiator: Initiator,
         headers: &HeaderMap,
     ) -> Result<(Principal, String), Problem> {
         let claim = Claim::of(headers.get(AUTHORIZATION).map(HeaderValue::as_bytes));
-        let claim = claim.map_err(|error| Problem::authentication_failed(error.to_string()))?;
         if !self.log_ins.is_needed() {
             return match claim {
-                Claim::Nothing => Ok((Principal::Anybody, String::new())),
-                Claim::Password(user, password) if password.is_empty() => Ok((Principal::Anybody, user)),
+                Ok(Claim::Nothing) => Ok((Principal::Anybody, String::new())),
+                Ok(Claim::Password(user, password)) if password.is_empty() => Ok((Principal::Anybody, user)),
                 // Reject credentials, or the client would assume that they had been verified.
-                Claim::Password(..) | Claim::Token(_) => Err(Problem::authentication_failed(
+                _ => Err(Problem::authentication_failed(
                     "authentication is disabled on this cluster; omit the password or token",
                 )),
             };
         }
-        let principal = match claim {
+        let principal = match claim.map_err(|error| Problem::authentication_failed(error.to_string()))? {
             Claim::Password(user, password) => self.log_ins.log_in_again(&user, password, &caller.host()).await?,
             Claim::Token(token) => self.log_ins.verify_token(&token).map_err(Problem::authentication_failed)?,
             Claim::Nothing => self.ambient_principal(caller, initiator, headers)?,
@@ -179,9 +196,9 @@ impl QueryApi {
             (None, Some(other)) => {
                 Err(Problem::forbidden(format!("{other} may not run queries; authenticate as a user")))
             }
-            (None, None) if initiator == Initiator::Program => Err(Problem::authentication_failed(
-                "authentication required: send a user and password, a bearer token, or a client certificate",
-            )),
+            (None, None) if initiator == Initiator::Program => {
+                Err(Problem::authentication_failed("authentication required"))
+            }
             (None, None) => {
                 Err(Problem::authentication_failed("authentication required: log in with a user and password"))
             }

@@ -28,7 +28,7 @@ use axum::extract::Extension;
 use axum::http::header::{CONTENT_SECURITY_POLICY, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, Uri};
 use axum::response::Response;
-use axum::routing::get;
+use axum::routing::{any, get};
 use axum::{Router, middleware};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -42,7 +42,7 @@ use tower::Layer;
 
 pub use self::api::QueryApi;
 pub use self::auth::Trusted;
-use self::auth::{Caller, untrusted_host};
+use self::auth::{Caller, SEND_CREDENTIALS, untrusted_host};
 pub use self::probes::Probes;
 use self::problem::Problem;
 use super::connections::{Accepted, Bounds, Connection, MemberAddresses};
@@ -105,13 +105,15 @@ pub async fn serve_founder(
     trusted: Trusted,
     stop: CancellationToken,
 ) {
+    let waiting = founder.waiting_message();
+    let no_api = move || ready(Problem::wrong(waiting).with_status(StatusCode::SERVICE_UNAVAILABLE));
     let not_ready =
         move || async move { (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {}\n", founder.waiting_message())) };
     let render = async move |Extension(caller): Extension<Caller>| {
         if caller.is_trusted { Ok(probes::metrics_text(&metrics)) } else { Err(untrusted_host()) }
     };
     let routes = Router::new().route("/", get(not_ready.clone())).route("/readyz", get(not_ready));
-    let routes = routes.route("/metrics", get(render)).merge(liveness());
+    let routes = routes.route("/metrics", get(render)).route("/v1/{*path}", any(no_api)).merge(liveness());
     serve_routes(listener, Server { routes, trusted, revocations: Revocations::default() }, stop).await;
 }
 
@@ -207,8 +209,9 @@ fn no_route(status: StatusCode) -> impl Fn(Method, Uri) -> Ready<Problem> + Clon
             _ if matches!(uri.path(), "/mcp" | "/sse") => {
                 "MCP is not served over HTTP: let the assistant start `unum mcp`"
             }
+            _ if uri.path().ends_with("/login") => SEND_CREDENTIALS,
             StatusCode::METHOD_NOT_ALLOWED => {
-                "use a method from the Allow header, such as POST for /v1/query and /v1/push"
+                "use a method from the Allow header, such as POST for /v1/query, /v1/push and /v1/report"
             }
             _ if uri.path().starts_with("/metrics/job/") => {
                 "Unum is not a Pushgateway: POST rows as JSON or CSV to /v1/push?node_type=app&id=ID&table=NAME"
@@ -216,7 +219,10 @@ fn no_route(status: StatusCode) -> impl Fn(Method, Uri) -> Ready<Problem> + Clon
             _ if ["/nodes", "/replicas", "/tables"].iter().any(|name| uri.path().ends_with(name)) => {
                 "there are no REST resources: POST a statement such as SELECT * FROM nodes to /v1/query"
             }
-            _ => "use POST /v1/query, /v1/push or /v1/watch, or GET /healthz, /readyz, /metrics or / (the console)",
+            _ => {
+                "use POST /v1/query or /v1/watch with SQL as the body, POST /v1/push?node_type=app&id=ID&table=NAME \
+                 with rows as the body, or GET /healthz, /readyz, /metrics or / (the console)"
+            }
         };
         let why = format!("no route for {method} {}; {remedy}; see /v1/openapi.json", uri.path());
         ready(Problem::wrong(why).with_status(status))

@@ -81,7 +81,9 @@ impl Body {
                 let end = end.as_deref().map(|end| time("compare_to", end)).transpose()?;
                 Reference::Range(start, end.unwrap_or(start.plus(to.since(from))))
             }
-            (None, Some(_), None) => return Err(Problem::wrong("compare_to requires compare_from")),
+            (None, Some(_), None) => {
+                return Err(Problem::wrong("compare_to requires compare_from; pass both or neither"));
+            }
             (.., Some(_)) => return Err(Problem::wrong("specify either a baseline or a range to compare with")),
         };
         Ok(Request { from, to, nodes: Nodes::named(self.nodes.iter().flatten()), reference })

@@ -45,7 +45,7 @@ const EXAMPLE: &str = r#"{"sql": "SELECT ?", "params": ["a"], "timeout_ms": 5000
 #[serde(default, deny_unknown_fields)]
 struct Said {
     sql: Option<String>,
-    params: Vec<Json>,
+    params: Option<Vec<Json>>,
     schema: String,
     consistency: Option<String>,
     min_revision: u64,
@@ -104,13 +104,14 @@ impl ParsedRequest {
         if let Some(consistency) = said.consistency {
             query.consistency = consistency.parse().map_err(wrong)?;
         }
-        if said.params.len() > PARAMETERS_MAX {
+        let params = said.params.unwrap_or_default();
+        if params.len() > PARAMETERS_MAX {
             return Err(Problem::wrong(format!(
                 "the request has {} parameters; the limit is {PARAMETERS_MAX}: split the query, or push the values",
-                said.params.len()
+                params.len()
             )));
         }
-        query.parameters = said.params.into_iter().map(value).collect::<Result<_, _>>()?;
+        query.parameters = params.into_iter().map(value).collect::<Result<_, _>>()?;
         query.min_revision = said.min_revision;
         let variables = reads_only.then(|| (unum_sql::READ_ONLY.to_owned(), "1".to_owned())).into_iter().collect();
         query.session = SqlSession::new(said.schema, variables, Vec::new()).map_err(wrong)?;
@@ -149,7 +150,9 @@ pub(super) fn change_key(headers: &HeaderMap) -> Result<Option<&[u8]>, Problem> 
     match key {
         // An empty key would be shared by every client that forgot to set one.
         Some(key) if key.is_empty() || key.len() > CHANGE_KEY_BYTES_MAX || other.is_some() => {
-            Err(Problem::wrong(format!("{CHANGE_KEY} must have a single value of 1 to {CHANGE_KEY_BYTES_MAX} bytes")))
+            Err(Problem::wrong(format!(
+                "{CHANGE_KEY} must have a single value of 1 to {CHANGE_KEY_BYTES_MAX} bytes; send a new UUID for each change"
+            )))
         }
         key => Ok(key),
     }
@@ -186,7 +189,8 @@ pub(super) async fn whole(head: &Parts, body: Body, bytes_max: usize, remedy: &s
     };
     let read = tokio::time::timeout(BODY_TIMEOUT, read(body, bytes_max)).await.map_err(late)?;
     // A truncated statement could have a different meaning.
-    let bytes = read.map_err(|error| Problem::wrong(format!("the request body is incomplete: {error}")))?;
+    let bytes =
+        read.map_err(|error| Problem::wrong(format!("the request body is incomplete: {error}; send it again")))?;
     bytes.ok_or_else(|| {
         let why = format!("the request is larger than {bytes_max} bytes; {remedy}");
         Problem::wrong(why).with_status(StatusCode::PAYLOAD_TOO_LARGE)

@@ -15,7 +15,7 @@ use serde_json::json;
 use unum_proto::model::UserName;
 
 use super::api::QueryApi;
-use super::auth::Caller;
+use super::auth::{Caller, SEND_CREDENTIALS};
 use super::cookie::SessionCookie;
 use super::origin::{CONSOLE, Initiator};
 use super::problem::Problem;
@@ -50,9 +50,9 @@ impl QueryApi {
     fn require_console(&self, caller: &Caller, head: &Parts) -> Result<(), Problem> {
         match self.check_origin(caller, head)? {
             Initiator::Console => Ok(()),
-            Initiator::Program | Initiator::Navigation => Err(Problem::forbidden(
-                "sessions require the header Unum-Console: 1; other clients send their credentials with each request",
-            )),
+            Initiator::Program | Initiator::Navigation => Err(Problem::forbidden(format!(
+                "sessions are for the console and require the header Unum-Console: 1; instead, {SEND_CREDENTIALS}"
+            ))),
         }
     }
 

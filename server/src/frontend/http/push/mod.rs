@@ -82,7 +82,11 @@ impl PushApi {
                 let why = format!("{error}, or raise limits.table_rows_max and limits.table_bytes_max");
                 return Err(Problem::wrong(why).with_status(StatusCode::PAYLOAD_TOO_LARGE));
             }
-            Err(error) => return Err(Problem::wrong(error.to_string())),
+            Err(error) => {
+                let why = error.to_string();
+                let remedy = why.contains("--").then_some("write flags of `unum push` as parameters, as in format=csv");
+                return Err(Problem::wrong(why).with_remedy(remedy));
+            }
         };
         let identity = unum_host::identity_warnings(input.node.key.node_type.as_str(), Some(&input.node.ip));
         warnings.extend(identity.map(str::to_owned));
@@ -107,7 +111,7 @@ impl PushApi {
         let node = parameters.node(caller.host()).map_err(invalid)?;
         self.uploads.authorize(who, &node.key).await?;
         if change_key(&head.headers)?.is_none() && parameters.since_revision.is_some() {
-            return Err(Problem::wrong("since_revision requires an Idempotency-Key header"));
+            return Err(Problem::wrong("since_revision requires an Idempotency-Key header; send both or neither"));
         }
         if media_type(&head).starts_with("multipart/") {
             let why = "multipart forms are not supported; send the file as the body, with curl --data-binary @FILE";
@@ -171,8 +175,8 @@ impl Input {
         let is_json = matches!(body.trim_ascii_end().last(), None | Some(b']' | b'}'));
         if rows == 0 && !is_json && !body.contains(&b'\n') {
             return Err(Problem::wrong(
-                "the body has no rows or line breaks; send the file's contents, not its name: with curl, use --data-binary instead \
-                 of -d, and @ before a file name",
+                "the body has no rows or line breaks; send rows as in [{\"depth\": 12}], or a file's contents, not its \
+                 name: with curl, use --data-binary instead of -d, and @ before a file name",
             ));
         }
         let mut upload = Upload::new(node, table).map_err(invalid)?;

@@ -46,7 +46,11 @@ impl Parameters {
         for (name, value) in url::form_urlencoded::parse(query.as_bytes()) {
             let flag = name.replace('_', "-");
             let Some(known) = command.get_arguments().find(|known| known.get_long() == Some(&flag)) else {
-                return Err(Invalid::new(format!("unknown parameter {name:?}"), format!("use {}", names().join(", "))));
+                let remedy = match flag.as_str() {
+                    "dry-run" | "watch" => format!("run `unum push --{flag}` instead"),
+                    _ => format!("send the rows as the body, and as parameters use {}", names().join(", ")),
+                };
+                return Err(Invalid::new(format!("unknown parameter {name:?}"), remedy));
             };
             match (known.get_action().takes_values(), value.as_ref()) {
                 (true, _) => flags.push(format!("--{flag}={value}")),
@@ -66,7 +70,7 @@ impl Parameters {
             if cause.contains("--append") {
                 return Invalid::new(cause, "keep applies only to appended rows, so add append=true");
             }
-            let remedy = "pass flags as parameters, as in /v1/push?node_type=app&id=web_1&table=backlog";
+            let remedy = "send only rows in the body, and pass flags as parameters, as in /v1/push?node_type=app&id=web_1&table=backlog";
             let quoting = if query.contains('=') && !query.contains('&') {
                 ", and quote the URL, because a shell cuts it at &"
             } else {
