@@ -154,5 +154,7 @@ async fn no_statement_of_a_script_is_skipped_silently() -> anyhow::Result<()> {
     }
     let done = script("SELECT 1 AS a;\n/* oops\nSELECT 2;")?;
     assert!(done.code == Some(1) && done.stderr.contains("comment that starts on line 2 is not closed"), "{done:?}");
+    let done = script("SELECT 1 AS a;\n\\watch 2")?;
+    assert!(done.code == Some(1) && done.stderr.contains("WATCH EVERY 2s SELECT"), "{done:?}");
     Ok(())
 }

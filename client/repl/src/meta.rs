@@ -14,8 +14,8 @@ pub(crate) enum Meta {
     Sql(String),
     /// Sets the output format.
     Show(OutputFormat),
-    /// Toggles expanded display (one line per column).
-    Expanded,
+    /// Turns expanded display (one line per column) on or off. `None` toggles it.
+    Expanded(Option<bool>),
     /// Turns timing on or off. `None` toggles it.
     Timing(Option<bool>),
     /// Repeats the previous statement at this interval.
@@ -94,8 +94,11 @@ const EQUIVALENTS: &[(&[&str], &str)] = &[
     (&["\\dn", "\\list"], "\\l"),
     (&["\\dconfig"], "SHOW CONFIG"),
     (&["\\copy", ".import", ".dump"], "\\format csv and \\o FILE to export, or `unum push` to import"),
-    (&["\\pset", "\\a", "\\t", ".headers"], "\\format"),
-    (&["\\set"], "SET @name = value"),
+    (&["\\pset"], "\\format NAME, \\x, or \\pager off (scripts are never paged)"),
+    (&["\\echo", ".print"], "SELECT 'text'"),
+    (&["\\gx"], "\\G"),
+    (&["\\a", "\\t", ".headers"], "\\format"),
+    (&["\\set"], "SET @name = value for a variable, or `unum sql --bail` for ON_ERROR_STOP"),
     (&["\\password"], "ALTER USER CURRENT_USER IDENTIFIED BY 'password'"),
 ];
 
@@ -123,7 +126,7 @@ pub(crate) fn parse(line: &str) -> Result<Meta, Error> {
         "\\l" => Meta::Sql("SHOW DATABASES".into()),
         "\\u" => Meta::Sql(format!("USE {}", identifier(typed, &needed("a schema")?)?)),
         ".schema" => Meta::Sql(format!("SHOW CREATE TABLE {}", identifier(typed, &needed("a table")?)?)),
-        "\\x" => Meta::Expanded,
+        "\\x" => Meta::Expanded(matches!(argument, "on" | "off").then_some(argument == "on")),
         "\\format" => Meta::Show(format(&needed("a format")?)?),
         "\\timing" => Meta::Timing(match argument {
             "" => None,
@@ -314,7 +317,9 @@ mod tests {
             ("\\l", sql("SHOW DATABASES")),
             (".schema nodes", sql("SHOW CREATE TABLE nodes")),
             ("\\u information_schema", sql("USE information_schema")),
-            ("\\x", Ok(Meta::Expanded)),
+            ("\\x", Ok(Meta::Expanded(None))),
+            ("\\x off", Ok(Meta::Expanded(Some(false)))),
+            ("\\echo done", Err("unknown command \\echo; use SELECT 'text'")),
             (".mode csv", Ok(Meta::Show(OutputFormat::Csv))),
             ("\\format tsv-raw", Ok(Meta::Show(OutputFormat::TsvRaw))),
             (".timer off", Ok(Meta::Timing(Some(false)))),

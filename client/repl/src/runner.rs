@@ -168,8 +168,8 @@ impl<'a> Runner<'a> {
             }
             Meta::Bind(values) => self.bound = values,
             Meta::Show(format) => self.format = format,
-            Meta::Expanded => {
-                self.expanded = !self.expanded;
+            Meta::Expanded(wanted) => {
+                self.expanded = wanted.unwrap_or(!self.expanded);
                 self.note(&format!("expanded display is {}", on_off(self.expanded)))?;
             }
             Meta::Timing(wanted) => {
@@ -192,9 +192,15 @@ impl<'a> Runner<'a> {
                 return Box::pin(self.all(&edited)).await;
             }
             Meta::Pager(command) if self.interactive => self.pager = pager::Pager::new(command),
-            Meta::Watch(_) | Meta::Edit | Meta::Pager(_) => {
-                return Err(Error::Refused(
-                    "this command is only available in the interactive shell; remove it from the script".into(),
+            Meta::Watch(_) => {
+                let remedy = "write WATCH EVERY 2s SELECT … instead, which prints the result and then its changes";
+                return Err(interactive_only("\\watch", remedy));
+            }
+            Meta::Edit => return Err(interactive_only("\\e", "edit a file, and run it with `unum sql -f FILE`")),
+            Meta::Pager(_) => {
+                return Err(interactive_only(
+                    "\\pager",
+                    "remove it: scripts are not paged unless you pipe them to less",
                 ));
             }
         }
@@ -257,6 +263,12 @@ impl<'a> Runner<'a> {
         ];
         self.print_line(&lines.join("\n"))
     }
+}
+
+fn interactive_only(command: &str, remedy: &str) -> Error {
+    Error::Refused(format!(
+        "{command} is only available in the interactive shell, not with -e, -f or piped input; {remedy}"
+    ))
 }
 
 fn warn(warnings: &[String]) -> std::io::Result<()> {
