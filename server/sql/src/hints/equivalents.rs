@@ -82,6 +82,7 @@ pub(super) const COLUMNS: Equivalents = &[
     ("key", "name variable_name parameter"),
     ("name", "variable_name key"),
     ("value", "setting variable_value"),
+    ("number", "value rate delta"),
     ("bucket", "time timestamp ts sampled_at"),
     ("sampled_at", "time timestamp ts"),
     ("collected_at", "time timestamp ts"),

@@ -4,6 +4,7 @@
 
 mod enumerations;
 mod equivalents;
+mod grammar;
 pub(crate) mod names;
 mod query;
 pub(crate) mod result;

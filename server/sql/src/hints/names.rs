@@ -1,5 +1,7 @@
 //! Remedies for unknown schemas, tables, columns and functions.
 
+use std::collections::BTreeSet;
+
 use datafusion::common::Column;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_proto::model::CLUSTER_PREFIX;
@@ -103,8 +105,8 @@ fn similar_table(view: &ReadContext, schema: &str, name: &str) -> Option<String>
     candidates.iter().find(|(name, _)| name == near).map(|(_, shown)| shown.clone())
 }
 
-/// The remedy for an unknown column.
-pub(crate) fn column(field: &Column, valid: &[Column]) -> String {
+/// The remedy for an unknown column. `may_be_string` means that it stands where a value usually does.
+pub(crate) fn column(field: &Column, valid: &[Column], may_be_string: bool) -> String {
     let name = field.name.as_str();
     let find = |name: &str| valid.iter().find(|column| column.name == name);
     if let Some(column) = find(name) {
@@ -141,22 +143,36 @@ pub(crate) fn column(field: &Column, valid: &[Column]) -> String {
     if !remedy.is_empty() {
         return remedy.to_owned();
     }
-    if let Some(own) = equivalents::find(COLUMNS, name).find(|own| find(own).is_some()) {
-        return format!("did you mean {own}? SHOW FULL COLUMNS gives its type and unit");
+    let mut columns = match (similar_column(name, valid), may_be_string) {
+        (Some(similar), false) => return similar,
+        (Some(similar), true) => return format!("{similar} (if it is a string, put it in single quotes)"),
+        (None, true) => return format!("write a string in single quotes, or {}", available_columns(valid)),
+        (None, false) => available_columns(valid),
+    };
+    if let Some(key) = find("key").or_else(|| find("name")).filter(|_| find("value").is_some()) {
+        columns.push_str(&format!("; if it is a setting or counter, select it with WHERE `{}` = '…'", key.name));
     }
-    if let Some(near) = suggest::nearest(name, valid.iter().map(|column| column.name.as_str())) {
-        return format!("did you mean {near}?");
-    }
-    let mut columns = available_columns(valid);
     if find("labels").is_some() {
         columns.push_str("; read a label with labels ->> '$.name'");
     } else if find("node_id").is_some() {
-        columns.push_str("; for a node's label, join nodes and read labels ->> '$.name'");
+        columns.push_str("; if it is a node's label, join nodes and read labels ->> '$.name'");
     }
-    match find("key").or_else(|| find("name")).filter(|_| find("value").is_some()) {
-        Some(key) => format!("{columns}; select a setting or counter with WHERE `{}` = '…'", key.name),
-        None => columns,
+    columns
+}
+
+/// Suggests a synonym, a likely misspelling, or the columns that add one word to `name`.
+fn similar_column(name: &str, valid: &[Column]) -> Option<String> {
+    let names = || valid.iter().map(|column| column.name.as_str());
+    if let Some(own) = equivalents::find(COLUMNS, name).find(|own| names().any(|name| name == *own)) {
+        return Some(format!("did you mean {own}? SHOW FULL COLUMNS gives its type and unit"));
     }
+    if let Some(near) = suggest::nearest(name, names()) {
+        return Some(format!("did you mean {near}?"));
+    }
+    // Nearly every table has node_id and node_type, so they say nothing about the intent.
+    let extends = |own: &&str| own.split_once('_').is_some_and(|(first, rest)| first != "node" && rest == name);
+    let longer: BTreeSet<&str> = names().filter(extends).take(LISTED_COLUMNS_MAX).collect();
+    (!longer.is_empty()).then(|| format!("did you mean {}?", Vec::from_iter(longer).join(" or ")))
 }
 
 /// The built-in table that the columns belong to, if the query names it without the `cluster_` prefix.
@@ -175,7 +191,7 @@ fn available_columns(valid: &[Column]) -> String {
             names.push(&column.name);
         }
     }
-    format!("write a string in single quotes, or use one of the columns {}", names.join(", "))
+    format!("use one of the columns {}", names.join(", "))
 }
 
 /// What to use instead of another database's function, or of a table function in an expression.

@@ -5,6 +5,9 @@ use super::words::{Words, is_typo};
 /// Patterns at the position of an error, and their remedies. The first match applies.
 #[rustfmt::skip]
 const IDIOMS: &[(&str, &str)] = &[
+    ("EVERY", "to repeat a query in `unum sql`, start with the interval: WATCH EVERY 5s SELECT …"),
+    (", ,", "remove the extra comma"),
+    ("WHERE|AND|OR AND|OR", "remove the extra AND or OR"),
     ("SELECT TOP", "use LIMIT n at the end of the query"),
     ("_ AS OF _", AS_OF),
     ("ON|FOR|AT NODE|NODES|TYPE|CLUSTER", "a cluster_ table has the rows of all nodes: choose some with WHERE node_id = '…' or node_type = '…'"),
@@ -76,10 +79,16 @@ const KEYWORDS: [&str; 12] =
     ["SELECT", "FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "JOIN", "DISTINCT", "BETWEEN", "LIKE", "DESC"];
 
 pub(super) fn remedy(words: &Words<'_>) -> String {
-    if let Some((_, remedy)) = IDIOMS.iter().find(|(pattern, _)| words.failed_in(pattern)) {
+    let at = words.failed_at;
+    if let Some(remedy) = rule_clause(words) {
+        return remedy.to_owned();
+    }
+    // The patterns for durations would match a valid interval that ends just before the error.
+    let follows_interval = at >= 3 && words.matches(at - 3, "INTERVAL <number> SECOND|MINUTE|HOUR|DAY");
+    let applies = |pattern: &str| words.failed_in(pattern) && !(follows_interval && words.matches(at - 2, pattern));
+    if let Some((_, remedy)) = IDIOMS.iter().find(|(pattern, _)| applies(pattern)) {
         return (*remedy).to_owned();
     }
-    let at = words.failed_at;
     // A misspelled keyword is often read as an alias, so parsing fails one word later.
     let mut suspects = [words.get(at), words.get(at.saturating_sub(1))].into_iter();
     if let Some(keyword) = suspects.find_map(|word| KEYWORDS.into_iter().find(|keyword| is_typo(word, keyword))) {
@@ -94,7 +103,8 @@ pub(super) fn remedy(words: &Words<'_>) -> String {
         "GROUP" | "ORDER" if words.get(at + 1) != "BY" => {
             "write GROUP BY or ORDER BY, or put a reserved name in backticks"
         }
-        "," if count("WHERE") > 0 => "combine conditions with AND or OR, and list values with IN (a, b)",
+        "EXPLAIN" | "WATCH" => "move it before SELECT, or end the previous statement with a semicolon",
+        "," if words.has_passed("WHERE") => "combine conditions with AND or OR, and list values with IN (a, b)",
         "JOIN" if words.get(at.saturating_sub(1)) == "OUTER" => "write LEFT JOIN or RIGHT JOIN",
         "|" => "pipes work only in the operating system's shell, as in unum sql -e 'SQL' | grep",
         "UNION" | "EXCEPT" | "INTERSECT" => "move ORDER BY and LIMIT to the end, or put each SELECT in parentheses",
@@ -102,6 +112,7 @@ pub(super) fn remedy(words: &Words<'_>) -> String {
         "FROM" | "JOIN" | "WHERE" | "GROUP" | "HAVING" | "ORDER" | "LIMIT" | "BY" | "AND" => {
             "write each clause once, in the order SELECT, FROM, JOIN, WHERE, GROUP BY, HAVING, ORDER BY, LIMIT"
         }
+        "-" | "." | "/" if words.get(at.saturating_sub(2)) == "AS" => "put an alias with punctuation in backticks",
         _ if words.get(at.saturating_sub(2)) == "AS" => {
             "add a comma before it, or put an alias of several words in backticks"
         }
@@ -111,6 +122,16 @@ pub(super) fn remedy(words: &Words<'_>) -> String {
         _ => "look for a missing comma, operator or quote before it (Unum uses MySQL's syntax, see docs/SQL.md)",
     }
     .to_owned()
+}
+
+/// The remedy for a clause of `CREATE RULE` that follows the rule's query.
+fn rule_clause(words: &Words<'_>) -> Option<&'static str> {
+    let is_rule = words.matches(0, "CREATE RULE") || words.matches(0, "CREATE OR REPLACE RULE");
+    let clauses = ["FOR|EVERY", "HINT <string>", "SEVERITY INFO|WARNING|CRITICAL"];
+    (is_rule && clauses.iter().any(|clause| words.failed_in(clause))).then_some(
+        "the query must come last: move the rule's clauses before AS, as in CREATE RULE r SEVERITY WARNING FOR '5m' \
+         HINT 'text' AS SELECT …",
+    )
 }
 
 /// The syntax of the innermost clause or expression that is still open where parsing failed.

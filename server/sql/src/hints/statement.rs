@@ -4,7 +4,7 @@ use sqlparser::tokenizer::TokenWithSpan;
 
 use super::subjects::{self, FINDINGS, SILENCE};
 use super::words::{Words, is_typo};
-use super::{IF_FOR_DATABASE, names, query};
+use super::{IF_FOR_DATABASE, grammar, names, query};
 use crate::statement::heads::{self, HEADS};
 use crate::{Error, Named};
 
@@ -30,6 +30,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("SET NOCOUNT|LINESIZE|PAGESIZE|SERVEROUTPUT|TIMING", SHELL),
     ("SPOOL|TEE|PAGER|STATUS", SHELL),
     ("DELIMITER|GO", "omit it, and end each statement with a semicolon"),
+    ("QUIT|EXIT", "omit it, or end a script early with \\q"),
     ("CONNECT", "choose a database with WHERE node_id = '…', or a cluster with `unum sql --endpoints`"),
     ("SHOW PARAMETER", "use SHOW CONFIG LIKE '%name%'"),
     ("SET STATEMENT_TIMEOUT", "use SET max_execution_time = milliseconds, or SET CONFIG for a database's setting"),
@@ -94,6 +95,9 @@ const CLAUSES: &[(&str, &str, &str)] = &[
     ("SET CONFIG", "TO _", "write = instead of TO"),
     ("SET CONFIG", "= _ ,|*|+|/|-|.|:|% _", QUOTE_VALUE),
     ("SET CONFIG", "= <number> KB|MB|GB|MS|S|MIN|SECONDS|MINUTES", QUOTE_VALUE),
+    ("RESET CONFIG _ /|-", "_", "put the node in single quotes, as in RESET CONFIG 'postgres/db-1' work_mem"),
+    ("CREATE RULE IF", "NOT EXISTS", "omit IF NOT EXISTS; to overwrite a rule, use CREATE OR REPLACE RULE"),
+    ("ALTER RULE ENABLE|DISABLE", "_", "put the name first, as in ALTER RULE r DISABLE"),
     ("ALTER RULE", "DISABLE FOR|ON|UNTIL|WHERE", SILENCE),
     ("PURGE HISTORY", "BEFORE|OLDER|WHERE|UNTIL", RETENTION),
     ("CREATE|ALTER USER|ROLE", "LOGIN|NOLOGIN|SUPERUSER|ACCOUNT", ACCOUNTS),
@@ -106,9 +110,10 @@ const CLAUSES: &[(&str, &str, &str)] = &[
     ("GRANT|REVOKE", "ALL TABLES", "write ON * for all tables"),
     ("GRANT|REVOKE", "ON _ . *", "grants cover Unum's tables, not monitored databases or schemas: write ON cluster_t, which includes history.t, or ON * for all"),
     ("GRANT", "WITH GRANT|ADMIN", "omit the clause, and grant USER_ADMIN to users who manage accounts"),
-    ("ROLLBACK|CANCEL|PAUSE|RESUME CHANGE", "CHANGE", "add the change's ID, as in CHANGE 42; SELECT * FROM config_changes lists them"),
+    ("ROLLBACK|CANCEL|PAUSE|RESUME CHANGE", "CHANGE", "write the change's ID directly after CHANGE, as in CHANGE 42; SELECT * FROM config_changes lists them"),
     ("ACKNOWLEDGE FINDING", "FINDING", "add one finding's ID; SELECT * FROM inspection.findings lists them"),
     ("SHOW CONFIG|VARIABLES|GLOBAL|STATUS|PROCESSLIST|FULL", "ON|FOR", "for one database, read cluster_config, cluster_status or cluster_processlist with WHERE node_id = '…'"),
+    ("SHOW", "LIMIT|ORDER", "SHOW cannot sort or limit: use SELECT on a table such as cluster_config, cluster_processlist or information_schema.tables"),
 ];
 
 /// How inputs that are not SQL start, and their remedies.
@@ -167,7 +172,8 @@ fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
         _ if words.matches(0, "SET CONFIG _ ,") => BY_CONDITION.to_owned(),
         Some((_, count)) => misspelled(&words).unwrap_or_else(|| {
             let usage = usage(&words.all[..count].join(" "));
-            subject().map(|subject| format!("{subject}; {usage}")).unwrap_or(usage)
+            let cause = subject().or_else(|| grammar::diagnose(&words, count, &usage));
+            cause.map(|cause| format!("{cause}; {usage}")).unwrap_or(usage)
         }),
         None => return Some(unknown_statement(message, &words)),
     };
@@ -185,6 +191,7 @@ fn may_be_invented(words: &Words<'_>, tokens: &[TokenWithSpan]) -> bool {
         count == 1
             && words.matches(0, "SET|UPDATE|ROLLBACK|COMMIT|KILL|EXPLAIN|DESC|DESCRIBE")
             && !words.matches(1, "SESSION|CLUSTER_CONFIG")
+            && !(words.matches(0, "DESC|DESCRIBE") && words.get(1).starts_with("CLUSTER_"))
     })
 }
 

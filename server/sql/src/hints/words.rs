@@ -10,7 +10,7 @@ const WORD_CHARS_MAX: usize = 64;
 pub(super) struct Words<'a> {
     pub all: Vec<String>,
     /// The token of each word.
-    tokens: Vec<&'a Token>,
+    tokens: Vec<&'a TokenWithSpan>,
     /// The index of the word at which parsing failed, or the number of words.
     pub failed_at: usize,
 }
@@ -22,7 +22,7 @@ impl<'a> Words<'a> {
             Some((line.parse::<u64>().ok()?, column.parse::<u64>().ok()?))
         });
         let mut words = Self { all: Vec::new(), tokens: Vec::new(), failed_at: 0 };
-        for TokenWithSpan { token, span } in tokens {
+        for spanned @ TokenWithSpan { token, span } in tokens {
             words.all.push(match token {
                 Token::Whitespace(_) | Token::SemiColon | Token::EOF => continue,
                 Token::Word(word) if word.quote_style.is_some() => "<name>".to_owned(),
@@ -33,7 +33,7 @@ impl<'a> Words<'a> {
                     _ => "<string>".to_owned(),
                 },
             });
-            words.tokens.push(token);
+            words.tokens.push(spanned);
             words.failed_at += usize::from(position.is_none_or(|at| (span.start.line, span.start.column) < at));
         }
         words
@@ -46,21 +46,31 @@ impl<'a> Words<'a> {
 
     /// The string literal at `index`. It can be a secret, so do not show it.
     pub(super) fn string(&self, index: usize) -> Option<&str> {
-        match self.tokens.get(index)? {
+        match &self.tokens.get(index)?.token {
             Token::SingleQuotedString(text) | Token::DoubleQuotedString(text) => Some(text),
             _ => None,
         }
     }
 
     pub(super) fn integer(&self, index: usize) -> Option<u64> {
-        match self.tokens.get(index)? {
+        match &self.tokens.get(index)?.token {
             Token::Number(digits, _) => digits.parse().ok(),
             _ => None,
         }
     }
 
     pub(super) fn is_double_quoted(&self, index: usize) -> bool {
-        matches!(self.tokens.get(index), Some(Token::DoubleQuotedString(_)))
+        matches!(self.tokens.get(index).map(|word| &word.token), Some(Token::DoubleQuotedString(_)))
+    }
+
+    /// Whether the word at `index` follows the previous one without whitespace.
+    pub(super) fn is_attached(&self, index: usize) -> bool {
+        index > 0 && self.tokens.get(index).is_some_and(|word| word.span.start == self.tokens[index - 1].span.end)
+    }
+
+    /// Whether `pattern` starts before the word at which parsing failed.
+    pub(super) fn has_passed(&self, pattern: &str) -> bool {
+        (0..self.failed_at).any(|index| self.matches(index, pattern))
     }
 
     /// Whether `pattern` starts at `index`. Its words are separated by spaces and alternatives by `|`. `_` is any word.

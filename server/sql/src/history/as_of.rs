@@ -12,13 +12,13 @@ use unum_catalog::history::Sample;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Provenance, Record, RecordKey, Snapshot, State};
 use unum_history::{Reservation, ScanRequest, Store};
-use unum_proto::model::TableName;
+use unum_proto::model::{CLUSTER_PREFIX, TableName};
 
 use super::files;
 use super::samples::{self, Point};
 use crate::exec::shared_memory::Account;
 use crate::mysql::warnings;
-use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
+use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 use crate::tables::past::Past;
 use crate::tables::read_context::{ReadContext, Reads};
 use crate::tables::unum::nodes;
@@ -67,10 +67,23 @@ impl Needed {
 }
 
 fn not_sampled(schema: &str, name: &str) -> Error {
-    Error::Invalid(format!(
-        "table {schema}.{name} does not support AS OF, because samples have only pushed tables and nodes; remove the \
-         clause"
-    ))
+    let bare = cluster_table(name).unwrap_or(name);
+    let why = if schema == HISTORY {
+        let prefix = if bare == nodes::TABLE.name { "" } else { CLUSTER_PREFIX };
+        format!(
+            "it has the rows of all samples; for one time, use {DEFAULT_SCHEMA}.{prefix}{bare} AS OF …, and for a \
+             period, replace the clause with a condition on sampled_at"
+        )
+    } else {
+        let remedy = match bare {
+            "findings" => "replace the clause with a condition on started_at and resolved_at",
+            AUDIT_TABLE => "replace the clause with a condition on time",
+            "config_drift" | "config_history" => "for past settings, use cluster_config AS OF …",
+            _ => "remove the clause to read its current rows",
+        };
+        format!("it is not sampled; {remedy}")
+    };
+    Error::Invalid(format!("table {schema}.{name} does not support AS OF, because {why}"))
 }
 
 /// The sample that an `AS OF` clause selects.

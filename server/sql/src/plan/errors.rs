@@ -8,11 +8,15 @@ use std::ops::ControlFlow;
 use datafusion::common::{Column, SchemaError};
 use datafusion::error::DataFusionError;
 use datafusion::execution::SessionState;
-use sqlparser::ast::{Expr, Ident, Query, SelectItem, Statement as Ast, Visit, Visitor};
+use sqlparser::ast::{
+    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Query, SelectItem, Statement as Ast, Visit, Visitor,
+    visit_expressions,
+};
 use sqlparser::tokenizer::Location;
 
 use crate::error_messages::{RENAMED, SORT_KEY_NOT_SELECTED, ungrouped};
 use crate::mysql::call_rewrites;
+use crate::mysql::operator::Operator;
 use crate::syntax::dialect::INTERVAL;
 use crate::{Error, ErrorKind, Named, hints, suggest};
 
@@ -100,13 +104,43 @@ fn is_alias(statement: &Ast, name: &str) -> bool {
     statement.visit(&mut Aliases(name)).is_break()
 }
 
+/// Whether `name` follows another operand, like the unquoted strings in `state = idle` and `id = db-1`.
+fn is_later_operand(statement: &Ast, name: &str) -> bool {
+    let is_name = |expr: &Expr| match expr {
+        Expr::Identifier(ident) => ident.value.eq_ignore_ascii_case(name),
+        Expr::CompoundIdentifier(parts) => parts.last().is_some_and(|ident| ident.value.eq_ignore_ascii_case(name)),
+        _ => false,
+    };
+    let is_chain =
+        |expr: &Expr| matches!(expr, Expr::Function(call) if call.name.to_string().contains(Operator::Chain.name()));
+    let found = visit_expressions(statement, |expr| {
+        match operands(expr).skip(1).any(|later| is_name(later) || (is_chain(expr) && operands(later).any(is_name))) {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        }
+    });
+    found.is_break()
+}
+
+/// The arguments of a call, except literals. Operators have been rewritten to calls.
+fn operands(expr: &Expr) -> impl Iterator<Item = &Expr> {
+    let arguments = match expr {
+        Expr::Function(call) if let FunctionArguments::List(list) = &call.args => list.args.as_slice(),
+        _ => &[],
+    };
+    arguments.iter().filter_map(|argument| match argument {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) if !matches!(expr, Expr::Value(_)) => Some(expr),
+        _ => None,
+    })
+}
+
 fn no_column(field: &Column, valid: &[Column], statement: &Ast) -> Error {
     let place = place_of(statement, &field.name);
     let is_generated = |column: &Column| column.name.starts_with('#') || column.name.contains(RENAMED);
     let valid: Vec<Column> = valid.iter().filter(|column| !is_generated(column)).cloned().collect();
     let remedy = match field.relation.is_none() && is_alias(statement, &field.name) {
         true => "an alias is not visible here: repeat its expression, or filter with HAVING".to_owned(),
-        false => hints::names::column(field, &valid),
+        false => hints::names::column(field, &valid, is_later_operand(statement, &field.name)),
     };
     let what = format!("unknown column {}{place}; {remedy}", field.flat_name().replace(RENAMED, ""));
     Error::Unknown(Named::Column, what)

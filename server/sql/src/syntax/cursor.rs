@@ -44,6 +44,11 @@ impl Cursor<'_> {
         self.0.peek_token_ref()
     }
 
+    /// The token after the next one.
+    pub(crate) fn peek_second(&self) -> &TokenWithSpan {
+        self.0.peek_nth_token_ref(1)
+    }
+
     /// The most recently consumed token.
     pub(crate) fn last(&self) -> &TokenWithSpan {
         self.0.get_current_token()

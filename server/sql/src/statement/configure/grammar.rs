@@ -14,6 +14,7 @@ use super::change::{Canary, ConfigOperation, NodeSelector, Options, RolloutClaus
 use crate::Error;
 use crate::mysql::{expr, rewrite, warnings};
 use crate::statement::change_key;
+use crate::statement::history::object_name;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
 
@@ -50,6 +51,7 @@ impl<'a> ConfigureParser<'a> {
     }
 
     pub(super) fn set(&mut self) -> Result<ConfigOperation, Error> {
+        self.reject_option("ALL, a node type, or a quoted node ID")?;
         let chosen = match self.cursor.peek().token.clone() {
             Token::SingleQuotedString(name) | Token::DoubleQuotedString(name) => NodeSelector::Node(name),
             Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("all") => {
@@ -88,8 +90,20 @@ impl<'a> ConfigureParser<'a> {
         }
     }
 
+    /// Rejects an option that precedes the settings, because its words would be joined into a key.
+    fn reject_option(&self, expected: &str) -> Result<(), Error> {
+        let second = self.cursor.peek_second();
+        let is_option = match self.cursor.peek().to_string().to_uppercase().as_str() {
+            "DRY" => second.to_string().eq_ignore_ascii_case("RUN"),
+            "CANARY" | "ROLLOUT" | "WAIT" => second.to_string().starts_with(|c: char| c.is_ascii_digit()),
+            _ => false,
+        };
+        if is_option { self.cursor.expected(expected) } else { Ok(()) }
+    }
+
     /// Parses a key and the following `=`. The key may be quoted or bare, as in `raftstore.sync-log`.
     fn key(&mut self) -> Result<String, Error> {
+        self.reject_option("a config key, such as log.level")?;
         let mut key = String::new();
         loop {
             match &self.cursor.peek().token {
@@ -290,10 +304,7 @@ impl<'a> ConfigureParser<'a> {
     }
 
     fn rule(&mut self) -> Result<String, Error> {
-        let Token::Word(word) = &self.cursor.peek().token else { return self.cursor.expected("a rule name") };
-        let name = word.value.to_lowercase();
-        self.cursor.skip(1);
-        Ok(name)
+        object_name(&mut self.cursor, "a rule name")
     }
 
     /// Parses the optional duration after WAIT, which defaults to `WAIT_MAX`.
