@@ -64,6 +64,13 @@ impl Host {
         self.rejects(&format!("bare@{address}"), "wrong", "pass --admin USER")?;
         let remedy = "pass an administrator's account";
         self.rejects(&format!("{node_type}://unused@{address} --admin bare"), PASSWORD, remedy)?;
+        let link = self.state.path().join("link");
+        std::fs::hard_link(self.state.path().join("agent.toml"), &link)?;
+        self.rejects(&format!("{node_type}://{address} --admin {admin}"), "", "use symbolic links")?;
+        std::fs::remove_file(link)?;
+        for entry in self.state.path().read_dir()? {
+            assert_eq!(entry?.file_name(), "agent.toml", "failures leave no password file");
+        }
         assert_eq!(self.succeeds("database list", "")?, "");
         let add = format!("database add bare@{address} --id script --allow-kill");
         let script = self.succeeds(&add, PASSWORD)?;
@@ -74,6 +81,7 @@ impl Host {
         ensure!(ran.status.success() && ran.stderr.is_empty(), "{script}{ran:?}");
         assert_eq!(self.succeeds(&add, "")?, "", "after {script}");
         self.rejects(&format!("{node_type}://other@{address}"), "", "already monitors this server")?;
+        self.rejects(&format!("{node_type}://bare@{address}/2 --id second"), "", "nothing to add")?;
 
         let state = self.state.path().to_str().unwrap();
         let arguments = ["agent", "--state-dir", state, "--endpoints", &self.cluster.member(1).addr].map(str::to_owned);
@@ -92,6 +100,9 @@ impl Host {
         let add = format!("database add {node_type}://{address} --id admin --admin {admin}");
         assert_eq!(self.succeeds(&add, "hush'\\\"new")?, "");
         is_complete("admin").await?;
+        for target in ["admin", &format!("{node_type}://unum@{address}")] {
+            self.rejects(&format!("{target} --allow-kill"), "", "set allow_kill = true")?;
+        }
         for entry in std::fs::read_dir(state)? {
             let path = entry?.path();
             let is_private = path.metadata()?.mode() & 0o077 == 0 && path.extension().unwrap() == "password";
@@ -164,6 +175,9 @@ async fn adding_valkey_requires_one_setup_script_and_the_created_user_survives_a
     database.query(&format!("ACL SETUSER bare on >{PASSWORD}"))?;
     let host = Host::start().await?;
     host.rejects(&format!("redis://127.0.0.1:{}", database.port), PASSWORD, "redis://unum@")?;
+    for password in ["", "hush"] {
+        host.rejects(&format!("redis://hush@127.0.0.1:{}", database.port), password, "if it is the password")?;
+    }
     host.adds(&database, "redis", "default", &["cluster_config WHERE `key` = 'maxmemory'"]).await?;
     database.kill()?;
     database.serve(&[]).await?;

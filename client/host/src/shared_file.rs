@@ -2,7 +2,8 @@
 //!
 //! To avoid reading a partial write, the file must be unchanged across two checks separated by a pause. It is replaced
 //! atomically, and only if it has not changed since it was read. Mode, owner, extended attributes and ACLs are
-//! preserved. All I/O runs in a helper subprocess.
+//! preserved. So is the group, unless that is not permitted and has no effect on access.
+//! All I/O runs in a helper subprocess.
 
 use std::fs::Metadata;
 use std::io::{Read, Write};
@@ -226,7 +227,6 @@ pub fn look(path: &Path, bytes_max: u64) -> Result<Contents, String> {
 
 /// Replaces the file atomically and durably, unless it differs from `before`.
 pub fn replace(path: &Path, before: &Contents, bytes: &[u8]) -> Result<Stamp, String> {
-    let failed = |e: std::io::Error| format!("the file cannot be written: {}", io_error::explain(&e));
     // Replace a symlink's target, not the link.
     let path = path.canonicalize().map_err(|e| unreadable(path, &e))?;
     let is_same = || -> Result<(), String> {
@@ -236,15 +236,31 @@ pub fn replace(path: &Path, before: &Contents, bytes: &[u8]) -> Result<Stamp, St
     is_same()?;
     std::thread::sleep(STILL_PAUSE);
     let directory = path.parent().unwrap_or(Path::new("/"));
-    let metadata = std::fs::metadata(&path).map_err(|e| unreadable(&path, &e))?;
-    let new = tempfile::Builder::new().prefix(".unum-").tempfile_in(directory).map_err(failed)?;
-    let prepared = new.as_file().write_all(bytes).and_then(|()| copy_metadata(&new, &path, &metadata));
-    prepared.and_then(|()| new.as_file().sync_all()).map_err(failed)?;
+    let new = replacement(&path, bytes).map_err(unwritable)?;
     // Check again just before the rename, to avoid overwriting a concurrent edit.
     is_same()?;
-    let file = new.persist(&path).map_err(|e| failed(e.error))?;
-    std::fs::File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed)?;
+    let file = new.persist(&path).map_err(|e| unwritable(e.error))?;
+    std::fs::File::open(directory).and_then(|directory| directory.sync_all()).map_err(unwritable)?;
     file.metadata().map(|metadata| stamp_of(&metadata)).map_err(|e| unreadable(&path, &e))
+}
+
+/// Fails if [`replace`] could not create the file's replacement. Leaves the file unchanged.
+pub fn check_replaceable(path: &Path) -> Result<(), String> {
+    path.canonicalize().and_then(|path| replacement(&path, &[])).map(drop).map_err(unwritable)
+}
+
+fn replacement(path: &Path, bytes: &[u8]) -> std::io::Result<tempfile::NamedTempFile> {
+    let new = tempfile::Builder::new().prefix(".unum-").tempfile_in(path.parent().unwrap_or(Path::new("/")))?;
+    new.as_file().write_all(bytes)?;
+    copy_metadata(&new, path, &std::fs::metadata(path)?)?;
+    new.as_file().sync_all()?;
+    Ok(new)
+}
+
+fn unwritable(error: std::io::Error) -> String {
+    let is_denied = error.kind() == std::io::ErrorKind::PermissionDenied;
+    let scope = if is_denied { ". Replacing it needs write access to its directory" } else { "" };
+    format!("the file cannot be written: {}{scope}", io_error::explain(&error))
 }
 
 fn changed() -> String {
@@ -258,15 +274,44 @@ fn copy_metadata(new: &tempfile::NamedTempFile, old: &Path, metadata: &Metadata)
     if metadata.nlink() > 1 {
         let names = metadata.nlink();
         return Err(std::io::Error::other(format!(
-            "it has {names} hard links, and replacing it would leave the other links with the old contents"
+            "it has {names} hard links, and replacing it would leave the other links with the old contents; \
+             use symbolic links instead, or edit the file manually"
         )));
     }
     let own = new.as_file().metadata()?;
-    if (own.uid(), own.gid()) != (metadata.uid(), metadata.gid()) {
-        std::os::unix::fs::fchown(new.as_file(), Some(metadata.uid()), Some(metadata.gid()))?;
+    let (uid, gid) = (metadata.uid(), metadata.gid());
+    if (own.uid(), own.gid()) != (uid, gid)
+        && let Err(error) = std::os::unix::fs::fchown(new.as_file(), Some(uid), Some(gid))
+    {
+        if own.uid() != uid {
+            return Err(std::io::Error::other(format!(
+                "cannot preserve its owner, user {uid}: {error}; make the change as that user"
+            )));
+        }
+        if group_affects_access(old, metadata.mode()) {
+            return Err(std::io::Error::other(format!(
+                "cannot preserve its group {gid}: {error}; edit the file manually, or if only its owner needs access, \
+                 run `chmod go= FILE && chgrp {} FILE` and retry",
+                own.gid()
+            )));
+        }
     }
     attributes(new, old)?;
     new.as_file().set_permissions(metadata.permissions())
+}
+
+/// Whether giving the file another group could change any user's access to it.
+#[cfg(target_os = "linux")]
+fn group_affects_access(path: &Path, mode: u32) -> bool {
+    use rustix::io::Errno;
+    let lacks = |acl| matches!(rustix::fs::getxattr(path, acl, &mut [0_u8; 0][..]), Err(Errno::NODATA | Errno::NOTSUP));
+    let is_setgid = mode & 0o2000 != 0;
+    (mode >> 3) & 0o7 != mode & 0o7 || is_setgid || !lacks("system.posix_acl_access") || !lacks("system.nfs4_acl")
+}
+
+#[cfg(all(unix, not(target_os = "linux")))]
+fn group_affects_access(_path: &Path, _mode: u32) -> bool {
+    true
 }
 
 #[cfg(not(unix))]
@@ -362,6 +407,15 @@ mod tests {
         assert!(why.contains("modified by another process"), "{why}");
         assert_eq!(std::fs::read(&path).unwrap(), b"new");
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1, "no temporary file remains");
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn group_may_change_only_if_it_has_the_same_access_as_others() {
+        let (_dir, path) = file("");
+        for (mode, expected) in [(0o600, false), (0o644, false), (0o640, true), (0o664, true), (0o604, true)] {
+            assert_eq!(group_affects_access(&path, mode), expected, "{mode:o}");
+        }
     }
 
     #[test]

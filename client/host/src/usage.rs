@@ -26,7 +26,7 @@ const FLAGS: &[(&str, &str, &str)] = &[
     ("password-file", "--config-file --defaults-file", "the URL selects the database; to let SET CONFIG write to the database's own file, set config_file in agent.toml"),
     ("password-file", PREVIEW_FLAGS, "there is no preview, and --admin changes the database at once. Without --admin, the command only prints the SQL that is needed, but starts monitoring if the login works"),
     ("password-file", "--cluster --replication-set", "to group databases, use --label NAME=VALUE"),
-    ("tls-ca", "--insecure --tls-skip-verify", "pass the server's CA with --tls-ca FILE, or choose a mode from docs/SOURCES.md#tls"),
+    ("tls-ca", "--insecure --tls-skip-verify", "pass the server's CA with --tls-ca FILE, or, to encrypt without verifying the server on a trusted network, end the quoted URL with ?sslmode=require&uselibpqcompat=true (PostgreSQL) or ?ssl-mode=REQUIRED (MySQL)"),
     ("check", "--url --dsn --database --postgres --mysql --redis", "to monitor a database, run `unum database add URL`; Unum's own address goes in --endpoints"),
     ("enroll", "--profile", "agents do not use profiles: pass --enroll TOKEN from `unum token create --host NAME`, or --endpoints and --certs"),
     ("no-header", "--header", "omit it, because a header is the default"),

@@ -285,7 +285,8 @@ async fn list(commands: &Commands, command: &str, timeout: Duration) -> Result<V
     if output.len() > LISTED_BYTES_MAX {
         return Err(to_error(format!("output exceeds {LISTED_BYTES_MAX} bytes; list fewer keys")));
     }
-    let text = String::from_utf8(output).map_err(|e| to_error(format!("output is not UTF-8: {e}")))?;
+    let text =
+        String::from_utf8(output).map_err(|e| to_error(format!("output is not UTF-8: {e}; pipe it through iconv")))?;
     let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
     // Report only the line number, because the line may contain a secret.
     lines.map(|(at, line)| parse(line.trim()).map_err(|e| to_error(format!("line {}: {e}", at + 1)))).collect()
@@ -313,8 +314,8 @@ fn parse(line: &str) -> Result<ConfigEntry, String> {
             line.split_once('=').ok_or("expected key=value or a JSON object; print only settings, one per line")?;
         return Ok(ConfigEntry::new(key.trim(), value.trim(), ConfigType::Text));
     }
-    let Listed { key, value, data_type, default_value, dynamic, secret, description } =
-        serde_json::from_str(line).map_err(|e| e.to_string())?;
+    let Listed { key, value, data_type, default_value, dynamic, secret, description } = serde_json::from_str(line)
+        .map_err(|e| format!(r#"{e}; print one setting per line, as key=value or {{"key": "NAME", "value": 1}}"#))?;
     let value = match value {
         serde_json::Value::Null => None,
         serde_json::Value::String(text) => Some(text),

@@ -14,6 +14,7 @@ use unum_proto::model::limits::NODE_NAME_CHARS_MAX;
 
 use super::manifest::NodeSpec;
 use super::source_entry::SourceEntry;
+use crate::setup::remedies;
 use crate::sources::context::{Options, Scope};
 use crate::sources::{Kind, MEMBERS_MAX, Member, SourceSpec, Tls, members};
 
@@ -193,7 +194,10 @@ impl Discovery {
             loop {
                 match known.refresh(&spec).await {
                     Ok(()) => drop(sender.send_replace(known.clone())),
-                    Err(why) => tracing::warn!(address = spec.address(), why, "cannot list the TiDB cluster's members"),
+                    Err(why) => {
+                        let why = remedies::for_source(&spec, why);
+                        tracing::warn!(address = spec.address(), why, "cannot list the TiDB cluster's members");
+                    }
                 }
                 tokio::time::sleep(spec.interval * LIST_INTERVALS).await;
             }

@@ -243,7 +243,8 @@ impl NodeSpec {
             let context = Context::new(spec, entry.options.clone());
             if context.is_requested(PLANS.name) && !(entry.options.plans && wanted.has(PLANS.name)) {
                 return Err(to_error(
-                    "plans require a mysql or postgres source with both plans = true and the table statement_plans"
+                    "plans require a mysql or postgres source with both plans = true and the table statement_plans; \
+                     set both (omitting tables selects all), or remove both"
                         .into(),
                 ));
             }
@@ -254,7 +255,9 @@ impl NodeSpec {
             let wanted = wanted.without(|table| is_out_of_scope(entry.options.scope, table));
             if entry.allow_kill && !entry.has_sessions() {
                 return Err(to_error(
-                    "allow_kill requires a mysql, postgres or redis source that publishes the processlist table".into(),
+                    "allow_kill requires a mysql, postgres or redis source that publishes the processlist table; \
+                     remove allow_kill, or for such a source, add processlist to tables"
+                        .into(),
                 ));
             }
             // Sources share the `config` table. Every other table belongs to one source.
@@ -310,7 +313,9 @@ fn validate_discovery(node: &NodeSpec) -> Result<(), &'static str> {
         return Err("scope applies only to a TiDB source of kind mysql; remove it");
     }
     match node.sources.as_slice() {
-        _ if !node.discover && node.status_tls != Tls::default() => Err("status_tls requires discover = true"),
+        _ if !node.discover && node.status_tls != Tls::default() => {
+            Err("status_tls requires discover = true; remove it, and for a source's own connection, set its tls")
+        }
         _ if !node.discover => Ok(()),
         [SourceEntry { spec, options, .. }] if spec.kind == Kind::Mysql => {
             let has_file = [&spec.slow_log, &spec.config_file, &options.error_log].iter().any(|path| path.is_some());
@@ -321,7 +326,8 @@ fn validate_discovery(node: &NodeSpec) -> Result<(), &'static str> {
             }
             Ok(())
         }
-        _ => Err("discover requires exactly one source, of kind mysql, with the address of a TiDB server"),
+        _ => Err("discover requires exactly one source, of kind mysql, with the address of a TiDB server; for other \
+             databases, remove discover and give each server its own [[node]]; for TiDB, keep only that source"),
     }
 }
 
@@ -391,6 +397,7 @@ mod tests {
             ("[node]\ntype = 'db'\nid = 'a'".to_owned(), "write [[node]]"),
             (node("").replace('\n', "\r"), "line endings"),
             ("endpoints = 'a:1'".to_owned(), "write a list"),
+            (node("discover = true\nsource = [{ kind = 'postgres' }]"), "remove discover"),
             (node("interval = 10"), "interval = \"10s\""),
             (node("ttl = '10'"), "ttl = \"10s\""),
             (node("[[source]]\nkind = 'mysql'"), "write [[node.source]]"),

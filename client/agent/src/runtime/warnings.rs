@@ -105,13 +105,19 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
     ignored.chain(others).collect()
 }
 
-/// Warnings about settings that select data, if a reading has none of it and does not say why.
+/// Warnings about settings that had no effect on a successful reading, if it does not say why.
 pub(super) fn of_reading(spec: &SourceSpec, options: &Options, reading: &Reading) -> Vec<String> {
     let is_empty = |name: &str| {
         !reading.lacks(name)
             && reading.tables.iter().any(|table| table.schema.name.as_str() == name && table.rows.is_empty())
     };
+    let url = spec.url.as_ref().and_then(|url| url::Url::parse(url).ok());
+    let has_only_user = url.is_some_and(|url| !url.username().is_empty() && url.password().is_none());
     applicable([
+        (
+            spec.kind == Redis && has_only_user && spec.password.is_none(),
+            "without a password, the url's user is ignored; set password = { file = \"PATH\" }, or remove the user",
+        ),
         (
             options.error_log.is_some() && is_empty("database_log"),
             "error_log has no entries to publish; check that it is the file to which the server now logs errors",

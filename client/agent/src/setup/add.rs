@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use base64::Engine;
@@ -11,6 +12,7 @@ use toml_edit::{InlineTable, Value};
 use unum_host::Program;
 use unum_proto::model::HostName;
 use unum_sdk::{Error, NodeKey, NodeName};
+use url::Url;
 
 use super::edit::{AgentFile, name};
 use super::target::{REDIS_DEFAULT_USER, Target, sanitize};
@@ -24,6 +26,8 @@ use crate::sources::{Kind, Missing, Secret, SourceSpec, accounts};
 
 const PASSWORD_VARIABLE: &str = "UNUM_DB_PASSWORD";
 const ADMIN_PASSWORD_VARIABLE: &str = "UNUM_ADMIN_PASSWORD";
+
+const ALLOW_KILL: &str = "allow_kill = true below its [[node.source]]";
 
 /// Paths that name an open file of the current process, as the shell's `<(command)` does.
 const DESCRIPTOR_PATHS: [&str; 3] = ["/dev/fd", "/dev/stdin", "/proc/self"];
@@ -89,12 +93,37 @@ struct Addition<'a> {
     target: Target,
     environment: &'a Environment<'a>,
     has_created_account: AtomicBool,
+    /// Where the password was read, if that overrides the prompt and the variable.
+    configured_password: OnceLock<Secret>,
 }
 
 /// Adds a database. For one that the file already has, repeats the checks and grants.
 pub async fn add(args: AddArgs, environment: &Environment<'_>) -> Result<(), Error> {
+    let file = environment.file;
+    if let Some(node) = file.read()?.nodes.iter().find(|node| node.id == args.url || name(node) == args.url) {
+        let advice = how_to_change(file, if args.allow_kill { ALLOW_KILL } else { "its options" });
+        return Err(Error::Refused(format!("{} is an existing node, not a database URL; {advice}", name(node))));
+    }
     let target = Target::resolve(&args.url, args.admin.is_some()).await?;
-    Addition { args, target, environment, has_created_account: AtomicBool::new(false) }.run().await
+    let (has_created_account, configured_password) = Default::default();
+    Addition { args, target, environment, has_created_account, configured_password }.run().await
+}
+
+fn how_to_change(file: &AgentFile, keys: &str) -> String {
+    format!("to change it, edit {} and set {keys}. {}", file.path().display(), how_to_check(file))
+}
+
+fn how_to_check(file: &AgentFile) -> String {
+    format!(
+        "To list missing privileges, run as the agent's user: unum agent --config {} --check",
+        file.path().display()
+    )
+}
+
+/// The database in a source's URL, unless it is the default.
+fn named_database(spec: &SourceSpec) -> Option<String> {
+    let url = Url::parse(spec.url.as_ref()?).ok()?;
+    (!matches!(url.path(), "" | "/" | "/postgres")).then(|| url.path().to_owned())
 }
 
 fn variable(name: &str) -> Result<Option<String>, Error> {
@@ -106,7 +135,10 @@ fn variable(name: &str) -> Result<Option<String>, Error> {
 }
 
 fn entry_without_password() -> Error {
-    Error::Refused("this database was added without a password; run `unum database remove ID`, and add it again".into())
+    Error::Refused(format!(
+        "this database was added without a password; omit {PASSWORD_VARIABLE} and --admin, or to give it a password, \
+         run `unum database remove ID`, and add it again"
+    ))
 }
 
 fn path_value(path: &Path) -> Result<Value, Error> {
@@ -126,8 +158,8 @@ impl Addition<'_> {
             )));
         }
         let id = self.id()?;
-        let requested = self.section(&self.node_type(""), &id, self.args.password_file.as_deref())?;
-        let requested = File::parse(requested.as_bytes()).map_err(Error::Refused)?.nodes.remove(0);
+        let section = self.section(&self.node_type(""), &id, self.args.password_file.as_deref())?;
+        let requested = File::parse(section.as_bytes()).map_err(Error::Refused)?.nodes.remove(0);
         if let Some(why) = identity_warnings(&requested.node_type, None).next() {
             return Err(Error::Refused(why.into()));
         }
@@ -144,8 +176,11 @@ impl Addition<'_> {
         let existing = self.existing(&requested)?;
         let mut node = existing.clone().unwrap_or(requested);
         (self.environment.authorize)(&node.key().map_err(Error::Refused)?)?;
-        // Find out about an unwritable directory before the database is changed.
+        // Find out about an unwritable file before the database is changed.
         file.create()?;
+        if existing.is_none() {
+            file.check_append(&section)?;
+        }
 
         let source = &mut node.sources[0];
         let own_file = file.directory().join(self.password_name());
@@ -155,10 +190,13 @@ impl Addition<'_> {
             note(&format!("warning: the configured password overrides {PASSWORD_VARIABLE}; unset the variable"))?;
         }
         let mut password = match (external, variable(PASSWORD_VARIABLE)?) {
-            (Some(secret), _) => Some(self.explained(&source.spec, secret.now().await).await?),
+            (Some(secret), _) => {
+                let secret = self.configured_password.get_or_init(|| secret).clone();
+                Some(self.explained(&source.spec, secret.now().await).await?)
+            }
             (None, None) if may_save && own_file.exists() => {
                 note(&format!("Using the password in {}; {PASSWORD_VARIABLE} overrides it.", own_file.display()))?;
-                Some(Secret::File(own_file.clone()).now().await.map_err(Error::Refused)?)
+                Some(self.explained(&source.spec, Secret::File(own_file.clone()).now().await).await?)
             }
             (None, Some(_)) if !may_save => return Err(entry_without_password()),
             (None, password) => password,
@@ -168,9 +206,14 @@ impl Addition<'_> {
             None => None,
         };
         if password.is_none() && may_save {
-            password = (self.environment.prompt)(&self.target.user)?;
+            password = (self.environment.prompt)(self.target.shown_user())?;
         }
-        source.spec = self.login(&source.spec, &self.target.user, password.as_deref())?;
+        source.spec = self.login(&source.spec, &self.target.user, password.as_deref()).ok_or_else(|| {
+            Error::Refused(match self.target.user_may_be_password() {
+                true => format!("no password was given; set {PASSWORD_VARIABLE}. {}", remedies::PASSWORD_AS_USER),
+                false => format!("the user {} needs a password; set {PASSWORD_VARIABLE}", self.target.user),
+            })
+        })?;
         let script = self.grant(&source.spec, &source.options, source.allow_kill, admin.as_deref()).await?;
 
         let source = node.numbered(Some(program)).map_err(Error::Refused)?.remove(0);
@@ -180,16 +223,17 @@ impl Addition<'_> {
             Err(why) if why.starts_with("NOPERM") && !script.statements.is_empty() => Default::default(),
             Err(why) => return self.explained(&source.spec, Err(why)).await,
         };
-        let mut password_file = self.args.password_file.as_deref();
+        let (mut password_file, mut new_file) = (self.args.password_file.as_deref(), None);
         if let Some(password) = password.filter(|_| may_save) {
-            file.save_password(&self.password_name(), &password)?;
+            new_file = file.save_password(&self.password_name(), &password)?;
             password_file = Some(&own_file);
         }
         if existing.is_some() {
             note(&format!("{} is already in {}.", name(&node), file.path().display()))?;
         } else {
             let node_type = self.node_type(&version);
-            file.append(&self.section(&node_type, &id, password_file)?)?;
+            let appended = self.section(&node_type, &id, password_file).and_then(|section| file.append(&section));
+            appended.map_err(|error| file.discard_password(new_file.as_ref(), error))?;
             note(&format!("Added {node_type}/{id} to {}.", file.path().display()))?;
         }
         self.advise(&script, &gaps)
@@ -254,31 +298,44 @@ impl Addition<'_> {
                 None => Ok(None),
             };
         };
-        node.sources.retain(|old| {
-            old.spec.url == new.spec.url
-                && (old.allow_kill || !new.allow_kill)
-                && (args.tls_ca.is_none() || old.spec.tls.ca == new.spec.tls.ca)
-                && (args.password_file.is_none() || old.spec.password == new.spec.password)
+        let compared = node.sources.iter().map(|old| {
+            let keys = [
+                (old.spec.url != new.spec.url, "url (and password, for another user)"),
+                (args.tls_ca.is_some() && old.spec.tls.ca != new.spec.tls.ca, "tls.ca"),
+                (args.password_file.is_some() && old.spec.password != new.spec.password, "password"),
+                (args.id.is_some() && node.id != requested.id, "id"),
+                (args.node_type.is_some() && node.node_type != requested.node_type, "type"),
+                (!args.labels.is_empty() && node.labels != requested.labels, "labels"),
+                (new.allow_kill && !old.allow_kill, ALLOW_KILL),
+            ];
+            (old, keys.into_iter().filter_map(|(differs, key)| differs.then_some(key)).collect::<Vec<_>>())
         });
-        let is_same = !node.sources.is_empty()
-            && (args.id.is_none() || node.id == requested.id)
-            && (args.node_type.is_none() || node.node_type == requested.node_type)
-            && (args.labels.is_empty() || node.labels == requested.labels);
-        let (name, path) = (name(&node), file.path().display());
-        is_same.then_some(Some(node)).ok_or_else(|| {
-            Error::Refused(format!(
-                "{name} already monitors this server with other options; run `unum database remove {name}` first, or edit {path}"
-            ))
-        })
+        let Some((old, keys)) = compared.min_by_key(|(_, keys)| keys.len()) else { return Ok(None) };
+        if keys.is_empty() {
+            node.sources = vec![old.clone()];
+            return Ok(Some(node));
+        }
+        let (name, database) = (name(&node), named_database(&new.spec));
+        let advice = if database.is_some() && database != named_database(&old.spec) && !keys.contains(&ALLOW_KILL) {
+            format!("there is nothing to add. {}", how_to_check(file))
+        } else {
+            let change = how_to_change(file, &keys.join(", "));
+            format!(
+                "{change}\nTo replace the entry and all its options instead, first run: unum database remove {name}"
+            )
+        };
+        Err(Error::Refused(format!(
+            "{name} already monitors this server, and one entry covers all its databases; {advice}"
+        )))
     }
 
-    fn login(&self, spec: &SourceSpec, user: &str, password: Option<&str>) -> Result<SourceSpec, Error> {
+    /// The source with these credentials. `None` if the user needs a password.
+    fn login(&self, spec: &SourceSpec, user: &str, password: Option<&str>) -> Option<SourceSpec> {
         // The driver would skip authentication, and act as the default user.
         if spec.kind == Kind::Redis && user != REDIS_DEFAULT_USER && password.is_none() {
-            let variable = if user == self.target.user { PASSWORD_VARIABLE } else { ADMIN_PASSWORD_VARIABLE };
-            return Err(Error::Refused(format!("the user {user} needs a password; set {variable}")));
+            return None;
         }
-        Ok(SourceSpec { url: Some(self.target.url(user, password)), password: None, ..spec.clone() })
+        Some(SourceSpec { url: Some(self.target.url(user, password)), password: None, ..spec.clone() })
     }
 
     /// Logs in as `admin`, and creates the monitoring account unless it exists. Generates a missing password for it.
@@ -300,7 +357,9 @@ impl Addition<'_> {
         if admin != user && password.is_some() && *password == admin_password {
             note("warning: the monitoring password, which this host stores, is also the administrator's; use another")?;
         }
-        let login = self.login(spec, admin, admin_password.as_deref())?;
+        let login = self.login(spec, admin, admin_password.as_deref());
+        let login =
+            login.ok_or_else(|| Error::Refused(format!("{admin} needs a password; set {ADMIN_PASSWORD_VARIABLE}")))?;
         let accounts = self.explained(spec, accounts(&login, &Options::default(), program)).await?;
         let exists = match within(spec.timeout, accounts.exists(user)).await {
             // Some providers' user names contain @, so the login is tried first.
@@ -315,13 +374,13 @@ impl Addition<'_> {
                     && !remedies::uses_system_user(&why) =>
             {
                 Err(Error::Refused(format!(
-                    "cannot log in as {admin}: {why}; --password-file and {PASSWORD_VARIABLE} are for the account \
-                     {user}. For the administrator, check the name, and enter its password at the prompt or set \
+                    "cannot log in as {admin}: {why}; --password-file and {PASSWORD_VARIABLE} are for the monitoring \
+                     account. For the administrator, check the name, and enter its password at the prompt or set \
                      {ADMIN_PASSWORD_VARIABLE}"
                 )))
             }
             Err(why) if remedies::uses_system_user(&why) => Err(Error::Refused(format!(
-                "cannot log in as {admin}: {why}; this login is authenticated by its system user, not by a password. \
+                "cannot log in as {admin}: {why}; the account is authenticated by its system user, or does not exist. \
                  Use an administrator with a password over TCP, or omit --admin after running in the database's client: {}",
                 self.create_statement(&why)
             ))),
@@ -335,6 +394,10 @@ impl Addition<'_> {
             exists => self.explained(spec, exists).await,
         };
         if !exists? {
+            if self.target.user_may_be_password() && admin_password.as_ref() == Some(user) {
+                let why = "the URL has the administrator's password in place of a user name; remove it and the @";
+                return Err(Error::Refused(why.into()));
+            }
             if spec.kind == Kind::Mysql && user.contains('@') {
                 return Err(Error::Refused(format!(
                     "no account has the user name {user}; omit its @HOST, since --admin creates it for the agent's host"
@@ -347,15 +410,20 @@ impl Addition<'_> {
             let generated = URL_SAFE_NO_PAD.encode(random_bytes::<18>().map_err(Error::Refused)?) + "-Aa1";
             let password = password.get_or_insert(generated);
             // Save the password before creating the account, so that an interrupted command can be repeated.
-            if may_save {
-                file.save_password(&self.password_name(), password)?;
-            }
-            match within(spec.timeout, accounts.create(user, password)).await {
-                Err(why) if remedies::is_denied(&why) => return Err(self.not_an_admin(admin, &why)),
-                created => self.explained(spec, created).await?,
+            let new_file = if may_save { file.save_password(&self.password_name(), password)? } else { None };
+            if let Err(why) = within(spec.timeout, accounts.create(user, password)).await {
+                // After a timeout the account may exist, and the file has the only copy of its password.
+                let is_absent =
+                    !remedies::is_unanswered(&why) && within(spec.timeout, accounts.exists(user)).await == Ok(false);
+                let failed = match remedies::is_denied(&why) {
+                    true => Err(self.not_an_admin(admin, &why)),
+                    false => self.explained(spec, Err(why)).await,
+                };
+                return failed.map_err(|error| file.discard_password(new_file.as_ref().filter(|_| is_absent), error));
             }
             self.has_created_account.store(true, Ordering::Relaxed);
-            note(&format!("Created the account {user}."))?;
+            let saved = new_file.map(|path| format!(" Its password is in {}.", path.display())).unwrap_or_default();
+            note(&format!("Created the account {user}.{saved}"))?;
         }
         Ok(accounts)
     }
@@ -405,6 +473,7 @@ impl Addition<'_> {
         let user = &self.target.user;
         match self.target.kind {
             Kind::Postgres => format!("CREATE ROLE \"{user}\" LOGIN PASSWORD '…'"),
+            Kind::Redis if self.target.user_may_be_password() => "ACL SETUSER USER on >PASSWORD".into(),
             Kind::Redis => format!("ACL SETUSER {user} on >PASSWORD"),
             _ => {
                 let host = remedies::mysql_client_host(rejection).unwrap_or("AGENT_HOST");
@@ -426,12 +495,14 @@ impl Addition<'_> {
                       account that takes precedence."
                     .into();
         } else if remedies::is_rejected_login(&why) {
-            advice = match self.args.password_file {
-                Some(_) => {
-                    "\nThe first line of --password-file must be only the password, unlike in .pgpass, .my.cnf or .env."
-                        .into()
-                }
-                None => format!("\nEnter the password of {} at the prompt, or set {PASSWORD_VARIABLE}.", target.user),
+            advice = match self.configured_password.get() {
+                Some(secret) => format!(
+                    "\nCheck {secret:?}: its first line must be only the password, unlike in .pgpass, .my.cnf or .env."
+                ),
+                None => format!(
+                    "\nEnter the password of {} at the prompt, or set {PASSWORD_VARIABLE}.",
+                    target.shown_user()
+                ),
             };
             if self.args.admin.is_some() {
                 advice += "\nThe account already exists, and --admin does not change it. To create another, put a new \

@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 use toml_edit::{Document, Item, Table};
-use unum_host::shared_file::{look, replace};
+use unum_host::shared_file::{check_replaceable, look, replace};
 use unum_proto::io_error;
 use unum_proto::owner_only;
 use unum_sdk::Error;
@@ -85,9 +85,10 @@ impl AgentFile {
             owner_only::open_options()?.append(true).create_new(true).open(&self.path)?.write_all(HEADER.as_bytes())
         });
         match created {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                Err(self.error(format!("{error}; run the command as the agent's user, or choose another --state-dir")))
-            }
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(self.error(format!(
+                "{error}; run the command as the agent's user, or choose another --state-dir or --config"
+            ))),
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(self.error(io_error::explain(&error))),
             _ => Ok(()),
         }
     }
@@ -130,13 +131,21 @@ impl AgentFile {
         }
     }
 
+    /// Fails if the file's layout or permissions would prevent appending `section`.
+    pub(super) fn check_append(&self, section: &str) -> Result<(), Error> {
+        look(&self.path, FILE_BYTES_MAX)
+            .and_then(|before| with_section(&String::from_utf8_lossy(&before.bytes), section))
+            .and_then(|_| check_replaceable(&self.path))
+            .map_err(|why| self.error(why))
+    }
+
     pub(super) fn append(&self, section: &str) -> Result<(), Error> {
         self.create()?;
         self.edit(|text| with_section(text, section))
     }
 
-    /// Stores a password next to the file, readable only by the file's owner.
-    pub(super) fn save_password(&self, name: &str, password: &str) -> Result<(), Error> {
+    /// Stores a password next to the file, readable only by the file's owner. Returns its path if it is a new file.
+    pub(super) fn save_password(&self, name: &str, password: &str) -> Result<Option<PathBuf>, Error> {
         self.create()?;
         let (path, new) =
             (self.directory().join(name), self.directory().join(format!("{name}.{}", std::process::id())));
@@ -149,8 +158,25 @@ impl AgentFile {
             file.sync_all()?;
             std::fs::rename(&new, &path)
         };
-        save()
-            .map_err(|error| Error::Refused(format!("cannot write {}: {}", path.display(), io_error::explain(&error))))
+        let is_new = !path.exists();
+        save().map_err(|error| {
+            let error = Error::Refused(format!("cannot write {}: {}", path.display(), io_error::explain(&error)));
+            self.discard_password(new.exists().then_some(&new), error)
+        })?;
+        Ok(is_new.then_some(path))
+    }
+
+    /// Deletes a password file that `error` has left unused, and returns the error to report.
+    pub(super) fn discard_password(&self, path: Option<&PathBuf>, error: Error) -> Error {
+        // A concurrent command may have added the same database.
+        let is_used = self.list().is_ok_and(|all| all.iter().any(|entry| entry.password_file.as_ref() == path));
+        let Some(path) = path.filter(|_| !is_used) else { return error };
+        match std::fs::remove_file(path) {
+            Ok(()) => error,
+            Err(why) => {
+                Error::Refused(format!("{error}\nCannot delete {}: {why}; delete it manually.", path.display()))
+            }
+        }
     }
 
     /// Excludes other writers until the result is dropped. The directory is locked, because each edit replaces the file.
@@ -161,7 +187,7 @@ impl AgentFile {
     }
 
     fn edit(&self, change: impl FnOnce(&str) -> Result<String, String>) -> Result<(), Error> {
-        let _lock = self.lock().map_err(|error| self.error(error))?;
+        let _lock = self.lock().map_err(|error| self.error(io_error::explain(&error)))?;
         let edited = look(&self.path, FILE_BYTES_MAX).and_then(|before| {
             let text = change(std::str::from_utf8(&before.bytes).map_err(|error| error.to_string())?)?;
             if text.len() as u64 > FILE_BYTES_MAX {
@@ -266,6 +292,22 @@ mod tests {
             assert_eq!(read(), text(&[TOP, "\n# About b\n# The end\n"]));
             assert_eq!(real.metadata().unwrap().permissions().mode() & 0o777, 0o640);
         }
+    }
+
+    #[test]
+    fn failures_delete_only_new_and_unused_password_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = AgentFile::new(&dir.path().join("agent.toml")).unwrap();
+        file.append(&format!("{NEW}password = {{ file = {:?} }}", dir.path().join("used"))).unwrap();
+        file.save_password("old", "hush").unwrap();
+        for name in ["old", "used", "new"] {
+            file.discard_password(file.save_password(name, "hush").unwrap().as_ref(), file.error("failure"));
+        }
+        std::fs::create_dir(dir.path().join("directory")).unwrap();
+        file.save_password("directory", "hush").unwrap_err();
+        let mut names: Vec<_> = dir.path().read_dir().unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        names.sort();
+        assert_eq!(names, ["agent.toml", "directory", "old", "used"]);
     }
 
     #[test]

@@ -21,6 +21,9 @@ const WRONG_PROTOCOL: &[&str] = &[
 const REJECTED_LOGIN: &[&str] =
     &["authentication failed", "password missing", "(1045)", "(1698)", "wrongpass", "noauth", "err auth "];
 
+pub(super) const PASSWORD_AS_USER: &str = "Unlike redis-cli, Unum reads the text before @ as a user name: if it is the password, remove it and the @ \
+     from the URL";
+
 const CONNECTION_LIMIT: &[&str] =
     &["too many connections", "too many clients", "connection slots", "max_user_connections", "max number of clients"];
 
@@ -30,6 +33,7 @@ const HTTP: &[(&[&str], &str)] = &[
     (&["invalidcontenttype"], "this port does not use TLS, so choose the HTTPS port, or use http:// on a trusted network"),
     (&["invalid peer certificate"], "set tls.ca to the server's CA certificate, and use a host name that its certificate lists"),
     (&["invalid http", "connection closed", "reset by peer"], "check the port, and whether it needs http:// or https://"),
+    (&["certificaterequired", "unknownca"], "set tls.cert and tls.key to a client certificate that the server trusts"),
     (&["valid prometheus sample"], "check that the URL has the metrics path, usually /metrics"),
     (&["connection refused"], "check the address, and that the server is running"),
     (&["lookup address"], "check the host name"),
@@ -63,6 +67,11 @@ pub(super) fn is_rejected_login(why: &str) -> bool {
 /// Whether a login failed under socket, peer or ident authentication, where no password helps.
 pub(super) fn uses_system_user(why: &str) -> bool {
     mentions(why, &["(1698)", "peer authentication", "ident authentication"])
+}
+
+/// Whether a request got no reply, so that it may still take effect.
+pub(super) fn is_unanswered(why: &str) -> bool {
+    mentions(why, WRONG_PROTOCOL)
 }
 
 /// Whether a statement failed because the account lacks a privilege.
@@ -154,11 +163,15 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         Kind::Redis if is_rejected_login(&why) && url.is_some_and(|url| url.username().is_empty()) => {
             "check the password; for an ACL user, put its name in the URL, as in redis://unum@HOST:6379"
         }
+        Kind::Redis if is_rejected_login(&why) && !has_inline_password(text) => {
+            let remedy = "check the user name and the password (in agent.toml: password = { file = \"PATH\" })";
+            return format!("{why}; {remedy}. {PASSWORD_AS_USER}");
+        }
         Kind::Postgres if uses_system_user(&why) => {
             "run as the system user of that name, or connect over TCP with a scram-sha-256 line in pg_hba.conf"
         }
         Kind::Mysql if uses_system_user(&why) => {
-            "the account uses socket authentication, so use one that has a password"
+            "the account uses socket authentication or does not exist, so use one that has a password"
         }
         Kind::Mysql if has(&["(1045)"]) => {
             "check the user name and the password, the account's host, and whether it needs ?ssl-mode=REQUIRED"
@@ -203,6 +216,9 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         }
         Kind::Redis if has(&["loading", "busy"]) => "try again when the server has finished",
         Kind::Mysql if has(&["(1820)", "(1862)"]) => "the password has expired, so run ALTER USER … IDENTIFIED BY",
+        Kind::Mysql if has(&["unknown table 'cluster_info'"]) => {
+            "only TiDB supports discover, so remove it, and give each server its own [[node]]"
+        }
         Kind::Mysql if has(&["(1129)"]) => "run mysqladmin flush-hosts",
         Kind::Redis if has(&["db index", "switch database"]) => "remove the database number from the URL",
         _ if is_denied(&why) => "grant only the monitoring privileges, which `unum agent --check` prints",
@@ -277,12 +293,14 @@ pub(crate) async fn after_probing(spec: &SourceSpec, why: String) -> String {
         }
     }
     let why = for_source(spec, why);
-    match native_client(spec.kind).filter(|_| !why.contains("; ")) {
+    match native_client(spec.kind) {
+        _ if why.contains("; ") => why,
         Some(client) => format!(
             "{why}; try the same address and user in {client} on this host, and check the server's log and that its \
              version is supported (docs/SOURCES.md)"
         ),
-        None => why,
+        None if matches!(spec.kind, Kind::Command | Kind::File) => why,
+        None => format!("{why}; request the url with curl on this host, and check that it is a {} endpoint", spec.kind),
     }
 }
 
@@ -348,7 +366,9 @@ pub(crate) fn for_file(line: &str, key: &str, message: &str) -> Option<String> {
         }
         _ if message.contains("expected a sequence") => "write a list, as in [\"a\", \"b\"]",
         _ if is_unknown => "use one of these keys, or remove the line",
-        _ => remedy::for_toml(message)?,
+        _ => remedy::for_toml(message).or((!message.contains("; ")).then_some(
+            "write one key = value per line, with text in quotes; docs/SOURCES.md lists each key's values",
+        ))?,
     };
     Some(remedy.to_owned())
 }
@@ -410,6 +430,8 @@ mod tests {
             (Kind::Mysql, "ProxySQL Admin Error: no such function: UNIX_TIMESTAMP (1045)", "behind it"),
             (Kind::Postgres, "no such database: app", "PostgreSQL's own port"),
             (Kind::Postgres, "failure", "in psql"),
+            (Kind::Pd, "failure", "with curl"),
+            (Kind::Mysql, "Unknown table 'CLUSTER_INFO' in information_schema (1109)", "only TiDB"),
         ] {
             let explained = after_probing(&SourceSpec::new(kind), why.into()).await;
             assert!(!is_rejected_login(why) && explained.contains(remedy), "{explained}");

@@ -156,6 +156,10 @@ impl Target {
         };
         // libpq allows a user without a host, which `Url` does not.
         let (user, rest) = rest.rsplit_once('@').filter(|(user, _)| !user.contains(['/', '?'])).unwrap_or(("", rest));
+        // In redis-cli's PASSWORD@HOST, a slash would turn the start of the password into the host.
+        if matches!(scheme, "redis" | "rediss") && rest.split("user=").next().is_some_and(|start| start.contains('@')) {
+            return Err(inline_password());
+        }
         if rest.split(['/', '?']).next().is_some_and(|hosts| hosts.contains(',')) {
             return Err(Invalid::new("the URL lists several hosts", "add each server with its own command"));
         }
@@ -181,6 +185,16 @@ impl Target {
             url.set_path("/postgres");
         }
         Ok(Self { kind, user, url })
+    }
+
+    /// Whether the user name may be a password, as redis-cli reads `redis://PASSWORD@HOST`.
+    pub(super) fn user_may_be_password(&self) -> bool {
+        self.kind == Kind::Redis && ![DEFAULT_USER, REDIS_DEFAULT_USER].contains(&self.user.as_str())
+    }
+
+    /// The account's name for messages and prompts that precede a successful login.
+    pub(super) fn shown_user(&self) -> &str {
+        if self.user_may_be_password() { "the user in the URL" } else { &self.user }
     }
 
     /// The URL for logging in as `user`. If it includes a password, it must not be saved or logged.
@@ -276,7 +290,13 @@ mod tests {
             let target = Target::resolve(text, false).await.unwrap();
             assert_eq!(target.url(&target.user, None), expected);
         }
-        for text in ["mysql://u:hush#1@db", "u:hush@db:1", "redis://:hush@db", "postgres://db?password=hush"] {
+        for text in [
+            "mysql://u:hush#1@db",
+            "u:hush@db:1",
+            "redis://:hush@db",
+            "redis://hush/1@db",
+            "postgres://db?password=hush",
+        ] {
             let why = Target::resolve(text, false).await.unwrap_err().to_string();
             assert!(why.contains("UNUM_DB_PASSWORD") && !why.contains("hush"), "{why}");
         }

@@ -58,8 +58,16 @@ impl TextSource {
                 let shared = SharedFile::new(program, path, TEXT_BYTES_MAX as u64);
                 From::File(Box::new(Mutex::new(File { shared, last: None })))
             }
-            (Kind::Command, ..) => return Err("a command source requires `command` and does not accept `path`".into()),
-            _ => return Err("a file source requires `path` and does not accept `command`".into()),
+            (Kind::Command, ..) => {
+                return Err("a command source requires `command` and does not accept `path`; \
+                            set only command = \"…\", or use kind = \"file\""
+                    .into());
+            }
+            _ => {
+                return Err("a file source requires `path` and does not accept `command`; \
+                            set only path = \"…\", or use kind = \"command\""
+                    .into());
+            }
         };
         let reading = TextReading {
             format: spec.format,

@@ -96,9 +96,9 @@ impl Http {
             }
             "http" => None,
             "https" => Some(TlsClient(Arc::new(tls::client_config(&spec.tls, tls::Verify::Full)?))),
-            other => {
+            _ => {
                 return Err(format!(
-                    "the url of a {} source must start with http:// or https://, not {other}://",
+                    "the url of a {} source must start with http:// or https://; use http://host:port",
                     spec.kind
                 ));
             }
