@@ -21,8 +21,8 @@ const WRONG_PROTOCOL: &[&str] = &[
 const REJECTED_LOGIN: &[&str] =
     &["authentication failed", "password missing", "(1045)", "(1698)", "wrongpass", "noauth", "err auth "];
 
-pub(super) const PASSWORD_AS_USER: &str = "Unlike redis-cli, Unum reads the text before @ as a user name: if it is the password, remove it and the @ \
-     from the URL";
+pub(super) const PASSWORD_AS_USER: &str = "Unlike redis-cli, Unum reads the text before @ as a user name: \
+    if it is the password, remove it and the @ from the URL";
 
 const CONNECTION_LIMIT: &[&str] =
     &["too many connections", "too many clients", "connection slots", "max_user_connections", "max number of clients"];
