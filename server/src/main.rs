@@ -179,8 +179,11 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
             let (Some(id), Some(data_dir)) = (id, args.data_dir) else {
                 // Report an invalid config file first, since it may be why the options are missing.
                 args.config.as_deref().map(File::read).transpose()?;
-                let remedy = "pass them as flags or set them in [replica] of the config file";
-                return Err(Invalid::new("--id and --data-dir are required", remedy).into());
+                let (flag, key) = if id.is_none() { ("--id", "id") } else { ("--data-dir", "data_dir") };
+                let single =
+                    if id.is_none() { "; a cluster of one replica needs only --single and --data-dir" } else { "" };
+                let remedy = format!("pass it, or set {key} in [replica] of the config file{single}");
+                return Err(Invalid::new(format!("{flag} is required"), remedy).into());
             };
             let mut auto = AutoFlags::default();
             (auto.authority, auto.cert_hosts) = (args.authority, args.cert_hosts);
@@ -234,6 +237,10 @@ async fn recover(args: RecoverArgs) -> anyhow::Result<()> {
         let (key_file, insecure) = (args.key_file, args.insecure);
         let replica = NewReplica { id, data_dir, key_file, initial_cluster, insecure };
         writeln!(std::io::stdout(), "{}", survey.found(&replica).await?)?;
+    } else {
+        let next = "nothing was changed; if a quorum is permanently lost, add --new-cluster --to NEW_DIR --id ID \
+                    --initial-cluster ID=HOST:7402 (docs/BACKUP.md#disaster-recovery-after-quorum-loss)";
+        writeln!(std::io::stderr(), "note: {next}")?;
     }
     Ok(())
 }

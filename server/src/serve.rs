@@ -171,6 +171,9 @@ fn read(config: Option<&Path>) -> Result<File, Invalid> {
 }
 
 fn reload(replica: &Replica, config: Option<&Path>, initial_flags: &toml::Table) {
+    if config.is_none() {
+        tracing::info!("no configuration file is in use; to apply one, restart with --config FILE");
+    }
     let reloaded = read(config).and_then(|file| {
         let changed_flags = (file.replica != *initial_flags).then_some("[replica]");
         Ok(replica.reload(file)?.into_iter().chain(changed_flags).collect::<Vec<_>>())

@@ -8,6 +8,7 @@
 pub mod collect;
 mod dispatch;
 pub mod file_kind;
+pub mod flag_search;
 mod identity;
 pub mod log_filter;
 pub mod log_writer;

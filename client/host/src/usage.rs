@@ -66,7 +66,11 @@ const FLAGS: &[(&str, &str, &str)] = &[
     ("enroll", "--token --api-key", "to enroll this host, use --enroll TOKEN"),
     ("check", PREVIEW_FLAGS, "to test the agent's configuration, use --check"),
     ("dry-run", PREVIEW_FLAGS, "to preview the rows without pushing them, use --dry-run"),
+    ("listen", PREVIEW_FLAGS, "there is no check-only mode: a start rejects an invalid file, and a reload (SIGHUP) logs its error and keeps the old settings; `unumd test-alert --config FILE` sends a test alert"),
     ("", PREVIEW_FLAGS, "this command has no preview, and any change takes effect at once; see --help for what it does"),
+    ("listen", "--force-new-cluster --new-cluster --recover --restore", "after a permanent loss of quorum, use `unumd recover`, or `unumd restore` for a backup (see docs/BACKUP.md)"),
+    ("data-dir", "--force --overwrite --reset", "existing data is never overwritten: choose a new directory"),
+    ("data-dir", "-c --config", "this command reads no configuration file, so pass its values as flags; `unumd serve --config` validates a file when it starts"),
     ("data-dir", "-D --datadir --dir --store", "for the replica's data directory, use --data-dir DIR"),
     ("listen", "-p -P --port --host --bind --bind-address", "use --listen IP:PORT, and --http-listen IP:PORT for the console"),
     ("listen", "--http-port --web-port --console-port --metrics-port --web.listen-address", "for the console, the HTTP API and metrics, use --http-listen 127.0.0.1:PORT"),
@@ -154,6 +158,8 @@ pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
     let list = || format!("the flags are --{}", [flags, &["help"]].concat().join(", --"));
     let is_daemon = flags.contains(&"listen") || flags.contains(&"check");
     let follows_engine = before.last().is_some_and(|word| lists(ENGINES, word));
+    // As in `member add 4 HOST:PORT`, where the address is not an endpoint.
+    let follows_number = before.last().is_some_and(|word| word.starts_with(|c: char| c.is_ascii_digit()));
     match previous {
         _ if flags.contains(&bare) => format!("write --{bare}, with two hyphens"),
         _ if typed.starts_with('-') && typed.contains(' ') => {
@@ -191,6 +197,9 @@ pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
         _ if is_daemon && lists("start run", typed) => {
             "omit it: the command runs until it is stopped with Ctrl-C or by a service manager".to_owned()
         }
+        "" if flags.contains(&"endpoints") && is_address(typed) && !follows_number => {
+            "for the address of the Unum server to connect to, use --endpoints HOST:PORT".to_owned()
+        }
         "" => format!("the command takes no further value without a flag; {}", list()),
         _ => format!("if it is part of the value of {previous}, quote the whole value; {}", list()),
     }
@@ -204,6 +213,10 @@ pub fn is_correction(typed: &str, name: &str) -> bool {
         ([a, b, typed @ ..], [c, d, name @ ..]) if (a, b, typed) == (d, c, name) => true,
         (typed, name) => typed[1..] == name[1..] || typed[1..] == *name || *typed == name[1..],
     }
+}
+
+fn is_address(word: &str) -> bool {
+    word.rsplit_once(':').is_some_and(|(_, port)| port.len() > 2 && port.parse::<u16>().is_ok())
 }
 
 /// The part of `--flag=value` before the value.

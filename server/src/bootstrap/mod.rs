@@ -80,8 +80,8 @@ pub async fn admit(
         Entry::Founder { founders } => wait_for_bootstrap(options, founders, data_dir, waiting).await,
         Entry::Returns => Err(Invalid::new(
             format!("data directory {} is not initialized and no cluster is specified", options.data_dir.display()),
-            "pass --initial-cluster to bootstrap a cluster, --join to join a running cluster, or --single to run one \
-             replica",
+            "to restart a replica, correct --data-dir; for a new one, pass --initial-cluster to bootstrap a cluster, \
+             --join to join a running cluster, or --single to run one replica",
         )
         .into()),
     }

@@ -32,6 +32,9 @@ use crate::service::history::archive;
 /// of the original or an earlier restore, since no cluster sustains 10,000 entries per second.
 const US_PER_REVISION: i64 = 100;
 
+const NEEDS_CERTIFICATES: &str =
+    "note: serving other hosts requires certificates (docs/SECURITY.md#enable-mtls-on-an-existing-cluster)\n";
+
 /// The first replica of a new group. Others join it.
 #[derive(Debug, Clone)]
 pub struct NewReplica {
@@ -91,7 +94,16 @@ pub(crate) struct Inspected {
 
 /// Reads a directory of any released format.
 pub(crate) async fn inspect(path: &Path, key_file: Option<&Path>) -> anyhow::Result<Inspected> {
-    anyhow::ensure!(path.is_dir(), "no such directory; use the --data-dir of `unumd serve`");
+    if !path.is_dir()
+        && let Err(error) = path.read_dir()
+    {
+        let remedy = match FileKind::at(path) {
+            Some(kind) => &kind.advice().to_string(),
+            None if error.kind() == io::ErrorKind::PermissionDenied => "run the command as the replica's user",
+            None => "use the --data-dir of `unumd serve`, one directory per flag",
+        };
+        anyhow::bail!("cannot read the directory: {error}; {remedy}");
+    }
     let no_data = || format!("{} contains no replica data; use the --data-dir of `unumd serve`", path.display());
     // Opening another program's directory would create a store in it and change its mode.
     anyhow::ensure!(path.join("high-water").exists() || !SledEngine::is_new(path)?, no_data());
@@ -186,7 +198,7 @@ pub async fn survey(directories: &[PathBuf], key_file: Option<&Path>) -> anyhow:
         return Ok(Survey { told, best: None, was_secured });
     }
     let best = found.into_iter().max_by_key(|(_, _, directory)| directory.last);
-    let (best, _, directory) = best.with_context(|| format!("nothing can be recovered:\n{}", told.trim_end()))?;
+    let (best, _, directory) = best.with_context(|| format!("no directory could be examined:\n{}", told.trim_end()))?;
     write!(told, "most up-to-date directory: {}", best.display())?;
     Ok(Survey { told, best: Some(directory), was_secured })
 }
@@ -271,15 +283,30 @@ impl NewReplica {
         dir.keep_secured(is_secured).await?;
         dir.close().await?;
         target.commit().with_context(|| format!("cannot create {}", path.display()))?;
+        let is_local = addr.rsplit_once(':').is_some_and(|(host, _)| unum_host::is_loopback(host));
+        let (security, mut notes) = match (is_secured, is_local) {
+            (true, _) => (" --certs DIR", String::new()),
+            (false, true) => ("", String::new()),
+            (false, false) if self.insecure => (" --insecure", String::new()),
+            (false, false) => (" --certs DIR", NEEDS_CERTIFICATES.to_owned()),
+        };
+        if addr.ends_with(":7400") {
+            let (id, peer) = (self.id, peer_address(&addr));
+            writeln!(
+                notes,
+                "note: --initial-cluster takes the peer port, so clients would use port 7398; to keep 7400, repeat \
+                 this with {id}={peer} and a new directory"
+            )?;
+        }
         Ok(format!(
-            "replica {} of the new cluster {cluster} begins at revision {revision} with {described}\n{samples}\
+            "replica {} of the new cluster {cluster} begins at revision {revision} with {described}\n{samples}{notes}\
              start it: unumd serve --id {} --data-dir {} --initial-cluster {}{}{}{}",
             self.id,
             self.id,
             path.display(),
             self.initial_cluster,
             listen(&addr),
-            if is_secured { " --certs DIR" } else { "" },
+            security,
             self.key_file.as_ref().map(|file| format!(" --key-file {}", file.display())).unwrap_or_default(),
         ))
     }

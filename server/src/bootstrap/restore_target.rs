@@ -5,6 +5,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use unum_proto::io_error;
+
 const UNFINISHED: &str = ".unfinished";
 
 /// A directory that is missing or empty.
@@ -23,9 +25,11 @@ impl Target {
             let is_ignored = |name: std::ffi::OsString| name == "lost+found" || name == UNFINISHED;
             let is_empty =
                 |mut entries: fs::ReadDir| entries.all(|entry| entry.is_ok_and(|e| is_ignored(e.file_name())));
-            if !path.read_dir().is_ok_and(is_empty) {
-                let why = format!("{} is not empty; specify a new data directory", path.display());
-                return Err(unum_storage::Error::Refused(why).into());
+            let refused = |why: &str| unum_storage::Error::Refused(format!("{} {why}", path.display()));
+            let entries =
+                path.read_dir().map_err(|e| refused(&format!("cannot be read: {}", io_error::explain(&e))))?;
+            if !is_empty(entries) {
+                return Err(refused("is not empty; specify a new data directory").into());
             }
             path.join(UNFINISHED)
         } else {

@@ -11,7 +11,7 @@ use std::path::Path;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory, FromArgMatches};
-use unum_host::{tasks, usage};
+use unum_host::{flag_search, tasks, usage};
 use unum_server::config::File;
 
 use super::{AUTO, Cli};
@@ -35,8 +35,8 @@ const EXAMPLES: [&str; 6] = [
 
 /// Parses the arguments of this process. Prints the help or the error if there is nothing to run.
 pub(in super::super) fn parse() -> Result<Cli, clap::Error> {
-    let mut variables = Vec::new();
-    parse_layers(&mut variables).map_err(with_tip).inspect_err(|error| {
+    let mut sources = Vec::new();
+    parse_layers(&mut sources).map_err(with_tip).inspect_err(|error| {
         // The output streams may be closed.
         let _ = error.print();
         if error.kind() == ErrorKind::MissingRequiredArgument && error.to_string().contains("\n  --id <ID|auto>") {
@@ -54,8 +54,8 @@ pub(in super::super) fn parse() -> Result<Cli, clap::Error> {
                         The SQL shell, the agent and administration are commands of `unum`.";
             let _ = writeln!(std::io::stderr(), "{hint}");
         }
-        if error.use_stderr() && !variables.is_empty() {
-            let _ = writeln!(std::io::stderr(), "Flags were also read from {}.", variables.join(", "));
+        if error.use_stderr() && !sources.is_empty() {
+            let _ = writeln!(std::io::stderr(), "Flags were also read from {}.", sources.join(", "));
         }
     })
 }
@@ -76,12 +76,12 @@ fn with_tip(mut error: clap::Error) -> clap::Error {
     let examples = EXAMPLES.iter().filter(|example| example.starts_with(command.get_name()));
     let example = examples.min_by_key(|example| flags.clone().filter(|flag| !usage::lists(example, flag)).count());
     let example = example.map(|example| format!("for example, run `unumd {example}`"));
-    let tips = match error.kind() {
-        ErrorKind::UnknownArgument => [argument_tip(&mut error, &command), example],
-        ErrorKind::MissingRequiredArgument => [Some("add them to the command".to_owned()), example],
-        _ => [usage::remedy(&error.to_string()).map(str::to_owned), None],
+    let (tips, example) = match error.kind() {
+        ErrorKind::UnknownArgument => (argument_tips(&mut error, &command), example),
+        ErrorKind::MissingRequiredArgument => (vec!["add them to the command".to_owned()], example),
+        _ => (Vec::from_iter(usage::remedy(&error.to_string()).map(str::to_owned)), None),
     };
-    let tips: Vec<_> = tips.into_iter().flatten().map(Into::into).collect();
+    let tips: Vec<_> = tips.into_iter().chain(example).map(Into::into).collect();
     if !tips.is_empty() {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
     }
@@ -103,22 +103,28 @@ fn with_command_tips(mut error: clap::Error) -> clap::Error {
     error
 }
 
-fn argument_tip(error: &mut clap::Error, command: &Command) -> Option<String> {
-    let typed = error.get(ContextKind::InvalidArg)?.to_string();
-    let flags: Vec<_> = command.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(Arg::get_long).collect();
+fn argument_tips(error: &mut clap::Error, command: &Command) -> Vec<String> {
+    let typed = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    let visible = || command.get_arguments().filter(|flag| !flag.is_hide_set());
+    let flags: Vec<_> = visible().filter_map(Arg::get_long).collect();
     // clap's suggested flag is often a poor match, so remove it and the usage line that repeats it.
     error.remove(ContextKind::Usage);
     let guess = error.remove(ContextKind::SuggestedArg).map(|guess| guess.to_string());
-    Some(match (usage::equivalent(&typed, &flags), guess) {
-        (Some(tip), _) => tip.to_owned(),
-        (None, Some(guess)) if usage::is_correction(&typed, &guess) => format!("did you mean {guess}?"),
-        (None, _) => usage::unexpected(&typed, &usage::arguments(), &flags),
-    })
+    match (usage::equivalent(&typed, &flags), guess) {
+        (Some(tip), _) => vec![tip.to_owned()],
+        (None, Some(guess)) if usage::is_correction(&typed, &guess) => vec![format!("did you mean {guess}?")],
+        (None, _) => {
+            let described = visible().filter_map(|flag| Some((flag.get_long()?, flag.get_help()?.to_string())));
+            let mut tips = flag_search::related(&typed, described);
+            tips.push(usage::unexpected(&typed, &usage::arguments(), &flags));
+            tips
+        }
+    }
 }
 
 /// Parses the command line. Flags of `serve` fall back to the environment and then to the configuration file. Records
-/// the names of the environment variables used in `variables`.
-fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
+/// the environment variables and the file that it used in `sources`.
+fn parse_layers(sources: &mut Vec<String>) -> Result<Cli, clap::Error> {
     let (mut command, mut words) = (Cli::command(), std::env::args_os().collect::<Vec<_>>());
     // Required flags may still come from the environment. The strict pass reports every other error again.
     let lenient = command.clone().ignore_errors(true).try_get_matches_from(&words).ok();
@@ -141,7 +147,7 @@ fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
     for flag in serve.get_arguments().filter(|flag| flag.get_id() != "help" && !is_overridden(serve, flag, named)) {
         let id = flag.get_id().as_str();
         let (Some(long), Some(value)) = (flag.get_long(), env(id)) else { continue };
-        variables.push(variable(id));
+        sources.push(variable(id));
         let mut word = OsString::from(format!("--{long}"));
         match (flag.get_action(), value.to_str()) {
             (ArgAction::SetTrue, Some("true")) => {}
@@ -159,13 +165,16 @@ fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
     let matches = command.clone().try_get_matches_from(&words)?;
     let named = matches.subcommand_matches(SERVE).unwrap_or(named);
     let enrolls = named.contains_id("token") || file.contains_key("token");
+    let section = config.as_ref().filter(|_| !file.is_empty()).map(|path| format!("[replica] in {}", path.display()));
     for (key, value) in file {
         let is_it = |flag: &&Arg| flag.get_id() == key.as_str() && !flag.is_global_set();
         let Some(flag) = serve.get_arguments().find(is_it).filter(|_| key != "config" && key != "help") else {
-            let remedy = match key.as_str() {
-                "log" | "log_level" | "log_format" => {
+            let remedy = match (key.as_str(), File::section_of(&key)) {
+                ("log" | "log_level" | "log_format", _) => {
                     "pass --log and --log-format, or set UNUMD_LOG and UNUMD_LOG_FORMAT"
                 }
+                ("host" | "port" | "bind" | "address", _) => "write listen = \"IP:PORT\"",
+                (_, Some(section)) => &format!("move it under {section}, or use a flag from `unumd serve --help`"),
                 _ => "use a flag from `unumd serve --help` with _ for -, such as listen or data_dir",
             };
             let why = format!("unknown key {key:?} in [replica] of the config file; {remedy}");
@@ -192,6 +201,7 @@ fn parse_layers(variables: &mut Vec<String>) -> Result<Cli, clap::Error> {
         let text: &'static str = text.leak();
         command = command.mut_subcommand(SERVE, |serve| serve.mut_arg(&key, |flag| flag.default_value(text)));
     }
+    sources.extend(section);
     Cli::from_arg_matches(&command.try_get_matches_from(words)?)
 }
 

@@ -6,6 +6,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use unum_catalog::{NODES_MAX, TABLES_MAX};
 use unum_host::file_kind::FileKind;
+use unum_host::usage;
 use unum_proto::io_error;
 use unum_proto::model::Invalid;
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
@@ -149,10 +150,17 @@ fn without_secrets(mut error: toml::de::Error, text: &str) -> String {
     format!("TOML parse error{line}: {}", words.join(" "))
 }
 
+/// Keys of `[replica]` whose names mean nothing else. The argument parser has the complete list.
+const REPLICA_KEYS: &str = "data_dir listen peer_listen mysql_listen http_listen initial_cluster join single advertise \
+                            audit_log certs metrics_from";
+
 /// The remedy for a TOML error.
-fn remedy(error: &str) -> &'static str {
+fn remedy(error: &str) -> String {
     let is_section = error.contains("`replica`");
-    match error.strip_prefix("unknown field `").and_then(|rest| rest.split('`').next()) {
+    let unknown = error.strip_prefix("unknown field `").and_then(|rest| rest.split_once('`'));
+    // A part of an expected key, such as `url` for `urls`, is misspelled rather than misplaced.
+    let home = unknown.filter(|(key, expected)| !expected.contains(key)).and_then(|(key, _)| File::section_of(key));
+    let remedy = match unknown.map(|(key, _)| key) {
         Some("history" | "retention") => "set the history's policy in SQL with ALTER HISTORY",
         Some("rule" | "rules" | "user" | "users") if is_section => "create rules and users in SQL",
         Some("node" | "source" | "database" | "databases" | "endpoints") if is_section => {
@@ -163,21 +171,51 @@ fn remedy(error: &str) -> &'static str {
         }
         Some("log" | "logging" | "log_level") => "pass --log LEVEL, or set UNUMD_LOG",
         Some("tls" | "ssl" | "auth" | "security") if is_section => "run `unum setup`, which sets certs in [replica]",
-        Some(_) if is_section => "put flags such as listen and data_dir under [replica]",
+        Some("proxy" | "proxy_url") => "remove it, and set HTTPS_PROXY for unumd, which HTTPS webhooks use",
+        Some("insecure_skip_verify" | "tls_skip_verify" | "verify") => {
+            "certificates are always verified, so set ca_file"
+        }
+        Some(_) if is_section && home.is_none() => "put flags such as listen and data_dir under [replica]",
         Some("password" | "token" | "bearer_token" | "headers") => "keep secrets in password_file or bearer_token_file",
         Some("channel") => "remove it: a Slack webhook's URL selects the channel, so use one [[webhook]] per channel",
-        Some(_) => "use one of those keys or move it to its own section",
-        _ if error.starts_with("unknown variant") => "use one of those values",
+        Some("route" | "match" | "matchers" | "template" | "repeat_interval" | "group_wait" | "group_by") => {
+            "remove it: routing, grouping and templates need an Alertmanager, added with [alertmanager]"
+        }
+        Some(_) => match home {
+            Some(section) => return format!("that key is valid under {section}, so move it there"),
+            None => "use one of those keys (flags of `unumd serve` go under [replica])",
+        },
+        _ if error.starts_with("unknown variant") => "use one of those values, or [alertmanager] for other services",
         _ if error.contains("invalid type: map") && !error.contains("a string") => {
             "use double brackets for [[webhook]], and single ones for other sections"
         }
         _ if error.contains("expected a sequence") => "write a list in brackets",
         _ if error.starts_with("missing field") => "add that key",
         _ => unum_host::remedy::for_toml(error).unwrap_or("correct that entry"),
-    }
+    };
+    remedy.to_owned()
 }
 
 impl File {
+    /// The header of each section that has `key`, for an error message.
+    #[doc(hidden)]
+    pub fn section_of(key: &str) -> Option<String> {
+        if usage::lists(REPLICA_KEYS, key) {
+            return Some("[replica]".to_owned());
+        }
+        let mut settings = SETTINGS.iter().filter_map(|setting| setting.key.split_once('.'));
+        if let Some((section, _)) = settings.find(|(_, name)| *name == key) {
+            return Some(format!("[{section}]"));
+        }
+        // No alert key is a number, so a known key has a type error, and an unknown one a different error.
+        let has_key = |header: &&str| {
+            let probe = toml::from_str::<Self>(&format!("{header}\n{key:?} = 0"));
+            probe.is_err_and(|error| error.message().starts_with("invalid type"))
+        };
+        let headers: Vec<_> = ["[alerts]", "[[webhook]]", "[alertmanager]"].into_iter().filter(has_key).collect();
+        (!headers.is_empty()).then(|| headers.join(" or "))
+    }
+
     pub(crate) fn alert_settings(&self) -> alerts::Settings {
         alerts::Settings::new(&self.alerts, &self.alertmanager, &self.webhook)
     }
@@ -257,7 +295,22 @@ impl File {
 
 #[cfg(test)]
 mod tests {
-    use super::{File, without_secrets};
+    use super::{File, remedy, without_secrets};
+
+    #[test]
+    fn misplaced_key_remedy_names_its_section() {
+        for (text, expected) in [
+            ("queries_max = 9", "under [sql]"),
+            ("[storage]\ndata_dir = 'd'", "under [replica]"),
+            ("console_url = 'u'", "under [alerts]"),
+            ("[alerts]\nca_file = 'f'", "under [[webhook]] or [alertmanager]"),
+            ("[alertmanager]\nurl = 'u'", "one of those keys"),
+            ("[sql]\nother = 1", "one of those keys"),
+        ] {
+            let remedy = remedy(toml::from_str::<File>(text).unwrap_err().message());
+            assert!(remedy.contains(expected), "{text}: {remedy}");
+        }
+    }
 
     #[test]
     fn parser_error_has_the_line_number_but_no_secret() {

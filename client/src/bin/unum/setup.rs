@@ -109,15 +109,16 @@ fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
     check_conflicts(&places)?;
     warn_of_layout(&places);
     let profile = profile_directory(&args.profile)?;
-    for (taken, flag) in [(&args.out, "--out"), (&profile, "--profile")] {
-        if taken.exists() {
-            return Err(format!(
-                "{} already exists and setup only creates new clusters; to add a replica to a running one, run `unum \
-                 cert issue replica/ID` and `unumd serve --join` (docs/CLUSTERING.md#add-a-replica); to renew a \
-                 certificate, run `unum cert issue`; to start over or create another cluster, choose a different {flag}",
-                taken.display()
-            ));
-        }
+    let outputs = [(&args.out, "--out"), (&profile, "--profile")];
+    let (taken, flags): (Vec<_>, Vec<_>) = outputs.into_iter().filter(|(path, _)| path.exists()).unzip();
+    if let Some(taken) = taken.first() {
+        return Err(format!(
+            "{} already exists and setup only creates new clusters; to add a replica to a running one, run `unum \
+             cert issue replica/ID` and `unumd serve --join` (docs/CLUSTERING.md#add-a-replica); to renew a \
+             certificate, run `unum cert issue`; to start over or create another cluster, choose a different {}",
+            taken.display(),
+            flags.join(" and ")
+        ));
     }
     let made = folders(args, &places).and_then(|told| of_root(args, &profile, &places).map(|()| told));
     let mut told = made.inspect_err(|_| {

@@ -4,8 +4,8 @@ use std::io::Write;
 
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 use clap::{Arg, Command};
-use unum_host::tasks;
 use unum_host::usage::{self, SEVERAL_FILES, is_correction, lists};
+use unum_host::{flag_search, tasks};
 
 const COMMAND_FIRST: &str = "put the command before its flags, as in `unum sql --endpoints HOST:PORT -e 'SQL'`";
 
@@ -162,7 +162,9 @@ impl<'a> CommandLine<'a> {
         let general = (!is_misspelled).then(|| usage::unexpected(&typed, &self.arguments, &flags));
         let is_listing = !is_misspelled && matches!(self.path.last(), Some(&("list" | "status")));
         let example = if is_listing { Some(USE_SQL.to_owned()) } else { self.example() };
-        general.into_iter().chain(example).collect()
+        let candidates = self.command.get_arguments().filter(|flag| !is_misspelled && !flag.is_hide_set());
+        let described = candidates.filter_map(|flag| Some((flag.get_long()?, flag.get_help()?.to_string())));
+        flag_search::related(&typed, described).into_iter().chain(general).chain(example).collect()
     }
 
     /// Returns a flag whose value looks like a shell command with missing quotes: one word followed by a short flag, as

@@ -12,6 +12,7 @@ use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde_json::Value;
 use tokio::time::Instant;
 use tokio_rustls::rustls;
+use tokio_rustls::rustls::CertificateError::{ExpiredContext, NotValidYetContext};
 use unum_proto::io_error;
 use url::Url;
 
@@ -68,13 +69,17 @@ pub(super) struct Rejected {
 fn status_remedy(status: StatusCode, body: &str) -> &'static str {
     match status.as_u16() {
         300..400 => "redirects are not followed, so use the final URL",
-        401 | 403 => "check user and password_file, bearer_token_file, or the token in the URL",
+        401 | 403 => "check user and password_file, bearer_token_file (only the token), or the token in the URL",
         404 | 405 | 410 => "check the URL's path and port",
         400 if body.contains("PostableAlerts") => {
             "this is an Alertmanager: replace the [[webhook]] with [alertmanager], and list its URL in urls, without \
              /api/v2/alerts"
         }
-        400 | 415 | 422 => "check the URL's scheme and the format: chat services need format = \"slack\"",
+        400 | 415 | 422 => {
+            "check the URL's scheme and the format: Slack and Mattermost need format = \"slack\", and services with \
+             their own format, such as PagerDuty, need an Alertmanager in between"
+        }
+        429 => "the destination limits the rate of requests, so retry later",
         _ => "check the destination's log",
     }
 }
@@ -87,8 +92,14 @@ fn unanswered(error: reqwest::Error) -> anyhow::Error {
         Some(rustls::Error::InvalidMessage(_)) => {
             "this port does not use TLS, so choose the HTTPS port, or use http:// on a trusted network"
         }
+        Some(rustls::Error::InvalidCertificate(ExpiredContext { .. } | NotValidYetContext { .. })) => {
+            "check this host's clock, and renew the destination's certificate"
+        }
         Some(rustls::Error::InvalidCertificate(_)) => {
             "set ca_file to the destination's CA certificate, and use a host name that its certificate lists"
+        }
+        Some(rustls::Error::AlertReceived(rustls::AlertDescription::CertificateRequired)) => {
+            "client certificates are unsupported, so let the destination accept password_file or bearer_token_file"
         }
         _ if is_unreachable => "check the URL's host and port, the firewall, and that the destination is running",
         _ => "check the URL's port, and whether it needs https://",
@@ -146,7 +157,11 @@ impl Endpoint {
         Ok(match &self.credentials {
             None => request,
             Some(Credentials::Basic { user, password_file }) => request.basic_auth(user, Some(read(password_file)?)),
-            Some(Credentials::Bearer { token_file }) => request.bearer_auth(read(token_file)?),
+            Some(Credentials::Bearer { token_file }) => {
+                let token = read(token_file)?;
+                ensure!(!token.contains('\n'), "{} has several lines; keep only the token", token_file.display());
+                request.bearer_auth(token)
+            }
         })
     }
 }
