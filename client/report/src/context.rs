@@ -240,8 +240,9 @@ impl<'a> Context<'a> {
             Ok(rows) => (Status::Ok, None, rows),
             Err(Failure::Denied(message)) => (Status::Withheld, Some(message), Rows::default()),
             Err(Failure::Missing(message)) => {
-                // Drop the server's remedy, which assumes a misspelled name.
+                // Drop the server's remedy and position, which assume a misspelled name.
                 let cause = message.split(';').next().unwrap_or_default();
+                let cause = cause.split(" at line ").next().unwrap_or_default();
                 (Status::NoData, Some(format!("{cause}; no node published it in these samples")), Rows::default())
             }
             Err(Failure::Failed(message)) => (Status::Failed, Some(message), Rows::default()),
