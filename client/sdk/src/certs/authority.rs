@@ -15,6 +15,8 @@ use super::private_files::{make_dir, write};
 
 /// Contains the CA id.
 const ID_FILE: &str = "authority";
+/// Names the new CA's directory in a rotated CA. Their certificates have the same dates, so only this tells them apart.
+const SUCCESSOR_FILE: &str = "successor";
 /// The signing keys for replicas and for clients.
 const REPLICAS_KEY_FILE: &str = "replicas-authority.key";
 const CLIENTS_KEY_FILE: &str = "clients-authority.key";
@@ -50,6 +52,7 @@ pub fn rotate(old: &Path, new: &Path) -> Result<String, String> {
         write(new, &[(file, format!("{of_new}{of_old}"))])?;
         write(old, &[(file, format!("{of_old}{of_new}"))])?;
     }
+    write(old, &[(SUCCESSOR_FILE, format!("{}\n", new.display()))])?;
     Ok(format!("{created}\nnext, distribute the .pem files of {} to all replicas and clients", old.display()))
 }
 
@@ -66,6 +69,16 @@ pub fn finish_rotation(dir: &Path) -> Result<String, String> {
             .split_once(END)
             .ok_or_else(|| format!("{file} contains no certificate; restore it from a backup"))?;
         write(dir, &[(file, format!("{own}{END}\n"))])?;
+    }
+    let marker = dir.join(SUCCESSOR_FILE);
+    if marker.exists() {
+        let new = read_file(dir, SUCCESSOR_FILE)?;
+        fs::remove_file(&marker).map_err(|e| format!("cannot delete {}: {e}", marker.display()))?;
+        return Ok(format!(
+            "this is the old CA, so distributing its .pem files cancels the rotation and locks out reissued \
+             certificates; to finish the rotation instead, repeat this with --authority {}",
+            new.trim_end()
+        ));
     }
     Ok(format!(
         "to stop trusting the old CA, distribute the .pem files of {} to all replicas and clients",
