@@ -138,6 +138,17 @@ async fn users_see_settings_only_for_granted_nodes() {
 }
 
 #[tokio::test]
+async fn show_grants_quotes_names_with_punctuation() {
+    let mut fixture = Fixture::new(LIMITS);
+    let grants = ["GRANT CONFIG ON TYPE tikv TO `ci-bot`", "GRANT `on-call` TO `ci-bot`"];
+    for sql in ["CREATE ROLE 'on-call'", "CREATE USER 'ci-bot'"].into_iter().chain(grants) {
+        fixture.change(sql);
+    }
+    let shown = show(fixture.answer("SHOW GRANTS FOR 'ci-bot'").await);
+    assert!(shown.contains(&grants.join("\n")), "{shown}");
+}
+
+#[tokio::test]
 async fn show_grants_returns_valid_sql() {
     let mut fixture = Fixture::new(LIMITS);
     for sql in [

@@ -1,6 +1,7 @@
 //! `information_schema.grants`: grants and their grantees.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 
 use unum_catalog::rbac::{Account, BUILT_IN, Privilege};
 use unum_proto::model::{ROOT, Row, UserName};
@@ -50,16 +51,16 @@ fn rows(view: &ReadContext) -> Vec<Row> {
     for (name, account) in shown(view) {
         let name = name.as_str();
         if account.privileges.is_empty() && account.roles.is_empty() {
-            rows.push(row(name, "USAGE", Some("*".to_owned()), false, format!("GRANT USAGE ON * TO {name}")));
+            rows.push(row(name, "USAGE", Some("*".to_owned()), false, grant("USAGE ON *", name)));
         }
         rows.extend(account.privileges.iter().map(|privilege| of_privilege(name, privilege)));
-        let of_role = |role: &UserName| row(name, role.as_str(), None, true, format!("GRANT {role} TO {name}"));
+        let of_role = |role: &UserName| row(name, role.as_str(), None, true, grant(quoted(role.as_str()), name));
         rows.extend(account.roles.iter().map(of_role));
     }
     // Implicit full access has no stored grant, so add a row for it.
     let is_known = view.state.accounts.keys().any(|name| name.as_str() == view.user);
     if view.user == ROOT || (!is_known && view.rights().privileges().is_none()) {
-        let statement = format!("GRANT ALL ON * TO {}", view.user);
+        let statement = grant("ALL ON *", &view.user);
         rows.push(row(&view.user, "ALL", Some("*".to_owned()), false, statement));
     }
     rows
@@ -67,5 +68,16 @@ fn rows(view: &ReadContext) -> Vec<Row> {
 
 fn of_privilege(grantee: &str, privilege: &Privilege) -> Row {
     let on = Some(privilege.object()).filter(|on| !on.is_empty());
-    row(grantee, privilege.name(), on, false, format!("GRANT {privilege} TO {grantee}"))
+    row(grantee, privilege.name(), on, false, grant(privilege, grantee))
+}
+
+fn grant(what: impl Display, grantee: &str) -> String {
+    format!("GRANT {what} TO {}", quoted(grantee))
+}
+
+/// An account's name, quoted unless it parses as one word.
+fn quoted(name: &str) -> String {
+    let is_word =
+        !name.starts_with(|c: char| c.is_ascii_digit()) && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    if is_word { name.to_owned() } else { format!("`{}`", name.replace('`', "``")) }
 }
