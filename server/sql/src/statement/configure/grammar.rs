@@ -69,6 +69,12 @@ impl<'a> ConfigureParser<'a> {
         {
             return self.cursor.expected("quotes around the node, as in 'postgres/db-1'");
         }
+        // GRANT and KILL put these keywords before a target. A node type of that name is followed by a key and `=`.
+        if matches!(&chosen, NodeSelector::Type(word) if ["node", "type"].contains(&word.to_lowercase().as_str()))
+            && matches!(&self.cursor.peek_second().token, Token::Word(word) if !word.value.eq_ignore_ascii_case("to"))
+        {
+            return self.cursor.expected("the target without NODE or TYPE before it");
+        }
         let next = self.cursor.peek();
         if next.token == Token::Eq || (next.token == Token::Period && next.span.start == end) {
             return self.cursor.expected("both a target (ALL, a node type or a quoted node ID) and a config key");
