@@ -61,6 +61,20 @@ def test_plain_text_rejection_is_quoted(proxy):
         Client(proxy.endpoint).query("SELECT 1")
 
 
+@pytest.mark.parametrize(("greeting", "cause"), [(b"T\0\0\0\n8.0", "a MySQL port"), (b"-ERR\r\n", "not an HTTP")])
+def test_port_of_another_protocol_is_tried_once(proxy, greeting, cause):
+    proxy.faults += [lambda _: greeting] * 2
+    with pytest.raises(errors.OperationalError, match=cause):
+        Client(proxy.endpoint).query("SELECT 1")
+    assert Client([proxy.endpoint] * 2).query("SELECT 1 AS n").rows == [{"n": 1}]
+
+
+def test_truncated_status_line_leaves_the_outcome_unknown(proxy):
+    proxy.faults.append(lambda response: response[:3])
+    with pytest.raises(errors.OutcomeUnknownError):
+        Client(proxy.endpoint, retry_for=0).query("DROP ROLE IF EXISTS absent")
+
+
 def test_change_with_a_truncated_response_succeeds_once(proxy):
     proxy.faults.append(lambda response: response[:-20])
     Client(proxy.endpoint).query("CREATE ROLE created_once")

@@ -1,8 +1,14 @@
 """Calls in the style of other libraries either work or name the right call."""
 
+import asyncio
 import enum
+import inspect
 import io
+import pickle
 import uuid
+from collections.abc import AsyncIterable
+from contextlib import AbstractAsyncContextManager
+from dataclasses import make_dataclass
 from datetime import datetime, timedelta
 
 import pytest
@@ -21,7 +27,40 @@ def test_package_exports_connect(endpoint, certs):
 
 
 def test_iterating_over_a_batch_yields_its_rows(client):
-    assert list(next(client.watch("SELECT 1 AS n"))) == [{"n": 1}]
+    batch = next(client.watch("SELECT 1 AS n"))
+    assert (list(batch), len(batch)) == ([{"n": 1}], 1)
+
+
+def test_insert_names_push(client):
+    with pytest.raises(unum_client.NotSupportedError, match="client.push"):
+        client.query("INSERT INTO jobs VALUES (1)")
+
+
+def test_async_use_names_a_call_that_works(client, recwarn):
+    async def main():
+        with pytest.warns(unum_client.errors.Warning, match="to_thread"), pytest.raises(TypeError):
+            await client.query("SELECT 1")
+        with pytest.raises(AttributeError, match="to_thread"):
+            async with client:
+                pass
+        assert len(await asyncio.to_thread(client.query, "SELECT 1")) == 1
+        with client.watch("SELECT 1") as watch:
+            assert len(await asyncio.to_thread(next, watch)) == 1
+
+    asyncio.run(main())
+    assert not recwarn
+
+
+def test_hints_do_not_mislead_other_libraries(client):
+    import pandas
+
+    result = client.query("SELECT 1 AS n")
+    for value in (client, result):
+        assert not inspect.isawaitable(value)
+        assert not isinstance(value, AsyncIterable | AbstractAsyncContextManager)
+        assert not hasattr(value, "__aenter__")
+    assert pickle.loads(pickle.dumps(result)) == result
+    assert pandas.DataFrame(result).to_dict("records") == [{"n": 1}]
 
 
 @pytest.mark.parametrize(
@@ -30,6 +69,7 @@ def test_iterating_over_a_batch_yields_its_rows(client):
         ({"ok": 1}, "single dict; pass a list"),
         ({}, "single dict; pass a list"),
         (io.StringIO(), "pass its contents"),
+        ([make_dataclass("Job", ["ok"])(1)], "dataclasses.asdict"),
     ],
 )
 def test_rows_of_the_wrong_type_name_the_conversion(client, rows, message):
@@ -133,8 +173,10 @@ def test_timeout_names_the_argument(endpoint, certs):
         (lambda client: client.push("app/usage", [{"n": 1}], "t"), "example: client.push"),
         (lambda client: client.push("app/usage", "t", [], schema=["a TEXT", "b TEXT"]), "one string"),
         (lambda _: unum_client.Client(user="ann", password=None), "pass it as a str"),
+        (lambda _: unum_client.query("SELECT 1"), "use Client"),
+        (lambda client: aiter(client.watch("SELECT 1")), "to_thread"),
     ],
 )
 def test_wrong_call_names_the_right_one(client, call, remedy):
-    with pytest.raises((unum_client.Error, TypeError, IndexError), match=remedy):
+    with pytest.raises((unum_client.Error, TypeError, IndexError, AttributeError), match=remedy):
         call(client)

@@ -1,5 +1,7 @@
 """Query, push to and watch a Unum cluster. `unum_client.dbapi` is the DB-API 2.0 interface."""
 
+from typing import TYPE_CHECKING
+
 from ._client import Ack, Client, Result
 from ._values import Column, Row
 from ._watch import Batch
@@ -9,6 +11,7 @@ from .errors import (
     DataError,
     Error,
     InterfaceError,
+    NotSupportedError,
     OperationalError,
     OutcomeUnknownError,
     ProgrammingError,
@@ -23,6 +26,7 @@ __all__ = [
     "DatabaseError",
     "Error",
     "InterfaceError",
+    "NotSupportedError",
     "OperationalError",
     "OutcomeUnknownError",
     "ProgrammingError",
@@ -30,3 +34,10 @@ __all__ = [
     "Row",
     "connect",
 ]
+
+# Type checkers would otherwise accept every attribute.
+if not TYPE_CHECKING:
+
+    def __getattr__(name: str) -> object:
+        remedy = 'use Client("HOST:7401") to query, push and watch, and catch unum_client.Error'
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}; {remedy}")

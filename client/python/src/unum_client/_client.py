@@ -11,11 +11,12 @@ import warnings
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from types import FrameType
 from typing import Self
 from urllib.parse import urlencode
 
 from ._transport import Attempts, Transport, read_json
-from ._usage import AttributeHint, example
+from ._usage import USE_A_THREAD, AttributeHint, example
 from ._values import Column, Row, decode_columns, decode_rows, encode, encode_option, encode_rows
 from ._watch import Batch, Follower, Watch
 from .errors import Error, InterfaceError, ProgrammingError, Warning
@@ -35,7 +36,7 @@ _PUSH_BYTES_PER_S = 1 << 20
 class Result(AttributeHint):
     """A complete query result. Iterating over it yields the rows."""
 
-    _hint = "its rows attribute is a list of dicts"
+    _hint = "its rows attribute is a list of dicts; for a data frame, use pandas.DataFrame(result.rows)"
 
     columns: list[Column]
     rows: list[Row]
@@ -108,10 +109,11 @@ class Client(AttributeHint):
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    @example('client.query("SELECT * FROM nodes WHERE id = ?", ["web_1"])')
+    @example('client.query("SELECT * FROM nodes WHERE id = ?", ["web_1"]); timeout and consistency go to Client()')
     def query(self, sql: str, parameters: Sequence[object] = ()) -> Result:
         """Runs one statement, binding `parameters` to its `?` placeholders. A change is applied once."""
         _check_statement(sql, parameters)
+        _warn_in_coroutine()
         body = self._statement(sql, parameters, consistency=self._consistency)
         headers = {"Idempotency-Key": uuid.uuid4().hex}
         writes = not _READ.match(sql)
@@ -125,7 +127,7 @@ class Client(AttributeHint):
             else:
                 columns = decode_columns(result["columns"])
                 rows = decode_rows(columns, result["rows"])
-                _warn(result["warnings"], committed=writes)
+                _warn(result["warnings"], may_raise=not writes)
                 return Result(columns, rows, result["revision"], result["replica"], result["warnings"])
 
     @example('client.push("app/web_1", "jobs", [{"ok": 1}], labels={"zone": "a"}); for a file, pass its contents')
@@ -145,6 +147,7 @@ class Client(AttributeHint):
         """
         if not isinstance(table, str):
             raise TypeError(f"the table name must be a str, not {type(table).__name__}")
+        _warn_in_coroutine()
         node_type, _, node_id = node.partition("/")
         if not node_id:
             raise ProgrammingError(f"invalid node {node!r}; use TYPE/ID, such as app/web_1")
@@ -208,16 +211,28 @@ class Client(AttributeHint):
         return encode({"sql": sql, "params": list(parameters), "bigint": "string", **options})
 
 
-def _warn(messages: Iterable[str], *, committed: bool) -> None:
-    """Issues warnings that point at the first caller outside this package."""
-    level, frame = 1, inspect.currentframe()
+def _caller() -> tuple[int, FrameType | None]:
+    """Returns the `stacklevel` and the frame of the first caller outside this package."""
+    level, frame = 0, inspect.currentframe()
     while frame and frame.f_globals.get("__package__") == __package__:
         level, frame = level + 1, frame.f_back
+    return level, frame
+
+
+def _warn_in_coroutine() -> None:
+    """Also explains `await client.query()`. An `__await__` that raises would make frameworks await every result."""
+    _, frame = _caller()
+    if frame and frame.f_code.co_flags & (inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR):
+        _warn([f"this call runs at once, blocks the event loop and cannot be awaited; {USE_A_THREAD}"], may_raise=False)
+
+
+def _warn(messages: Iterable[str], *, may_raise: bool) -> None:
+    level, _ = _caller()
     for message in messages:
         try:
             warnings.warn(message, Warning, stacklevel=level)
         except Warning:
-            if not committed:
+            if may_raise:
                 raise
             # Under `-W error`, raising would make a committed change look as if it had failed.
             _LOG.warning("%s", message)

@@ -10,7 +10,7 @@ import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
-from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
+from http.client import BadStatusLine, HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -26,6 +26,9 @@ PROBLEM_BYTES_MAX = 1 << 20
 REASON_BYTES_MAX = 500
 # Out of memory, and timeout. The statement may be at fault, so each replica gets one attempt.
 COSTLY_CODES = (1041, 3024)
+UNSUPPORTED_STATEMENT = 1290
+# Follows the low byte of the packet length: its high bytes, sequence number 0 and protocol version 10.
+MYSQL_GREETING = "\0\0\0\n"
 
 _ERRORS = {400: errors.ProgrammingError, 413: errors.DataError, 500: errors.InternalError}
 
@@ -34,10 +37,14 @@ _ARGUMENTS = {
     1045: 'to authenticate, pass certs="DIR" from `unum cert issue user/NAME --out DIR`, or certs, user and password',
     3024: "to wait longer, pass timeout=SECONDS to Client or connect",
 }
+_PUSH = (
+    'in Python, client.push("app/web_1", "jobs", [{"ok": 1}]) replaces that node\'s rows in cluster_jobs, '
+    "and append=True adds to an append-only table; with DB-API, use connection.client.push"
+)
 
 
 class NotConnectedError(errors.OperationalError):
-    """The request was not sent."""
+    """The request did not reach a replica's HTTP API."""
 
 
 class NoResponseError(errors.OperationalError):
@@ -45,10 +52,13 @@ class NoResponseError(errors.OperationalError):
 
 
 def error_of(problem: Mapping[str, Any]) -> errors.Error:
-    error = _ERRORS.get(problem["status"], errors.OperationalError)(problem["detail"])
+    kind = _ERRORS.get(problem["status"], errors.OperationalError)
+    error = (errors.NotSupportedError if problem.get("code") == UNSUPPORTED_STATEMENT else kind)(problem["detail"])
     error.status, error.code, error.sqlstate = problem["status"], problem.get("code"), problem.get("sqlstate")
     if error.code in _ARGUMENTS:
         error.add_note(_ARGUMENTS[error.code])
+    if isinstance(error, errors.NotSupportedError) and "push" in str(error):
+        error.add_note(_PUSH)
     return error
 
 
@@ -108,6 +118,19 @@ def _connect_remedy(error: OSError) -> str:
     return f"check that `unumd serve` is running, and that this is its --http-listen address (port {DEFAULT_PORT})"
 
 
+def _rejection(error: Exception) -> str | None:
+    """Explains an error which proves that no replica handled the request."""
+    port = f"a Unum replica's --http-listen port ({DEFAULT_PORT} by default)"
+    # The subclass RemoteDisconnected and a truncated status line prove nothing.
+    if type(error) is BadStatusLine and not "HTTP/".startswith(error.args[0][:5]):
+        cause = "is a MySQL port" if error.args[0][1:] == MYSQL_GREETING else "is not an HTTP/1.1 port"
+        return f"this {cause}; use {port}"
+    # In TLS 1.3, the server checks the certificate after the client has finished its handshake.
+    if isinstance(error, ssl.SSLError) and re.search(r"ALERT_\w*(CERTIFICATE|UNKNOWN_CA)", str(error)):
+        return f"the client certificate was rejected ({error.reason}); use valid certs of this cluster, and {port}"
+    return None
+
+
 class Transport:
     """The replicas of one cluster, and the highest revision that any of them has returned."""
 
@@ -161,6 +184,8 @@ class Transport:
                     self._check(response)
                     yield response
             except (OSError, HTTPException, ValueError) as error:
+                if why := _rejection(error):
+                    raise NotConnectedError(f"cannot connect to {host}:{port}: {why}") from None
                 remedy = f"check that the replica runs and that this is its HTTP port ({DEFAULT_PORT} by default)"
                 raise NoResponseError(f"no complete response from {host}:{port}: {error!r:.200}; {remedy}") from error
 

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, ClassVar, NoReturn, ParamSpec, TypeVar
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
+USE_A_THREAD = "run calls in a thread, as in await asyncio.to_thread(client.query, sql)"
+
 
 def example(call: str) -> Callable[[Callable[_P, _T]], Callable[_P, _T]]:
     """Shows `call` below an error about the names or types of arguments."""
@@ -26,7 +28,7 @@ def example(call: str) -> Callable[[Callable[_P, _T]], Callable[_P, _T]]:
 
 
 class AttributeHint:
-    """Appends `_hint` to the error for an unknown attribute or a subscript."""
+    """Appends `_hint` to the error for an unknown attribute or a subscript, and explains `async with`."""
 
     _hint: ClassVar[str]
 
@@ -38,3 +40,8 @@ class AttributeHint:
 
         def __getitem__(self, key: object) -> NoReturn:
             raise TypeError(f"{type(self).__name__} is not a list or dict; {self._hint}")
+
+        # A method would make frameworks treat the object as an asynchronous context manager.
+        @property
+        def __aenter__(self) -> NoReturn:
+            raise AttributeError(f"{type(self).__name__} is synchronous; omit async, and {USE_A_THREAD}")

@@ -4,6 +4,7 @@ import io
 import json
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import is_dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
@@ -115,6 +116,7 @@ def encode_rows(rows: Iterable[Mapping[str, object]]) -> bytes:
     lines = []
     for row in rows:
         if not isinstance(row, Mapping):
-            raise DataError(f"a row must be a mapping, not {type(row).__name__}; pass a list of dicts, str or bytes")
+            remedy = "pass dataclasses.asdict(row)" if is_dataclass(row) else "pass a list of dicts, str or bytes"
+            raise DataError(f"a row must be a mapping, not {type(row).__name__}; {remedy}")
         lines.append(encode(dict(row)))
     return b"[" + b",\n".join(lines) + b"]"

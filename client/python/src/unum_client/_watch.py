@@ -4,7 +4,7 @@ import json
 from collections import Counter
 from collections.abc import Generator, Iterable, Iterator
 from dataclasses import dataclass
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, NoReturn, Self
 
 from ._transport import NoResponseError, error_of
 from ._usage import AttributeHint, example
@@ -27,6 +27,9 @@ class Batch(AttributeHint):
 
     def __iter__(self) -> Iterator[Row]:
         return iter(self.rows)
+
+    def __len__(self) -> int:
+        return len(self.rows)
 
     @example('a batch holds all rows: [row["id"] for row in batch]')
     def __getitem__(self, index: int) -> Row:
@@ -52,6 +55,11 @@ class Watch(Generator[Batch, None, None], AttributeHint):
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    if not TYPE_CHECKING:
+
+        def __aiter__(self) -> NoReturn:
+            raise TypeError("a watch is synchronous; get each batch with await asyncio.to_thread(next, watch)")
 
 
 class Follower:

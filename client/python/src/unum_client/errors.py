@@ -2,7 +2,7 @@
 
 
 class Warning(UserWarning):
-    """A server warning about a DB-API result, such as a node that is down."""
+    """A warning about a call or its result, such as a node that is down."""
 
 
 class Error(Exception):
@@ -46,4 +46,4 @@ class ProgrammingError(DatabaseError):
 
 
 class NotSupportedError(DatabaseError):
-    """Required by PEP 249, and never raised."""
+    """Unum does not run this kind of statement, such as INSERT."""
