@@ -30,6 +30,8 @@ const FLAGS: &[(&str, &str, &str)] = &[
     ("check", "--url --dsn --database --postgres --mysql --redis", "to monitor a database, run `unum database add URL`; Unum's own address goes in --endpoints"),
     ("enroll", "--profile", "agents do not use profiles: pass --enroll TOKEN from `unum token create --host NAME`, or --endpoints and --certs"),
     ("no-header", "--header", "omit it, because a header is the default"),
+    ("no-header", "--encoding --charset", "convert the input to UTF-8, for example with iconv -f latin1 -t utf-8"),
+    ("no-header", "--columns --fields --select", "every column is pushed, so remove unwanted ones first, for example with cut or jq; to name the columns of input without a header, use --no-header --schema 'a TEXT, b BIGINT'"),
     ("no-header", "--data --value --stdin", "pipe the data to --file -"),
     ("append", "-k --key --primary-key --unique --upsert --update --merge --on-conflict", "rows cannot be updated by key: a push replaces all of the node's rows in the table, so push the complete set, or add rows with --append"),
     ("node-type", "--host", "to name the node, use --id ID; for the address of a Unum server, use --endpoints HOST:PORT"),

@@ -10,7 +10,7 @@ const CONVERT: &str = "convert it to JSON or CSV";
 
 /// How the errors of shells and database clients start.
 const ERROR_STARTS: &[&str] =
-    &["error: ", "fatal: ", "psql: ", "curl: (", "bash: ", "sh: ", "traceback (most", "could not connect "];
+    &["error: ", "fatal: ", "psql: ", "mysql: [", "curl: (", "bash: ", "sh: ", "traceback (most", "could not connect "];
 
 /// The number of input lines examined to choose a remedy.
 const LINES: usize = 5;
@@ -31,6 +31,10 @@ pub(super) fn recognize(text: &str, format: Option<Format>) -> Option<Invalid> {
         _ if starts(ERROR_STARTS) || is_mysql_error => {
             ("an error message", "fix the command that printed it and omit 2>&1, or read log lines with --pattern")
         }
+        _ if starts(&[r#""{\""#, r#""[{\""#]) => ("JSON encoded twice", "encode it once, or decode it with jq -r ."),
+        Some(Format::Csv | Format::Columns) | None if text.lines().next().is_some_and(is_broken_sample) => {
+            ("an invalid Prometheus sample", "quote each label's value and end with a number: name{label=\"text\"} 1.5")
+        }
         _ if starts(&["<?xml"]) => ("XML", CONVERT),
         _ if starts(&["insert into ", "create table ", "-- mysql dump", "-- mariadb dump", "--\n-- postgresql"]) => {
             ("SQL", "export the rows instead, for example with psql --csv or mysql --batch")
@@ -43,6 +47,13 @@ pub(super) fn recognize(text: &str, format: Option<Format>) -> Option<Invalid> {
         _ => return FileKind::of(text.as_bytes()).map(FileKind::advice),
     };
     Some(Invalid::new(format!("the input looks like {name}"), remedy))
+}
+
+/// Whether the line starts with `name{label=`, but is not a valid Prometheus sample.
+fn is_broken_sample(line: &str) -> bool {
+    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    let start = line.split_once('=').and_then(|(start, _)| start.split_once('{'));
+    start.is_some_and(|(metric, label)| is_name(metric) && is_name(label)) && !prometheus::is_sample(line)
 }
 
 /// The remedy for text in which no header was found.
@@ -82,6 +93,11 @@ mod tests {
             ("-", "name: a\nport: 1\n", "convert YAML"),
             ("-", "jobs 3.14\n", "--format prometheus"),
             ("-", "a,b\\n1,2\n", "printf"),
+            ("-", "mysql: [Warning] Using a password can be insecure.\n[{\"a\":1}]\n", "omit 2>&1"),
+            ("-", r#""[{\"a\": 1}]""#, "encoded twice"),
+            ("-", "jobs{queue=mail} 3\n", "invalid Prometheus sample"),
+            ("-", "jobs{queue=\"mail\"} \n", "invalid Prometheus sample"),
+            ("-", "4.0K\t/var/a\n12M\t/var/b\n", "--no-header"),
             ("-", "42\n", "--no-header"),
         ] {
             let message = parse_with(extension, text, &[]).map_or_else(|e| e.to_string(), |ok| ok.warnings.concat());

@@ -233,7 +233,8 @@ impl Reader<'_> {
         for field in &header.fields {
             self.sheet.add_column(header.line, &self.escapes.decode(&field.text))?;
         }
-        if let Some(field) = header.fields.iter().find(|field| layout::is_data(&field.text)) {
+        let is_value = |text: &str| layout::is_data(text) || text.starts_with('/') || text.starts_with("./");
+        if let Some(field) = header.fields.iter().find(|field| is_value(&field.text)) {
             let message =
                 format!("{} is read as a column name; pass --no-header if it is a value", quoted(&field.text));
             self.sheet.report.warn(header.line, message);

@@ -255,6 +255,11 @@ impl Connection {
     pub(crate) fn certificates(&self) -> Result<Option<Certificates>, Error> {
         let lacks_ca = |dir: &&Path| matches!(dir.join(REPLICAS_AUTHORITY_FILE).try_exists(), Ok(false));
         if let Some(dir) = self.certs.as_deref().filter(lacks_ca) {
+            // MCP clients and service managers start commands without a shell.
+            if dir.to_string_lossy().starts_with(['~', '$']) {
+                let why = unum_proto::io_error::explain_at(dir, &std::io::ErrorKind::NotFound.into());
+                return Err(Error::Refused(format!("cannot read --certs {}: {why}", dir.display())));
+            }
             return Err(Error::Refused(format!(
                 "{} does not exist; --certs takes the directory of one identity, from `unum cert issue --out DIR`. \
                  After `unum setup`, administrators use its --profile (named default) instead",

@@ -94,7 +94,9 @@ impl ParsedRequest {
         let options = Json::Object(said);
         let said = Said::deserialize(&options).map_err(|error| {
             let why = mistyped::<Said>(&options).unwrap_or_else(|| error.to_string());
-            Problem::wrong(format!("invalid request option: {why}; follow the form {EXAMPLE}"))
+            let is_paged = ["limit", "offset", "page"].iter().any(|name| options.get(name).is_some());
+            let paging = if is_paged { ", with LIMIT and OFFSET in the statement" } else { "" };
+            Problem::wrong(format!("invalid request option: {why}; follow the form {EXAMPLE}{paging}"))
         })?;
         let wrong = |invalid: unum_proto::model::Invalid| Problem::wrong(invalid.to_string());
         let sql = said
