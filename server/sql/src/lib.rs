@@ -52,6 +52,7 @@ pub use error::{Error, ErrorKind, Named};
 pub use exec::execution::{Execution, ResultHead, RowStream, Rows};
 pub use exec::memory::QueryMemory;
 pub use exec::shared_memory::SharedMemory;
+pub use hints::objects::wrong_object_kind;
 pub use limits::Limits;
 pub use mysql::{running, warnings};
 #[doc(hidden)]

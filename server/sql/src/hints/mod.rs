@@ -2,10 +2,12 @@
 //!
 //! Hints never change an error's code. They do not quote string literals, which can be secrets.
 
+pub(crate) mod columns;
 mod enumerations;
 mod equivalents;
 mod grammar;
 pub(crate) mod names;
+pub(crate) mod objects;
 mod query;
 pub(crate) mod result;
 pub(crate) mod statement;

@@ -61,7 +61,9 @@ pub(crate) fn unknown_table(view: &ReadContext, schema: &str, name: &str) -> Err
     let list = "SHOW TABLES, or run the query on the database itself (Unum has statistics about monitored databases, \
                 not their own tables)";
     let error = suggest::unknown(Named::Table, &shown, near.as_deref(), list);
-    match super::subjects::instead_of_table(name) {
+    match super::objects::instead_of_table(view, name)
+        .or_else(|| super::subjects::instead_of_table(name).map(String::from))
+    {
         Some(remedy) => Error::Unknown(Named::Table, format!("{error} ({remedy})")),
         None => error,
     }
@@ -106,7 +108,7 @@ fn similar_table(view: &ReadContext, schema: &str, name: &str) -> Option<String>
 }
 
 /// The remedy for an unknown column. `may_be_string` means that it stands where a value usually does.
-pub(crate) fn column(field: &Column, valid: &[Column], may_be_string: bool) -> String {
+pub(crate) fn column(view: &ReadContext, field: &Column, valid: &[Column], may_be_string: bool) -> String {
     let name = field.name.as_str();
     let find = |name: &str| valid.iter().find(|column| column.name == name);
     if let Some(column) = find(name) {
@@ -149,6 +151,11 @@ pub(crate) fn column(field: &Column, valid: &[Column], may_be_string: bool) -> S
         (None, true) => return format!("write a string in single quotes, or {}", available_columns(valid)),
         (None, false) => available_columns(valid),
     };
+    if find("node_id").or_else(|| find("node_type")).is_some()
+        && let Some(elsewhere) = super::columns::in_other_tables(view, name)
+    {
+        columns = format!("{elsewhere}; otherwise {columns}");
+    }
     if let Some(key) = find("key").or_else(|| find("name")).filter(|_| find("value").is_some()) {
         columns.push_str(&format!("; if it is a setting or counter, select it with WHERE `{}` = '…'", key.name));
     }
@@ -180,7 +187,7 @@ fn local_table(columns: &[Column]) -> Option<&str> {
     Some(columns.first()?.relation.as_ref()?.table()).filter(|table| pushed::is_documented(table))
 }
 
-fn available_columns(valid: &[Column]) -> String {
+pub(super) fn available_columns(valid: &[Column]) -> String {
     let mut names: Vec<&str> = Vec::new();
     for column in valid {
         if names.len() == LISTED_COLUMNS_MAX {

@@ -16,12 +16,13 @@ const IDIOMS: &[(&str, &str)] = &[
     ("IN <string>|<number>", "put the list in parentheses, as in IN ('a', 'b')"),
     ("FILTER (", "use a conditional aggregate, such as SUM(IF(condition, 1, 0))"),
     ("INTO OUTFILE|DUMPFILE", "save a result with `unum sql --format csv -o FILE`"),
+    (") , SELECT _", "remove the comma before SELECT, or put a subquery in parentheses"),
     (", FROM|WHERE|GROUP|ORDER|LIMIT|)|<end>", "remove the trailing comma"),
     ("SELECT FROM|<end>", "list the columns after SELECT, or use *"),
     ("=>|=<|===", "compare with =, <>, >= or <="),
     ("IS <string>|<number>", IS),
     ("IS NOT <string>|<number>", IS),
-    ("BETWEEN _ TO|,", "write BETWEEN low AND high"),
+    ("BETWEEN _ TO|,|OR", "write BETWEEN low AND high"),
     ("CONTAINS|STARTS|STARTSWITH|MATCHES", "use LIKE '%text%' or REGEXP 'pattern'"),
     ("DESCENDING|ASCENDING", "use DESC or ASC"),
     ("( + )", "use LEFT JOIN … ON"),
@@ -57,11 +58,16 @@ const IDIOMS: &[(&str, &str)] = &[
 /// Keywords that start a clause or an expression, and its syntax.
 #[rustfmt::skip]
 const FORMS: &[(&str, &str)] = &[
-    ("SELECT", "SELECT a, b AS name FROM t"),
+    ("WITH", "WITH once, before the main SELECT, with commas between its queries: WITH a AS (SELECT …), b AS (SELECT …) SELECT …"),
+    ("UNION|EXCEPT|INTERSECT", "a whole query on each side, as in SELECT a FROM t UNION [ALL] SELECT a FROM u"),
+    ("BETWEEN", "a BETWEEN low AND high"),
+    ("IN", "a IN ('x', 'y') or a IN (SELECT b FROM t)"),
+    ("EXISTS", "EXISTS (SELECT 1 FROM t WHERE condition)"),
+    ("SELECT", "SELECT a, b AS name FROM t, with commas between columns and quotes around strings"),
     ("FROM|JOIN", "FROM t [JOIN u ON t.a = u.b] [WHERE condition]"),
     ("USING", "USING (column)"),
     ("WHERE|HAVING|ON", "conditions such as a = 'x', a <> 1, a [NOT] IN (1, 2), a [NOT] LIKE 'x%' or a IS [NOT] NULL, joined by AND or OR"),
-    ("OVER (", "OVER (PARTITION BY a ORDER BY b)"),
+    ("OVER", "function(…) OVER (PARTITION BY a ORDER BY b [ROWS BETWEEN 2 PRECEDING AND CURRENT ROW])"),
     ("GROUP BY", "GROUP BY a, b [HAVING condition]"),
     ("ORDER BY", "ORDER BY a DESC, b [LIMIT 10]"),
     ("LIMIT|OFFSET", "LIMIT 10 [OFFSET 20]"),
@@ -71,6 +77,10 @@ const FORMS: &[(&str, &str)] = &[
     ("GROUP_CONCAT (", "GROUP_CONCAT(a ORDER BY b SEPARATOR ',')"),
 ];
 
+/// Keywords whose form applies only inside the parentheses that follow them.
+const CALLS: &str = "OVER|IF|CAST|CONVERT|EXTRACT|GROUP_CONCAT|IN|EXISTS (";
+
+pub(super) const PIPE: &str = "pipes work only in the operating system's shell, as in unum sql -e 'SQL' | grep";
 const QUOTE_TIME: &str = "quote the time, as in '2026-03-01 12:00:00'";
 const IS: &str = "compare values with = or <>, and use IS only with NULL, TRUE or FALSE";
 const AS_OF: &str = "directly after the table, write AS OF TIMESTAMP NOW() - INTERVAL 1 HOUR, or AS OF SAMPLE id";
@@ -95,10 +105,18 @@ pub(super) fn remedy(words: &Words<'_>) -> String {
         return format!("did you mean {keyword}?");
     }
     let count = |symbol: &str| words.all.iter().filter(|word| *word == symbol).count();
+    let construct = failed_construct(words);
+    let form = construct.and_then(|start| form_at(words, start));
+    let is_clause = construct
+        .is_some_and(|start| words.matches(start, "SELECT|FROM|JOIN|USING|WHERE|HAVING|ON|GROUP|ORDER|LIMIT|OFFSET"));
     match words.get(at) {
         _ if count("(") > count(")") => "add the missing )",
         _ if count("(") < count(")") => "remove the extra ), or add the missing (",
         _ if count("CASE") > count("END") => "close each CASE with END",
+        _ if let Some(form) = form.filter(|_| !is_clause) => return format!("write {form}"),
+        // The parser reports no position for this mistake.
+        "<end>" if lacks_join(words) => "write LEFT JOIN or RIGHT JOIN",
+        "<end>" if let Some(form) = form => return format!("the statement is incomplete: write {form}"),
         "<end>" => "the statement is incomplete: finish its last clause",
         "GROUP" | "ORDER" if words.get(at + 1) != "BY" => {
             "write GROUP BY or ORDER BY, or put a reserved name in backticks"
@@ -106,7 +124,7 @@ pub(super) fn remedy(words: &Words<'_>) -> String {
         "EXPLAIN" | "WATCH" => "move it before SELECT, or end the previous statement with a semicolon",
         "," if words.has_passed("WHERE") => "combine conditions with AND or OR, and list values with IN (a, b)",
         "JOIN" if words.get(at.saturating_sub(1)) == "OUTER" => "write LEFT JOIN or RIGHT JOIN",
-        "|" => "pipes work only in the operating system's shell, as in unum sql -e 'SQL' | grep",
+        "|" => PIPE,
         "UNION" | "EXCEPT" | "INTERSECT" => "move ORDER BY and LIMIT to the end, or put each SELECT in parentheses",
         "SELECT" | "SHOW" => "end the previous statement with a semicolon, or put a subquery in parentheses",
         "FROM" | "JOIN" | "WHERE" | "GROUP" | "HAVING" | "ORDER" | "LIMIT" | "BY" | "AND" => {
@@ -116,10 +134,8 @@ pub(super) fn remedy(words: &Words<'_>) -> String {
         _ if words.get(at.saturating_sub(2)) == "AS" => {
             "add a comma before it, or put an alias of several words in backticks"
         }
-        _ if let Some(form) = enclosing_form(words) => {
-            return format!("look for a missing comma, keyword or quote, and write {form}");
-        }
-        _ => "look for a missing comma, operator or quote before it (Unum uses MySQL's syntax, see docs/SQL.md)",
+        _ if let Some(form) = form => return format!("write {form}"),
+        _ => "write a query as SELECT a, b FROM t WHERE condition (Unum uses MySQL's syntax, see docs/SQL.md)",
     }
     .to_owned()
 }
@@ -134,19 +150,37 @@ fn rule_clause(words: &Words<'_>) -> Option<&'static str> {
     )
 }
 
-/// The syntax of the innermost clause or expression that is still open where parsing failed.
-fn enclosing_form(words: &Words<'_>) -> Option<&'static str> {
-    // The form at each level of nesting.
+fn lacks_join(words: &Words<'_>) -> bool {
+    (0..words.failed_at).any(|at| words.matches(at, "LEFT|RIGHT") && !words.matches(at + 1, "JOIN|OUTER|("))
+}
+
+fn form_at(words: &Words<'_>, at: usize) -> Option<&'static str> {
+    let is_other_syntax =
+        ["WITH ROLLUP|TIES|TIME|CHECK|(", "IF NOT|EXISTS"].iter().any(|other| words.matches(at, other));
+    FORMS.iter().find(|(start, _)| !is_other_syntax && words.matches(at, start)).map(|(_, form)| *form)
+}
+
+/// The start of the misplaced construct at which parsing failed, or else of the innermost one that is still open.
+fn failed_construct(words: &Words<'_>) -> Option<usize> {
+    let start = |at| form_at(words, at).map(|_| at);
+    if words.matches(words.failed_at, "WITH|OVER") && start(words.failed_at).is_some() {
+        return Some(words.failed_at);
+    }
+    // The construct at each level of nesting.
     let mut open = vec![None];
     for at in 0..words.failed_at {
-        let form = |at| FORMS.iter().find(|(start, _)| words.matches(at, start)).map(|(_, form)| *form);
+        let is_in = |keywords| open.last().copied().flatten().is_some_and(|start| words.matches(start, keywords));
         match words.get(at) {
-            "(" => open.push(at.checked_sub(1).and_then(form)),
-            "CASE" => open.push(form(at)),
+            "(" => open.push(at.checked_sub(1).and_then(start)),
+            "CASE" => open.push(Some(at)),
+            "BETWEEN" if !is_in("OVER") => open.push(Some(at)),
+            "AND" if is_in("BETWEEN") => open.truncate(open.len() - 1),
             ")" | "END" if open.len() > 1 => open.truncate(open.len() - 1),
-            // The form of a call applies only inside its parentheses.
-            _ if words.matches(at, "OVER|IF|CAST|CONVERT|EXTRACT|GROUP_CONCAT (") => {}
-            _ if let Some(form) = form(at) => *open.last_mut()? = Some(form),
+            // These calls have keywords of their own, such as ORDER BY and FROM.
+            _ if is_in("OVER|EXTRACT|GROUP_CONCAT (") || words.matches(at, CALLS) => {}
+            // Without parentheses, these end after one word, as in OVER w.
+            "OVER" | "IN" | "EXISTS" if at + 1 < words.failed_at => {}
+            _ if start(at).is_some() => *open.last_mut()? = Some(at),
             _ => {}
         }
     }

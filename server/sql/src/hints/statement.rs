@@ -165,9 +165,11 @@ fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
         return Some(format!("{cause} is not supported; {remedy}"));
     }
     let remedy = match heads::find(tokens) {
+        _ if words.matches(0, "WITH") && !words.matches(words.failed_at, "-|.") => query::remedy(&words),
         _ if words.all.iter().take(words.failed_at + 1).any(|word| word == "SELECT") && has_query(&words) => {
             query::remedy(&words)
         }
+        _ if words.get(words.failed_at) == "|" && words.matches(0, "SHOW|DESC|DESCRIBE") => query::PIPE.to_owned(),
         _ if let Some(remedy) = clause_remedy(&words) => remedy.to_owned(),
         _ if words.matches(0, "SET CONFIG _ ,") => BY_CONDITION.to_owned(),
         Some((_, count)) => misspelled(&words).unwrap_or_else(|| {

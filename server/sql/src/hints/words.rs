@@ -52,6 +52,14 @@ impl<'a> Words<'a> {
         }
     }
 
+    /// The identifier or string at `index`, as typed. Show it only if it is the name of an object.
+    pub(super) fn name(&self, index: usize) -> Option<&str> {
+        match &self.tokens.get(index)?.token {
+            Token::Word(word) => Some(&word.value),
+            _ => self.string(index),
+        }
+    }
+
     pub(super) fn integer(&self, index: usize) -> Option<u64> {
         match &self.tokens.get(index)?.token {
             Token::Number(digits, _) => digits.parse().ok(),

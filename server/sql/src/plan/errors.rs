@@ -3,32 +3,36 @@
 //! DataFusion's errors refer to its own types, signatures and fields. The most common ones are restated with the
 //! column, the call and the closest known name; the others pass through.
 
+use std::cmp::Reverse;
+use std::collections::HashSet;
+use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use datafusion::common::{Column, SchemaError};
 use datafusion::error::DataFusionError;
 use datafusion::execution::SessionState;
 use sqlparser::ast::{
-    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Query, SelectItem, Statement as Ast, Visit, Visitor,
-    visit_expressions,
+    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Query, Select, Statement as Ast, TableFactor, Visit,
+    Visitor, visit_expressions,
 };
 use sqlparser::tokenizer::Location;
 
 use crate::error_messages::{RENAMED, SORT_KEY_NOT_SELECTED, ungrouped};
+use crate::hints::columns::{self, SORTED_UNION};
 use crate::mysql::call_rewrites;
 use crate::mysql::operator::Operator;
 use crate::syntax::dialect::INTERVAL;
-use crate::{Error, ErrorKind, Named, hints, suggest};
+use crate::{Error, ErrorKind, Named, ReadContext, hints, suggest};
 
 /// Converts a DataFusion planning error into a user-facing error.
-pub(crate) fn explain(error: DataFusionError, statement: &Ast, session: &SessionState) -> Error {
+pub(crate) fn explain(error: DataFusionError, statement: &Ast, view: &ReadContext, session: &SessionState) -> Error {
     if let DataFusionError::SchemaError(schema, _) = error.find_root() {
         match schema.as_ref() {
             SchemaError::FieldNotFound { field, valid_fields } => {
-                return no_column(field, valid_fields, statement);
+                return no_column(field, valid_fields, statement, view);
             }
             SchemaError::AmbiguousReference { field } => {
-                let (name, place) = (&field.name, place_of(statement, &field.name));
+                let (name, place) = (&field.name, place_of_column(statement, field, &[]));
                 let what = format!("column {name}{place} is ambiguous; qualify it as table.{name}");
                 return Error::Wrong(ErrorKind::Ambiguous, what);
             }
@@ -37,7 +41,7 @@ pub(crate) fn explain(error: DataFusionError, statement: &Ast, session: &Session
     }
     let message = error.strip_backtrace().replace(RENAMED, "");
     if let Some(name) = between(&message, "Invalid function '", "'") {
-        return no_function(name, session, &place_of(statement, name));
+        return no_function(name, session, &place_of_call(statement, name));
     }
     if let Some(signature) = between(&message, "No function matches the given name and argument types '", "'") {
         return wrong_arguments(signature, &message, statement, session);
@@ -46,62 +50,92 @@ pub(crate) fn explain(error: DataFusionError, statement: &Ast, session: &Session
         return Error::Wrong(ErrorKind::Ungrouped, ungrouped(column));
     }
     if message.contains("For SELECT DISTINCT, ORDER BY expressions") {
-        return Error::Wrong(ErrorKind::Undistinct, SORT_KEY_NOT_SELECTED.to_owned());
+        let key = between(&message, "ORDER BY expressions ", " must").and_then(|key| key.rsplit(['.', ' ']).next());
+        let is_union = key.is_some_and(|key| columns::sorts_union(statement, key));
+        let why = if is_union { SORTED_UNION } else { SORT_KEY_NOT_SELECTED };
+        return Error::Wrong(ErrorKind::Undistinct, why.to_owned());
     }
     error.into()
 }
 
-/// The first occurrence of a column or function name, as ` at line 1, column 8`. Empty if there is none.
-fn place_of(statement: &Ast, name: &str) -> String {
-    struct Names<'a>(&'a str);
+/// A position as ` at line 1, column 8`, or an empty string.
+fn place(at: Option<Location>) -> String {
+    at.map_or_else(String::new, |at| format!(" at line {}, column {}", at.line, at.column))
+}
 
-    impl Visitor for Names<'_> {
-        type Break = Location;
+/// The position of `ident`, if it is `name` and not generated.
+fn position(ident: &Ident, name: &str) -> Option<Location> {
+    Some(ident.span.start).filter(|at| at.line > 0 && ident.value.eq_ignore_ascii_case(name))
+}
 
-        fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<Location> {
-            let named = match expr {
-                Expr::Identifier(name) => Some(name),
-                Expr::CompoundIdentifier(parts) => parts.last(),
-                Expr::Function(function) => function.name.0.last().and_then(|part| part.as_ident()),
+fn place_of_call(statement: &Ast, name: &str) -> String {
+    let of_call = |expr: &Expr| match expr {
+        Expr::Function(call) => position(call.name.0.last()?.as_ident()?, name),
+        _ => None,
+    };
+    let found =
+        visit_expressions(statement, |expr| of_call(expr).map_or(ControlFlow::Continue(()), ControlFlow::Break));
+    place(found.break_value())
+}
+
+/// The position of a failed column reference. The same name can be valid elsewhere in the statement, so this prefers a
+/// reference with the same qualifier, and then one in a SELECT that reads a table of the `valid` columns.
+fn place_of_column(statement: &Ast, field: &Column, valid: &[Column]) -> String {
+    struct References<'a> {
+        field: &'a Column,
+        tables: HashSet<String>,
+        /// Whether the current SELECT of each enclosing query reads one of `tables`.
+        in_scope: Vec<bool>,
+        found: Vec<(bool, bool, Reverse<Location>)>,
+    }
+
+    impl Visitor for References<'_> {
+        type Break = Infallible;
+
+        fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<Infallible> {
+            self.in_scope.push(false);
+            ControlFlow::Continue(())
+        }
+
+        fn post_visit_query(&mut self, _: &Query) -> ControlFlow<Infallible> {
+            self.in_scope.pop();
+            ControlFlow::Continue(())
+        }
+
+        fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<Infallible> {
+            let mut names = select.from.iter().filter_map(|from| match &from.relation {
+                TableFactor::Table { name, alias: None, .. } => name.0.last()?.as_ident(),
+                TableFactor::Table { alias, .. } | TableFactor::Derived { alias, .. } => Some(&alias.as_ref()?.name),
                 _ => None,
+            });
+            self.in_scope.pop();
+            self.in_scope.push(names.any(|name| self.tables.contains(&name.value.to_lowercase())));
+            ControlFlow::Continue(())
+        }
+
+        fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<Infallible> {
+            let (table, name) = match expr {
+                Expr::Identifier(name) => (None, name),
+                Expr::CompoundIdentifier(parts) if let [.., table, name] = &parts[..] => (Some(table), name),
+                _ => return ControlFlow::Continue(()),
             };
-            match named {
-                Some(ident) if ident.value.eq_ignore_ascii_case(self.0) && ident.span.start.line > 0 => {
-                    ControlFlow::Break(ident.span.start)
-                }
-                _ => ControlFlow::Continue(()),
+            if let Some(at) = position(name, &self.field.name) {
+                let has_qualifier = table.map(|table| table.value.to_lowercase()) == columns::table_of(self.field);
+                self.found.push((has_qualifier, self.in_scope.last() == Some(&true), Reverse(at)));
             }
+            ControlFlow::Continue(())
         }
     }
 
-    let place = statement.visit(&mut Names(name)).break_value();
-    place.map_or_else(String::new, |at| format!(" at line {}, column {}", at.line, at.column))
+    let tables = valid.iter().filter_map(columns::table_of).collect();
+    let mut references = References { field, tables, in_scope: Vec::new(), found: Vec::new() };
+    let ControlFlow::Continue(()) = statement.visit(&mut references);
+    place(references.found.into_iter().max().map(|(.., Reverse(at))| at))
 }
 
 fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
     let start = text.find(before)? + before.len();
     Some(&text[start..start + text[start..].find(after)?])
-}
-
-/// Whether a select list has an alias with this name.
-fn is_alias(statement: &Ast, name: &str) -> bool {
-    struct Aliases<'a>(&'a str);
-
-    impl Visitor for Aliases<'_> {
-        type Break = ();
-
-        fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
-            let mut items = query.body.as_select().into_iter().flat_map(|select| &select.projection);
-            // Generated aliases have no position.
-            let is_it = |alias: &Ident| alias.span.start.line > 0 && alias.value.eq_ignore_ascii_case(self.0);
-            match items.any(|item| matches!(item, SelectItem::ExprWithAlias { alias, .. } if is_it(alias))) {
-                true => ControlFlow::Break(()),
-                false => ControlFlow::Continue(()),
-            }
-        }
-    }
-
-    statement.visit(&mut Aliases(name)).is_break()
 }
 
 /// Whether `name` follows another operand, like the unquoted strings in `state = idle` and `id = db-1`.
@@ -134,13 +168,22 @@ fn operands(expr: &Expr) -> impl Iterator<Item = &Expr> {
     })
 }
 
-fn no_column(field: &Column, valid: &[Column], statement: &Ast) -> Error {
-    let place = place_of(statement, &field.name);
+fn no_column(field: &Column, valid: &[Column], statement: &Ast, view: &ReadContext) -> Error {
+    let place = place_of_column(statement, field, valid);
     let is_generated = |column: &Column| column.name.starts_with('#') || column.name.contains(RENAMED);
     let valid: Vec<Column> = valid.iter().filter(|column| !is_generated(column)).cloned().collect();
-    let remedy = match field.relation.is_none() && is_alias(statement, &field.name) {
-        true => "an alias is not visible here: repeat its expression, or filter with HAVING".to_owned(),
-        false => hints::names::column(field, &valid, is_later_operand(statement, &field.name)),
+    let remedy = match columns::unselected(view, statement, field, &valid) {
+        Some(remedy) => remedy,
+        // The columns of a set operation belong to no table.
+        None if valid.iter().all(|column| column.relation.is_none())
+            && columns::sorts_union(statement, &field.name) =>
+        {
+            SORTED_UNION.to_owned()
+        }
+        None if field.relation.is_none() && columns::is_alias(statement, &field.name) => {
+            "an alias is not visible here: repeat its expression, or filter with HAVING".to_owned()
+        }
+        None => hints::names::column(view, field, &valid, is_later_operand(statement, &field.name)),
     };
     let what = format!("unknown column {}{place}; {remedy}", field.flat_name().replace(RENAMED, ""));
     Error::Unknown(Named::Column, what)

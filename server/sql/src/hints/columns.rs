@@ -1,0 +1,154 @@
+//! Finds an unknown column outside its scope: behind a select list that omits it, or in another table.
+
+use std::collections::HashMap;
+use std::ops::ControlFlow;
+
+use datafusion::common::Column;
+use sqlparser::ast::{
+    Expr, Ident, ObjectName, Query, SelectItem, SetExpr, Statement as Ast, TableFactor, Visit, Visitor,
+    visit_expressions, visit_relations,
+};
+use unum_proto::model::CLUSTER_PREFIX;
+
+use crate::ReadContext;
+use crate::error_messages::RENAMED;
+use crate::syntax::names::{DEFAULT_SCHEMA, last_part, schema_of};
+
+const LISTED_TABLES_MAX: usize = 3;
+
+pub(crate) const SORTED_UNION: &str = "ORDER BY after UNION, EXCEPT or INTERSECT sees only the result's columns, as \
+    the first SELECT names them: sort by one of those, or add the column to every SELECT";
+
+fn stop_if(found: bool) -> ControlFlow<()> {
+    if found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+}
+
+fn any_query(node: &impl Visit, test: impl Fn(&Query) -> bool) -> bool {
+    struct Queries<F>(F);
+
+    impl<F: Fn(&Query) -> bool> Visitor for Queries<F> {
+        type Break = ();
+
+        fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
+            stop_if(self.0(query))
+        }
+    }
+
+    node.visit(&mut Queries(test)).is_break()
+}
+
+/// Whether the user wrote the name. Generated names have no position.
+fn is_typed(name: &Ident) -> bool {
+    name.span.start.line > 0
+}
+
+/// Whether a select list has an alias with this name.
+pub(crate) fn is_alias(node: &impl Visit, name: &str) -> bool {
+    let is_it = |alias: &Ident| is_typed(alias) && alias.value.eq_ignore_ascii_case(name);
+    any_query(node, |query| {
+        let mut items = query.body.as_select().into_iter().flat_map(|select| &select.projection);
+        items.any(|item| matches!(item, SelectItem::ExprWithAlias { alias, .. } if is_it(alias)))
+    })
+}
+
+/// Whether the ORDER BY of a set operation uses this name.
+pub(crate) fn sorts_union(statement: &Ast, name: &str) -> bool {
+    let is_name = |expr: &Expr| stop_if(matches!(expr, Expr::Identifier(own) if own.value.eq_ignore_ascii_case(name)));
+    any_query(statement, |query| {
+        matches!(*query.body, SetExpr::SetOperation { .. }) && visit_expressions(&query.order_by, is_name).is_break()
+    })
+}
+
+/// The name or alias of a column's table, as the statement has it.
+pub(crate) fn table_of(column: &Column) -> Option<String> {
+    Some(column.relation.as_ref()?.table().replace(RENAMED, ""))
+}
+
+/// The remedy if a CTE, subquery or view in scope could select the column, but does not.
+pub(crate) fn unselected(view: &ReadContext, statement: &Ast, field: &Column, valid: &[Column]) -> Option<String> {
+    let is_searched = |column: &&Column| field.relation.is_none() || table_of(column) == table_of(field);
+    let scope: Vec<Column> = valid.iter().filter(is_searched).cloned().collect();
+    if scope.iter().any(|column| column.name == field.name) {
+        return None;
+    }
+    let mut sources = Sources { view, column: &field.name, remedies: HashMap::new() };
+    let ControlFlow::Continue(()) = statement.visit(&mut sources);
+    let remedy = scope.iter().find_map(|column| sources.remedies.get(&table_of(column)?))?;
+    Some(format!("{remedy}, or {}", super::names::available_columns(&scope)))
+}
+
+/// Collects a remedy for each CTE, subquery and view whose input has `column`, by name and alias.
+struct Sources<'a> {
+    view: &'a ReadContext,
+    column: &'a str,
+    remedies: HashMap<String, String>,
+}
+
+impl Sources<'_> {
+    fn has_column(&self, schema: &str, table: &str) -> bool {
+        self.view.column_names(schema, table).iter().any(|own| own == self.column)
+    }
+
+    fn add_query(&mut self, noun: &str, name: &Ident, query: &Query) {
+        let provides = |input: &ObjectName| {
+            stop_if(last_part(input).is_ok_and(|table| {
+                self.remedies.contains_key(&table) || self.has_column(&schema_of(input, &self.view.session), &table)
+            }))
+        };
+        if is_typed(name) && (is_alias(query, self.column) || visit_relations(query, provides).is_break()) {
+            let name = name.value.to_lowercase();
+            let remedy = format!("{noun} {name} does not select it: add {} to the select list of {name}", self.column);
+            self.remedies.insert(name, remedy);
+        }
+    }
+
+    fn view_remedy(&self, schema: &str, name: &str) -> Option<String> {
+        let definition = self.view.stored_view(schema, name).filter(|own| self.view.may_see_view(own).is_ok())?;
+        let input = definition.reads.iter().find(|read| self.has_column(&read.schema, &read.table))?;
+        Some(format!(
+            "view {name} does not select it: read {}.{}, add it with CREATE OR REPLACE VIEW",
+            input.schema, input.table
+        ))
+    }
+}
+
+impl Visitor for Sources<'_> {
+    type Break = std::convert::Infallible;
+
+    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<Self::Break> {
+        for cte in query.with.iter().flat_map(|with| &with.cte_tables) {
+            self.add_query("CTE", &cte.alias.name, &cte.query);
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<Self::Break> {
+        match factor {
+            TableFactor::Derived { subquery, alias: Some(alias), .. } => {
+                self.add_query("subquery", &alias.name, subquery)
+            }
+            TableFactor::Table { name, alias, .. } if let Ok(table) = last_part(name) => {
+                let of_view = || self.view_remedy(&schema_of(name, &self.view.session), &table);
+                if let Some(remedy) = self.remedies.get(&table).cloned().or_else(of_view) {
+                    self.remedies.insert(alias.as_ref().map_or(table, |alias| alias.name.value.to_lowercase()), remedy);
+                }
+            }
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// Names the tables with rows per node in which the reader can see this column.
+pub(super) fn in_other_tables(view: &ReadContext, name: &str) -> Option<String> {
+    let has_column = |table: &str| view.column_names(DEFAULT_SCHEMA, table).iter().any(|own| own == name);
+    if has_column("nodes") {
+        return Some(format!("{name} is in nodes: join that table on node_type and nodes.id = node_id"));
+    }
+    let mut tables = view.table_names(DEFAULT_SCHEMA)?;
+    tables.retain(|table| table.starts_with(CLUSTER_PREFIX) && has_column(table));
+    // A name that many tables have says nothing about the intent.
+    (1..=LISTED_TABLES_MAX)
+        .contains(&tables.len())
+        .then(|| format!("{name} is in {}: read it there, or join on the node's type and ID", tables.join(" and ")))
+}
