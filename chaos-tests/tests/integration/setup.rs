@@ -22,6 +22,7 @@ async fn cluster_starts_from_the_files_of_unum_setup() -> anyhow::Result<()> {
     let setup = ["setup", "--replicas", &hosts.join(","), "--out", &out_text];
     let done = unum(&home, &setup)?;
     assert_eq!(done.code, Some(0), "{done:?}");
+    assert_eq!(done.stdout.matches("`unumd serve --config unumd.toml --data-dir data`").count(), 3, "{done:?}");
     // Setup does not overwrite existing output.
     let again = unum(&home, &setup)?;
     assert!(again.code == Some(1) && again.stderr.contains("--out"), "{again:?}");

@@ -39,16 +39,10 @@ pub(in super::super) fn parse() -> Result<Cli, clap::Error> {
     parse_layers(&mut sources).map_err(with_tip).inspect_err(|error| {
         // The output streams may be closed.
         let _ = error.print();
-        if error.kind() == ErrorKind::MissingRequiredArgument && error.to_string().contains("\n  --id <ID|auto>") {
-            let hint = match error.to_string() {
-                _ if Path::new("unumd.toml").exists() => "unumd.toml is not read by default; pass --config unumd.toml.",
-                usage if usage.contains("--join") => "Add --id with a number that the cluster has never used.",
-                usage if usage.contains("--initial-cluster") => "Add --id with this replica's number in --initial-cluster.",
-                _ => "For one replica, run `unumd serve --single --data-dir DIR`. For a cluster, start with `unum setup`.",
-            };
-            let _ = writeln!(std::io::stderr(), "{hint}");
-        }
-        let is_unknown = matches!(error.kind(), ErrorKind::MissingSubcommand | ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
+        let is_unknown = matches!(
+            error.kind(),
+            ErrorKind::MissingSubcommand | ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument
+        );
         if is_unknown && subcommand().is_none() {
             let hint = "Start a replica with `unumd serve --single --data-dir DIR [--listen IP:PORT]`. \
                         The SQL shell, the agent and administration are commands of `unum`.";
@@ -78,14 +72,38 @@ fn with_tip(mut error: clap::Error) -> clap::Error {
     let example = example.map(|example| format!("for example, run `unumd {example}`"));
     let (tips, example) = match error.kind() {
         ErrorKind::UnknownArgument => (argument_tips(&mut error, &command), example),
-        ErrorKind::MissingRequiredArgument => (vec!["add them to the command".to_owned()], example),
+        ErrorKind::MissingRequiredArgument => (vec![missing_flags_tip(&error.to_string()).to_owned()], example),
         _ => (Vec::from_iter(usage::remedy(&error.to_string()).map(str::to_owned)), None),
     };
-    let tips: Vec<_> = tips.into_iter().chain(example).map(Into::into).collect();
+    let tips: Vec<_> = list_tip(&error, command).into_iter().chain(tips).chain(example).map(Into::into).collect();
     if !tips.is_empty() {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
     }
     error
+}
+
+fn missing_flags_tip(message: &str) -> &'static str {
+    match message {
+        _ if !message.contains("\n  --id <ID|auto>") => "add them to the command",
+        _ if Path::new("unumd.toml").exists() => "unumd.toml is not read by default; pass --config unumd.toml",
+        _ if message.contains("--join") => "add --id with a number that the cluster has never used",
+        _ if message.contains("--initial-cluster") => "add --id with this replica's number in --initial-cluster",
+        _ => {
+            "for one replica, run `unumd serve --single --data-dir DIR`, which needs no --id; for a new cluster, start \
+              with `unum setup`; to restart a member, pass its --id"
+        }
+    }
+}
+
+/// The tip for a list where `command` accepts one value.
+fn list_tip(error: &clap::Error, mut command: Command) -> Option<String> {
+    let (name, value) = (error.get(ContextKind::InvalidArg)?.to_string(), error.get(ContextKind::InvalidValue)?);
+    command.build();
+    let parser = command.get_arguments().find(|argument| argument.to_string() == name)?.get_value_parser();
+    let probe = Command::new("probe").arg(Arg::new("item").value_parser(parser.clone()));
+    unum_host::remedy::for_list(&name, &value.to_string(), |item| {
+        probe.clone().try_get_matches_from(["probe", "--", item]).is_ok()
+    })
 }
 
 /// Replaces the parser's guess at an unknown command, such as `restore` for `stop`, with the way to do the task.

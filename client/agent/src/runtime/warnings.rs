@@ -7,7 +7,7 @@ use unum_proto::model::limits::{TTL_MS_MAX, TTL_MS_MIN};
 use super::manifest::NodeSpec;
 use super::push_loop::ttl_of;
 use super::source_entry::SourceEntry;
-use crate::setup::identity_warnings;
+use crate::setup::{identity_warnings, remedies};
 use crate::sources::Kind::{self, Command, File, Mysql, Pd, Postgres, Prometheus, Redis, Tidb, Tikv};
 use crate::sources::context::Options;
 use crate::sources::{Reading, SourceSpec};
@@ -102,7 +102,8 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
             "the client certificate is incomplete; set both tls.cert and tls.key",
         ),
     ]);
-    ignored.chain(others).collect()
+    let malformed = remedies::malformed_query(&url).filter(|_| matches!(spec.kind, Mysql | Postgres | Redis));
+    ignored.chain(others).chain(malformed.map(|invalid| invalid.to_string())).collect()
 }
 
 /// Warnings about settings that had no effect on a successful reading, if it does not say why.
@@ -157,6 +158,7 @@ mod tests {
         for (keys, expected) in [
             ("host = true\nip = '1.2.3'", "not an IP address"),
             ("", "monitors nothing"),
+            ("source = [{ kind = 'redis', url = 'redis://db?a=1?b=2' }]", "second ?"),
             ("host = true\nttl = '1s'", "shorter than interval"),
             ("host = true\ninterval = '10h'", "reject its TTL"),
             ("source = [{ kind = 'mysql' }]", "another engine"),

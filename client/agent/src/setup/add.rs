@@ -386,8 +386,9 @@ impl Addition<'_> {
             ))),
             Err(why) if remedies::is_rejected_login(&why) => Err(Error::Refused(format!(
                 "cannot log in as {admin}: {why}; check the name (usually {}), and enter its password at the prompt or \
-                 set {ADMIN_PASSWORD_VARIABLE}. Otherwise, omit --admin after running: {}",
+                 set {ADMIN_PASSWORD_VARIABLE}{}. Otherwise, omit --admin after running: {}",
                 self.usual_admin(),
+                remedies::letter_case(spec.kind, &why),
                 self.create_statement(&why)
             ))),
             Err(why) if remedies::is_denied(&why) => Err(self.not_an_admin(admin, &why)),

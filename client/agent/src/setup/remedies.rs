@@ -1,6 +1,7 @@
 //! Remedies for the errors of database drivers and of the TOML parser.
 
 use unum_host::remedy;
+use unum_sdk::Invalid;
 use url::Url;
 
 use super::detect::{self, Protocol};
@@ -83,6 +84,39 @@ pub(crate) fn is_denied(why: &str) -> bool {
 pub(super) fn mysql_client_host(why: &str) -> Option<&str> {
     let (host, _) = why.rsplit_once("'@'")?.1.split_once('\'')?;
     (!host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || ".:-".contains(c))).then_some(host)
+}
+
+/// Describes a wrong separator in a database URL's parameters, which a driver may ignore or misread.
+pub(crate) fn malformed_query(url: &str) -> Option<Invalid> {
+    let rest = url.split_once("://")?.1.rsplit('@').next()?;
+    let (base, query) = rest.split_once('?').unwrap_or((rest, ""));
+    let joins =
+        |text: &str, separators: &[char]| text.split_once(separators).is_some_and(|(_, next)| next.contains('='));
+    // The values of these parameters are free text.
+    let mut pairs = query.split('&').filter(|pair| !pair.starts_with("options=") && !pair.starts_with("pass"));
+    let cause = match query {
+        _ if joins(base, &['&', ';']) => "the URL's parameters do not start with ?",
+        _ if base.ends_with('\\') || query.contains("\\&") => "the URL has a backslash before ? or &",
+        _ if query.contains("&amp;") => "the URL has &amp; instead of &",
+        _ if pairs.clone().any(|pair| joins(pair, &['?'])) => "the URL has a second ?",
+        _ if pairs.any(|pair| joins(pair, &[';', ',', ' '])) => "the URL's parameters are not separated by &",
+        _ => return None,
+    };
+    Some(Invalid::new(cause, "write ?NAME=VALUE&NAME=VALUE, with the whole URL in quotes"))
+}
+
+/// A sentence to append if the server rejected a user or database whose name has capitals. Otherwise empty.
+pub(super) fn letter_case(kind: Kind, why: &str) -> String {
+    let is_about_name = is_rejected_login(why) || (why.starts_with("database ") && why.contains("does not exist"));
+    let name = why.split(['"', '\'']).nth(1).filter(|name| is_about_name && **name != name.to_ascii_lowercase());
+    match (kind, name) {
+        (Kind::Postgres, Some(name)) => format!(
+            ". Names are case-sensitive: if {name} was created without quotes, write {}",
+            name.to_ascii_lowercase()
+        ),
+        (Kind::Mysql, Some(_)) => ". User names are case-sensitive".into(),
+        _ => String::new(),
+    }
 }
 
 /// Appends a remedy to the error of a source that has never worked.
@@ -255,7 +289,7 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         _ if has(&["unreachable", "no route"]) => "check the address and the firewall",
         _ => return why,
     };
-    format!("{why}; {remedy}")
+    format!("{why}; {remedy}{}", letter_case(spec.kind, &why))
 }
 
 /// Like [`for_source`], but may probe the port to find out which database it belongs to.
@@ -394,6 +428,16 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+
+    #[test]
+    fn only_wrong_separators_make_a_query_malformed() {
+        for end in ["?a=1?b=2", "??a=1", "&a=1", ";a=1", "?a=1;b=2", "?a=1,b=2", "?a=1&amp;b=2", "\\?a=1"] {
+            assert!(malformed_query(&format!("postgres://db/app{end}")).is_some(), "{end}");
+        }
+        for rest in ["db/r&d", "db?a=1&b=2,3", "db?options=-c a=1", "u:a?b?c=@db", "db?password=a;b="] {
+            assert!(malformed_query(&format!("postgres://{rest}")).is_none(), "{rest}");
+        }
+    }
 
     #[test]
     fn mysql_client_host_never_matches_other_hosts() {

@@ -7,6 +7,7 @@ use unum_sdk::Invalid;
 use url::Url;
 
 use super::detect::{self, Protocol};
+use super::remedies::malformed_query;
 use crate::sources::Kind;
 
 const DEFAULT_USER: &str = "unum";
@@ -152,6 +153,10 @@ impl Target {
                 let remedy = "remove the quotes from the value, or from the file or variable that supplies it";
                 return Err(Invalid::new("the URL starts with a quote", remedy));
             }
+            other if other.contains(['=', ' ']) => {
+                let remedy = "pass only the URL, without a variable's name, a command or spaces";
+                return Err(Invalid::new("there is text before the URL", remedy));
+            }
             other => return Err(Invalid::new(format!("unsupported database {other:?}"), URL_FORMS)),
         };
         // libpq allows a user without a host, which `Url` does not.
@@ -163,7 +168,11 @@ impl Target {
         if rest.split(['/', '?']).next().is_some_and(|hosts| hosts.contains(',')) {
             return Err(Invalid::new("the URL lists several hosts", "add each server with its own command"));
         }
-        let mut url = Url::parse(&format!("{scheme}://{rest}")).map_err(invalid_url)?;
+        let text = format!("{scheme}://{rest}");
+        if let Some(invalid) = malformed_query(&text) {
+            return Err(invalid);
+        }
+        let mut url = Url::parse(&text).map_err(invalid_url)?;
         if url.query_pairs().any(|(name, _)| name.to_lowercase().contains("pass")) {
             return Err(inline_password());
         }

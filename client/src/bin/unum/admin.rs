@@ -88,7 +88,7 @@ pub(crate) enum NodeCommand {
     /// restart its agent.
     Remove {
         /// Node to remove, as NODE_TYPE/ID, for example tikv/tikv_1.
-        #[arg(required_unless_present = "status", conflicts_with = "status")]
+        #[arg(required_unless_present_any = ["status", "older_than"], conflicts_with = "status")]
         node: Option<String>,
         /// Remove all nodes with this status.
         #[arg(long, value_enum, requires = "older_than")]
@@ -125,8 +125,8 @@ pub(crate) enum LeaderCommand {
 
 fn replica_id(text: &str) -> Result<ReplicaId, &'static str> {
     text.parse().map_err(|_| {
-        "not a replica ID. This command changes Unum's own servers, whose IDs `unum member list` shows; for a \
-         monitored database or host, use `unum database` or `unum node` instead"
+        "not a replica ID; pass only the number that `unum member list` shows. This command changes Unum's own \
+         servers; for a monitored database or host, use `unum database` or `unum node` instead"
     })
 }
 

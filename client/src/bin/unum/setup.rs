@@ -83,6 +83,10 @@ impl ReplicaAddress {
         format!("{}:{}", self.host, self.port + offset)
     }
 
+    fn shares_host(&self, other: &Self) -> bool {
+        self.host == other.host || (unum_host::is_loopback(&self.host) && unum_host::is_loopback(&other.host))
+    }
+
     fn console_url(&self) -> String {
         format!("https://{}/", self.reached_at(1))
     }
@@ -184,6 +188,16 @@ fn folders(args: &SetupArgs, places: &[ReplicaAddress]) -> Result<Vec<String>, S
         cert::issue(who, &folder.join("certs"), hosts, &authority, args.days)?;
         let settings = settings(id, place, &members.join(",")) + if args.wan { WAN_PRESET } else { "" };
         write(&folder, &[("unumd.toml", settings), ("unumd.service", SERVER_UNIT.to_owned())])?;
+        // The unit's directories are fixed, so it can run only one replica per host.
+        if places.iter().filter(|other| place.shares_host(other)).count() > 1 {
+            told.push(format!(
+                "{}: replicas on one host fail together and cannot share the systemd unit; on this host, run \
+                 `unumd serve --config unumd.toml --data-dir data` in {} or a copy of it",
+                place.reached_at(0),
+                folder.display()
+            ));
+            continue;
+        }
         told.push(format!(
             "{}: copy {} to {FOLDER} on this host, and run `(id unum || useradd --system unum) && \
              chown -R unum {FOLDER} && \

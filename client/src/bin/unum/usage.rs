@@ -49,6 +49,7 @@ pub(crate) fn exit(mut error: Error, root: &Command) -> ! {
         }
         _ => line.verb_tips().unwrap_or_else(|| line.value_tips(&error)),
     };
+    let tips: Vec<_> = list_tip(&error, line.command.clone()).into_iter().chain(tips).collect();
     if !tips.is_empty() {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips.into_iter().map(Into::into).collect()));
     }
@@ -185,7 +186,10 @@ impl<'a> CommandLine<'a> {
 
     /// Tips for an invalid value whose error message has no remedy: the argument's help text and a remedy.
     fn value_tips(&self, error: &Error) -> Vec<String> {
-        let Some(remedy) = usage::remedy(&error.to_string()) else { return Vec::new() };
+        let Some(remedy) = usage::remedy(&error.to_string()) else {
+            // An example shows where the other parts of a rejected positional argument belong.
+            return Vec::from_iter(self.example().filter(|_| context(error, ContextKind::InvalidArg).starts_with('<')));
+        };
         let name = context(error, ContextKind::InvalidArg);
         let is_conflict = error.kind() == ErrorKind::ArgumentConflict;
         let others = context(error, ContextKind::PriorArg);
@@ -215,6 +219,17 @@ impl<'a> CommandLine<'a> {
         let tip = if self.path.is_empty() { COMMAND_FIRST } else { usage::equivalent("--host", &self.flags())? };
         has_host.then_some(tip)
     }
+}
+
+/// The tip for a list where `command` accepts one value.
+fn list_tip(error: &Error, mut command: Command) -> Option<String> {
+    let (name, value) = (error.get(ContextKind::InvalidArg)?.to_string(), error.get(ContextKind::InvalidValue)?);
+    command.build();
+    let parser = command.get_arguments().find(|argument| argument.to_string() == name)?.get_value_parser();
+    let probe = Command::new("probe").arg(Arg::new("item").value_parser(parser.clone()));
+    unum_host::remedy::for_list(&name, &value.to_string(), |item| {
+        probe.clone().try_get_matches_from(["probe", "--", item]).is_ok()
+    })
 }
 
 fn context(error: &Error, kind: ContextKind) -> String {

@@ -28,6 +28,8 @@ pub const REPLICAS_AUTHORITY_FILE: &str = "replicas-authority.pem";
 /// The file with the CA certificate for verifying nodes and users. Only replicas need it.
 pub const CLIENTS_AUTHORITY_FILE: &str = "clients-authority.pem";
 
+const ADD_IDENTITIES: &str = "add identities.toml (docs/SECURITY.md#use-an-external-ca)";
+
 /// A certificate followed by its intermediate CA certificates.
 pub(super) type Chain = Arc<[CertificateDer<'static>]>;
 
@@ -62,7 +64,11 @@ impl Loaded {
             _ if dir.is_file() => Err(to_error(format!("{} is a file, not a directory", dir.display()))),
             path if matches!(path.try_exists(), Ok(false)) => Err(Invalid::new(
                 format!("{} does not exist", path.display()),
-                "use the whole --out directory of `unum cert issue` (for a replica from `unum setup`, replica-N/certs)",
+                format!(
+                    "use the whole --out directory of `unum cert issue` (for a replica from `unum setup`, \
+                     replica-N/certs). With an external CA, name the files {CERTIFICATE_FILE}, {KEY_FILE}, \
+                     {REPLICAS_AUTHORITY_FILE} and {CLIENTS_AUTHORITY_FILE}, and {ADD_IDENTITIES}"
+                ),
             )),
             path => Ok(path),
         };
@@ -88,7 +94,12 @@ impl Loaded {
         let replicas = authority(REPLICAS_AUTHORITY_FILE)?;
         let replicas_authority = read_certificates(&dir.join(REPLICAS_AUTHORITY_FILE))?;
         let naming = Arc::new(IdentityMap::in_dir(dir, &replicas_authority[0])?);
-        let own = chain.first().map(|own| naming.identity_of(own)).transpose()?;
+        let own = chain.first().map(|own| naming.identity_of(own)).transpose().map_err(|error| match *naming {
+            IdentityMap::Own => {
+                Invalid::new(error.what, format!("{}, or with an external CA, {ADD_IDENTITIES}", error.remedy))
+            }
+            IdentityMap::Rules(..) => error,
+        })?;
         let text = |name: &str| -> Result<Arc<str>, Invalid> {
             let path = dir.join(name);
             std::fs::read_to_string(&path).map(Arc::from).map_err(|e| to_error(format!("{}: {e}", path.display())))

@@ -119,7 +119,8 @@ impl Format {
             }
             let names: Vec<_> = FORMATS.iter().map(|(_, name, _)| *name).collect();
             format!(
-                "cannot infer the format of {} from its name; specify --config-format: {}",
+                "cannot infer the format of {} from its name; specify --config-format: {}. For a file in another \
+                 format, such as JSON, run `unum push --watch --file FILE`, with --pattern '(?<line>.+)' for plain lines",
                 path.display(),
                 names.join(", ")
             )

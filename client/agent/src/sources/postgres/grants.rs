@@ -14,9 +14,11 @@ use crate::sources::rows::{text, text_ref};
 /// PostgreSQL's default.
 const SCRAM_ITERATIONS: u32 = 4096;
 
-/// Selects whether the role may kill sessions, and the state of `pg_stat_statements`. It avoids
-/// `shared_preload_libraries`, so that any role can run it.
+/// Selects whether the role may kill sessions and inherits privileges, and the state of `pg_stat_statements`.
+/// It avoids `shared_preload_libraries`, so that any role can run it.
 const FACTS: &str = "SELECT pg_has_role('pg_signal_backend', 'USAGE') AS may_kill, \
+    (SELECT rolinherit FROM pg_roles WHERE rolname = current_user) \
+        AND pg_has_role('pg_monitor', 'MEMBER') = pg_has_role('pg_monitor', 'USAGE') AS inherits, \
     EXISTS (SELECT FROM pg_settings WHERE name = 'pg_stat_statements.max') AS is_loaded, \
     EXISTS (SELECT FROM pg_available_extensions WHERE name = 'pg_stat_statements') AS is_available, \
     e.oid IS NOT NULL AS is_installed, n.oid::regnamespace::text AS schema, has_schema_privilege(n.oid, 'USAGE') AS may_use \
@@ -50,11 +52,17 @@ impl Postgres {
         let mut add = |database: Option<&str>, text| {
             statements.push(Statement { database: database.map(str::to_owned), text });
         };
-        if !server.sees_all {
-            add(None, format!("GRANT pg_monitor TO {user};"));
-        }
-        if allow_kill && !is("may_kill") {
-            add(None, format!("GRANT pg_signal_backend TO {user};"));
+        let lacks = [("pg_monitor", !server.sees_all), ("pg_signal_backend", allow_kill && !is("may_kill"))];
+        for (role, _) in lacks.into_iter().filter(|(_, is_missing)| *is_missing) {
+            let option = if !is("inherits") && server.number >= 160_000 { " WITH INHERIT TRUE" } else { "" };
+            add(None, format!("GRANT {role} TO {user}{option};"));
+            // This stays out of the script, because it affects all of the account's roles.
+            if !is("inherits") && option.is_empty() {
+                notes.push(format!(
+                    "NOINHERIT keeps {user} from using {role}; if the grant is not enough, use another account, or \
+                     activate all of its roles with ALTER ROLE {user} INHERIT"
+                ));
+            }
         }
         if let Some(schema) = text_ref(&facts, "schema").filter(|_| is("is_available")) {
             if !is("is_installed") {
