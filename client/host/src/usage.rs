@@ -100,7 +100,8 @@ const FLAGS: &[(&str, &str, &str)] = &[
 
 #[rustfmt::skip]
 const VALUES: Remedies = &[
-    (&["invalid socket address"], "use IP:PORT, such as 127.0.0.1:7400 for localhost; to serve other hosts, first enable authentication with `unum setup`"),
+    (&["invalid socket address"], "use IP:PORT, such as 127.0.0.1:7400 for localhost; to serve other hosts, first enable authentication with `unum setup`, then use 0.0.0.0:PORT for all IPv4 interfaces"),
+    (&["[possible values: down]"], "a stale node turns down after three times its TTL; to remove it sooner, stop its agent and run `unum node remove TYPE/ID`"),
     (&["invalid digit found", "invalid float literal"], "use a plain number, without a unit or a name"),
     (&["expected number at", "invalid character at"], "use a duration such as 30s, 5m or 7d"),
     (&["not a valid replica address"], "list each replica's address, separated with commas and no spaces"),
@@ -119,7 +120,7 @@ const PREVIEW_FLAGS: &str = "--dry-run --dryrun --check --test --validate --prev
 
 const LIST_FLAGS: &str = "--endpoints --replicas --initial-cluster --join --metrics-from --cert-hosts --config-keys";
 
-const ENGINES: &str = "postgres postgresql mysql mariadb tidb redis valkey";
+const ENGINES: &str = "postgres postgresql mysql mariadb tidb redis valkey psql redis-cli";
 
 /// The arguments of this process, without the program's name.
 pub fn arguments() -> Vec<String> {
@@ -182,7 +183,7 @@ pub fn unexpected(typed: &str, arguments: &[String], flags: &[&str]) -> String {
             "use --file FILE".to_owned()
         }
         _ if flags.contains(&"password-file") && previous.is_empty() && follows_engine => {
-            "write the engine and the address as one URL, as in mysql://HOST:PORT or postgres://HOST:PORT".to_owned()
+            "write the engine and the address as one URL, with no word before it, as in mysql://HOST:PORT or postgres://HOST:PORT".to_owned()
         }
         _ if flags.contains(&"password-file") && (previous.is_empty() || typed.contains(':')) => {
             "pass one URL per command, as in postgres://USER@HOST:PORT, and its name with --id NAME".to_owned()
