@@ -20,6 +20,7 @@ pub(crate) mod parameterize;
 #[allow(clippy::module_inception)]
 pub(crate) mod plan;
 pub(crate) mod planner;
+mod positions;
 mod resolve;
 pub(crate) mod text_cache;
 pub(crate) mod view_changes;
