@@ -51,14 +51,19 @@ impl KeyFile {
                 path.display()
             ))
         };
+        let decode = |text: &str| <[u8; KEY_BYTES]>::try_from(STANDARD.decode(text).ok()?).ok();
         let text = fs::read_to_string(path).map_err(|e| match io_error::path_remedy(path, &e) {
+            _ if path.to_str().and_then(decode).is_some() => Error::Refused(
+                "--key-file takes a path, not the key itself; put the key in a file with mode 0600, and pass its path"
+                    .into(),
+            ),
             Some(remedy) => refused(format!("{e}; {remedy}")),
             None => refused(e.to_string()),
         })?;
         let lines = text.lines().map(str::trim).enumerate().filter(|(_, line)| !line.is_empty());
         let key = |(at, line): (usize, &str)| {
-            let key = STANDARD.decode(line).ok().and_then(|bytes| bytes.try_into().ok());
-            key.ok_or_else(|| refused(format!("line {} is not a base64-encoded key of {KEY_BYTES} bytes", at + 1)))
+            decode(line)
+                .ok_or_else(|| refused(format!("line {} is not a base64-encoded key of {KEY_BYTES} bytes", at + 1)))
         };
         let keys = lines.map(key).collect::<Result<Vec<_>, _>>()?;
         match keys.len() {
