@@ -147,7 +147,10 @@ async fn baseline(sql: &dyn Sql, name: &str) -> Result<Range, Error> {
         Some(Range::between(sample("first_sample_id", "started_at")?, sample("last_sample_id", "ended_at")?))
     };
     required(sql, &query).await?.first().and_then(range).ok_or_else(|| {
-        Error::Refused(format!("baseline {name:?} does not exist; information_schema.history_baselines lists them"))
+        Error::Refused(format!(
+            "baseline {name:?} does not exist; information_schema.history_baselines lists them, and \
+             CREATE BASELINE adds one. To compare with a time, use --compare-from"
+        ))
     })
 }
 

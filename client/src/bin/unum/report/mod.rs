@@ -117,6 +117,13 @@ fn print_status(text: &str) {
 
 pub(crate) async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
     let (format, request) = (args.format(), args.request().unwrap_or_else(|error| usage_error(error)));
+    for (start, flag, end) in [(args.from, "--from", "--to"), (args.compare_from, "--compare-from", "--compare-to")] {
+        if start.is_some_and(When::resembles_range) {
+            print_status(&format!(
+                "warning: the end of {flag} is read as a UTC offset; for a range, move it to {end}\n"
+            ));
+        }
+    }
     let consistency = if args.stale { Consistency::Stale } else { Consistency::Linearizable };
     let client = args.connection.open().await?.with_consistency(consistency);
     let is_interactive = std::io::stderr().is_terminal();
