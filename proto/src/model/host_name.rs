@@ -55,7 +55,10 @@ impl FromStr for HostName {
     fn from_str(text: &str) -> Result<Self, Invalid> {
         let name = text.parse().ok().filter(|_| !text.contains(SEPARATOR) && !text.ends_with('_'));
         name.map(Self).ok_or_else(|| {
-            Invalid::new(format!("invalid host name {text:?}"), "use lowercase letters, digits, dots and hyphens")
+            Invalid::new(
+                format!("invalid host name {text:?}"),
+                "name the agent's host, such as db1, in lowercase letters, digits, dots and hyphens",
+            )
         })
     }
 }

@@ -145,8 +145,11 @@ fn without_secrets(mut error: toml::de::Error, text: &str) -> String {
     if let Some((start, end)) = message.find("string \"").zip(message.rfind('"')) {
         message.replace_range(start..=end, "string");
     }
-    let words: Vec<_> =
-        message.split_whitespace().map(|word| if word.contains("://") { "***" } else { word }).collect();
+    // The examples in Unum's own messages use the placeholder HOST.
+    let is_url = |word: &str| {
+        word.contains("://") && !word.trim_end_matches(|c: char| c.is_ascii_digit() || c == ',').ends_with("://HOST:")
+    };
+    let words: Vec<_> = message.split_whitespace().map(|word| if is_url(word) { "***" } else { word }).collect();
     format!("TOML parse error{line}: {}", words.join(" "))
 }
 
@@ -232,7 +235,7 @@ impl File {
             invalid(format!("cannot be read: {e}"), remedy)
         })?;
         toml::from_str(&text).map_err(|e| {
-            let remedy = format!("{}, and see docs/SETTINGS.md for the valid keys", remedy(e.message()));
+            let remedy = format!("{}, and see docs/SETTINGS.md or ALERTS.md for the valid keys", remedy(e.message()));
             invalid(format!("is not valid: {}", without_secrets(e, &text)), &remedy)
         })
     }

@@ -111,6 +111,7 @@ def test_mistakes_are_explained(call):
     assert "unknown schema" in call("list_tables", schema="public")
     assert "either finding" in call("diagnose", finding=1, to="1m")
     assert "last night" in call("diagnose", **{"from": "last night"})
+    assert "such as 30m" in call("diagnose", **{"from": "NOW() - INTERVAL 1 HOUR"})
     with pytest.raises(MCPError, match="unknown tool; use list_tables"):
         call("execute")
 

@@ -91,6 +91,12 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
             spec.password.is_some() && url::Url::parse(&url).is_ok_and(|url| url.password().is_some()),
             "password overrides the one in the url; remove that one",
         ),
+        (
+            options.error_log.as_ref().is_some_and(|log| {
+                ["journal", "journald", "syslog", "stderr"].iter().any(|name| log.as_os_str() == *name)
+            }),
+            "error_log is a path, and the journal and syslog cannot be read; let the database log to a file (docs/EVIDENCE.md)",
+        ),
         (spec.rows_max == 0, "rows_max = 0 means no rows, not no limit; raise or omit it"),
         (spec.tables.as_ref().is_some_and(Vec::is_empty), "tables = [] selects no table; omit it for all tables"),
         (
@@ -158,6 +164,7 @@ mod tests {
         for (keys, expected) in [
             ("host = true\nip = '1.2.3'", "not an IP address"),
             ("", "monitors nothing"),
+            ("source = [{ kind = 'redis', error_log = 'journald' }]", "log to a file"),
             ("source = [{ kind = 'redis', url = 'redis://db?a=1?b=2' }]", "second ?"),
             ("host = true\nttl = '1s'", "shorter than interval"),
             ("host = true\ninterval = '10h'", "reject its TTL"),

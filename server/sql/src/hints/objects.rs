@@ -16,6 +16,9 @@ use crate::tables::read_context::Source;
 /// Longer statements are not tokenized a second time.
 const SQL_BYTES_MAX: usize = 4096;
 
+const ONE_NODE: &str = "DROP NODE takes one node, not a pattern or list; drop each by name, or all that are down with \
+    `unum node remove --status down --older-than 1h --type TYPE`";
+
 #[derive(Clone, Copy, PartialEq)]
 enum Kind {
     Table,
@@ -102,7 +105,7 @@ impl Kind {
     }
 }
 
-/// The cause and remedy for a failed statement, if its target exists only as another kind of object.
+/// The cause and remedy for a failed statement, if its target is another kind of object or a set of nodes.
 pub fn wrong_object_kind(view: &ReadContext, sql: &str) -> Option<String> {
     if sql.len() > SQL_BYTES_MAX {
         return None;
@@ -110,6 +113,9 @@ pub fn wrong_object_kind(view: &ReadContext, sql: &str) -> Option<String> {
     let tokens = Tokens::parse(sql).ok()?;
     let words = Words::new(tokens.all(), "");
     let (expected, name) = target(&words)?;
+    if expected == Kind::Node && words.get(0) == "DROP" && name.contains(['%', '*', ',']) {
+        return Some(ONE_NODE.to_owned());
+    }
     let message = mismatch(view, words.get(0), expected, name)?;
     // A monitored database may have an object of the expected kind with the same name.
     let is_ambiguous = words.get(0) != "PURGE" && !matches!(expected, Kind::Rule | Kind::Baseline | Kind::Node);

@@ -96,6 +96,7 @@ const CLAUSES: &[(&str, &str, &str)] = &[
     ("SET CONFIG", "= _ ,|*|+|/|-|.|:|% _", QUOTE_VALUE),
     ("SET CONFIG", "= <number> KB|MB|GB|MS|S|MIN|SECONDS|MINUTES", QUOTE_VALUE),
     ("RESET CONFIG _ /|-", "_", "put the node in single quotes, as in RESET CONFIG 'postgres/db-1' work_mem"),
+    ("RESET CONFIG", "=|TO", "RESET CONFIG takes no value: set one with SET CONFIG, or restore the previous one with ROLLBACK CHANGE id"),
     ("CREATE RULE IF", "NOT EXISTS", "omit IF NOT EXISTS; to overwrite a rule, use CREATE OR REPLACE RULE"),
     ("ALTER RULE ENABLE|DISABLE", "_", "put the name first, as in ALTER RULE r DISABLE"),
     ("ALTER RULE", "DISABLE FOR|ON|UNTIL|WHERE", SILENCE),

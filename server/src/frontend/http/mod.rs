@@ -216,6 +216,10 @@ fn no_route(status: StatusCode) -> impl Fn(Method, Uri) -> Ready<Problem> + Clon
             _ if uri.path().starts_with("/metrics/job/") => {
                 "Unum is not a Pushgateway: POST rows as JSON or CSV to /v1/push?node_type=app&id=ID&table=NAME"
             }
+            _ if method == Method::POST && (uri.path().ends_with("/write") || uri.path() == "/v1/metrics") => {
+                "remote write, InfluxDB's protocol and OTLP are not supported: let an agent read the exporter with a \
+                 prometheus source (docs/SOURCES.md)"
+            }
             _ if ["/nodes", "/replicas", "/tables"].iter().any(|name| uri.path().ends_with(name)) => {
                 "there are no REST resources: POST a statement such as SELECT * FROM nodes to /v1/query"
             }

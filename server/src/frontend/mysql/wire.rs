@@ -70,7 +70,8 @@ impl Wire {
             static WARNED: std::sync::Once = std::sync::Once::new();
             WARNED.call_once(|| {
                 tracing::warn!(
-                    "a client such as psql or curl used another protocol on the MySQL port; use mysql or `unum sql`"
+                    "a client such as psql or curl used another protocol on the MySQL port; use mysql, `unum sql` \
+                     or the HTTP port"
                 )
             });
         }

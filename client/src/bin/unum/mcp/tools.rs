@@ -164,14 +164,18 @@ struct Diagnose {
 impl Diagnose {
     async fn run(self, client: &Client) -> Result<Json, Error> {
         let time = |text: String| match humantime::parse_duration(&text) {
-            Ok(ago) => ("NOW(6) - INTERVAL ? SECOND", Value::UInt64(ago.as_secs())),
-            Err(_) => ("?", Value::Text(text)),
+            Ok(ago) => Ok(("NOW(6) - INTERVAL ? SECOND", Value::UInt64(ago.as_secs()))),
+            Err(_) if text.get(..4).is_some_and(|year| year.parse::<u16>().is_ok()) => Ok(("?", Value::Text(text))),
+            // The server's error would suggest SQL expressions, which this tool does not accept.
+            Err(_) => Err(Error::Refused(format!(
+                "'{text:.64}' is not a time; use 2026-03-01T03:00:00Z, or a duration before now such as 30m"
+            ))),
         };
         let (function, parameters) = match (self.finding, self.from, self.to, self.nodes.as_slice()) {
             (None, None, None, []) => ("current_incidents()".to_owned(), Vec::new()),
             (Some(finding), None, None, []) => (format!("diagnose({finding})"), Vec::new()),
             (None, Some(from), to, nodes) => {
-                let (from, to) = (time(from), time(to.unwrap_or_else(|| "0s".to_owned())));
+                let (from, to) = (time(from)?, time(to.unwrap_or_else(|| "0s".to_owned()))?);
                 (format!("diagnose({}, {}, ?)", from.0, to.0), vec![from.1, to.1, Value::Text(nodes.join(","))])
             }
             _ => return Err(Error::Refused("pass either finding, or from with optional to and nodes".to_owned())),
