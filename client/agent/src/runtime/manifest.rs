@@ -15,7 +15,7 @@ use unum_sdk::{Error, NodeKey};
 
 use super::poll::Numbered;
 use super::source_entry::SourceEntry;
-use crate::setup::remedies;
+use crate::setup::{remedies, toml_remedies};
 use crate::sources;
 use crate::sources::context::{Context, Scope};
 use crate::sources::{Kind, TableSelection, Tls};
@@ -171,7 +171,7 @@ impl File {
 
 /// Describes a parse error with its line number. Omits the line itself, which may contain a password.
 fn describe_parse_error(text: &str, error: &toml::de::Error) -> String {
-    if remedies::is_database_config(text) {
+    if toml_remedies::is_database_config(text) {
         return "this is a database's configuration, not the agent's; to monitor the database, run \
                 `unum database add URL` without --config; to publish only this file's settings, run \
                 `unum agent --node-type TYPE --id ID --config-file FILE`"
@@ -192,13 +192,13 @@ fn describe_parse_error(text: &str, error: &toml::de::Error) -> String {
     // In an inline table, `password` need not be the first key of the line.
     let assigned = text.get(..at).and_then(|before| before.trim_end().strip_suffix('='));
     let name = if assigned.is_some_and(|before| before.trim_end().ends_with("password")) { "password" } else { name };
-    let remedy = remedies::for_file(line, name, error.message());
+    let remedy = toml_remedies::for_file(line, name, error.message());
     match is_secret(key) || is_secret(name) || is_secret_value(line) || line.contains("://") {
         true if name == "password" => format!(
             "line {number}: password must be {{ file = \"PATH\" }}, {{ env = \"NAME\" }} or \
              {{ credential = \"NAME\" }}, set once in a [[node.source]] section"
         ),
-        true if !remedies::is_unknown_key(name, error.message()) => format!(
+        true if !toml_remedies::is_unknown_key(name, error.message()) => format!(
             "line {number}: invalid entry for {name}; {} (the value is hidden because it may contain a secret)",
             remedy.as_deref().unwrap_or("check the key name and the quoting")
         ),

@@ -7,7 +7,7 @@ use unum_proto::model::limits::{TTL_MS_MAX, TTL_MS_MIN};
 use super::manifest::NodeSpec;
 use super::push_loop::ttl_of;
 use super::source_entry::SourceEntry;
-use crate::setup::{identity_warnings, remedies};
+use crate::setup::{identity_warnings, malformed_query};
 use crate::sources::Kind::{self, Command, File, Mysql, Pd, Postgres, Prometheus, Redis, Tidb, Tikv};
 use crate::sources::context::Options;
 use crate::sources::{Reading, SourceSpec};
@@ -108,7 +108,7 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
             "the client certificate is incomplete; set both tls.cert and tls.key",
         ),
     ]);
-    let malformed = remedies::malformed_query(&url).filter(|_| matches!(spec.kind, Mysql | Postgres | Redis));
+    let malformed = malformed_query(&url).filter(|_| matches!(spec.kind, Mysql | Postgres | Redis));
     ignored.chain(others).chain(malformed.map(|invalid| invalid.to_string())).collect()
 }
 

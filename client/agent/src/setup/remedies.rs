@@ -1,7 +1,5 @@
-//! Remedies for the errors of database drivers and of the TOML parser.
+//! Remedies for the errors of database drivers.
 
-use unum_host::remedy;
-use unum_sdk::Invalid;
 use url::Url;
 
 use super::detect::{self, Protocol};
@@ -84,25 +82,6 @@ pub(crate) fn is_denied(why: &str) -> bool {
 pub(super) fn mysql_client_host(why: &str) -> Option<&str> {
     let (host, _) = why.rsplit_once("'@'")?.1.split_once('\'')?;
     (!host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || ".:-".contains(c))).then_some(host)
-}
-
-/// Describes a wrong separator in a database URL's parameters, which a driver may ignore or misread.
-pub(crate) fn malformed_query(url: &str) -> Option<Invalid> {
-    let rest = url.split_once("://")?.1.rsplit('@').next()?;
-    let (base, query) = rest.split_once('?').unwrap_or((rest, ""));
-    let joins =
-        |text: &str, separators: &[char]| text.split_once(separators).is_some_and(|(_, next)| next.contains('='));
-    // The values of these parameters are free text.
-    let mut pairs = query.split('&').filter(|pair| !pair.starts_with("options=") && !pair.starts_with("pass"));
-    let cause = match query {
-        _ if joins(base, &['&', ';']) => "the URL's parameters do not start with ?",
-        _ if base.ends_with('\\') || query.contains("\\&") => "the URL has a backslash before ? or &",
-        _ if query.contains("&amp;") => "the URL has &amp; instead of &",
-        _ if pairs.clone().any(|pair| joins(pair, &['?'])) => "the URL has a second ?",
-        _ if pairs.any(|pair| joins(pair, &[';', ',', ' '])) => "the URL's parameters are not separated by &",
-        _ => return None,
-    };
-    Some(Invalid::new(cause, "write ?NAME=VALUE&NAME=VALUE, with the whole URL in quotes"))
 }
 
 /// A sentence to append if the server rejected a user or database whose name has capitals. Otherwise empty.
@@ -338,106 +317,12 @@ pub(crate) async fn after_probing(spec: &SourceSpec, why: String) -> String {
     }
 }
 
-/// Whether a TOML error rejects `key` itself. Such a message quotes no part of the value.
-pub(crate) fn is_unknown_key(key: &str, message: &str) -> bool {
-    message.starts_with(&format!("unknown field `{key}`"))
-}
-
-/// The remedy for a TOML error in `line`, which sets `key`. It never includes the line's value.
-pub(crate) fn for_file(line: &str, key: &str, message: &str) -> Option<String> {
-    let header = line.split('#').next().unwrap_or_default().trim().strip_prefix('[');
-    let is_unknown = message.starts_with("unknown field") && (header.is_some() || is_unknown_key(key, message));
-    let remedy = match (header.map(|name| name.trim_matches(['[', ']', ' '])), key) {
-        _ if message.starts_with("missing field") => {
-            "each [[node]] needs type and id, and each [[node.source]] after it needs kind"
-        }
-        _ if line.contains(['“', '”', '‘', '’']) && !is_unknown => {
-            "replace the curly quotes with straight ones"
-        }
-        (Some("agent" | "global" | "unum"), _) => "remove this header, and put endpoints at the top of the file",
-        (Some("labels" | "tls"), _) => "write [node.labels] or [node.source.tls]",
-        (Some("node" | "nodes"), _) => "write [[node]]",
-        (Some("source" | "sources" | "node.source" | "node.sources"), _) => "write [[node.source]], after a [[node]]",
-        (Some("replica" | "raft" | "storage" | "limits" | "alerts" | "alertmanager" | "webhook"), _) => {
-            "this section belongs in the file of `unumd serve --config`"
-        }
-        (Some(_), _) if is_unknown => {
-            "a database is a [[node]] with a [[node.source]], which `unum database add URL` writes"
-        }
-        (_, "type") if is_unknown => "type goes directly below a [[node]] line, and a [[node.source]] has kind instead",
-        (_, "enabled" | "disabled") if is_unknown => "to disable a section, comment it out with #",
-        (_, "kind" | "url" | "tls" | "tables" | "allow_kill" | "timeout" | "plans" | "error_log" | "slow_log")
-            if is_unknown =>
-        {
-            "move the key below a [[node.source]] line"
-        }
-        (_, "endpoints" | "state_dir" | "config_keys") if is_unknown => "move the key above the first [[node]]",
-        (_, "id" | "labels" | "ttl") if is_unknown => "move the key directly below a [[node]] line",
-        (_, "interval") if is_unknown => "move the key below a [[node]] or [[node.source]] line",
-        (_, "name") if is_unknown => "a [[node]] is named by id, and the table of a command or file by table",
-        (_, "certs" | "token" | "enroll") if is_unknown => "pass --certs DIR or --enroll TOKEN to `unum agent` instead",
-        (_, "schema" | "delimiter" | "no_header" | "skip_lines" | "null" | "append" | "keep") if is_unknown => {
-            "for this option, publish the file with `unum push --watch`"
-        }
-        (_, "host") if message.contains("expected a boolean") => {
-            "host = true publishes this machine's metrics, and a database's address goes in its source's url"
-        }
-        (_, "host" | "port" | "user" | "username" | "database") if is_unknown => {
-            "put it in the source's URL, as in url = \"postgres://USER@HOST:PORT/DATABASE\""
-        }
-        (_, "dsn" | "uri" | "address" | "connection_string") if is_unknown => "name the key url",
-        (_, "password_file" | "password_env") => "write password = { file = \"PATH\" } or { env = \"NAME\" }",
-        (_, "query" | "sql") if is_unknown => "to publish a query, run its client in a source of kind \"command\"",
-        (_, "tls" | "ssl" | "sslmode") if !message.starts_with("duplicate") => {
-            "write tls = { ca = \"PATH\" }, or set the mode in the URL; see docs/SOURCES.md#tls"
-        }
-        _ if message.contains("; the minimum is") => return None,
-        (_, "interval" | "timeout" | "ttl") if !is_unknown && !message.starts_with("duplicate") => {
-            return Some(format!("write a quoted duration with a unit, as in {key} = \"10s\""));
-        }
-        (_, "kind") if message.starts_with("unknown variant") => {
-            "use mysql for MariaDB, redis for Valkey, and prometheus with an exporter for an unlisted database"
-        }
-        _ if message.contains("expected a sequence") => "write a list, as in [\"a\", \"b\"]",
-        _ if is_unknown => "use one of these keys, or remove the line",
-        _ => remedy::for_toml(message).or((!message.contains("; ")).then_some(
-            "write one key = value per line, with text in quotes; docs/SOURCES.md lists each key's values",
-        ))?,
-    };
-    Some(remedy.to_owned())
-}
-
-/// Whether `text` looks like the settings of PostgreSQL, MySQL or Redis rather than the agent's.
-pub(crate) fn is_database_config(text: &str) -> bool {
-    const STARTS: [&str; 8] = [
-        "[mysqld]",
-        "[client",
-        "!includedir",
-        "shared_buffers",
-        "max_connections",
-        "listen_addresses",
-        "maxmemory",
-        "bind ",
-    ];
-    !text.contains("[node") && text.lines().any(|line| STARTS.iter().any(|start| line.starts_with(start)))
-}
-
 #[cfg(test)]
 mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
     use super::*;
-
-    #[test]
-    fn only_wrong_separators_make_a_query_malformed() {
-        for end in ["?a=1?b=2", "??a=1", "&a=1", ";a=1", "?a=1;b=2", "?a=1,b=2", "?a=1&amp;b=2", "\\?a=1"] {
-            assert!(malformed_query(&format!("postgres://db/app{end}")).is_some(), "{end}");
-        }
-        for rest in ["db/r&d", "db?a=1&b=2,3", "db?options=-c a=1", "u:a?b?c=@db", "db?password=a;b="] {
-            assert!(malformed_query(&format!("postgres://{rest}")).is_none(), "{rest}");
-        }
-    }
 
     #[test]
     fn mysql_client_host_never_matches_other_hosts() {

@@ -7,7 +7,6 @@ use unum_sdk::Invalid;
 use url::Url;
 
 use super::detect::{self, Protocol};
-use super::remedies::malformed_query;
 use crate::sources::Kind;
 
 const DEFAULT_USER: &str = "unum";
@@ -279,6 +278,25 @@ pub(super) fn has_inline_password(url: &str) -> bool {
     rest.rsplit_once('@').is_some_and(|(login, _)| login.contains(':'))
 }
 
+/// Describes a wrong separator in a database URL's parameters, which a driver may ignore or misread.
+pub(crate) fn malformed_query(url: &str) -> Option<Invalid> {
+    let rest = url.split_once("://")?.1.rsplit('@').next()?;
+    let (base, query) = rest.split_once('?').unwrap_or((rest, ""));
+    let joins =
+        |text: &str, separators: &[char]| text.split_once(separators).is_some_and(|(_, next)| next.contains('='));
+    // The values of these parameters are free text.
+    let mut pairs = query.split('&').filter(|pair| !pair.starts_with("options=") && !pair.starts_with("pass"));
+    let cause = match query {
+        _ if joins(base, &['&', ';']) => "the URL's parameters do not start with ?",
+        _ if base.ends_with('\\') || query.contains("\\&") => "the URL has a backslash before ? or &",
+        _ if query.contains("&amp;") => "the URL has &amp; instead of &",
+        _ if pairs.clone().any(|pair| joins(pair, &['?'])) => "the URL has a second ?",
+        _ if pairs.any(|pair| joins(pair, &[';', ',', ' '])) => "the URL's parameters are not separated by &",
+        _ => return None,
+    };
+    Some(Invalid::new(cause, "write ?NAME=VALUE&NAME=VALUE, with the whole URL in quotes"))
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -286,6 +304,16 @@ mod tests {
     use redis::IntoConnectionInfo;
 
     use super::*;
+
+    #[test]
+    fn only_wrong_separators_make_a_query_malformed() {
+        for end in ["?a=1?b=2", "??a=1", "&a=1", ";a=1", "?a=1;b=2", "?a=1,b=2", "?a=1&amp;b=2", "\\?a=1"] {
+            assert!(malformed_query(&format!("postgres://db/app{end}")).is_some(), "{end}");
+        }
+        for rest in ["db/r&d", "db?a=1&b=2,3", "db?options=-c a=1", "u:a?b?c=@db", "db?password=a;b="] {
+            assert!(malformed_query(&format!("postgres://{rest}")).is_none(), "{rest}");
+        }
+    }
 
     #[tokio::test]
     async fn urls_get_defaults_and_never_keep_a_password() {
