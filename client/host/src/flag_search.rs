@@ -1,5 +1,7 @@
 //! Searches a command's help for the flag that an unknown flag stands for.
 
+use clap::Command;
+
 use crate::usage::lists;
 
 /// The maximum number of flags to suggest. More matches mean that the words are too common.
@@ -13,8 +15,10 @@ const FILLERS: &str = "no with include enable disable use max";
 /// Flags that skip a safeguard or grant access, and must not be suggested as a guess.
 const RISKY: &str = "insecure force single safe stale new-cluster authority take-over admin";
 
-/// Returns a tip for each flag whose name and help have all words of `typed`. `flags` are long names with their help.
-pub fn related<'a>(typed: &str, flags: impl Iterator<Item = (&'a str, String)>) -> Vec<String> {
+/// Returns a tip for each visible flag whose name and help have all words of `typed`.
+pub fn related(typed: &str, command: &Command) -> Vec<String> {
+    let visible = command.get_arguments().filter(|flag| !flag.is_hide_set());
+    let flags = visible.filter_map(|flag| Some((flag.get_long()?, flag.get_help()?.to_string())));
     let wanted = stems(typed.strip_prefix("--").unwrap_or_default());
     let is_related = |(name, help): &(&str, String)| {
         let (name, help) = (stems(name), stems(help));
@@ -34,12 +38,15 @@ fn stems(text: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use clap::{Arg, Command};
+
     use super::related;
 
     #[test]
     fn flag_search_needs_every_word_and_skips_risky_flags() {
         let flags = [("ttl", "Time until it expires"), ("mysql-listen", "Port from 1"), ("force", "Skip the check")];
-        let search = |typed| related(typed, flags.iter().map(|(name, help)| (*name, (*help).to_owned()))).concat();
+        let command = Command::new("test").args(flags.map(|(name, help)| Arg::new(name).long(name).help(help)));
+        let search = |typed| related(typed, &command).concat();
         assert!(search("--expiry").contains("--ttl"));
         assert!(search("--mysql-port").contains("--mysql-listen"));
         for typed in ["--mysql-user", "--from", "--skip-check", "--no", "expires"] {

@@ -26,12 +26,6 @@ pub fn for_toml(message: &str) -> Option<&'static str> {
     first_match(TOML, message)
 }
 
-/// The tip for a rejected `value` that is a list of valid values of the argument `name`.
-pub fn for_list(name: &str, value: &str, is_valid: impl Fn(&str) -> bool) -> Option<String> {
-    let items: Vec<_> = value.split([',', ';']).map(str::trim).collect();
-    (items.len() > 1 && items.into_iter().all(is_valid)).then(|| format!("{name} takes one value, not a list"))
-}
-
 pub(crate) fn first_match(remedies: Remedies, message: &str) -> Option<&'static str> {
     remedies.iter().find(|(causes, _)| causes.iter().any(|cause| message.contains(cause))).map(|(_, remedy)| *remedy)
 }

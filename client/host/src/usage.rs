@@ -1,5 +1,8 @@
 //! Tips for command lines that `unum` or `unumd` rejects.
 
+use clap::error::ContextKind;
+use clap::{Arg, Command};
+
 use crate::remedy::{Remedies, first_match};
 
 /// Tips for the flags of other programs. Each entry has the flags that a command must all have, the foreign flags, and
@@ -216,6 +219,18 @@ pub fn is_correction(typed: &str, name: &str) -> bool {
         ([a, b, typed @ ..], [c, d, name @ ..]) if (a, b, typed) == (d, c, name) => true,
         (typed, name) => typed[1..] == name[1..] || typed[1..] == *name || *typed == name[1..],
     }
+}
+
+/// The tip for a list of valid values where `command` accepts only one.
+pub fn list_tip(error: &clap::Error, mut command: Command) -> Option<String> {
+    let name = error.get(ContextKind::InvalidArg)?.to_string();
+    let value = error.get(ContextKind::InvalidValue)?.to_string();
+    command.build();
+    let parser = command.get_arguments().find(|argument| argument.to_string() == name)?.get_value_parser();
+    let probe = Command::new("probe").arg(Arg::new("item").value_parser(parser.clone()));
+    let is_valid = |item| probe.clone().try_get_matches_from(["probe", "--", item]).is_ok();
+    let items: Vec<_> = value.split([',', ';']).map(str::trim).collect();
+    (items.len() > 1 && items.into_iter().all(is_valid)).then(|| format!("{name} takes one value, not a list"))
 }
 
 fn is_address(word: &str) -> bool {

@@ -75,7 +75,8 @@ fn with_tip(mut error: clap::Error) -> clap::Error {
         ErrorKind::MissingRequiredArgument => (vec![missing_flags_tip(&error.to_string()).to_owned()], example),
         _ => (Vec::from_iter(usage::remedy(&error.to_string()).map(str::to_owned)), None),
     };
-    let tips: Vec<_> = list_tip(&error, command).into_iter().chain(tips).chain(example).map(Into::into).collect();
+    let tips: Vec<_> =
+        usage::list_tip(&error, command).into_iter().chain(tips).chain(example).map(Into::into).collect();
     if !tips.is_empty() {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
     }
@@ -95,17 +96,6 @@ fn missing_flags_tip(message: &str) -> &'static str {
     }
 }
 
-/// The tip for a list where `command` accepts one value.
-fn list_tip(error: &clap::Error, mut command: Command) -> Option<String> {
-    let (name, value) = (error.get(ContextKind::InvalidArg)?.to_string(), error.get(ContextKind::InvalidValue)?);
-    command.build();
-    let parser = command.get_arguments().find(|argument| argument.to_string() == name)?.get_value_parser();
-    let probe = Command::new("probe").arg(Arg::new("item").value_parser(parser.clone()));
-    unum_host::remedy::for_list(&name, &value.to_string(), |item| {
-        probe.clone().try_get_matches_from(["probe", "--", item]).is_ok()
-    })
-}
-
 /// Replaces the parser's guess at an unknown command, such as `restore` for `stop`, with the way to do the task.
 fn with_command_tips(mut error: clap::Error) -> clap::Error {
     let typed = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).unwrap_or_default();
@@ -123,8 +113,7 @@ fn with_command_tips(mut error: clap::Error) -> clap::Error {
 
 fn argument_tips(error: &mut clap::Error, command: &Command) -> Vec<String> {
     let typed = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
-    let visible = || command.get_arguments().filter(|flag| !flag.is_hide_set());
-    let flags: Vec<_> = visible().filter_map(Arg::get_long).collect();
+    let flags: Vec<_> = command.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(Arg::get_long).collect();
     // clap's suggested flag is often a poor match, so remove it and the usage line that repeats it.
     error.remove(ContextKind::Usage);
     let guess = error.remove(ContextKind::SuggestedArg).map(|guess| guess.to_string());
@@ -132,8 +121,7 @@ fn argument_tips(error: &mut clap::Error, command: &Command) -> Vec<String> {
         (Some(tip), _) => vec![tip.to_owned()],
         (None, Some(guess)) if usage::is_correction(&typed, &guess) => vec![format!("did you mean {guess}?")],
         (None, _) => {
-            let described = visible().filter_map(|flag| Some((flag.get_long()?, flag.get_help()?.to_string())));
-            let mut tips = flag_search::related(&typed, described);
+            let mut tips = flag_search::related(&typed, command);
             tips.push(usage::unexpected(&typed, &usage::arguments(), &flags));
             tips
         }

@@ -49,7 +49,7 @@ pub(crate) fn exit(mut error: Error, root: &Command) -> ! {
         }
         _ => line.verb_tips().unwrap_or_else(|| line.value_tips(&error)),
     };
-    let tips: Vec<_> = list_tip(&error, line.command.clone()).into_iter().chain(tips).collect();
+    let tips: Vec<_> = usage::list_tip(&error, line.command.clone()).into_iter().chain(tips).collect();
     if !tips.is_empty() {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips.into_iter().map(Into::into).collect()));
     }
@@ -163,9 +163,8 @@ impl<'a> CommandLine<'a> {
         let general = (!is_misspelled).then(|| usage::unexpected(&typed, &self.arguments, &flags));
         let is_listing = !is_misspelled && matches!(self.path.last(), Some(&("list" | "status")));
         let example = if is_listing { Some(USE_SQL.to_owned()) } else { self.example() };
-        let candidates = self.command.get_arguments().filter(|flag| !is_misspelled && !flag.is_hide_set());
-        let described = candidates.filter_map(|flag| Some((flag.get_long()?, flag.get_help()?.to_string())));
-        flag_search::related(&typed, described).into_iter().chain(general).chain(example).collect()
+        let related = if is_misspelled { Vec::new() } else { flag_search::related(&typed, self.command) };
+        related.into_iter().chain(general).chain(example).collect()
     }
 
     /// Returns a flag whose value looks like a shell command with missing quotes: one word followed by a short flag, as
@@ -219,17 +218,6 @@ impl<'a> CommandLine<'a> {
         let tip = if self.path.is_empty() { COMMAND_FIRST } else { usage::equivalent("--host", &self.flags())? };
         has_host.then_some(tip)
     }
-}
-
-/// The tip for a list where `command` accepts one value.
-fn list_tip(error: &Error, mut command: Command) -> Option<String> {
-    let (name, value) = (error.get(ContextKind::InvalidArg)?.to_string(), error.get(ContextKind::InvalidValue)?);
-    command.build();
-    let parser = command.get_arguments().find(|argument| argument.to_string() == name)?.get_value_parser();
-    let probe = Command::new("probe").arg(Arg::new("item").value_parser(parser.clone()));
-    unum_host::remedy::for_list(&name, &value.to_string(), |item| {
-        probe.clone().try_get_matches_from(["probe", "--", item]).is_ok()
-    })
 }
 
 fn context(error: &Error, kind: ContextKind) -> String {
