@@ -16,7 +16,7 @@ use unum_report::{Format, Nodes, Progress, Reference, Request, TimeError, Timest
 use unum_sdk::{Consistency, Error};
 
 use self::outage::CircuitBreaker;
-use crate::Connection;
+use crate::{Connection, output};
 
 /// The length of the range without --from.
 const RANGE_DEFAULT_S: f64 = 3600.0;
@@ -119,9 +119,7 @@ pub(crate) async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
     let (format, request) = (args.format(), args.request().unwrap_or_else(|error| usage_error(error)));
     for (start, flag, end) in [(args.from, "--from", "--to"), (args.compare_from, "--compare-from", "--compare-to")] {
         if start.is_some_and(When::resembles_range) {
-            print_status(&format!(
-                "warning: the end of {flag} is read as a UTC offset; for a range, move it to {end}\n"
-            ));
+            output::warn(&format!("the end of {flag} is read as a UTC offset; for a range, move it to {end}"));
         }
     }
     let consistency = if args.stale { Consistency::Stale } else { Consistency::Linearizable };

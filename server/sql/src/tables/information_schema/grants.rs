@@ -7,6 +7,7 @@ use unum_catalog::rbac::{Account, BUILT_IN, Privilege};
 use unum_proto::model::{ROOT, Row, UserName};
 use unum_proto::typed_rows;
 
+use crate::statement::view::quoted_name;
 use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
@@ -79,5 +80,5 @@ fn grant(what: impl Display, grantee: &str) -> String {
 fn quoted(name: &str) -> String {
     let is_word =
         !name.starts_with(|c: char| c.is_ascii_digit()) && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    if is_word { name.to_owned() } else { format!("`{}`", name.replace('`', "``")) }
+    if is_word { name.to_owned() } else { quoted_name(name) }
 }
