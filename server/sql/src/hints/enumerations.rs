@@ -39,7 +39,7 @@ pub(super) fn needless_exclusion(scan: &TableScan) -> Option<String> {
 }
 
 fn unlisted(scan: &TableScan, column: &Column, values: &[&str]) -> Option<String> {
-    // Every execution gets here, also of a cached plan, so rule out other columns before looking up the table.
+    // This also runs for cached plans, so rule out other columns before looking up the table.
     let &(column, tables) = ENUMERATED.iter().find(|(name, _)| name.eq_ignore_ascii_case(column.name()))?;
     let (_, source) = scan.bound_source()?;
     let (table, columns) = match &source {

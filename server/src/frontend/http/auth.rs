@@ -139,7 +139,7 @@ impl QueryApi {
         self.log_ins.is_needed() && !caller.is_tls && !caller.host.is_loopback()
     }
 
-    /// Identifies the caller. A program that fails to authenticate is told where credentials belong.
+    /// Identifies the caller. For non-browser clients, a 401 error also explains how to send credentials.
     async fn authenticate(
         &self,
         caller: &Caller,
