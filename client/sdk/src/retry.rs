@@ -217,39 +217,32 @@ mod tests {
         over_endpoints(&endpoints, Duration::from_secs(5), Repeat::Idempotent, attempt).await.expect_err("refused")
     }
 
-    #[tokio::test]
-    async fn read_that_is_cut_short_by_the_deadline_keeps_the_earlier_reason() {
+    /// The error of a call whose second attempt lasts until the deadline.
+    async fn cut_short_after(first: Attempt, timeout: Duration, repeat: Repeat) -> Error {
         let endpoints = Endpoints::parse(vec!["127.0.0.1:1".into()], &Dialer::default()).unwrap();
-        let mut reason = Some("no quorum");
+        let mut first = Some(first);
         let attempt = |_: Endpoint, time: Time| {
-            let reason = reason.take();
+            let first = first.take();
             async move {
-                if let Some(reason) = reason {
-                    return Err::<(), _>(Attempt::Retry(reason.into()));
+                if let Some(failure) = first {
+                    return Err::<(), _>(failure);
                 }
                 tokio::time::sleep(time.share).await;
                 Err(Attempt::Unknown("no answer".into()))
             }
         };
-        let error = until_deadline(&endpoints, Duration::from_millis(500), Repeat::Read, attempt).await.unwrap_err();
+        until_deadline(&endpoints, timeout, repeat, attempt).await.unwrap_err()
+    }
+
+    #[tokio::test]
+    async fn read_that_is_cut_short_by_the_deadline_keeps_the_earlier_reason() {
+        let error = cut_short_after(Attempt::Retry("no quorum".into()), Duration::from_millis(500), Repeat::Read).await;
         assert!(matches!(&error, Error::Deadline { last, .. } if last == "no quorum"), "{error}");
     }
 
     #[tokio::test]
     async fn write_that_is_cut_short_has_an_unknown_outcome_and_the_earlier_reason() {
-        let endpoints = Endpoints::parse(vec!["127.0.0.1:1".into()], &Dialer::default()).unwrap();
-        let mut reason = Some("CA mismatch");
-        let attempt = |_: Endpoint, time: Time| {
-            let reason = reason.take();
-            async move {
-                if let Some(reason) = reason {
-                    return Err::<(), _>(Attempt::NotReached(reason.into()));
-                }
-                tokio::time::sleep(time.share).await;
-                Err(Attempt::Unknown("no answer".into()))
-            }
-        };
-        let error = until_deadline(&endpoints, ATTEMPT_MIN, Repeat::Idempotent, attempt).await.unwrap_err();
+        let error = cut_short_after(Attempt::NotReached("CA mismatch".into()), ATTEMPT_MIN, Repeat::Idempotent).await;
         assert!(matches!(&error, Error::OutcomeUnknown { last, .. } if last.contains("CA mismatch")), "{error}");
     }
 
