@@ -229,15 +229,17 @@ impl DataDir {
 
     /// Records that this replica's cluster replaces `predecessor`, whose members it will fence.
     pub async fn supersede(&self, predecessor: ClusterId) -> Result<(), Error> {
-        let mut batch = Batch::default();
-        batch.put(keys::PREDECESSOR.to_vec(), predecessor.get().to_le_bytes().to_vec());
-        self.store.write_as(Tree::Meta, batch, Durability::Synced).await
+        self.put_cluster_id(keys::PREDECESSOR, predecessor).await
     }
 
     /// Records that this replica's cluster started with a copy of the data of `original`, which may still be running.
     pub async fn record_original(&self, original: ClusterId) -> Result<(), Error> {
+        self.put_cluster_id(keys::ORIGINAL, original).await
+    }
+
+    async fn put_cluster_id(&self, key: &[u8], id: ClusterId) -> Result<(), Error> {
         let mut batch = Batch::default();
-        batch.put(keys::ORIGINAL.to_vec(), original.get().to_le_bytes().to_vec());
+        batch.put(key.to_vec(), id.get().to_le_bytes().to_vec());
         self.store.write_as(Tree::Meta, batch, Durability::Synced).await
     }
 
