@@ -146,7 +146,7 @@ impl Engine {
             let stale = findings.open_of(&definition.name).filter(|(_, open)| open.row.as_ref().is_some_and(is_stale));
             let Gaps { problem, mut stale_findings } = context.gaps();
             stale_findings.extend(stale.map(|(id, _)| id));
-            let collision = rows.collision().filter(|_| !rule.is_builtin);
+            let collision = if rule.is_builtin { None } else { rows.collision() };
             let (status, message) = match rows.is_truncated {
                 true => (
                     RuleStatus::Truncated,

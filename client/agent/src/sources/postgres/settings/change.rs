@@ -239,7 +239,7 @@ async fn set(source: &Postgres, session: &Session, update: &ConfigUpdate) -> Res
         updated = updated.not_validated("PostgreSQL checks it fully only at startup");
     }
     let sets_libraries = before.get("name").ends_with("_preload_libraries") && !update.removes_override;
-    let dropped = dropped_libraries(&before.get("value"), &native).filter(|_| sets_libraries);
+    let dropped = if sets_libraries { dropped_libraries(&before.get("value"), &native) } else { None };
     let warnings = [unit_warning, dropped, updated.details.warning.take()];
     updated.details.warning = warnings.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"));
     Ok(updated)
