@@ -71,16 +71,27 @@ async fn date_bin_accepts_intervals() {
     }
 }
 
+/// Clients append `Z` to nanosecond timestamps.
 #[tokio::test]
-async fn date_bin_does_not_label_local_time_as_utc() {
+async fn datafusion_functions_return_nanoseconds_only_for_utc() {
     let mut fixture = Fixture::new(LIMITS);
     for zone in ["+02:00", "Europe/Berlin"] {
         fixture.answer_once(&format!("SET time_zone = '{zone}'"), &[]).await.unwrap();
-        // `TZ=Europe/Berlin date -d @1715986800` prints 2024-05-18 01:00 CEST.
-        let sql = "SELECT DATE_BIN(INTERVAL 1 DAY, FROM_UNIXTIME(1715986800))";
-        assert_eq!(result(&mut fixture, sql).await, "2024-05-18T00:00:00", "{zone}");
-        let answer = fixture.answer_once(sql, &[]).await.unwrap().unwrap();
-        assert_eq!(answer.batches[0].column(0).data_type(), &DataType::Timestamp(TimeUnit::Microsecond, None));
+        // According to `date -d @1715986800`, that is 2024-05-17 23:00 UTC and 2024-05-18 01:00 CEST.
+        for (call, expected, is_utc) in [
+            ("DATE_BIN(INTERVAL 1 DAY, FROM_UNIXTIME(1715986800))", "2024-05-18T00:00:00", false),
+            ("TO_TIMESTAMP(FROM_UNIXTIME(1715986800))", "2024-05-18T01:00:00", false),
+            ("DATE_TRUNC('month', DATE '2024-05-18')", "2024-05-01T00:00:00", false),
+            ("TO_TIMESTAMP(1715986800)", "2024-05-17T23:00:00", true),
+            ("DATE_BIN(INTERVAL 1 HOUR, TO_TIMESTAMP(1715986800))", "2024-05-17T23:00:00", true),
+            ("DATE_BIN(INTERVAL 1 HOUR, '2024-05-18T01:30:00+02:00')", "2024-05-17T23:00:00", true),
+        ] {
+            let sql = format!("SELECT {call}");
+            assert_eq!(result(&mut fixture, &sql).await, expected, "{zone}: {call}");
+            let answer = fixture.answer_once(&sql, &[]).await.unwrap().unwrap();
+            let unit = if is_utc { TimeUnit::Nanosecond } else { TimeUnit::Microsecond };
+            assert_eq!(answer.batches[0].column(0).data_type(), &DataType::Timestamp(unit, None), "{zone}: {call}");
+        }
     }
 }
 

@@ -67,6 +67,10 @@ pub(super) fn zone_of(data_type: &DataType) -> Option<&Arc<str>> {
     }
 }
 
+fn has_nanoseconds(data_type: &DataType) -> bool {
+    matches!(data_type, DataType::Timestamp(TimeUnit::Nanosecond, _))
+}
+
 fn with_zone(data_type: DataType, zone: Option<&Arc<str>>) -> DataType {
     match data_type {
         DataType::Timestamp(unit, _) => DataType::Timestamp(unit, zone.cloned()),
@@ -161,7 +165,11 @@ impl Lowering {
         let is_short =
             width.is_some_and(|width| (width.months, width.days) == (0, 0) && width.nanoseconds / 1_000 < DAY);
         let keeps_precision = function.name() == "date_trunc";
-        let is_local_bucket = function.name() == "date_bin" && !matches!(Zone::parse(&self.zone), Some(Zone::Fixed(0)));
+        let types = args.iter().map(|arg| arg.get_type(schema)).collect::<Result<Vec<_>>>()?;
+        // DataFusion reads numbers, strings and its own timestamps as UTC.
+        let reads_local_time = types.iter().any(|arg| Type::from(arg).has_date())
+            && !types.iter().any(has_nanoseconds)
+            && !matches!(Zone::parse(&self.zone), Some(Zone::Fixed(0)));
         let time = args.get(1).filter(|_| is_short).cloned();
         let args = args.into_iter().map(|arg| self.local(arg, schema)).collect::<Result<_>>()?;
         let result = Expr::ScalarFunction(ScalarFunction::new_udf(function, args));
@@ -173,9 +181,7 @@ impl Lowering {
                 self.in_session(convert(start, returns, schema)?, schema)
             }
             // Clients print a nanosecond timestamp as UTC, but this one is a local time.
-            _ if is_local_bucket
-                && matches!(result.get_type(schema)?, DataType::Timestamp(TimeUnit::Nanosecond, _)) =>
-            {
+            _ if reads_local_time && has_nanoseconds(&result.get_type(schema)?) => {
                 result.cast_to(&Type::DateTime(COLUMN_DIGITS).arrow(), schema)
             }
             _ => Ok(result),
