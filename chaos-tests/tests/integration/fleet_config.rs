@@ -402,6 +402,9 @@ async fn agent_survives_an_unpublishable_configuration() -> anyhow::Result<()> {
     )?;
     until("the row reports the limit", async || told("publish fewer keys").await).await?;
     until("the host tables are still published", async || pushed().await.filter(|sequence| *sequence > now)).await?;
+    let now = pushed().await.context("no sequence")?;
+    until("the same keys were read again", async || pushed().await.filter(|sequence| *sequence > now + 15)).await?;
+    assert!(told("publish fewer keys").await.is_some() && !agent.log().contains("resumed"), "{}", agent.log());
     // A background process keeps the command's stdout open.
     says("sleep 600 & echo a=1")?;
     let keys =

@@ -75,7 +75,7 @@ struct AgentConfig {
     timeout: Duration,
     commands: Commands,
     known: KnownEntries,
-    /// The last acknowledged table snapshot.
+    /// The table in the last acknowledged push, even if the cluster rejected that table.
     published: Option<TableSnapshot>,
     asked: PushRequests,
 }
@@ -142,33 +142,34 @@ impl AgentConfig {
                 () = rounds.next() => None,
                 asked = self.asked.next() => Some(asked),
             };
-            let name = || CONFIG_TABLE.to_owned();
-            match self.news().await {
-                Ok(Some(table)) => {
+            match self.read().await {
+                Ok(table) if self.published.as_ref().is_some_and(|published| published.rows == table.rows) => {
+                    rounds.push(FeedUpdate { unchanged: vec![table], ..FeedUpdate::default() }).await;
+                }
+                Ok(table) => {
                     if rounds.push(FeedUpdate { tables: vec![table.clone()], ..FeedUpdate::default() }).await {
                         self.published = Some(table);
                     }
                 }
-                Ok(None) => drop(rounds.push(FeedUpdate { unchanged: vec![name()], ..FeedUpdate::default() }).await),
                 Err(why) => {
-                    rounds.push(FeedUpdate { failed: vec![(name(), why)], ..FeedUpdate::default() }).await;
+                    rounds
+                        .push(FeedUpdate { failed: vec![(CONFIG_TABLE.to_owned(), why)], ..FeedUpdate::default() })
+                        .await;
                 }
             }
             asked.into_iter().for_each(PushRequest::done);
         }
     }
 
-    /// Reads the configuration and returns it if it changed. On error, the published version stays in place.
-    async fn news(&mut self) -> Result<Option<TableSnapshot>, String> {
+    /// Reads the configuration. On error, the published version stays in place.
+    async fn read(&mut self) -> Result<TableSnapshot, String> {
         let entries = match &self.source {
             Source::File(file) => file.lock().await.read().await,
             Source::Command(command) => list(&self.commands, command, self.timeout).await,
         };
         let entries = entries?;
         self.known.set(&entries).await;
-        let table = config_table(entries).map_err(|e| e.to_string())?;
-        let known = self.published.as_ref().is_some_and(|published| published.rows == table.rows);
-        Ok((!known).then_some(table))
+        config_table(entries).map_err(|e| e.to_string())
     }
 }
 

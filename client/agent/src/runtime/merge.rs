@@ -103,14 +103,19 @@ impl FeedUpdate {
     /// The number of tables and problems, which count toward a push's table limit.
     fn entries(&self) -> usize {
         let outages: usize = self.outages.iter().map(|(_, outages)| outages.len()).sum();
-        self.tables.len() + self.failed.len() + self.unread.as_ref().map_or(0, Vec::len) + outages
+        self.tables.len()
+            + self.unchanged.len()
+            + self.failed.len()
+            + self.unread.as_ref().map_or(0, Vec::len)
+            + outages
     }
 
     /// Each table's name, and whether the result replaces all of its rows.
     fn names(&self) -> impl Iterator<Item = (&str, bool)> {
-        let others = self.failed.iter().map(|(table, _)| table).chain(&self.unchanged);
+        let unchanged = self.unchanged.iter().map(|table| table.schema.name.as_str());
+        let others = self.failed.iter().map(|(table, _)| table.as_str()).chain(unchanged);
         let tables = self.tables.iter().map(|table| (table.schema.name.as_str(), table.placement == Placement::WHOLE));
-        tables.chain(others.map(|table| (table.as_str(), false)))
+        tables.chain(others.map(|table| (table, false)))
     }
 
     /// Whether merging with `later` would differ from pushing the two separately. A push can contain each table only

@@ -167,11 +167,11 @@ impl Node {
         for (name, value) in crate::sources::tidb_labels(&tables, &self.configured_labels) {
             self.publisher.set_label(name, value);
         }
-        let had_trouble = !self.refused.tables.is_empty();
         failed.iter().for_each(|(table, why)| self.refused.add(table, why));
-        unchanged.iter().for_each(|table| self.refused.remove(table));
+        tables
+            .extend(unchanged.into_iter().filter(|table| self.refused.tables.contains_key(table.schema.name.as_str())));
         unread.into_iter().for_each(|unread| self.refused.read(unread));
-        if tables.is_empty() && failed.is_empty() && (unchanged.is_empty() || !had_trouble) {
+        if tables.is_empty() && failed.is_empty() {
             return Ok(true);
         }
         if self.publisher.feature_level() < FeatureLevel::V3 {

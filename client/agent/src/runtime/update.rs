@@ -11,8 +11,8 @@ pub struct FeedUpdate {
     pub tables: Vec<TableSnapshot>,
     /// Tables that cannot be read, and why.
     pub failed: Vec<(String, String)>,
-    /// Tables that have not changed since the last push.
-    pub unchanged: Vec<String>,
+    /// Tables that have not changed since the last push. One is pushed again only if it was rejected or unreadable.
+    pub unchanged: Vec<TableSnapshot>,
     /// Errors from reading the host. `None` if this feed does not read it.
     pub unread: Option<Vec<String>>,
     /// Pairs of a source's index and all of its current outages.
