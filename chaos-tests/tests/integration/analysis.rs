@@ -100,7 +100,9 @@ async fn diagnosis_without_incidents_lists_the_data_that_was_not_collected() -> 
     let cluster = Cluster::start(1).await?;
     let client = without_builtin_rules(&cluster).await?;
     let missing = "statements_summary: pg_stat_statements is not installed";
-    for (id, unavailable) in [("a", missing), ("b", missing), ("c", "")] {
+    let read_only = "config: SET CONFIG lacks privileges; grant unum ALTER SYSTEM ON PARAMETER <setting> and EXECUTE \
+                     ON FUNCTION pg_reload_conf";
+    for (id, unavailable) in [("a", missing), ("b", &format!("{read_only}; {missing}")), ("c", ""), ("d", read_only)] {
         let mut node = NodeDescription::new(NodeKey::parse("postgres", id)?);
         node.ttl_ms = 600_000;
         let source = [("source", "postgres"), ("kind", "postgres"), ("state", "ok"), ("unavailable", unavailable)];

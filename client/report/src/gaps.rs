@@ -14,6 +14,9 @@ use crate::units::{counted, percent};
 /// The maximum number of distinct lists of unavailable data.
 const BLIND_SPOTS_MAX: usize = 6;
 
+/// Matches the entry of `sources.unavailable` that describes a read-only account, which still collects everything.
+const READ_ONLY_ACCOUNT: &str = "config: SET CONFIG lacks privileges[^;]*;[^;]*(; )?";
+
 /// Warn if less than this percentage of a node's statement time has a digest, provided that the total time is at least
 /// `CAPTURED_TIME_MIN_S`.
 const CAPTURED_PERCENT_MIN: f64 = 50.0;
@@ -59,8 +62,10 @@ LEFT JOIN ({earlier}) r ON r.node_type = c.node_type AND r.node_id = c.node_id W
 
 pub(crate) async fn blind_spots(context: &Context<'_>, tables: &[&Table]) -> Result<Vec<BlindSpot>, Error> {
     let sql = format!(
-        "SELECT MIN({NODE}) AS node, COUNT(DISTINCT {NODE}) AS nodes, unavailable FROM history.sources
-WHERE sample_id IN ({}, {}) AND {} AND unavailable <> '' GROUP BY unavailable ORDER BY nodes DESC, node LIMIT {BLIND_SPOTS_MAX}",
+        "SELECT MIN(name) AS node, COUNT(DISTINCT name) AS nodes, unavailable
+FROM (SELECT {NODE} AS name, REGEXP_REPLACE(unavailable, '{READ_ONLY_ACCOUNT}', '') AS unavailable
+FROM history.sources WHERE sample_id IN ({}, {}) AND {}) s
+WHERE unavailable <> '' GROUP BY unavailable ORDER BY nodes DESC, node LIMIT {BLIND_SPOTS_MAX}",
         context.range.first_sample,
         context.range.last_sample,
         context.nodes.databases()

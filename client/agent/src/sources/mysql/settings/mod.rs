@@ -25,7 +25,7 @@ const MARIADB_SESSION_ONLY: [&str; 2] = ["sql_log_bin", "tcp_nodelay"];
 /// `SHOW VARIABLES` truncates values to this many bytes.
 const SHOWN_BYTES_MAX: usize = 1024;
 
-/// Reports that the account cannot set variables in general. `DRY RUN` parses the text.
+/// Reports that the account cannot set variables in general. `DRY RUN` and reports parse the text.
 pub(super) async fn missing_privilege(conn: &mut Conn, server: &Server) -> Result<Option<Missing>, mysql_async::Error> {
     let grants = rows(conn, "SHOW GRANTS").await?;
     let global = grants.iter().flatten().filter_map(|(_, grant)| match grant {

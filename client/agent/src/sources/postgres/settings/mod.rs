@@ -27,7 +27,7 @@ pub(super) async fn read(session: &Session) -> Result<Vec<ConfigEntry>, tokio_po
     Ok(rows.iter().filter_map(entry).collect())
 }
 
-/// Reports which settings the role cannot change. `DRY RUN` parses the text.
+/// Reports which settings the role cannot change. `DRY RUN` and reports parse the text.
 pub(super) async fn missing_privilege(session: &Session) -> Result<Option<Missing>, tokio_postgres::Error> {
     const GRANTED: &str = "(SELECT string_agg(parname, ' ' ORDER BY parname) FROM pg_catalog.pg_parameter_acl \
         WHERE pg_catalog.has_parameter_privilege(parname, 'ALTER SYSTEM') \
