@@ -43,8 +43,8 @@ pub struct AppendArgs {
     /// pushed.
     #[arg(long)]
     append: bool,
-    /// Retention, as an age (1h) or a row count ('10000 rows'). Repeat the flag to set both. The oldest rows are
-    /// deleted first. Default: as much as the server's limits allow.
+    /// Retention for --append, as an age (1h) or a row count ('10000 rows'). Repeat the flag to set both. The oldest
+    /// rows are deleted first. Default: as much as the server's limits allow.
     #[arg(long, value_name = "TIME|ROWS", requires = "append")]
     keep: Vec<Keep>,
 }

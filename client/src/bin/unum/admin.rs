@@ -84,8 +84,8 @@ pub(crate) enum MemberCommand {
 pub(crate) enum NodeCommand {
     /// List the nodes and their status.
     List(Connection),
-    /// Remove a node and its rows, or all nodes that have been down for a given time. To publish a removed node again,
-    /// restart its agent.
+    /// Remove a node and its rows, or all nodes that have been down for a given time. A node returns if its agent
+    /// restarts or lists it in agent.toml.
     Remove {
         /// Node to remove, as NODE_TYPE/ID, for example tikv/tikv_1.
         #[arg(required_unless_present_any = ["status", "older_than"], conflicts_with = "status")]

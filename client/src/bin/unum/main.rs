@@ -76,8 +76,8 @@ enum Command {
     Init(init::InitArgs),
     /// Show the cluster status as seen by each endpoint.
     ///
-    /// Works without quorum. Exits with 0 if at least one endpoint reports a leader, 1 if none does, and 3 if no
-    /// endpoint responds.
+    /// Works without quorum. Exits with 0 if an endpoint reports a leader or the replicas await `unum init`, 1 if
+    /// there is no leader, and 3 if no endpoint responds.
     Status(Connection),
     /// Check quorum, versions, clocks, peer latency, disks and certificates, and print a remedy for each problem.
     ///

@@ -26,7 +26,7 @@ use crate::{Connection, print};
 /// resolves it. Use --dry-run to check how a file is read.
 ///
 /// The input replaces the node's rows in the table, unless you pass --append. A large table is sent in several parts
-/// and becomes visible atomically. Without --schema, each column gets the narrowest of BOOL, BIGINT, BIGINT UNSIGNED,
+/// and becomes visible atomically. Without --schema, each column gets the narrowest of BOOLEAN, BIGINT, BIGINT UNSIGNED,
 /// DOUBLE, TIMESTAMP and TEXT that fits all its values. A push can widen a column for all nodes; `SELECT * FROM columns`
 /// shows when a type changed.
 ///

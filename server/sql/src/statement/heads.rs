@@ -169,7 +169,7 @@ pub static HEADS: &[Head] = &[
     Head { words: &["DROP RULE"], usage: "DROP RULE [IF EXISTS] r", about: "Drops a rule and resolves its findings.", grammar: Grammar::Rule(rule::drop) },
     Head { words: &["RESTORE DEFAULT RULES"], usage: "RESTORE DEFAULT RULES", about: "Creates this version's built-in rules, replacing rules that have their names.", grammar: Grammar::Rule(rule::restore) },
     Head { words: &["ACKNOWLEDGE FINDING"], usage: "ACKNOWLEDGE FINDING id", about: "Records that a finding is being handled.", grammar: Grammar::Rule(rule::acknowledge) },
-    change(&["DROP NODE"], "DROP NODE [IF EXISTS] 'type/id' [CHANGE KEY 'text']", "Removes a node, its rows and its publisher registration. Restart its agent to add the node again.", drop_node::node),
+    change(&["DROP NODE"], "DROP NODE [IF EXISTS] 'type/id' [CHANGE KEY 'text']", "Removes a node, its rows and its publisher registration. It returns if its agent restarts or lists it in agent.toml.", drop_node::node),
     change(&["RESET CONFIG"], "RESET CONFIG ALL \\| type \\| 'node' key [CHANGE KEY 'text']", "Clears the desired value set through SQL. Nodes keep their current value. A replica reverts to its configuration file at the next restart.", reset_config::parse),
     Head { words: &["DROP REPLICA"], usage: "DROP REPLICA id", about: "Removes a replica from the cluster, like `unum member remove`.", grammar: Grammar::Administer(drop_node::replica) },
     access(&["CREATE USER"], "CREATE USER [IF NOT EXISTS] u [IDENTIFIED BY 'password']", "Creates a user with no privileges. See [Security](SECURITY.md).", account::create_user),
