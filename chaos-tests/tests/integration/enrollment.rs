@@ -93,7 +93,8 @@ async fn replica_enrolls_and_joins_with_only_a_token() -> anyhow::Result<()> {
     let leaders = cluster.member(leader).addr.clone();
     let as_new = Client::builder([leaders]).timeout(REQUEST_TIMEOUT).certificates(Some(certificates)).build()?;
     as_new.status().await?;
-    all.query(&format!("REVOKE CERTIFICATES OF 'replica/{signer}'")).await?;
+    let revoked = cluster.unum(&["cert", "revoke", &format!("replica/{signer}"), "--certs", &root])?;
+    assert!(revoked.code == Some(0) && revoked.stderr.contains("restart them with --enroll"), "{revoked:?}");
     let is_out = async || matches!(as_new.status().await, Err(Error::NotPermitted(_))).then_some(());
     until("credentials from the revoked replica are rejected", is_out).await
 }

@@ -129,7 +129,7 @@ impl<S> Authorization<S> {
             None if OPEN.contains(&path) => Ok(()),
             None => Err(Status::unauthenticated(
                 "authentication required: the client certificate is missing or was revoked; pass --certs DIR with a \
-                 valid certificate, or log in with --user NAME",
+                 valid certificate, or log in with --user NAME; for an agent, pass --enroll with a new token",
             )),
         }
     }
