@@ -171,7 +171,8 @@ async fn statement_totals_keep_accumulating_across_tidb_summary_windows() -> any
     let increases = "SELECT SUM(exec_count), COUNT(DISTINCT plan_digest) \
         FROM deltas('statements_summary', NOW() - INTERVAL 1 HOUR, NOW(6)) \
         WHERE digest_text LIKE 'select `note`%' AND delta_kind <> 'unknown'";
-    // A statement's first measured CPU time has no baseline, and a busy real store can report one at any time.
+    // Unlike the mock, a real server may start to report the statement's CPU time. That first value has no baseline,
+    // which makes the row a lower bound.
     let cpu = monitor.text(&EXECUTIONS.replace("exec_count", "sum_cpu_time")).await;
     let exact = if cpu == "NULL" { " AND NOT is_lower_bound" } else { "" };
     monitor.expect(&format!("{increases}{exact}"), "14|2").await;

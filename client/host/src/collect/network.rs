@@ -67,8 +67,8 @@ impl Traffic {
     }
 }
 
-/// Selects the NICs. Without any, as in a container, selects the non-loopback devices that duplicate no other's
-/// traffic.
+/// Selects the physical interfaces. If there are none, as in a container, selects the non-loopback devices whose
+/// traffic is not already counted on another device.
 fn counted(devices: Vec<NetDevice>, device_class: impl Fn(&str) -> DeviceClass) -> BTreeMap<String, Bytes> {
     let devices: Vec<_> = devices.into_iter().map(|device| (device_class(&device.name), device)).collect();
     let has_hardware = devices.iter().any(|(device_class, _)| device_class.is_hardware);

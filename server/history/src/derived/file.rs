@@ -87,7 +87,7 @@ impl Index {
 
 static NEXT_FILE_ID: AtomicU64 = AtomicU64::new(0);
 
-/// An immutable derived file.
+/// An immutable file of data that was computed from one table's samples, such as counter increases.
 #[derive(Debug)]
 pub struct DerivedFile {
     /// Unique in this process, even if another file takes over the path.

@@ -48,7 +48,7 @@ pub(crate) fn joined(mut left: Expr, op: Operator, right: Expr) -> Expr {
     }
 }
 
-/// Like `joined`, for a function given by name.
+/// Builds `function(left, right)`. If `left` already calls `function`, appends `right` to its arguments instead.
 pub(crate) fn appended(mut left: Expr, function: &str, right: Expr) -> Expr {
     match called(&mut left, function) {
         Some(args) => {

@@ -73,7 +73,8 @@ impl Explanation {
         self
     }
 
-    /// Advises ending a session, if `seen` is a row of the last sample. An older ID may belong to another session by now.
+    /// Advises ending a session, if `seen` is a row of the last sample. A session ID from an earlier sample may have
+    /// been reused.
     pub(super) fn kill(mut self, case: Case<'_>, session_id: u64, seen: &Record, query_only: bool) -> Self {
         if session_id > 0
             && seen.count("sample_id") == case.history.range.last_sample

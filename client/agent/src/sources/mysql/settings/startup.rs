@@ -130,7 +130,7 @@ async fn by_mysqld(version: &str, key: &str, value: &str, current: &str) -> Verd
     }
 }
 
-/// The complaint of `mysqld` about an option, if any. `None` if it cannot be run.
+/// Checks an option with `mysqld --validate-config`, treating its warnings as errors. `None` if it cannot be run.
 async fn validate(version: &str, key: &str, value: &str) -> Option<Result<(), String>> {
     let option = format!("--{key}={value}");
     let variables = [("UNUM_VERSION", version), ("UNUM_OPTION", option.as_str())];
