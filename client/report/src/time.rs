@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn typed_times_resolve_in_the_local_zone() {
+    fn time_arguments_resolve_in_the_local_zone() {
         for (text, expected) in [
             ("now", NOW),
             ("03:12", "2026-10-25T02:12:00Z"),

@@ -240,7 +240,7 @@ async fn error(fixture: &mut Fixture, sql: &str, parameters: &[Value]) -> String
 }
 
 #[tokio::test]
-async fn errors_name_causes_that_the_text_does_not_show() {
+async fn errors_explain_invisible_characters_and_bound_keywords() {
     let mut fixture = fixture();
     assert!(error(&mut fixture, "SELECT id, \u{feff}status FROM nodes", &[]).await.contains("U+FEFF"));
     assert!(
