@@ -137,7 +137,7 @@ pub const TIDB_TRX: PublishedTable = PublishedTable {
         ("start_time", DataType::Timestamp, "Transaction start time"),
         ("current_sql_digest", DataType::Text, "Digest of the current statement"),
         ("current_sql_digest_text", DataType::Text, "Normalized text of the current statement"),
-        ("state", DataType::Text, "Transaction state: idle, running, lockwaiting, committing or rollingback"),
+        ("state", DataType::Text, "Transaction state: Idle, Running, LockWaiting, Committing or RollingBack"),
         ("waiting_start_time", DataType::Timestamp, "Start time of the current lock wait"),
         ("mem_buffer_keys", DataType::Int64, "Keys written to the memory buffer"),
         ("mem_buffer_bytes", DataType::Int64, "Bytes written to the memory buffer"),

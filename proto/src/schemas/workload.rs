@@ -8,7 +8,7 @@ use crate::schemas::PublishedTable;
 /// Cumulative counts of active sessions, which the agent samples once a second.
 pub const SESSION_SAMPLES: PublishedTable = PublishedTable {
     name: "session_samples",
-    comment: "Database time by digest and wait, estimated by sampling active sessions once a second",
+    comment: "Database time by digest and wait, estimated by sampling active sessions every second (TiDB: every two)",
     columns: &[
         ("schema_name", Text, "Default schema"),
         ("digest", Text, "Digest of the running query; NULL if unknown or if the table is full"),

@@ -7,6 +7,8 @@ use std::path::Path;
 
 use unum_client::collect::PUBLISHED_TABLES;
 use unum_client::{DataType, sources};
+use unum_proto::model::{CONFIG_COLUMNS, CONFIG_TABLE};
+use unum_server::service::audit;
 use unum_server::service::builtin_tables::raft_status;
 use unum_server::service::query_registry::{processlist, slow_query, statements_summary};
 use unum_sql::names::{DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL};
@@ -15,7 +17,7 @@ use unum_sql::{SYSTEM_TABLES, heads};
 type Columns = &'static [(&'static str, DataType, &'static str)];
 
 /// What a replica publishes, besides `node_info`.
-const OWN_TABLES: [(&str, &str, Columns); 4] = [
+const OWN_TABLES: [(&str, &str, Columns); 5] = [
     ("processlist", "running queries, as of the last push", processlist::COLUMNS),
     ("slow_query", "the last 100 queries that took longer than `sql.slow_query_threshold_ms`", slow_query::COLUMNS),
     (
@@ -24,6 +26,7 @@ const OWN_TABLES: [(&str, &str, Columns); 4] = [
         statements_summary::COLUMNS,
     ),
     ("raft_status", "Raft status reported by the replica", raft_status::COLUMNS),
+    ("audit_log", "failed logins and administrative changes", audit::COLUMNS),
 ];
 
 const HEAD: &str = "\
@@ -48,7 +51,7 @@ Each pushed table `T` can be queried under two names:
 |---|---|---|
 | node_type | TEXT | Type of the node that pushed the row |
 | node_id | TEXT | ID of the node that pushed the row |
-| status | TEXT | Status of the node: up, stale or down |
+| status | TEXT | Status of the node: up, stale or down. Also stale if only this table [cannot be collected](SOURCES.md#source-health). |
 | collected_at | TIMESTAMP | Time at which the node last collected the row (node clock) |
 | received_at | TIMESTAMP | Time at which the leader last received the row (leader clock); may lag by a few seconds for unchanged rows |
 | revision | BIGINT UNSIGNED | Revision at which the row became visible |
@@ -79,6 +82,7 @@ fn document() -> String {
     out.push_str(
         "\n## Database tables\nSee [Sources](SOURCES.md) for the tables that each source fills and the privileges it requires.\n",
     );
+    section(&mut out, CONFIG_TABLE, "settings of a database or any other configurable node", CONFIG_COLUMNS);
     for table in sources::tables::current::ALL {
         section(&mut out, table.name, table.comment, table.columns);
     }
@@ -96,7 +100,7 @@ fn document() -> String {
             "MySQL-compatible metadata tables and TiDB-compatible `cluster_*` tables. The latter are filled from pushed \
              columns of the same names.",
         ),
-        ("inspection", "[Rules](RULES.md) and their findings."),
+        ("inspection", "[Rules](RULES.md), their findings, and [rollouts](ROLLOUTS.md)."),
         (
             MYSQL,
             "This schema is hidden from schema listings so that restoring a full dump cannot overwrite another server's users.",
@@ -141,4 +145,4 @@ fn the_table_of_statements_is_up_to_date() {
 }
 
 /// A note printed below the table of statements.
-const NOTE: &str = "\n`SHOW` statements accept `LIKE 'pattern'` or `WHERE condition`. Other statements that write data, such as `INSERT` and `DELETE`, are not supported.\n";
+const NOTE: &str = "\nMost `SHOW` statements accept `LIKE 'pattern'` or `WHERE condition`.\n";

@@ -140,7 +140,7 @@ typed_rows! {
     "hint": Text, "The rule's current hint" => hint(view, finding);
     "started_at": Timestamp, "Time of the first sample that had the row" => finding.started_at_us;
     "fired_at": Timestamp, "Time at which it fired; NULL until it has persisted for the rule's FOR time" => finding.fired_at_us;
-    "resolved_at": Timestamp, "Time of the first clean sample, or at which the rule was removed; NULL while it is open" => resolved_at;
+    "resolved_at": Timestamp, "Time of the first sample without the problem, or when the rule was dropped or disabled; NULL while open" => resolved_at;
     "sample_id": UInt64, "Sample at which it fired or, until then, started; NULL if that evaluation had no sample" => sample_id(finding.sample_id);
     "revision": UInt64, "Revision of that sample" => finding.revision;
     "last_sample_id": UInt64, "Last sample that had the row; NULL if that evaluation had no sample" => sample_id(finding.last_sample_id);

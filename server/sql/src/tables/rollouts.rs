@@ -103,7 +103,7 @@ typed_rows! {
     "node_id": Text, "Node ID" => node_id;
     "verdict": Text, "worse, untested or ok" => verdict;
     "summary": Text, "The observation in one sentence" => evidence.summary.as_str();
-    "measure": Text, "Name and unit of the four figures" => nullable(&evidence.measure);
+    "measure": Text, "Name and unit of the metric in the before and after columns" => nullable(&evidence.measure);
     "before_value": Float64, "Value on this node before the rollout" => evidence.before.map(f64::from_bits);
     "after_value": Float64, "Value on this node during the stage" => evidence.after.map(f64::from_bits);
     "others_before": Float64, "Value on the median comparison node before the rollout" => evidence.others_before.map(f64::from_bits);

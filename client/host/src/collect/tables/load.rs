@@ -24,7 +24,11 @@ pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
         ("device_type", DataType::Text, "Device type: cpu, memory, net, io, disk or psi"),
         ("device_name", DataType::Text, "Device name, such as usage, virtual, eth0 or sda"),
         ("name", DataType::Text, "Metric name"),
-        ("value", DataType::Text, "Metric value: bytes, a count, a rate per second or a fraction of 1"),
+        (
+            "value",
+            DataType::Text,
+            "Metric value: bytes, a count, a rate per second or a fraction of 1; psi is in percent",
+        ),
     ],
 };
 

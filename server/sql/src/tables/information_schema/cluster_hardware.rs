@@ -10,7 +10,7 @@ use crate::tables::read_context::{Columns, Reads, SystemTable};
 pub(super) const COLUMNS: Columns = &[
     ("TYPE", DataType::Text, "Node type"),
     ("INSTANCE", DataType::Text, "The node's instance label, or its ID if the label is not set"),
-    ("DEVICE_TYPE", DataType::Text, "Device type: cpu, memory, disk, net, io or psi"),
+    ("DEVICE_TYPE", DataType::Text, "Device type, such as cpu, memory, disk or net"),
     ("DEVICE_NAME", DataType::Text, "Device name"),
     ("NAME", DataType::Text, "Attribute or metric name"),
     ("VALUE", DataType::Text, "Value as a string"),

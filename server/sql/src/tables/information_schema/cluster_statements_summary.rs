@@ -18,11 +18,11 @@ pub static TABLE: SystemTable = SystemTable {
     rows: |view| pushed::rows(view, "statements_summary", &COLUMNS),
 };
 
-/// Statement statistics of each node for past windows, by digest.
+/// Statement statistics of each TiDB node for the previous window, by digest.
 pub static HISTORY: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_statements_summary_history",
-    comment: "Statement statistics of each node for past windows, by digest",
+    comment: "Statement statistics of each TiDB node for the previous window, by digest",
     columns: &COLUMNS,
     reads: Reads::Pushed("statements_summary_history"),
     rows: |view| pushed::rows(view, "statements_summary_history", &COLUMNS),

@@ -43,7 +43,7 @@ typed_rows! {
     "seconds": Float64, "Length of the gap in seconds" => gap.end_us.saturating_sub(gap.start_us) as f64 / 1e6;
     "previous_sample_id": UInt64, "Last readable sample before the gap" => gap.previous;
     "next_sample_id": UInt64, "First readable sample after the gap" => gap.next;
-    "reason": Text, "Reason: lost, expired (after a baseline) or not sampled (for over two intervals)" => gap.reason;
+    "reason": Text, "Reason: lost, expired (newer than a kept baseline) or not sampled (for over two intervals)" => gap.reason;
 }
 
 pub(super) static GAPS: SystemTable = SystemTable {

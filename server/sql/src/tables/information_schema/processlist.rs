@@ -10,7 +10,7 @@ use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 pub static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "processlist",
-    comment: "Queries currently running on the serving replica",
+    comment: "Queries, watches and idle MySQL connections on the serving replica",
     // All columns except INSTANCE.
     columns: cluster_processlist::COLUMNS.split_at(1).1,
     reads: Reads::Nothing,

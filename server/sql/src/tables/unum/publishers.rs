@@ -18,7 +18,7 @@ typed_rows! {
     "node_id": Text, "Node ID" => node.id.as_str();
     "status": Text, "Lease status: live (lease is active), registered (no push yet), silent (lease expired) or released (lease released)" => status;
     "epoch": UInt64, "Epoch of the publisher's pushes" => publisher.epoch;
-    "instance": Text, "Instance ID, stable across restarts" => publisher.instance.id();
+    "instance": Text, "Instance ID, stable across restarts if the publisher keeps a state directory" => publisher.instance.id();
     "host": Text, "Hostname of the publisher" => evidence.host.as_str();
     "ip": Text, "IP address of the publisher" => evidence.ip.as_str();
     "machine_id": Text, "Machine ID reported by the operating system" => evidence.machine_id.as_str();

@@ -23,7 +23,7 @@ typed_rows! {
     "old": Text, "Value when the change was committed; secrets are masked" => shown(target.old.as_deref(), target.secret);
     "desired": Text, "Desired value" => wanted(&target.value, target.secret);
     "actual": Text, "Value in the node's last push" => shown(actual, target.secret);
-    "state": Text, "State: waiting (held back by a canary rollout), pending, applied, needs restart, failed, rejected or cancelled" => target.state.as_str();
+    "state": Text, "State: waiting (for a resume or its stage), pending, applied, needs restart, failed, rejected or cancelled" => target.state.as_str();
     "error": Text, "Reason the value was not applied, or a warning about the value" => target.state.error().or(warning);
     "attempts": UInt64, "Number of attempts by the node" => target.attempts;
     "applied_at": Timestamp, "Time of the node's last report (leader clock)" => target.reported_at_us;

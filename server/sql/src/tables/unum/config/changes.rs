@@ -31,7 +31,7 @@ typed_rows! {
     "targets": UInt64, "Number of settings targeted" => targets.clone().count() as u64;
     "applied": UInt64, "Number of settings applied or awaiting a restart" => count(is_applied);
     "failed": UInt64, "Number of settings that failed or were rejected" => count(is_failed);
-    "open": UInt64, "Number of settings that are neither applied nor failed" => count(TargetState::is_open);
+    "open": UInt64, "Number of settings that are waiting or pending" => count(TargetState::is_open);
     "who": Text, "User who made the change; client-supplied if authentication is disabled" => change.who.as_str();
     "host": Text, "Client address" => change.host.as_str();
     "created_at": Timestamp, "Commit time (leader clock)" => change.at_us;

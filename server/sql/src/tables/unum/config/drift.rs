@@ -21,7 +21,7 @@ typed_rows! {
     "node_id": Text, "Node ID" => node.id.as_str();
     "key": Text, "Setting name" => key;
     "reason": Text, "Drift type: desired (differs from the value set by a change) or peers (differs among nodes of the same type)" => drift.reason;
-    "expected": Text, "Value set by a change, or the majority value for the node type; NULL if there is none" => drift.expected;
+    "expected": Text, "Value set by a change, or the most common value for the node type; NULL in a tie" => drift.expected;
     "actual": Text, "Value in the node's last push" => drift.actual;
     "change_id": UInt64, "ID of the change that set the desired value" => drift.change;
     "state": Text, "State of that change on the node" => drift.state;

@@ -30,7 +30,8 @@ typed_rows! {
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "config_history",
-    comment: "The last 32 values of each setting, with their revision ranges",
+    comment: "The current and up to 32 earlier values of each setting, with their revision ranges. Once values \
+              have been discarded, the oldest row has no change_id, and its from_time is too early",
     columns: COLUMNS,
     reads: Reads::Pushed(CONFIG_TABLE),
     rows: |view| rows(view).collect(),
