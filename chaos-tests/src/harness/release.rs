@@ -28,7 +28,7 @@ impl Fixture {
     /// Like [`Self::open`], with another server binary or environment.
     pub fn open_with(release: &str, kind: &str, setup: Setup) -> anyhow::Result<Self> {
         let env = setup.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let (certificates, encrypted) = (kind == "users", kind.ends_with("encrypted"));
+        let (certificates, encrypted) = (matches!(kind, "users" | "agent"), kind.ends_with("encrypted"));
         let cluster = Cluster::prepare_with(Setup { certificates, encrypted, ..setup })?;
         sh("tar", &["-xzf", &format!("{RELEASES}/{release}/{kind}.tar.gz"), "-C", &cluster.dir().to_string_lossy()])?;
         std::fs::rename(cluster.dir().join("data"), &cluster.member(1).data_dir)?;

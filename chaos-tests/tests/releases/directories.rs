@@ -5,14 +5,17 @@ use std::path::Path;
 use unum_chaos_tests::harness::release::{Fixture, RELEASES};
 use unum_client::Client;
 
-/// For every release that has the fixture `kind`, runs a replica on the fixture's data directory, and then on a restore
-/// of its backup.
-async fn verify(kind: &str) -> anyhow::Result<()> {
+/// The fixture `kind` of every release that has it.
+pub(crate) fn fixtures(kind: &str) -> anyhow::Result<Vec<Fixture>> {
     let releases = Path::new(RELEASES).read_dir()?.map(|release| release.unwrap());
     let releases: Vec<_> = releases.filter(|release| release.path().join(format!("{kind}.tar.gz")).exists()).collect();
     assert!(!releases.is_empty());
-    for release in releases {
-        let mut fixture = Fixture::open(release.file_name().to_str().unwrap(), kind)?;
+    releases.iter().map(|release| Fixture::open(release.file_name().to_str().unwrap(), kind)).collect()
+}
+
+/// Runs a replica on each fixture's data directory, and then on a restore of its backup.
+async fn verify(kind: &str) -> anyhow::Result<()> {
+    for mut fixture in fixtures(kind)? {
         fixture.verify_hashes()?;
         serve(&mut fixture).await?;
         restore(&mut fixture, "backup")?;
@@ -83,4 +86,14 @@ async fn sealed_and_open_history_blocks_are_readable() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn encrypted_history_is_readable() -> anyhow::Result<()> {
     verify("history-encrypted").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn open_and_finished_rollouts_are_readable() -> anyhow::Result<()> {
+    verify("rollouts").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_stored_by_column_and_an_event_are_readable() -> anyhow::Result<()> {
+    verify("http-push").await
 }

@@ -1,9 +1,9 @@
-//! A client for the replica's HTTP API, and a listener that stands in for Alertmanager.
+//! A client for the replica's HTTP API, and a listener that stands in for Alertmanager and a webhook.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail};
 use arrow::datatypes::DataType;
 use arrow::ipc::reader::StreamReader;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
@@ -42,11 +42,11 @@ async fn first_event(mut body: Body) -> anyhow::Result<String> {
     Ok(event)
 }
 
-/// Appends each alert that it receives to a file, as a line of JSON. Returns only after an error.
-pub(super) async fn receive_alerts(listener: TcpListener, file: PathBuf) -> anyhow::Result<()> {
+/// Appends each alert that it receives to a file in `dir`, as a line of JSON. Returns only after an error.
+pub(super) async fn receive_alerts(listener: TcpListener, dir: PathBuf) -> anyhow::Result<()> {
     let (sender, mut errors) = mpsc::unbounded_channel();
     let handle = move |method: Method, uri: Uri, body: String| async move {
-        if let Err(error) = append_alerts(&format!("{method} {uri}"), &body, &file) {
+        if let Err(error) = append_alerts(&format!("{method} {uri}"), &body, &dir) {
             sender.send(error).expect("the listener is running");
         }
     };
@@ -56,11 +56,14 @@ pub(super) async fn receive_alerts(listener: TcpListener, file: PathBuf) -> anyh
     }
 }
 
-fn append_alerts(request: &str, body: &str, file: &Path) -> anyhow::Result<()> {
-    ensure!(request == "POST /api/v2/alerts", "unexpected request: {request}");
-    let alerts: Vec<serde_json::Value> = serde_json::from_str(body)?;
+fn append_alerts(request: &str, body: &str, dir: &Path) -> anyhow::Result<()> {
+    let (file, alerts): (_, Vec<serde_json::Value>) = match request {
+        "POST /api/v2/alerts" => ("alerts.ndjson", serde_json::from_str(body)?),
+        "POST /webhook" => ("webhook.ndjson", vec![serde_json::from_str(body)?]),
+        _ => bail!("unexpected request: {request}"),
+    };
     let lines: String = alerts.iter().map(|alert| format!("{alert}\n")).collect();
-    Ok(std::fs::File::options().create(true).append(true).open(file)?.write_all(lines.as_bytes())?)
+    Ok(std::fs::File::options().create(true).append(true).open(dir.join(file))?.write_all(lines.as_bytes())?)
 }
 
 /// One line per column, with its name, type and values. The bytes of the stream depend on Arrow's version.

@@ -16,15 +16,8 @@ use anyhow::Context;
 
 use self::shell::Shell;
 
-const TRANSCRIPTS: [&str; 2] = ["scripts.txt", "scripts-report.txt"];
-
 #[tokio::test(flavor = "multi_thread")]
 async fn scripts_written_for_earlier_releases_still_produce_their_recorded_results() -> anyhow::Result<()> {
-    if let Some(dir) = std::env::var_os("UNUM_FREEZE_DIR") {
-        for name in TRANSCRIPTS {
-            record(name, Path::new(&dir)).await?;
-        }
-    }
     replay("scripts.txt").await
 }
 
@@ -34,7 +27,16 @@ async fn full_report_still_has_every_field_of_earlier_releases() -> anyhow::Resu
     replay("scripts-report.txt").await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: needs Python"]
+async fn python_programs_written_for_earlier_releases_still_produce_their_recorded_results() -> anyhow::Result<()> {
+    replay("scripts-python.txt").await
+}
+
 async fn replay(name: &str) -> anyhow::Result<()> {
+    if let Some(dir) = std::env::var_os("UNUM_FREEZE_DIR") {
+        record(name, Path::new(&dir)).await?;
+    }
     let (mut releases, mut failures) = (0, Vec::new());
     for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../server/tests/releases"))? {
         let entry = entry?;

@@ -1,10 +1,12 @@
 //! Runs steps with `sh -eu`, in one working directory and against one replica.
 //!
-//! `unum` and `unumd` are in `PATH`, and the replica's alerts are appended to `alerts.ndjson`. Scripts get these variables:
+//! `unum` and `unumd` are in `PATH`, and Python finds `unum_client`. The replica's alerts are appended to
+//! `alerts.ndjson`, and its webhook's requests to `webhook.ndjson`. Scripts get these variables:
 //!
 //! | Variable | Value |
 //! |---|---|
 //! | `UNUM_ENDPOINTS` | The replica's client address |
+//! | `HTTP_ADDRESS` | The replica's HTTP address |
 //! | `DATA_DIR` | The replica's data directory |
 //! | `CLOSED_ADDRESS` | An address that refuses connections |
 
@@ -23,6 +25,8 @@ use super::transcript::{Step, escaped};
 use super::{fields, http};
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(180);
+
+const PYTHON_PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../client/python/src");
 
 pub(super) struct Shell {
     cluster: Cluster,
@@ -52,7 +56,8 @@ impl Drop for ProcessGroup {
 impl Shell {
     pub(super) async fn start() -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let config = format!("[alertmanager]\nurls = ['http://{}']\n", listener.local_addr()?);
+        let url = format!("http://{}", listener.local_addr()?);
+        let config = format!("[alertmanager]\nurls = ['{url}']\n[[webhook]]\nname = 'hook'\nurl = '{url}/webhook'\n");
         let cluster = Cluster::start_with(1, &config).await?;
         let client = cluster.client(1)?;
         let rules =
@@ -62,7 +67,7 @@ impl Shell {
         std::fs::create_dir(&dir)?;
         let closed = TcpSocket::new_v4()?;
         closed.bind("127.0.0.1:0".parse()?)?;
-        let alerts = http::receive_alerts(listener, dir.join("alerts.ndjson"));
+        let alerts = http::receive_alerts(listener, dir.clone());
         let alert_listener = tokio::spawn(async { alerts.await.unwrap() });
         Ok(Self { cluster, dir, closed, alert_listener })
     }
@@ -80,6 +85,7 @@ impl Shell {
             .env_clear()
             .envs([("PATH", path.as_str()), ("TZ", "UTC"), ("UNUM_ENDPOINTS", &replica.addr)])
             .envs([("HOME", &self.dir), ("UNUM_STATE_DIR", &self.dir.join("state")), ("DATA_DIR", &replica.data_dir)])
+            .envs([("PYTHONPATH", PYTHON_PACKAGE), ("HTTP_ADDRESS", &replica.http_addr)])
             .env("CLOSED_ADDRESS", self.closed.local_addr()?.to_string())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())

@@ -1,0 +1,118 @@
+//! A statement that a release accepted still succeeds, and gets no warning that it did not get then. Strict drivers
+//! turn warnings into errors.
+//!
+//! Each line of `server/tests/releases/*/warnings.ndjson` is a statement with its warnings. If `UNUM_FREEZE_DIR` is
+//! set, the test first records those of the SQL tests, of MySQL clients and of `warnings.sql`.
+
+#[path = "../../../server/tests/sql/harness.rs"]
+#[expect(dead_code, reason = "results are not compared here")]
+mod harness;
+
+use std::io::Write;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use sqllogictest::{DefaultColumnType, Record};
+use unum_chaos_tests::harness::cluster::{Cluster, until};
+use unum_chaos_tests::harness::release::RELEASES;
+use unum_client::{Client, Error};
+
+const FILE: &str = "warnings.ndjson";
+
+#[derive(Serialize, Deserialize)]
+struct Statement {
+    /// Consecutive statements with the same number share a session.
+    session: usize,
+    sql: String,
+    warnings: Vec<String>,
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier: a thousand statements"]
+async fn statements_of_earlier_releases_get_no_new_warning() -> anyhow::Result<()> {
+    if let Some(dir) = std::env::var_os("UNUM_FREEZE_DIR") {
+        record(&Path::new(&dir).join(FILE)).await?;
+    }
+    let (mut count, mut failures) = (0, Vec::new());
+    for release in Path::new(RELEASES).read_dir()? {
+        let path = release?.path().join(FILE);
+        if !path.exists() {
+            continue;
+        }
+        let text = std::fs::read_to_string(path)?;
+        let statements = text.lines().map(serde_json::from_str).collect::<Result<Vec<Statement>, _>>()?;
+        count += statements.len();
+        let cluster = start().await?;
+        for session in statements.chunk_by(|a, b| a.session == b.session) {
+            let client = cluster.client(1)?;
+            for Statement { sql, warnings: released, .. } in session {
+                match warnings(&client, sql).await {
+                    Ok(now) if now.iter().all(|warning| released.contains(warning)) => {}
+                    now => failures.push(format!("{sql}\n  released: {released:?}\n  now: {now:?}")),
+                }
+            }
+        }
+    }
+    assert!(count > 500, "releases have only {count} statements");
+    assert!(failures.is_empty(), "statements fail or warn:\n{}", failures.join("\n"));
+    Ok(())
+}
+
+/// A replica with the data of the SQL tests.
+async fn start() -> anyhow::Result<Cluster> {
+    // Statements must not depend on a slow query that only a busy host produces.
+    let cluster = Cluster::start_with(1, "[sql]\nslow_query_threshold_ms = 3600000\n").await?;
+    let client = cluster.client(1)?;
+    until("history is off", async || client.query("ALTER HISTORY OFF").await.ok()).await?;
+    for table in ["cluster_raft_status", "cluster_config", "cluster_node_info", "inspection.rules"] {
+        until(table, async || client.query(&format!("SELECT 1 FROM {table}")).await.ok()?.rows().next().map(drop))
+            .await?;
+    }
+    for (mut node, tables) in harness::nodes() {
+        node.ttl_ms = 3_600_000;
+        client.publisher(node).push_whole(tables).await?;
+    }
+    Ok(cluster)
+}
+
+/// A statement's warnings, with each number replaced by `#`, because they contain times and revisions.
+async fn warnings(client: &Client, sql: &str) -> Result<Vec<String>, Error> {
+    let masked = |warning: &String| {
+        let mut text: Vec<_> = warning.chars().map(|c| if c.is_ascii_digit() { '#' } else { c }).collect();
+        text.dedup_by(|a, b| *a == '#' && *b == '#');
+        String::from_iter(text)
+    };
+    Ok(client.query(sql).await?.warnings.iter().map(masked).collect())
+}
+
+async fn record(path: &Path) -> anyhow::Result<()> {
+    let mut sessions: Vec<Vec<String>> = Vec::new();
+    for file in harness::files() {
+        let sql = |record| match record {
+            Record::Statement { sql, .. } | Record::Query { sql, .. } => Some(sql),
+            _ => None,
+        };
+        sessions.push(sqllogictest::parse_file::<DefaultColumnType>(file)?.into_iter().filter_map(sql).collect());
+    }
+    let of_clients =
+        include_str!("../compat/mysql_clients/statements.tsv").lines().filter_map(|line| line.split_once('\t'));
+    sessions.extend(of_clients.map(|(_, sql)| vec![sql.to_owned()]));
+
+    let (cluster, mut text) = (start().await?, String::new());
+    let own = include_str!("warnings.sql").lines().filter(|line| !line.is_empty() && !line.starts_with("--"));
+    sessions.push(own.map(str::to_owned).collect());
+    for (session, statements) in sessions.iter().enumerate() {
+        let client = cluster.client(1)?;
+        for sql in statements {
+            match warnings(&client, sql).await {
+                Ok(warnings) => {
+                    text += &(serde_json::to_string(&Statement { session, sql: sql.clone(), warnings })? + "\n")
+                }
+                Err(error) if session + 1 == sessions.len() => anyhow::bail!("warnings.sql: {sql}: {error}"),
+                // The other sources include statements that are meant to fail.
+                Err(_) => {}
+            }
+        }
+    }
+    Ok(std::fs::File::create_new(path)?.write_all(text.as_bytes())?)
+}
