@@ -6,12 +6,13 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     Expr, Ident, ObjectName, ObjectNamePart, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, TableAlias,
-    TableFactor, VisitMut, VisitorMut,
+    TableFactor, VisitorMut,
 };
 
 use super::Catalog;
 use super::walk::{alias_of, lower};
 use crate::error_messages::RENAMED;
+use crate::syntax::visit::VisitMut;
 
 /// Renames all tables if any of them has the same name as a column.
 pub(super) fn rename(query: &mut Query, catalog: &Catalog<'_>) {

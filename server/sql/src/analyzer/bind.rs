@@ -14,7 +14,7 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     Distinct, Expr, GroupByExpr, GroupByWithModifier, Ident, ObjectName, OrderByExpr, Query, Select, SelectItem,
-    SelectItemQualifiedWildcardKind, SetExpr, VisitMut, VisitorMut, WildcardAdditionalOptions, visit_expressions,
+    SelectItemQualifiedWildcardKind, SetExpr, VisitorMut, WildcardAdditionalOptions,
 };
 
 use super::scope::{Column, Found, Output, Scope, renamed};
@@ -27,6 +27,7 @@ use crate::mysql::expr::{null, number, object_name, operator};
 use crate::mysql::operator::Operator;
 use crate::mysql::query_rewrites::select::name;
 use crate::statement::ColumnNames;
+use crate::syntax::visit::{VisitMut, visit_expressions};
 use crate::{Error, ErrorKind, Named};
 
 /// The maximum number of expression nodes that alias expansion may produce in one statement.

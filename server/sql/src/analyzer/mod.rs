@@ -17,10 +17,11 @@ mod walk;
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{Expr, ObjectName, OrderBy, Query, SetExpr, Statement as Ast, VisitMut, VisitorMut};
+use sqlparser::ast::{Expr, ObjectName, OrderBy, Query, SetExpr, Statement as Ast, VisitorMut};
 
 use crate::Error;
 use crate::statement::ColumnNames;
+use crate::syntax::visit::VisitMut;
 
 /// The lowercase column names of a table, each with whether the catalog adds it (a provenance column).
 pub(crate) type Columns = Vec<(String, bool)>;

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{BinaryOperator, Expr, Query, SelectItem, SetExpr, Value, Visit, Visitor, visit_expressions_mut};
+use sqlparser::ast::{BinaryOperator, Expr, Query, SelectItem, SetExpr, Value, Visitor};
 
 use super::walk::flow;
 use crate::Error;
@@ -10,6 +10,7 @@ use crate::mysql::binary::compared;
 use crate::mysql::expr::{call, null, operate, operator};
 use crate::mysql::operator::{Binary, Operator};
 use crate::mysql::query_rewrites::select::{QUERY, call_star, column_name, name, query_of, select_from};
+use crate::syntax::visit::{Visit, visit_expressions_mut};
 
 /// How a value is compared with the rows of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,10 +4,11 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     Expr, GroupByExpr, Ident, OrderBy, OrderByExpr, OrderByKind, Query, Select, SelectItem, TableFactor, Value,
-    ValueWithSpan, Visit, VisitMut, Visitor, VisitorMut,
+    ValueWithSpan, Visitor, VisitorMut,
 };
 
 use crate::Error;
+use crate::syntax::visit::{Visit, VisitMut};
 
 /// Whether a walk continues into the operands of an expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,8 +5,7 @@ use std::ops::ControlFlow;
 
 use datafusion::common::Column;
 use sqlparser::ast::{
-    Expr, GroupByExpr, Ident, ObjectName, Query, SelectItem, SetExpr, Statement as Ast, TableFactor, Visit, Visitor,
-    visit_expressions, visit_relations,
+    Expr, GroupByExpr, Ident, ObjectName, Query, SelectItem, SetExpr, Statement as Ast, TableFactor, Visitor,
 };
 use unum_catalog::Table;
 use unum_proto::model::CLUSTER_PREFIX;
@@ -16,6 +15,7 @@ use crate::ReadContext;
 use crate::error_messages::RENAMED;
 use crate::mysql::operator::Operator;
 use crate::syntax::names::{DEFAULT_SCHEMA, last_part, schema_of};
+use crate::syntax::visit::{Visit, visit_expressions, visit_relations};
 use crate::tables::read_context::Source;
 
 const LISTED_TABLES_MAX: usize = 3;

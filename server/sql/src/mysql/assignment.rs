@@ -8,12 +8,13 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Query, SelectItem, SetExpr, Value,
-    ValueWithSpan, Visit, visit_expressions, visit_expressions_mut, visit_relations,
+    ValueWithSpan,
 };
 
 use super::expr::null;
 use crate::Error;
 use crate::syntax::names::variable_name;
+use crate::syntax::visit::{Visit, visit_expressions, visit_expressions_mut, visit_relations};
 
 /// Maximum total number of expression nodes substituted for variables.
 const PARTS_MAX: usize = 20_000;

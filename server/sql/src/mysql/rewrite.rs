@@ -9,7 +9,7 @@ use sqlparser::ast::{
     BinaryOperator, DuplicateTreatment, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, JoinConstraint,
     JoinOperator, LimitClause, NamedWindowExpr, OrderBy, OrderByKind, Query, Select, SelectItem,
     SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TrimWhereField, UnaryOperator, Value, ValueWithSpan,
-    VisitMut, VisitorMut,
+    VisitorMut,
 };
 
 use super::binary::{binary, in_list, nested};
@@ -17,6 +17,7 @@ use super::expr::{call, condition, constraint, null, number, operands, operate, 
 use super::operator::{Binary, Operator};
 use super::{assignment, call_rewrites, intervals, query_rewrites};
 use crate::syntax::names::variable_name;
+use crate::syntax::visit::VisitMut;
 use crate::variables::{Context, Setting};
 use crate::{Error, variables};
 

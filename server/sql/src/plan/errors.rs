@@ -8,9 +8,7 @@ use std::ops::ControlFlow;
 use datafusion::common::{Column, SchemaError};
 use datafusion::error::DataFusionError;
 use datafusion::execution::SessionState;
-use sqlparser::ast::{
-    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Statement as Ast, Visit, Visitor, visit_expressions,
-};
+use sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Statement as Ast, Visitor};
 
 use super::positions::{place_of_call, place_of_column};
 use crate::error_messages::{RENAMED, SORT_KEY_NOT_SELECTED, ungrouped};
@@ -18,6 +16,7 @@ use crate::hints::columns::{self, SORTED_UNION};
 use crate::mysql::call_rewrites;
 use crate::mysql::operator::Operator;
 use crate::syntax::dialect::INTERVAL;
+use crate::syntax::visit::{Visit, visit_expressions};
 use crate::{Error, ErrorKind, Named, ReadContext, hints, suggest};
 
 /// Converts a DataFusion planning error into a user-facing error.

@@ -14,7 +14,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use sqlparser::ast::{
     Expr, FunctionArg, FunctionArgExpr, ObjectName, ObjectNamePart, SelectItem, SetExpr, Statement as Ast, TableAlias,
-    TableFactor, Visit, VisitMut, Visitor, VisitorMut,
+    TableFactor, Visitor, VisitorMut,
 };
 
 use super::resolve::{default_schema, resolve};
@@ -31,6 +31,7 @@ use crate::statement::{ColumnNames, Select};
 use crate::syntax::as_of::{Unit, clause_of};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::names::HISTORY;
+use crate::syntax::visit::{Visit, VisitMut};
 use crate::tables::information_schema::pushed;
 use crate::tables::past::{Call, Past, TableAsOf};
 use crate::tables::provider::ViewCatalog;

@@ -6,10 +6,11 @@ use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use datafusion::common::Column;
-use sqlparser::ast::{Expr, Ident, Query, Select, Statement as Ast, TableFactor, Visit, Visitor, visit_expressions};
+use sqlparser::ast::{Expr, Ident, Query, Select, Statement as Ast, TableFactor, Visitor};
 use sqlparser::tokenizer::Location;
 
 use crate::hints::columns;
+use crate::syntax::visit::{Visit, visit_expressions};
 
 /// A position as ` at line 1, column 8`, or an empty string.
 fn place(at: Option<Location>) -> String {

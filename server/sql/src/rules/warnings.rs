@@ -2,7 +2,9 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{Expr, SelectItem, Statement as Ast, visit_expressions};
+use sqlparser::ast::{Expr, SelectItem, Statement as Ast};
+
+use crate::syntax::visit::visit_expressions;
 
 const TEMPLATE: &str = "HINT is plain text, so {{ … }} is not replaced; remove it, because a finding already shows \
                         its node, item and value";

@@ -11,7 +11,7 @@
 use std::ops::ControlFlow;
 
 use arrow::array::RecordBatch;
-use sqlparser::ast::{Expr, Ident, SelectItem, SetExpr, Statement as Ast, UnaryOperator, Use, Value, visit_relations};
+use sqlparser::ast::{Expr, Ident, SelectItem, SetExpr, Statement as Ast, UnaryOperator, Use, Value};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use unum_proto::model::SqlSession;
 
@@ -20,6 +20,7 @@ use super::select::Select;
 use crate::syntax::complexity;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::names::{known_schema, last_part, variable_name};
+use crate::syntax::visit::visit_relations;
 use crate::values::Column;
 use crate::variables::{Context, READ_ONLY, Setting};
 use crate::{Error, values, variables};

@@ -9,13 +9,14 @@ use std::ops::{ControlFlow, Range};
 
 use sqlparser::ast::{
     Expr, FunctionArg, FunctionArgExpr, FunctionArgOperator, Ident, Query, Statement as Ast, TableFactor,
-    TableFunctionArgs, VisitMut, VisitorMut,
+    TableFunctionArgs, VisitorMut,
 };
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
 use super::Tokens;
 use super::cursor::Cursor;
 use super::spelling;
+use super::visit::VisitMut;
 use crate::Error;
 
 /// The kind of value that an `AS OF` clause specifies.

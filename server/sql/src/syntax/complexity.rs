@@ -6,10 +6,11 @@
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{ObjectName, Query, SelectItem, SetExpr, Statement as Ast, Visit, Visitor};
+use sqlparser::ast::{ObjectName, Query, SelectItem, SetExpr, Statement as Ast, Visitor};
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use super::visit::Visit;
 use crate::Error;
 
 /// Maximum operators, joins and set operations per statement. Query threads have enough stack for this many, and

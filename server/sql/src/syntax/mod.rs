@@ -15,6 +15,7 @@ mod offsets;
 pub(crate) mod script;
 mod spelling;
 pub(crate) mod tokens;
+pub(crate) mod visit;
 
 pub use digest::Digest;
 pub(crate) use fingerprint::{Fingerprint, Template};

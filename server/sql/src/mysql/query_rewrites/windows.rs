@@ -5,10 +5,11 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Expr, Function, NamedWindowDefinition, NamedWindowExpr, Query, Select, VisitMut, VisitorMut, WindowSpec, WindowType,
+    Expr, Function, NamedWindowDefinition, NamedWindowExpr, Query, Select, VisitorMut, WindowSpec, WindowType,
 };
 
 use crate::Error;
+use crate::syntax::visit::VisitMut;
 
 /// The maximum number of copies of named window definitions. The value is MySQL's limit for the windows of one SELECT.
 const WINDOWS_MAX: usize = 127;

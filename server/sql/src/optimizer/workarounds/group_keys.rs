@@ -24,10 +24,11 @@ use datafusion::logical_expr::{
     Signature, Volatility,
 };
 use sqlparser::ast::{
-    Expr as AstExpr, GroupByExpr, Query, Select, Statement as Ast, TableFactor, TableWithJoins, VisitMut, VisitorMut,
+    Expr as AstExpr, GroupByExpr, Query, Select, Statement as Ast, TableFactor, TableWithJoins, VisitorMut,
 };
 
 use crate::mysql::expr::call;
+use crate::syntax::visit::VisitMut;
 
 /// The name of the marker function.
 const MARK: &str = "#keys_end";

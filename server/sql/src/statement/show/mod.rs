@@ -7,9 +7,7 @@ pub(super) mod slow;
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{
-    BinaryOperator, Expr, Ident, ObjectName, SetExpr, Statement as Ast, TableFactor, visit_relations_mut,
-};
+use sqlparser::ast::{BinaryOperator, Expr, Ident, ObjectName, SetExpr, Statement as Ast, TableFactor};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::TokenWithSpan;
 use sqlparser::tokenizer::Tokenizer;
@@ -25,6 +23,7 @@ use crate::syntax::dialect::UnumDialect;
 use crate::syntax::names::{
     DEFAULT_SCHEMA, NODE_INFO, NODE_INFOS, current_schema, known_schema, last_part, listed_schema, schema_of,
 };
+use crate::syntax::visit::visit_relations_mut;
 use crate::variables::Context;
 
 /// The parsed arguments and filter of a SHOW statement.
