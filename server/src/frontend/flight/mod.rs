@@ -30,7 +30,7 @@ use arrow_flight::{
     SchemaAsIpc, SchemaResult, Ticket,
 };
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, StreamExt};
+use futures::stream::{self, StreamExt};
 use prost::Message;
 use tonic::{Request, Response, Status, Streaming};
 use unum_proto::model::Query;
@@ -44,6 +44,7 @@ use self::types::client_schema;
 use super::credentials::Claim;
 use super::grpc::authorization::requester;
 use super::grpc::replies::replies;
+use super::grpc::service::{ResponseStream, service};
 use super::grpc::status::{from_log_in, from_query};
 use crate::service::auth::login::LogInService;
 use crate::service::auth::principal::Requester;
@@ -73,8 +74,6 @@ struct FlightApi {
     log_ins: LogInService,
     running: Running,
 }
-
-type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 
 fn once<T: Send + 'static>(answer: T) -> Response<ResponseStream<T>> {
     Response::new(stream::iter([Ok(answer)]).boxed())
@@ -203,8 +202,8 @@ fn set(options: &mut Options, asked: SessionOptions) -> SetResult {
     SetResult { errors }
 }
 
-#[tonic::async_trait]
-impl FlightService for FlightApi {
+service! {
+    impl FlightService => FlightApi;
     type HandshakeStream = ResponseStream<HandshakeResponse>;
     type ListFlightsStream = ResponseStream<FlightInfo>;
     type DoGetStream = ResponseStream<FlightData>;
@@ -212,12 +211,24 @@ impl FlightService for FlightApi {
     type DoActionStream = ResponseStream<arrow_flight::Result>;
     type ListActionsStream = ResponseStream<ActionType>;
     type DoExchangeStream = ResponseStream<FlightData>;
+    fn handshake(Streaming<HandshakeRequest>) -> ResponseStream<HandshakeResponse>;
+    fn get_flight_info(FlightDescriptor) -> FlightInfo;
+    fn get_schema(FlightDescriptor) -> SchemaResult;
+    fn do_get(Ticket) -> ResponseStream<FlightData>;
+    fn do_put(Streaming<FlightData>) -> ResponseStream<PutResult>;
+    fn do_action(Action) -> ResponseStream<arrow_flight::Result>;
+    fn list_actions(Empty) -> ResponseStream<ActionType>;
+    fn list_flights(Criteria) -> ResponseStream<FlightInfo>;
+    fn poll_flight_info(FlightDescriptor) -> PollInfo;
+    fn do_exchange(Streaming<FlightData>) -> ResponseStream<FlightData>;
+}
 
+impl FlightApi {
     /// Exchanges a password for a token.
     async fn handshake(
         &self,
         request: Request<Streaming<HandshakeRequest>>,
-    ) -> Result<Response<Self::HandshakeStream>, Status> {
+    ) -> Result<Response<ResponseStream<HandshakeResponse>>, Status> {
         let claim = Claim::of(request.metadata().get("authorization").map(|header| header.as_encoded_bytes()));
         let token = match claim.map_err(|error| Status::unauthenticated(error.to_string()))? {
             // Without authentication, the token is never checked.
@@ -252,7 +263,7 @@ impl FlightService for FlightApi {
         Ok(Response::new(SchemaResult { schema }))
     }
 
-    async fn do_get(&self, request: Request<Ticket>) -> Result<Response<Self::DoGetStream>, Status> {
+    async fn do_get(&self, request: Request<Ticket>) -> Result<Response<ResponseStream<FlightData>>, Status> {
         let (requester, options) = (requester(&request)?, Options::of(request.metadata())?);
         let query = match command(&request.get_ref().ticket)? {
             Command::TicketStatementQuery(ticket) => ticket::opened(&ticket.statement_handle, &requester)?,
@@ -288,7 +299,10 @@ impl FlightService for FlightApi {
         Ok(response)
     }
 
-    async fn do_put(&self, request: Request<Streaming<FlightData>>) -> Result<Response<Self::DoPutStream>, Status> {
+    async fn do_put(
+        &self,
+        request: Request<Streaming<FlightData>>,
+    ) -> Result<Response<ResponseStream<PutResult>>, Status> {
         let (requester, options) = (requester(&request)?, Options::of(request.metadata())?);
         let mut messages = request.into_inner();
         let first = messages.message().await?.ok_or_else(|| Status::invalid_argument("the request stream is empty"))?;
@@ -340,7 +354,10 @@ impl FlightService for FlightApi {
         Ok(once(PutResult { app_metadata: app_metadata.into() }))
     }
 
-    async fn do_action(&self, request: Request<Action>) -> Result<Response<Self::DoActionStream>, Status> {
+    async fn do_action(
+        &self,
+        request: Request<Action>,
+    ) -> Result<Response<ResponseStream<arrow_flight::Result>>, Status> {
         let (requester, mut options) = (requester(&request)?, Options::of(request.metadata())?);
         let Action { r#type, body } = request.into_inner();
         let malformed = |error: prost::DecodeError| Status::invalid_argument(format!("{}: {error}", r#type));
@@ -394,12 +411,12 @@ impl FlightService for FlightApi {
         Ok(response)
     }
 
-    async fn list_actions(&self, _: Request<Empty>) -> Result<Response<Self::ListActionsStream>, Status> {
+    async fn list_actions(&self, _: Request<Empty>) -> Result<Response<ResponseStream<ActionType>>, Status> {
         let action = |(name, what): (&str, &str)| ActionType { r#type: name.into(), description: what.into() };
         Ok(Response::new(stream::iter(ACTIONS.map(action).map(Ok)).boxed()))
     }
 
-    async fn list_flights(&self, _: Request<Criteria>) -> Result<Response<Self::ListFlightsStream>, Status> {
+    async fn list_flights(&self, _: Request<Criteria>) -> Result<Response<ResponseStream<FlightInfo>>, Status> {
         Err(Status::unimplemented("ListFlights is not supported; use CommandGetTables"))
     }
 
@@ -407,7 +424,10 @@ impl FlightService for FlightApi {
         Err(Status::unimplemented("PollFlightInfo is not supported; use GetFlightInfo"))
     }
 
-    async fn do_exchange(&self, _: Request<Streaming<FlightData>>) -> Result<Response<Self::DoExchangeStream>, Status> {
+    async fn do_exchange(
+        &self,
+        _: Request<Streaming<FlightData>>,
+    ) -> Result<Response<ResponseStream<FlightData>>, Status> {
         Err(Status::unimplemented("DoExchange is not supported"))
     }
 }

@@ -9,6 +9,7 @@ use unum_proto::pki::enrollment::{CertificateRequest, EnrollmentScope, IssuedCer
 use unum_proto::wire;
 
 use super::authorization::{denied, principal};
+use super::service::service;
 use super::status::{from_invalid, from_log_in, from_propose};
 use crate::frontend::tls::IssuedAt;
 use crate::service::auth::enrollment::EnrolmentService;
@@ -68,8 +69,15 @@ fn requested(
     Ok(CertificateRequest { who, public_key, hosts })
 }
 
-#[tonic::async_trait]
-impl wire::access_server::Access for AccessApi {
+service! {
+    impl wire::access_server::Access => AccessApi;
+    fn log_in(wire::LogInRequest) -> wire::LogInReply;
+    fn create_token(wire::CreateTokenRequest) -> wire::CreateTokenReply;
+    fn enroll(wire::EnrollRequest) -> wire::EnrollReply;
+    fn renew(wire::RenewRequest) -> wire::EnrollReply;
+}
+
+impl AccessApi {
     async fn log_in(&self, request: Request<wire::LogInRequest>) -> Result<Response<wire::LogInReply>, Status> {
         let address = address(&request);
         let wire::LogInRequest { user, password } = request.into_inner();

@@ -1,13 +1,14 @@
 //! The `unum.v1.Admin` service: cluster status, administrative changes and backup.
 
 use futures::Stream;
-use futures::stream::{self, BoxStream, StreamExt};
+use futures::stream::{self, StreamExt};
 use tonic::{Request, Response, Status};
 use unum_proto::model::{ChangeRequest, Principal};
 use unum_proto::wire;
 
 use super::authorization::principal;
 use super::limits::PortRole;
+use super::service::{ResponseStream, service};
 use super::status::{from_barrier, from_invalid, from_propose};
 use crate::service::cluster::admin::AdminService;
 use crate::service::cluster::backup::{Backup, BackupError, BackupService};
@@ -21,10 +22,15 @@ pub(super) struct AdminApi {
     pub backups: BackupService,
 }
 
-#[tonic::async_trait]
-impl wire::admin_server::Admin for AdminApi {
-    type BackupStream = BoxStream<'static, Result<wire::BackupPiece, Status>>;
+service! {
+    impl wire::admin_server::Admin => AdminApi;
+    type BackupStream = ResponseStream<wire::BackupPiece>;
+    fn status(wire::StatusRequest) -> wire::StatusReply;
+    fn change(wire::ChangeRequest) -> wire::ChangeReply;
+    fn backup(wire::BackupRequest) -> ResponseStream<wire::BackupPiece>;
+}
 
+impl AdminApi {
     async fn status(&self, _: Request<wire::StatusRequest>) -> Result<Response<wire::StatusReply>, Status> {
         let Advertised { listen, endpoints, cannot_sign } = self.admin.peers.advertised();
         let alert_destinations =
@@ -58,7 +64,10 @@ impl wire::admin_server::Admin for AdminApi {
         Ok(Response::new(wire::ChangeReply { done }))
     }
 
-    async fn backup(&self, request: Request<wire::BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
+    async fn backup(
+        &self,
+        request: Request<wire::BackupRequest>,
+    ) -> Result<Response<ResponseStream<wire::BackupPiece>>, Status> {
         let (who, address) = (principal(&request)?, address(&request));
         let wire::BackupRequest { stale, history } = request.into_inner();
         let backup = self.backups.take_with(stale, history, &who).await;

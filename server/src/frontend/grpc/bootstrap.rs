@@ -2,7 +2,6 @@
 //!
 //! That server also reports the replica's status, and tells all other callers to wait.
 
-use futures::stream::BoxStream;
 use hyper::Response;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
@@ -16,6 +15,7 @@ use unum_proto::wire::founding_server::{Founding, FoundingServer};
 use super::authorization::principal;
 use super::limits::{PortRole, connections, limited};
 use super::replica::check_identity;
+use super::service::{ResponseStream, service};
 use super::status::{from_founding, from_invalid, is_unimplemented};
 use crate::frontend::connections::MemberAddresses;
 use crate::frontend::listener::Listener;
@@ -42,8 +42,13 @@ pub(super) enum Bootstrapped {
     Already(ClusterId),
 }
 
-#[tonic::async_trait]
-impl Founding for BootstrapApi {
+service! {
+    impl Founding => BootstrapApi;
+    fn init(wire::InitRequest) -> wire::InitReply;
+    fn found(wire::FoundRequest) -> wire::FoundReply;
+}
+
+impl BootstrapApi {
     async fn init(&self, request: Request<wire::InitRequest>) -> Reply<wire::InitReply> {
         // No grants exist before bootstrap, so only root is authorized.
         let who = principal(&request)?;
@@ -91,10 +96,15 @@ impl Founding for BootstrapApi {
 #[derive(Debug)]
 struct WaitingAdmin(InitialMember);
 
-#[tonic::async_trait]
-impl Admin for WaitingAdmin {
-    type BackupStream = BoxStream<'static, Result<wire::BackupPiece, Status>>;
+service! {
+    impl Admin => WaitingAdmin;
+    type BackupStream = ResponseStream<wire::BackupPiece>;
+    fn status(wire::StatusRequest) -> wire::StatusReply;
+    fn change(wire::ChangeRequest) -> wire::ChangeReply;
+    fn backup(wire::BackupRequest) -> ResponseStream<wire::BackupPiece>;
+}
 
+impl WaitingAdmin {
     async fn status(&self, request: Request<wire::StatusRequest>) -> Reply<wire::StatusReply> {
         principal(&request)?;
         Ok(tonic::Response::new((&self.0.status()).into()))
@@ -104,7 +114,7 @@ impl Admin for WaitingAdmin {
         Err(Status::unavailable(self.0.waiting_message()))
     }
 
-    async fn backup(&self, _: Request<wire::BackupRequest>) -> Reply<Self::BackupStream> {
+    async fn backup(&self, _: Request<wire::BackupRequest>) -> Reply<ResponseStream<wire::BackupPiece>> {
         Err(Status::unavailable(self.0.waiting_message()))
     }
 }

@@ -1,7 +1,7 @@
 //! The `unum.v1.Config` service: nodes watch for configuration changes and report the results.
 
 use futures::StreamExt;
-use futures::stream::{self, BoxStream};
+use futures::stream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use unum_proto::model::{ConfigReports, NodeKey};
@@ -9,6 +9,7 @@ use unum_proto::pki::sealed_secret::SealingKey;
 use unum_proto::wire;
 
 use super::authorization::principal;
+use super::service::{ResponseStream, service};
 use super::status::{from_invalid, from_propose};
 use crate::service::node_config::{ConfigService, WatchCursor};
 
@@ -20,11 +21,18 @@ pub(super) struct ConfigApi {
     pub stop: CancellationToken,
 }
 
-#[tonic::async_trait]
-impl wire::config_server::Config for ConfigApi {
-    type WatchStream = BoxStream<'static, Result<wire::ConfigDesired, Status>>;
+service! {
+    impl wire::config_server::Config => ConfigApi;
+    type WatchStream = ResponseStream<wire::ConfigDesired>;
+    fn watch(wire::ConfigWatchRequest) -> ResponseStream<wire::ConfigDesired>;
+    fn report(wire::ConfigReportRequest) -> wire::ConfigReportReply;
+}
 
-    async fn watch(&self, request: Request<wire::ConfigWatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
+impl ConfigApi {
+    async fn watch(
+        &self,
+        request: Request<wire::ConfigWatchRequest>,
+    ) -> Result<Response<ResponseStream<wire::ConfigDesired>>, Status> {
         let who = principal(&request)?;
         let wire::ConfigWatchRequest { node, sealing_key } = request.into_inner();
         let node = node.ok_or_else(|| Status::invalid_argument("the request has no node; set it"))?;

@@ -1,11 +1,12 @@
 //! The `unum.v1.HistoryExport` service.
 
-use futures::stream::{self, BoxStream, StreamExt};
+use futures::stream::{self, StreamExt};
 use tonic::{Request, Response, Status};
 use unum_proto::wire;
 
 use super::admin::{address, user_name};
 use super::authorization::{denied, principal};
+use super::service::{ResponseStream, service};
 use super::status::from_barrier;
 use crate::service::cluster::admin::AdminService;
 use crate::service::history::HistoryService;
@@ -18,10 +19,14 @@ pub(super) struct ExportApi {
     pub(super) admin: AdminService,
 }
 
-#[tonic::async_trait]
-impl wire::history_export_server::HistoryExport for ExportApi {
-    type ExportBlockStream = BoxStream<'static, Result<wire::ExportPiece, Status>>;
+service! {
+    impl wire::history_export_server::HistoryExport => ExportApi;
+    type ExportBlockStream = ResponseStream<wire::ExportPiece>;
+    fn list_blocks(wire::ListBlocksRequest) -> wire::ListBlocksReply;
+    fn export_block(wire::ExportBlockRequest) -> ResponseStream<wire::ExportPiece>;
+}
 
+impl ExportApi {
     async fn list_blocks(
         &self,
         request: Request<wire::ListBlocksRequest>,
@@ -39,7 +44,7 @@ impl wire::history_export_server::HistoryExport for ExportApi {
     async fn export_block(
         &self,
         request: Request<wire::ExportBlockRequest>,
-    ) -> Result<Response<Self::ExportBlockStream>, Status> {
+    ) -> Result<Response<ResponseStream<wire::ExportPiece>>, Status> {
         let (who, block) = (principal(&request)?, request.get_ref().block);
         let pieces = self.history.export(block, &who).await;
         let refused = pieces.as_ref().err().map(ToString::to_string);

@@ -6,6 +6,7 @@ use unum_raft::Group;
 
 use super::authorization::principal;
 use super::replica::check_identity;
+use super::service::service;
 use super::status::from_inbound;
 use crate::service::history::{BLOCKS_PER_LIST_MAX, HistoryService};
 
@@ -28,8 +29,13 @@ impl HistoryApi {
     }
 }
 
-#[tonic::async_trait]
-impl wire::history_transfer_server::HistoryTransfer for HistoryApi {
+service! {
+    impl wire::history_transfer_server::HistoryTransfer => HistoryApi;
+    fn list(wire::ListHistoryRequest) -> wire::ListHistoryReply;
+    fn read(wire::ReadHistoryRequest) -> wire::ReadHistoryReply;
+}
+
+impl HistoryApi {
     async fn list(
         &self,
         request: Request<wire::ListHistoryRequest>,

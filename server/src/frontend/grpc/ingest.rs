@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use futures::StreamExt;
-use futures::stream::BoxStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use unum_proto::model::{NodeKey, Registration, SchemasSeen, TableDelta};
@@ -11,6 +10,7 @@ use unum_proto::wire;
 
 use super::authorization::principal;
 use super::push_pipeline::{self, Received};
+use super::service::{ResponseStream, service};
 use super::status::{from_invalid, from_propose, of_stream};
 use crate::service::ingest::IngestService;
 use crate::service::ingest::registration::PublisherService;
@@ -24,11 +24,19 @@ pub(super) struct IngestApi {
     pub stop: CancellationToken,
 }
 
-#[tonic::async_trait]
-impl wire::ingest_server::Ingest for IngestApi {
-    type PublishStream = BoxStream<'static, Result<wire::PushReply, Status>>;
+service! {
+    impl wire::ingest_server::Ingest => IngestApi;
+    type PublishStream = ResponseStream<wire::PushReply>;
+    fn publish(Streaming<wire::Push>) -> ResponseStream<wire::PushReply>;
+    fn register(wire::RegisterRequest) -> wire::RegisterReply;
+    fn release(wire::ReleaseRequest) -> wire::ReleaseReply;
+}
 
-    async fn publish(&self, request: Request<Streaming<wire::Push>>) -> Result<Response<Self::PublishStream>, Status> {
+impl IngestApi {
+    async fn publish(
+        &self,
+        request: Request<Streaming<wire::Push>>,
+    ) -> Result<Response<ResponseStream<wire::PushReply>>, Status> {
         let address = request.remote_addr().map_or_else(String::new, |addr| addr.ip().to_string());
         let caller = Arc::new((self.service.clone(), principal(&request)?, address));
         let (mut schemas, received_bytes) =

@@ -22,6 +22,7 @@ pub(super) mod replies;
 mod reply_buffers;
 mod request;
 mod server;
+pub(super) mod service;
 mod sessions;
 pub(super) mod status;
 mod upgrade;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::StreamExt;
-use futures::stream::{self, BoxStream};
+use futures::stream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use unum_proto::wire::{self, LookUpReply, LookUpRequest, QueryReply};
@@ -14,6 +14,7 @@ use super::arrow_stream::{ArrowStream, EncodedSchemas};
 use super::authorization::requester;
 use super::replies::{Outbox, replies};
 use super::reply_buffers::REPLY_BUFFERS;
+use super::service::{ResponseStream, service};
 use super::{lookups, request, status, zero_copy};
 use crate::service::query::{Head, Part, Parts, QueryService, ResultStream, ResultTime};
 
@@ -43,22 +44,29 @@ impl QueryApi {
     }
 }
 
-#[tonic::async_trait]
-impl wire::query_server::Query for QueryApi {
-    type ExecuteStream = BoxStream<'static, Result<QueryReply, Status>>;
-    type LookUpStream = BoxStream<'static, Result<LookUpReply, Status>>;
+service! {
+    impl wire::query_server::Query => QueryApi;
+    type ExecuteStream = ResponseStream<QueryReply>;
+    type LookUpStream = ResponseStream<LookUpReply>;
+    fn look_up(Streaming<LookUpRequest>) -> ResponseStream<LookUpReply>;
+    fn execute(wire::QueryRequest) -> ResponseStream<QueryReply>;
+}
 
+impl QueryApi {
     async fn look_up(
         &self,
         request: Request<Streaming<LookUpRequest>>,
-    ) -> Result<Response<Self::LookUpStream>, Status> {
+    ) -> Result<Response<ResponseStream<LookUpReply>>, Status> {
         let requester = requester(&request)?;
         let (service, schemas) = (Arc::clone(&self.service), Arc::clone(&self.schemas));
         let replies = lookups::replies(service, schemas, requester, request.into_inner(), self.stop.clone());
         Ok(Response::new(replies.boxed()))
     }
 
-    async fn execute(&self, request: Request<wire::QueryRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
+    async fn execute(
+        &self,
+        request: Request<wire::QueryRequest>,
+    ) -> Result<Response<ResponseStream<QueryReply>>, Status> {
         let requester = requester(&request)?;
         let query = request::query(request.into_inner(), &requester)?;
         let result = self.service.execute(query, requester).await.map_err(status::from_query)?;

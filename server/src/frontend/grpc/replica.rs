@@ -12,6 +12,7 @@ use unum_raft::transport::{Kill, Report, ReportAnswer, stores_from_wire, stores_
 use unum_raft::{Group, ReportError};
 
 use super::authorization::principal;
+use super::service::service;
 use super::status::{from_inbound, from_invalid, from_propose};
 use crate::frontend::connections::MemberAddresses;
 use crate::service::ingest::IngestService;
@@ -63,8 +64,24 @@ impl ReplicaApi {
     }
 }
 
-#[tonic::async_trait]
-impl wire::replica_server::Replica for ReplicaApi {
+service! {
+    impl wire::replica_server::Replica => ReplicaApi;
+    fn append_entries(wire::RaftMessage) -> wire::RaftMessage;
+    fn vote(wire::RaftMessage) -> wire::RaftMessage;
+    fn pre_vote(wire::RaftMessage) -> wire::RaftMessage;
+    fn transfer_leader(wire::RaftMessage) -> wire::RaftMessage;
+    fn install_snapshot(Streaming<wire::SnapshotPiece>) -> wire::RaftMessage;
+    fn received(wire::ReceivedRequest) -> wire::ReceivedReply;
+    fn read_index(wire::ReadIndexRequest) -> wire::ReadIndexReply;
+    fn promised(wire::PromisedRequest) -> wire::PromisedReply;
+    fn owns(wire::OwnsRequest) -> wire::OwnsReply;
+    fn report(wire::ReportRequest) -> wire::ReportReply;
+    fn propose(wire::ProposeRequest) -> wire::ProposeReply;
+    fn kill(wire::KillRequest) -> wire::KillReply;
+    fn relay(wire::RelayRequest) -> wire::RelayReply;
+}
+
+impl ReplicaApi {
     async fn append_entries(&self, request: Request<wire::RaftMessage>) -> Reply<wire::RaftMessage> {
         let (at, message) = verify_sender(request, |message| message.from)?;
         self.convert_response(at, self.group.inbound().append_entries(message).await)

@@ -1,7 +1,7 @@
 //! The `unum.v1.Sessions` service: nodes receive kill requests, claim them and report their outcomes.
 
 use futures::StreamExt;
-use futures::stream::{self, BoxStream};
+use futures::stream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use unum_proto::model::NodeKey;
@@ -9,6 +9,7 @@ use unum_proto::model::kill::KillReport;
 use unum_proto::wire;
 
 use super::authorization::principal;
+use super::service::{ResponseStream, service};
 use super::status::{from_invalid, from_propose};
 use crate::service::node_config::KillService;
 
@@ -20,14 +21,18 @@ pub(super) struct SessionsApi {
     pub stop: CancellationToken,
 }
 
-#[tonic::async_trait]
-impl wire::sessions_server::Sessions for SessionsApi {
-    type WatchKillsStream = BoxStream<'static, Result<wire::SessionKill, Status>>;
+service! {
+    impl wire::sessions_server::Sessions => SessionsApi;
+    type WatchKillsStream = ResponseStream<wire::SessionKill>;
+    fn watch_kills(wire::WatchKillsRequest) -> ResponseStream<wire::SessionKill>;
+    fn report_kill(wire::KillReport) -> wire::KillReportReply;
+}
 
+impl SessionsApi {
     async fn watch_kills(
         &self,
         request: Request<wire::WatchKillsRequest>,
-    ) -> Result<Response<Self::WatchKillsStream>, Status> {
+    ) -> Result<Response<ResponseStream<wire::SessionKill>>, Status> {
         let who = principal(&request)?;
         let node =
             request.into_inner().node.ok_or_else(|| Status::invalid_argument("the request has no node; set it"))?;

@@ -6,14 +6,20 @@ use unum_proto::wire;
 
 use super::admin::address;
 use super::authorization::principal;
+use super::service::service;
 use super::status::from_propose;
 use crate::service::cluster::upgrade::UpgradeService;
 
 #[derive(Debug)]
 pub(super) struct UpgradeApi(pub UpgradeService);
 
-#[tonic::async_trait]
-impl wire::upgrade_server::Upgrade for UpgradeApi {
+service! {
+    impl wire::upgrade_server::Upgrade => UpgradeApi;
+    fn status(wire::UpgradeStatusRequest) -> wire::UpgradeStatusReply;
+    fn finalize(wire::FinalizeRequest) -> wire::FinalizeReply;
+}
+
+impl UpgradeApi {
     async fn status(
         &self,
         request: Request<wire::UpgradeStatusRequest>,

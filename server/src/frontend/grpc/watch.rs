@@ -12,6 +12,7 @@ use super::authorization::requester;
 use super::query::PIECE_BYTES;
 use super::replies::{Outbox, Replies, replies};
 use super::request;
+use super::service::service;
 use super::status::{from_invalid, from_watch};
 use crate::frontend::credentials::Claim;
 use crate::service::auth::login::LogInService;
@@ -27,11 +28,14 @@ pub(super) struct WatchApi {
     pub(super) stop: CancellationToken,
 }
 
-#[tonic::async_trait]
-impl wire::query_watch_server::QueryWatch for WatchApi {
+service! {
+    impl wire::query_watch_server::QueryWatch => WatchApi;
     type WatchStream = Replies<WatchReply>;
+    fn watch(wire::WatchRequest) -> Replies<WatchReply>;
+}
 
-    async fn watch(&self, request: Request<wire::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
+impl WatchApi {
+    async fn watch(&self, request: Request<wire::WatchRequest>) -> Result<Response<Replies<WatchReply>>, Status> {
         let requester = requester(&request)?;
         let claim = Claim::of(request.metadata().get("authorization").map(|header| header.as_bytes()));
         let session_token = match (&requester.who, claim) {
