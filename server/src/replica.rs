@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::Context;
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 use unum_common::disk::DiskSpace;
 use unum_common::tasks::TaskGroup;
@@ -146,6 +147,27 @@ impl Replica {
     /// Starts a replica and returns once it is serving, possibly before it knows a leader. If the cluster is not yet
     /// bootstrapped, calls `waits` and waits for it.
     pub async fn start(
+        options: Options,
+        listeners: Listeners,
+        telemetry: Telemetry,
+        program: &Program,
+        waits: &(dyn Fn(String) + Sync),
+    ) -> anyhow::Result<Self> {
+        Self::start_boxed(options, listeners, telemetry, program, waits).await
+    }
+
+    /// An `async fn` is compiled in each crate that polls it. This function keeps the replica's tasks in this one.
+    fn start_boxed<'a>(
+        options: Options,
+        listeners: Listeners,
+        telemetry: Telemetry,
+        program: &'a Program,
+        waits: &'a (dyn Fn(String) + Sync),
+    ) -> BoxFuture<'a, anyhow::Result<Self>> {
+        Box::pin(Self::start_unboxed(options, listeners, telemetry, program, waits))
+    }
+
+    async fn start_unboxed(
         options: Options,
         listeners: Listeners,
         telemetry: Telemetry,

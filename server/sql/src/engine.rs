@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use datafusion::execution::{SessionState, TaskContext};
 use datafusion::physical_plan::ExecutionPlan;
-use futures::FutureExt;
 use futures::future::BoxFuture;
 use unum_common::tunable::Tunable;
 use unum_proto::model::limits::SQL_BYTES_MAX;
@@ -232,7 +231,7 @@ impl Engine {
     ) -> Result<(Kind, Vec<String>), Error> {
         Ok(match change {
             ViewChange::Create(new) => {
-                (Kind::CreateView(view_changes::create(&self.planner, new, view, memory).boxed().await?), Vec::new())
+                (Kind::CreateView(view_changes::create(&self.planner, new, view, memory).await?), Vec::new())
             }
             ViewChange::Drop(drop) => (Kind::DropViews(drop.clone()), view_changes::check_drop(drop, &view)?),
         })

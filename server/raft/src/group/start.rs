@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use openraft::errors::RaftError;
 use openraft::{BasicNode, SnapshotPolicy};
 use parking_lot::Mutex;
@@ -96,11 +97,24 @@ impl Options {
 }
 
 /// Named background tasks that the caller must run for the lifetime of the replica.
-pub type Tasks = Vec<(&'static str, futures::future::BoxFuture<'static, ()>)>;
+pub type Tasks = Vec<(&'static str, BoxFuture<'static, ()>)>;
 
 impl Group {
     /// Starts the replica from what its store holds.
     pub async fn start(options: &Options, identity: Identity, store: Store) -> Result<(Self, Tasks), StartError> {
+        Self::start_boxed(options, identity, store).await
+    }
+
+    /// An `async fn` is compiled in each crate that polls it. This function keeps openraft's core in this one.
+    fn start_boxed(
+        options: &Options,
+        identity: Identity,
+        store: Store,
+    ) -> BoxFuture<'_, Result<(Self, Tasks), StartError>> {
+        Box::pin(Self::start_unboxed(options, identity, store))
+    }
+
+    async fn start_unboxed(options: &Options, identity: Identity, store: Store) -> Result<(Self, Tasks), StartError> {
         let Identity { cluster_id, replica, store_id } = identity;
         let (log_store, state_machine, peers) = open(replica, store_id, store.clone(), options.scratch.clone()).await?;
         let (newest, saved) = (state_machine.newest(), state_machine.saved());

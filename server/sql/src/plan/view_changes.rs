@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::Schema;
+use futures::future::BoxFuture;
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::{self, CreateView, DropViews};
 
@@ -20,7 +21,18 @@ use crate::{Error, ErrorKind};
 const COLUMN_CHARS_MAX: usize = 64;
 
 /// Plans a new view with its creator's privileges, and returns the change that stores it.
-pub(crate) async fn create(
+///
+/// Boxed here, so that the caller's crate does not compile DataFusion's planner again.
+pub(crate) fn create<'a>(
+    planner: &'a Planner,
+    new: &'a NewView,
+    view: Arc<ReadContext>,
+    memory: &'a Arc<QueryMemory>,
+) -> BoxFuture<'a, Result<CreateView, Error>> {
+    Box::pin(create_unboxed(planner, new, view, memory))
+}
+
+async fn create_unboxed(
     planner: &Planner,
     new: &NewView,
     view: Arc<ReadContext>,
