@@ -16,8 +16,10 @@ impl FeatureLevel {
     pub const V2: Self = Self(2);
     /// The level of version 0.3.0.
     pub const V3: Self = Self(3);
+    /// The level of version 0.4.0.
+    pub const V4: Self = Self(4);
     /// The highest level that this build supports.
-    pub const NEWEST: Self = Self::V3;
+    pub const NEWEST: Self = Self::V4;
 
     /// The level with this number. 0, the value of an absent protobuf field, means level 1.
     pub fn new(number: u32) -> Self {
