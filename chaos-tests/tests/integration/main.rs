@@ -38,6 +38,7 @@ mod packages;
 mod prompt;
 mod queries;
 mod query_memory;
+mod revocation;
 mod robustness;
 mod rollback;
 mod rollouts;

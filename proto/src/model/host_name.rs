@@ -30,6 +30,20 @@ impl HostName {
         NodeKey { node_type: IDENTITY_TYPE.parse().expect("a valid node type"), id: self.0.clone() }
     }
 
+    /// The host that would own `node` if it were enrolled.
+    #[doc(hidden)]
+    pub fn owner_of(node: &NodeKey) -> Option<Self> {
+        let id = node.id.as_str();
+        let name = id.split_once(SEPARATOR).map_or(id, |(host, _)| host);
+        name.parse::<Self>().ok().filter(|host| host.owns(node))
+    }
+
+    /// The node that represents the host.
+    #[doc(hidden)]
+    pub fn node(&self) -> NodeKey {
+        NodeKey { node_type: Self::NODE_TYPE.parse().expect("a valid node type"), id: self.0.clone() }
+    }
+
     /// The ID of one of the nodes of `host`.
     pub fn node_id(host: &str, suffix: &str) -> String {
         format!("{host}{SEPARATOR}{suffix}")
@@ -82,6 +96,8 @@ mod tests {
             assert!(!owns("postgres", id), "{id}");
         }
         assert!(!owns("host", "db2") && !owns("unum", "db1__1"));
+        assert_eq!(HostName::owner_of(&host.node()).as_ref(), Some(&host));
+        assert_eq!(HostName::owner_of(&NodeKey::parse("postgres", "db1").unwrap()), None);
         assert_eq!(HostName::of_identity(&host.identity()), Some(host));
         for (node_type, id) in [("host", "db1"), ("unum-host", "db1__a"), ("unum-host", "db1_")] {
             assert_eq!(HostName::of_identity(&NodeKey::parse(node_type, id).unwrap()), None);

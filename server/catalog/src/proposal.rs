@@ -149,6 +149,21 @@ impl Proposal<Result<Changed, String>> {
         Self { command: Command::StepRules { at_us, step }, read: read_changed }
     }
 
+    /// See [`Command::IdentifyPublisher`]; [`Changed::Nothing`] if `epoch` does not hold the lease.
+    pub fn identify_publisher(at_us: i64, node: &NodeKey, epoch: u64, who: &Principal) -> Self {
+        let password_revision = match who {
+            Principal::LoggedIn { since, .. } => Some(*since),
+            Principal::Anybody | Principal::Known(_) => None,
+        };
+        let step = stored::IdentifyPublisher {
+            node_type: node.node_type.as_str().to_owned(),
+            node_id: node.id.as_str().to_owned(),
+            epoch,
+            identity: Some(stored::PublisherIdentity { who: who.to_string(), password_revision }),
+        };
+        Self { command: Command::IdentifyPublisher { at_us, step }, read: read_changed }
+    }
+
     /// See [`Command::SetLevel`].
     pub fn set_level(at_us: i64, level: FeatureLevel) -> Self {
         Self { command: Command::SetLevel { at_us, level }, read: read_changed }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, TableName, UserName, Who, limits};
-use unum_proto::stored::{Kill, Level, Refusals, Rollout, TargetDetails, View};
+use unum_proto::stored::{Kill, Level, PublisherIdentity, Refusals, Rollout, TargetDetails, View};
 
 use crate::addresses::Addresses;
 use crate::change::ChangeKeys;
@@ -38,6 +38,8 @@ pub struct State {
     pub addresses: Addresses,
     /// The lease on each registered node name.
     pub publishers: OrdMap<NodeKey, Arc<Hashed<Publisher>>>,
+    /// From level 4 on, who pushes under the leases in `publishers`, if authentication is enabled.
+    pub(super) publisher_identities: OrdMap<NodeKey, Arc<Hashed<PublisherIdentity>>>,
     /// All pushed tables by name.
     pub tables: OrdMap<TableName, Arc<Table>>,
     /// Unfinished multipart uploads.

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use unum_host::file_kind::FileKind;
-use unum_proto::model::{AuthorityId, Who};
+use unum_proto::model::{AuthorityId, HostName, Who};
 use unum_proto::pki::tls::{CERTIFICATE_FILE, REPLICAS_AUTHORITY_FILE, certificates_in, hosts_of};
 use unum_sdk::certs::authority;
-use unum_sdk::{Certificates, Error};
+use unum_sdk::{Certificates, Client, Error};
 use x509_cert::der::Decode;
 
 use crate::output::warn;
@@ -84,7 +84,8 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
         CertCommand::Revoke { who, force, connection } => {
             let force = if force { " FORCE" } else { "" };
             // `who` cannot contain quotes, so it needs no escaping.
-            let result = connection.open().await?.query(&format!("REVOKE CERTIFICATES OF '{who}'{force}")).await?;
+            let client = connection.open().await?;
+            let result = client.query(&format!("REVOKE CERTIFICATES OF '{who}'{force}")).await?;
             result.warnings.iter().for_each(|warning| warn(warning));
             if matches!(who, Who::Replica(_)) {
                 warn(
@@ -94,6 +95,7 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
             }
             // Issue times have one-second resolution. Wait so that any new certificate postdates the revocation.
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            check_locked_out(&client, &who).await?;
             Ok(format!(
                 "revoked the certificates of {who}; to issue a new one, run `unum cert issue {who} --out DIR --authority DIR`"
             ))
@@ -125,6 +127,36 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
         CertCommand::Show { dir } => show(&dir),
     };
     print(&done.map_err(Error::Refused)?)
+}
+
+/// Fails if the node that the revoked identity names has a publisher that is still authorized.
+async fn check_locked_out(client: &Client, revoked: &Who) -> Result<(), Error> {
+    let Who::Node(identity) = revoked else { return Ok(()) };
+    let node = HostName::of_identity(identity).map_or_else(|| identity.clone(), |host| host.node());
+    // Names cannot contain quotes. Replicas before version 0.4.0 lack the columns that are read below.
+    let sql = format!("SELECT * FROM publishers WHERE node_type = '{}' AND node_id = '{}'", node.node_type, node.id);
+    let result = match client.query(&sql).await {
+        // Revoking does not require SELECT.
+        Err(Error::NotPermitted(why)) => {
+            warn(&format!("cannot check that node {node} is locked out: {why}"));
+            return Ok(());
+        }
+        result => result?,
+    };
+    let Some(lease) = result.rows().next() else { return Ok(()) };
+    if result.schema.column_with_name("is_authorized").is_none() {
+        warn(&format!("this replica's version cannot tell who publishes node {node}; check that its pushes stop"));
+        return Ok(());
+    }
+    if lease.get::<Option<bool>>("is_authorized")? != Some(true) {
+        return Ok(());
+    }
+    let publisher: String = lease.get("identity")?;
+    // The revoked identity can have registered again, with a new certificate.
+    if publisher == revoked.to_string() {
+        return Ok(());
+    }
+    Err(Error::Refused(format!("{publisher} can still publish node {node}; only {revoked} was revoked")))
 }
 
 /// Creates the CA for a new cluster.

@@ -15,6 +15,7 @@
 //! - `crate::change`: applies a statement's change once per change key, including `drop_table` and `alter_table`.
 //! - `crate::config`: applies node configuration changes.
 //! - `crate::views` and `crate::kills`: apply view definitions and the steps of kill requests.
+//! - `crate::publisher_identity`: records who pushes under a lease.
 //! - `crate::history`: records samples and expires them.
 //! - `crate::rules`: applies rule definitions and evaluations.
 
@@ -102,6 +103,7 @@ impl State {
             Command::RemoveNode { node, .. } => Outcome::NodeRemoved(transition.remove_node(&node)),
             Command::Register { registration, .. } => Outcome::Registered(transition.register(registration)),
             Command::Release { node, epoch, .. } => Outcome::Released(transition.release(&node, epoch)),
+            Command::IdentifyPublisher { step, .. } => Outcome::Changed(Ok(transition.identify_publisher(step))),
             Command::Sweep { places, before_us, .. } => Outcome::Swept { gone: transition.sweep(&places, before_us) },
             Command::Reap { nodes, before_us, .. } => Outcome::Swept { gone: transition.reap(&nodes, before_us) },
             Command::Abandon { abandoned, .. } => Outcome::Swept { gone: transition.abandon_parts(abandoned) },

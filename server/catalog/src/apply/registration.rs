@@ -81,6 +81,9 @@ impl Transition<'_> {
         if let Some(removed) = self.state.publishers.remove(node) {
             self.state.replaced(Some(removed.part()), None);
         }
+        if let Some(removed) = self.state.publisher_identities.remove(node) {
+            self.state.replaced(Some(removed.part()), None);
+        }
     }
 }
 

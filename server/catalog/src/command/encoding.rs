@@ -167,6 +167,9 @@ impl Command {
                 version_of(crate::rules::level_of(step)),
                 Kind::RuleStep(stored::RuleStep { kind: Some(step.clone()) }),
             ),
+            Self::IdentifyPublisher { step, .. } => {
+                (version_of(FeatureLevel::V4), Kind::IdentifyPublisher(step.clone()))
+            }
             _ => return Ok(None),
         };
         Ok(Some((version, stored::Command { at_us: self.at_us(), kind: Some(kind), by: None })))
@@ -215,6 +218,9 @@ impl Command {
                     }
                     _ => return Err(DecodeError::Malformed("the deltas do not match the pushes".into())),
                 }
+            }
+            (Some(Kind::IdentifyPublisher(step)), None) if level >= FeatureLevel::V4 => {
+                Self::IdentifyPublisher { at_us, step }
             }
             (Some(Kind::KillStep(step)), None) => Self::StepKill { at_us, step },
             (Some(Kind::HistoryStep(stored::HistoryStep { kind: Some(step) })), None)

@@ -194,6 +194,14 @@ pub enum Command {
         /// The rule operation to apply.
         step: stored::rule_step::Kind,
     },
+    /// A replica records the identity that pushes under a lease.
+    #[serde(skip)]
+    IdentifyPublisher {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        /// The lease and the identity.
+        step: stored::IdentifyPublisher,
+    },
 }
 
 impl Command {
@@ -209,6 +217,7 @@ impl Command {
             | Self::DetailedReports { at_us, .. }
             | Self::Change { at_us, .. }
             | Self::Register { at_us, .. }
+            | Self::IdentifyPublisher { at_us, .. }
             | Self::Sweep { at_us, .. }
             | Self::Reap { at_us, .. }
             | Self::Abandon { at_us, .. }
@@ -290,6 +299,7 @@ impl Command {
             | Self::DetailedReports { at_us: at, .. }
             | Self::Change { at_us: at, .. }
             | Self::Register { at_us: at, .. }
+            | Self::IdentifyPublisher { at_us: at, .. }
             | Self::Sweep { at_us: at, .. }
             | Self::Reap { at_us: at, .. }
             | Self::Abandon { at_us: at, .. }
@@ -337,6 +347,7 @@ impl Command {
             }
             Self::DetailedReports { .. } => current.require(FeatureLevel::V2, "detailed configuration reports"),
             Self::DeltaPushes { .. } => current.require(FeatureLevel::V2, "delta pushes"),
+            Self::IdentifyPublisher { .. } => current.require(FeatureLevel::V4, "recording a publisher's identity"),
             // Levels are raised one at a time.
             Self::SetLevel { level, .. } => {
                 current.require(FeatureLevel::new(level.get() - 1), "finalizing this upgrade")

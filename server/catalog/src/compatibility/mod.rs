@@ -69,6 +69,7 @@ fn protobuf_workloads() -> Vec<Workload> {
         history::WORKLOADS,
         rules::WORKLOADS,
         statements::WORKLOADS,
+        pushes::PROTOBUF_WORKLOADS,
     ]
     .concat()
 }

@@ -4,6 +4,7 @@ use unum_proto::model::{
     DataType, Evidence, Instance, Kept, NodeKey, Part, Push, Registration, TableRefusal, TableSnapshot, UnchangedTable,
     Value,
 };
+use unum_proto::stored::{IdentifyPublisher, PublisherIdentity};
 
 use super::recorder::{Recorder, Workload, node, table};
 use crate::change::CatalogChange;
@@ -11,6 +12,7 @@ use crate::{Abandoned, Command, LivenessChange, NodeStatus, SchemaObject, Stampe
 
 pub(super) const WORKLOADS: &[Workload] =
     &[sequences, invalid_input, widening, parts, table_limits, publishers, departures, alterations];
+pub(super) const PROTOBUF_WORKLOADS: &[Workload] = &[publisher_identities];
 pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_rows, too_many_nodes];
 
 pub(super) fn one(name: &str, value: impl Into<Value>) -> TableSnapshot {
@@ -171,6 +173,26 @@ fn publishers(log: &mut Recorder) {
     register(log, "b", "x", false, None);
     (0..50).for_each(|_| register(log, "b", "y", false, None));
     log.apply(Command::RemoveNode { at_us: 0, node: node("b") });
+}
+
+fn publisher_identities(log: &mut Recorder) {
+    register(log, "a", "x", false, None);
+    let given = log.state.publishers[&node("a")].epoch;
+    for (id, epoch, who, password_revision) in [
+        ("a", given, "node/db/a", None),
+        ("a", given, "user/ann", Some(0)),
+        ("a", given - 1, "replica/1", None),
+        ("a", given, "replica/1", Some(1)),
+        ("a", given, "nobody", None),
+        ("b", given, "user/ann", None),
+        ("", given, "user/ann", None),
+    ] {
+        let identity = Some(PublisherIdentity { who: who.into(), password_revision });
+        let step = IdentifyPublisher { node_type: "db".into(), node_id: id.into(), epoch, identity };
+        log.apply(Command::IdentifyPublisher { at_us: 0, step });
+    }
+    register(log, "a", "y", true, None);
+    log.apply(Command::RemoveNode { at_us: 0, node: node("a") });
 }
 
 fn departures(log: &mut Recorder) {

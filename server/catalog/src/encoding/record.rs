@@ -9,12 +9,12 @@ use std::borrow::Cow;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{ChangeId, NodeDescription, NodeKey, PackedRows, TableName, UserName, Who};
-use unum_proto::stored::{Kill, Level, Refusals, Rollout, TargetDetails, View};
+use unum_proto::stored::{Kill, Level, PublisherIdentity, Refusals, Rollout, TargetDetails, View};
 
 use crate::config::{ConfigRecord, ConfigRecordKey, Setting};
 use crate::encoding::record_kind::{
-    ACCOUNT, CHANGE_KEY, CONFIG, HISTORY, KILL, LEVEL, NODE, PIECE, PUBLISHER, REFUSALS, REVOKED, ROLLOUT, RULES,
-    SCHEMA, SNAPSHOT, TARGET_DETAILS, TOKEN, UNFINISHED, UNUSED, VIEW,
+    ACCOUNT, CHANGE_KEY, CONFIG, HISTORY, KILL, LEVEL, NODE, PIECE, PUBLISHER, PUBLISHER_IDENTITY, REFUSALS, REVOKED,
+    ROLLOUT, RULES, SCHEMA, SNAPSHOT, TARGET_DETAILS, TOKEN, UNFINISHED, UNUSED, VIEW,
 };
 use crate::encoding::state_hash::Hashed;
 use crate::history::{HistoryKey, HistoryRecord};
@@ -78,6 +78,8 @@ pub enum RecordKey {
     Rules(RuleKey),
     /// The stages of a configuration change.
     Rollout(u64),
+    /// The identity that pushes under a node's lease.
+    PublisherIdentity(NodeKey),
 }
 
 /// An owned record value.
@@ -119,6 +121,8 @@ pub enum Record {
     Kill(Kill),
     /// See [`RecordKey::Rollout`].
     Rollout(Rollout),
+    /// See [`RecordKey::PublisherIdentity`].
+    PublisherIdentity(PublisherIdentity),
     /// See [`RecordKey::History`].
     History(HistoryRecord),
     /// See [`RecordKey::Rules`].
@@ -164,6 +168,8 @@ pub enum RecordRef<'a> {
     Kill(&'a Kill),
     /// See [`RecordKey::Rollout`].
     Rollout(&'a Rollout),
+    /// See [`RecordKey::PublisherIdentity`].
+    PublisherIdentity(&'a PublisherIdentity),
     /// See [`RecordKey::History`].
     History(HistoryRecord),
     /// See [`RecordKey::Rules`].
@@ -226,6 +232,12 @@ impl Hashed<Publisher> {
     /// The publisher of a node.
     pub fn publisher(node: &NodeKey, value: Publisher) -> Self {
         Self::named(PUBLISHER, node, value)
+    }
+}
+
+impl Hashed<PublisherIdentity> {
+    pub(crate) fn publisher_identity(node: &NodeKey, value: PublisherIdentity) -> Self {
+        Self::message(PUBLISHER_IDENTITY, node, value)
     }
 }
 
@@ -326,6 +338,7 @@ impl RecordKey {
             }
             Self::ChangeKey(revision) => key(CHANGE_KEY, &revision.to_be_bytes()),
             Self::Publisher(node) => key(PUBLISHER, node.to_string().as_bytes()),
+            Self::PublisherIdentity(node) => key(PUBLISHER_IDENTITY, node.to_string().as_bytes()),
             Self::Unused(table) => key(UNUSED, table.as_str().as_bytes()),
             // Fixed-width hexadecimal sorts numerically and cannot contain `/`.
             Self::Piece(node, table, number) => key(PIECE, format!("{node}/{table}/{number:016x}").as_bytes()),
@@ -353,6 +366,7 @@ impl RecordRef<'_> {
             (_, Self::Snapshot(snapshot)) => encode_rows(&snapshot.rows, &snapshot.came()),
             (_, Self::ChangeKey(change_key)) => encode(change_key),
             (_, Self::Publisher(publisher)) => encode(publisher),
+            (_, Self::PublisherIdentity(identity)) => encode_message(*identity),
             (_, Self::Unused(unused)) => encode(unused),
             (_, Self::Piece(piece)) => encode_rows(&piece.rows, &piece.came),
             (_, Self::Unfinished(begun)) => encode(begun),
@@ -425,6 +439,11 @@ impl Record {
             PUBLISHER => {
                 let node = node_name(name).ok_or_else(|| corrupt("invalid node name"))?;
                 (RecordKey::Publisher(node), Self::Publisher(decode(key, bytes)?))
+            }
+            PUBLISHER_IDENTITY => {
+                let node = node_name(name).ok_or_else(|| corrupt("invalid node name"))?;
+                let identity = decode_message(bytes).map_err(|why| corrupt(&why))?;
+                (RecordKey::PublisherIdentity(node), Self::PublisherIdentity(identity))
             }
             UNUSED => {
                 let table = std::str::from_utf8(name).ok().and_then(|name| TableName::of_record(name).ok());
@@ -600,6 +619,7 @@ impl RecordRef<'_> {
             Self::Rollout(rollout) => Record::Rollout((*rollout).clone()),
             Self::ChangeKey(key) => Record::ChangeKey((*key).clone()),
             Self::Publisher(publisher) => Record::Publisher((*publisher).clone()),
+            Self::PublisherIdentity(identity) => Record::PublisherIdentity((*identity).clone()),
             Self::Unused(unused) => Record::Unused((*unused).clone()),
             Self::Piece(piece) => Record::Piece((*piece).clone()),
             Self::Unfinished(begun) => Record::Unfinished((*begun).clone()),

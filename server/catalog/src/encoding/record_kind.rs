@@ -7,6 +7,7 @@ pub(super) const CONFIG: u8 = b'c';
 pub(super) const TARGET_DETAILS: u8 = b'g';
 pub(super) const CHANGE_KEY: u8 = b'k';
 pub(super) const PUBLISHER: u8 = b'p';
+pub(super) const PUBLISHER_IDENTITY: u8 = b'w';
 pub(super) const UNUSED: u8 = b'u';
 pub(super) const PIECE: u8 = b'r';
 pub(super) const UNFINISHED: u8 = b'f';

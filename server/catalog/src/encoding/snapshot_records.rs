@@ -41,6 +41,9 @@ impl State {
             }
             RecordKey::ChangeKey(revision) => RecordRef::ChangeKey(self.change_keys.get(*revision)?.value()),
             RecordKey::Publisher(node) => RecordRef::Publisher(self.publishers.get(node)?.value()),
+            RecordKey::PublisherIdentity(node) => {
+                RecordRef::PublisherIdentity(self.publisher_identities.get(node)?.value())
+            }
             RecordKey::Unused(table) => RecordRef::Unused(self.unused.get(table)?.value()),
             RecordKey::Piece(node, table, number) => RecordRef::Piece(self.piece(node, table, *number)?.value()),
             RecordKey::Unfinished(node, table) => RecordRef::Unfinished(self.unfinished(node, table)?.begun()),
@@ -80,6 +83,9 @@ impl State {
         let publishers = self.publishers.iter();
         let publishers =
             publishers.map(|(node, one)| (RecordKey::Publisher(node.clone()), RecordRef::Publisher(one.value())));
+        let publishers = publishers.chain(self.publisher_identities.iter().map(|(node, identity)| {
+            (RecordKey::PublisherIdentity(node.clone()), RecordRef::PublisherIdentity(identity.value()))
+        }));
         let pieces = self.all_pieces().map(|(node, table, number, piece)| {
             (RecordKey::Piece(node.clone(), table.clone(), number), RecordRef::Piece(piece.value()))
         });
@@ -165,6 +171,9 @@ impl State {
                 }
                 (RecordKey::Publisher(node), Record::Publisher(publisher)) => {
                     put(&mut state.publishers, node, |node| Hashed::publisher(node, publisher))
+                }
+                (RecordKey::PublisherIdentity(node), Record::PublisherIdentity(identity)) => {
+                    put(&mut state.publisher_identities, node, |node| Hashed::publisher_identity(node, identity))
                 }
                 (RecordKey::Unused(table), Record::Unused(unused)) => {
                     put(&mut state.unused, table, |table| Hashed::unused(table, unused))

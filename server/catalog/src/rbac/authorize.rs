@@ -57,6 +57,7 @@ impl State {
             | Command::DetailedReports { .. }
             | Command::Register { .. }
             | Command::Release { .. }
+            | Command::IdentifyPublisher { .. }
             | Command::Sweep { .. }
             | Command::Abandon { .. }
             | Command::SetLevel { .. }

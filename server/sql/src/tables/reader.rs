@@ -13,6 +13,8 @@ use crate::analysis::RuleContext;
 #[derive(Debug)]
 pub struct Reader {
     rights: Rights,
+    /// Whether the user authenticated, which implies that publishers do too.
+    pub(super) is_authenticated: bool,
     /// The cached settings of the nodes that the user may configure, if that privilege is scoped.
     configured: OnceLock<Table>,
     /// The tables of the stored view that is being planned, each with the columns that it had when the view was
@@ -31,12 +33,19 @@ impl Reader {
     pub fn new(rights: Rights) -> Self {
         Self {
             rights,
+            is_authenticated: false,
             configured: OnceLock::new(),
             frozen: Vec::new(),
             past: Past::default(),
             now_us: None,
             rule: None,
         }
+    }
+
+    /// Sets whether the user authenticated.
+    #[must_use]
+    pub fn authenticated(self, is_authenticated: bool) -> Self {
+        Self { is_authenticated, ..self }
     }
 
     /// Whether the reader is a rule that is evaluated at a history sample, with `NOW()` fixed at the sample's time.

@@ -17,6 +17,7 @@
 //! Pushes that change nothing bypass batching; see `unchanged`.
 
 mod gather;
+mod identity;
 mod linger;
 mod outcome;
 mod overload;
@@ -141,7 +142,14 @@ impl IngestService {
         let outcome = match push {
             Ok(push) => {
                 speaks_for(&self.group, who, &push.push.node.key).await?;
-                self.push(push, address).await
+                // Boxed to keep the future of every push small.
+                if identity::is_due(who, &push.push)
+                    && let Err(retry) = Box::pin(identity::record(&self.group, who, &push.push)).await
+                {
+                    Err(retry)
+                } else {
+                    self.push(push, address).await
+                }
             }
             Err(invalid) => Ok(PushOutcome::Refused { message: invalid.to_string() }),
         };

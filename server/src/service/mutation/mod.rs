@@ -20,6 +20,7 @@ mod grant_warnings;
 pub mod history;
 pub mod kill;
 pub mod replica_settings;
+mod revocation;
 mod rollout;
 mod shared_settings;
 pub(super) mod statement;

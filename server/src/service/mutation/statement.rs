@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use unum_catalog::change::CatalogChange;
 use unum_catalog::rbac::{AccountChange, Denied, Rights};
 use unum_catalog::{State, rules, views};
-use unum_proto::model::{Change, ChangeRequest, NodeKey, Principal, ROOT, Who};
+use unum_proto::model::{Change, ChangeRequest, Principal};
 use unum_proto::stored::{RecordEvent, RuleChange, change, rule_change};
 use unum_raft::ProposeError;
 use unum_sql::configure::{Configure, outcome_read};
@@ -16,7 +16,7 @@ use unum_sql::{Engine, KillSession, Read, ReadContext, ViewChange};
 
 use super::catalog::Start;
 use super::config::ReadState;
-use super::{Author, catalog, config, config_outcome, event, grant_warnings, history, kill, unaffected};
+use super::{Author, catalog, config, config_outcome, event, grant_warnings, history, kill, revocation, unaffected};
 use crate::service::cluster::admin;
 use crate::service::error::Error;
 use crate::service::history::HistoryService;
@@ -98,12 +98,10 @@ impl<T: StatementTask> Mutation<'_, T> {
             warnings.extend(grant_warnings::warnings(account, &changed));
         }
         if let CatalogChange::RevokeCertificates { of } = change {
-            let is_known = match of {
-                Who::Replica(id) => changed.nodes.contains_key(&NodeKey::of_replica(*id)),
-                Who::Node(node) => changed.nodes.contains_key(node),
-                Who::User(user) => user.as_str() == ROOT || changed.accounts.contains_key(user),
-            };
-            warnings.extend((!is_known).then(|| format!("{of} is unknown to this cluster; check the spelling")));
+            warnings.extend(revocation::unknown_identity(of, &changed));
+            if self.author.asker.who != Principal::Anybody {
+                warnings.extend(revocation::effect_on_publishers(of, &changed));
+            }
         }
         Ok(Reply::done(&changed, warnings))
     }

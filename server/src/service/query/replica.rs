@@ -117,7 +117,7 @@ impl Replica {
             user: query.user.clone(),
             query_id,
             limits: self.engine.limits(&query.session),
-            reader: unum_sql::Reader::new(rights),
+            reader: unum_sql::Reader::new(rights).authenticated(requester.who.user().is_some()),
         })
     }
 

@@ -162,6 +162,7 @@ impl Listed<'_> {
 impl ReadContext {
     /// Copies this read context with a different catalog state and reader, keeping the statement's `NOW()` and rule.
     pub(super) fn with(&self, state: Arc<State>, mut reader: Reader) -> Self {
+        reader.is_authenticated = self.reader.is_authenticated;
         reader.now_us = self.reader.now_us;
         reader.rule.clone_from(&self.reader.rule);
         Self {

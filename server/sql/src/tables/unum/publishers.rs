@@ -1,6 +1,7 @@
 //! `unum.publishers`: the publisher that holds each node's lease, and any competing publisher.
 
-use unum_catalog::{NodeStatus, Publisher, State};
+use unum_catalog::rbac::Privilege;
+use unum_catalog::{AuthMethod, NodeStatus, Publisher, PublisherCredentials, State};
 use unum_proto::model::NodeKey;
 use unum_proto::typed_rows;
 
@@ -9,7 +10,7 @@ use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
-    fn row(node: &NodeKey, publisher: &Publisher, status: &str) {
+    fn row(node: &NodeKey, publisher: &Publisher, status: &str, credentials: Option<&PublisherCredentials>) {
         let evidence = publisher.instance.evidence();
         let rival = publisher.rival.as_ref();
         let of_rival = rival.map(|rival| rival.instance.evidence());
@@ -30,6 +31,9 @@ typed_rows! {
     "rival_machine_id": Text, "Machine ID of the competing publisher" => of_rival.map(|evidence| evidence.machine_id.as_str());
     "rival_since": Timestamp, "Time of the competing publisher's first request (leader clock)" => rival.map(|rival| rival.since_us);
     "rival_last": Timestamp, "Time of the competing publisher's last request; may lag by up to 10 seconds" => rival.map(|rival| rival.last_us);
+    "identity": Text, "Identity of the publisher, as REVOKE CERTIFICATES accepts it; NULL if unknown, or unless you have NODE_ADMIN or USER_ADMIN" => credentials.map(|credentials| credentials.who.to_string());
+    "auth_method": Text, "How the identity authenticated: certificate, password, or presumed (not recorded; inferred from the node ID)" => credentials.map(|credentials| method_name(credentials.method));
+    "is_authorized": Bool, "Whether those credentials can still publish the node" => credentials.map(|credentials| credentials.is_valid);
 }
 
 /// One row per node with a registered publisher.
@@ -44,7 +48,21 @@ pub static TABLE: SystemTable = SystemTable {
 
 pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     let state = &view.state;
-    Box::new(state.publishers.iter().map(move |(node, publisher)| row(node, publisher, status(state, node, publisher))))
+    // Identities include user names, so they are shown only to those who can revoke them.
+    let may_revoke = [Privilege::NodeAdmin, Privilege::UserAdmin].iter().any(|privilege| view.rights().has(privilege));
+    let shows_identities = view.reader.is_authenticated && may_revoke;
+    Box::new(state.publishers.iter().map(move |(node, publisher)| {
+        let credentials = if shows_identities { state.publisher_credentials(node) } else { None };
+        row(node, publisher, status(state, node, publisher), credentials.as_ref())
+    }))
+}
+
+fn method_name(method: AuthMethod) -> &'static str {
+    match method {
+        AuthMethod::Certificate => "certificate",
+        AuthMethod::Password => "password",
+        AuthMethod::Presumed => "presumed",
+    }
 }
 
 fn status(state: &State, node: &NodeKey, publisher: &Publisher) -> &'static str {
