@@ -104,6 +104,14 @@ async fn revoking_the_current_publisher_or_an_unused_identity_succeeds() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn revoking_a_replica_in_sql_warns_that_the_agents_it_signed_exit() -> Result<()> {
+    let (cluster, _authority) = Cluster::start_secured(1).await?;
+    let warnings = warnings(&cluster.client(1)?, "replica/2").await?;
+    assert!(warnings.contains("restart them with --enroll"), "{warnings}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn publishers_are_presumed_before_finalizing_and_recorded_afterward_without_a_restart() -> Result<()> {
     let mut fixture = Fixture::open("0ba06a1", "users")?;
     fixture.cluster.start_all().await?;

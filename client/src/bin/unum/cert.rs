@@ -87,12 +87,6 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
             let client = connection.open().await?;
             let result = client.query(&format!("REVOKE CERTIFICATES OF '{who}'{force}")).await?;
             result.warnings.iter().for_each(|warning| warn(warning));
-            if matches!(who, Who::Replica(_)) {
-                warn(
-                    "agents whose certificates this replica signed now exit; restart them with --enroll and a new \
-                     token from `unum token create`",
-                );
-            }
             // Issue times have one-second resolution. Wait so that any new certificate postdates the revocation.
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
             check_locked_out(&client, &who).await?;

@@ -4,6 +4,9 @@ use unum_catalog::{AuthMethod, NodeStatus, PublisherCredentials, State};
 use unum_proto::model::{FeatureLevel, HostName, NodeKey, ROOT, UserName, Who};
 use unum_proto::pki::enrollment::EnrollmentScope;
 
+const SIGNED_AGENTS: &str = "agents whose certificates this replica signed now exit; restart them with --enroll and a \
+    new token from `unum token create`";
+
 /// A warning if the cluster has no trace of the identity. It is revoked anyway, since it may not have been used yet.
 pub(super) fn unknown_identity(of: &Who, state: &State) -> Option<String> {
     let is_known = match of {
@@ -24,7 +27,7 @@ pub(super) fn unknown_identity(of: &Who, state: &State) -> Option<String> {
 /// revocation.
 pub(super) fn effect_on_publishers(of: &Who, state: &State) -> Option<String> {
     match of {
-        Who::Replica(_) => None,
+        Who::Replica(_) => Some(SIGNED_AGENTS.to_owned()),
         Who::Node(identity) => remaining_publisher(identity, state),
         Who::User(user) => remaining_password(user, state),
     }
