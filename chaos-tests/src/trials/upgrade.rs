@@ -1,6 +1,6 @@
 //! A rolling upgrade from the previous release under load, and planted bugs that the release fixtures must expose.
 //!
-//! `UNUM_PREVIOUS_RELEASE` is the directory with `unumd` and `unum` of release 0.2.0 (6fbfcfe).
+//! `UNUM_PREVIOUS_RELEASE` is the directory with `unumd` and `unum` of release 0.3.0 (0ba06a1).
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(super) const TRIAL: Trial = Trial {
 };
 
 const PREVIOUS_RELEASE: &str = "UNUM_PREVIOUS_RELEASE";
-const PREVIOUS_LEVEL: FeatureLevel = FeatureLevel::V2;
+const PREVIOUS_LEVEL: FeatureLevel = FeatureLevel::V3;
 
 /// A short log, so that a restarted replica needs a Raft snapshot from the leader.
 const CONFIG: &str = "[raft]\nraft_snapshot_entries = 50\nraft_log_entries_kept = 10\n";
@@ -261,14 +261,14 @@ impl Upgrade {
         self.cluster.wait_until_answers(leader).await?;
         self.unum(Version::New, &["upgrade", "finalize"])?;
         let status = self.unum(Version::New, &["upgrade", "status"])?;
-        ensure!(status.contains("cluster feature level: 3"), "{status}");
+        ensure!(status.contains("cluster feature level: 4"), "{status}");
         Ok(())
     }
 
     /// The old binary neither opens a finalized directory nor becomes a voter, and it damages nothing by trying.
     async fn verify_old_binary_is_fenced(&mut self) -> anyhow::Result<()> {
         self.cluster.wait_until_answers(2).await?;
-        fails_with(self.replace(2, Version::Old).await, "format version 6")?;
+        fails_with(self.replace(2, Version::Old).await, "format version 7")?;
         self.install(Version::New)?;
         self.cluster.spawn(2)?;
         self.cluster.wait_until_answers(2).await?;
