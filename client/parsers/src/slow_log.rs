@@ -62,12 +62,10 @@ pub(super) fn read(text: &str, schema: Option<&Columns>, sheet: &mut Sheet) -> R
             if joins_backoffs && head.starts_with("Cop_backoff_") {
                 entry.backoffs.extend([head, " "]);
             }
-            for (name, value) in pairs(head) {
-                match name {
-                    "Time" => time = Some(when(value)),
-                    _ => entry.set(name, value),
-                }
-            }
+            for_each_pair(head, &mut |name, value| match name {
+                "Time" => time = Some(when(value)),
+                _ => entry.set(name, value),
+            });
         } else if entry.line > 0 {
             let trimmed = text.trim();
             match () {
@@ -137,24 +135,32 @@ fn finish(
     sheet.add_members(line, named)
 }
 
-/// `Query_time: 2.5  Lock_time: 0.1` as pairs. A value ends where the next name begins.
-fn pairs(head: &str) -> Vec<(&str, &str)> {
+/// Visits the pairs in `Query_time: 2.5  Lock_time: 0.1`. A value ends where the next name begins. A list of the pairs
+/// could be many times as large as the line, whose length is not limited.
+fn for_each_pair(head: &str, visit: &mut dyn FnMut(&str, &str)) {
     if let Some((name, value)) = head.split_once(": ").filter(|(name, _)| WHOLE_LINE.contains(name)) {
         // MySQL appends the connection ID to the user.
-        return match value.rsplit_once("Id: ").filter(|_| name == "User@Host") {
-            Some((user, id)) => vec![("user_host", user.trim()), ("connection_id", id.trim())],
-            None if name == "User@Host" => vec![("user_host", value.trim())],
-            None => vec![(name, value.trim())],
-        };
+        match value.rsplit_once("Id: ").filter(|_| name == "User@Host") {
+            Some((user, id)) => {
+                visit("user_host", user.trim());
+                visit("connection_id", id.trim());
+            }
+            None if name == "User@Host" => visit("user_host", value.trim()),
+            None => visit(name, value.trim()),
+        }
+        return;
     }
-    let mut pairs = Vec::new();
-    let mut names: Vec<(usize, usize)> = Vec::new();
+    // The latest name, and the offset of its value.
+    let mut pending: Option<(&str, usize)> = None;
     let (mut start, mut depth) = (0, 0_usize);
     for word in head.split_inclusive(' ') {
         let bare = word.trim_end();
         let is_name = bare.len() > 1 && bare.ends_with(':') && bare.starts_with(|c: char| c.is_ascii_alphabetic());
-        if is_name && depth == 0 {
-            names.push((start, start + bare.len()));
+        if is_name
+            && depth == 0
+            && let Some((name, from)) = pending.replace((&bare[..bare.len() - 1], start + bare.len()))
+        {
+            visit(name, head[from..start].trim());
         }
         start += word.len();
         // TiDB nests the details of a commit in braces.
@@ -162,11 +168,9 @@ fn pairs(head: &str) -> Vec<(&str, &str)> {
             depth = (depth + word.matches('{').count()).saturating_sub(word.matches('}').count());
         }
     }
-    for (number, (from, to)) in names.iter().enumerate() {
-        let end = names.get(number + 1).map_or(head.len(), |(next, _)| *next);
-        pairs.push((&head[*from..*to - 1], head[*to..end].trim()));
+    if let Some((name, from)) = pending {
+        visit(name, head[from..].trim());
     }
-    pairs
 }
 
 /// `240301  9:05:00`, as MySQL wrote it until 5.6, is 2024-03-01 09:05:00.
