@@ -29,6 +29,7 @@ mod json;
 #[doc(hidden)]
 pub mod json_syntax;
 mod json_text;
+mod lazy_rows;
 mod logfmt;
 mod names;
 mod ndjson;
@@ -51,15 +52,18 @@ use std::path::Path;
 pub use error::ParseError;
 pub use format::Format;
 pub use json::Path as RowsPath;
+#[doc(hidden)]
+pub use lazy_rows::LazyRows;
 pub use options::{DateOrder, Decimal, Delimiter, EmptyRows, Options};
 pub use pattern::LinePattern;
 pub use schema::Columns;
 pub use sheet::ROWS_MAX;
 pub use unum_host::TEXT_BYTES_MAX;
-use unum_proto::model::{Invalid, TableName, TableSchema};
+use unum_proto::model::{Invalid, Row, TableName, TableSchema, Value};
 use unum_sdk::Table;
 
 use self::sheet::Sheet;
+use self::types::Planned;
 
 /// Options for parsing text into a table.
 #[derive(Debug, Clone, Default)]
@@ -103,6 +107,25 @@ pub struct Parsed {
     pub warnings: Vec<String>,
 }
 
+/// Input whose columns are typed, but whose cells are still text.
+struct Draft {
+    name: TableName,
+    format: Option<Format>,
+    sheet: Sheet,
+    columns: Vec<Planned>,
+}
+
+impl Draft {
+    /// Moves the messages into a result with these rows.
+    fn finish(&mut self, rows: Vec<Row>) -> Result<Parsed, ParseError> {
+        let columns = self.columns.iter().map(|(column, _)| column.clone()).collect();
+        let table = Table::of(TableSchema::new(self.name.clone(), columns)?, rows);
+        let report = std::mem::take(&mut self.sheet.report);
+        let format = self.format;
+        Ok(Parsed { table, format, dialect: report.dialect, notes: report.notes, warnings: report.warnings })
+    }
+}
+
 impl Reading {
     /// Like [`Reading::parse`] with default options. The notes include the warnings.
     ///
@@ -125,6 +148,30 @@ impl Reading {
         bytes: &[u8],
         options: &Options,
     ) -> Result<Parsed, ParseError> {
+        let mut draft = self.draft(table, file, bytes, options)?;
+        let mut rows = vec![vec![Value::Null; draft.columns.len()]; draft.sheet.rows()];
+        types::convert(&mut draft.sheet, &draft.columns, |row, column, value| rows[row][column] = value)?;
+        draft.finish(rows)
+    }
+
+    /// Like [`Reading::parse`], but the table is empty, and its rows are built on demand.
+    ///
+    /// # Errors
+    /// See [`ParseError`].
+    #[doc(hidden)]
+    pub fn parse_lazily(
+        &self,
+        table: &str,
+        file: Option<&Path>,
+        bytes: &[u8],
+        options: &Options,
+    ) -> Result<(Parsed, LazyRows), ParseError> {
+        let mut draft = self.draft(table, file, bytes, options)?;
+        types::convert(&mut draft.sheet, &draft.columns, |_, _, _| {})?;
+        Ok((draft.finish(Vec::new())?, LazyRows::new(draft.sheet, &draft.columns)))
+    }
+
+    fn draft(&self, table: &str, file: Option<&Path>, bytes: &[u8], options: &Options) -> Result<Draft, ParseError> {
         let name: TableName = table.parse()?;
         let mut sheet = Sheet::new(&self.nulls, options);
         let classify = |sheet: &Sheet, error| match sheet.is_over_limit {
@@ -142,11 +189,9 @@ impl Reading {
             sheet.rename_reserved();
         }
         sheet.report_renamed();
-        let converted = types::convert(&mut sheet, self.columns.as_ref(), options);
-        let (columns, rows) = converted.map_err(|error| classify(&sheet, error))?;
-        let table = Table::of(TableSchema::new(name, columns)?, rows);
-        let report = sheet.report;
-        Ok(Parsed { table, format, dialect: report.dialect, notes: report.notes, warnings: report.warnings })
+        let planned = types::plan(&mut sheet, self.columns.as_ref(), options);
+        let columns = planned.map_err(|error| classify(&sheet, error))?;
+        Ok(Draft { name, format, sheet, columns })
     }
 
     /// Reads the input into `sheet` and returns its format.

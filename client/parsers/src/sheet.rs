@@ -256,6 +256,24 @@ impl Sheet {
         })
     }
 
+    /// The `index`th non-NULL cell of a column, if it belongs to `row`.
+    pub(super) fn entry_in_row(&self, position: usize, index: usize, row: usize) -> Option<Entry<'_>> {
+        let SheetColumn { text, cells, .. } = &self.columns[position];
+        let &(_, end, kind) = cells.get(index).filter(|cell| cell.0 as usize == row)?;
+        let start = index.checked_sub(1).map_or(0, |before| cells[before].1);
+        Some(Entry { text: &text[start as usize..end as usize], kind, row, line: self.line(row) })
+    }
+
+    /// The approximate size of the buffers that grow with the input.
+    pub(super) fn memory_bytes(&self) -> usize {
+        let of_column = |SheetColumn { header, text, cells, .. }: &SheetColumn| {
+            header.capacity() + text.capacity() + cells.capacity() * size_of::<(u32, u32, Kind)>()
+        };
+        let names: usize = self.members.keys().map(String::capacity).sum();
+        let members = names + self.members.capacity() * size_of::<(String, usize)>();
+        self.columns.iter().map(of_column).sum::<usize>() + self.lines.capacity() * size_of::<u32>() + members
+    }
+
     /// Turns all empty strings into NULLs.
     pub(super) fn drop_empty_strings(&mut self) {
         for column in &mut self.columns {

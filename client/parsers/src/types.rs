@@ -1,7 +1,7 @@
 //! Conversion of a sheet's cells to typed rows.
 
 use unum_proto::model::limits::ROW_BYTES_MAX;
-use unum_proto::model::{Column, DataType, Invalid, Row, Value};
+use unum_proto::model::{Column, DataType, Invalid, Value};
 
 use super::conversion::Conversion;
 use super::error::{at, quoted};
@@ -11,13 +11,13 @@ use super::schema::Columns;
 use super::sheet::Sheet;
 use super::{datetime, number};
 
-/// Returns the declared or inferred columns and the rows. Fails on the first cell that does not fit its column.
-pub(super) fn convert(
-    sheet: &mut Sheet,
-    declared: Option<&Columns>,
-    options: &Options,
-) -> Result<(Vec<Column>, Vec<Row>), Invalid> {
-    let columns = plan(sheet, declared, options)?;
+/// An output column, paired with its position in the sheet and its conversion, or with `None` if the input lacks the
+/// column.
+pub(super) type Planned = (Column, Option<(usize, Conversion)>);
+
+/// Returns the declared or inferred columns. Fails if the rows would exceed the byte limit.
+pub(super) fn plan(sheet: &mut Sheet, declared: Option<&Columns>, options: &Options) -> Result<Vec<Planned>, Invalid> {
+    let columns = choose(sheet, declared, options)?;
     // NULLs take no space in the sheet, but they do in the rows.
     let mut bytes = (sheet.rows() * columns.len()) as u64;
     for (_, source) in &columns {
@@ -27,34 +27,45 @@ pub(super) fn convert(
     if let Some(last) = sheet.rows().checked_sub(1) {
         sheet.check_bytes(sheet.line(last), bytes)?;
     }
-    let mut rows = vec![vec![Value::Null; columns.len()]; sheet.rows()];
+    Ok(columns)
+}
+
+/// Converts each cell and passes its row, column and value to `store`. Fails on the first cell that does not fit its
+/// column.
+pub(super) fn convert(
+    sheet: &mut Sheet,
+    columns: &[Planned],
+    mut store: impl FnMut(usize, usize, Value),
+) -> Result<(), Invalid> {
+    let null_bytes = Value::Null.bytes();
+    let mut row_bytes = vec![columns.len() * null_bytes; sheet.rows()];
     for (index, (column, source)) in columns.iter().enumerate() {
         let Column { name, data_type, nullable, .. } = column;
+        let mut first_null_row = 0;
         if let Some((position, conversion)) = *source {
             for entry in sheet.entries(position) {
-                rows[entry.row][index] = conversion.value(entry).ok_or_else(|| {
+                let value = conversion.value(entry).ok_or_else(|| {
                     let what = format!("column {name} is {data_type}, not {}", quoted(entry.text));
                     at(entry.line, what, remedy(*data_type, entry.text))
                 })?;
+                first_null_row += usize::from(entry.row == first_null_row && !matches!(value, Value::Null));
+                row_bytes[entry.row] += value.bytes() - null_bytes;
+                store(entry.row, index, value);
             }
         }
-        if !nullable && let Some(row) = rows.iter().position(|row| row[index] == Value::Null) {
+        if !nullable && first_null_row < sheet.rows() {
             let remedy = "provide a value or remove NOT NULL from the schema";
-            return Err(at(sheet.line(row), format!("column {name} is NULL"), remedy));
+            return Err(at(sheet.line(first_null_row), format!("column {name} is NULL"), remedy));
         }
     }
-    if let Some(row) = rows.iter().position(|row| row.iter().map(Value::bytes).sum::<usize>() > ROW_BYTES_MAX) {
+    if let Some(row) = row_bytes.iter().position(|bytes| *bytes > ROW_BYTES_MAX) {
         let (line, remedy) = (sheet.line(row), "shorten its longest value, or select nested JSON rows with --path");
         sheet.report.warn(line, format_args!("the row exceeds the limit of {ROW_BYTES_MAX} bytes; {remedy}"));
     }
-    Ok((columns.into_iter().map(|(column, _)| column).collect(), rows))
+    Ok(())
 }
 
-/// An output column, paired with its position in the sheet and its conversion, or with `None` if the input lacks the
-/// column.
-type Planned = (Column, Option<(usize, Conversion)>);
-
-fn plan(sheet: &mut Sheet, declared: Option<&Columns>, options: &Options) -> Result<Vec<Planned>, Invalid> {
+fn choose(sheet: &mut Sheet, declared: Option<&Columns>, options: &Options) -> Result<Vec<Planned>, Invalid> {
     if let Some(Columns(columns)) = declared
         && let Some(extra) = sheet.columns.iter().find(|read| columns.iter().all(|column| column.name != read.name))
     {

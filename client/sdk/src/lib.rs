@@ -43,9 +43,9 @@ pub use certs::store::{Enrollee, keep_renewed};
 pub use client::Client;
 pub use error::Error;
 pub use error_code::{ErrorCode, QueryError};
-#[doc(hidden)]
-pub use publisher::split_table;
 pub use publisher::{Ack, OwnInstance, Publisher, state_directory};
+#[doc(hidden)]
+pub use publisher::{split_rows, split_table};
 pub use result::{Found, FromValue, QueryResult, Row};
 pub use table::Table;
 pub use unum_proto::model::{

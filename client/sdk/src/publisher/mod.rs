@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use instance::{OwnInstance, state_directory};
-pub use parts::split_table;
+pub use parts::{split_rows, split_table};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use unum_proto::model::{FeatureLevel, Instance, NodeDescription, TableRefusal, TableSnapshot};

@@ -1,12 +1,13 @@
 //! Splitting of oversized pushes into parts, which become visible together with the last part.
 
-use std::collections::VecDeque;
-
 use unum_proto::model::limits::{PUSH_BYTES_MAX, SNAPSHOT_ROWS_MAX};
 use unum_proto::model::{CONFIG_TABLE, Invalid, Part, Placement, Row, TableRefusal, TableSnapshot};
 
 /// Bytes reserved in each push for the node description and the list of rejected tables.
 const AROUND_BYTES: usize = 64 * 1024;
+
+/// Bytes available for the tables of one push.
+const ROOM: usize = PUSH_BYTES_MAX - AROUND_BYTES;
 
 /// A set of tables, split into pushes.
 #[derive(Debug, Default)]
@@ -21,7 +22,6 @@ pub(super) struct Pushes {
 
 /// Splits tables into as few pushes as possible, usually one. The last push leaves `reserved` bytes for other content.
 pub(super) fn of(tables: Vec<TableSnapshot>, reserved: usize) -> Pushes {
-    const ROOM: usize = PUSH_BYTES_MAX - AROUND_BYTES;
     let fits_rows = |table: &TableSnapshot| table.rows.len() <= SNAPSHOT_ROWS_MAX;
     let bytes: usize = tables.iter().map(TableSnapshot::wire_bytes_at_most).sum();
     if bytes + reserved <= ROOM && tables.iter().all(fits_rows) {
@@ -30,7 +30,7 @@ pub(super) fn of(tables: Vec<TableSnapshot>, reserved: usize) -> Pushes {
     // Each table gets an equal share of the final push.
     let share = (ROOM - reserved) / tables.len().max(1);
     let mut pushes = Pushes::default();
-    for table in tables {
+    for mut table in tables {
         let bytes = table.wire_bytes_at_most();
         if bytes <= share && fits_rows(&table) {
             pushes.last.push(table);
@@ -39,11 +39,14 @@ pub(super) fn of(tables: Vec<TableSnapshot>, reserved: usize) -> Pushes {
                 // SET CONFIG validates against this table, so it cannot be split. Send it in a separate push.
                 pushes.before.push(table);
             } else {
-                let why = format!("the table has about {bytes} bytes and the limit is {ROOM}; publish fewer keys");
-                pushes.refused.push(TableRefusal::new(CONFIG_TABLE, why));
+                pushes.refused.push(TableRefusal::new(CONFIG_TABLE, config_too_large(bytes)));
             }
         } else {
-            cut(table, share, &mut pushes);
+            let rows = std::mem::take(&mut table.rows);
+            for part in cut(table, rows.into_iter(), share) {
+                let list = if part.placement.is_visible() { &mut pushes.last } else { &mut pushes.before };
+                list.push(part);
+            }
         }
     }
     pushes
@@ -59,39 +62,51 @@ pub fn split_table(table: Option<TableSnapshot>) -> Result<Vec<Vec<TableSnapshot
     }
 }
 
-fn cut(table: TableSnapshot, share: usize, pushes: &mut Pushes) {
-    let TableSnapshot { schema, rows, collected_at_us, placement } = table;
-    let part = |rows: Vec<Row>, number: usize, is_last| {
-        let part = Some(Part { number: u32::try_from(number).unwrap_or(u32::MAX), is_last });
-        TableSnapshot { schema: schema.clone(), rows, collected_at_us, placement: Placement { part, ..placement } }
-    };
-    let head = part(Vec::new(), 1, false).wire_bytes_at_most();
-    let room = PUSH_BYTES_MAX - AROUND_BYTES - head.min(PUSH_BYTES_MAX / 4);
-    let mut cut: VecDeque<Vec<Row>> = VecDeque::new();
-    let mut left = 0;
-    for row in rows {
-        let bytes = TableSnapshot::row_wire_bytes_at_most(&row);
-        match cut.back_mut() {
-            Some(rows) if bytes <= left && rows.len() < SNAPSHOT_ROWS_MAX => rows.push(row),
-            _ => {
-                cut.push_back(vec![row]);
-                left = room;
-            }
-        }
-        left = left.saturating_sub(bytes);
+/// Like [`split_table`] for `table` followed by `rows`, but reads only about one part ahead.
+pub fn split_rows(
+    mut table: TableSnapshot,
+    mut rows: impl Iterator<Item = Row> + Send + Sync + 'static,
+) -> Result<Box<dyn Iterator<Item = TableSnapshot> + Send + Sync>, Invalid> {
+    let mut bytes = table.wire_bytes_at_most();
+    while bytes <= ROOM && table.rows.len() <= SNAPSHOT_ROWS_MAX {
+        let Some(row) = rows.next() else { return Ok(Box::new(std::iter::once(table))) };
+        bytes += TableSnapshot::row_wire_bytes_at_most(&row);
+        table.rows.push(row);
     }
-    // The last part must fit in this table's share of the final push. If it does not, end with an empty part.
-    let last = match cut.pop_back() {
-        Some(rows) if room - left + head <= share => rows,
-        Some(rows) => {
-            cut.push_back(rows);
-            Vec::new()
+    if table.schema.name.as_str() == CONFIG_TABLE {
+        bytes += rows.map(|row| TableSnapshot::row_wire_bytes_at_most(&row)).sum::<usize>();
+        return Err(Invalid::new(format!("table {CONFIG_TABLE} is too large"), config_too_large(bytes)));
+    }
+    let first = std::mem::take(&mut table.rows);
+    Ok(Box::new(cut(table, first.into_iter().chain(rows), ROOM)))
+}
+
+fn config_too_large(bytes: usize) -> String {
+    format!("the table has about {bytes} bytes and the limit is {ROOM}; publish fewer keys")
+}
+
+/// Fills numbered copies of the table `empty` with `rows`. The last part has at most `share` bytes, or no rows.
+fn cut(empty: TableSnapshot, rows: impl Iterator<Item = Row>, share: usize) -> impl Iterator<Item = TableSnapshot> {
+    let head = empty.wire_bytes_at_most();
+    let room = ROOM - head.min(PUSH_BYTES_MAX / 4);
+    let mut rows = rows.map(|row| (TableSnapshot::row_wire_bytes_at_most(&row), row)).peekable();
+    let mut part = Part { number: 0, is_last: false };
+    std::iter::from_fn(move || {
+        if part.is_last {
+            return None;
         }
-        None => Vec::new(),
-    };
-    let parts = cut.len();
-    pushes.before.extend(cut.into_iter().zip(1..).map(|(rows, number)| part(rows, number, false)));
-    pushes.last.push(part(last, parts + 1, true));
+        let (mut taken, mut left) = (Vec::<Row>::new(), room);
+        while let Some((bytes, row)) =
+            rows.next_if(|(bytes, _)| taken.is_empty() || (*bytes <= left && taken.len() < SNAPSHOT_ROWS_MAX))
+        {
+            left = left.saturating_sub(bytes);
+            taken.push(row);
+        }
+        let is_last = rows.peek().is_none() && (taken.is_empty() || room - left + head <= share);
+        part = Part { number: part.number.saturating_add(1), is_last };
+        let placement = Placement { part: Some(part), ..empty.placement };
+        Some(TableSnapshot { rows: taken, placement, ..empty.clone() })
+    })
 }
 
 #[cfg(test)]
@@ -130,6 +145,27 @@ mod tests {
                 assert_eq!(parts.into_iter().flat_map(|part| part.rows).collect::<Vec<_>>(), table.rows);
             }
         }
+    }
+
+    #[test]
+    fn streamed_rows_are_split_like_a_whole_table() {
+        let sizes = [(0, 0), (3, 10), (10_000, 1), (10_001, 1), (2_000, 1_000), (30, 60_000)];
+        for (name, (rows, chars)) in ["a", CONFIG_TABLE].into_iter().flat_map(|name| sizes.map(|size| (name, size))) {
+            let whole = table(name, rows, chars);
+            let streamed = split_rows(table(name, 0, 0), whole.rows.clone().into_iter());
+            let streamed = streamed.map(|parts| parts.map(|part| vec![part]).collect::<Vec<_>>());
+            assert_eq!(streamed, split_table(Some(whole)), "{rows} rows of {name}");
+        }
+    }
+
+    #[test]
+    fn first_part_needs_only_its_own_rows() {
+        let row = |number: i64| {
+            assert!(number < 1_000, "a part has fewer than 500 such rows");
+            vec![Value::Int64(number), Value::Text("x".repeat(1_000))]
+        };
+        let first = split_rows(table("a", 0, 0), (0..).map(row)).unwrap().next().unwrap();
+        assert_eq!(first.placement.part, Some(Part { number: 1, is_last: false }));
     }
 
     #[test]
