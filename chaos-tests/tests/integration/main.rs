@@ -36,6 +36,7 @@ mod operations;
 mod operator_errors;
 mod packages;
 mod prompt;
+mod push_memory;
 mod queries;
 mod query_memory;
 mod revocation;

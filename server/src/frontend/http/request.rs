@@ -202,22 +202,32 @@ pub(super) async fn json_body<T: DeserializeOwned>(
 
 /// Reads an uncompressed body. `remedy` completes the error for one that exceeds `bytes_max`.
 pub(super) async fn whole(head: &Parts, body: Body, bytes_max: usize, remedy: &str) -> Result<Vec<u8>, Problem> {
+    check_encoding(head)?;
+    in_time(read(body, bytes_max)).await?.ok_or_else(|| too_large(bytes_max, remedy))
+}
+
+pub(super) fn check_encoding(head: &Parts) -> Result<(), Problem> {
     if let Some(encoding) = head.headers.get(CONTENT_ENCODING).filter(|encoding| *encoding != "identity") {
         let why = format!("unsupported Content-Encoding {encoding:?}; send the body uncompressed");
         return Err(Problem::wrong(why).with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE));
     }
+    Ok(())
+}
+
+/// Awaits the reading of a body for at most `BODY_TIMEOUT`.
+pub(super) async fn in_time<T>(reading: impl Future<Output = Result<T, axum::Error>>) -> Result<T, Problem> {
     let late = |_| {
         Problem::wrong("timed out reading the request body; check Content-Length")
             .with_status(StatusCode::REQUEST_TIMEOUT)
     };
-    let read = tokio::time::timeout(BODY_TIMEOUT, read(body, bytes_max)).await.map_err(late)?;
+    let read = tokio::time::timeout(BODY_TIMEOUT, reading).await.map_err(late)?;
     // A truncated statement could have a different meaning.
-    let bytes =
-        read.map_err(|error| Problem::wrong(format!("the request body is incomplete: {error}; send it again")))?;
-    bytes.ok_or_else(|| {
-        let why = format!("the request is larger than {bytes_max} bytes; {remedy}");
-        Problem::wrong(why).with_status(StatusCode::PAYLOAD_TOO_LARGE)
-    })
+    read.map_err(|error| Problem::wrong(format!("the request body is incomplete: {error}; send it again")))
+}
+
+pub(super) fn too_large(bytes_max: usize, remedy: &str) -> Problem {
+    let why = format!("the request is larger than {bytes_max} bytes; {remedy}");
+    Problem::wrong(why).with_status(StatusCode::PAYLOAD_TOO_LARGE)
 }
 
 /// Briefly discards a rejected request's body, since clients do not read the response while sending.
@@ -230,6 +240,13 @@ pub(super) async fn drain_up_to(body: Body, bytes_max: usize) {
     let discard = async { while body.frame().await.is_some_and(|frame| frame.is_ok()) {} };
     // A client that sends for longer may miss the error.
     let _ = tokio::time::timeout(DRAIN_TIMEOUT, discard).await;
+}
+
+/// Discards a body while the response is sent, for clients that read it only after sending everything. The task ends
+/// with the connection, when the client pauses for `DRAIN_TIMEOUT`, or after `BODY_TIMEOUT`.
+pub(super) fn drain_in_background(mut body: Body) {
+    let discard = async move { while let Ok(Some(Ok(_))) = tokio::time::timeout(DRAIN_TIMEOUT, body.frame()).await {} };
+    tokio::spawn(tokio::time::timeout(BODY_TIMEOUT, discard));
 }
 
 /// Reads a body, or returns `None` if it exceeds `max`, after discarding part of the excess.

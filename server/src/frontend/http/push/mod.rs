@@ -1,13 +1,14 @@
 //! The `/v1/push` endpoint: publishes the request body as a table of a node, like `unum push`.
 
+mod body;
+mod memory;
 mod parameters;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Router;
-use axum::body::{Body, HttpBody};
+use axum::body::Body;
 use axum::extract::{Extension, Request, State};
 use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
@@ -15,46 +16,37 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use serde_json::json;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use unum_parsers::{ParseError, Parsed, TEXT_BYTES_MAX, unmatched};
+use tokio::sync::Semaphore;
+use unum_parsers::{LazyRows, ParseError, Parsed, TEXT_BYTES_MAX, unmatched};
 use unum_proto::model::{Invalid, NodeDescription, Principal, TableSchema};
 use unum_sdk::Table;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use self::memory::{Busy, Pool, Reservation};
 use self::parameters::Parameters;
 use super::api::QueryApi;
 use super::auth::Caller;
 use super::problem::Problem;
 use super::query::REVISION;
-use super::request::{change_key, drain_up_to, whole};
+use super::request::{change_key, check_encoding, drain_up_to};
 use crate::service::ingest::quota::Limits;
 use crate::service::ingest::upload::{Upload, UploadError, UploadService};
-
-/// The largest declared body length for which a push counts as small. The connection limit bounds the memory used to
-/// receive small bodies.
-const SMALL_BYTES_MAX: u64 = 512 * 1024;
-
-/// Maximum number of small pushes that a replica processes concurrently. `LARGE_PUSHES_MAX` limits all other pushes.
-const SMALL_PUSHES_MAX: usize = 8;
-const LARGE_PUSHES_MAX: usize = 1;
 
 /// Maximum number of pushes in progress or waiting. The limit leaves connections free for health checks and queries.
 const REQUESTS_MAX: usize = 96;
 
-const SLOT_TIMEOUT: Duration = Duration::from_secs(10);
+type ParseResult = Result<(Parsed, LazyRows), ParseError>;
 
 #[derive(Debug)]
 struct PushApi {
     api: QueryApi,
     uploads: UploadService,
     requests: Semaphore,
-    small_slots: Arc<Semaphore>,
-    large_slots: Arc<Semaphore>,
+    memory: Pool,
 }
 
 pub(super) fn routes(api: QueryApi, uploads: UploadService) -> Router {
-    let [small_slots, large_slots] = [SMALL_PUSHES_MAX, LARGE_PUSHES_MAX].map(|slots| Arc::new(Semaphore::new(slots)));
-    let state = PushApi { api, uploads, requests: Semaphore::new(REQUESTS_MAX), small_slots, large_slots };
+    let state = PushApi { api, uploads, requests: Semaphore::new(REQUESTS_MAX), memory: Pool::new() };
     Router::new().route("/v1/push", post(push)).with_state(Arc::new(state))
 }
 
@@ -68,16 +60,12 @@ async fn push(State(api): State<Arc<PushApi>>, Extension(caller): Extension<Call
 impl PushApi {
     async fn push(&self, caller: &Caller, head: Parts, body: &mut Body) -> Result<Response, Problem> {
         let who = self.api.admit_publisher(caller, &head).await?;
-        let _request = self.requests.try_acquire().map_err(|_| busy())?;
-        let input = self.receive(caller, &who, head, body).await?;
-        let (input, parsed) = blocking(move || {
-            let parsed = input.parse();
-            (input, parsed)
-        })
-        .await?;
-        let (table, notes, mut warnings) = match parsed {
-            Ok(Parsed { table, notes, warnings, .. }) => (Some(table), notes, warnings),
-            Err(ParseError::EmptyList) => (self.empty_table(&input.parameters).await?, Vec::new(), Vec::new()),
+        let _request = self.requests.try_acquire().map_err(|_| Busy)?;
+        let (input, reservation) = self.receive(caller, &who, head, body).await?;
+        let (input, mut reservation, parsed) = self.parse(input, reservation).await?;
+        let (table, rows, notes, mut warnings) = match parsed {
+            Ok((Parsed { table, notes, warnings, .. }, rows)) => (Some(table), Some(rows), notes, warnings),
+            Err(ParseError::EmptyList) => (self.empty_table(&input.parameters).await?, None, Vec::new(), Vec::new()),
             Err(error @ ParseError::TooLarge(_)) => {
                 let why = format!("{error}, or raise limits.table_rows_max and limits.table_bytes_max");
                 return Err(Problem::wrong(why).with_status(StatusCode::PAYLOAD_TOO_LARGE));
@@ -93,7 +81,9 @@ impl PushApi {
         if table.is_none() {
             warnings.push("the input has no rows and the table does not exist; pass schema to create it".to_owned());
         }
-        let (upload, rows, _slot) = blocking(move || input.into_upload(table)).await??;
+        reservation.shrink_to(input.body.capacity() + rows.as_ref().map_or(0, LazyRows::memory_bytes));
+        let (prepared, _reservation) = blocking(move || (input.into_upload(table, rows), reservation)).await?;
+        let (upload, rows) = prepared?;
         let receipt = self.uploads.run(&who, &caller.host(), upload).await?;
         warnings.extend(receipt.notes);
         let (revision, duplicate) = (receipt.revision, receipt.is_duplicate);
@@ -104,7 +94,13 @@ impl PushApi {
     }
 
     /// Checks everything that does not need the body, then reads it.
-    async fn receive(&self, caller: &Caller, who: &Principal, head: Parts, body: &mut Body) -> Result<Input, Problem> {
+    async fn receive(
+        &self,
+        caller: &Caller,
+        who: &Principal,
+        head: Parts,
+        body: &mut Body,
+    ) -> Result<(Input, Reservation), Problem> {
         let uri = head.uri.clone();
         // Compiling a line pattern can take long.
         let parameters = blocking(move || Parameters::of(uri.query().unwrap_or_default())).await?.map_err(invalid)?;
@@ -122,14 +118,28 @@ impl PushApi {
                        (in Go, expfmt.TypeTextPlain), or scrape the metrics with an agent's prometheus source";
             return Err(Problem::wrong(why).with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE));
         }
-        let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= SMALL_BYTES_MAX);
-        let large_slot = if is_small { None } else { Some(acquire(&self.large_slots).await?) };
-        let body = whole(&head, std::mem::take(body), TEXT_BYTES_MAX, "push fewer rows").await?;
-        let slot = match large_slot {
-            Some(slot) => slot,
-            None => acquire(&self.small_slots).await?,
-        };
-        Ok(Input { head, parameters, node, body, limits: self.uploads.limits(), slot })
+        check_encoding(&head)?;
+        let (body, reservation) = body::receive(body, &self.memory).await?;
+        Ok((Input { head, parameters, node, body, limits: self.uploads.limits() }, reservation))
+    }
+
+    /// Parses the body, and again as a large push if its values exceed the reservation.
+    async fn parse(
+        &self,
+        mut input: Input,
+        mut reservation: Reservation,
+    ) -> Result<(Input, Reservation, ParseResult), Problem> {
+        loop {
+            let parsed;
+            // The task owns the reservation, because parsing continues if the client disconnects.
+            (parsed, input, reservation) = blocking(move || (input.parse(&reservation), input, reservation)).await?;
+            let is_final = reservation.value_bytes_max() >= input.value_bytes_max();
+            if is_final || !matches!(parsed, Err(ParseError::TooLarge(_))) {
+                return Ok((input, reservation, parsed));
+            }
+            drop(reservation);
+            reservation = self.memory.reserve_large().await?;
+        }
     }
 
     /// Returns an empty copy of the target table, if it exists. The copy has only the first column, because a push may
@@ -141,21 +151,26 @@ impl PushApi {
     }
 }
 
-/// An authorized request. It owns the slot, because parsing continues if the client disconnects.
+/// An authorized request.
 struct Input {
     head: Parts,
     parameters: Parameters,
     node: NodeDescription,
     body: Vec<u8>,
     limits: Limits,
-    slot: OwnedSemaphorePermit,
 }
 
 impl Input {
-    fn parse(&self) -> Result<Parsed, ParseError> {
+    /// The lower of the quota and the request's own limit.
+    fn value_bytes_max(&self) -> u64 {
+        let (_, options) = self.parameters.input.clone().into_parts();
+        options.max_bytes.unwrap_or(u64::MAX).min(self.limits.table_bytes)
+    }
+
+    fn parse(&self, reservation: &Reservation) -> ParseResult {
         let (reading, mut options) = self.parameters.input.clone().into_parts();
         options.max_rows = Some(options.max_rows.unwrap_or(u64::MAX).min(self.limits.table_rows));
-        options.max_bytes = Some(options.max_bytes.unwrap_or(u64::MAX).min(self.limits.table_bytes));
+        options.max_bytes = Some(self.value_bytes_max().min(reservation.value_bytes_max()));
         // Map the media type to a dummy file name, whose extension indicates the format.
         let file = match media_type(&self.head).as_str() {
             "text/csv" => Some("body.csv"),
@@ -164,7 +179,7 @@ impl Input {
             "application/x-ndjson" | "application/jsonl" => Some("body.ndjson"),
             _ => None,
         };
-        let parsed = reading.parse(self.parameters.table.as_str(), file.map(Path::new), &self.body, &options);
+        let parsed = reading.parse_lazily(self.parameters.table.as_str(), file.map(Path::new), &self.body, &options);
         parsed.map_err(|error| match error {
             ParseError::NoColumns if !self.body.trim_ascii().is_empty() => {
                 Invalid::new("the body has no rows", unmatched::explain(&reading, &self.body)).into()
@@ -173,24 +188,24 @@ impl Input {
         })
     }
 
-    /// Returns the upload, its row count and its slot.
-    fn into_upload(self, table: Option<Table>) -> Result<(Upload, usize, OwnedSemaphorePermit), Problem> {
-        let Self { head, parameters, node, body, slot, .. } = self;
+    /// Returns the upload and its row count. `table` has no rows of its own.
+    fn into_upload(self, table: Option<Table>, rows: Option<LazyRows>) -> Result<(Upload, usize), Problem> {
+        let Self { head, parameters, node, body, .. } = self;
         let table = table.map(|table| match parameters.append.retention() {
             Some(retention) => table.snapshot().added(retention),
             None => table.snapshot(),
         });
-        let rows = table.as_ref().map_or(0, |table| table.rows.len());
+        let count = rows.as_ref().map_or(0, ExactSizeIterator::len);
         // `curl -d @FILE` joins all lines into one. That line would parse as a header without rows, and the push would
         // delete the node's existing rows.
         let is_json = matches!(body.trim_ascii_end().last(), None | Some(b']' | b'}'));
-        if rows == 0 && !is_json && !body.contains(&b'\n') {
+        if count == 0 && !is_json && !body.contains(&b'\n') {
             return Err(Problem::wrong(
                 "the body has no rows or line breaks; send rows as in [{\"depth\": 12}], or a file's contents, not its \
                  name: with curl, use --data-binary instead of -d, and @ before a file name",
             ));
         }
-        let mut upload = Upload::new(node, table).map_err(invalid)?;
+        let mut upload = Upload::new(node, table, rows.into_iter().flatten()).map_err(invalid)?;
         (upload.since_revision, upload.take_over) = (parameters.since_revision, parameters.take_over);
         // Hash the table name and body into the idempotency key, so that different data sent with a reused key is not
         // discarded as a duplicate.
@@ -198,7 +213,7 @@ impl Input {
             let parts = [key, parameters.table.as_str().as_bytes(), &body];
             parts.iter().fold(0, |hash, part| xxh3_64_with_seed(part, hash)).into()
         });
-        Ok((upload, rows, slot))
+        Ok((upload, count))
     }
 }
 
@@ -207,22 +222,20 @@ fn media_type(head: &Parts) -> String {
     header.and_then(|value| value.split(';').next()).unwrap_or_default().trim().to_ascii_lowercase()
 }
 
-async fn acquire(slots: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Problem> {
-    tokio::time::timeout(SLOT_TIMEOUT, Arc::clone(slots).acquire_owned()).await.map_err(|_| busy())?.map_err(|_| busy())
-}
-
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|error| unum_sql::Error::Internal(format!("cannot parse the push: {error}")).into())
 }
 
-fn busy() -> Problem {
-    let why = "this replica is busy with other HTTP pushes; retry later, or use another replica";
-    Problem::wrong(why).with_status(StatusCode::TOO_MANY_REQUESTS)
-}
-
 fn invalid(error: Invalid) -> Problem {
     Problem::wrong(error.to_string())
+}
+
+impl From<Busy> for Problem {
+    fn from(_: Busy) -> Self {
+        let why = "this replica is busy with other HTTP pushes; retry later, or use another replica";
+        Self::wrong(why).with_status(StatusCode::TOO_MANY_REQUESTS)
+    }
 }
 
 impl From<UploadError> for Problem {

@@ -5,8 +5,8 @@
 
 mod keys;
 
-use std::hash::{BuildHasher, RandomState};
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::sync::Mutex;
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use unum_catalog::State;
 use unum_proto::model::{
     Evidence, Instance, Invalid, NodeDescription, NodeKey, NotRegistered, Principal, Push, PushOutcome, Registration,
-    RetryReason, TableName, TableSchema, TableSnapshot,
+    RetryReason, Row, TableName, TableSchema, TableSnapshot,
 };
 use unum_raft::ProposeError;
 
@@ -31,15 +31,13 @@ const INSTANCE: &str = "http";
 /// Timeout for each step of an upload: a read barrier, or sending one part including retries.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The number of lock stripes that serialize uploads by node. Concurrent uploads for the same node would fence each
-/// other.
-const LOCKS: usize = 256;
+type Boxed<T> = Box<dyn Iterator<Item = T> + Send + Sync>;
 
-/// A validated table, split into pushes that lack only their epoch.
-#[derive(Debug)]
+/// A validated table, as pushes that lack only their epoch. Each is built when it is sent.
 pub(crate) struct Upload {
     node: NodeKey,
-    parts: Vec<Push>,
+    parts: Boxed<Push>,
+    part_count: u64,
     pub key: Option<Key>,
     /// A revision that the client saw before its first attempt.
     pub since_revision: Option<u64>,
@@ -47,13 +45,28 @@ pub(crate) struct Upload {
 }
 
 impl Upload {
-    pub(crate) fn new(node: NodeDescription, table: Option<TableSnapshot>) -> Result<Self, Invalid> {
-        let part = |(tables, sequence)| {
-            let push = Push { whole: true, ..Push::new(node.clone(), 1, sequence, tables)? };
-            push.check_size().map(|_| push)
+    /// Creates an upload of `table` with `rows` added. It builds and drops every part once, so that an invalid row is
+    /// rejected before anything is written.
+    pub(crate) fn new(
+        node: NodeDescription,
+        table: Option<TableSnapshot>,
+        rows: impl Iterator<Item = Row> + Clone + Send + Sync + 'static,
+    ) -> Result<Self, Invalid> {
+        let empty = Push { whole: true, ..Push::new(node, 1, 1, Vec::new())? };
+        let build = || -> Result<Boxed<Push>, Invalid> {
+            let empty = empty.clone();
+            let Some(table) = table.clone() else { return Ok(Box::new(std::iter::once(empty))) };
+            let parts = unum_sdk::split_rows(table, rows.clone())?.zip(1_u64..);
+            Ok(Box::new(parts.map(move |(part, sequence)| Push { sequence, tables: vec![part], ..empty.clone() })))
         };
-        let parts = unum_sdk::split_table(table)?.into_iter().zip(1..).map(part).collect::<Result<_, Invalid>>()?;
-        Ok(Self { node: node.key, parts, key: None, since_revision: None, take_over: false })
+        let mut part_count = 0;
+        for push in build()? {
+            push.check()?;
+            push.check_size()?;
+            part_count += 1;
+        }
+        let parts = build()?;
+        Ok(Self { node: empty.node.key, parts, part_count, key: None, since_revision: None, take_over: false })
     }
 
     fn recent_keys(&self, state: &State) -> RecentKeys {
@@ -124,14 +137,23 @@ impl From<ProposeError> for UploadError {
 pub(crate) struct UploadService {
     ingest: IngestService,
     publishers: PublisherService,
-    locks: Vec<Mutex<()>>,
-    hasher: RandomState,
+    /// Serializes uploads by node, because concurrent ones would fence each other. Nodes do not share locks, so a long
+    /// upload delays no other node.
+    locks: parking_lot::Mutex<HashMap<NodeKey, Weak<Mutex<()>>>>,
 }
 
 impl UploadService {
     pub(crate) fn new(ingest: IngestService) -> Self {
         let publishers = PublisherService::new(ingest.group.clone(), ingest.limits());
-        Self { ingest, publishers, locks: (0..LOCKS).map(|_| Mutex::new(())).collect(), hasher: RandomState::new() }
+        Self { ingest, publishers, locks: parking_lot::Mutex::default() }
+    }
+
+    fn lock_of(&self, node: &NodeKey) -> Arc<Mutex<()>> {
+        let mut locks = self.locks.lock();
+        locks.retain(|_, lock| lock.strong_count() > 0);
+        let lock = locks.get(node).and_then(Weak::upgrade).unwrap_or_default();
+        locks.insert(node.clone(), Arc::downgrade(&lock));
+        lock
     }
 
     pub(crate) fn limits(&self) -> Limits {
@@ -149,7 +171,7 @@ impl UploadService {
     /// Returns once the rows are committed. Safe to cancel.
     pub(crate) async fn run(&self, who: &Principal, address: &str, upload: Upload) -> Result<Receipt, UploadError> {
         self.authorize(who, &upload.node).await?;
-        let _turn = self.locks[self.hasher.hash_one(&upload.node) as usize % LOCKS].lock().await;
+        let _turn = self.lock_of(&upload.node).lock_owned().await;
         // Check for a duplicate before acquiring an epoch too, so that a late retry does not fence a newer publisher.
         let last_epoch = {
             let state = self.state().await?;
@@ -166,10 +188,10 @@ impl UploadService {
             }
             (upload.recent_keys(&state), state.revision)
         };
-        let (mut receipt, parts) = (Receipt::default(), upload.parts.len() as u64);
+        let mut receipt = Receipt::default();
         for mut push in upload.parts {
             push.epoch = epoch;
-            if let Some(key) = upload.key.filter(|_| push.sequence == parts) {
+            if let Some(key) = upload.key.filter(|_| push.sequence == upload.part_count) {
                 recent.add(key, started_at);
             }
             if upload.key.is_some() || !recent.is_empty() {
