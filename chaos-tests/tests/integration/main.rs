@@ -31,6 +31,7 @@ mod input_output;
 mod large_tables;
 mod manual;
 mod membership;
+mod mysql_warnings;
 mod nodes;
 mod operations;
 mod operator_errors;

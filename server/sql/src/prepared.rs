@@ -9,7 +9,7 @@ use unum_catalog::change::CatalogChange;
 use unum_proto::model::Value;
 
 use crate::plan::{Found, Plan};
-use crate::statement::{Command, Select, Statement, StatementText};
+use crate::statement::{Command, ResultKind, Select, Statement, StatementText};
 use crate::syntax::{Digest, Tokens};
 
 /// A prepared statement.
@@ -70,6 +70,13 @@ impl Prepared {
             }
             Action::Read(_) => false,
         }
+    }
+
+    /// Whether the statement reports the previous statement's warnings. Its footer repeats them, so that the session
+    /// keeps them.
+    #[doc(hidden)]
+    pub fn repeats_warnings(&self) -> bool {
+        matches!(&self.action, Action::Read(Read::New(select)) if select.kind == ResultKind::Warnings)
     }
 
     pub(super) fn new(sql: &str, tokens: &Tokens, statement: Statement) -> Self {

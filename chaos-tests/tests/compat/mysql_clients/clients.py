@@ -86,6 +86,14 @@ def mysql_connector(pure):
     assert prepared.fetchone() == (7, "ä", 1.5)
     prepared.close()
     asks(connection, mysql.connector.errors.ProgrammingError)
+    # The connector runs SHOW WARNINGS after every reply that has a warning count, including that of SHOW WARNINGS.
+    connection = connected(mysql.connector, use_pure=pure, get_warnings=True)
+    cursor = connection.cursor()
+    cursor.execute("SELECT 1 / FLOOR(RAND())")
+    assert cursor.fetchall() == [(None,)]
+    assert [code for _, code, _ in cursor.warnings] == [1365], cursor.warnings
+    cursor.execute("SHOW WARNINGS")
+    assert [code for _, code, _ in cursor.fetchall()] == [1365] and not cursor.warnings
 
 
 def aiomysql():

@@ -266,7 +266,13 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
             statement.end("end of statement")?;
             return Ok(Statement::Command(Command::Administer(change)));
         }
-        Some((Head { grammar: Grammar::Sql, .. }, _)) | None => {}
+        Some((Head { grammar: Grammar::Sql, .. }, _)) => {}
+        // `SHOW COUNT(*)` has no head, because a head consists of keywords.
+        None => {
+            if let Some(select) = show::count::parse(tokens.all().to_vec(), context)? {
+                return Ok(boxed(select));
+            }
+        }
     }
     if tokens.is_comment() {
         return Ok(Statement::Command(Command::Nothing { why: None, session: None }));

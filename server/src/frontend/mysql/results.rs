@@ -48,7 +48,7 @@ pub(super) enum Form {
 pub(super) struct End {
     /// The session's status flags.
     pub status: StatusFlags,
-    /// The number of rows in `SHOW WARNINGS`.
+    /// The number of warnings that the statement raised. Unless it is zero, drivers may run `SHOW WARNINGS`.
     pub warnings: usize,
 }
 

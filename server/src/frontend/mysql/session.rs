@@ -439,7 +439,7 @@ impl<'a> Session<'a> {
         }
         let footer = self.rows(&mut parts, form).await?;
         self.sql.apply(&sent, &footer);
-        let end = self.status(footer.warnings.len(), more);
+        let end = self.status(parts.raised_warnings(&footer), more);
         let packet = if has_rows { end.of_rows(self.is_old()) } else { end.done() };
         self.wire.put(&packet);
         Ok(())
@@ -490,7 +490,10 @@ impl<'a> Session<'a> {
             loop {
                 let batch = match parts.next().await? {
                     Part::Rows(batch) => batch,
-                    Part::End(footer) => return Ok::<_, StatementError>((head, cursor, footer)),
+                    Part::End(footer) => {
+                        let warnings = parts.raised_warnings(&footer);
+                        return Ok::<_, StatementError>((head, cursor, footer, warnings));
+                    }
                 };
                 let mut stored = Ok(());
                 Rows::new(batch)?.encode(Form::Binary, |row| {
@@ -500,18 +503,18 @@ impl<'a> Session<'a> {
                 stored?;
             }
         };
-        let (head, cursor, footer) = tokio::select! {
+        let (head, cursor, footer, warnings) = tokio::select! {
             materialized = materialize => materialized?,
             gone = self.wire.disconnected() => return Err(ConnectionError::Io(gone).into()),
         };
         self.seen = self.seen.max(head.header.revision);
         self.sql.apply(&sent, &footer);
         if head.schema.fields().is_empty() {
-            self.done(footer.warnings.len());
+            self.done(warnings);
             return Ok(());
         }
         self.prepared.put_cursor(id, cursor)?;
-        let mut end = self.status(footer.warnings.len(), false);
+        let mut end = self.status(warnings, false);
         end.status |= StatusFlags::SERVER_STATUS_CURSOR_EXISTS;
         results::put_columns(&mut self.wire, (&head.schema, &head.origins), None);
         self.wire.put(&end.of_rows(self.is_old()));

@@ -174,6 +174,12 @@ impl Parts {
         self.0.ready.pop_front()
     }
 
+    /// How many of the footer's warnings the statement itself raised. `SHOW WARNINGS` only repeats earlier ones.
+    pub(crate) fn raised_warnings(&self, footer: &ResultFooter) -> usize {
+        let repeats = self.0.source.as_ref().is_some_and(|source| source.handle.repeats_warnings());
+        if repeats { 0 } else { footer.warnings.len() }
+    }
+
     /// Waits until the query is cancelled or times out.
     pub async fn cut_short(&self) -> Error {
         match &self.0.source {

@@ -79,6 +79,7 @@ pub struct QueryHandle {
     rows: AtomicU64,
     may_have_changed: AtomicBool,
     is_audit_committed: AtomicBool,
+    repeats_warnings: AtomicBool,
     times: Mutex<Times>,
 }
 
@@ -102,6 +103,7 @@ impl QueryHandle {
             may_read,
             has_place: AtomicBool::new(false),
             is_audit_committed: AtomicBool::new(false),
+            repeats_warnings: AtomicBool::new(false),
             statement: OnceLock::new(),
             audited: Mutex::default(),
             masked: OnceLock::new(),
@@ -145,6 +147,12 @@ impl QueryHandle {
     /// Makes the prepared statement's text and digest visible.
     pub fn set_statement(&self, prepared: &Prepared) {
         let _ = self.statement.set((prepared.text.clone(), Arc::clone(&prepared.digest)));
+        self.repeats_warnings.store(prepared.repeats_warnings(), Ordering::Release);
+    }
+
+    /// See [`Prepared::repeats_warnings`].
+    pub(crate) fn repeats_warnings(&self) -> bool {
+        self.repeats_warnings.load(Ordering::Acquire)
     }
 
     /// Sets the text of a lookup or a watched SELECT. Its values are masked like those of any query.

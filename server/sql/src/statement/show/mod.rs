@@ -2,6 +2,7 @@
 //!
 //! User input is inserted into the SELECT's AST, never into its SQL text.
 
+pub(super) mod count;
 mod kinds;
 pub(super) mod slow;
 
