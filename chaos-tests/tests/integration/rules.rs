@@ -342,3 +342,44 @@ async fn rows_with_the_same_node_and_item_cause_a_warning() -> anyhow::Result<()
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rule_fails_while_a_custom_input_is_gone_and_the_statement_that_removed_it_warns() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = without_builtin_rules(&cluster).await?;
+    publisher(&client, "a").push(counter(11)).await?;
+    let create_base = "CREATE VIEW base AS SELECT node_type, node_id, value FROM cluster_counter";
+    client.query(create_base).await?;
+    client.query("CREATE VIEW derived AS SELECT * FROM base").await?;
+    let columns = "SELECT NULL AS node_type, NULL AS node_id, 'x' AS item, COUNT(*) AS value, 0 AS reference";
+    for (name, from) in [
+        ("of_view", "derived"),
+        ("of_history", "history.counter"),
+        ("of_unpushed", "cluster_lock_waits"),
+        ("of_both", "cluster_deadlocks, cluster_counter"),
+    ] {
+        client.query(&format!("CREATE RULE {name} SEVERITY CRITICAL AS {columns} FROM {from}")).await?;
+    }
+    for (sql, warning, failing) in [
+        ("DROP VIEW base", Some("view base: of_view;"), &["of_view"][..]),
+        (create_base, None, &[][..]),
+        ("ALTER HISTORY EXCLUDE cluster_counter", Some("of cluster_counter: of_history;"), &["of_history"][..]),
+        ("ALTER HISTORY EXCLUDE NONE", None, &[][..]),
+        (
+            "DROP TABLE cluster_counter",
+            Some("cluster_counter: of_both, of_history, of_view;"),
+            &["of_both", "of_history", "of_view"][..],
+        ),
+    ] {
+        let warnings = client.query(sql).await?.warnings.concat();
+        assert!(warning.map_or(warnings.is_empty(), |warning| warnings.contains(warning)), "{sql}: {warnings}");
+        // A rule that reads history needs the previous sample too.
+        evaluate(&client).await?;
+        evaluate(&client).await?;
+        let failed = rows(&client, "SELECT name FROM inspection.rules WHERE status = 'error' ORDER BY name").await?;
+        assert_eq!(failed, failing, "{sql}");
+    }
+    assert_eq!(status(&client, "of_unpushed").await?, "no data|no node has pushed cluster_lock_waits");
+    let alarm = async || rows(&client, "SELECT 1 FROM alarms WHERE alarm = 'rule_failing'").await.ok()?.pop();
+    until("the alarm is raised", alarm).await.map(drop)
+}

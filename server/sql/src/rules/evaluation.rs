@@ -72,7 +72,7 @@ impl Engine {
                     || table == nodes::TABLE.name
                     || view.state.tables.keys().any(|t| t.as_str() == table)
             };
-            let missing: Vec<_> = inputs.missing(&view.state).collect();
+            let missing = inputs.missing(&view);
             let mut warnings =
                 super::warnings::of(&definition.hint, &statement::tree(&Tokens::parse(&definition.select)?)?.0);
             // Run the query to check its columns. Do so even if an unexpected table is missing, so that planning
@@ -88,7 +88,7 @@ impl Engine {
             {
                 warnings.push("this rule needs history samples, which are off; run ALTER HISTORY ON".to_owned());
             }
-            if let Some(table) = &inputs.local {
+            if let Some(table) = inputs.local.first() {
                 warnings
                     .push(format!("{table} has only one replica's own rows; to check all nodes, read cluster_{table}"));
             }
@@ -119,7 +119,11 @@ impl Engine {
                 Err(error) => return failed(rule, &error.to_string()),
             };
             let reads = inputs.reads.iter().cloned().collect();
-            if let Some(missing) = inputs.missing(&view.state).next() {
+            let missing = inputs.missing(&view);
+            if let Some(gone) = missing.iter().find(|missing| missing.is_gone && !rule.is_builtin) {
+                return RuleResult { reads, ..failed(rule, &gone.why) };
+            }
+            if let Some(missing) = missing.first() {
                 return RuleResult { status: RuleStatus::NoData.into(), reads, ..failed(rule, &missing.why) };
             }
             if sampled_at_us.is_none() && inputs.reads_history() {

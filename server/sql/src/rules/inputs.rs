@@ -14,6 +14,7 @@ use crate::Error;
 use crate::plan::{first_analysis, named_tables};
 use crate::statement::Select;
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema};
+use crate::tables::information_schema::pushed::is_documented;
 use crate::tables::inspection;
 use crate::tables::read_context::{ReadContext, Reads};
 use crate::tables::unum::nodes;
@@ -27,8 +28,8 @@ pub(crate) struct Inputs {
     pub(crate) reads: BTreeSet<String>,
     /// The pushed tables whose current rows the rule reads.
     current: BTreeSet<String>,
-    /// A table that the rule names without the `cluster_` prefix.
-    pub(super) local: Option<String>,
+    /// The tables that the rule names without the `cluster_` prefix. A dropped view is among them.
+    pub(super) local: BTreeSet<String>,
     /// The pushed tables whose history the rule reads.
     sampled: BTreeSet<String>,
     /// The pushed tables that the rule reads indirectly, through system tables. These pushed tables need not exist.
@@ -37,11 +38,13 @@ pub(crate) struct Inputs {
     has_analysis: bool,
 }
 
-/// A table that a rule cannot read yet.
+/// A table or view that a rule cannot read.
 #[derive(Debug)]
 pub(super) struct Missing<'a> {
     pub(super) table: &'a str,
     pub(super) why: String,
+    /// Whether it was taken away. Otherwise it awaits a first push or further samples.
+    pub(super) is_gone: bool,
 }
 
 impl Inputs {
@@ -75,7 +78,7 @@ impl Inputs {
                 let pushed = cluster_table(&name).unwrap_or(&name).to_owned();
                 inputs.reads.insert(pushed.clone());
                 if schema == DEFAULT_SCHEMA && pushed == name {
-                    inputs.local = Some(name);
+                    inputs.local.insert(name);
                 }
                 if schema == HISTORY { &mut inputs.sampled } else { &mut inputs.current }.insert(pushed);
             }
@@ -88,18 +91,43 @@ impl Inputs {
     }
 
     /// The tables that do not exist, or whose history is too short to compare two samples.
-    pub(super) fn missing<'a>(&'a self, state: &'a State) -> impl Iterator<Item = Missing<'a>> {
+    pub(super) fn missing(&self, view: &ReadContext) -> Vec<Missing<'_>> {
+        let state = &view.state;
         let (history, latest) = (state.history(), state.history().latest_id());
         let exists = |name: &str| name.parse::<TableName>().is_ok_and(|name| state.tables.contains_key(&name));
-        let has_history = move |name: &str| match name.parse::<TableName>() {
+        let has_history = |name: &str| match name.parse::<TableName>() {
             Ok(name) => history.schema_at(&name, latest.saturating_sub(1)).is_some(),
             Err(_) => name == nodes::TABLE.name && latest > 1,
         };
-        let current = self.current.iter().filter(move |table| !exists(table));
-        let current =
-            current.map(|table| Missing { table, why: format!("no node has pushed {CLUSTER_PREFIX}{table}") });
-        let sampled = self.sampled.iter().filter(move |table| !has_history(table));
-        current.chain(sampled.map(|table| Missing { table, why: format!("history.{table} needs two samples") }))
+        let is_built_in = |name: &str| name == nodes::TABLE.name || is_documented(name) || view.live.is_built_in(name);
+        // A custom table or a view had to exist when the rule was created.
+        let dropped = |name: &str| {
+            (!exists(name) && !is_built_in(name)).then(|| match self.local.contains(name) {
+                true => format!("view or table {name} no longer exists; create it again, or change the rule"),
+                false => {
+                    format!("{CLUSTER_PREFIX}{name} was dropped or has expired; push it again, or change the rule")
+                }
+            })
+        };
+        let excluded = |name: &str| {
+            history.policy().excluded_tables.iter().any(|excluded| excluded == name).then(|| {
+                format!("{CLUSTER_PREFIX}{name} is excluded from history; change ALTER HISTORY EXCLUDE or the rule")
+            })
+        };
+        let mut missing = Vec::new();
+        for table in self.current.iter().filter(|table| !exists(table)) {
+            let gone = dropped(table);
+            let is_gone = gone.is_some();
+            let why = gone.unwrap_or_else(|| format!("no node has pushed {CLUSTER_PREFIX}{table}"));
+            missing.push(Missing { table, why, is_gone });
+        }
+        for table in self.sampled.iter().filter(|table| !has_history(table)) {
+            let gone = dropped(table).or_else(|| excluded(table));
+            let is_gone = gone.is_some();
+            let why = gone.unwrap_or_else(|| format!("history.{table} needs two samples"));
+            missing.push(Missing { table, why, is_gone });
+        }
+        missing
     }
 
     /// Whether the source data of a result row is out of date. A row about a node type or the cluster is stale only if

@@ -2,12 +2,14 @@
 //!
 //! - `builtin.sql`: the rules that a new cluster has.
 //! - `inputs`: the tables that a rule reads, and whether they exist and are current.
+//! - `dependents`: the rules that read a table or view.
 //! - `evaluation`: validating a new rule, and running a rule on a sample.
 //! - `collected`: converting a rule's result to rows, within limits.
 //! - `last_results`: skipping a rule whose inputs are unchanged.
 //! - `warnings`: probable mistakes in a new rule.
 
 mod collected;
+mod dependents;
 mod evaluation;
 mod inputs;
 mod last_results;
@@ -16,6 +18,8 @@ mod warnings;
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::RuleDefinition;
 
+#[doc(hidden)]
+pub use self::dependents::RemovedInput;
 pub use self::evaluation::{MEMORY_BYTES_MAX, failed, owner};
 pub(crate) use self::inputs::Inputs;
 pub(crate) use self::last_results::LastResults;

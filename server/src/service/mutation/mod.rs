@@ -15,6 +15,7 @@
 pub mod catalog;
 pub mod config;
 mod config_outcome;
+mod dependent_rules;
 mod event;
 mod grant_warnings;
 pub mod history;

@@ -92,6 +92,7 @@ impl<T: StatementTask> Mutation<'_, T> {
         if revokes && self.author.asker.who == Principal::Anybody {
             warnings.push(not_enforced("revocation"));
         }
+        warnings.extend(self.rules_without_table(change)?);
         warnings.extend(unaffected::warning(change, &changed));
         warnings.extend(history::warning_after(change, &changed));
         if let CatalogChange::Account(account) = change {
@@ -108,7 +109,9 @@ impl<T: StatementTask> Mutation<'_, T> {
 
     pub(in crate::service) async fn change_views(&self, change: &ViewChange) -> Result<Reply, Error> {
         let check = |view| self.engine.check_view_change(change, Arc::new(view), &self.handle().memory);
-        self.change_checked(views::FEATURE, views::permit, check).await
+        let mut reply = self.change_checked(views::FEATURE, views::permit, check).await?;
+        reply.warnings.extend(self.rules_without_views(change)?);
+        Ok(reply)
     }
 
     pub(in crate::service) async fn change_rules(&self, change: rule_change::Kind) -> Result<Reply, Error> {
@@ -143,7 +146,8 @@ impl<T: StatementTask> Mutation<'_, T> {
 
     pub(in crate::service) async fn change_history(&self, statement: &HistoryStatement) -> Result<Reply, Error> {
         self.handle().set_stage("changing the history");
-        let done = history::execute(&self.author, self.history, statement).await?;
+        let mut done = history::execute(&self.author, self.history, statement).await?;
+        done.warnings.extend(self.rules_without_history(&statement.action)?);
         let Some(sample) = done.sample else { return Ok(Reply::done(&done.state, done.warnings)) };
         let read = Read::from(sample_read(sample)?);
         Ok(Reply { revision: done.state.revision, warnings: Vec::new(), rows: Some((done.state, read)) })
