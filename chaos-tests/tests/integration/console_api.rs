@@ -401,3 +401,25 @@ async fn concurrent_reports_are_limited_and_stop_when_their_client_disconnects()
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn console_works_behind_a_proxy_that_forwards_its_own_login() -> Result<()> {
+    let ((secured, _), open) = tokio::try_join!(cluster_with_reader(1), Cluster::start(1))?;
+    // The first is `proxy:secret`.
+    for header in ["Basic cHJveHk6c2VjcmV0", "Bearer of-the-proxy", "Negotiate YII="] {
+        let console = console_client(&secured.member(1).http_addr).with("Authorization", header);
+        assert_eq!(console.status(WHO)?, 401, "{header}");
+        let ann = log_in(&console)?;
+        assert_eq!(ann.send("POST /v1/query", WHO)?.json()?["rows"], json!([{"who": "ann"}]), "{header}");
+        assert_eq!(ann.send("GET /v1/session", "")?.json()?["user"], "ann", "{header}");
+        let program = ann.with("Unum-Console", "").with("Sec-Fetch-Site", "").with("Origin", "");
+        assert_eq!(program.status(WHO)?, 401, "{header}");
+        ann.send("DELETE /v1/session", "")?;
+        assert_eq!(ann.status(WHO)?, 401, "{header}");
+
+        let address = &open.member(1).http_addr;
+        assert_eq!(console_client(address).with("Authorization", header).status(WHO)?, 200, "{header}");
+        assert_eq!(Http::new(address).with("Authorization", header).status(WHO)?, 401, "{header}");
+    }
+    Ok(())
+}

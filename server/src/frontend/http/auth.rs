@@ -157,7 +157,9 @@ impl QueryApi {
         })
     }
 
-    /// Uses the `Authorization` header, the session cookie or the client certificate, in this order.
+    /// Uses a valid session cookie, the `Authorization` header or the client certificate, in this order.
+    ///
+    /// The console sends no `Authorization` header itself. In its requests, that may be the login of a proxy.
     async fn identify(
         &self,
         caller: &Caller,
@@ -169,43 +171,43 @@ impl QueryApi {
             return match claim {
                 Ok(Claim::Nothing) => Ok((Principal::Anybody, String::new())),
                 Ok(Claim::Password(user, password)) if password.is_empty() => Ok((Principal::Anybody, user)),
+                _ if initiator == Initiator::Console => Ok((Principal::Anybody, String::new())),
                 // Reject credentials, or the client would assume that they had been verified.
                 _ => Err(Problem::authentication_failed(
                     "authentication is disabled on this cluster; omit the password or token",
                 )),
             };
         }
-        let principal = match claim.map_err(|error| Problem::authentication_failed(error.to_string()))? {
-            Claim::Password(user, password) => self.log_ins.log_in_again(&user, password, &caller.host()).await?,
-            Claim::Token(token) => self.log_ins.verify_token(&token).map_err(Problem::authentication_failed)?,
-            Claim::Nothing => self.ambient_principal(caller, initiator, headers)?,
+        // Browsers attach cookies by themselves, so these count only in the console's own requests.
+        let session = (initiator == Initiator::Console).then(|| self.session(caller, headers)).flatten();
+        let principal = match session.transpose() {
+            Ok(Some(session)) => session.principal(),
+            invalid => match claim.map_err(|error| Problem::authentication_failed(error.to_string()))? {
+                Claim::Password(user, password) => self.log_ins.log_in_again(&user, password, &caller.host()).await?,
+                Claim::Token(token) => self.log_ins.verify_token(&token).map_err(Problem::authentication_failed)?,
+                Claim::Nothing => certificate_user(caller, initiator, invalid.err())?,
+            },
         };
         let name = principal.user().map_or_else(String::new, ToString::to_string);
         Ok((principal, name))
     }
+}
 
-    /// Browsers attach cookies and certificates by themselves, so these count only in the console's own requests.
-    fn ambient_principal(
-        &self,
-        caller: &Caller,
-        initiator: Initiator,
-        headers: &HeaderMap,
-    ) -> Result<Principal, Problem> {
-        let session = (initiator == Initiator::Console).then(|| self.session(caller, headers)).flatten();
-        let certificate = caller.certificate.as_ref().filter(|_| initiator != Initiator::Navigation);
-        match (session, certificate) {
-            (Some(Ok(session)), _) => Ok(session.principal()),
-            (_, Some(user @ Principal::Known(Who::User(_)))) => Ok(user.clone()),
-            (Some(Err(why)), _) => Err(Problem::authentication_failed(why)),
-            (None, Some(other)) => {
-                Err(Problem::forbidden(format!("{other} may not run queries; authenticate as a user")))
-            }
-            (None, None) if initiator == Initiator::Program => {
-                Err(Problem::authentication_failed("authentication required"))
-            }
-            (None, None) => {
-                Err(Problem::authentication_failed("authentication required: log in with a user and password"))
-            }
+/// The user in the client's certificate, which does not count for a typed URL. `session_error` is the reason why the
+/// request's cookie was rejected.
+fn certificate_user(
+    caller: &Caller,
+    initiator: Initiator,
+    session_error: Option<String>,
+) -> Result<Principal, Problem> {
+    let certificate = caller.certificate.as_ref().filter(|_| initiator != Initiator::Navigation);
+    match (session_error, certificate) {
+        (_, Some(user @ Principal::Known(Who::User(_)))) => Ok(user.clone()),
+        (Some(why), _) => Err(Problem::authentication_failed(why)),
+        (None, Some(other)) => Err(Problem::forbidden(format!("{other} may not run queries; authenticate as a user"))),
+        (None, None) if initiator == Initiator::Program => {
+            Err(Problem::authentication_failed("authentication required"))
         }
+        (None, None) => Err(Problem::authentication_failed("authentication required: log in with a user and password")),
     }
 }
