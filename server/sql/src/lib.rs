@@ -70,6 +70,8 @@ pub use syntax::modes::{has_no_escapes, plain};
 pub use syntax::names::{self, current_schema};
 pub use syntax::script::{Bound, parameters, statements, with_literals};
 pub use tables::information_schema::pushed::instance;
+#[doc(hidden)]
+pub use tables::information_schema::pushed_audit_log::writes_audit_entries;
 pub use tables::lookup::SmallRows;
 pub use tables::read_context::{AlarmRow, Coverage, Live, ReadContext, ReplicaRow};
 pub use tables::reader::Reader;

@@ -6,6 +6,7 @@ use unum_catalog::Table;
 use unum_catalog::rbac::Rights;
 use unum_proto::stored::TableReference;
 
+use super::information_schema::pushed_audit_log::writes_audit_entries;
 use super::past::Past;
 use crate::analysis::RuleContext;
 
@@ -17,6 +18,8 @@ pub struct Reader {
     pub(super) is_authenticated: bool,
     /// The cached settings of the nodes that the user may configure, if that privilege is scoped.
     configured: OnceLock<Table>,
+    /// The cached audit entries, if programs have also pushed rows under that name.
+    audit_entries: OnceLock<Table>,
     /// The tables of the stored view that is being planned, each with the columns that it had when the view was
     /// created.
     pub(super) frozen: Vec<TableReference>,
@@ -35,6 +38,7 @@ impl Reader {
             rights,
             is_authenticated: false,
             configured: OnceLock::new(),
+            audit_entries: OnceLock::new(),
             frozen: Vec::new(),
             past: Past::default(),
             now_us: None,
@@ -60,5 +64,13 @@ impl Reader {
     /// Filters `settings` to the nodes that the user may configure.
     pub(super) fn configured(&self, settings: &Table) -> &Table {
         self.configured.get_or_init(|| settings.of_nodes(|node| self.rights.configures(node)))
+    }
+
+    /// Filters the stored `audit_log` to the rows of replicas.
+    pub(super) fn audit_entries<'a>(&'a self, stored: &'a Table) -> &'a Table {
+        match stored.snapshots.keys().all(writes_audit_entries) {
+            true => stored,
+            false => self.audit_entries.get_or_init(|| stored.of_nodes(writes_audit_entries)),
+        }
     }
 }

@@ -3,7 +3,7 @@
 //! Planning, scans, table listings and suggestions all resolve tables through [`ReadContext::source`] and [`ReadContext::table`].
 //! Objects that the user may not see are hidden from all of them, so system tables need no checks of their own.
 
-use unum_catalog::rbac::{Denied, Privilege, Rights, TableVisibility};
+use unum_catalog::rbac::{AUDIT_TABLE, Denied, Privilege, Rights, TableVisibility};
 use unum_catalog::{Table, columnar};
 use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, NodeKey, TableName};
 
@@ -39,9 +39,15 @@ impl ReadContext {
         self.reader.rights()
     }
 
+    /// A pushed table, regardless of privileges. The audit log has only the rows of replicas.
+    fn pushed(&self, name: &TableName) -> Option<&Table> {
+        let table: &Table = self.state.tables.get(name)?.as_ref();
+        Some(if name.as_str() == AUDIT_TABLE { self.reader.audit_entries(table) } else { table })
+    }
+
     /// Returns a pushed table, filtered to the rows that the reader may see. Column-level grants do not suffice.
     pub(crate) fn table(&self, name: &TableName) -> Option<&Table> {
-        let table = self.state.tables.get(name)?;
+        let table = self.pushed(name)?;
         match self.rights().seen(name.as_str()) {
             TableVisibility::All => Some(table),
             // Only the configuration table has per-node access control.
@@ -53,7 +59,7 @@ impl ReadContext {
     /// Like `table`, but also accepts column-level grants. The caller must restrict access to [`ReadContext::positions`].
     pub(super) fn table_or_columns(&self, name: &TableName) -> Option<&Table> {
         match self.rights().seen(name.as_str()) {
-            TableVisibility::Columns => self.state.tables.get(name).map(AsRef::as_ref),
+            TableVisibility::Columns => self.pushed(name),
             _ => self.table(name),
         }
     }

@@ -14,9 +14,10 @@ use parking_lot::Mutex;
 use unum_catalog::Proposal;
 /// The name of the audit table.
 pub use unum_catalog::rbac::AUDIT_TABLE as TABLE;
+use unum_catalog::rbac::Denied;
 use unum_common::clock;
 use unum_common::rate_limit::RateLimiter;
-use unum_proto::model::{FeatureLevel, Invalid, Kept, Row, TableSnapshot};
+use unum_proto::model::{FeatureLevel, Invalid, Kept, Principal, Push, Row, TableSnapshot, Who};
 use unum_proto::stored::AuditEntry;
 use unum_proto::typed_rows;
 use unum_raft::{Group, ProposeError};
@@ -82,6 +83,18 @@ pub(crate) async fn commit_entry(group: &Group, entry: AuditEntry) -> Result<(),
         }
     });
     committed.await.unwrap_or_else(|_| Err(ProposeError::Unavailable("no quorum".into())))
+}
+
+/// Rejects a push whose rows would pass for audit entries. `PUSH AS ALL` also covers the names of replicas.
+pub(crate) fn check_push(who: &Principal, push: &Push) -> Result<(), Denied> {
+    let node = &push.node.key;
+    let is_forged = !matches!(who, Principal::Anybody | Principal::Known(Who::Replica(_)))
+        && push.tables.iter().any(|table| table.schema.name.as_str() == TABLE)
+        && unum_sql::writes_audit_entries(node);
+    match is_forged {
+        true => Err(Denied(format!("only a replica may push {TABLE} as node {node}; use another node or table name"))),
+        false => Ok(()),
+    }
 }
 
 /// An audited action.

@@ -55,6 +55,7 @@ use self::outcome::{exhausted, not_written, unknown};
 use self::overload::ShedPushes;
 use self::queue::{BATCH_PUSHES, Queue, QueueSender, Ticket, Waiting};
 use self::unchanged::{DeferralWindow, UnchangedPushes};
+use crate::service::audit;
 use crate::service::auth::principal::speaks_for;
 use crate::service::builtin_tables::conformed;
 use crate::service::ingest::quota::{Limits, Quotas};
@@ -142,6 +143,7 @@ impl IngestService {
         let outcome = match push {
             Ok(push) => {
                 speaks_for(&self.group, who, &push.push.node.key).await?;
+                audit::check_push(who, &push.push).map_err(ProposeError::Denied)?;
                 // Boxed to keep the future of every push small.
                 if identity::is_due(who, &push.push)
                     && let Err(retry) = Box::pin(identity::record(&self.group, who, &push.push)).await

@@ -31,6 +31,7 @@ pub mod keywords;
 pub mod privileges;
 pub mod processlist;
 pub(crate) mod pushed;
+pub(crate) mod pushed_audit_log;
 pub mod schemata;
 pub mod session_status;
 pub mod session_variables;
@@ -65,6 +66,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::small(&grants::TABLE),
     Entry::small(&privileges::TABLE),
     Entry::small(&enabled_roles::TABLE),
+    Entry::streamed(&pushed_audit_log::TABLE, pushed_audit_log::rows),
     Entry::streamed(&history::SAMPLES, history::sample_rows),
     Entry::small(&history::GAPS),
     Entry::small(&history::BASELINES),

@@ -92,7 +92,7 @@ pub(crate) fn mapped_rows<'a>(
 }
 
 /// Converts a pushed value to the type of TiDB's column, or to NULL if that is not possible.
-fn convert(value: Option<&Value>, to: DataType) -> Value {
+pub(super) fn convert(value: Option<&Value>, to: DataType) -> Value {
     let Some(value) = value else { return Value::Null };
     match (value, to) {
         (Value::Null, _) => Value::Null,

@@ -23,6 +23,7 @@ pub use self::live::{AlarmRow, Live, ReplicaRow};
 pub(crate) use self::system_table::RowIter;
 pub use self::system_table::{Columns, Reads, SystemTable};
 pub(crate) use self::view_columns::stored_type;
+use super::information_schema::pushed_audit_log;
 use super::reader::Reader;
 use crate::Limits;
 use crate::history::HistoryTable;
@@ -297,6 +298,7 @@ impl ReadContext {
                 Some(Source::System(table)) => match table.reads {
                     Reads::Nothing => {}
                     Reads::Nodes => nodes.extend(self.state.nodes.keys()),
+                    Reads::Pushed(AUDIT_TABLE) => nodes.extend(pushed_audit_log::nodes(self)),
                     Reads::Pushed(name) => {
                         let pushed = name.parse::<TableName>().ok().and_then(|name| self.table(&name));
                         nodes.extend(pushed.iter().flat_map(|table| table.snapshots.keys()));
