@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 use unum_chaos_tests::checker::{self, Verdict};
-use unum_chaos_tests::harness::cluster::{Cluster, binary};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, until};
 use unum_chaos_tests::harness::host::skip_unless;
 use unum_chaos_tests::harness::third_party;
 use unum_chaos_tests::op_log;
@@ -60,5 +60,29 @@ async fn python_package_is_linearizable_when_the_leader_is_killed() -> anyhow::R
     let history = op_log::load(Path::new(&file))?;
     assert!(history.len() > 100, "only {} operations", history.len());
     assert_eq!(checker::check(&history), Verdict::Valid);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn python_package_rejects_a_different_cluster_at_the_same_address() -> anyhow::Result<()> {
+    if skip_unless(&["python3", "--version"]) {
+        return Ok(());
+    }
+    let mut cluster = Cluster::start(1).await?;
+    let dir = cluster.dir().to_path_buf();
+    let path = format!("PYTHONPATH={ROOT}/client/python/src");
+    let script = format!("{ROOT}/client/python/tests/replaced.py");
+    let (endpoint, shared) = (cluster.member(1).http_addr.clone(), dir.display().to_string());
+    let args = [path, "python3".to_owned(), "-B".to_owned(), script, endpoint, shared];
+    let mut python = Process::spawn(Path::new("env"), &args, &dir.join("python.log"))?;
+    until("the client has used the cluster", async || dir.join("pinned").exists().then_some(())).await?;
+
+    cluster.kill(1)?;
+    std::fs::remove_dir_all(&cluster.member(1).data_dir)?;
+    cluster.spawn(1)?;
+    cluster.wait_until_answers(1).await?;
+    std::fs::write(dir.join("replaced"), "")?;
+    let (code, log) = until("the script ends", async || python.ended().ok().flatten()).await?;
+    assert_eq!(code, Some(0), "{log}");
     Ok(())
 }

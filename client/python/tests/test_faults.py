@@ -134,3 +134,17 @@ def test_proxy_limit_is_named(proxy, status, setting):
     proxy.faults.append(lambda _: b"HTTP/1.1 %d Error\r\n\r\n" % status)
     with pytest.raises(errors.Error, match=setting):
         Client(proxy.endpoint, retry_for=0).query("SELECT 1")
+
+
+def test_replica_of_another_cluster_is_skipped(proxy):
+    client = Client([proxy.endpoint] * 2)
+    client.query("SELECT 1")
+    other = b"HTTP/1.1 421 Misdirected Request\r\nUnum-Cluster: 1\r\n\r\n"
+    proxy.faults.append(lambda _: other)
+    assert client.query("SELECT 1 AS n").rows == [{"n": 1}]
+    proxy.faults += [lambda _: other] * 2
+    with pytest.raises(errors.OtherClusterError):
+        client.query("SELECT 1")
+    proxy.faults += [lambda _: b"", lambda _: other, lambda _: other]
+    with pytest.raises(errors.OutcomeUnknownError):
+        client.query("DROP ROLE IF EXISTS absent")

@@ -13,6 +13,7 @@ from .errors import (
     InterfaceError,
     NotSupportedError,
     OperationalError,
+    OtherClusterError,
     OutcomeUnknownError,
     ProgrammingError,
 )
@@ -28,6 +29,7 @@ __all__ = [
     "InterfaceError",
     "NotSupportedError",
     "OperationalError",
+    "OtherClusterError",
     "OutcomeUnknownError",
     "ProgrammingError",
     "Result",

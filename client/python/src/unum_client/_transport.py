@@ -27,6 +27,7 @@ REASON_BYTES_MAX = 500
 # Out of memory, and timeout. The statement may be at fault, so each replica gets one attempt.
 COSTLY_CODES = (1041, 3024)
 UNSUPPORTED_STATEMENT = 1290
+CLUSTER_HEADER = "Unum-Cluster"
 # Follows the low byte of the packet length: its high bytes, sequence number 0 and protocol version 10.
 MYSQL_GREETING = "\0\0\0\n"
 
@@ -136,7 +137,7 @@ def _rejection(error: Exception) -> str | None:
 
 
 class Transport:
-    """The replicas of one cluster, and the highest revision that any of them has returned."""
+    """The replicas of one cluster, its ID, and the highest revision that any of them has returned."""
 
     def __init__(
         self,
@@ -158,6 +159,7 @@ class Transport:
         self.addresses = [_address(endpoint.strip(), certs is not None) for endpoint in endpoints]
         self.preferred = 0
         self.revision = 0
+        self._cluster: str | None = None
         self._lock = threading.Lock()
         self._tls = certs if isinstance(certs, ssl.SSLContext | None) else _tls_context(Path(certs), user is None)
         credentials = base64.b64encode(f"{user}:{password}".encode()).decode()
@@ -176,6 +178,7 @@ class Transport:
     ) -> Iterator[HTTPResponse]:
         """Makes one attempt and yields its successful response."""
         host, port = self.addresses[replica]
+        pinned = {} if self._cluster is None else {CLUSTER_HEADER: self._cluster}
         connection = HTTPSConnection(host, port, context=self._tls) if self._tls else HTTPConnection(host, port)
         connection.timeout = min(timeout, CONNECT_TIMEOUT_S)
         with closing(connection):
@@ -188,8 +191,9 @@ class Transport:
                 connection.sock.settimeout(timeout + GRACE_S)
                 # A replica stops reading a large request that it has rejected. Its response gives the reason.
                 with suppress(ConnectionError, ssl.SSLEOFError):
-                    connection.request("POST", path, body, {**self._headers, **headers})
+                    connection.request("POST", path, body, {**self._headers, **pinned, **headers})
                 with connection.getresponse() as response:
+                    self._check_cluster(response, f"{host}:{port}")
                     self._check(response)
                     yield response
             except (OSError, HTTPException, ValueError) as error:
@@ -197,6 +201,20 @@ class Transport:
                     raise NotConnectedError(f"cannot connect to {host}:{port}: {why}") from None
                 remedy = f"check that the replica runs and that this is its HTTP port ({DEFAULT_PORT} by default)"
                 raise NoResponseError(f"no complete response from {host}:{port}: {error!r:.200}; {remedy}") from error
+
+    def _check_cluster(self, response: HTTPResponse, address: str) -> None:
+        """Pins the first cluster that serves a request, because its revisions are meaningless in any other."""
+        # A proxy's own responses, and those of replicas before 0.4.0, have no ID.
+        cluster = response.headers.get(CLUSTER_HEADER)
+        with self._lock:
+            if self._cluster is None and (response.status == 200 or "Unum-Revision" in response.headers):
+                self._cluster = cluster
+            known = self._cluster
+        if cluster is not None and known is not None and cluster != known:
+            raise errors.OtherClusterError(
+                f"{address} belongs to cluster {cluster}, but this client is pinned to cluster {known}; "
+                "check the endpoints, or after a restore, create a new client"
+            )
 
     def _check(self, response: HTTPResponse) -> None:
         self.observe(int(response.headers.get("Unum-Revision", 0)))
@@ -228,6 +246,8 @@ class Attempts:
         self._deadline = time.monotonic() + retry_for
         self._backoff_s = BACKOFF_MIN_S
         self._count = self._not_connected = self._costly = 0
+        # The errors since the last attempt that may have reached the pinned cluster.
+        self._missed: list[errors.Error] = []
 
     def failed(self, error: errors.Error) -> None:
         """Prepares the next attempt, or raises the call's error."""
@@ -239,10 +259,16 @@ class Attempts:
         self._costly += error.code in COSTLY_CODES
         # After 412, a push retries with a newer revision, which is safe only if no attempt can have been applied.
         should_retry = error.status == 412 and not self.may_have_written
-        if is_ambiguous or isinstance(error, NotConnectedError) or error.status in (408, 429, 503):
+        has_missed = isinstance(error, NotConnectedError | errors.OtherClusterError)
+        self._missed = [*self._missed, error][-replicas:] if has_missed else []
+        if is_ambiguous or has_missed or error.status in (408, 429, 503):
             self.replica = self._transport.preferred = (self.replica + 1) % replicas
             is_unreachable = self._not_connected == self._count == replicas
             should_retry = not is_unreachable and self._costly < replicas and time.monotonic() < self._deadline
+            # Retrying cannot help when only replicas of another cluster respond.
+            others = [missed for missed in self._missed if isinstance(missed, errors.OtherClusterError)]
+            if others and len(self._missed) == replicas:
+                error, should_retry = others[-1], False
         elif self._count > 1:
             should_retry &= time.monotonic() < self._deadline
         if not should_retry:

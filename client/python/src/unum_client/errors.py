@@ -33,6 +33,10 @@ class OutcomeUnknownError(OperationalError):
     """A push or change may have been applied, or may still be. Check before repeating it."""
 
 
+class OtherClusterError(OperationalError):
+    """The replicas belong to another cluster than before, as after a restore. Create a new client to use it."""
+
+
 class IntegrityError(DatabaseError):
     """Required by PEP 249, and never raised."""
 

@@ -6,6 +6,7 @@
 mod api;
 mod assets;
 mod auth;
+mod cluster;
 mod cookie;
 mod json_fields;
 mod origin;
@@ -92,7 +93,8 @@ pub(crate) async fn serve_with_uploads(
         .merge(session::routes(queries.clone()))
         .merge(uploads.map(|uploads| push::routes(queries.clone(), uploads)).unwrap_or_default())
         .merge(watch::routes(queries.clone(), stop.clone()))
-        .layer(middleware::from_fn(session::without_password_dialog));
+        .layer(middleware::from_fn(session::without_password_dialog))
+        .layer(middleware::from_fn_with_state(queries.clone(), cluster::check));
     let routes = probes::routes(probes).merge(api).merge(assets::routes(queries)).merge(liveness());
     serve_routes(listener, Server { routes, trusted, revocations }, stop).await;
 }
