@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, until};
+use unum_chaos_tests::harness::http::Http;
 use unum_chaos_tests::harness::query::number;
 use unum_client::{Client, Error};
 
@@ -220,5 +221,23 @@ async fn query_ids_are_not_reused_after_restart() -> anyhow::Result<()> {
     cluster.wait_until_answers(1).await?;
     let after = number(&cluster.client(1)?, own_id).await;
     assert!(before.zip(after).is_some_and(|(before, after)| before.abs_diff(after) > 1_000), "{before:?} {after:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_error_is_shortened_instead_of_breaking_the_connection() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    // Percent-encoding triples the size of the second name.
+    for name in ["x".repeat(20_000), "語".repeat(2_000)] {
+        let sql = format!("SELECT `{name}` FROM nodes");
+        let problem = Http::new(&cluster.member(1).http_addr).send("POST /v1/query", &sql)?.json()?;
+        let whole = problem["detail"].as_str().unwrap();
+        let result = client.query(&sql).await;
+        let Err(Error::Refused(message)) = &result else { panic!("{result:?}") };
+        let (head, tail) = message.split_once(" … ").unwrap();
+        assert!(head.contains("unknown column") && whole.starts_with(head), "{message}");
+        assert!(!tail.is_empty() && whole.ends_with(tail), "{message}");
+    }
     Ok(())
 }

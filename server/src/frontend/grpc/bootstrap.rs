@@ -14,6 +14,7 @@ use unum_proto::wire::founding_server::{Founding, FoundingServer};
 
 use super::authorization::principal;
 use super::limits::{PortRole, connections, limited};
+use super::long_errors;
 use super::replica::check_identity;
 use super::service::{ResponseStream, service};
 use super::status::{from_founding, from_invalid, is_unimplemented};
@@ -134,6 +135,7 @@ pub async fn serve_founder(
         false => response,
     };
     limited()
+        .layer(MapResponseLayer::new(long_errors::shortened))
         .layer(MapResponseLayer::new(not_yet))
         .layer(MapRequestLayer::new(Caller::attach_caller))
         .add_service(FoundingServer::new(BootstrapApi { asks, group: Bootstrapped::NotYet(founder.clone()) }))

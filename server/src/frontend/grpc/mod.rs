@@ -13,6 +13,7 @@ mod export;
 mod history;
 mod ingest;
 mod limits;
+mod long_errors;
 mod lookups;
 mod push_pipeline;
 mod query;

@@ -39,7 +39,7 @@ use super::sessions::SessionsApi;
 use super::upgrade::UpgradeApi;
 use super::uploads::Uploads;
 use super::watch::WatchApi;
-use super::{authorization, status, zero_copy};
+use super::{authorization, long_errors, status, zero_copy};
 use crate::frontend::connections::MemberAddresses;
 use crate::frontend::flight;
 use crate::frontend::listener::Listener;
@@ -117,6 +117,7 @@ pub async fn serve_peers(
     let uploads = Uploads::default();
     let served = limited()
         .max_frame_size(PEER_FRAME_BYTES_MAX)
+        .layer(MapResponseLayer::new(long_errors::shortened))
         .layer(MapResponseLayer::new(move |answer| cluster.named(status::of_malformed(answer))))
         .layer(MapRequestLayer::new(move |request| uploads.watched(Caller::attach_caller(request))))
         .add_service(replica)
@@ -181,6 +182,7 @@ pub async fn serve(
     let access = AccessServer::new(access).max_decoding_message_size(ACCESS_MESSAGE_BYTES_MAX);
     let (of_cluster, permitted) = (cluster.clone(), log_ins.clone());
     limited()
+        .layer(MapResponseLayer::new(long_errors::shortened))
         .layer(MapResponseLayer::new(move |answer| of_cluster.named(status::of_malformed(zero_copy::filled(answer)))))
         .layer(MapRequestLayer::new(move |request| uploads.watched(Caller::attach_caller(request))))
         .layer(layer_fn(move |service| Authorization::new(service, permitted.clone())))
