@@ -165,11 +165,12 @@ impl Lowering {
         let is_short =
             width.is_some_and(|width| (width.months, width.days) == (0, 0) && width.nanoseconds / 1_000 < DAY);
         let keeps_precision = function.name() == "date_trunc";
-        let types = args.iter().map(|arg| arg.get_type(schema)).collect::<Result<Vec<_>>>()?;
-        // DataFusion reads numbers, strings and its own timestamps as UTC.
-        let reads_local_time = types.iter().any(|arg| Type::from(arg).has_date())
-            && !types.iter().any(has_nanoseconds)
-            && !matches!(Zone::parse(&self.zone), Some(Zone::Fixed(0)));
+        let is_utc = matches!(Zone::parse(&self.zone), Some(Zone::Fixed(0)));
+        let reads_local_time = !is_utc && {
+            let types = args.iter().map(|arg| arg.get_type(schema)).collect::<Result<Vec<_>>>()?;
+            // DataFusion reads numbers, strings and its own timestamps as UTC.
+            types.iter().any(|arg| Type::from(arg).has_date()) && !types.iter().any(has_nanoseconds)
+        };
         let time = args.get(1).filter(|_| is_short).cloned();
         let args = args.into_iter().map(|arg| self.local(arg, schema)).collect::<Result<_>>()?;
         let result = Expr::ScalarFunction(ScalarFunction::new_udf(function, args));
