@@ -198,9 +198,8 @@ async fn mariadb_account_may_authenticate_with_ed25519() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn adding_valkey_requires_one_setup_script_and_the_created_user_survives_a_restart() -> Result<()> {
-    let Some(mut database) = Database::start_current(Kind::Redis, &["--latency-monitor-threshold", "100"]).await?
-    else {
+async fn adding_valkey_requires_only_one_setup_script() -> Result<()> {
+    let Some(database) = Database::start_current(Kind::Redis, &["--latency-monitor-threshold", "100"]).await? else {
         return Ok(());
     };
     database.query(&format!("ACL SETUSER bare on >{PASSWORD}"))?;
@@ -209,9 +208,32 @@ async fn adding_valkey_requires_one_setup_script_and_the_created_user_survives_a
     for password in ["", "hush"] {
         host.rejects(&format!("redis://hush@127.0.0.1:{}", database.port), password, "if it is the password")?;
     }
-    host.adds(&database, "redis", "default", &["cluster_config WHERE `key` = 'maxmemory'"]).await?;
-    database.kill()?;
-    database.serve(&[]).await?;
-    assert!(!host.succeeds("agent --check", "")?.contains("missing"));
+    host.adds(&database, "redis", "default", &["cluster_config WHERE `key` = 'maxmemory'"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn admin_leaves_redis_files_alone_and_prints_the_line_that_keeps_the_account() -> Result<()> {
+    for name in ["redis.conf", "users.acl"] {
+        let Some(mut database) = Database::start_current(Kind::Redis, &[]).await? else { return Ok(()) };
+        let path = database.path(name);
+        let options = if name == "users.acl" { vec!["--aclfile", path.as_str()] } else { Vec::new() };
+        let before = "user app on nopass +ping\n";
+        std::fs::write(&path, before)?;
+        database.kill()?;
+        database.serve(&options).await?;
+        database.query("ACL SETUSER temporary on nopass")?;
+
+        let host = Host::start().await?;
+        let added = host.run(&format!("database add redis://127.0.0.1:{} --admin default", database.port), "hush")?;
+        assert_eq!(std::fs::read_to_string(&path)?, before);
+        ensure!(added.code == Some(0) && added.stderr.contains("lost when the server restarts"), "{added:?}");
+        assert_eq!(added.stderr.contains(&path), name == "users.acl", "{added:?}");
+        let line = added.stderr.lines().map(str::trim).find(|line| line.starts_with("user unum ")).unwrap();
+
+        std::fs::write(&path, format!("{before}{line}\n"))?;
+        database.kill()?;
+        database.serve(&options).await?;
+        assert!(!host.succeeds("agent --check", "")?.contains("missing"));
+    }
     Ok(())
 }

@@ -60,8 +60,13 @@ pub(crate) trait Accounts: Send + Sync {
     /// Creates an account without privileges, keeping the password out of the server's logs.
     async fn create(&self, user: &str, password: &str) -> Result<(), String>;
 
-    /// Runs a statement of a script. Returns a warning if its effect is temporary.
-    async fn execute(&self, statement: &Statement) -> Result<Option<String>, String>;
+    /// Runs a statement of a script.
+    async fn execute(&self, statement: &Statement) -> Result<(), String>;
+
+    /// How to keep a changed account across a restart, if the server does not store it.
+    async fn how_to_persist(&self, _user: &str) -> Option<String> {
+        None
+    }
 }
 
 /// The program that runs the scripts of a kind of source, if it has accounts.

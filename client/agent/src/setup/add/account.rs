@@ -135,9 +135,12 @@ impl Addition<'_> {
             let place = statement.database.as_ref().map_or_else(String::new, |name| format!(" in {name}"));
             note(&format!("Running{place}: {}", statement.text))?;
             // A statement that fails stays in the script.
-            if let Ok(Some(why)) | Err(why) = within(spec.timeout, admin.execute(statement)).await {
+            if let Err(why) = within(spec.timeout, admin.execute(statement)).await {
                 note(&format!("warning: {why}"))?;
             }
+        }
+        if let Some(advice) = admin.how_to_persist(&self.target.user).await {
+            note(&format!("warning: {advice}"))?;
         }
         missing().await
     }

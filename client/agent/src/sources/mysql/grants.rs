@@ -176,9 +176,9 @@ impl Accounts for MysqlAccounts {
         finish(session, created).await
     }
 
-    async fn execute(&self, statement: &Statement) -> Result<Option<String>, String> {
+    async fn execute(&self, statement: &Statement) -> Result<(), String> {
         let mut session = self.open_primary().await?;
         let result = session.conn.query_drop(statement.text.as_str()).await;
-        finish(session, result).await.map(|()| None)
+        finish(session, result).await
     }
 }

@@ -137,10 +137,10 @@ impl Accounts for Postgres {
             return Err("the password of a new role must be ASCII; choose another, or create the role yourself".into());
         }
         let verifier = scram_verifier(password, &random_bytes::<16>()?);
-        self.execute(&format!("CREATE ROLE {} LOGIN PASSWORD '{verifier}'", quoted(user)).into()).await.map(drop)
+        self.execute(&format!("CREATE ROLE {} LOGIN PASSWORD '{verifier}'", quoted(user)).into()).await
     }
 
-    async fn execute(&self, statement: &Statement) -> Result<Option<String>, String> {
+    async fn execute(&self, statement: &Statement) -> Result<(), String> {
         let session = self.open(statement.database.as_deref()).await.map_err(|error| error.to_string())?;
         let result = match session.server.is_standby {
             true => Err("this server is a standby; add its primary with --admin, then the standby without it, \
@@ -149,7 +149,7 @@ impl Accounts for Postgres {
             false => session.execute(&statement.text).await.map_err(|error| error_text(&error)),
         };
         session.close().await;
-        result.map(|()| None)
+        result
     }
 }
 

@@ -20,12 +20,30 @@ const READ: [(&str, &str); 5] = [
 /// it rejects the invalid ID.
 const KILL: [(&str, &str); 2] = [("+client|kill", "CLIENT KILL ID none"), ("+client|unblock", "CLIENT UNBLOCK none")];
 
-const TEMPORARY: &str = "a restart discards ACL changes until you save them with ACL SAVE or CONFIG REWRITE";
+const TEMPORARY: &str = "ACL changes are lost when the server restarts, unless you copy the user's line from ACL LIST \
+    to the server's ACL file or, if it has none, its configuration file";
 
 /// Runs a command whose arguments contain no spaces.
 async fn run(connection: &mut MultiplexedConnection, line: &str) -> Result<Reply, RedisError> {
     let words: Vec<_> = line.split(' ').collect();
     cmd(words[0]).arg(&words[1..]).query_async(connection).await
+}
+
+impl Redis {
+    /// The file from which the server loads its users, and the line for `user`, which has only hashes of passwords.
+    async fn definition(&self, user: &str) -> Result<(String, String), String> {
+        let mut connection = self.open().await?;
+        let lines = cmd("ACL").arg("LIST").query_async::<Vec<String>>(&mut connection).await;
+        let lines = lines.map_err(|error| error_text(&error))?;
+        let line = lines.into_iter().find(|line| line.split(' ').nth(1) == Some(user)).ok_or("the user was deleted")?;
+        let file = match super::settings::get(&mut connection, "aclfile").await {
+            Ok(path) if path.is_empty() => "its configuration file".to_owned(),
+            Ok(path) => format!("its ACL file {path}"),
+            Err(error) if is_refusal(&error) => "its ACL file or, if it has none, its configuration file".to_owned(),
+            Err(error) => return Err(error_text(&error)),
+        };
+        Ok((file, line))
+    }
 }
 
 #[async_trait]
@@ -69,11 +87,19 @@ impl Accounts for Redis {
         cmd("ACL").arg(&arguments).exec_async(&mut self.open().await?).await.map_err(|error| error_text(&error))
     }
 
-    async fn execute(&self, statement: &Statement) -> Result<Option<String>, String> {
-        let mut connection = self.open().await?;
-        run(&mut connection, &statement.text).await.map_err(|error| error_text(&error))?;
-        let has_file = super::settings::get(&mut connection, "aclfile").await.is_ok_and(|path| !path.is_empty());
-        let saved = run(&mut connection, if has_file { "ACL SAVE" } else { "CONFIG REWRITE" }).await;
-        Ok(saved.err().map(|error| format!("{TEMPORARY}, which failed: {}", error_text(&error))))
+    async fn execute(&self, statement: &Statement) -> Result<(), String> {
+        run(&mut self.open().await?, &statement.text).await.map(drop).map_err(|error| error_text(&error))
+    }
+
+    /// `CONFIG REWRITE` and `ACL SAVE` are not used, because they replace a whole file with the server's current state.
+    /// That would also save other people's temporary changes, and discard edits that the server has not loaded.
+    async fn how_to_persist(&self, user: &str) -> Option<String> {
+        Some(match self.definition(user).await {
+            Ok((file, line)) => format!(
+                "the account {user} is lost when the server restarts, unless you add this line to {file}, in place of \
+                 any other line for this user:\n{line}"
+            ),
+            Err(why) => format!("{TEMPORARY} (cannot read that line: {why})"),
+        })
     }
 }
