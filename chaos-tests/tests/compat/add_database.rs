@@ -10,6 +10,8 @@ use unum_chaos_tests::harness::databases::{Database, Kind};
 
 const PASSWORD: &str = "hush#/@:%?&";
 
+const CLOSED_DATABASE: &str = r#""a='b"" \c""#;
+
 /// Makes PostgreSQL require a password of every role but the administrator.
 pub(crate) fn require_passwords(database: &Database) -> Result<()> {
     std::fs::write(database.path("data/pg_hba.conf"), "host all postgres all trust\nhost all all all scram-sha-256\n")?;
@@ -97,6 +99,10 @@ impl Host {
         self.succeeds("database remove script", "")?;
         self.awaits("SELECT 1 FROM publishers WHERE node_id = 'script' AND status = 'released'").await?;
 
+        if node_type == "postgres" {
+            // `--admin` does not open a closed database.
+            database.query(&format!("GRANT CONNECT ON DATABASE {CLOSED_DATABASE} TO PUBLIC"))?;
+        }
         let add = format!("database add {node_type}://{address} --id admin --admin {admin}");
         assert_eq!(self.succeeds(&add, "hush'\\\"new")?, "");
         is_complete("admin").await?;
@@ -121,7 +127,9 @@ async fn adding_postgres_requires_only_one_setup_script() -> Result<()> {
         .query("CREATE SCHEMA ext; CREATE EXTENSION pg_stat_statements SCHEMA ext; CREATE TABLE open (id serial)")?;
     database.query("CREATE DATABASE closed")?;
     database.query_in("closed", r#"CREATE SCHEMA "A b"; CREATE TABLE "A b".closed (id serial)"#)?;
-    database.query(r#"REVOKE CONNECT ON DATABASE closed FROM PUBLIC; ALTER DATABASE closed RENAME TO "a='b"" \c""#)?;
+    database.query(&format!(
+        "REVOKE CONNECT ON DATABASE closed FROM PUBLIC; ALTER DATABASE closed RENAME TO {CLOSED_DATABASE}"
+    ))?;
     database.query("ALTER SYSTEM SET log_statement = 'ddl'")?;
     require_passwords(&database)?;
     let (host, port) = (Host::start().await?, database.port);
@@ -136,6 +144,34 @@ async fn adding_postgres_requires_only_one_setup_script() -> Result<()> {
         "cluster_sequence_usage WHERE table_name = 'closed' AND remaining > 0",
     ];
     host.adds(&database, "postgres", "postgres", &proofs).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn admin_leaves_closed_databases_and_schemas_to_the_user() -> Result<()> {
+    let Some(database) = Database::start_current(Kind::Postgres, &[]).await? else { return Ok(()) };
+    database.query("CREATE DATABASE closed")?;
+    database.query_in("closed", "CREATE SEQUENCE s")?;
+    database.query(
+        "REVOKE CONNECT ON DATABASE closed FROM PUBLIC; CREATE SCHEMA ext; CREATE EXTENSION pg_stat_statements SCHEMA ext; \
+         CREATE FUNCTION ext.f() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 1'",
+    )?;
+    let host = Host::start().await?;
+    let add = format!("database add postgres://127.0.0.1:{} --admin postgres", database.port);
+    let privileges = "SELECT pg_has_role('unum', 'pg_monitor', 'USAGE'), \
+        has_database_privilege('unum', 'closed', 'CONNECT'), has_schema_privilege('unum', 'ext', 'USAGE')";
+    let script = host.succeeds(&add, "")?;
+    assert_eq!(database.query(privileges)?, "t\tf\tf");
+    assert!(script.contains("GRANT CONNECT") && script.contains("GRANT USAGE"), "{script}");
+    let report = host.succeeds("agent --check", "")?;
+    assert!(report.contains("unavailable table_sizes") && !report.contains("missing table_sizes"), "{report}");
+
+    let path = host.cluster.dir().join("script");
+    std::fs::write(&path, &script)?;
+    let ran = database.interactive_client().stdin(std::fs::File::open(path)?).output()?;
+    ensure!(ran.status.success() && ran.stderr.is_empty(), "{script}{ran:?}");
+    assert_eq!(database.query(privileges)?, "t\tt\tt");
+    assert_eq!(host.succeeds(&add, "")?, "");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

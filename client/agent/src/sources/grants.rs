@@ -13,11 +13,13 @@ pub(crate) struct Statement {
     /// The PostgreSQL database in which the statement must run. `None` if any will do.
     pub database: Option<String>,
     pub text: String,
+    /// Whether it opens more than monitoring needs, so that it is only printed, and never run by `--admin`.
+    pub needs_consent: bool,
 }
 
 impl From<String> for Statement {
     fn from(text: String) -> Self {
-        Self { database: None, text }
+        Self { database: None, text, needs_consent: false }
     }
 }
 
@@ -32,7 +34,7 @@ impl Script {
     /// The input for `psql`, `mysql` or `redis-cli`.
     pub(crate) fn lines(&self) -> Vec<String> {
         let (mut lines, mut current) = (Vec::new(), None);
-        for Statement { database, text } in &self.statements {
+        for Statement { database, text, .. } in &self.statements {
             if let Some(database) = database
                 && current.replace(database) != Some(database)
             {

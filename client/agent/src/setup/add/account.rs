@@ -131,7 +131,7 @@ impl Addition<'_> {
         let missing = async || self.explained(spec, within(SCRIPT_TIMEOUT, account.missing(allow_kill)).await).await;
         let script = missing().await?;
         let Some(admin) = admin.filter(|_| !script.statements.is_empty()) else { return Ok(script) };
-        for statement in &script.statements {
+        for statement in script.statements.iter().filter(|statement| !statement.needs_consent) {
             let place = statement.database.as_ref().map_or_else(String::new, |name| format!(" in {name}"));
             note(&format!("Running{place}: {}", statement.text))?;
             // A statement that fails stays in the script.

@@ -419,7 +419,16 @@ impl Addition<'_> {
         if let Some(client) = native_client(self.target.kind).filter(|_| !script.statements.is_empty()) {
             // A grant on a MySQL replica can stop replication. Redis does not replicate its ACL.
             let place = if self.target.kind == Kind::Redis { "" } else { " on the primary" };
+            if self.args.admin.is_some() && script.statements.iter().any(|statement| statement.needs_consent) {
+                note(
+                    "warning: --admin leaves access to closed databases and schemas to you, because the account could \
+                     then use all that PUBLIC may there, such as SECURITY DEFINER functions",
+                )?;
+            }
             note(&match &self.args.admin {
+                Some(_) if script.statements.iter().all(|statement| statement.needs_consent) => {
+                    format!("To monitor them too, run this script in {client}{place} as a superuser:")
+                }
                 Some(admin) => {
                     format!(
                         "{admin} could not grant these privileges. Run this script in {client}{place} as a superuser:"

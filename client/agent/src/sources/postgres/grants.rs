@@ -43,19 +43,30 @@ fn grant_all_sequences(user: &str) -> String {
     )
 }
 
+fn statement(database: Option<&str>, text: String) -> Statement {
+    Statement { database: database.map(str::to_owned), text, needs_consent: false }
+}
+
+/// Whether access to a schema is known to let the role call no function that runs with its owner's privileges.
+async fn is_harmless(session: &Session, schema: &str) -> bool {
+    let sql = format!(
+        "SELECT 1 FROM pg_proc WHERE pronamespace = {}::regnamespace::oid AND prosecdef \
+         AND has_function_privilege(oid, 'EXECUTE') LIMIT 1",
+        literal(schema)
+    );
+    session.rows(&sql).await.is_ok_and(|rows| rows.is_empty())
+}
+
 impl Postgres {
     async fn grant_script(&self, session: &Session, allow_kill: bool) -> Result<Script, OpenError> {
         let (server, user) = (&session.server, &session.server.user);
         let facts = session.rows(FACTS).await?.concat();
         let is = |fact| text_ref(&facts, fact) == Some("t");
         let (mut statements, mut notes) = (Vec::new(), Vec::new());
-        let mut add = |database: Option<&str>, text| {
-            statements.push(Statement { database: database.map(str::to_owned), text });
-        };
         let lacks = [("pg_monitor", !server.sees_all), ("pg_signal_backend", allow_kill && !is("may_kill"))];
         for (role, _) in lacks.into_iter().filter(|(_, is_missing)| *is_missing) {
             let option = if !is("inherits") && server.number >= 160_000 { " WITH INHERIT TRUE" } else { "" };
-            add(None, format!("GRANT {role} TO {user}{option};"));
+            statements.push(statement(None, format!("GRANT {role} TO {user}{option};")));
             // This stays out of the script, because it affects all of the account's roles.
             if !is("inherits") && option.is_empty() {
                 notes.push(format!(
@@ -66,10 +77,12 @@ impl Postgres {
         }
         if let Some(schema) = text_ref(&facts, "schema").filter(|_| is("is_available")) {
             if !is("is_installed") {
-                add(Some(&server.database), format!("CREATE EXTENSION pg_stat_statements SCHEMA {schema};"));
+                let create = format!("CREATE EXTENSION pg_stat_statements SCHEMA {schema};");
+                statements.push(statement(Some(&server.database), create));
             }
             if !is("may_use") {
-                add(Some(&server.database), format!("GRANT USAGE ON SCHEMA {schema} TO {user};"));
+                let grant = statement(Some(&server.database), format!("GRANT USAGE ON SCHEMA {schema} TO {user};"));
+                statements.push(Statement { needs_consent: !is_harmless(session, schema).await, ..grant });
             }
         }
         if !is("is_loaded") {
@@ -86,14 +99,17 @@ impl Postgres {
             } else if text_ref(&row, "may_connect") == Some("t") {
                 match self.unreadable_schemas(&name).await {
                     Ok(Some(schemas)) => {
-                        add(Some(&name), format!("GRANT SELECT ON ALL SEQUENCES IN SCHEMA {schemas} TO {user};"));
+                        let grant = format!("GRANT SELECT ON ALL SEQUENCES IN SCHEMA {schemas} TO {user};");
+                        statements.push(statement(Some(&name), grant));
                     }
                     Ok(None) => {}
                     Err(error) => notes.push(format!("database {name:?} was not checked: {error}")),
                 }
             } else {
-                add(None, format!("GRANT CONNECT ON DATABASE {} TO {user};", quoted(&name)));
-                add(Some(&name), grant_all_sequences(user));
+                // Someone revoked the default, and a connection brings all that PUBLIC may do in the database.
+                let connect = statement(None, format!("GRANT CONNECT ON DATABASE {} TO {user};", quoted(&name)));
+                let grants = [connect, statement(Some(&name), grant_all_sequences(user))];
+                statements.extend(grants.map(|grant| Statement { needs_consent: true, ..grant }));
             }
         }
         if server.is_standby && !statements.is_empty() {
