@@ -8,7 +8,6 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 use unum_host::Program;
-use unum_sdk::config::config_table;
 use unum_sdk::{Client, Error, NodeDescription, NodeKey};
 
 use super::feed::Feeder;
@@ -44,7 +43,7 @@ pub(super) async fn publish(
 ) {
     let mut running: BTreeMap<usize, Cluster> = BTreeMap::new();
     while let Some((number, cluster)) = clusters.recv().await {
-        let Some(sources::Cluster { node: key, mut tables, config }) = cluster else {
+        let Some(sources::Cluster { node: key, tables, config }) = cluster else {
             running.remove(&number);
             continue;
         };
@@ -60,7 +59,6 @@ pub(super) async fn publish(
         }
         if let Some(cluster) = running.get(&number) {
             if let Some(entries) = config {
-                tables.extend(config_table(entries.clone()));
                 cluster.shared.set_config(number, entries).await;
             }
             cluster.feeder.push(FeedUpdate { tables, ..FeedUpdate::default() }).await;

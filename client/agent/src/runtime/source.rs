@@ -118,6 +118,17 @@ impl Shared {
 }
 
 impl State {
+    /// Adds the `config` table to `tables`, or reports why it is invalid.
+    fn add_config(&mut self, entries: impl IntoIterator<Item = ConfigEntry>, tables: &mut Vec<TableSnapshot>) {
+        match config_table(entries) {
+            Ok(table) => tables.push(table),
+            Err(error) => {
+                let others = self.message.take().map(|message| message + "; ").unwrap_or_default();
+                self.message = Some(format!("{others}config: {error}"));
+            }
+        }
+    }
+
     fn row(&self, note: Option<&String>) -> Vec<Value> {
         let texts = self.message.iter().chain(note).map(String::as_str).collect::<Vec<_>>().join("; ");
         let message: String = texts.chars().take(MESSAGE_CHARS_MAX).collect();
@@ -288,7 +299,7 @@ async fn take(
     reading: Reading,
     clusters: &Clusters,
 ) -> Vec<TableSnapshot> {
-    let Reading { mut tables, config, missing, process, version, cluster } = reading;
+    let Reading { mut tables, config, missing, process, version, mut cluster } = reading;
     wanted.names().iter().for_each(|table| drop(state.missing.remove(table)));
     for missing in missing.iter().filter(|missing| wanted.has(missing.table)) {
         let add = |known: &mut String| *known = format!("{known}; {missing}");
@@ -298,6 +309,9 @@ async fn take(
     state.message = (!told.is_empty()).then(|| told.join("; "));
     (state.failures, state.next_try_us, state.last_success_us) = (0, None, Some(now_us()));
     state.version.clone_from(&version);
+    if let Some(Cluster { tables, config: Some(entries), .. }) = &mut cluster {
+        state.add_config(entries.clone(), tables);
+    }
     if source.has_clusters() {
         // Sending fails only during shutdown.
         let _ = clusters.send((source.number, cluster)).await;
@@ -310,10 +324,7 @@ async fn take(
     };
     if changed {
         let merged = shared.config().await.into_values().map(|(_, entry)| entry);
-        match config_table(merged) {
-            Ok(table) => tables.push(table),
-            Err(error) => state.message = Some(format!("config: {error}")),
-        }
+        state.add_config(merged, &mut tables);
     }
     state.tables.extend(tables.iter().map(|table| {
         let bytes = table.rows.iter().flatten().map(|value| value.bytes() as u64).sum();
