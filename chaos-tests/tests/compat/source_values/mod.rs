@@ -1,5 +1,6 @@
 //! Database sources against current servers, with only the documented grants. Expected values come from the servers.
 
+mod default_tls;
 mod kill;
 mod mysql;
 mod mysql_evidence;

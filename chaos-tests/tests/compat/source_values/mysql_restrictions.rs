@@ -24,7 +24,7 @@ const COM_QUERY: u8 = 3;
 /// The queries that a connection sent up to its `KILL` statement. Only the latest such connection is recorded.
 type Queries = Arc<Mutex<Vec<String>>>;
 
-/// Starts a proxy and returns its URL.
+/// Starts a proxy and returns its URL. The proxy must be able to read the queries.
 async fn proxy(server: &Database, rewrites: &'static [Rewrite]) -> anyhow::Result<(String, Queries)> {
     let queries = Queries::default();
     let recorded = queries.clone();
@@ -33,7 +33,7 @@ async fn proxy(server: &Database, rewrites: &'static [Rewrite]) -> anyhow::Resul
         tokio::spawn(replies.copy());
     };
     let address = proxy::start(format!("127.0.0.1:{}", server.port), handle).await?;
-    Ok((format!("mysql://unum:hush@{address}"), queries))
+    Ok((format!("mysql://unum:hush@{address}?ssl-mode=DISABLED"), queries))
 }
 
 async fn forward(requests: Pipe, rewrites: &[Rewrite], until_kill: Queries) -> std::io::Result<()> {

@@ -4,10 +4,11 @@ use async_trait::async_trait;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 
+use super::connection::connect;
 use super::flavor::Flavor;
 use super::gaps::{Parts, grant, hidden_databases};
 use super::sequences::sequences;
-use super::session::{Server, Session, connect, error_text, identifier, is_forbidden, is_refusal, literal, one, rows};
+use super::session::{Server, Session, error_text, identifier, is_forbidden, is_refusal, literal, one, rows};
 use crate::sources::context::Options;
 use crate::sources::grants::{Accounts, COMPOUND, Script, Statement};
 use crate::sources::spec::SourceSpec;

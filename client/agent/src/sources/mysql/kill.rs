@@ -9,9 +9,10 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use unum_sdk::kill::KillOutcome;
 
+use super::connection::connect;
 use super::flavor::Flavor;
 use super::provider::Provider;
-use super::session::{account, connect, error_text, installation, integer, is_forbidden, rows, uptime};
+use super::session::{account, error_text, installation, integer, is_forbidden, rows, uptime};
 use super::{Mysql, defaults};
 use crate::sources::kill::{BY_HAND, Database, Found, Handle, ended, uptime_at_least};
 use crate::sources::rows::{Named, text};

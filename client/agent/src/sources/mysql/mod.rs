@@ -10,6 +10,7 @@
 //!
 //! A missing privilege is reported with the grant that fixes it.
 
+mod connection;
 pub(super) mod deadlocks;
 mod defaults;
 pub(super) mod error_log;
@@ -44,9 +45,10 @@ use tokio::sync::Mutex;
 use unum_host::Program;
 use unum_sdk::config::{ConfigOutcome, ConfigRequest, ConfigUpdate};
 
+use self::connection::{connect, retry_tls};
 pub(super) use self::grants::MysqlAccounts;
 use self::poll::Collectors;
-use self::session::{Session, connect, is_refusal};
+use self::session::{Session, is_refusal};
 use super::config::set_by_update;
 use super::context::Context;
 use super::source::{Reading, SetOutcome, Source, TableSelection, Updated};
@@ -92,6 +94,7 @@ impl Source for Mysql {
             Some(session) => session,
             None => {
                 collectors.connection_lost();
+                retry_tls(&self.spec).await?;
                 self.open().await?
             }
         };

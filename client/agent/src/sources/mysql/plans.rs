@@ -10,9 +10,10 @@ use std::time::{Duration, Instant};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 
+use super::connection::connect;
 use super::flavor::Flavor;
 use super::gaps::{self, Parts};
-use super::session::{Server, Session, connect, error_text, identifier, is_forbidden, is_refusal, rows};
+use super::session::{Server, Session, error_text, identifier, is_forbidden, is_refusal, rows};
 use crate::sources::context::Context;
 use crate::sources::digest::Digests;
 use crate::sources::evidence::Plan;

@@ -1,20 +1,17 @@
 //! A MySQL connection and the detected properties of the server.
 
 use std::collections::BTreeMap;
-use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use futures::FutureExt;
+use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, DriverError, OptsBuilder};
 use unum_proto::model::Value;
 
+use super::defaults;
 use super::flavor::Flavor;
 use super::provider::Provider;
-use super::{defaults, url};
 use crate::sources::rows::{self as cells, Named};
-use crate::sources::spec::SourceSpec;
 use crate::sources::status::started_at_us;
 
 /// Characters of statement text to fetch. This exceeds the published length so that truncation is detected.
@@ -56,28 +53,6 @@ impl Server {
     pub(super) fn has_processlist_table(&self) -> bool {
         self.has_performance_schema && (self.number, self.patch) >= (800, 22)
     }
-}
-
-/// Logs in, without preparing the session.
-pub(super) async fn connect(spec: &SourceSpec) -> Result<Conn, String> {
-    let (opts, allows_plain) = url::parse(spec)?;
-    let mut opts = OptsBuilder::from_opts(opts);
-    if let Some(password) = spec.password().await? {
-        opts = opts.pass(Some(password));
-    }
-    let conn = match log_in(opts.clone()).await? {
-        Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer)) if allows_plain => {
-            log_in(opts.ssl_opts(None)).await?
-        }
-        conn => conn,
-    };
-    conn.map_err(|e| error_text(&e))
-}
-
-/// The outer error is a panic of the driver, which is its response to some authentication plugins.
-async fn log_in(opts: OptsBuilder) -> Result<Result<Conn, mysql_async::Error>, String> {
-    let conn = AssertUnwindSafe(Conn::new(opts)).catch_unwind().await;
-    conn.map_err(|_| "the login was aborted, probably by an unsupported authentication plugin such as parsec".into())
 }
 
 /// The global variables that describe the installation. TiDB has only placeholders for them.
@@ -232,35 +207,4 @@ pub(super) async fn rows(conn: &mut Conn, sql: &str) -> Result<Vec<Named>, mysql
         names.iter().enumerate().map(cell).collect()
     };
     Ok(rows.into_iter().map(named).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
-    use super::*;
-    use crate::sources::Kind;
-
-    #[tokio::test]
-    async fn unsupported_authentication_plugin_is_an_error() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = Some(format!("mysql://a:b@{}?ssl-mode=DISABLED", listener.local_addr().unwrap()));
-        let greeting = b"\x0a11.8.2-MariaDB\0\x01\0\0\0abcdefgh\0\x01\x82\x2d\x02\0\x08\0\x15";
-        let packets = [
-            [greeting, &[0; 10][..], b"ijklmnopqrst\0mysql_native_password\0"].concat(),
-            [b"\xfeparsec\0", &[7; 32][..]].concat(),
-            [b"P\0", &[7; 18][..]].concat(),
-        ];
-        tokio::spawn(async move {
-            let (mut stream, _) = listener.accept().await?;
-            for (sequence, packet) in [0, 2, 4].into_iter().zip(packets) {
-                stream.write_all(&[&[packet.len() as u8, 0, 0, sequence], &packet[..]].concat()).await?;
-                let length = stream.read_u32_le().await? & 0xff_ffff;
-                stream.read_exact(&mut vec![0; length as usize]).await?;
-            }
-            std::io::Result::Ok(())
-        });
-        let why = connect(&SourceSpec { url, ..SourceSpec::new(Kind::Mysql) }).await.unwrap_err();
-        assert!(why.contains("such as parsec"), "{why}");
-    }
 }

@@ -9,8 +9,8 @@ use crate::sources::tls::{files, take_parameter};
 /// differently but quotes the expected name, so this is used as that name. The issuer is verified before the name.
 const ANY_HOST: &str = "NotValidForName";
 
-/// Parses the source's URL. Returns the driver's options, and whether to fall back to plaintext if the server lacks
-/// TLS.
+/// Parses the source's URL. Returns the driver's options, and whether to fall back to plaintext if TLS is
+/// unavailable.
 pub(super) fn parse(spec: &SourceSpec) -> Result<(Opts, bool), String> {
     let mut url = spec.url()?.to_owned();
     let mode = take_parameter(&mut url, "ssl-mode").map(|mode| mode.to_uppercase());
@@ -19,6 +19,7 @@ pub(super) fn parse(spec: &SourceSpec) -> Result<(Opts, bool), String> {
         |_| "invalid url for a mysql source; use mysql://user@host:3306, with %40 for an @ in the user name",
     )?;
     let is_required = opts.ssl_opts().is_some() || spec.tls != Default::default();
+    let allows_plain = !is_required && matches!(mode.as_deref(), None | Some("PREFERRED"));
     let (ca, identity) = files(&spec.tls);
     let has_ca = ca.is_some();
     let strict = SslOpts::default()
@@ -26,18 +27,26 @@ pub(super) fn parse(spec: &SourceSpec) -> Result<(Opts, bool), String> {
         .with_root_certs(ca.into_iter().map(Into::into).collect())
         .with_client_identity(identity.map(|(cert, key)| ClientIdentity::new(cert.into(), key.into())));
     let ssl = match mode.as_deref() {
-        None => is_required.then_some(strict),
+        // The driver cannot use TLS on a Unix socket.
+        _ if allows_plain && opts.socket().is_some() => None,
+        None if is_required => Some(strict),
+        None if take_parameter(&mut url, "require_ssl").is_some() => None,
         Some("DISABLED") => None,
         Some("PREFERRED" | "REQUIRED" | "VERIFY_CA") if has_ca => {
             Some(strict.with_danger_skip_domain_validation(true).with_danger_tls_hostname_override(Some(ANY_HOST)))
         }
-        Some("PREFERRED" | "REQUIRED") => Some(strict.with_danger_accept_invalid_certs(true)),
+        None | Some("PREFERRED" | "REQUIRED") => {
+            // The driver would take the brackets of an IPv6 address for an invalid name.
+            let name = opts.ip_or_hostname().trim_matches(['[', ']']).to_owned();
+            Some(strict.with_danger_accept_invalid_certs(true).with_danger_tls_hostname_override(Some(name)))
+        }
         Some("VERIFY_CA") => return Err("ssl-mode=VERIFY_CA needs a CA certificate; set tls.ca".into()),
         Some("VERIFY_IDENTITY") => Some(strict),
         Some(_) => {
             return Err("invalid ssl-mode; use DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY".into());
         }
     };
+    let falls_back = allows_plain && ssl.is_some();
     let opts = OptsBuilder::from_opts(opts).prefer_socket(false).stmt_cache_size(0).ssl_opts(ssl);
-    Ok((opts.into(), !is_required && mode.as_deref() == Some("PREFERRED")))
+    Ok((opts.into(), falls_back))
 }

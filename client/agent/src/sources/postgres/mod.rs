@@ -7,6 +7,7 @@
 //! - For `SET CONFIG`: superuser, or on 15+ `GRANT ALTER SYSTEM ON PARAMETER … TO unum` and
 //!   `GRANT EXECUTE ON FUNCTION pg_reload_conf TO unum`
 
+mod connection;
 mod crashes;
 mod databases;
 mod gaps;
@@ -43,7 +44,7 @@ use self::log::LogLocation;
 use self::parts::Parts;
 pub(super) use self::quoting::connect_command;
 use self::replication::Standby;
-use self::session::{APPLICATION, MakeTls, OpenError, Server, Session, error_text};
+use self::session::{APPLICATION, OpenError, Server, Session, error_text};
 use self::slow::SlowQueries;
 use self::status::DatabaseCounters;
 use super::config::set_by_update;
@@ -126,11 +127,11 @@ impl Postgres {
             Some((files, verify)) => {
                 let read = tokio::task::spawn_blocking(move || tls::client_config(&files, verify));
                 let read = read.await.unwrap_or_else(|error| Err(error.to_string()));
-                Some(MakeTls(MakeRustlsConnect::new(read.map_err(OpenError::Failed)?)))
+                Some(MakeRustlsConnect::new(read.map_err(OpenError::Failed)?))
             }
             None => None,
         };
-        Session::open(&config, tls.as_ref(), self.spec.timeout / 2).await
+        Session::open(&config, tls, self.spec.timeout / 2).await
     }
 
     /// Replaces a connection that the server has closed.

@@ -10,10 +10,11 @@
 use std::time::Duration;
 
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
+use tokio_postgres::{Client, Config, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::connection::connect;
 use crate::sources::rows::{Named, text_ref};
 
 pub(super) const APPLICATION: &str = "unum agent";
@@ -24,16 +25,6 @@ const LOCK_LIMIT: Duration = Duration::from_millis(500);
 /// Overrides the default isolation level. A serializable transaction fails on a standby, and a deferrable one waits for
 /// the application's transactions.
 const READ_COMMITTED: &str = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
-
-/// How a connection is encrypted.
-#[derive(Clone)]
-pub(super) struct MakeTls(pub(super) MakeRustlsConnect);
-
-impl std::fmt::Debug for MakeTls {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("TLS")
-    }
-}
 
 /// An open connection.
 #[derive(Debug)]
@@ -110,18 +101,12 @@ impl Session {
         }
     }
 
-    pub(super) async fn open(config: &Config, tls: Option<&MakeTls>, limit: Duration) -> Result<Self, OpenError> {
-        let (client, connection) = match tls {
-            Some(MakeTls(tls)) => {
-                let (client, connection) = config.connect(tls.clone()).await?;
-                (client, tokio::spawn(async move { drop(connection.await) }))
-            }
-            None => {
-                let (client, connection) = config.connect(NoTls).await?;
-                (client, tokio::spawn(async move { drop(connection.await) }))
-            }
-        };
-        let connection = AbortOnDropHandle::new(connection);
+    pub(super) async fn open(
+        config: &Config,
+        tls: Option<MakeRustlsConnect>,
+        limit: Duration,
+    ) -> Result<Self, OpenError> {
+        let (client, connection) = connect(config, tls).await?;
         let mut session = Self { client, limit, connection, server: Server::default() };
         session.refresh().await?;
         Ok(session)

@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use mysql_async::Conn;
 use url::Host;
 
-use crate::sources::mysql::session::{connect, error_text, rows};
+use crate::sources::mysql::connection::connect;
+use crate::sources::mysql::session::{error_text, rows};
 use crate::sources::rows::{Named, text_ref};
 use crate::sources::spec::{Kind, SourceSpec};
 

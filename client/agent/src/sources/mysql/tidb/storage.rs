@@ -10,7 +10,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::catalog;
 use super::status::GLOBAL_STATUS;
-use crate::sources::mysql::session::{connect, rows};
+use crate::sources::mysql::connection::connect;
+use crate::sources::mysql::session::rows;
 use crate::sources::source::Missing;
 use crate::sources::spec::SourceSpec;
 

@@ -1,0 +1,111 @@
+//! Logs in to MySQL. With `ssl-mode=PREFERRED`, falls back to plain text if TLS is unavailable.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::panic::AssertUnwindSafe;
+
+use futures::FutureExt;
+use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder};
+use tokio::sync::Mutex;
+
+use super::session::error_text;
+use super::url;
+use crate::sources::spec::SourceSpec;
+
+/// The hosts and ports where TLS was unavailable, each with the number of consecutive logins that it has rejected.
+///
+/// The driver cannot continue without TLS on the same connection. The server counts and logs the abandoned one, and
+/// blocks the client's host after `max_connect_errors` of them without a login. So TLS is not tried for every login.
+static WITHOUT_TLS: Mutex<BTreeMap<(String, u16), u64>> = Mutex::const_new(BTreeMap::new());
+
+fn address(opts: &Opts) -> (String, u16) {
+    (opts.ip_or_hostname().to_owned(), opts.tcp_port())
+}
+
+/// Makes the next login try TLS, which a restarted server may have gained, unless the server is rejecting logins.
+pub(super) async fn retry_tls(spec: &SourceSpec) -> Result<(), String> {
+    let address = address(&url::parse(spec)?.0);
+    WITHOUT_TLS.lock().await.retain(|known, rejections| *known != address || *rejections > 0);
+    Ok(())
+}
+
+/// Logs in, without preparing the session.
+pub(super) async fn connect(spec: &SourceSpec) -> Result<Conn, String> {
+    let (opts, allows_plain) = url::parse(spec)?;
+    let address = address(&opts);
+    let mut opts = OptsBuilder::from_opts(opts);
+    if let Some(password) = spec.password().await? {
+        opts = opts.pass(Some(password));
+    }
+    // The lack of TLS may be the reason for rejections, so try it again at growing intervals.
+    let is_due = WITHOUT_TLS.lock().await.get(&address).is_none_or(|rejections| rejections.is_power_of_two());
+    if is_due || !allows_plain {
+        match log_in(opts.clone()).await? {
+            Err(error) if allows_plain && is_tls_failure(&error) => tracing::debug!(%error, "cannot use TLS"),
+            conn => {
+                if allows_plain {
+                    WITHOUT_TLS.lock().await.remove(&address);
+                }
+                return conn.map_err(|error| error_text(&error));
+            }
+        }
+    }
+    let conn = log_in(opts.ssl_opts(None)).await?;
+    let mut known = WITHOUT_TLS.lock().await;
+    let rejections = known.remove(&address).unwrap_or(0);
+    match &conn {
+        Ok(_) => known.extend([(address, 0)]),
+        Err(Error::Server(_)) => known.extend([(address, rejections + 1)]),
+        Err(_) => {}
+    }
+    conn.map_err(|error| error_text(&error))
+}
+
+/// Whether the server offers no TLS, or may have broken off the handshake.
+fn is_tls_failure(error: &Error) -> bool {
+    match error {
+        Error::Driver(DriverError::NoClientSslFlagFromServer) | Error::Io(IoError::Tls(_)) => true,
+        Error::Io(IoError::Io(error)) => matches!(
+            error.kind(),
+            ErrorKind::InvalidData | ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe
+        ),
+        _ => false,
+    }
+}
+
+/// The outer error is a panic of the driver, which is its response to some authentication plugins.
+async fn log_in(opts: OptsBuilder) -> Result<Result<Conn, Error>, String> {
+    let conn = AssertUnwindSafe(Conn::new(opts)).catch_unwind().await;
+    conn.map_err(|_| "the login was aborted, probably by an unsupported authentication plugin such as parsec".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+    use crate::sources::Kind;
+
+    #[tokio::test]
+    async fn unsupported_authentication_plugin_is_an_error() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = Some(format!("mysql://a:b@{}?ssl-mode=DISABLED", listener.local_addr().unwrap()));
+        let greeting = b"\x0a11.8.2-MariaDB\0\x01\0\0\0abcdefgh\0\x01\x82\x2d\x02\0\x08\0\x15";
+        let packets = [
+            [greeting, &[0; 10][..], b"ijklmnopqrst\0mysql_native_password\0"].concat(),
+            [b"\xfeparsec\0", &[7; 32][..]].concat(),
+            [b"P\0", &[7; 18][..]].concat(),
+        ];
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await?;
+            for (sequence, packet) in [0, 2, 4].into_iter().zip(packets) {
+                stream.write_all(&[&[packet.len() as u8, 0, 0, sequence], &packet[..]].concat()).await?;
+                let length = stream.read_u32_le().await? & 0xff_ffff;
+                stream.read_exact(&mut vec![0; length as usize]).await?;
+            }
+            std::io::Result::Ok(())
+        });
+        let why = connect(&SourceSpec { url, ..SourceSpec::new(Kind::Mysql) }).await.unwrap_err();
+        assert!(why.contains("such as parsec"), "{why}");
+    }
+}
