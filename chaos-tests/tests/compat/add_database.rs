@@ -1,12 +1,13 @@
 //! `unum database` against real servers. Grant scripts are run by each server's own client.
 
 use std::os::unix::fs::MetadataExt;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
 use tempfile::TempDir;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, binary, until};
 use unum_chaos_tests::harness::databases::{Database, Kind};
+use unum_chaos_tests::harness::host::{missing, sh, skip};
 
 const PASSWORD: &str = "hush#/@:%?&";
 
@@ -270,6 +271,67 @@ async fn admin_leaves_redis_files_alone_and_prints_the_line_that_keeps_the_accou
         database.kill()?;
         database.serve(&options).await?;
         assert!(!host.succeeds("agent --check", "")?.contains("missing"));
+    }
+    Ok(())
+}
+
+/// The UID of an agent's user. No other test uses it.
+const AGENT_USER: u32 = 65_432;
+
+/// The environment, the arguments and the standard input's name of each process that the agent's user can inspect.
+fn visible_to_agent_user() -> Result<String> {
+    let script = r#"for p in /proc/[0-9]*; do
+        [ -O $p ] && grep -qa database $p/cmdline && cat $p/environ $p/cmdline && readlink $p/fd/0; done"#;
+    let mut shell = Command::new("setpriv");
+    // The script also finds its own shell, so that must not have the variables of the test run.
+    shell.env_clear().args([format!("--reuid={AGENT_USER}"), format!("--regid={AGENT_USER}")]);
+    Ok(String::from_utf8_lossy(&shell.args(["--clear-groups", "sh", "-c", script]).output()?.stdout).into_owned())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_user_never_gets_the_credentials_of_root() -> Result<()> {
+    if let Some(why) = missing(true, &[]) {
+        skip(&why);
+        return Ok(());
+    }
+    let Some(database) = Database::start_current(Kind::Redis, &[]).await? else { return Ok(()) };
+    database.query("CONFIG SET requirepass hush")?;
+    let host = Host::start().await?;
+    let state = host.state.path();
+    std::os::unix::fs::chown(state, Some(AGENT_USER), Some(AGENT_USER))?;
+    // The agent's user may be unable to reach the build directory.
+    let program = state.join("unum");
+    sh("install", &["-m755", binary("unum")?.to_str().unwrap(), program.to_str().unwrap()])?;
+    let input = host.cluster.dir().join("hush");
+    std::fs::write(&input, "hush\n")?;
+    let command = |password: &str| -> Result<Command> {
+        let mut command = Command::new(&program);
+        command.args(["database", "add", &format!("redis://127.0.0.1:{}", database.port), "--admin", "default"]);
+        command.env_clear().env("UNUM_STATE_DIR", state).env("UNUM_ENDPOINTS", &host.cluster.member(1).addr);
+        command.envs(["UNUM_ADMIN_PASSWORD", "PGPASSWORD", "MYSQL_PWD", "ANY_NAME"].map(|name| (name, password)));
+        command.stdin(std::fs::File::open(&input)?).stdout(Stdio::piped()).stderr(Stdio::piped());
+        Ok(command)
+    };
+    let rejected = command("wrong")?.output()?;
+    let error = String::from_utf8_lossy(&rejected.stderr);
+    ensure!(rejected.status.code() == Some(1) && error.contains("cannot log in as default"), "{rejected:?}");
+
+    // The command waits for this lock once it runs as the agent's user.
+    let lock = std::fs::File::open(state)?;
+    lock.lock()?;
+    let running = command("hush")?.spawn()?;
+    let visible = until("the command runs as the agent's user", async || {
+        visible_to_agent_user().ok().filter(|text| text.contains("--admin"))
+    })
+    .await;
+    drop(lock);
+    let added = running.wait_with_output()?;
+    let visible = visible?;
+    ensure!(!visible.contains("hush"), "{visible}");
+    ensure!(added.status.success() && added.stdout.is_empty(), "{added:?}");
+    for entry in state.read_dir()? {
+        let path = entry?.path();
+        assert!(path == program || path.metadata()?.uid() == AGENT_USER, "{path:?}");
     }
     Ok(())
 }

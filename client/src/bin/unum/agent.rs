@@ -21,9 +21,10 @@ use unum_proto::model::limits::TTL_MS_MAX;
 use unum_sdk::{Client, Error, NodeKey, keep_renewed, state_directory};
 
 use crate::connection::{Connection, Named};
-use crate::default_agent::{CONFIG_FILE, RunningAgent, become_owner};
+use crate::default_agent::{CONFIG_FILE, RunningAgent};
 use crate::enrollment::{self, AgentIdentity, Token};
 use crate::identity::Identity;
+use crate::owner::{Inherit, become_owner};
 use crate::print;
 
 /// Delay between enrollment attempts.
@@ -137,7 +138,7 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
     state_answers(program, Some(&state_dir)).await?;
     if is_default {
         // The configuration file can define commands, so drop root privileges if another user owns its directory.
-        become_owner(&state_dir)?;
+        become_owner(&state_dir, Inherit::AllButAdmin)?;
         let file = AgentFile::new(&state_dir.join(CONFIG_FILE))?;
         file.create()?;
         manifest = Some(Manifest::load(file.path(), program).await?);

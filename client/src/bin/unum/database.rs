@@ -5,15 +5,17 @@
 use std::io::{IsTerminal, Write};
 use std::os::unix::fs::FileTypeExt;
 use std::path::PathBuf;
+use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use unum_agent::setup::{self, AddArgs, AgentFile, Environment};
+use unum_agent::setup::{self, AddArgs, Administrator, AgentFile, Environment};
 use unum_host::{Program, terminal};
 use unum_sdk::{Error, state_directory};
 
 use crate::connection::{Connection, Named};
-use crate::default_agent::{CONFIG_FILE, RunningAgent, become_owner};
+use crate::default_agent::{CONFIG_FILE, RunningAgent};
 use crate::enrollment::{self, AgentIdentity, Token};
+use crate::owner::{self, Inherit, become_owner};
 use crate::print;
 
 #[derive(Debug, Subcommand)]
@@ -65,7 +67,8 @@ impl Location {
     fn open(&self) -> Result<AgentFile, Error> {
         match &self.config {
             Some(path) => AgentFile::new(path),
-            None => become_owner(&self.state_dir()).and_then(|()| AgentFile::new(&self.state_dir().join(CONFIG_FILE))),
+            None => become_owner(&self.state_dir(), Inherit::Known)
+                .and_then(|()| AgentFile::new(&self.state_dir().join(CONFIG_FILE))),
         }
     }
 }
@@ -90,15 +93,23 @@ fn prompt(user: &str) -> Result<Option<String>, Error> {
     Ok(Some(typed).filter(|typed| !typed.is_empty()))
 }
 
-pub(crate) async fn run(command: DatabaseCommand, program: &Program) -> Result<(), Error> {
-    match command {
+pub(crate) async fn run(command: DatabaseCommand, program: &Program) -> Result<ExitCode, Error> {
+    if let DatabaseCommand::Add(args) = &command
+        && args.location.config.is_none()
+        && owner::must_keep_admin(&args.location.state_dir())
+        && let Some(administrator) = Administrator::of(&args.database, program, prompt, note).await?
+    {
+        return owner::serve_child(&args.location.state_dir(), &administrator).await;
+    }
+    let result = match command {
         DatabaseCommand::Add(args) => add(*args, program).await,
         DatabaseCommand::List(Location { config: Some(path), .. }) if matches!(path.try_exists(), Ok(false)) => {
             note(&format!("{} does not exist; check the path, or omit --config.", path.display()))
         }
         DatabaseCommand::List(location) => list(&location.open()?),
         DatabaseCommand::Remove { node, location } => remove(&location.open()?, &node),
-    }
+    };
+    result.map(|()| ExitCode::SUCCESS)
 }
 
 async fn add(Add { database, location, enroll, connection }: Add, program: &Program) -> Result<(), Error> {
@@ -137,8 +148,11 @@ async fn add(Add { database, location, enroll, connection }: Add, program: &Prog
     enrollment::check_cluster(&connection).await?;
     let identity = AgentIdentity::of(&connection)?;
     let (host, authorize) = (identity.host_name(), |node: &_| identity.authorize(node));
-    setup::add(database, &Environment { file: &file, host, authorize: &authorize, program, prompt, print, note })
-        .await?;
+    let channel = owner::root_process()?;
+    let root_process = channel.as_ref();
+    let environment =
+        Environment { file: &file, host, authorize: &authorize, program, root_process, prompt, print, note };
+    setup::add(database, &environment).await?;
     note(&match running {
         Some(running) if running == RunningAgent::of(&connection) => {
             "The running agent publishes it within seconds.".into()

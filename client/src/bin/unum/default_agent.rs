@@ -2,8 +2,6 @@
 
 use std::fs::{File, TryLockError};
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -23,25 +21,6 @@ const LOCK_FILE: &str = "agent.lock";
 pub(crate) struct RunningAgent {
     pub endpoints: Vec<String>,
     pub certs: Option<PathBuf>,
-}
-
-/// If run as root, re-executes the command as the owner of the state directory. The agent can then read the files that
-/// the command creates, and checks run with the agent's permissions.
-pub(crate) fn become_owner(state_dir: &Path) -> Result<(), Error> {
-    let owner = state_dir.metadata().ok().filter(|owner| owner.uid() != 0 && rustix::process::geteuid().is_root());
-    let Some(owner) = owner else { return Ok(()) };
-    let error = std::env::current_exe().map_or_else(
-        |error| error,
-        |program| {
-            let mut command = std::process::Command::new(program);
-            command.args(std::env::args_os().skip(1)).env("UNUM_STATE_DIR", state_dir);
-            command.uid(owner.uid()).gid(owner.gid()).exec()
-        },
-    );
-    Err(Error::Refused(format!(
-        "cannot run as the owner of {}: {error}; install unum where that user can run it",
-        state_dir.display()
-    )))
 }
 
 fn failed(path: &Path, error: io::Error) -> Error {

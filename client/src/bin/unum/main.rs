@@ -19,6 +19,7 @@ mod identity;
 mod init;
 mod mcp;
 mod output;
+mod owner;
 #[cfg(unix)]
 mod pid1;
 mod push;
@@ -227,7 +228,7 @@ async fn start(program: Program) -> ExitCode {
         Command::Bench(args) => bench::run(args, &program).await.map(done),
         Command::Setup(args) => setup::run(&args).map(done),
         Command::Init(args) => init::run(args).await.map(done),
-        Command::Database(command) => database::run(command, &program).await.map(done),
+        Command::Database(command) => database::run(command, &program).await,
         Command::Status(connection) => admin::status(connection).await,
         Command::Rollout(args) => rollout::run(args).await,
         Command::Doctor(connection) => doctor::run(connection).await.map(done),

@@ -6,41 +6,40 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use unum_sdk::Error;
 
-use super::{Addition, Environment, PASSWORD_VARIABLE, SHELL_QUOTING, entry_without_password, variable};
+use super::administrator::{ADMIN_PASSWORD_VARIABLE, Access, Admin, Administrator, PasswordFacts, Request};
+use super::{Addition, Environment, PASSWORD_VARIABLE, SHELL_QUOTING, entry_without_password};
 use crate::runtime::check::{SCRIPT_TIMEOUT, within};
 use crate::setup::remedies;
 use crate::setup::target::REDIS_DEFAULT_USER;
 use crate::sources::context::Options;
-use crate::sources::grants::{Accounts, Script, random_bytes};
+use crate::sources::grants::{Script, random_bytes};
 use crate::sources::{Kind, SourceSpec, accounts};
 
-const ADMIN_PASSWORD_VARIABLE: &str = "UNUM_ADMIN_PASSWORD";
-
 impl Addition<'_> {
-    /// Logs in as `admin`, and creates the monitoring account unless it exists. Generates a missing password for it.
+    /// The administrator that `--admin` names, if any.
+    pub(super) async fn admin(&self) -> Result<Option<Admin<'_>>, Error> {
+        let Environment { program, prompt, note, root_process, .. } = self.environment;
+        Ok(match *root_process {
+            Some(channel) => Some(Admin::RootProcess(channel)),
+            None => Administrator::of(&self.args, program, *prompt, *note).await?.map(Box::new).map(Admin::ThisProcess),
+        })
+    }
+
+    /// Creates the monitoring account unless it exists. Generates a missing password for it.
     pub(super) async fn ensure_account(
         &self,
-        admin: &str,
+        (admin, administrator): (&str, &Admin<'_>),
         spec: &SourceSpec,
         password: &mut Option<String>,
         may_save: bool,
-    ) -> Result<Box<dyn Accounts>, Error> {
-        let (Environment { file, note, program, prompt, .. }, user) = (self.environment, &self.target.user);
-        // The database would log the whole value as a user name.
-        if admin.contains(':') {
-            return Err(Error::Refused(format!(
-                "--admin takes only a user name; enter its password at the prompt, or set {ADMIN_PASSWORD_VARIABLE}"
-            )));
-        }
-        let admin_password = variable(ADMIN_PASSWORD_VARIABLE)?.map_or_else(|| prompt(admin), |set| Ok(Some(set)))?;
-        if admin != user && password.is_some() && *password == admin_password {
+    ) -> Result<(), Error> {
+        let (Environment { file, note, .. }, user) = (self.environment, &self.target.user);
+        let admin_password: PasswordFacts =
+            administrator.ask(Request::Describe(password.clone())).await.map_err(Error::Refused)?;
+        if admin != user && admin_password.is_monitoring_password {
             note("warning: the monitoring password, which this host stores, is also the administrator's; use another")?;
         }
-        let login = self.login(spec, admin, admin_password.as_deref());
-        let login =
-            login.ok_or_else(|| Error::Refused(format!("{admin} needs a password; set {ADMIN_PASSWORD_VARIABLE}")))?;
-        let accounts = self.explained(spec, accounts(&login, &Options::default(), program)).await?;
-        let exists = match within(spec.timeout, accounts.exists(user)).await {
+        let exists = match administrator.ask::<bool>(Request::Exists(Access::of(spec))).await {
             // Some providers' user names contain @, so the login is tried first.
             Err(why) if remedies::is_rejected_login(&why) && admin.contains('@') => Err(Error::Refused(format!(
                 "cannot log in as {admin}: {why}; --admin takes a user name without @HOST or quotes. If the @ is part \
@@ -48,7 +47,7 @@ impl Addition<'_> {
             ))),
             Err(why)
                 if remedies::is_rejected_login(&why)
-                    && admin_password.is_none()
+                    && !admin_password.is_set
                     && password.is_some()
                     && !remedies::uses_system_user(&why) =>
             {
@@ -77,13 +76,13 @@ impl Addition<'_> {
                 self.usual_admin(),
                 remedies::letter_case(spec.kind, &why),
                 self.without_admin(&why),
-                remedies::stray_characters(admin_password.as_deref())
+                admin_password.stray_characters
             ))),
             Err(why) if remedies::is_denied(&why) => Err(self.not_an_admin(admin, &why)),
             exists => self.explained(spec, exists).await,
         };
         if !exists? {
-            if self.target.user_may_be_password() && admin_password.as_ref() == Some(user) {
+            if self.target.user_may_be_password() && admin_password.is_user_name {
                 let why = "the URL has the administrator's password in place of a user name; remove it and the @";
                 return Err(Error::Refused(why.into()));
             }
@@ -100,10 +99,10 @@ impl Addition<'_> {
             let password = password.get_or_insert(generated);
             // Save the password before creating the account, so that an interrupted command can be repeated.
             let new_file = if may_save { file.save_password(&self.password_name(), password)? } else { None };
-            if let Err(why) = within(spec.timeout, accounts.create(user, password)).await {
+            if let Err(why) = administrator.ask::<()>(Request::Create(Access::of(spec), password.clone())).await {
                 // After a timeout the account may exist, and the file has the only copy of its password.
-                let is_absent =
-                    !remedies::is_unanswered(&why) && within(spec.timeout, accounts.exists(user)).await == Ok(false);
+                let is_absent = !remedies::is_unanswered(&why)
+                    && administrator.ask::<bool>(Request::Exists(Access::of(spec))).await == Ok(false);
                 let failed = match remedies::is_denied(&why) {
                     true => Err(self.not_an_admin(admin, &why)),
                     false => self.explained(spec, Err(why)).await,
@@ -114,33 +113,28 @@ impl Addition<'_> {
             let saved = new_file.map(|path| format!(" Its password is in {}.", path.display())).unwrap_or_default();
             note(&format!("Created the account {user}.{saved}"))?;
         }
-        Ok(accounts)
+        Ok(())
     }
 
     /// Grants the missing privileges if there is an administrator. Returns those that are still missing.
     pub(super) async fn grant(
         &self,
-        spec: &SourceSpec,
+        (spec, password): (&SourceSpec, Option<String>),
         options: &Options,
         allow_kill: bool,
-        admin: Option<&dyn Accounts>,
+        admin: Option<&Admin<'_>>,
     ) -> Result<Script, Error> {
         let Environment { note, program, .. } = self.environment;
         let account = self.explained(spec, accounts(spec, options, program)).await?;
         self.explained(spec, within(spec.timeout, account.log_in()).await).await?;
         let missing = async || self.explained(spec, within(SCRIPT_TIMEOUT, account.missing(allow_kill)).await).await;
         let script = missing().await?;
-        let Some(admin) = admin.filter(|_| !script.statements.is_empty()) else { return Ok(script) };
-        for statement in script.statements.iter().filter(|statement| !statement.needs_consent) {
-            let place = statement.database.as_ref().map_or_else(String::new, |name| format!(" in {name}"));
-            note(&format!("Running{place}: {}", statement.text))?;
-            // A statement that fails stays in the script.
-            if let Err(why) = within(spec.timeout, admin.execute(statement)).await {
-                note(&format!("warning: {why}"))?;
-            }
-        }
-        if let Some(advice) = admin.how_to_persist(&self.target.user).await {
-            note(&format!("warning: {advice}"))?;
+        let has_work = script.statements.iter().any(|statement| !statement.needs_consent);
+        let Some(admin) = admin.filter(|_| has_work) else { return Ok(script) };
+        let exclude_databases = options.exclude_databases.clone();
+        let request = Request::Grant { access: Access::of(spec), password, exclude_databases, allow_kill };
+        if let Err(why) = admin.ask::<()>(request).await {
+            note(&format!("warning: {why}"))?;
         }
         missing().await
     }

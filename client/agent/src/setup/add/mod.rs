@@ -1,8 +1,10 @@
 //! `unum database add`: logs in, finds or grants the missing privileges, reads the database once and saves the entry.
 
 mod account;
+mod administrator;
 
 use std::collections::BTreeMap;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,6 +17,8 @@ use unum_proto::model::HostName;
 use unum_sdk::{Error, NodeKey, NodeName};
 use url::Url;
 
+use self::administrator::Request;
+pub use self::administrator::{ADMIN_PASSWORD_VARIABLE, Administrator};
 use super::edit::{AgentFile, name};
 use super::target::{REDIS_DEFAULT_USER, Target, sanitize};
 use super::{identity_warnings, remedies};
@@ -71,6 +75,9 @@ pub fn parse_label(text: &str) -> Result<(String, String), String> {
     }
 }
 
+/// Asks for a user's password. Returns `None` without a terminal or an answer.
+type Prompt = fn(&str) -> Result<Option<String>, Error>;
+
 /// The agent and the terminal that [`add`] works with.
 pub struct Environment<'a> {
     /// The agent's configuration file.
@@ -81,8 +88,10 @@ pub struct Environment<'a> {
     pub authorize: &'a dyn Fn(&NodeKey) -> Result<(), Error>,
     /// Starts helper processes.
     pub program: &'a Program,
-    /// Asks for a user's password. Returns `None` without a terminal or an answer.
-    pub prompt: fn(&str) -> Result<Option<String>, Error>,
+    /// The channel to the process that [serves](Administrator::serve) `--admin`, unless this one does.
+    pub root_process: Option<&'a UnixStream>,
+    /// Asks for a user's password.
+    pub prompt: Prompt,
     /// Writes a line of the grant script.
     pub print: Print,
     /// Writes a line of progress or advice.
@@ -135,6 +144,15 @@ fn variable(name: &str) -> Result<Option<String>, Error> {
         Ok(value) if !value.contains(['\r', '\n']) => Ok(Some(value).filter(|value| !value.is_empty())),
         _ => Err(Error::Refused(format!("{name} must be one line of UTF-8 text; remove any final line break"))),
     }
+}
+
+/// The source with these credentials. `None` if the user needs a password.
+fn login(target: &Target, spec: &SourceSpec, user: &str, password: Option<&str>) -> Option<SourceSpec> {
+    // The driver would skip authentication, and act as the default user.
+    if spec.kind == Kind::Redis && user != REDIS_DEFAULT_USER && password.is_none() {
+        return None;
+    }
+    Some(SourceSpec { url: Some(target.url(user, password)), password: None, ..spec.clone() })
 }
 
 fn entry_without_password() -> Error {
@@ -214,21 +232,25 @@ impl Addition<'_> {
             (None, Some(_)) if !may_save => return Err(entry_without_password()),
             (None, password) => password,
         };
-        let admin = match &self.args.admin {
-            Some(admin) => Some(self.ensure_account(admin, &source.spec, &mut password, may_save).await?),
-            None => None,
-        };
+        let admin = self.admin().await?;
+        if let Some(admin) = self.args.admin.as_deref().zip(admin.as_ref()) {
+            self.ensure_account(admin, &source.spec, &mut password, may_save).await?;
+        }
         if password.is_none() && may_save {
-            password = (self.environment.prompt)(self.target.shown_user())?;
+            password = match &admin {
+                Some(admin) => admin.ask(Request::Prompt).await.map_err(Error::Refused)?,
+                None => (self.environment.prompt)(self.target.shown_user())?,
+            };
         }
         self.stray_characters.get_or_init(|| remedies::stray_characters(password.as_deref()));
-        source.spec = self.login(&source.spec, &self.target.user, password.as_deref()).ok_or_else(|| {
+        source.spec = login(&self.target, &source.spec, &self.target.user, password.as_deref()).ok_or_else(|| {
             Error::Refused(match self.target.user_may_be_password() {
                 true => format!("no password was given; set {PASSWORD_VARIABLE}. {}", remedies::PASSWORD_AS_USER),
                 false => format!("the user {} needs a password; set {PASSWORD_VARIABLE}", self.target.user),
             })
         })?;
-        let script = self.grant(&source.spec, &source.options, source.allow_kill, admin.as_deref()).await?;
+        let script =
+            self.grant((&source.spec, password.clone()), &source.options, source.allow_kill, admin.as_ref()).await?;
 
         let source = node.numbered(Some(program)).map_err(Error::Refused)?.remove(0);
         let (version, gaps) = match check::read(&source).await {
@@ -348,15 +370,6 @@ impl Addition<'_> {
         )))
     }
 
-    /// The source with these credentials. `None` if the user needs a password.
-    fn login(&self, spec: &SourceSpec, user: &str, password: Option<&str>) -> Option<SourceSpec> {
-        // The driver would skip authentication, and act as the default user.
-        if spec.kind == Kind::Redis && user != REDIS_DEFAULT_USER && password.is_none() {
-            return None;
-        }
-        Some(SourceSpec { url: Some(self.target.url(user, password)), password: None, ..spec.clone() })
-    }
-
     /// Adds the server and a remedy to a driver's error.
     async fn explained<T>(&self, spec: &SourceSpec, result: Result<T, String>) -> Result<T, Error> {
         let (why, target) = match result {
@@ -391,6 +404,10 @@ impl Addition<'_> {
                 let create = self.create_statement(&why);
                 advice += &format!("\nIf the account does not exist, pass --admin USER, or run: {create}");
             }
+        }
+        if matches!(self.configured_password.get(), Some(Secret::Env(name)) if std::env::var_os(name).is_none()) {
+            advice +=
+                "\nUnder root, this command drops the variable; run it as the agent's user with the variable set.";
         }
         if let Some(port) = target.port_in_path() {
             advice += &format!("\nIn the URL, /{port} names a database. For a port, write HOST:{port}.");

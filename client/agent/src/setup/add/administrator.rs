@@ -1,0 +1,216 @@
+//! The steps of `unum database add` that need the administrator's password.
+//!
+//! Under root, the command continues as the agent's user, whose other processes can read and control it. The password
+//! then stays in the root process, which answers [`Request`]s. It does not trust them: the server and the account come
+//! from its own arguments, and it chooses the statements itself.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use unum_host::Program;
+use unum_sdk::Error;
+
+use super::{AddArgs, Prompt, login, variable};
+use crate::runtime::check::{Print, SCRIPT_TIMEOUT, within};
+use crate::setup::remedies;
+use crate::setup::target::Target;
+use crate::sources::context::Options;
+use crate::sources::grants::Accounts;
+use crate::sources::{SourceSpec, Tls, accounts};
+
+/// The variable that holds the administrator's password.
+pub const ADMIN_PASSWORD_VARIABLE: &str = "UNUM_ADMIN_PASSWORD";
+
+/// One command needs at most six requests. The limit prevents guessing the password with [`Request::Describe`].
+const REQUESTS_MAX: usize = 8;
+
+const MESSAGE_BYTES_MAX: u64 = 1 << 20;
+
+/// A step for the administrator. The account is always the monitoring account.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Request {
+    /// Returns [`PasswordFacts`], given the account's password.
+    Describe(Option<String>),
+    /// Returns whether the account exists.
+    Exists(Access),
+    /// Creates the account with this password.
+    Create(Access, String),
+    /// Grants the privileges that the account lacks.
+    Grant { access: Access, password: Option<String>, exclude_databases: Vec<String>, allow_kill: bool },
+    /// Asks the user for the account's password, and returns it.
+    Prompt,
+}
+
+/// What advice about a failed login needs to know of the administrator's password.
+#[derive(Serialize, Deserialize)]
+pub(super) struct PasswordFacts {
+    pub is_set: bool,
+    pub is_monitoring_password: bool,
+    pub is_user_name: bool,
+    /// The result of [`remedies::stray_characters`].
+    pub stray_characters: String,
+}
+
+/// The options of a source's entry that also apply to the administrator's connections.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Access {
+    ca: Option<PathBuf>,
+    cert: Option<PathBuf>,
+    key: Option<PathBuf>,
+    timeout: Duration,
+    rows_max: usize,
+}
+
+impl Access {
+    pub(super) fn of(spec: &SourceSpec) -> Self {
+        let Tls { ca, cert, key } = spec.tls.clone();
+        Self { ca, cert, key, timeout: spec.timeout, rows_max: spec.rows_max }
+    }
+}
+
+/// The login that `--admin` names.
+pub struct Administrator {
+    name: String,
+    password: Option<String>,
+    target: Target,
+    tls_ca: Option<PathBuf>,
+    program: Program,
+    prompt: Prompt,
+    note: Print,
+}
+
+impl Administrator {
+    /// Reads the password, or prompts for it. Returns `None` without `--admin`.
+    pub async fn of(args: &AddArgs, program: &Program, prompt: Prompt, note: Print) -> Result<Option<Self>, Error> {
+        let Some(name) = args.admin.clone() else { return Ok(None) };
+        let target = Target::resolve(&args.url, true).await?;
+        // The database would log the whole value as a user name.
+        if name.contains(':') {
+            return Err(Error::Refused(format!(
+                "--admin takes only a user name; enter its password at the prompt, or set {ADMIN_PASSWORD_VARIABLE}"
+            )));
+        }
+        let password = variable(ADMIN_PASSWORD_VARIABLE)?.map_or_else(|| prompt(&name), |set| Ok(Some(set)))?;
+        if login(&target, &SourceSpec::new(target.kind), &name, password.as_deref()).is_none() {
+            return Err(Error::Refused(format!("{name} needs a password; set {ADMIN_PASSWORD_VARIABLE}")));
+        }
+        Ok(Some(Self { name, password, target, tls_ca: args.tls_ca.clone(), program: program.clone(), prompt, note }))
+    }
+
+    /// Answers the process at the other end of `channel`, until that process closes it.
+    pub async fn serve(&self, channel: UnixStream) -> Result<(), Error> {
+        let failed = |error: io::Error| Error::Refused(format!("cannot act as {}: {error}", self.name));
+        for _ in 0..REQUESTS_MAX {
+            let Some(request) = receive(&channel).map_err(failed)? else { return Ok(()) };
+            send(&channel, &self.answer(request).await).map_err(failed)?;
+        }
+        Err(failed(io::Error::other("too many requests")))
+    }
+
+    async fn answer(&self, request: Request) -> Result<Value, String> {
+        let user = &self.target.user;
+        Ok(match request {
+            Request::Describe(password) => json!(PasswordFacts {
+                is_set: self.password.is_some(),
+                is_monitoring_password: password.is_some() && password == self.password,
+                is_user_name: self.password.as_ref() == Some(user),
+                stray_characters: remedies::stray_characters(self.password.as_deref()).to_owned(),
+            }),
+            Request::Exists(access) => {
+                let admin = self.own_login(&access)?;
+                Value::Bool(within(access.timeout, admin.exists(user)).await?)
+            }
+            Request::Create(access, password) => {
+                let admin = self.own_login(&access)?;
+                // Redis would add the password to an existing account.
+                if within(access.timeout, admin.exists(user)).await? {
+                    return Err("the account already exists; repeat the command".into());
+                }
+                within(access.timeout, admin.create(user, &password)).await?;
+                Value::Null
+            }
+            Request::Grant { access, password, exclude_databases, allow_kill } => {
+                let options = Options { exclude_databases, ..Options::default() };
+                let account = self.login_of(user, password.as_deref(), &access, &options)?;
+                self.grant(account.as_ref(), &access, allow_kill).await?;
+                Value::Null
+            }
+            Request::Prompt => {
+                let typed = (self.prompt)(self.target.shown_user()).map_err(|error| error.to_string())?;
+                typed.map_or(Value::Null, Value::String)
+            }
+        })
+    }
+
+    async fn grant(&self, account: &dyn Accounts, access: &Access, allow_kill: bool) -> Result<(), String> {
+        let note = |line: String| (self.note)(&line).map_err(|error| error.to_string());
+        let admin = self.own_login(access)?;
+        let script = within(SCRIPT_TIMEOUT, account.missing(allow_kill)).await?;
+        for statement in script.statements.iter().filter(|statement| !statement.needs_consent) {
+            let place = statement.database.as_ref().map_or_else(String::new, |name| format!(" in {name}"));
+            note(format!("Running{place}: {}", statement.text))?;
+            // A statement that fails stays in the script.
+            if let Err(why) = within(access.timeout, admin.execute(statement)).await {
+                note(format!("warning: {why}"))?;
+            }
+        }
+        admin.how_to_persist(&self.target.user).await.map_or(Ok(()), |advice| note(format!("warning: {advice}")))
+    }
+
+    fn own_login(&self, access: &Access) -> Result<Box<dyn Accounts>, String> {
+        self.login_of(&self.name, self.password.as_deref(), access, &Options::default())
+    }
+
+    fn login_of(
+        &self,
+        user: &str,
+        password: Option<&str>,
+        access: &Access,
+        options: &Options,
+    ) -> Result<Box<dyn Accounts>, String> {
+        let ca = self.tls_ca.as_ref().or(access.ca.as_ref()).cloned();
+        let tls = Tls { ca, cert: access.cert.clone(), key: access.key.clone() };
+        let spec =
+            SourceSpec { tls, timeout: access.timeout, rows_max: access.rows_max, ..SourceSpec::new(self.target.kind) };
+        let spec = login(&self.target, &spec, user, password).ok_or("the account needs a password")?;
+        accounts(&spec, options, &self.program)
+    }
+}
+
+/// Where the [`Administrator`] is.
+pub(super) enum Admin<'a> {
+    ThisProcess(Box<Administrator>),
+    RootProcess(&'a UnixStream),
+}
+
+impl Admin<'_> {
+    pub(super) async fn ask<T: DeserializeOwned>(&self, request: Request) -> Result<T, String> {
+        let answer: Result<Value, String> = match self {
+            Self::ThisProcess(administrator) => administrator.answer(request).await,
+            Self::RootProcess(channel) => send(channel, &request)
+                .and_then(|()| {
+                    receive::<Result<Value, String>>(channel)?.ok_or_else(|| io::Error::other("it has exited"))
+                })
+                .unwrap_or_else(|error| Err(format!("cannot reach the administrator's process: {error}"))),
+        };
+        serde_json::from_value(answer?).map_err(|error| error.to_string())
+    }
+}
+
+fn send(mut channel: &UnixStream, message: &impl Serialize) -> io::Result<()> {
+    channel.write_all((serde_json::to_string(message)? + "\n").as_bytes())
+}
+
+/// Returns `None` if the other process has closed the channel. The two take turns, so only one line is ever buffered.
+fn receive<T: DeserializeOwned>(channel: &UnixStream) -> io::Result<Option<T>> {
+    let mut line = String::new();
+    if BufReader::new(Read::take(channel, MESSAGE_BYTES_MAX)).read_line(&mut line)? == 0 {
+        return Ok(None);
+    }
+    Ok(Some(serde_json::from_str(&line)?))
+}
