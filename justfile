@@ -4,7 +4,7 @@ verify:
 
 # Run the CI checks and every trial case, including planted bugs.
 verify-all: verify
-    cargo build --workspace --bins
+    cargo build --workspace --exclude unum-fuzz --bins
     trial="${CARGO_TARGET_DIR:-target}/debug/unum-trial"; \
         for name in $($trial list | grep -oE '^\S+'); do $trial run "$name" || exit 1; done
 
@@ -19,7 +19,7 @@ demo:
 
 # Run the throughput benchmarks of docs/PERFORMANCE.md.
 bench:
-    cargo build --release --workspace --bins
+    cargo build --release --workspace --exclude unum-fuzz --bins
     .ci/bench compare
 
 # Fuzz one target for an hour. Targets are listed in server/fuzz/src/lib.rs.
@@ -28,5 +28,5 @@ fuzz target:
 
 # Inject faults for ten minutes. Network and disk faults need root.
 chaos:
-    cargo build --release --workspace --bins
+    cargo build --release --workspace --exclude unum-fuzz --bins
     "${CARGO_TARGET_DIR:-target}/release/unum-chaos" run --scenario all --minutes 10 --seed 7
