@@ -10,7 +10,7 @@ use unum_chaos_tests::harness::cluster::{Cluster, binary, run, until};
 use unum_chaos_tests::harness::host::skip_unless;
 use unum_chaos_tests::harness::third_party::{DUCKDB_PROBE, duckdb, export_history};
 use unum_chaos_tests::sample_model::Model;
-use unum_client::{Client, DataType, Error, Table, Value};
+use unum_client::{DataType, Error, Table, Value};
 
 /// Compares the rows of `items` in every exported sample with the model.
 fn check(directory: &Path, model: &Model) -> Result<()> {
@@ -104,7 +104,7 @@ async fn export_requires_the_backup_privilege_and_is_audited() -> Result<()> {
     let root = &model.client;
     root.query("CREATE USER ann").await?;
     root.query("GRANT SELECT ON * TO ann").await?;
-    let ann = Client::builder(cluster.endpoints()).certificates(Some(authority.certificates("user/ann")?)).build()?;
+    let ann = cluster.client_as(authority.certificates("user/ann")?)?;
     for denied in [ann.history_blocks().await.map(drop), ann.export_history(0).await.map(drop)] {
         assert!(matches!(&denied, Err(Error::NotPermitted(why)) if why.contains("BACKUP")), "{denied:?}");
     }

@@ -218,7 +218,7 @@ async fn analysis_obeys_grants_and_purges_and_reports_its_failures() -> anyhow::
 
     root.query("CREATE USER dba").await?;
     root.query("GRANT reader TO dba").await?;
-    let dba = Client::builder(cluster.endpoints()).certificates(Some(authority.certificates("user/dba")?)).build()?;
+    let dba = cluster.client_as(authority.certificates("user/dba")?)?;
     let diagnose = "SELECT * FROM diagnose(6, NOW(), 'mysql/a', 1, 6)";
     assert!(rows(&root, diagnose).await?[0].contains("support"));
     let partial = rows(&dba, diagnose).await?.concat();

@@ -58,9 +58,7 @@ async fn a_recorded_event_reaches_the_table_the_history_and_the_report_once() ->
 #[ignore = "slow tier"]
 async fn a_user_records_events_only_for_granted_nodes() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
-    let user = |name: &str| {
-        anyhow::Ok(Client::builder(cluster.endpoints()).certificates(Some(authority.certificates(name)?)).build()?)
-    };
+    let user = |name: &str| cluster.client_as(authority.certificates(name)?);
     let (root, ci) = (user("user/root")?, user("user/ci")?);
     publish_nodes(&root).await?;
     for sql in ["CREATE USER ci", "GRANT reader TO ci", "GRANT PUSH AS TYPE db TO ci"] {

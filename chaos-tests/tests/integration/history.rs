@@ -10,7 +10,7 @@ use unum_chaos_tests::harness::cluster::{Cluster, Setup, binary, run, until};
 use unum_chaos_tests::harness::query::first;
 use unum_chaos_tests::harness::release::Fixture;
 use unum_chaos_tests::sample_model::{Model, as_of, samples_where};
-use unum_client::{Change, Client, Error};
+use unum_client::{Change, Error};
 
 fn files(cluster: &Cluster, replica: u64) -> Vec<PathBuf> {
     let entries = cluster.member(replica).data_dir.join("history").read_dir().unwrap();
@@ -265,7 +265,7 @@ async fn history_statements_require_node_admin_and_history_reads_require_current
     root.query("CREATE USER ann").await?;
     root.query("GRANT SELECT ON cluster_items TO ann").await?;
     model.sample(2).await?;
-    let ann = Client::builder(cluster.endpoints()).certificates(Some(authority.certificates("user/ann")?)).build()?;
+    let ann = cluster.client_as(authority.certificates("user/ann")?)?;
     assert_eq!(as_of(&ann, 2).await?, model.samples[&2]);
     root.query("REVOKE SELECT ON cluster_items FROM ann").await?;
     assert!(matches!(as_of(&ann, 2).await, Err(Error::NotPermitted(_))));

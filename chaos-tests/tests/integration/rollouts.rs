@@ -89,7 +89,7 @@ async fn rollout_pauses_without_privileges_or_metrics_and_its_guard_trips_on_a_d
     let args = |node| anyhow::Ok(vec!["--ttl=4s".into(), format!("--certs={}", authority.issue(node)?.display())]);
     let mut fleet = JournaledFleet::start(&cluster, vec![args("node/app/n1")?, args("node/app/n2")?]).await?;
     let root = cluster.client(1)?;
-    let dba = Client::builder(cluster.endpoints()).certificates(Some(authority.certificates("user/dba")?)).build()?;
+    let dba = cluster.client_as(authority.certificates("user/dba")?)?;
     for sql in ["CREATE USER dba", "GRANT operator TO dba", "GRANT CONFIG ON TYPE app TO dba"] {
         root.query(sql).await?;
     }

@@ -256,7 +256,7 @@ async fn rules_run_as_their_owner_and_findings_are_filtered_by_reader_privileges
         root.query(&format!("CREATE USER {name}")).await?;
         root.query(&format!("GRANT {grant} TO {name}")).await?;
         let certificates = authority.certificates(&format!("user/{name}"))?;
-        users.push(Client::builder(cluster.endpoints()).certificates(Some(certificates)).build()?);
+        users.push(cluster.client_as(certificates)?);
     }
     let [owner, whole, part] = &users[..] else { unreachable!() };
     root.query("GRANT NODE_ADMIN TO owner, part").await?;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use unum_client::{Change, Client};
+use unum_client::{Certificates, Change, Client};
 
 use super::Cluster;
 use super::authority::Authority;
@@ -31,6 +31,11 @@ impl Cluster {
     /// A client that fails over between all replicas.
     pub fn client_of_all(&self) -> anyhow::Result<Client> {
         self.client_at(self.endpoints())
+    }
+
+    /// Like [`Self::client_of_all`], with another identity than the operator's.
+    pub fn client_as(&self, certificates: Certificates) -> anyhow::Result<Client> {
+        Ok(Client::builder(self.endpoints()).timeout(CLIENT_TIMEOUT).certificates(Some(certificates)).build()?)
     }
 
     fn client_at(&self, endpoints: impl IntoIterator<Item = String>) -> anyhow::Result<Client> {
