@@ -22,7 +22,7 @@ async fn scripts_written_for_earlier_releases_still_produce_their_recorded_resul
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: a report on every table takes 15 s in a debug build"]
+#[ignore = "slow tier: a report on every table is slow in a debug build"]
 async fn full_report_still_has_every_field_of_earlier_releases() -> anyhow::Result<()> {
     replay("scripts-report.txt").await
 }
