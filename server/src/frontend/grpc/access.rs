@@ -8,6 +8,7 @@ use unum_proto::model::{Invalid, NodeKey, Who};
 use unum_proto::pki::enrollment::{CertificateRequest, EnrollmentScope, IssuedCertificate};
 use unum_proto::wire;
 
+use super::admin::address;
 use super::authorization::{denied, principal};
 use super::service::service;
 use super::status::{from_invalid, from_log_in, from_propose};
@@ -24,10 +25,6 @@ pub(super) struct AccessApi {
     pub log_ins: LogInService,
     /// Certificate enrollment and renewal.
     pub enrolments: Arc<EnrolmentService>,
-}
-
-fn address<T>(request: &Request<T>) -> String {
-    request.remote_addr().map_or_else(String::new, |addr| addr.ip().to_string())
 }
 
 fn reply(made: IssuedCertificate) -> Response<wire::EnrollReply> {
