@@ -3,7 +3,7 @@
 use unum_client::Client;
 use unum_client::result::shown;
 
-use crate::harness::cluster::{Cluster, until};
+use crate::harness::cluster::{Cluster, WAIT_TIMEOUT, until, until_in};
 use crate::harness::query::first;
 
 /// A rule that fires for each node whose counter exceeds 10. Append it to `CREATE RULE name SEVERITY …`.
@@ -41,6 +41,8 @@ pub async fn without_builtin_rules(cluster: &Cluster) -> anyhow::Result<Client> 
 pub async fn evaluate(client: &Client) -> anyhow::Result<u64> {
     let sample = first::<u64>(client, "CREATE SAMPLE", "sample_id").await?;
     let behind = format!("SELECT name FROM inspection.rules WHERE enabled AND COALESCE(last_sample_id, 0) < {sample}");
-    until("the rules have run", async || rows(client, &behind).await.ok().filter(Vec::is_empty)).await?;
+    // An analysis of an earlier sample may have just begun. It runs, pauses for as long, and only then runs on this one.
+    let have_run = async || rows(client, &behind).await.ok().filter(Vec::is_empty);
+    until_in(3 * WAIT_TIMEOUT, "the rules have run", have_run).await?;
     Ok(sample)
 }
