@@ -4,35 +4,34 @@ use std::path::PathBuf;
 
 use prost::Message;
 
-const FILES: [&str; 13] = [
-    "unum/v1/access.proto",
-    "unum/v1/admin.proto",
-    "unum/v1/config.proto",
-    "unum/v1/data.proto",
-    "unum/v1/export.proto",
-    "unum/v1/founding.proto",
-    "unum/v1/history.proto",
-    "unum/v1/ingest.proto",
-    "unum/v1/query.proto",
-    "unum/v1/replica.proto",
-    "unum/v1/sessions.proto",
-    "unum/v1/upgrade.proto",
-    "unum/v1/watch.proto",
-];
+/// The files that a publisher needs.
+const PUBLISHER_FILES: [&str; 6] = ["access", "admin", "config", "data", "ingest", "sessions"];
+
+/// The files that the feature `full` adds.
+const OTHER_FILES: [&str; 7] = ["export", "founding", "history", "query", "replica", "upgrade", "watch"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=proto");
-    let descriptors = protox::compile(FILES, ["proto"])?;
+    let is_full = cfg!(feature = "full");
+    let mut names = PUBLISHER_FILES.to_vec();
+    if is_full {
+        names.extend(OTHER_FILES);
+        names.sort_unstable();
+    }
+    let descriptors = protox::compile(names.iter().map(|name| format!("unum/v1/{name}.proto")), ["proto"])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?).join("unum_descriptor.bin");
     std::fs::write(&out, descriptors.encode_to_vec())?;
     tonic_prost_build::configure()
+        .build_server(is_full)
         // Use ordered maps, so that equal messages encode to equal bytes.
         .btree_map(".")
         // Decode these fields as `Bytes`, which shares the receive buffer instead of copying it.
         .bytes(".unum.v1.QueryReply.arrow_stream")
         .bytes(".unum.v1.FoundRows")
         .compile_fds(descriptors)?;
-    let stored = ["catalog", "history", "rollouts", "rules"].map(|name| format!("unum/storage/{name}.proto"));
-    tonic_prost_build::configure().compile_fds(protox::compile(stored, ["proto"])?)?;
+    if is_full {
+        let stored = ["catalog", "history", "rollouts", "rules"].map(|name| format!("unum/storage/{name}.proto"));
+        tonic_prost_build::configure().compile_fds(protox::compile(stored, ["proto"])?)?;
+    }
     Ok(())
 }

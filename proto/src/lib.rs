@@ -8,6 +8,12 @@
 //! - [`schemas`]: the schemas of the tables that sources publish.
 //!
 //! This crate does not depend on the Raft, storage or SQL layers.
+//!
+//! # Features
+//!
+//! - `full` (default): the whole API. Without it, the crate has only what a publisher needs. Enables `ring`.
+//! - `ring`, `aws-lc-rs`: the TLS provider; `aws-lc-rs` overrides `ring`. With neither, TLS uses the default provider
+//!   that the program has installed. This crate never installs one.
 
 #![warn(missing_docs)]
 
@@ -19,11 +25,13 @@ pub mod net;
 pub mod owner_only;
 pub mod pki;
 pub mod schemas;
+#[cfg(feature = "full")]
 #[doc(hidden)]
 pub mod stored;
 pub mod wire;
 
 // Re-exports that keep the import paths of earlier releases working.
+#[cfg(feature = "full")]
 #[doc(hidden)]
 pub use self::{
     net::resolver as names,

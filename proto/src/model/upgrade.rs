@@ -3,7 +3,6 @@
 use std::fmt;
 
 use super::{Invalid, ReplicaId};
-use crate::wire;
 
 /// Selects the data formats and features that a cluster uses. It is replicated and never decreases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -112,31 +111,5 @@ impl UpgradeStatus {
             Err(_) => Some(format!("start or remove replica {id}, which is unreachable")),
         };
         self.members.iter().filter_map(blocker).collect()
-    }
-}
-
-impl From<UpgradeStatus> for wire::UpgradeStatusReply {
-    fn from(status: UpgradeStatus) -> Self {
-        let member = |MemberVersion { id, role, build }| {
-            let (version, feature_level_max, error) = match build {
-                Ok(build) => (build.version, build.feature_level_max.get(), String::new()),
-                Err(error) => (String::new(), 0, error),
-            };
-            wire::MemberVersion { id: id.into(), role, version, feature_level_max, error }
-        };
-        Self { feature_level: status.feature_level.get(), members: status.members.into_iter().map(member).collect() }
-    }
-}
-
-impl From<wire::UpgradeStatusReply> for UpgradeStatus {
-    fn from(reply: wire::UpgradeStatusReply) -> Self {
-        let member = |member: wire::MemberVersion| {
-            let build = match member.feature_level_max {
-                0 => Err(member.error),
-                level => Ok(Build::new(member.version, FeatureLevel::new(level))),
-            };
-            MemberVersion::new(member.id.into(), member.role, build)
-        };
-        Self::new(FeatureLevel::new(reply.feature_level), reply.members.into_iter().map(member).collect())
     }
 }

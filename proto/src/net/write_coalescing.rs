@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+#[cfg(feature = "full")]
 use tonic::transport::server::Connected;
 
 use crate::pki::tls::PeerTrust;
@@ -145,6 +146,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for CoalescingStream<S> {
     }
 }
 
+#[cfg(feature = "full")]
 impl<S: Connected> Connected for CoalescingStream<S> {
     type ConnectInfo = S::ConnectInfo;
 

@@ -1,20 +1,12 @@
-//! Wire and storage conversions for kill requests and reports.
+//! Wire conversions for kill requests and reports.
 
 use super::parts::required;
 use crate::model::Invalid;
 use crate::model::kill::{KillOutcome, KillReport, MESSAGE_BYTES_MAX, SessionKill};
-use crate::stored::{self, KillState};
 use crate::wire::{self, KillProgress};
 
 fn truncated(message: &str) -> String {
     message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned()
-}
-
-impl From<(u64, stored::KillTarget)> for SessionKill {
-    fn from((id, target): (u64, stored::KillTarget)) -> Self {
-        let stored::KillTarget { node: _, query_only, session_id, user, host, collected_at_us } = target;
-        Self { id, query_only, session_id, user, host, collected_at_us }
-    }
 }
 
 impl From<SessionKill> for wire::SessionKill {
@@ -59,18 +51,5 @@ impl TryFrom<wire::KillReport> for KillReport {
             KillProgress::Unknown => Some(KillOutcome::Unknown(message)),
         };
         Ok(Self { node: required(report.node, "node")?.try_into()?, id: report.id, token: report.token, outcome })
-    }
-}
-
-impl From<KillReport> for stored::KillStep {
-    fn from(KillReport { node, id, token, outcome }: KillReport) -> Self {
-        let (state, message) = match outcome {
-            None => (KillState::Claimed, String::new()),
-            Some(KillOutcome::Killed) => (KillState::Killed, String::new()),
-            Some(KillOutcome::NoSession(why)) => (KillState::NoSession, why),
-            Some(KillOutcome::Failed(why)) => (KillState::Failed, why),
-            Some(KillOutcome::Unknown(why)) => (KillState::Unknown, why),
-        };
-        Self { id, node: node.to_string(), state: state.into(), token, message }
     }
 }

@@ -1,6 +1,6 @@
 //! Conversions between wire messages and model types. Decoding validates; encoding cannot fail.
 //!
-//! This file covers table data and pushes. `admin`, `config`, `instance` and `query` cover the other messages.
+//! This file covers table data and pushes. The submodules cover the other messages.
 
 mod admin;
 mod config;
@@ -8,7 +8,12 @@ mod delta;
 mod instance;
 mod kill;
 pub(super) mod parts;
+#[cfg(feature = "full")]
 mod query;
+#[cfg(feature = "full")]
+mod stored;
+#[cfg(feature = "full")]
+mod upgrade;
 
 use self::parts::{required, row_to_wire};
 use super::invalid::{at_most, quoted};

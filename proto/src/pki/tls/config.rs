@@ -6,7 +6,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::version::TLS13;
-use rustls::{CipherSuite, ClientConfig, Error, RootCertStore, ServerConfig};
+use rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
 
 use super::identity_map::IdentityMap;
 use super::verifier::{ClientVerifier, ServerVerifier};
@@ -15,21 +15,13 @@ use crate::model::AuthorityId;
 /// The ALPN protocol ID of HTTP/2.
 const HTTP2: &[u8] = b"h2";
 
-/// Returns the cryptography provider for all of Unum's TLS connections.
-pub fn provider() -> Arc<CryptoProvider> {
-    #[expect(deprecated, reason = "ring is the one provider here: a second one would be a second stack")]
-    let mut provider = rustls::crypto::ring::default_provider();
-    // Prefer AES-128: brute force is infeasible for either key size, and it costs a fifth less than AES-256.
-    provider.cipher_suites.sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
-    Arc::new(provider)
-}
-
 /// Builds the TLS client configuration, with `shown` as the optional client certificate chain and key.
 pub(super) fn client_config(
     verifier: &Arc<ServerVerifier>,
     shown: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
 ) -> Result<ClientConfig, Error> {
-    let client = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
+    let client =
+        ClientConfig::builder_with_provider(Arc::clone(&verifier.provider)).with_protocol_versions(&[&TLS13])?;
     let client = client.dangerous().with_custom_certificate_verifier(Arc::clone(verifier) as _);
     let mut client = match shown {
         Some((chain, key)) => client.with_client_auth_cert(chain, key)?,
@@ -41,6 +33,7 @@ pub(super) fn client_config(
 }
 
 pub(super) fn server_config(
+    provider: &Arc<CryptoProvider>,
     (naming, authority, replicas, others): (
         Arc<IdentityMap>,
         AuthorityId,
@@ -51,12 +44,12 @@ pub(super) fn server_config(
     key: PrivateKeyDer<'static>,
 ) -> Result<Arc<ServerConfig>, Error> {
     let signed_by = |roots: &Arc<RootCertStore>| {
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), provider()).build();
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider)).build();
         verifier.map_err(|e| Error::General(e.to_string()))
     };
     let (replicas, others) = (signed_by(replicas)?, others.map(signed_by).transpose()?);
     let caller = ClientVerifier { naming, authority, replicas, others };
-    let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
+    let config = ServerConfig::builder_with_provider(Arc::clone(provider)).with_protocol_versions(&[&TLS13])?;
     let mut config = config.with_client_cert_verifier(Arc::new(caller)).with_single_cert(chain, key)?;
     config.alpn_protocols = vec![HTTP2.to_vec()];
     // Disable session resumption, so that every connection is fully authenticated.

@@ -10,10 +10,10 @@ use rustls::sign::SigningKey;
 use rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
 
 use super::certificate::{Validity, holds, pem_error, read_certificates};
-use super::config::{client_config, provider, server_config};
-use super::defects;
+use super::config::{client_config, server_config};
 use super::identity_map::{IDENTITIES_FILE, IdentityMap};
 use super::verifier::{ServerVerifier, TrustStore};
+use super::{crypto, defects};
 use crate::model::{Identity, Invalid, Who};
 use crate::pki::issuer::IssuerKind;
 
@@ -35,6 +35,7 @@ const ADD_IDENTITIES: &str = "add identities.toml (docs/SECURITY.md#use-an-exter
 pub(super) type Chain = Arc<[CertificateDer<'static>]>;
 
 #[derive(Debug, Clone)]
+#[cfg_attr(not(feature = "full"), allow(dead_code, reason = "only `signing` reads a replica's keys"))]
 pub(super) struct Loaded {
     /// The owner's identity, or `None` for a client without a certificate, such as one that uses a password.
     pub own: Option<Arc<Identity>>,
@@ -62,6 +63,7 @@ pub(super) struct Loaded {
 
 impl Loaded {
     pub(super) fn read(dir: &Path, presents_certificate: bool) -> Result<Self, Invalid> {
+        let provider = crypto::select()?;
         let to_error = |why: String| Invalid::new(why, "create a certificate directory with `unum cert issue`");
         let existing = |name: &str| match dir.join(name) {
             _ if dir.is_file() => Err(to_error(format!("{} is a file, not a directory", dir.display()))),
@@ -119,9 +121,9 @@ impl Loaded {
             let mut shown = chain.clone();
             shown.extend(replicas_authority.into_iter().take(1));
             let of = |others| (Arc::clone(&naming), *id, &replicas, others);
-            let server = |others| server_config(of(others), shown.clone(), key()?).map_err(wrong);
+            let server = |others| server_config(&provider, of(others), shown.clone(), key()?).map_err(wrong);
             servers = Some((server(None)?, server(Some(&clients))?));
-            signs = Some((chain.clone().into(), provider().key_provider.load_private_key(key()?).map_err(wrong)?));
+            signs = Some((chain.clone().into(), provider.key_provider.load_private_key(key()?).map_err(wrong)?));
             for signs_for in [IssuerKind::Replicas, IssuerKind::Clients] {
                 issuers.extend(Issuer::read(dir, signs_for).map_err(to_error)?);
             }
@@ -131,8 +133,7 @@ impl Loaded {
         let all = held.into_iter().chain(issuers.iter().map(|issuer| (issuer.from, issuer.until)));
         let holds = all.min_by_key(|(_, until)| *until);
         let authority = own.as_ref().map(|own| own.authority);
-        let verifier =
-            ServerVerifier { naming, authority, believed: TrustStore::Roots(replicas), provider: provider() };
+        let verifier = ServerVerifier { naming, authority, believed: TrustStore::Roots(replicas), provider };
         let defect = match *verifier.naming {
             IdentityMap::Own => None,
             IdentityMap::Rules(..) => defects::of_chain(&path, &chain, servers.is_some().then_some(&verifier)),
@@ -158,6 +159,7 @@ impl Loaded {
 }
 
 /// A replica's signing certificate and its private key, both PEM-encoded.
+#[cfg_attr(not(feature = "full"), allow(dead_code, reason = "only `signing` reads a replica's keys"))]
 pub(super) struct Issuer {
     pub signs_for: IssuerKind,
     pub certificate: String,

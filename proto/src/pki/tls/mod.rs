@@ -5,15 +5,18 @@
 //! agent's certificate can never pass as a replica's.
 //!
 //! `verifier` enforces this, `certificate` parses certificates, `identity_map` maps those of an external CA to
-//! identities, and `expiry` checks and renews them. `directory` loads the files, and `config` configures rustls.
-//! `defects` explains unusable files.
+//! identities, and `expiry` checks them. `directory` loads the files, `crypto` selects the provider, and `config`
+//! configures rustls. `defects` explains unusable files. `signing` has what only a replica signs.
 
 mod certificate;
 mod config;
+mod crypto;
 mod defects;
 mod directory;
 mod expiry;
 mod identity_map;
+#[cfg(feature = "full")]
+mod signing;
 mod verifier;
 
 use std::io;
@@ -21,24 +24,22 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{Error, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{Accept, TlsAcceptor, TlsConnector, client};
 
 pub use self::certificate::{Validity, certificates_in, fingerprint, holds, hosts_of, identity_of};
 use self::config::client_config;
-pub use self::config::provider;
+#[cfg(any(feature = "aws-lc-rs", feature = "ring"))]
+pub use self::crypto::provider;
 pub use self::directory::{CERTIFICATE_FILE, CLIENTS_AUTHORITY_FILE, KEY_FILE, REPLICAS_AUTHORITY_FILE};
-use self::directory::{Chain, Loaded, changed_at};
+use self::directory::{Loaded, changed_at};
 pub use self::identity_map::{IDENTITIES_FILE, IdentityMap, PresentedCertificate};
-use self::verifier::{ServerVerifier, TrustStore, refused};
+use self::verifier::{ServerVerifier, TrustStore};
 use crate::model::{Identity, Invalid, ReplicaId, Who};
-use crate::pki::enrollment::{CertificateRequest, IssuedCertificate};
 pub use crate::pki::issuer::BACKDATE;
-use crate::pki::issuer::{IssuerKind, Signer};
 use crate::pki::sealed_secret::OpeningKey;
 
 /// How often the certificate files are polled for changes.
@@ -81,7 +82,7 @@ impl Certificates {
     /// only `replicas-authority.pem`.
     ///
     /// # Errors
-    /// If a required file is missing or invalid, or the files do not match each other.
+    /// If a required file is missing or invalid, the files do not match each other, or the program has no TLS provider.
     pub fn read(dir: &Path) -> Result<Self, Invalid> {
         Self::read_as(dir, true)
     }
@@ -135,10 +136,10 @@ impl Certificates {
     /// fingerprint.
     ///
     /// # Errors
-    /// Only if the TLS configuration cannot be built, which indicates a bug.
+    /// If the program has no TLS provider, or the TLS configuration cannot be built, which indicates a bug.
     pub fn of_newcomer(authority: [u8; 32]) -> Result<Self, Invalid> {
         let (naming, believed) = (Arc::new(IdentityMap::Own), TrustStore::Fingerprint(authority));
-        let verifier = Arc::new(ServerVerifier { naming, authority: None, believed, provider: provider() });
+        let verifier = Arc::new(ServerVerifier { naming, authority: None, believed, provider: crypto::select()? });
         let wrong = |e: Error| Invalid::new(e.to_string(), "this is a bug");
         let client = client_config(&verifier, None).map_err(wrong)?;
         let held = Loaded {
@@ -159,38 +160,6 @@ impl Certificates {
         Ok(Self { dir: PathBuf::new(), presents_certificate: false, held, revoked })
     }
 
-    /// Issues a node or replica certificate. Returns `None` unless the owner is a replica with an unexpired signing
-    /// certificate.
-    ///
-    /// For a renewal, `made_at_us` is the issue time of the replaced certificate, in microseconds since the Unix epoch.
-    ///
-    /// # Errors
-    /// If the request is for a user or has an invalid public key, or signing fails.
-    pub fn issue(
-        &self,
-        request: &CertificateRequest,
-        made_at_us: Option<i64>,
-    ) -> Result<Option<IssuedCertificate>, Invalid> {
-        let signs_for = match &request.who {
-            Who::Replica(_) => IssuerKind::Replicas,
-            Who::Node(_) => IssuerKind::Clients,
-            Who::User(_) => {
-                return Err(Invalid::new("replicas cannot issue user certificates", "use `unum cert issue`"));
-            }
-        };
-        let held = self.held();
-        let now = certificate::now();
-        let issuer = held.issuers.iter().find(|issuer| issuer.signs_for == signs_for && issuer.until > now);
-        let (Some(own), Some(issuer)) = (held.own, issuer) else { return Ok(None) };
-        let certificate = Signer { replica: &own, key: &issuer.key, until: issuer.until }.sign(request, made_at_us)?;
-        let clients_authority = held.clients_authority.filter(|_| signs_for == IssuerKind::Replicas);
-        Ok(Some(IssuedCertificate {
-            certificates: format!("{certificate}{}", issuer.certificate),
-            replicas_authority: held.replicas_authority.as_ref().to_owned(),
-            clients_authority: clients_authority.map(|authority| authority.as_ref().to_owned()),
-        }))
-    }
-
     /// Returns the fingerprint of the replica CA's certificate.
     ///
     /// # Errors
@@ -203,37 +172,6 @@ impl Certificates {
                 "load the certificates from a certificate directory",
             )
         })
-    }
-
-    /// Signs `message` with the replica's key, and returns the certificate chain and the signature.
-    pub(crate) fn sign(&self, message: &[u8]) -> Option<(Chain, Vec<u8>)> {
-        let (chain, key) = self.held().signs?;
-        let signer = key.choose_scheme(&provider().signature_verification_algorithms.supported_schemes())?;
-        Some((chain, signer.sign(message).ok()?))
-    }
-
-    /// Verifies that a replica of this cluster signed `message`. `signers` are the intermediate CAs of `certificate`.
-    ///
-    /// # Errors
-    /// If the certificate chain or the signature is invalid.
-    pub(crate) fn check(
-        &self,
-        certificate: &CertificateDer<'_>,
-        signers: &[CertificateDer<'_>],
-        message: &[u8],
-        signature: &[u8],
-    ) -> Result<(), Error> {
-        let (verifier, name) = (self.held().verifier, ServerName::try_from("unum"));
-        let name = name.map_err(|e| Error::General(e.to_string()))?;
-        verifier.verify_server_cert(certificate, signers, &name, &[], UnixTime::now())?;
-        let signer = webpki::EndEntityCert::try_from(certificate).map_err(|e| Error::General(e.to_string()))?;
-        let is_signed = |algorithm: &&dyn SignatureVerificationAlgorithm| {
-            signer.verify_signature(*algorithm, message, signature).is_ok()
-        };
-        match verifier.provider.signature_verification_algorithms.all.iter().any(is_signed) {
-            true => Ok(()),
-            false => Err(refused("signature verification failed".to_owned())),
-        }
     }
 
     /// Reloads the certificate directory. Existing connections are unaffected.

@@ -1,8 +1,4 @@
-//! Certificate issuance by the cluster's CA and by replicas acting as intermediate CAs.
-//!
-//! The CA's keys are not stored on replicas. Instead, each replica has two signing keys certified by the CA: one issues
-//! and renews node certificates, and the other issues certificates to replicas that enroll with a token. Neither can
-//! issue user certificates.
+//! Builds and signs certificates with rcgen.
 
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -11,20 +7,15 @@ use rcgen::{
 use rustls::pki_types::ServerName;
 use time::{Duration, OffsetDateTime};
 
+use super::{BACKDATE, IssuerKind};
 use crate::model::{AuthorityId, Identity, Invalid, Who};
 use crate::pki::enrollment::CertificateRequest;
-
-/// Certificates are backdated by this much, to tolerate clock skew.
-pub const BACKDATE: std::time::Duration = std::time::Duration::from_secs(3600);
 
 /// Validity of a node certificate, which is renewed automatically.
 const NODE_VALIDITY_DAYS: u16 = 30;
 /// The validity period of a replica certificate, in practice capped by the expiry of the signing certificate. `unum
 /// cert issue` renews both certificates.
 const REPLICA_VALIDITY_DAYS: u16 = 3650;
-
-/// Validity of a replica's signing certificates. Until they expire, the replica renews its own certificate.
-pub const ISSUER_DAYS: u16 = 3650;
 
 /// The size of an uncompressed P-256 public key.
 const PUBLIC_KEY_BYTES: usize = 65;
@@ -37,25 +28,6 @@ fn named(name: String) -> DistinguishedName {
     let mut named = DistinguishedName::new();
     named.push(DnType::CommonName, name);
     named
-}
-
-/// The kind of identity that a CA key certifies.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum IssuerKind {
-    /// Replicas.
-    Replicas,
-    /// Nodes and users. A replica's signing key of this kind certifies only nodes.
-    Clients,
-}
-
-impl IssuerKind {
-    /// Returns the file names of a replica's signing certificate and signing key.
-    pub fn issuer_files(self) -> [&'static str; 2] {
-        match self {
-            Self::Replicas => ["replicas-issuer.pem", "replicas-issuer.key"],
-            Self::Clients => ["issuer.pem", "issuer.key"],
-        }
-    }
 }
 
 /// Returns the parameters of a CA certificate. They must not change, because issued certificates refer to them.
@@ -181,7 +153,3 @@ impl Signer<'_> {
         Ok(params.signed_by(&PublicKey(public_key), &issuer).map_err(of_rcgen)?.pem())
     }
 }
-
-// Aliases for names that earlier releases exported.
-#[doc(hidden)]
-pub use self::{BACKDATE as HOLDS_BEFORE, IssuerKind as SignsFor};
