@@ -9,6 +9,7 @@ pub(crate) const NO_TIME: &str = "the timeout was too short to send the request;
 
 /// Why one attempt at one endpoint failed.
 #[derive(Debug)]
+#[cfg_attr(not(feature = "full"), allow(dead_code, reason = "a publisher's requests cannot fail in every way"))]
 pub(crate) enum Attempt {
     /// A non-retryable error. An earlier unanswered attempt may still have taken effect.
     Final(Error),
@@ -54,6 +55,7 @@ impl Attempt {
 
 /// The time budget of one attempt.
 #[derive(Debug, Clone, Copy)]
+#[cfg_attr(not(feature = "full"), allow(dead_code, reason = "a publisher's requests need only their share"))]
 pub(crate) struct Time {
     /// How long to wait for the replica's first response before failing over.
     pub(crate) share: Duration,

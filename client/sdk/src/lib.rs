@@ -11,41 +11,53 @@
 //! - [`backup`] reads and writes backup files.
 //!
 //! The SDK requires a Tokio runtime. The `unum_client` crate re-exports it and has a usage example.
+//!
+//! Without the default feature `full`, it has only what `unum-node` needs to publish and to receive settings.
 
 #![warn(missing_docs)]
 
 mod attempt;
+#[cfg(feature = "full")]
 pub mod backup;
 mod builder;
 pub mod certs;
 mod client;
+#[cfg(feature = "full")]
 #[doc(hidden)]
 pub mod compression;
 pub mod config;
 mod error;
+#[cfg(feature = "full")]
 mod error_code;
+#[cfg(feature = "full")]
 pub mod export;
 pub mod kill;
+#[cfg(feature = "full")]
 #[doc(hidden)]
 pub mod multiset;
 mod publisher;
+#[cfg(feature = "full")]
 #[doc(hidden)]
 pub mod result;
 mod retry;
 mod session;
 mod table;
 mod transport;
+#[cfg(feature = "full")]
 mod watch;
 
 pub use builder::ClientBuilder;
 pub use certs::reload::keep_up;
+#[cfg(feature = "full")]
 pub use certs::store::{Enrollee, keep_renewed};
 pub use client::Client;
 pub use error::Error;
+#[cfg(feature = "full")]
 pub use error_code::{ErrorCode, QueryError};
 pub use publisher::{Ack, OwnInstance, Publisher, state_directory};
 #[doc(hidden)]
 pub use publisher::{split_rows, split_table};
+#[cfg(feature = "full")]
 pub use result::{Found, FromValue, QueryResult, Row};
 pub use table::Table;
 pub use unum_proto::model::{
@@ -53,6 +65,8 @@ pub use unum_proto::model::{
     Kept, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName, Part, ReplicaId, ReplicaStatus, TableName,
     TableRefusal, TableSchema, TableSnapshot, UpgradeStatus, Value, ValueRef,
 };
+#[cfg(feature = "full")]
 pub use unum_proto::pki::enrollment::{CertificateRequest, EnrollmentScope, EnrolmentToken, IssuedCertificate};
 pub use unum_proto::pki::tls::Certificates;
+#[cfg(feature = "full")]
 pub use watch::{Watch, WatchBatch};

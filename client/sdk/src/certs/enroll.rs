@@ -25,7 +25,7 @@ impl Client {
         let attempt =
             |endpoint: Endpoint, time: Time| async move { transport::token(&endpoint, request, time.share).await };
         // Retrying is safe: a token whose reply was lost is unknown to everyone, so it cannot be used.
-        retry::over_endpoints(self.endpoints(), self.timeout(), Repeat::Idempotent, attempt).await
+        retry::over_endpoints(&self.endpoints, self.timeout(), Repeat::Idempotent, attempt).await
     }
 
     /// Exchanges a token's secret for the first certificate of a node or replica. Repeated requests with the same
@@ -48,6 +48,6 @@ impl Client {
     async fn certificate(&self, asked: &SigningRequest) -> Result<IssuedCertificate, Error> {
         let attempt =
             |endpoint: Endpoint, time: Time| async move { transport::certificate(&endpoint, asked, time.share).await };
-        retry::over_endpoints(self.endpoints(), self.timeout(), Repeat::Idempotent, attempt).await
+        retry::over_endpoints(&self.endpoints, self.timeout(), Repeat::Idempotent, attempt).await
     }
 }

@@ -12,10 +12,8 @@ use unum_proto::model::Address;
 use unum_proto::model::limits::MEMBERS_MAX;
 use unum_proto::pki::tls::Certificates;
 
-use super::arrow_result::Schemas;
 use super::channel::{Channel, PinnedCluster, lock};
 use super::dialer::Dialer;
-use super::lookups::Lookups;
 use super::shared_pushes::SharedPushes;
 use crate::Error;
 
@@ -25,8 +23,10 @@ pub(crate) struct Endpoint {
     position: usize,
     pub(crate) addr: String,
     pub(crate) channel: Channel,
-    pub(crate) schemas: Schemas,
-    pub(crate) lookups: Lookups,
+    #[cfg(feature = "full")]
+    pub(crate) schemas: super::arrow_result::Schemas,
+    #[cfg(feature = "full")]
+    pub(crate) lookups: super::lookups::Lookups,
     pub(super) pushes: SharedPushes,
 }
 
@@ -65,7 +65,16 @@ impl Pool {
             }
             let channel = Channel::new(self.dialer.channel(address)?, self.known.clone(), self.dialer.log_in.clone());
             let pushes = SharedPushes::on(self.runtime.clone());
-            Ok(Endpoint { position, addr, channel, schemas: Schemas::default(), lookups: Lookups::default(), pushes })
+            Ok(Endpoint {
+                position,
+                addr,
+                channel,
+                #[cfg(feature = "full")]
+                schemas: Default::default(),
+                #[cfg(feature = "full")]
+                lookups: Default::default(),
+                pushes,
+            })
         };
         *endpoints = addresses.iter().enumerate().map(endpoint).collect::<Result<_, _>>()?;
         Ok(())

@@ -60,6 +60,7 @@ pub(super) fn to_attempt(addr: &str, status: &Status) -> Attempt {
 
 /// Like [`to_attempt`], for a SQL statement. Every replica rejects an invalid or oversized statement, so earlier
 /// attempts cannot have taken effect either. Rejections that depend on the current state use ABORTED instead.
+#[cfg(feature = "full")]
 pub(super) fn to_attempt_at_statement(addr: &str, status: &Status) -> Attempt {
     match (to_attempt(addr, status), status.code()) {
         (Attempt::Final(error), Code::InvalidArgument | Code::ResourceExhausted) => Attempt::Certain(error),
@@ -71,6 +72,7 @@ pub(super) fn to_attempt_at_statement(addr: &str, status: &Status) -> Attempt {
 }
 
 /// Like [`to_attempt`], for a `service` that version 0.1.0 lacks. Another endpoint may have been upgraded already.
+#[cfg(feature = "full")]
 pub(super) fn to_attempt_if_served(addr: &str, status: &Status, service: &str, feature: &str) -> Attempt {
     // With authentication enabled, version 0.1.0 returns PERMISSION_DENIED for unknown methods.
     let is_denied = status.code() == Code::PermissionDenied
