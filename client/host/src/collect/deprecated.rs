@@ -8,7 +8,7 @@ use unum_proto::model::{Invalid, NodeDescription, TableSnapshot};
 use unum_sdk::Table;
 
 use super::disk_space::MountSpace;
-use super::{HostTables, disk_space, host, host_ip, platform};
+use super::{HostTables, host, host_ip, platform};
 
 /// Reads `node_info` for the whole host. Rates cover the time since the previous call, so reuse one collector.
 #[deprecated(note = "use `HostTables::collect_info`, which an unresponsive mount cannot block")]
@@ -37,10 +37,7 @@ impl HostCollector {
     pub fn collect(&mut self, node: &NodeDescription) -> Result<TableSnapshot, Invalid> {
         let disks = platform::mounts().into_iter().filter(|mount| mount.is_disk);
         let disks: Vec<_> = disks
-            .map(|mount| MountSpace {
-                space: disk_space::measure_space(&mount.path, mount.device).ok().flatten(),
-                mount,
-            })
+            .map(|mount| MountSpace { space: platform::measure_space(&mount.path, mount.device).ok().flatten(), mount })
             .collect();
         let whole_host = true;
         let row = self.reader.read(node, self.started_at_us, whole_host, &disks);

@@ -4,12 +4,13 @@
 //! mount is skipped until it exits.
 
 use std::collections::HashMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
 use super::mounts::{Mount, Space};
+use super::platform::measure_space;
 use crate::subprocess::{Helper, HelperError, Kind, Program};
 
 /// How long one mount may take to answer.
@@ -142,21 +143,4 @@ impl Kind for SpaceReader {
             },
         }
     }
-}
-
-#[cfg(unix)]
-pub(super) fn measure_space(path: &Path, device: Option<(u32, u32)>) -> std::io::Result<Option<Space>> {
-    let found = rustix::fs::stat(path)?.st_dev;
-    if device.is_some_and(|device| device != (rustix::fs::major(found), rustix::fs::minor(found))) {
-        return Ok(None);
-    }
-    let stat = rustix::fs::statvfs(path)?;
-    let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
-    let used = bytes(stat.f_blocks.saturating_sub(stat.f_bfree));
-    Ok((stat.f_blocks > 0).then(|| Space { total: bytes(stat.f_blocks), used, available: bytes(stat.f_bavail) }))
-}
-
-#[cfg(not(unix))]
-pub(super) fn measure_space(_path: &Path, _device: Option<(u32, u32)>) -> std::io::Result<Option<Space>> {
-    Ok(None)
 }

@@ -2,16 +2,15 @@
 
 use std::time::Instant;
 
-use sysinfo::{MINIMUM_CPU_UPDATE_INTERVAL, MemoryRefreshKind, Networks, System};
+use sysinfo::{MINIMUM_CPU_UPDATE_INTERVAL, MemoryRefreshKind, System};
 use unum_proto::model::{Invalid, NodeDescription, Row, TableSnapshot, Value};
 use unum_proto::schemas::PublishedTable;
 use unum_proto::typed_rows;
 use unum_sdk::Table;
 
 use super::cgroup::{self, CpuBound};
-use super::disk_space::MountSpace;
-use super::mounts::{self, Space};
-use super::network::{self, Bytes, Traffic};
+use super::facts::HostFacts;
+use super::network::{self, Bytes, DeviceClasses, Traffic};
 use super::platform::IoWait;
 use crate::process::ProcessFacts;
 
@@ -25,11 +24,11 @@ typed_rows! {
     /// The columns of `node_info`: the seven of the original design, then the details.
     const COLUMNS;
     fn row(now: &HostSample<'_>, node: &NodeDescription) {
-        let Measures { cpu, iowait, memory, swap, disk, traffic, load, system, bounds } = &now.measures;
+        let Measures { cpu, iowait, memory, swap, traffic, load, system, bounds, facts } = &now.measures;
+        let disk = facts.and_then(|facts| facts.disk);
         // sysinfo returns 0 for values that it cannot read.
         let known = |number: u64| (number > 0).then_some(number);
         let rate = |bytes: Option<u64>| bytes.filter(|_| now.seconds > 0.0).map(|bytes| round(bytes as f64 / now.seconds));
-        let boot = system.and_then(|_| System::boot_time().ok()).and_then(known);
     }
     "cpu": Float64, "CPU usage since the last push, in percent of all cores or of the cgroup limit" => cpu.map(round);
     "net": Float64, "Bytes received and sent per second, excluding loopback and stacked interfaces" => rate(traffic.map(|bytes| bytes.received.saturating_add(bytes.sent)));
@@ -51,16 +50,16 @@ typed_rows! {
     "net_recv": Float64, "Bytes received per second" => rate(traffic.map(|bytes| bytes.received));
     "net_sent": Float64, "Bytes sent per second" => rate(traffic.map(|bytes| bytes.sent));
     "cores": UInt64, "Logical CPU cores" => system.and_then(|system| known(system.cpus().len() as u64));
-    "physical_cores": UInt64, "Physical CPU cores" => system.and_then(|_| System::physical_core_count().ok()).and_then(|cores| known(cores as u64));
+    "physical_cores": UInt64, "Physical CPU cores" => facts.and_then(|facts| facts.physical_cores);
     "hostname": Text, "Host name" => system.and_then(|_| System::host_name().ok());
-    "os": Text, "Operating system name and version" => system.and_then(|_| System::long_os_version().ok());
-    "kernel": Text, "Kernel version" => system.and_then(|_| System::kernel_version().ok());
+    "os": Text, "Operating system name and version" => facts.and_then(|facts| facts.os.as_deref());
+    "kernel": Text, "Kernel version" => facts.and_then(|facts| facts.kernel.as_deref());
     "arch": Text, "CPU architecture" => System::cpu_arch();
     "version": Text, "Software version reported by the node" => node.version.as_str();
-    "booted_at": Timestamp, "Host boot time" => boot.map(|boot| boot as i64 * 1_000_000);
+    "booted_at": Timestamp, "Host boot time" => facts.and_then(|facts| facts.booted_at_us);
     "uptime_s": UInt64, "Host uptime in seconds" => system.and_then(|_| System::uptime().ok()).and_then(known);
     "started_at": Timestamp, "Start time of the publisher or the monitored database" => now.started_at_us;
-    "processes": UInt64, "Number of processes (Linux only)" => system.and_then(|_| super::platform::processes());
+    "processes": UInt64, "Number of processes (Linux only)" => facts.and_then(|facts| facts.processes);
     "cpu_limit": Float64, "Cgroup CPU limit in cores; NULL if unlimited" => bounds.cpus.map(|cpus| round(cpus.limit));
     "memory_limit": UInt64, "Cgroup memory limit in bytes; NULL if unlimited" => bounds.memory.map(|memory| memory.limit);
     "pids_limit": UInt64, "Cgroup limit on processes and threads; NULL if unlimited" => bounds.pids;
@@ -86,11 +85,11 @@ struct Measures<'a> {
     iowait: Option<f64>,
     memory: Option<ByteUsage>,
     swap: Option<ByteUsage>,
-    disk: Option<Space>,
     traffic: Option<Bytes>,
     load: Option<sysinfo::LoadAvg>,
     system: Option<&'a System>,
     bounds: cgroup::Bounds,
+    facts: Option<&'a HostFacts>,
 }
 
 /// Capacity and usage in bytes.
@@ -105,7 +104,6 @@ struct ByteUsage {
 pub(super) struct HostCollector {
     // `None` on unsupported platforms.
     system: Option<System>,
-    networks: Option<Networks>,
     traffic: Option<Traffic>,
     cpus: Option<CpuBound>,
     io_wait: IoWait,
@@ -119,8 +117,7 @@ impl HostCollector {
         system.iter_mut().for_each(System::refresh_cpu_usage);
         Self {
             system,
-            networks: Networks::new_with_refreshed_list().ok(),
-            traffic: network::read(),
+            traffic: network::read(&mut DeviceClasses::default()),
             cpus: cgroup::read().cpus,
             io_wait: IoWait::new(),
             refreshed: Instant::now(),
@@ -130,38 +127,35 @@ impl HostCollector {
     /// Reads this host's `node_info` row for `node`. Usage is relative to this process's cgroup limits unless `whole`
     /// is set.
     ///
-    /// The first reading waits until 200 ms after [`HostCollector::new`], because CPU utilization over a shorter
+    /// Waits until 200 ms after [`HostCollector::new`] or the last reading, because CPU utilization over a shorter
     /// interval is noise.
-    pub(super) fn read(
+    pub(super) fn read_with(
         &mut self,
         node: &NodeDescription,
         started_at_us: i64,
         whole: bool,
-        spaces: &[MountSpace],
+        facts: &mut HostFacts,
     ) -> Row {
         std::thread::sleep(MINIMUM_CPU_UPDATE_INTERVAL.saturating_sub(self.refreshed.elapsed()));
         if let Some(system) = &mut self.system {
             system.refresh_cpu_usage();
             system.refresh_memory_specifics(MemoryRefreshKind::everything());
         }
-        if let Some(networks) = &mut self.networks {
-            networks.refresh(true);
-        }
         let seconds = self.refreshed.elapsed().as_secs_f64();
         self.refreshed = Instant::now();
-        let measures = self.measures(seconds, whole, spaces);
+        let measures = self.measures(seconds, whole, facts);
         row(&HostSample { measures, seconds, started_at_us }, node)
     }
 
-    fn measures(&mut self, seconds: f64, whole: bool, spaces: &[MountSpace]) -> Measures<'_> {
+    fn measures<'a>(&'a mut self, seconds: f64, whole: bool, facts: &'a mut HostFacts) -> Measures<'a> {
         let bounds = cgroup::read();
-        let traffic = network::read();
+        let traffic = network::read(&mut facts.device_classes);
         let traffic_before = std::mem::replace(&mut self.traffic, traffic);
         let cpus_before = std::mem::replace(&mut self.cpus, bounds.cpus);
         let bytes = self.traffic.as_ref().zip(traffic_before).map(|(now, before)| now.since(&before));
         let iowait = self.io_wait.percent();
         let system = self.system.as_ref();
-        let host_cpu = system.filter(|system| !system.cpus().is_empty() && super::platform::has_cpu_times());
+        let host_cpu = system.filter(|system| !system.cpus().is_empty() && self.io_wait.has_cpu_times());
         let host_cpu = host_cpu.map(|system| f64::from(system.global_cpu_usage()));
         // sysinfo returns 0 for values that it cannot read.
         let known = system.filter(|system| system.total_memory() > 0);
@@ -174,28 +168,37 @@ impl HostCollector {
         let own_memory =
             bounds.memory.filter(|bound| !whole && host_memory.is_none_or(|host| bound.limit < host.total));
         let own_memory = own_memory.map(|bound| ByteUsage { total: bound.limit, used: bound.used });
-        let disks = spaces.iter().filter_map(|space| Some((&space.mount, space.space?)));
         Measures {
             cpu,
             iowait,
             memory: own_memory.or(host_memory),
             swap: known.map(|system| ByteUsage { total: system.total_swap(), used: system.used_swap() }),
-            disk: mounts::total(disks),
             traffic: bytes,
             load: load_average(),
             system,
             bounds,
+            facts: Some(&*facts),
         }
+    }
+}
+
+impl HostCollector {
+    /// Like [`HostCollector::read_with`], with nothing cached.
+    pub(super) fn read(
+        &mut self,
+        node: &NodeDescription,
+        started_at_us: i64,
+        whole: bool,
+        spaces: &[super::disk_space::MountSpace],
+    ) -> Row {
+        let disk = super::mounts::total(spaces.iter().filter_map(|space| Some((&space.mount, space.space?))));
+        let mut facts = HostFacts { disk, processes: super::platform::processes(), ..HostFacts::read() };
+        self.read_with(node, started_at_us, whole, &mut facts)
     }
 
     /// CPU and memory state at the last reading. `None` on unsupported platforms.
     pub(super) fn system(&self) -> Option<&System> {
         self.system.as_ref()
-    }
-
-    /// The network devices as of the last reading.
-    pub(super) fn networks(&self) -> Option<&Networks> {
-        self.networks.as_ref()
     }
 }
 

@@ -14,6 +14,7 @@ mod address;
 mod cgroup;
 mod deprecated;
 pub(crate) mod disk_space;
+mod facts;
 mod files;
 mod host;
 mod host_tables;

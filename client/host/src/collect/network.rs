@@ -3,7 +3,7 @@
 //! Container traffic crosses a virtual device, a bridge and the network card. Only the card is counted, so each byte
 //! counts once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use super::proc::{self, NetDevice};
 use super::{files, platform};
@@ -49,10 +49,15 @@ struct DeviceClass {
     is_carried: bool,
 }
 
+/// The classes of the devices seen so far, by name. Classifying one device reads six files.
+#[derive(Debug, Default)]
+pub(super) struct DeviceClasses(HashMap<String, DeviceClass>);
+
 /// Reads the counters of the devices that make up the host's traffic. Returns `None` if they are unreadable.
-pub(super) fn read() -> Option<Traffic> {
+pub(super) fn read(known: &mut DeviceClasses) -> Option<Traffic> {
     let devices = platform::net_devices();
-    let device_class = if files::has_procfs() { device_class } else { device_class_by_name };
+    let classify = if files::has_procfs() { device_class } else { device_class_by_name };
+    let device_class = |name: &str| *known.0.entry(name.to_owned()).or_insert_with(|| classify(name));
     (!devices.is_empty()).then(|| Traffic(counted(devices, device_class)))
 }
 
@@ -69,7 +74,7 @@ impl Traffic {
 
 /// Selects the physical interfaces. If there are none, as in a container, selects the non-loopback devices whose
 /// traffic is not already counted on another device.
-fn counted(devices: Vec<NetDevice>, device_class: impl Fn(&str) -> DeviceClass) -> BTreeMap<String, Bytes> {
+fn counted(devices: Vec<NetDevice>, mut device_class: impl FnMut(&str) -> DeviceClass) -> BTreeMap<String, Bytes> {
     let devices: Vec<_> = devices.into_iter().map(|device| (device_class(&device.name), device)).collect();
     let has_hardware = devices.iter().any(|(device_class, _)| device_class.is_hardware);
     let counts = |device_class: &DeviceClass| match has_hardware {

@@ -1,6 +1,8 @@
 //! Host information whose source depends on the platform: `/proc` on Linux, and `portable` or nothing elsewhere.
 
-use super::mounts::{self, Mount};
+use std::path::Path;
+
+use super::mounts::{self, Mount, Space};
 use super::proc::{self, NetDevice};
 use super::{files, portable};
 
@@ -32,6 +34,11 @@ impl IoWait {
         let iowait = now.iowait.saturating_sub(before.iowait);
         Some(100.0 * iowait as f64 / total as f64)
     }
+
+    /// Whether CPU times were readable at the last call. If not, sysinfo returns 0.
+    pub(super) fn has_cpu_times(&self) -> bool {
+        !files::has_procfs() || self.before.is_some()
+    }
 }
 
 fn times() -> Option<Times> {
@@ -46,11 +53,6 @@ pub(super) fn processes() -> Option<u64> {
         return None;
     }
     Some(std::fs::read_dir("/proc").ok()?.flatten().filter(is_process).count() as u64)
-}
-
-/// Whether CPU times are readable. If not, sysinfo returns 0.
-pub(super) fn has_cpu_times() -> bool {
-    !files::has_procfs() || times().is_some()
 }
 
 /// Whether the load average is readable. sysinfo returns 0 for an empty file.
@@ -72,4 +74,22 @@ pub(super) fn net_devices() -> Vec<NetDevice> {
         return portable::net_devices();
     }
     proc::parse_net_dev(&files::text("/proc/net/dev").unwrap_or_default())
+}
+
+/// The usage of the mount at `path`. `None` if it has no capacity, or is not on `device`. Blocks while the mount hangs.
+#[cfg(unix)]
+pub(super) fn measure_space(path: &Path, device: Option<(u32, u32)>) -> std::io::Result<Option<Space>> {
+    let found = rustix::fs::stat(path)?.st_dev;
+    if device.is_some_and(|device| device != (rustix::fs::major(found), rustix::fs::minor(found))) {
+        return Ok(None);
+    }
+    let stat = rustix::fs::statvfs(path)?;
+    let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
+    let used = bytes(stat.f_blocks.saturating_sub(stat.f_bfree));
+    Ok((stat.f_blocks > 0).then(|| Space { total: bytes(stat.f_blocks), used, available: bytes(stat.f_bavail) }))
+}
+
+#[cfg(not(unix))]
+pub(super) fn measure_space(_path: &Path, _device: Option<(u32, u32)>) -> std::io::Result<Option<Space>> {
+    Ok(None)
 }

@@ -10,9 +10,9 @@ use std::time::Instant;
 
 use unum_proto::model::{NodeDescription, NodeKey, Row, Value};
 
-use super::disk_space::{self, MountSpace};
+use super::disk_space::MountSpace;
 use super::reader::{HostReader, HostRequest, HostResponse, Tables, Wanted};
-use super::{files, host};
+use super::{files, host, platform};
 use crate::subprocess::Kind;
 
 /// The maximum number of attempts to compare a gauge with its reference readings. Unlike a counter, a gauge can briefly
@@ -31,7 +31,7 @@ fn start() -> HostReader {
 fn collect(reader: &mut HostReader) -> Tables {
     let HostResponse::Mounts(mounts) = reader.answer(HostRequest::Mounts) else { panic!("expected mounts") };
     let space = |mount: super::mounts::Mount| {
-        let space = disk_space::measure_space(&mount.path, mount.device).ok().flatten()?;
+        let space = platform::measure_space(&mount.path, mount.device).ok().flatten()?;
         Some(MountSpace { mount, space: Some(space) })
     };
     let spaces = mounts.into_iter().filter_map(space).collect();

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use sysinfo::{CpuRefreshKind, System};
+use sysinfo::{CpuRefreshKind, Networks, System};
 use unum_proto::model::{DataType, Row};
 use unum_proto::schemas::PublishedTable;
 
@@ -49,7 +49,7 @@ impl Reader {
         let memory = host.system().map(System::total_memory).filter(|bytes| *bytes > 0);
         items.add("memory", "memory", "capacity", memory.map(|bytes| bytes.to_string()));
         self.disks(spaces, &mut items);
-        self.net(host, &mut items);
+        self.net(&mut items);
         self.block_devices(&mut items);
         firmware(&mut items);
         items.0
@@ -71,8 +71,9 @@ impl Reader {
         }
     }
 
-    fn net(&mut self, host: &HostCollector, items: &mut Items) {
-        let mut devices: Vec<_> = host.networks().into_iter().flat_map(|networks| networks.iter()).collect();
+    fn net(&mut self, items: &mut Items) {
+        let networks = Networks::new_with_refreshed_list();
+        let mut devices: Vec<_> = networks.iter().flatten().collect();
         devices.sort_by_key(|(name, _)| *name);
         self.bounds.hold("network devices in table hardware", &mut devices, DEVICES_MAX);
         for (name, device) in devices {

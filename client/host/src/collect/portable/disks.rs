@@ -1,18 +1,15 @@
-//! Mounts and network counters from `sysinfo`, for platforms without `/proc`.
-//!
-//! This module is compiled everywhere so that it can be tested on Linux.
+//! Mounts from `sysinfo`.
 
 use std::collections::{BTreeMap, HashSet};
 
-use sysinfo::{Disk, DiskRefreshKind, Disks, Networks};
+use sysinfo::{Disk, DiskRefreshKind, Disks};
 
-use super::mounts::Mount;
-use super::proc::NetDevice;
+use crate::collect::mounts::Mount;
 
 /// Lists the local mounts, without their space.
 ///
 /// Unlike reading `/proc`, this accesses the mount points and can block on a hung one.
-pub(super) fn mounts() -> Vec<Mount> {
+pub(in crate::collect) fn mounts() -> Vec<Mount> {
     let disks = Disks::new_with_refreshed_list_specifics(DiskRefreshKind::nothing());
     deduplicate(disks.iter().flatten().map(mount).collect())
 }
@@ -59,25 +56,6 @@ fn deduplicate(mut mounts: Vec<Mount>) -> Vec<Mount> {
 fn apfs_container(mount: &Mount) -> Option<u32> {
     let numbers = mount.name.strip_prefix("disk").filter(|_| mount.file_system == "apfs")?;
     numbers.split('s').next()?.parse().ok()
-}
-
-/// Reads the counters of every interface. `sysinfo` has none for dropped packets or FIFO errors.
-pub(super) fn net_devices() -> Vec<NetDevice> {
-    let networks = Networks::new_with_refreshed_list();
-    let devices = networks.iter().flatten().map(|(name, data)| NetDevice {
-        name: name.to_string_lossy().into_owned(),
-        counters: vec![
-            ("bytes-sent", data.total_transmitted()),
-            ("bytes-recv", data.total_received()),
-            ("packets-sent", data.total_packets_transmitted()),
-            ("packets-recv", data.total_packets_received()),
-            ("errin", data.total_errors_on_received()),
-            ("errout", data.total_errors_on_transmitted()),
-        ],
-    });
-    let mut devices: Vec<_> = devices.collect();
-    devices.sort_by(|a, b| a.name.cmp(&b.name));
-    devices
 }
 
 #[cfg(test)]
