@@ -26,6 +26,7 @@ pub mod terminal;
 pub mod usage;
 mod user_path;
 
+pub use collect::embedded::EmbeddedCollector;
 pub use dispatch::this_program;
 pub use identity::identity_warnings;
 pub use loopback::is_loopback;

@@ -59,15 +59,15 @@ typed_rows! {
     "booted_at": Timestamp, "Host boot time" => facts.and_then(|facts| facts.booted_at_us);
     "uptime_s": UInt64, "Host uptime in seconds" => system.and_then(|_| System::uptime().ok()).and_then(known);
     "started_at": Timestamp, "Start time of the publisher or the monitored database" => now.started_at_us;
-    "processes": UInt64, "Number of processes (Linux only)" => facts.and_then(|facts| facts.processes);
+    "processes": UInt64, "Number of processes (agents on Linux only)" => facts.and_then(|facts| facts.processes);
     "cpu_limit": Float64, "Cgroup CPU limit in cores; NULL if unlimited" => bounds.cpus.map(|cpus| round(cpus.limit));
     "memory_limit": UInt64, "Cgroup memory limit in bytes; NULL if unlimited" => bounds.memory.map(|memory| memory.limit);
     "pids_limit": UInt64, "Cgroup limit on processes and threads; NULL if unlimited" => bounds.pids;
-    "process_cpu": Float64, "CPU usage of the monitored database process, in percent of one core" => None::<f64>;
-    "process_memory": UInt64, "Memory of the database process in bytes" => None::<u64>;
+    "process_cpu": Float64, "CPU usage of the monitored database or program, in percent of one core" => None::<f64>;
+    "process_memory": UInt64, "Memory of the database or program in bytes" => None::<u64>;
     "process_heap": UInt64, "Heap of the database process in bytes, if reported" => None::<u64>;
-    "process_open_files": UInt64, "Open files of the database process" => None::<u64>;
-    "process_threads": UInt64, "Threads of the database process" => None::<u64>;
+    "process_open_files": UInt64, "Open files of the database or program" => None::<u64>;
+    "process_threads": UInt64, "Threads of the database or program" => None::<u64>;
 }
 
 /// The inputs of one `node_info` row.
@@ -212,8 +212,17 @@ pub fn info_of_program(
     process: &ProcessFacts,
     cpu: Option<f64>,
 ) -> Result<TableSnapshot, Invalid> {
-    let own = |started_at_us| unread(node, started_at_us);
-    let mut row = host.and_then(|host| host.rows.first().cloned()).unwrap_or_else(|| own(0));
+    let row = host.and_then(|host| host.rows.first().cloned()).unwrap_or_else(|| unread(node, 0));
+    with_program(row, node, process, cpu)
+}
+
+/// Builds `node_info` from a host's row, with the identity and resource usage of a program.
+pub(super) fn with_program(
+    mut row: Row,
+    node: &NodeDescription,
+    process: &ProcessFacts,
+    cpu: Option<f64>,
+) -> Result<TableSnapshot, Invalid> {
     // Use the program's start time, not the publisher's.
     let started_at = process.started_at_us.map_or(Value::Null, Value::Timestamp);
     let whole = |value: Option<u64>| value.map_or(Value::Null, Value::from);

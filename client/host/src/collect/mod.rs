@@ -3,7 +3,7 @@
 //! [`HostTables`] reads the single-row `node_info` and the tables under `tables`, and tracks which need to be pushed.
 //!
 //! Accessing a hung mount can block forever, so reads run in helper subprocesses (`reader`, `disk_space`), and the
-//! caller is told which did not respond.
+//! caller is told which did not respond. `embedded` reads `node_info` inside another program, without subprocesses.
 //!
 //! Data comes from the portable `sysinfo` crate, supplemented on Linux by kernel files that `files` reads and `proc`,
 //! `mounts`, `network` and `cgroup` parse. Where both have the data, `platform` chooses between those and `portable`.
@@ -14,12 +14,14 @@ mod address;
 mod cgroup;
 mod deprecated;
 pub(crate) mod disk_space;
+pub(crate) mod embedded;
 mod facts;
 mod files;
 mod host;
 mod host_tables;
 mod mounts;
 mod network;
+mod own_process;
 mod platform;
 mod portable;
 #[cfg(test)]

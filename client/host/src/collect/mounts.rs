@@ -88,6 +88,9 @@ const WITHOUT_SPACE: [&str; 35] = [
 /// Disk-backed file systems that get anonymous device numbers.
 const DISKS_WITHOUT_NUMBER: [&str; 5] = ["bcachefs", "btrfs", "jffs2", "ubifs", "zfs"];
 
+/// File systems on a shared block device. They wait for locks that other hosts hold.
+const CLUSTERED: [&str; 2] = ["gfs2", "ocfs2"];
+
 /// The major number of file systems without a block device.
 const NO_DEVICE: u32 = 0;
 /// The major number of loop devices. Their space is already counted on the backing file's disk.
@@ -131,6 +134,15 @@ pub(super) fn parse(text: &[u8]) -> Vec<Mount> {
         named.insert(name.clone(), Mount { path: path.into(), name, file_system, options, device, is_disk, pool });
     }
     named.into_values().collect()
+}
+
+/// Like [`parse`], for the local disks that can be measured without waiting for another host or process.
+pub(super) fn parse_safe_disks(text: &[u8]) -> Vec<Mount> {
+    let lines = text.split(|byte| *byte == b'\n').filter_map(parse_line);
+    // Resolving a path accesses every mount above it. If the root hangs, so does the whole program.
+    let unsafe_paths: Vec<_> = lines.filter(|line| can_hang(line) && line.path != "/").map(|line| line.path).collect();
+    let is_safe = |mount: &Mount| mount.is_disk && !unsafe_paths.iter().any(|path| mount.path.starts_with(path));
+    parse(text).into_iter().filter(is_safe).collect()
 }
 
 /// Parses `36 35 98:0 /mnt1 /mnt/parent rw,noatime master:1 - ext3 /dev/root rw,errors=continue`: six fields, optional
@@ -180,6 +192,13 @@ fn has_space(line: &Line) -> bool {
 fn is_disk(line: &Line) -> bool {
     let (major, _) = line.device;
     (major != NO_DEVICE && major != LOOP) || DISKS_WITHOUT_NUMBER.contains(&line.file_system.as_str())
+}
+
+/// Whether a server or a FUSE process answers for the file system.
+fn can_hang(line: &Line) -> bool {
+    let file_system = line.file_system.as_str();
+    let is_remote = line.device.0 == NO_DEVICE && has_space(line) && !is_disk(line);
+    is_remote || file_system.starts_with("fuse") || CLUSTERED.contains(&file_system)
 }
 
 /// A key shared by mounts of the same storage, such as the subvolumes of one btrfs device.
@@ -272,6 +291,24 @@ odd
         let text = "1 0 0:30 / / rw - overlay overlay rw\n2 1 8:1 /docker/hosts /etc/hosts rw - ext4 /dev/sda1 rw\n\
                     3 1 8:1 /docker/hostname /etc/hostname rw - ext4 /dev/sda1 rw\n";
         assert_eq!(names(text), [mount("sda1", "/etc/hosts", true)]);
+    }
+
+    #[test]
+    fn safe_disks_exclude_network_and_fuse_mounts_and_the_disks_below_them() {
+        let text = "\
+1 0 0:30 / / rw - fuse.fuse-overlayfs fuse-overlayfs rw
+2 1 8:1 / /data rw - ext4 /dev/sda1 rw
+3 1 0:42 / /n rw - nfs4 filer:/export rw
+4 1 0:42 / /again rw - nfs4 filer:/export rw
+5 4 8:17 / /again/below rw - ext4 /dev/sdb1 rw
+6 1 8:33 / /near rw - xfs /dev/sdc1 rw
+7 1 8:49 / /windows rw - fuseblk /dev/sdd1 rw
+8 1 8:65 / /shared rw - gfs2 /dev/sde1 rw
+9 1 0:41 / /run rw - tmpfs tmpfs rw
+10 9 0:50 / /run/b rw - btrfs /dev/sdf1 rw
+";
+        let names: Vec<_> = parse_safe_disks(text.as_bytes()).into_iter().map(|mount| mount.name).collect();
+        assert_eq!(names, ["sda1", "sdc1", "sdf1"]);
     }
 
     #[test]

@@ -68,6 +68,11 @@ pub(super) fn mounts() -> Vec<Mount> {
     mounts::parse(&files::bytes("/proc/self/mountinfo").unwrap_or_default())
 }
 
+/// The local disks that a hung mount cannot block. Empty without `/proc`, because listing mounts can block there.
+pub(super) fn safe_disks() -> Vec<Mount> {
+    mounts::parse_safe_disks(&files::bytes("/proc/self/mountinfo").unwrap_or_default())
+}
+
 /// The counters of every network interface.
 pub(super) fn net_devices() -> Vec<NetDevice> {
     if !files::has_procfs() {

@@ -162,6 +162,20 @@ pub(super) fn parse_threads(text: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix("Threads:"))?.trim().parse().ok()
 }
 
+/// `/proc/PID/status`: the process's resident memory in bytes.
+pub(super) fn parse_resident_bytes(text: &str) -> Option<u64> {
+    let kib = text.lines().find_map(|line| line.strip_prefix("VmRSS:"))?.split_whitespace().next()?;
+    kib.parse::<u64>().ok()?.checked_mul(1024)
+}
+
+/// `/proc/PID/stat`: the process's CPU time and its start time since boot, both in clock ticks.
+pub(super) fn parse_process_times(text: &str) -> Option<(u64, u64)> {
+    // The second field is the name in parentheses, which can contain any character.
+    let from_third: Vec<&str> = text.rsplit_once(')')?.1.split_whitespace().collect();
+    let field = |number: usize| from_third.get(number - 3)?.parse::<u64>().ok();
+    Some((field(14)?.saturating_add(field(15)?), field(22)?))
+}
+
 /// `/sys/class/net/*/flags`: each flag by its name in TiDB, from the bits of `SIOCGIFFLAGS`.
 pub(super) fn parse_net_flags(text: &str) -> Option<[(&'static str, bool); 5]> {
     let bits = u32::from_str_radix(text.trim().strip_prefix("0x")?, 16).ok()?;
@@ -226,6 +240,14 @@ eth0:1:186560278    9922    1    2    3     0          0         0   701038    6
             [("some-avg10", "1.42"), ("some-avg60", "5.29"), ("some-avg300", "3.58"), ("full-avg10", "0.00")];
         assert_eq!(parse_pressure(text), expected.map(|(name, percent)| (name.to_owned(), percent.to_owned())));
         assert_eq!(parse_pressure("\n"), []);
+    }
+
+    #[test]
+    fn process_times_are_read_past_a_name_with_spaces_and_parentheses() {
+        let stat = "7 (a) b (c) S 1 7 7 0 -1 4194304 102 0 0 0 250 31 8 9 20 0 4 0 1525086 3133440 413\n";
+        assert_eq!(parse_process_times(stat), Some((281, 1_525_086)));
+        assert_eq!(parse_process_times("7 (a) S 1 7"), None);
+        assert_eq!(parse_resident_bytes("VmHWM:\t    9000 kB\nVmRSS:\t    1652 kB\n"), Some(1_691_648));
     }
 
     #[test]
