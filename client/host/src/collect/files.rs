@@ -45,6 +45,7 @@ pub(super) fn trimmed(path: impl AsRef<Path>) -> Option<String> {
 }
 
 /// The sorted entry names of a directory, or an empty list if it is unreadable.
+#[cfg(feature = "full")]
 pub(super) fn names(dir: impl AsRef<Path>) -> Vec<String> {
     let entries = available(dir.as_ref()).and_then(|dir| std::fs::read_dir(dir).ok()).into_iter().flatten().flatten();
     let mut names: Vec<String> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();

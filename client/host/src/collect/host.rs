@@ -182,6 +182,7 @@ impl HostCollector {
     }
 }
 
+#[cfg(feature = "full")]
 impl HostCollector {
     /// Like [`HostCollector::read_with`], with nothing cached.
     pub(super) fn read(

@@ -12,12 +12,15 @@
 
 mod address;
 mod cgroup;
+#[cfg(feature = "full")]
 mod deprecated;
+#[cfg(feature = "full")]
 pub(crate) mod disk_space;
 pub(crate) mod embedded;
 mod facts;
 mod files;
 mod host;
+#[cfg(feature = "full")]
 mod host_tables;
 mod mounts;
 mod network;
@@ -27,13 +30,18 @@ mod portable;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod portable_tests;
+#[cfg_attr(not(feature = "full"), allow(dead_code, reason = "it also parses the files of the other host tables"))]
 mod proc;
+#[cfg(feature = "full")]
 pub(crate) mod reader;
+#[cfg(feature = "full")]
 mod tables;
 pub use address::host_ip;
+#[cfg(feature = "full")]
 #[allow(deprecated)]
 pub use deprecated::HostCollector;
 pub use host::info_of_program;
+#[cfg(feature = "full")]
 pub use host_tables::{Collected, HostTables, PROCESSES_DEFAULT, PROCESSES_MAX};
 pub use unum_proto::schemas::PublishedTable;
 
@@ -49,6 +57,7 @@ pub fn memory_limit() -> Option<u64> {
 }
 
 /// The tables that an agent publishes about its host.
+#[cfg(feature = "full")]
 pub const PUBLISHED_TABLES: [PublishedTable; 5] =
     [host::TABLE, tables::hardware::TABLE, tables::load::TABLE, tables::systeminfo::TABLE, tables::processes::TABLE];
 

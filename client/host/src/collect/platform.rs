@@ -47,6 +47,7 @@ fn times() -> Option<Times> {
 }
 
 /// Processes on the host, as far as `/proc` shows them.
+#[cfg(feature = "full")]
 pub(super) fn processes() -> Option<u64> {
     let is_process = |entry: &std::fs::DirEntry| entry.file_name().to_string_lossy().parse::<u32>().is_ok();
     if !files::has_procfs() {
@@ -61,6 +62,7 @@ pub(super) fn has_load_average() -> bool {
 }
 
 /// The mounts with storage capacity that are visible to this process.
+#[cfg(feature = "full")]
 pub(super) fn mounts() -> Vec<Mount> {
     if !files::has_procfs() {
         return portable::mounts();

@@ -2,15 +2,18 @@
 
 mod cpu;
 mod facts;
-#[cfg(target_os = "linux")]
+#[cfg(all(feature = "full", target_os = "linux"))]
 mod linux;
-#[cfg(not(target_os = "linux"))]
+#[cfg(all(feature = "full", not(target_os = "linux")))]
 mod other;
+#[cfg(feature = "full")]
 mod watch;
 
 pub use self::cpu::CpuMeter;
 pub use self::facts::{ProcessFacts, ProcessSelector};
-#[cfg(not(target_os = "linux"))]
+#[cfg(all(feature = "full", not(target_os = "linux")))]
 use self::other as linux;
+#[cfg(feature = "full")]
 pub(crate) use self::watch::ProcessInspector;
+#[cfg(feature = "full")]
 pub use self::watch::ProcessWatch;

@@ -2,10 +2,12 @@
 //!
 //! This module is compiled everywhere so that it can be tested on Linux.
 
+#[cfg(feature = "full")]
 mod disks;
 
 use sysinfo::{Networks, Pid, ProcessRefreshKind, ProcessesToUpdate, System};
 
+#[cfg(feature = "full")]
 pub(super) use self::disks::mounts;
 use super::proc::NetDevice;
 use crate::process::ProcessFacts;
