@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-STABLE_CRATES = ["unum_client", "unum_proto", "unum_server"]
+STABLE_CRATES = ["unum_client", "unum_node", "unum_proto", "unum_server"]
 FORMAT_VERSION = 57
 
 # Turns Cargo's command for a crate's doctests into one that writes its JSON. RUSTC_BOOTSTRAP in Cargo's own environment
