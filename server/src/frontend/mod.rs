@@ -3,6 +3,7 @@
 //! - [`grpc`]: clients and peer replicas. `flight` serves Arrow Flight SQL on the client port.
 //! - [`mysql`]: MySQL clients.
 //! - [`http`]: health checks, metrics and queries.
+//! - `publishing`: the publisher protocol, which gRPC and HTTP share.
 //! - [`listener`]: listening sockets.
 //! - [`connections`], `connection_limits`: connection admission control.
 //! - [`tls`], [`revocations`], `credentials`: TLS and client credentials.
@@ -17,6 +18,7 @@ pub mod grpc;
 pub mod http;
 pub mod listener;
 pub mod mysql;
+pub(crate) mod publishing;
 pub mod revocations;
 pub mod tls;
 mod utc;

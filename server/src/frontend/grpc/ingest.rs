@@ -5,21 +5,18 @@ use std::sync::Arc;
 use futures::StreamExt;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
-use unum_proto::model::{NodeKey, Registration, SchemasSeen, TableDelta};
+use unum_proto::model::{SchemasSeen, TableDelta};
 use unum_proto::wire;
 
 use super::authorization::principal;
 use super::push_pipeline::{self, Received};
 use super::service::{ResponseStream, service};
-use super::status::{from_invalid, from_propose, of_stream};
-use crate::service::ingest::IngestService;
-use crate::service::ingest::registration::PublisherService;
+use super::status::{from_propose, of_stream};
+use crate::frontend::publishing::Publishing;
 
 #[derive(Debug)]
 pub(super) struct IngestApi {
-    pub service: IngestService,
-    /// Grants leases to publishers.
-    pub publishers: PublisherService,
+    pub publishing: Publishing,
     /// Ends the streams on shutdown. They otherwise last as long as their clients.
     pub stop: CancellationToken,
 }
@@ -38,7 +35,7 @@ impl IngestApi {
         request: Request<Streaming<wire::Push>>,
     ) -> Result<Response<ResponseStream<wire::PushReply>>, Status> {
         let address = request.remote_addr().map_or_else(String::new, |addr| addr.ip().to_string());
-        let caller = Arc::new((self.service.clone(), principal(&request)?, address));
+        let caller = Arc::new((self.publishing.clone(), principal(&request)?, address));
         let (mut schemas, received_bytes) =
             (SchemasSeen::default(), metrics::counter!("unum_push_received_bytes_total"));
         let pushes = request.into_inner().map(move |message| {
@@ -57,10 +54,8 @@ impl IngestApi {
         let replies = push_pipeline::replies(pushes, move |received| {
             let caller = Arc::clone(&caller);
             async move {
-                let ((sequence, push), (service, who, address)) = (received?, &*caller);
-                let outcome = service.push_as(who, push, address).await.map_err(from_propose)?;
-                let feature_level = service.feature_level().get();
-                Ok(wire::PushReply { feature_level, ..wire::PushReply::new(sequence, outcome) })
+                let ((sequence, push), (publishing, who, address)) = (received?, &*caller);
+                publishing.publish(who, address, sequence, push).await.map_err(from_propose)
             }
         });
         Ok(Response::new(Box::pin(replies.take_until(self.stop.clone().cancelled_owned()))))
@@ -68,17 +63,11 @@ impl IngestApi {
 
     async fn register(&self, request: Request<wire::RegisterRequest>) -> Result<Response<wire::RegisterReply>, Status> {
         let who = principal(&request)?;
-        let registration = Registration::try_from(request.into_inner()).map_err(from_invalid)?;
-        let registered = self.publishers.register_as(&who, registration).await.map_err(from_propose)?;
-        Ok(Response::new(wire::RegisterReply::new(registered)))
+        self.publishing.register(&who, request.into_inner()).await.map(Response::new).map_err(from_propose)
     }
 
     async fn release(&self, request: Request<wire::ReleaseRequest>) -> Result<Response<wire::ReleaseReply>, Status> {
         let who = principal(&request)?;
-        let wire::ReleaseRequest { node, epoch } = request.into_inner();
-        let node = node.ok_or_else(|| Status::invalid_argument("the message has no node key; set it"))?;
-        let node = NodeKey::try_from(node).map_err(from_invalid)?;
-        let released = self.publishers.release_as(&who, node, epoch).await.map_err(from_propose)?;
-        Ok(Response::new(wire::ReleaseReply { released }))
+        self.publishing.release(&who, request.into_inner()).await.map(Response::new).map_err(from_propose)
     }
 }

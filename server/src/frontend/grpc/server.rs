@@ -43,6 +43,7 @@ use super::{authorization, long_errors, status, zero_copy};
 use crate::frontend::connections::MemberAddresses;
 use crate::frontend::flight;
 use crate::frontend::listener::Listener;
+use crate::frontend::publishing::Publishing;
 use crate::frontend::revocations::Revocations;
 use crate::frontend::tls::Caller;
 use crate::service::auth::enrollment::EnrolmentService;
@@ -52,7 +53,6 @@ use crate::service::cluster::backup::BackupService;
 use crate::service::cluster::upgrade::UpgradeService;
 use crate::service::history::HistoryService;
 use crate::service::ingest::IngestService;
-use crate::service::ingest::registration::PublisherService;
 use crate::service::node_config::{ConfigService, KillService};
 use crate::service::query::QueryService;
 
@@ -142,7 +142,7 @@ pub async fn serve(
     let founding = BootstrapApi { asks: PortRole::Clients, group: Bootstrapped::Already(group_cluster) };
     let sessions = SessionsServer::new(SessionsApi { service: KillService::new(group.clone()), stop: stop.clone() })
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let publishers = PublisherService::new(group, ingest.limits());
+    let publishing = Publishing::new(group, ingest, config);
     let (health, health_service) = tonic_health::server::health_reporter();
     // The empty name stands for the whole server.
     for service in std::iter::once("").chain(authorization::services()) {
@@ -157,7 +157,7 @@ pub async fn serve(
             .filter(|name| name.starts_with("unum."))
             .fold(all, |of, name| of.with_service_name(name))
     };
-    let ingest = IngestServer::new(IngestApi { service: ingest, publishers, stop: stop.clone() })
+    let ingest = IngestServer::new(IngestApi { publishing: publishing.clone(), stop: stop.clone() })
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let flight = flight::service(Arc::clone(&query), log_ins.clone());
@@ -169,8 +169,8 @@ pub async fn serve(
     let query = QueryServer::new(QueryApi::new(query, stop.clone()))
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let config = ConfigServer::new(ConfigApi { service: config, stop: stop.clone() })
-        .max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let config =
+        ConfigServer::new(ConfigApi { publishing, stop: stop.clone() }).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let export = HistoryExportServer::new(ExportApi { history, admin: admin.clone() })
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let admin = AdminApi { asks: PortRole::Clients, admin, backups };

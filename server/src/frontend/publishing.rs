@@ -1,0 +1,115 @@
+//! The publisher protocol on wire messages. The gRPC and HTTP frontends add only their framing and error codes.
+
+use futures::stream::{self, BoxStream};
+use unum_proto::model::{ConfigReports, DeltaPush, Invalid, NodeKey, Principal, Registration};
+use unum_proto::pki::sealed_secret::SealingKey;
+use unum_proto::wire;
+use unum_raft::{Group, ProposeError};
+
+use crate::service::ingest::IngestService;
+use crate::service::ingest::registration::PublisherService;
+use crate::service::node_config::{ConfigService, WatchCursor};
+
+/// The calls of `unum.v1.Ingest` and `unum.v1.Config`. Each authorizes its caller for the node.
+#[derive(Debug, Clone)]
+pub(crate) struct Publishing {
+    ingest: IngestService,
+    publishers: PublisherService,
+    config: ConfigService,
+}
+
+impl Publishing {
+    pub(crate) fn new(group: Group, ingest: IngestService, config: ConfigService) -> Self {
+        Self { publishers: PublisherService::new(group, ingest.limits()), ingest, config }
+    }
+
+    pub(super) async fn register(
+        &self,
+        who: &Principal,
+        request: wire::RegisterRequest,
+    ) -> Result<wire::RegisterReply, ProposeError> {
+        let registration = Registration::try_from(request).map_err(refused)?;
+        self.publishers.register_as(who, registration).await.map(wire::RegisterReply::new)
+    }
+
+    /// Ingests a decoded push. An invalid push gets a reply, like a rejected one.
+    pub(super) async fn publish(
+        &self,
+        who: &Principal,
+        address: &str,
+        sequence: u64,
+        push: Result<DeltaPush, Invalid>,
+    ) -> Result<wire::PushReply, ProposeError> {
+        let outcome = self.ingest.push_as(who, push, address).await?;
+        let feature_level = self.ingest.feature_level().get();
+        Ok(wire::PushReply { feature_level, ..wire::PushReply::new(sequence, outcome) })
+    }
+
+    pub(super) async fn release(
+        &self,
+        who: &Principal,
+        request: wire::ReleaseRequest,
+    ) -> Result<wire::ReleaseReply, ProposeError> {
+        let wire::ReleaseRequest { node, epoch } = request;
+        let released = self.publishers.release_as(who, node_key(node)?, epoch).await?;
+        Ok(wire::ReleaseReply { released })
+    }
+
+    /// Streams a node's desired values. The stream ends only with an error.
+    pub(super) async fn watch(
+        &self,
+        who: Principal,
+        request: wire::ConfigWatchRequest,
+    ) -> Result<BoxStream<'static, Result<wire::ConfigDesired, ProposeError>>, ProposeError> {
+        let wire::ConfigWatchRequest { node, sealing_key } = request;
+        let node = node_key(node)?;
+        self.config.permit(&who, &node).await?;
+        let key = (!sealing_key.is_empty()).then(|| SealingKey::try_from(sealing_key.as_slice()));
+        let cursor = WatchCursor::of(who.clone(), key.transpose().map_err(refused)?);
+        let watch = ConfigWatch { service: self.config.clone(), who, node, cursor };
+        Ok(Box::pin(stream::try_unfold(watch, ConfigWatch::next)))
+    }
+
+    pub(super) async fn report(
+        &self,
+        who: &Principal,
+        mut request: wire::ConfigReportRequest,
+    ) -> Result<(), ProposeError> {
+        let details =
+            request.reports.iter_mut().map(|report| report.details.take().unwrap_or_default().into()).collect();
+        let reports = ConfigReports::try_from(request).map_err(refused)?;
+        self.config.permit(who, &reports.node).await?;
+        self.config.report_with(reports, details).await
+    }
+}
+
+struct ConfigWatch {
+    service: ConfigService,
+    who: Principal,
+    node: NodeKey,
+    cursor: WatchCursor,
+}
+
+impl ConfigWatch {
+    async fn next(mut self) -> Result<Option<(wire::ConfigDesired, Self)>, ProposeError> {
+        let (revision, values) = self.service.next(&self.node, &mut self.cursor).await;
+        // Permission may have been revoked while the stream was idle.
+        self.service.permit(&self.who, &self.node).await?;
+        let values = values.into_iter().map(|value| wire::ConfigDesiredValue {
+            removes_override: self.service.removes_override(&self.node, &value),
+            ..value.into()
+        });
+        let desired = wire::ConfigDesired { revision, values: values.collect() };
+        Ok(Some((desired, self)))
+    }
+}
+
+fn node_key(node: Option<wire::NodeKey>) -> Result<NodeKey, ProposeError> {
+    node.ok_or_else(|| Invalid::new("the message has no node key", "set it"))
+        .and_then(NodeKey::try_from)
+        .map_err(refused)
+}
+
+fn refused(invalid: Invalid) -> ProposeError {
+    ProposeError::Refused(invalid.to_string())
+}
