@@ -37,6 +37,7 @@ mod operations;
 mod operator_errors;
 mod packages;
 mod prompt;
+mod publishing;
 mod push_memory;
 mod queries;
 mod query_memory;

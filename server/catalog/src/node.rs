@@ -12,7 +12,7 @@ pub enum NodeStatus {
     Stale,
     /// The node has not pushed for three TTLs. Its last rows remain, with this status.
     Down,
-    /// An operator removed the node and its rows. It can return only with a new epoch.
+    /// An operator or its publisher removed the node and its rows. It can return only with a new epoch.
     Removed,
 }
 

@@ -121,6 +121,12 @@ impl Proposal<bool> {
         };
         Self { command: Command::Release { at_us, node, epoch }, read }
     }
+
+    /// See [`Command::RemoveOwnNode`]. Returns whether the node is removed.
+    pub fn remove_own_node(at_us: i64, node: NodeKey, epoch: u64) -> Self {
+        let command = Command::RemoveOwnNode { at_us, node: node.clone(), epoch };
+        Self { command, ..Self::release(at_us, node, epoch) }
+    }
 }
 
 impl Proposal<Result<Changed, String>> {

@@ -50,9 +50,13 @@ impl Publishing {
         who: &Principal,
         request: wire::ReleaseRequest,
     ) -> Result<wire::ReleaseReply, ProposeError> {
-        let wire::ReleaseRequest { node, epoch } = request;
-        let released = self.publishers.release_as(who, node_key(node)?, epoch).await?;
-        Ok(wire::ReleaseReply { released })
+        let (node, epoch) = (node_key(request.node)?, request.epoch);
+        if request.remove
+            && let Some(removed) = self.publishers.remove_as(who, &node, epoch).await?
+        {
+            return Ok(wire::ReleaseReply { released: removed, removed });
+        }
+        Ok(wire::ReleaseReply { released: self.publishers.release_as(who, node, epoch).await?, removed: false })
     }
 
     /// Streams a node's desired values. The stream ends only with an error.

@@ -183,7 +183,7 @@ async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
     let node = || Some(wire::NodeKey::from(&node));
     let watched = config.watch(wire::ConfigWatchRequest { node: node(), sealing_key: vec![9; 32] }).await.map(drop);
     let reported = config.report(wire::ConfigReportRequest { node: node(), reports: Vec::new() }).await.map(drop);
-    let released = ingest.release(wire::ReleaseRequest { node: node(), epoch: 1 }).await.map(drop);
+    let released = ingest.release(wire::ReleaseRequest { node: node(), epoch: 1, remove: true }).await.map(drop);
     for done in [watched, reported, released] {
         assert_eq!(done.as_ref().map_err(tonic::Status::code), Err(Code::PermissionDenied), "{done:?}");
     }

@@ -256,10 +256,26 @@ impl Publisher {
     /// # Errors
     /// If no replica confirms the release in time. The lease then expires with the node's TTL.
     pub async fn release(&mut self) -> Result<bool, Error> {
+        self.end_lease(false).await
+    }
+
+    /// Releases the lease and removes the node with its rows, like `DROP NODE`, so that its absence raises no alert.
+    /// This needs only the privilege to push.
+    ///
+    /// Returns whether the node was removed. It stays if this publisher is not registered, if another one has
+    /// registered since, or if the cluster is below feature level 4.
+    ///
+    /// # Errors
+    /// If no replica confirms the removal in time. The node may then remain, and go down.
+    pub async fn remove_node(&mut self) -> Result<bool, Error> {
+        self.end_lease(true).await
+    }
+
+    async fn end_lease(&mut self, remove: bool) -> Result<bool, Error> {
         let Some(epoch) = self.epoch.take() else { return Ok(false) };
         let node = &self.node.key;
         let attempt = |endpoint: Endpoint, time: Time| async move {
-            transport::release(&endpoint, node, epoch, time.share).await
+            transport::release(&endpoint, node, epoch, remove, time.share).await
         };
         // Releasing an epoch again has no effect, so it is retried like a read.
         retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await

@@ -32,11 +32,18 @@ pub(crate) async fn register(
     reply.into_registered().map_err(|invalid| Attempt::Final(Error::Protocol(invalid.to_string())))
 }
 
-/// Releases the lease and returns whether `epoch` still held it.
-pub(crate) async fn release(endpoint: &Endpoint, node: &NodeKey, epoch: u64, time: Duration) -> Result<bool, Attempt> {
+/// Releases the lease and returns whether `epoch` still held it. With `remove`, returns whether the node is removed.
+pub(crate) async fn release(
+    endpoint: &Endpoint,
+    node: &NodeKey,
+    epoch: u64,
+    remove: bool,
+    time: Duration,
+) -> Result<bool, Attempt> {
     let mut client = client(&endpoint.channel);
-    let request = wire::ReleaseRequest { node: Some(node.into()), epoch };
-    answered(endpoint, time, client.release(request)).await.map(|reply| reply.released)
+    let request = wire::ReleaseRequest { node: Some(node.into()), epoch, remove };
+    let reply = answered(endpoint, time, client.release(request)).await?;
+    Ok(if remove { reply.removed } else { reply.released })
 }
 
 async fn answered<T>(

@@ -1,9 +1,9 @@
 //! Node departure: marking nodes as down, removing them and garbage-collecting their records.
 
-use unum_proto::model::NodeKey;
+use unum_proto::model::{NodeDescription, NodeKey};
 
 use super::Transition;
-use crate::{LivenessChange, Node, NodeStatus, State};
+use crate::{LivenessChange, NODES_MAX, Node, NodeStatus, State};
 
 impl Transition<'_> {
     /// Marks a node as stale or down, unless it has pushed since. Returns whether its status changed.
@@ -69,6 +69,38 @@ impl Transition<'_> {
         let repeated = Vec::new();
         self.put_node(Node { status: NodeStatus::Removed, status_since_us: self.at_us, repeated, ..node });
         Ok(())
+    }
+
+    /// Removes a node for its publisher, unless a successor has a later epoch. Returns whether it is removed.
+    pub(super) fn remove_own_node(&mut self, key: NodeKey, epoch: u64) -> bool {
+        if self.state.last_epoch(&key) != epoch {
+            return false;
+        }
+        if self.remove_node(&key).is_err() {
+            // A retry finds the tombstone.
+            return self.state.nodes.contains_key(&key);
+        }
+        // The publisher's first push may still be under way. Only a tombstone with its epoch rejects that push.
+        if !self.state.nodes.contains_key(&key) && self.state.nodes.len() >= NODES_MAX {
+            self.forget_oldest_removed();
+        }
+        match self.state.nodes.get(&key).map(|node| Node::clone(node)) {
+            Some(node) if node.epoch < epoch => self.put_node(Node { epoch, sequence: 0, ..node }),
+            None if self.state.nodes.len() < NODES_MAX => self.put_node(Node {
+                description: NodeDescription::new(key),
+                status: NodeStatus::Removed,
+                epoch,
+                sequence: 0,
+                content_hash: 0,
+                received_at_us: self.at_us,
+                revision: self.state.revision,
+                status_since_us: self.at_us,
+                refused: Vec::new(),
+                repeated: Vec::new(),
+            }),
+            _ => {}
+        }
+        true
     }
 
     /// Deletes those of `nodes` that have been down since `before_us`, and returns their number. Leaves no tombstone,

@@ -103,6 +103,7 @@ impl State {
             Command::RemoveNode { node, .. } => Outcome::NodeRemoved(transition.remove_node(&node)),
             Command::Register { registration, .. } => Outcome::Registered(transition.register(registration)),
             Command::Release { node, epoch, .. } => Outcome::Released(transition.release(&node, epoch)),
+            Command::RemoveOwnNode { node, epoch, .. } => Outcome::Released(transition.remove_own_node(node, epoch)),
             Command::IdentifyPublisher { step, .. } => Outcome::Changed(Ok(transition.identify_publisher(step))),
             Command::Sweep { places, before_us, .. } => Outcome::Swept { gone: transition.sweep(&places, before_us) },
             Command::Reap { nodes, before_us, .. } => Outcome::Swept { gone: transition.reap(&nodes, before_us) },

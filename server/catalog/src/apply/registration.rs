@@ -98,7 +98,7 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use unum_proto::model::{Evidence, Instance, NodeDescription, Push, PushOutcome};
+    use unum_proto::model::{Evidence, FeatureLevel, Instance, NodeDescription, Push, PushOutcome};
 
     use super::*;
     use crate::{Command, LivenessChange, Outcome, StampedPush};
@@ -230,6 +230,33 @@ mod tests {
         assert!(third > second);
         cluster.push(second, 2).unwrap_err();
         cluster.push(third, 1).unwrap();
+    }
+
+    #[test]
+    fn publisher_removes_its_node_idempotently_and_never_a_successor() {
+        let mut cluster = Cluster(State::default());
+        let remove = |epoch| Command::RemoveOwnNode { at_us: 1, node: key(), epoch };
+        for level in 2..=4 {
+            assert!(matches!(cluster.apply(remove(0)), Outcome::Illegal(_)), "below level {level}");
+            cluster.apply(Command::SetLevel { at_us: 0, level: FeatureLevel::new(level) });
+        }
+        assert_eq!(cluster.apply(remove(0)), Outcome::Released(false), "the node is unknown");
+        // The removal overtakes the first push of a new node, follows a push, and overtakes that of a returning node.
+        let mut previous = 0;
+        for has_pushed in [false, true, false] {
+            let epoch = cluster.register(1, instance("a", "1"), false).unwrap();
+            if has_pushed {
+                cluster.push(epoch, 1).unwrap();
+            }
+            assert_eq!(cluster.apply(remove(previous)), Outcome::Released(false));
+            assert!(cluster.0.publishers.contains_key(&key()));
+            for _ in 0..2 {
+                assert_eq!(cluster.apply(remove(epoch)), Outcome::Released(true));
+            }
+            assert!(cluster.push(epoch, 2).unwrap_err().contains("was removed"));
+            assert!(!cluster.0.is_named(&key()));
+            previous = epoch;
+        }
     }
 
     /// Older publishers derived epochs from their clocks. This one was ten years ahead.

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use prost::Message;
 use prost::bytes::Bytes;
-use unum_proto::model::{FeatureLevel, Invalid, Push, UserName, limits};
+use unum_proto::model::{FeatureLevel, Invalid, NodeKey, Push, UserName, limits};
 use unum_proto::stored;
 
 use super::{Command, Outcome, StampedPush};
@@ -170,6 +170,11 @@ impl Command {
             Self::IdentifyPublisher { step, .. } => {
                 (version_of(FeatureLevel::V4), Kind::IdentifyPublisher(step.clone()))
             }
+            Self::RemoveOwnNode { node, epoch, .. } => {
+                let (node_type, node_id) = (node.node_type.to_string(), node.id.to_string());
+                let removal = stored::RemoveOwnNode { node_type, node_id, epoch: *epoch };
+                (version_of(FeatureLevel::V4), Kind::RemoveOwnNode(removal))
+            }
             _ => return Ok(None),
         };
         Ok(Some((version, stored::Command { at_us: self.at_us(), kind: Some(kind), by: None })))
@@ -221,6 +226,11 @@ impl Command {
             }
             (Some(Kind::IdentifyPublisher(step)), None) if level >= FeatureLevel::V4 => {
                 Self::IdentifyPublisher { at_us, step }
+            }
+            (Some(Kind::RemoveOwnNode(removal)), None) if level >= FeatureLevel::V4 => {
+                let node = NodeKey::parse(&removal.node_type, &removal.node_id);
+                let node = node.map_err(|invalid| DecodeError::Malformed(invalid.to_string()))?;
+                Self::RemoveOwnNode { at_us, node, epoch: removal.epoch }
             }
             (Some(Kind::KillStep(step)), None) => Self::StepKill { at_us, step },
             (Some(Kind::HistoryStep(stored::HistoryStep { kind: Some(step) })), None)

@@ -202,6 +202,15 @@ pub enum Command {
         /// The lease and the identity.
         step: stored::IdentifyPublisher,
     },
+    /// A publisher removes its node.
+    #[serde(skip)]
+    RemoveOwnNode {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        node: NodeKey,
+        /// The publisher's epoch.
+        epoch: u64,
+    },
 }
 
 impl Command {
@@ -218,6 +227,7 @@ impl Command {
             | Self::Change { at_us, .. }
             | Self::Register { at_us, .. }
             | Self::IdentifyPublisher { at_us, .. }
+            | Self::RemoveOwnNode { at_us, .. }
             | Self::Sweep { at_us, .. }
             | Self::Reap { at_us, .. }
             | Self::Abandon { at_us, .. }
@@ -267,7 +277,7 @@ pub enum Outcome {
     Changed(Result<Changed, String>),
     /// The new lease's epoch, or why registration failed.
     Registered(Registered),
-    /// Whether the lease was released.
+    /// Whether the lease was released, or its node removed.
     Released(bool),
     /// The result of garbage collection.
     Swept {
@@ -300,6 +310,7 @@ impl Command {
             | Self::Change { at_us: at, .. }
             | Self::Register { at_us: at, .. }
             | Self::IdentifyPublisher { at_us: at, .. }
+            | Self::RemoveOwnNode { at_us: at, .. }
             | Self::Sweep { at_us: at, .. }
             | Self::Reap { at_us: at, .. }
             | Self::Abandon { at_us: at, .. }
@@ -348,6 +359,7 @@ impl Command {
             Self::DetailedReports { .. } => current.require(FeatureLevel::V2, "detailed configuration reports"),
             Self::DeltaPushes { .. } => current.require(FeatureLevel::V2, "delta pushes"),
             Self::IdentifyPublisher { .. } => current.require(FeatureLevel::V4, "recording a publisher's identity"),
+            Self::RemoveOwnNode { .. } => current.require(FeatureLevel::V4, "removing a node as its publisher"),
             // Levels are raised one at a time.
             Self::SetLevel { level, .. } => {
                 current.require(FeatureLevel::new(level.get() - 1), "finalizing this upgrade")

@@ -12,7 +12,7 @@ use crate::{Abandoned, Command, LivenessChange, NodeStatus, SchemaObject, Stampe
 
 pub(super) const WORKLOADS: &[Workload] =
     &[sequences, invalid_input, widening, parts, table_limits, publishers, departures, alterations];
-pub(super) const PROTOBUF_WORKLOADS: &[Workload] = &[publisher_identities];
+pub(super) const PROTOBUF_WORKLOADS: &[Workload] = &[publisher_identities, own_removals];
 pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_rows, too_many_nodes];
 
 pub(super) fn one(name: &str, value: impl Into<Value>) -> TableSnapshot {
@@ -193,6 +193,20 @@ fn publisher_identities(log: &mut Recorder) {
     }
     register(log, "a", "y", true, None);
     log.apply(Command::RemoveNode { at_us: 0, node: node("a") });
+}
+
+fn own_removals(log: &mut Recorder) {
+    for has_pushed in [false, true, false] {
+        register(log, "a", "x", false, None);
+        let given = log.state.publishers[&node("a")].epoch;
+        if has_pushed {
+            log.send(Push { epoch: given, ..log.next_push("a", vec![one("t", 1)]) });
+        }
+        for (id, epoch) in [("b", 0), ("a", given - 1), ("a", given + 1), ("a", given), ("a", given)] {
+            log.apply(Command::RemoveOwnNode { at_us: 0, node: node(id), epoch });
+        }
+        log.send(Push { epoch: given, ..log.next_push("a", vec![one("t", 2)]) });
+    }
 }
 
 fn departures(log: &mut Recorder) {

@@ -58,6 +58,7 @@ impl State {
             | Command::Register { .. }
             | Command::Release { .. }
             | Command::IdentifyPublisher { .. }
+            | Command::RemoveOwnNode { .. }
             | Command::Sweep { .. }
             | Command::Abandon { .. }
             | Command::SetLevel { .. }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use unum_catalog::Proposal;
 use unum_common::clock;
 use unum_common::tunable::Tunable;
-use unum_proto::model::{NodeKey, NotRegistered, Principal, Registered, Registration};
+use unum_proto::model::{FeatureLevel, NodeKey, NotRegistered, Principal, Registered, Registration};
 use unum_raft::{Group, ProposeError};
 
 use crate::service::auth::principal::speaks_for;
@@ -50,6 +50,22 @@ impl PublisherService {
     pub async fn release_as(&self, who: &Principal, node: NodeKey, epoch: u64) -> Result<bool, ProposeError> {
         self.permit(who, &node).await?;
         self.release(node, epoch).await
+    }
+
+    /// Authorizes a client, then removes the node unless it has a later epoch. Returns whether it is removed, or `None`
+    /// if the cluster's feature level is too low.
+    pub(crate) async fn remove_as(
+        &self,
+        who: &Principal,
+        node: &NodeKey,
+        epoch: u64,
+    ) -> Result<Option<bool>, ProposeError> {
+        self.permit(who, node).await?;
+        check_node(&self.group, &node.to_string()).map_err(ProposeError::Refused)?;
+        if self.group.state_reader().newest().level() < FeatureLevel::V4 {
+            return Ok(None);
+        }
+        self.decided(Proposal::remove_own_node(clock::now_us(), node.clone(), epoch)).await.map(Some)
     }
 
     /// Acquires a node's lease for a publisher. Returns the epoch for its pushes, or the current holder.

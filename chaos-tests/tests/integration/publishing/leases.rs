@@ -1,0 +1,41 @@
+//! Losing a lease, and removing one's own node.
+
+use anyhow::Result;
+use unum_chaos_tests::counter::{counter, publisher};
+use unum_chaos_tests::harness::cluster::Cluster;
+use unum_chaos_tests::harness::query::texts;
+use unum_chaos_tests::harness::release::Fixture;
+use unum_client::OwnInstance;
+
+const STATUS: &str = "SELECT status FROM nodes WHERE node_type = 'test' AND id = 'a'";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_certificate_removes_its_own_node_but_not_a_successor() -> Result<()> {
+    let (cluster, authority) = Cluster::start_secured(1).await?;
+    let (root, node) = (cluster.client(1)?, cluster.client_as(authority.certificates("node/test/a")?)?);
+    let (mut first, mut second) = (publisher(&node, "a"), publisher(&node, "a"));
+    first.push(counter(1)).await?;
+    second.push(counter(2)).await?;
+    assert!(!first.remove_node().await?);
+    assert_eq!(texts(&root, STATUS).await?, ["up"]);
+
+    assert!(second.remove_node().await?);
+    assert_eq!(texts(&root, STATUS).await?, ["removed"]);
+    assert!(texts(&root, "SELECT node_id FROM cluster_counter").await?.is_empty());
+    publisher(&node, "a").with_instance(OwnInstance::of_id("other")?).push(counter(3)).await?;
+    assert_eq!(texts(&root, STATUS).await?, ["up"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removal_below_feature_level_4_only_releases_the_lease() -> Result<()> {
+    let mut fixture = Fixture::open("0ba06a1", "plain")?;
+    fixture.cluster.start_all().await?;
+    let client = fixture.cluster.client(1)?;
+    let mut first = publisher(&client, "a");
+    first.push(counter(1)).await?;
+    assert!(!first.remove_node().await?);
+    assert_eq!(texts(&client, STATUS).await?, ["up"]);
+    publisher(&client, "a").with_instance(OwnInstance::of_id("other")?).register().await?;
+    Ok(())
+}

@@ -1,0 +1,3 @@
+//! The publisher protocol, through the SDK and over HTTP.
+
+mod leases;
