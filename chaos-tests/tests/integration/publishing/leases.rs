@@ -5,7 +5,7 @@ use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::harness::cluster::Cluster;
 use unum_chaos_tests::harness::query::texts;
 use unum_chaos_tests::harness::release::Fixture;
-use unum_client::OwnInstance;
+use unum_client::{Error, OwnInstance};
 
 const STATUS: &str = "SELECT status FROM nodes WHERE node_type = 'test' AND id = 'a'";
 
@@ -37,5 +37,20 @@ async fn removal_below_feature_level_4_only_releases_the_lease() -> Result<()> {
     assert!(!first.remove_node().await?);
     assert_eq!(texts(&client, STATUS).await?, ["up"]);
     publisher(&client, "a").with_instance(OwnInstance::of_id("other")?).register().await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lease_error_of_the_sdk_names_its_api_instead_of_flags() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    publisher(&client, "a").push(counter(1)).await?;
+    let held = publisher(&client, "a").with_instance(OwnInstance::of_id("other")?).register().await;
+    let Err(Error::NameHeld(message)) = &held else { panic!("{held:?}") };
+    assert!(
+        message.contains("already has a live publisher") && message.contains("Publisher::taking_over"),
+        "{message}"
+    );
+    assert!(!message.contains(" --") && !message.contains("unum node"), "{message}");
     Ok(())
 }

@@ -63,7 +63,12 @@ pub fn publisher(
             }
         },
     };
-    Ok(publisher.with_instance(instance))
+    let remedy = format!(
+        "To replace a live publisher, pass --take-over, or run `unum node remove {key}`, which deletes the node's rows. \
+         To publish another node, pass --id. To add a table to an agent's node instead, add a file source to its \
+         agent.toml, or use `unum agent --table` if it has no such file"
+    );
+    Ok(publisher.with_instance(instance).with_lease_remedy(remedy))
 }
 
 /// Releases the lease so that a successor can take over immediately. Failures are only logged.

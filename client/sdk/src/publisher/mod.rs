@@ -15,6 +15,7 @@ mod precomputed;
 mod registration;
 mod send;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,6 +34,9 @@ use crate::retry::Repeat;
 use crate::session::Session;
 use crate::transport::{self, Endpoint, Endpoints, PublishStream};
 use crate::{Error, retry};
+
+const LEASE_REMEDY: &str = "To replace a live publisher, call `Publisher::taking_over`. To resume at once after a \
+    crash, pass `OwnInstance::kept_in` to `Publisher::with_instance`";
 
 /// An acknowledged push.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,6 +62,8 @@ pub struct Publisher {
     node: NodeDescription,
     instance: OwnInstance,
     take_over: bool,
+    /// The last sentence of [`Error::NameHeld`].
+    lease_remedy: Cow<'static, str>,
     /// Tables that the publisher cannot provide, with the reasons.
     left_out: Vec<TableRefusal>,
     /// `None` until the publisher is registered.
@@ -81,6 +87,7 @@ impl Publisher {
             node,
             instance: OwnInstance::of_process(),
             take_over: false,
+            lease_remedy: LEASE_REMEDY.into(),
             left_out: Vec::new(),
             epoch: None,
             sequence: 0,
@@ -103,6 +110,13 @@ impl Publisher {
     #[must_use]
     pub fn taking_over(self) -> Self {
         Self { take_over: true, ..self }
+    }
+
+    /// Replaces the advice in [`Error::NameHeld`], for a program or library whose users do not call this type.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_lease_remedy(self, remedy: String) -> Self {
+        Self { lease_remedy: remedy.into(), ..self }
     }
 
     /// Returns the node's description.
@@ -286,7 +300,8 @@ impl Publisher {
         evidence.ip.clone_from(&self.node.ip);
         let instance = Instance::new(self.instance.instance.id(), evidence)?;
         let (node, take_over) = (self.node.key.clone(), self.take_over);
-        let epoch = registration::register(&self.endpoints, node, instance, take_over, deadline).await?;
+        let epoch =
+            registration::register(&self.endpoints, node, instance, take_over, &self.lease_remedy, deadline).await?;
         (self.epoch, self.sequence) = (Some(epoch), 0);
         self.bases = Bases::default();
         Ok(epoch)

@@ -21,12 +21,13 @@ const REQUESTS_PER_ENDPOINT: usize = 2;
 /// Acquires the lease on `node` and returns the new epoch.
 ///
 /// # Errors
-/// [`Error::NameHeld`] if another publisher holds the lease.
+/// [`Error::NameHeld`] if another publisher holds the lease. The message ends with `remedy`.
 pub(super) async fn register(
     endpoints: &Endpoints,
     node: NodeKey,
     instance: Instance,
     take_over: bool,
+    remedy: &str,
     deadline: Instant,
 ) -> Result<u64, Error> {
     let last = AtomicU64::new(0);
@@ -47,10 +48,7 @@ pub(super) async fn register(
     let time = deadline.saturating_duration_since(Instant::now());
     match retry::over_endpoints(endpoints, time, Repeat::Read, attempt).await? {
         Ok(epoch) => Ok(epoch),
-        Err(NotRegistered::Held(held)) => Err(Error::NameHeld(format!(
-            "{held}. Removing a node deletes its rows. To add a table to an agent's node instead, add a file source to \
-             its agent.toml, or use `unum agent --table` if it has no such file"
-        ))),
+        Err(NotRegistered::Held(held)) => Err(Error::NameHeld(format!("{held}. {remedy}"))),
         Err(NotRegistered::Late(_)) => unreachable!("it is asked again"),
     }
 }

@@ -22,9 +22,10 @@ impl Transition<'_> {
         }
         let holder = self.state.holder_against(&node, &instance, self.at_us);
         if let (Some(holder), false) = (holder, take_over) {
+            // Each client adds its own way to take over.
             let message = format!(
-                "node {node} already has a live publisher ({}); use another node ID (--id, or id= over HTTP); to \
-                 replace that publisher, stop it, pass --take-over, or release the lease with `unum node remove {node}`",
+                "node {node} already has a live publisher ({}); use another node ID, or stop that publisher and wait \
+                 for its lease to end",
                 holder.described(),
             );
             let since_us = match &holder.rival {
@@ -181,7 +182,6 @@ mod tests {
         for at_us in [7, 9] {
             let told = cluster.register(at_us, instance("b", "1"), false).unwrap_err();
             assert!(told.contains("instance a, host host-a, since 1970-01-01 00:00:00 UTC"), "{told}");
-            assert!(told.contains("--take-over") && told.contains("unum node remove tikv/one"), "{told}");
         }
         let rival = cluster.0.publishers[&key()].rival.clone().unwrap();
         assert_eq!((rival.instance.id(), rival.since_us, rival.last_us), ("b", 7, 9));

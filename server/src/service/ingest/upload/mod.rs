@@ -102,7 +102,7 @@ pub(crate) enum UploadError {
     Denied(String),
     #[error("{0}")]
     Rejected(String),
-    #[error("{0}. Removing a node deletes its rows")]
+    #[error("{0}. To replace a live publisher, pass take_over=true")]
     LeaseHeld(String),
     #[error(
         "the node's idempotency keys do not go back to since_revision; if no earlier attempt can have been applied, \
