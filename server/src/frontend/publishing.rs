@@ -40,9 +40,14 @@ impl Publishing {
         sequence: u64,
         push: Result<DeltaPush, Invalid>,
     ) -> Result<wire::PushReply, ProposeError> {
-        let outcome = self.ingest.push_as(who, push, address).await?;
-        let feature_level = self.ingest.feature_level().get();
-        Ok(wire::PushReply { feature_level, ..wire::PushReply::new(sequence, outcome) })
+        let lease = push.as_ref().ok().map(|DeltaPush { push, .. }| (push.node.key.clone(), push.epoch));
+        let mut reply = wire::PushReply::new(sequence, self.ingest.push_as(who, push, address).await?);
+        reply.feature_level = self.ingest.feature_level().get();
+        if let (Some(wire::push_reply::Result::Refused(refusal)), Some((node, epoch))) = (&mut reply.result, lease) {
+            // Boxed to keep the future of every push small.
+            refusal.lease_lost = Box::pin(self.publishers.is_lost(&node, epoch)).await;
+        }
+        Ok(reply)
     }
 
     pub(super) async fn release(

@@ -2,10 +2,11 @@
 
 use anyhow::Result;
 use unum_chaos_tests::counter::{counter, publisher};
-use unum_chaos_tests::harness::cluster::Cluster;
+use unum_chaos_tests::harness::assert_fails;
+use unum_chaos_tests::harness::cluster::{Cluster, until};
 use unum_chaos_tests::harness::query::texts;
 use unum_chaos_tests::harness::release::Fixture;
-use unum_client::{Error, OwnInstance};
+use unum_client::{DataType, Error, OwnInstance, Table};
 
 const STATUS: &str = "SELECT status FROM nodes WHERE node_type = 'test' AND id = 'a'";
 
@@ -53,4 +54,31 @@ async fn lease_error_of_the_sdk_names_its_api_instead_of_flags() -> Result<()> {
     );
     assert!(!message.contains(" --") && !message.contains("unum node"), "{message}");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rejected_push_tells_a_lost_lease_from_invalid_rows() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let mut first = publisher(&client, "a");
+    let invalid = Table::new("load", &[("speed", DataType::Int64, "")])?.snapshot();
+    assert_fails(first.push_whole(vec![invalid]).await, "has no column speed");
+    assert!(!first.has_lost_lease());
+
+    publisher(&client, "a").push(counter(1)).await?;
+    assert_fails(first.push(counter(2)).await, "is held by epoch");
+    // A busy replica may fail to confirm the loss in time, and then reports it with a later push.
+    until("the takeover is reported", async || {
+        (first.push(counter(2)).await.is_err() && first.has_lost_lease()).then_some(())
+    })
+    .await?;
+    first.register().await?;
+    first.push(counter(3)).await?;
+    assert!(!first.has_lost_lease());
+
+    client.query("DROP NODE 'test/a'").await?;
+    until("the removal is reported", async || {
+        (first.push(counter(4)).await.is_err() && first.has_lost_lease()).then_some(())
+    })
+    .await
 }

@@ -68,6 +68,7 @@ pub struct Publisher {
     left_out: Vec<TableRefusal>,
     /// `None` until the publisher is registered.
     epoch: Option<u64>,
+    has_lost_lease: bool,
     sequence: u64,
     /// A push that may have been applied.
     unsettled: Option<Arc<Prepared>>,
@@ -90,6 +91,7 @@ impl Publisher {
             lease_remedy: LEASE_REMEDY.into(),
             left_out: Vec::new(),
             epoch: None,
+            has_lost_lease: false,
             sequence: 0,
             unsettled: None,
             bases: Bases::default(),
@@ -127,6 +129,12 @@ impl Publisher {
     /// Returns the cluster's feature level as of the last push, or level 1 before the first.
     pub fn feature_level(&self) -> FeatureLevel {
         self.feature_level
+    }
+
+    /// Whether a push was rejected because another publisher has registered or the node was removed. Pushes then fail
+    /// until [`Publisher::register`] succeeds. Replicas before version 0.4.0 do not report this.
+    pub fn has_lost_lease(&self) -> bool {
+        self.has_lost_lease
     }
 
     /// Sets the node's IP address for subsequent pushes.
@@ -302,7 +310,7 @@ impl Publisher {
         let (node, take_over) = (self.node.key.clone(), self.take_over);
         let epoch =
             registration::register(&self.endpoints, node, instance, take_over, &self.lease_remedy, deadline).await?;
-        (self.epoch, self.sequence) = (Some(epoch), 0);
+        (self.epoch, self.sequence, self.has_lost_lease) = (Some(epoch), 0, false);
         self.bases = Bases::default();
         Ok(epoch)
     }

@@ -146,6 +146,7 @@ impl Publisher {
         let sent = retry::over_endpoints(&self.endpoints, time, Repeat::Idempotent, attempt).await;
         if let Some(stream) = self.stream.get_mut() {
             self.feature_level = stream.feature_level;
+            self.has_lost_lease |= std::mem::take(&mut stream.has_lost_lease);
         }
         if let Ok(Some(Ack { revision, notes, .. })) = &sent {
             self.session.observe(*revision);

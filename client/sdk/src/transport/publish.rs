@@ -61,6 +61,8 @@ pub(crate) struct PublishStream {
     pub(crate) addr: String,
     /// The cluster's feature level according to the last reply.
     pub(crate) feature_level: FeatureLevel,
+    /// Whether the last reply rejected the push for its epoch.
+    pub(crate) has_lost_lease: bool,
     pushes: mpsc::Sender<wire::Push>,
     replies: Streaming<wire::PushReply>,
     schemas: SchemasSent,
@@ -82,6 +84,7 @@ impl PublishStream {
         Ok(Self {
             addr: endpoint.addr.clone(),
             feature_level: FeatureLevel::V1,
+            has_lost_lease: false,
             pushes,
             replies,
             schemas: SchemasSent::default(),
@@ -127,6 +130,8 @@ impl PublishStream {
             return Err(Attempt::Final(Error::Protocol(what)));
         }
         self.feature_level = FeatureLevel::new(reply.feature_level);
+        self.has_lost_lease =
+            matches!(&reply.result, Some(wire::push_reply::Result::Refused(refused)) if refused.lease_lost);
         match reply.into_result().map_err(|invalid| Attempt::Final(Error::Protocol(invalid.to_string())))? {
             Ok(outcome) => Ok(outcome),
             Err(retry) => {

@@ -313,7 +313,7 @@ impl wire::PushReply {
                 let refused = refused.iter().map(Into::into).collect();
                 Reply::Accepted(wire::PushAccepted { revision, duplicate, refused, notes })
             }
-            Ok(PushOutcome::Refused { message }) => Reply::Refused(wire::PushRefused { message }),
+            Ok(PushOutcome::Refused { message }) => Reply::Refused(wire::PushRefused { message, lease_lost: false }),
             Ok(PushOutcome::RowsNeeded) => Reply::Unavailable(wire::PushUnavailable {
                 message: "an unchanged table or a delta does not match the stored rows; push all rows".to_owned(),
                 retry_after_ms: 0,

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use unum_catalog::Proposal;
+use tokio::time::Instant;
+use unum_catalog::{NodeStatus, Proposal};
 use unum_common::clock;
 use unum_common::tunable::Tunable;
 use unum_proto::model::{FeatureLevel, NodeKey, NotRegistered, Principal, Registered, Registration};
@@ -15,6 +16,9 @@ use crate::service::mutation::catalog::check_node;
 
 /// Timeout for a registration, including forwarding to the leader.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Timeout of the read barrier that tells whether a rejected push has lost its lease.
+const BARRIER_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Minimum interval between log entries for a publisher that requests a lease held by another.
 const RIVAL_PAUSE_US: i64 = 10_000_000;
@@ -90,6 +94,18 @@ impl PublisherService {
     /// Releases a lease. Returns false if another publisher now holds it.
     pub async fn release(&self, node: NodeKey, epoch: u64) -> Result<bool, ProposeError> {
         self.decided(Proposal::release(clock::now_us(), node, epoch)).await
+    }
+
+    /// Whether the catalog rejects every push with this epoch. False if this replica cannot tell.
+    pub(crate) async fn is_lost(&self, node: &NodeKey, epoch: u64) -> bool {
+        // A follower may not have applied the latest registration, whether it is the caller's or a successor's.
+        let Ok(state) = self.group.read_barrier(Instant::now() + BARRIER_TIMEOUT).await else { return false };
+        match state.publishers.get(node) {
+            Some(lease) => lease.epoch != epoch,
+            None => state.nodes.get(node).is_some_and(|known| {
+                known.epoch > epoch || (known.epoch == epoch && known.status == NodeStatus::Removed)
+            }),
+        }
     }
 
     async fn decided<O>(&self, proposal: Proposal<O>) -> Result<O, ProposeError> {
