@@ -3,6 +3,7 @@
 //! A measurement has the same name and unit for every source. Units are seconds and bytes, with nanoseconds where a
 //! column name ends in `latency` or the table comes from TiDB.
 
+mod built_in;
 pub mod current;
 pub mod evidence;
 pub mod processlist;
@@ -10,6 +11,7 @@ pub mod slow_query;
 pub mod statements_summary;
 pub mod workload;
 
+pub use self::built_in::is_built_in;
 use crate::model::DataType;
 
 /// A built-in table. Its schema is defined in code, and all publishers must conform to it.

@@ -1,3 +1,4 @@
 //! The publisher protocol, through the SDK and over HTTP.
 
 mod leases;
+mod tables;

@@ -47,7 +47,7 @@ pub struct Ack {
     pub duplicate: bool,
     /// The tables that were omitted, with the reasons. They also appear in `cluster_agents`.
     pub refused: Vec<TableRefusal>,
-    /// Warnings about data that the server adjusted, such as out-of-range timestamps.
+    /// Warnings about the data, such as out-of-range timestamps, or a table that has the name of a built-in one.
     pub notes: Vec<String>,
 }
 

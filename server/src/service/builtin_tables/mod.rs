@@ -88,6 +88,11 @@ pub fn exists(table: &str) -> bool {
     TABLES.contains_key(table)
 }
 
+/// Whether a table rejects columns that Unum does not define.
+pub(crate) fn has_fixed_columns(table: &str) -> bool {
+    TABLES.get(table).is_some_and(|published| !published.is_open)
+}
+
 /// The current description of a column of a built-in table.
 pub fn comment(table: &str, column: &str) -> Option<&'static str> {
     TABLES.get(table)?.columns.iter().find(|(name, ..)| *name == column).map(|(.., comment)| *comment)
@@ -225,6 +230,11 @@ mod tests {
                 assert_eq!(known, Some(*of), "{name}.{column}");
             }
         }
+    }
+
+    #[test]
+    fn clients_know_every_built_in_name() {
+        TABLES.keys().for_each(|name| assert!(schemas::is_built_in(name), "{name}"));
     }
 
     fn conformed(table: &str, columns: Columns, row: Vec<Value>) -> Push {

@@ -19,6 +19,7 @@
 mod gather;
 mod identity;
 mod linger;
+mod namesake;
 mod outcome;
 mod overload;
 mod queue;
@@ -192,6 +193,7 @@ impl IngestService {
         {
             let state = self.group.state_reader().newest();
             notes.extend(widening::notes(&state, push));
+            notes.extend(namesake::notes(&state, push));
             notes.extend(replacement::note(&state, push, clock::now_us()));
         }
         let node = push.node.key.clone();
