@@ -13,7 +13,7 @@ use unum_proto::stored::{Kill, Level, PublisherIdentity, Refusals, Rollout, Targ
 use crate::addresses::Addresses;
 use crate::change::ChangeKeys;
 use crate::columnar::chunks::Chunks;
-use crate::config::{Config, Setting};
+use crate::config::{Config, Setting, TypeValues};
 use crate::encoding::state_hash::{Hashed, Part};
 use crate::history::History;
 use crate::node::Node;
@@ -48,8 +48,10 @@ pub struct State {
     pub unused: OrdMap<TableName, Arc<Hashed<Unused>>>,
     /// Configuration changes, desired values and past values.
     pub config: Config,
-    /// From level 2 on, extra fields for the change targets in `config`: a warning and override flags.
+    /// From level 2 on, extra fields for the change targets in `config`: a warning, override flags and type values.
     pub(super) target_details: OrdMap<(ChangeId, Setting), Arc<Hashed<TargetDetails>>>,
+    /// From level 4 on, the values of node types. Derived from `target_details`.
+    pub(super) type_values: TypeValues,
     /// The idempotency keys of recent catalog changes.
     pub change_keys: ChangeKeys,
     /// Users and roles.

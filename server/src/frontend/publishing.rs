@@ -70,11 +70,12 @@ impl Publishing {
         who: Principal,
         request: wire::ConfigWatchRequest,
     ) -> Result<BoxStream<'static, Result<wire::ConfigDesired, ProposeError>>, ProposeError> {
-        let wire::ConfigWatchRequest { node, sealing_key } = request;
+        let wire::ConfigWatchRequest { node, sealing_key, in_memory } = request;
         let node = node_key(node)?;
         self.config.permit(&who, &node).await?;
         let key = (!sealing_key.is_empty()).then(|| SealingKey::try_from(sealing_key.as_slice()));
         let cursor = WatchCursor::of(who.clone(), key.transpose().map_err(refused)?);
+        let cursor = if in_memory { cursor.with_settled() } else { cursor };
         let watch = ConfigWatch { service: self.config.clone(), who, node, cursor };
         Ok(Box::pin(stream::try_unfold(watch, ConfigWatch::next)))
     }
@@ -108,7 +109,13 @@ impl ConfigWatch {
             removes_override: self.service.removes_override(&self.node, &value),
             ..value.into()
         });
-        let desired = wire::ConfigDesired { revision, values: values.collect() };
+        let settled = self.cursor.settled();
+        let desired = wire::ConfigDesired {
+            revision,
+            values: values.collect(),
+            settled: settled.unwrap_or_default().iter().cloned().map(Into::into).collect(),
+            complete: settled.is_some(),
+        };
         Ok(Some((desired, self)))
     }
 }

@@ -181,7 +181,10 @@ async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
     let channel = connect_lazy(&endpoint, REQUEST_TIMEOUT, Some(Secured { certificates, to: None }));
     let (mut config, mut ingest) = (ConfigClient::new(channel.clone()), IngestClient::new(channel));
     let node = || Some(wire::NodeKey::from(&node));
-    let watched = config.watch(wire::ConfigWatchRequest { node: node(), sealing_key: vec![9; 32] }).await.map(drop);
+    let watched = config
+        .watch(wire::ConfigWatchRequest { node: node(), sealing_key: vec![9; 32], in_memory: true })
+        .await
+        .map(drop);
     let reported = config.report(wire::ConfigReportRequest { node: node(), reports: Vec::new() }).await.map(drop);
     let released = ingest.release(wire::ReleaseRequest { node: node(), epoch: 1, remove: true }).await.map(drop);
     for done in [watched, reported, released] {

@@ -15,6 +15,7 @@ use unum_proto::model::{Invalid, TableSnapshot, Value};
 #[allow(deprecated)]
 pub use self::deprecated::{Announcement, Announcements, Announcer, announcements};
 pub use self::push_request::{PushRequest, PushRequester, PushRequests, push_requests};
+pub(crate) use self::subscription::Reset;
 pub use self::subscription::{ConfigRequest, ConfigUpdate, Subscription};
 use crate::Table;
 

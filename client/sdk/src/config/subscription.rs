@@ -2,6 +2,9 @@
 //!
 //! A replica redelivers each pending value until its outcome is recorded. The subscriber remembers its outcomes, so
 //! that it can resend a lost report without applying the value twice.
+//!
+//! For settings that live in memory, a replica also lists the settled values. The subscriber applies those that it has
+//! not seen, and resets the settings that are no longer listed.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -69,10 +72,19 @@ pub struct Subscription(#[expect(dead_code, reason = "dropping it ends the task"
 
 type Apply = Arc<dyn Fn(Vec<ConfigUpdate>) -> BoxFuture<'static, Vec<(ConfigOutcome, ReportDetails)>> + Send + Sync>;
 
+/// Returns settings that live in memory to their defaults.
+pub(crate) type Reset = Arc<dyn Fn(Vec<String>) -> BoxFuture<'static, ()> + Send + Sync>;
+
 type Report = (ConfigReport, ReportDetails);
 
 impl Subscription {
-    pub(crate) fn start<F, Fut>(endpoints: Endpoints, node: NodeKey, timeout: Duration, apply: F) -> Self
+    pub(crate) fn start<F, Fut>(
+        endpoints: Endpoints,
+        node: NodeKey,
+        timeout: Duration,
+        apply: F,
+        reset: Option<Reset>,
+    ) -> Self
     where
         F: Fn(Vec<ConfigUpdate>) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Vec<(ConfigOutcome, ReportDetails)>> + Send + 'static,
@@ -83,6 +95,9 @@ impl Subscription {
             node,
             timeout,
             apply,
+            reset,
+            revision: 0,
+            has_lost_reports: false,
             opening_key: None,
             is_unreadable: false,
             done: HashMap::new(),
@@ -97,11 +112,17 @@ struct Subscriber {
     node: NodeKey,
     timeout: Duration,
     apply: Apply,
+    /// Set if the settings live in memory.
+    reset: Option<Reset>,
+    /// The revision of the last message with settled values.
+    revision: u64,
+    /// Whether reports may not have arrived. A settled value, unlike a pending one, does not show this.
+    has_lost_reports: bool,
     /// The key that decrypts secret values. `None` without TLS.
     opening_key: Option<OpeningKey>,
     /// Whether a secret could not be decrypted, in which case the stream is reopened to resend the public key.
     is_unreadable: bool,
-    /// The latest report for each change and setting.
+    /// The latest report for each change and setting. For settings in memory, only that of the last applied change.
     done: HashMap<(ChangeId, String), Report>,
     /// The pending values that remove an override.
     removals: HashSet<(ChangeId, String)>,
@@ -136,6 +157,7 @@ impl Subscriber {
             endpoint,
             &self.node,
             self.opening_key.as_ref().map(OpeningKey::sealing),
+            self.reset.is_some(),
             self.timeout,
         )
         .await
@@ -144,14 +166,27 @@ impl Subscriber {
             Err(attempt) => return attempt,
         };
         loop {
-            let values = match watch.next().await {
+            let mut values = match watch.next().await {
                 Ok(values) => values,
                 Err(attempt) => return attempt,
             };
             self.removals = std::mem::take(&mut watch.removals);
+            if let Some(mut settled) = watch.settled.take() {
+                // A lagging replica would take the settings back to earlier values.
+                if watch.revision < self.revision {
+                    return Attempt::Retry(format!("{} is behind revision {}", endpoint.addr, self.revision));
+                }
+                self.revision = watch.revision;
+                self.reset_unlisted(&values, &settled).await;
+                settled.retain(|value| self.has_lost_reports || self.report_of(value).is_none());
+                self.has_lost_reports = false;
+                settled.append(&mut values);
+                values = settled;
+            }
             for values in by_change(values) {
                 if let Err(error) = self.set(values).await {
-                    // The reports are resent when a replica redelivers the pending values.
+                    // The reports are resent when a replica redelivers the values.
+                    self.has_lost_reports = true;
                     return Attempt::Retry(format!("cannot report configuration outcomes: {error}"));
                 }
             }
@@ -164,11 +199,22 @@ impl Subscriber {
         }
     }
 
+    /// Resets the settings that had a value, and have none in the latest message.
+    async fn reset_unlisted(&mut self, pending: &[DesiredValue], settled: &[DesiredValue]) {
+        let is_listed = |key: &str| pending.iter().chain(settled).any(|value| value.key == key);
+        let keys: Vec<String> = self.done.extract_if(|(_, key), _| !is_listed(key)).map(|((_, key), _)| key).collect();
+        let Some(reset) = self.reset.as_ref().filter(|_| !keys.is_empty()) else { return };
+        tracing::info!(?keys, "resetting settings to their defaults");
+        // Run the caller's handler in its own task, so that a panic does not end the subscription.
+        if let Err(error) = AbortOnDropHandle::new(tokio::spawn(reset(keys))).await {
+            tracing::error!(%error, "the handler that resets settings panicked");
+        }
+    }
+
     /// Applies one change's pending values as a batch, and retries failed ones with backoff.
     async fn set(&mut self, values: Vec<DesiredValue>) -> Result<(), Error> {
         let (known, mut open): (Vec<_>, Vec<_>) = values.into_iter().partition(|value| self.is_done(value));
-        let known: Vec<_> =
-            known.into_iter().filter_map(|value| self.done.get(&(value.change, value.key)).cloned()).collect();
+        let known: Vec<_> = known.iter().filter_map(|value| self.report_of(value).cloned()).collect();
         self.report(known).await?;
         for tried in 0..ATTEMPTS_MAX {
             if open.is_empty() {
@@ -187,9 +233,12 @@ impl Subscriber {
         Ok(())
     }
 
+    fn report_of(&self, value: &DesiredValue) -> Option<&Report> {
+        self.done.get(&(value.change, value.key.clone()))
+    }
+
     fn is_done(&self, value: &DesiredValue) -> bool {
-        let report = self.done.get(&(value.change, value.key.clone()));
-        report.is_some_and(|(report, _)| report.attempt > value.attempts)
+        self.report_of(value).is_some_and(|(report, _)| report.attempt > value.attempts)
     }
 
     /// Makes one attempt to apply `values` and returns a report for each.
@@ -236,6 +285,11 @@ impl Subscriber {
         for report in &reports {
             let ConfigReport { change, key, outcome, attempt, .. } = &report.0;
             tracing::info!(%change, key, attempt, ?outcome, "configuration");
+            // A setting in memory applies an earlier value again if it returns. For other settings, that value's report
+            // keeps a lagging replica from bringing it back.
+            if self.reset.is_some() {
+                self.done.retain(|(_, other), _| other != key);
+            }
             self.done.insert((*change, key.clone()), report.clone());
         }
         reports

@@ -14,6 +14,7 @@ mod parts;
 mod precomputed;
 mod registration;
 mod send;
+mod settings;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -28,7 +29,6 @@ use unum_proto::model::{FeatureLevel, Instance, NodeDescription, TableRefusal, T
 use self::bases::Bases;
 use self::send::Prepared;
 use crate::attempt::Time;
-use crate::config::{ConfigOutcome, ConfigRequest, ConfigUpdate, ReportDetails, Subscription};
 use crate::kill::{KillOutcome, KillServer, SessionKill};
 use crate::retry::Repeat;
 use crate::session::Session;
@@ -151,55 +151,6 @@ impl Publisher {
     #[doc(hidden)]
     pub fn set_label(&mut self, name: &str, value: String) {
         self.node.labels.insert(name.to_owned(), value);
-    }
-
-    /// Subscribes to `SET CONFIG` changes for this node until the returned subscription is dropped.
-    ///
-    /// `apply` is called for one key at a time, and its outcome appears in `config_change_nodes`. Changes made while
-    /// the node was offline are delivered first. Publish the node's settings with
-    /// [`config_table`](crate::config::config_table).
-    #[must_use = "dropping it ends the subscription"]
-    pub fn on_config<F, Fut>(&self, apply: F) -> Subscription
-    where
-        F: Fn(ConfigRequest) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = ConfigOutcome> + Send + 'static,
-    {
-        let apply = Arc::new(apply);
-        self.on_config_changes(move |requests| {
-            let apply = Arc::clone(&apply);
-            async move {
-                let mut outcomes = Vec::with_capacity(requests.len());
-                for request in requests {
-                    outcomes.push(apply(request).await);
-                }
-                outcomes
-            }
-        })
-    }
-
-    /// Like [`Publisher::on_config`], but passes all keys of a change to `apply` at once. `apply` must return one
-    /// outcome per request, in order.
-    #[must_use = "dropping it ends the subscription"]
-    pub fn on_config_changes<F, Fut>(&self, apply: F) -> Subscription
-    where
-        F: Fn(Vec<ConfigRequest>) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Vec<ConfigOutcome>> + Send + 'static,
-    {
-        self.on_config_updates(move |updates| {
-            let outcomes = apply(updates.into_iter().map(|update| update.request).collect());
-            async move { outcomes.await.into_iter().map(|outcome| (outcome, ReportDetails::default())).collect() }
-        })
-    }
-
-    /// Like [`Publisher::on_config_changes`], for a node that publishes values in its own spelling or persists them as
-    /// overrides. See [`ReportDetails`].
-    #[must_use = "dropping it ends the subscription"]
-    pub fn on_config_updates<F, Fut>(&self, apply: F) -> Subscription
-    where
-        F: Fn(Vec<ConfigUpdate>) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Vec<(ConfigOutcome, ReportDetails)>> + Send + 'static,
-    {
-        Subscription::start(self.endpoints.clone(), self.node.key.clone(), self.timeout, apply)
     }
 
     /// Handles `KILL … ON NODE` statements for this node until the returned future is dropped.

@@ -22,24 +22,35 @@ pub(crate) struct ConfigWatch {
     desired: Streaming<wire::ConfigDesired>,
     /// The values of the last message that remove an override, by change and key.
     pub(crate) removals: HashSet<(ChangeId, String)>,
+    /// The revision of the last message.
+    pub(crate) revision: u64,
+    /// The current values that the last message has besides the pending ones. `None` unless the replica sends them.
+    pub(crate) settled: Option<Vec<DesiredValue>>,
 }
 
 impl ConfigWatch {
-    /// Opens the stream. Secrets are encrypted to `sealing_key`.
+    /// Opens the stream. Secrets are encrypted to `sealing_key`. `in_memory` asks for the settled values too.
     pub(crate) async fn open(
         endpoint: &Endpoint,
         node: &NodeKey,
         sealing_key: Option<SealingKey>,
+        in_memory: bool,
         time: Duration,
     ) -> Result<Self, Attempt> {
         let sealing_key = sealing_key.map(|key| key.as_bytes().to_vec()).unwrap_or_default();
-        let request = wire::ConfigWatchRequest { node: Some(node.into()), sealing_key };
+        let request = wire::ConfigWatchRequest { node: Some(node.into()), sealing_key, in_memory };
         let mut client = ConfigClient::new(endpoint.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let opened = tokio::time::timeout(time, client.watch(request)).await;
         let opened = opened
             .map_err(|_| Attempt::Retry(no_answer(&endpoint.addr, time)))?
             .map_err(|status| to_attempt(&endpoint.addr, &status))?;
-        Ok(Self { addr: endpoint.addr.clone(), desired: opened.into_inner(), removals: HashSet::new() })
+        Ok(Self {
+            addr: endpoint.addr.clone(),
+            desired: opened.into_inner(),
+            removals: HashSet::new(),
+            revision: 0,
+            settled: None,
+        })
     }
 
     /// Waits for the next message, which lists all pending values.
@@ -48,8 +59,13 @@ impl ConfigWatch {
         let message = message.ok_or_else(|| Attempt::Retry(format!("{}: the stream ended", self.addr)))?;
         let removals = message.values.iter().filter(|value| value.removes_override);
         self.removals = removals.map(|value| (value.change.into(), value.key.clone())).collect();
-        let values = message.values.into_iter().map(DesiredValue::try_from).collect::<Result<_, _>>();
-        values.map_err(|invalid| Attempt::Final(Error::Protocol(format!("{}: {invalid}", self.addr))))
+        let decode = |values: Vec<wire::ConfigDesiredValue>| {
+            let values = values.into_iter().map(DesiredValue::try_from).collect::<Result<Vec<_>, _>>();
+            values.map_err(|invalid| Attempt::Final(Error::Protocol(format!("{}: {invalid}", self.addr))))
+        };
+        let (values, settled) = (decode(message.values)?, decode(message.settled)?);
+        (self.revision, self.settled) = (message.revision, message.complete.then_some(settled));
+        Ok(values)
     }
 }
 

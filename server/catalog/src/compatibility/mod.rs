@@ -7,6 +7,7 @@ mod access;
 mod config;
 mod deltas;
 mod history;
+mod in_memory;
 mod pushes;
 mod recorder;
 mod rollouts;
@@ -70,6 +71,7 @@ fn protobuf_workloads() -> Vec<Workload> {
         rules::WORKLOADS,
         statements::WORKLOADS,
         pushes::PROTOBUF_WORKLOADS,
+        in_memory::WORKLOADS,
     ]
     .concat()
 }

@@ -14,10 +14,10 @@ use crate::{Command, State};
 pub(super) const WORKLOADS: &[Workload] =
     &[stages_start_once_and_in_order, rollback_spares_later_changes, users_can_end_the_last_stage];
 
-fn start(log: &mut Recorder, stages: &[&[&str]]) -> ChangeId {
+pub(super) fn start(log: &mut Recorder, stages: &[&[&str]]) -> ChangeId {
     let ids = stages.concat();
     ids.iter().for_each(|id| publish(log, id, &[["k", "1", "integer"]]));
-    let mut wish = wish(log, &ids, "k", "2", None);
+    let mut wish = wish(log, &ids, "k", "2", None).for_types();
     if let ConfigIntent::Set { enforce, .. } = &mut wish {
         *enforce = false;
     }
@@ -30,7 +30,7 @@ fn start(log: &mut Recorder, stages: &[&[&str]]) -> ChangeId {
 }
 
 /// Applies each step twice under different change keys, as an old and a new leader might.
-fn steps(log: &mut Recorder, id: ChangeId, actions: &[RolloutAction]) {
+pub(super) fn steps(log: &mut Recorder, id: ChangeId, actions: &[RolloutAction]) {
     for action in actions {
         let version = log.state.rollout(id).unwrap().version;
         let step = RolloutStep { change: id.into(), version, action: (*action).into(), ..RolloutStep::default() };

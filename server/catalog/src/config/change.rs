@@ -53,6 +53,23 @@ pub enum ConfigIntent {
     },
 }
 
+impl ConfigIntent {
+    /// Makes the values count for the types of their nodes too, from feature level 4 on. The mark is an assignment
+    /// without nodes, because this postcard type cannot gain a field.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_types(mut self) -> Self {
+        if let Self::Set { assignments, .. } = &mut self {
+            assignments.push(Assignment { key: String::new(), value: "".into(), nodes: Vec::new() });
+        }
+        self
+    }
+
+    pub(crate) fn is_for_types(&self) -> bool {
+        matches!(self, Self::Set { assignments, .. } if assignments.iter().any(|one| one.nodes.is_empty()))
+    }
+}
+
 /// One key and value for some nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignment {
@@ -127,7 +144,7 @@ impl Transition<'_> {
 
     fn begin(&mut self, proposal: ConfigProposal) -> Result<ConfigDone, ConfigRefusal> {
         let ConfigProposal { change_key, who, host, statement, wish } = proposal;
-        let id = ChangeId::from(self.state.revision);
+        let (id, is_for_types) = (ChangeId::from(self.state.revision), wish.is_for_types());
         let ends_rollout = matches!(wish, ConfigIntent::Rollback { of } if self.state.active_rollout(of).is_some());
         // Rolling back a rollout must never be rejected, so the rollback may exceed `CHANGES_MAX`.
         self.make_room().or_else(|full| if ends_rollout { Ok(()) } else { Err(full) })?;
@@ -164,10 +181,11 @@ impl Transition<'_> {
             }
             self.put_config(ConfigRecordKey::Target(id, setting), Some(ConfigRecord::Target(target)));
         }
+        self.record_type_values(id, kind, is_for_types);
         Ok(ConfigDone { change: id, duplicate: false })
     }
 
-    /// Evicts the oldest finished change if the limit is reached.
+    /// Evicts the oldest finished change if the limit is reached. Changes that new nodes inherit go last.
     fn make_room(&mut self) -> Result<(), ConfigRefusal> {
         if self.state.config.changes.len() < CHANGES_MAX {
             return Ok(());
@@ -180,7 +198,11 @@ impl Transition<'_> {
                 .is_some_and(|targets| targets.values().any(|target| target.state.is_open()))
                 || self.state.active_rollout(*id).is_some()
         };
-        let Some(oldest) = self.state.config.changes.keys().copied().find(|id| !is_open(id)) else {
+        let retained = self.state.retained_changes();
+        let first = |skipped: &BTreeSet<ChangeId>| {
+            self.state.config.changes.keys().copied().find(|id| !skipped.contains(id) && !is_open(id))
+        };
+        let Some(oldest) = first(&retained).or_else(|| first(&BTreeSet::new())) else {
             return refused(format!(
                 "the limit of {CHANGES_MAX} changes in progress has been reached; find them in config_changes \
                  and cancel some with CANCEL CHANGE"
@@ -312,7 +334,7 @@ impl Transition<'_> {
             }
             targets.insert(setting.clone(), target);
         }
-        match targets.is_empty() {
+        match targets.is_empty() && !self.state.is_inherited(of) {
             true => refused(format!("change {of} has nothing to roll back")),
             false => Ok(targets),
         }
@@ -380,6 +402,8 @@ impl Transition<'_> {
                 }
                 let change = ConfigChange { phase: Phase::Running, ..change };
                 self.put_config(ConfigRecordKey::Change(id), Some(ConfigRecord::Change(change)));
+                // Nodes that are no targets may now inherit the change.
+                self.wanted_changed = true;
                 for (setting, target) in self.targets_in(id, |state| *state == TargetState::Waiting) {
                     self.set_desired(id, &setting, target.value.clone());
                     let target = Target { state: TargetState::Pending, ..target };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, DesiredValue, NodeKey};
+use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, DesiredValue, FeatureLevel, NodeKey};
 use unum_proto::stored::ReportDetails;
 
 use super::database::Database;
@@ -77,20 +77,32 @@ impl Transition<'_> {
         for ConfigReport { change, key, outcome, attempt } in reports {
             let details = details.next().unwrap_or_default();
             let setting = Setting { node: node.clone(), key };
+            self.join_inherited_change(change, &setting, attempt);
             let known = self.state.config.targets.get(&change).and_then(|targets| targets.get(&setting));
             let Some(target) = known.map(|target| target.as_ref().clone()) else { continue };
             let expected = match &target.state {
                 TargetState::Pending | TargetState::Decided(ConfigOutcome::Failed(_)) => attempt > target.attempts,
+                // A restarted node no longer accepts a value that it once applied.
+                TargetState::Decided(ConfigOutcome::Applied) => {
+                    self.state.level() >= FeatureLevel::V4
+                        && attempt > target.attempts
+                        && matches!(outcome, ConfigOutcome::Failed(_) | ConfigOutcome::Rejected(_))
+                        && self.state.config.desired_of(&setting).is_some_and(|desired| desired.change == change)
+                }
                 _ => false,
             };
             if !expected {
                 continue;
             }
-            if matches!(outcome, ConfigOutcome::Rejected(_)) {
+            let is_rejected = matches!(outcome, ConfigOutcome::Rejected(_));
+            if is_rejected {
                 self.restore_desired(change, &setting, &target);
             }
             self.record_details(change, &setting, &outcome, details);
-            self.decide(change, setting, Target { attempts: attempt, ..target }, outcome);
+            self.decide(change, setting.clone(), Target { attempts: attempt, ..target }, outcome);
+            if is_rejected {
+                self.remove_type_value_if_rejected(change, &setting);
+            }
             new += 1;
         }
         new
@@ -116,6 +128,10 @@ impl Transition<'_> {
         }
         let rows = before.map(|before| parse(&table.schema, before.rows.refs())).unwrap_or_default();
         let now = parse(&table.schema, after.rows.refs());
+        // A node inherits only the settings that it publishes.
+        self.wanted_changed |= now
+            .keys()
+            .any(|key| !rows.contains_key(key) && self.state.type_values_of(&node.node_type, key).next().is_some());
         let value = |row: Option<&ConfigRow<'_>>| row.and_then(|row| row.value).map(str::to_owned);
         let keys: BTreeSet<&str> = rows.keys().chain(now.keys()).copied().collect();
         for key in keys {

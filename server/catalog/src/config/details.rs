@@ -28,6 +28,7 @@ impl State {
 impl Transition<'_> {
     /// Replaces the details of a target. Default details have no record.
     pub(super) fn put_details(&mut self, change: ChangeId, setting: &Setting, details: TargetDetails) {
+        self.state.index_type_value(change, setting, &details);
         let key = (change, setting.clone());
         let removed = self.state.target_details.remove(&key).map(|record| record.part());
         let record = (details != TargetDetails::default()).then(|| Hashed::target_details(&key, details));

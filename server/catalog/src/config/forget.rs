@@ -1,4 +1,5 @@
-//! Removing a setting's desired value. The nodes keep their current value and are free to change it.
+//! Removing a setting's desired value. The nodes keep their current value and are free to change it, except that nodes
+//! with settings in memory return to their default.
 
 use super::database::Database;
 use super::records::{ConfigRecordKey, Setting};
@@ -21,10 +22,12 @@ impl Transition<'_> {
                 setting.node
             ));
         }
-        if wanted.is_empty() {
+        let of_types = self.state.type_values_reset_by(nodes, key);
+        if wanted.is_empty() && of_types.is_empty() {
             return Err(format!("{key} has no value set through SQL on these nodes; see SELECT * FROM config_changes"));
         }
         wanted.into_iter().for_each(|setting| self.put_config(ConfigRecordKey::Desired(setting), None));
+        self.remove_type_values(of_types);
         Ok(true)
     }
 }

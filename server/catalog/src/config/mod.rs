@@ -13,6 +13,8 @@
 //! - `database`: the rules for nodes whose values a database server interprets.
 //! - `forget`: removing a desired value.
 //! - `inherit`: cluster-wide settings for new replicas.
+//! - `type_values`: values that apply to a whole node type.
+//! - `in_memory`: the values that a node needs again after each start.
 //! - `purge`: erasing past values.
 //! - `sealed`: secrets that only the target node can decrypt.
 //!
@@ -24,6 +26,7 @@ mod converge;
 mod database;
 mod details;
 mod forget;
+mod in_memory;
 mod inherit;
 mod purge;
 mod records;
@@ -33,6 +36,7 @@ mod rows;
 mod sealed;
 #[cfg(test)]
 mod tests;
+mod type_values;
 
 use std::sync::Arc;
 
@@ -44,6 +48,7 @@ pub use records::{
 };
 pub use rows::{ConfigRow, config_row, config_rows};
 pub use sealed::Sealer;
+pub(crate) use type_values::TypeValues;
 use unum_proto::model::{ChangeId, NodeKey};
 use unum_proto::pki::sealed_secret::SealingKey;
 

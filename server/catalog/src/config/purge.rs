@@ -1,7 +1,7 @@
 //! Erases past setting values for `PURGE HISTORY OF cluster_config`, from feature level 3 on. Part of the data format.
 //!
-//! The records stay, because `IF REVISION`, change keys and enforcement depend on them. Desired values and changes in
-//! progress are not in the past, and are left alone.
+//! The records stay, because `IF REVISION`, change keys and enforcement depend on them. Desired values, the current
+//! values of node types and changes in progress are not in the past, and are left alone.
 
 use unum_proto::model::{ChangeId, MASK};
 use unum_proto::stored::TargetDetails;
@@ -21,6 +21,11 @@ impl Transition<'_> {
                 self.put_config(ConfigRecordKey::Span(Setting::new(node, key), *from), Some(ConfigRecord::Span(span)));
             }
         }
+        let state = &*self.state;
+        let superseded = state.type_values_where(&|id, Setting { node, key }| {
+            state.type_values_of(&node.node_type, key).any(|(newer, _)| newer > id && state.is_released(newer))
+        });
+        self.remove_type_values(superseded);
         for (id, change) in &config.changes {
             let targets = || config.targets.get(id).into_iter().flatten();
             if targets().any(|(_, target)| target.state.is_open()) || self.state.active_rollout(*id).is_some() {

@@ -139,6 +139,8 @@ impl Transition<'_> {
         rollout.stages[rollout.stage as usize].ended_at_us = Some(self.at_us);
         let next = rollout.stage + 1;
         if next as usize == rollout.stages.len() {
+            // Nodes that are no targets may now inherit the change.
+            self.wanted_changed = true;
             return rollout.set_state(RolloutState::Completed);
         }
         self.start_stage(id, rollout, next);

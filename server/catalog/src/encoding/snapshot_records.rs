@@ -161,6 +161,7 @@ impl State {
                     added
                 }
                 (RecordKey::TargetDetails(change, setting), Record::TargetDetails(details)) => {
+                    state.index_type_value(change, &setting, &details);
                     put(&mut state.target_details, (change, setting), |target| Hashed::target_details(target, details))
                 }
                 (RecordKey::ChangeKey(revision), Record::ChangeKey(change_key)) => {

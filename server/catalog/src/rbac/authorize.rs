@@ -3,7 +3,7 @@
 //! Every replica checks at apply time, because a grant may be revoked between an earlier check and the commit. The
 //! proposer runs the same check on a draft state, so the rules are defined in one place.
 
-use unum_proto::model::{ChangeId, NodeKey, UserName};
+use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, UserName};
 use unum_proto::stored::change::Kind;
 
 use super::account::BUILT_IN;
@@ -28,8 +28,10 @@ impl State {
             Command::Change { change: CatalogChange::RevokeCertificates { of }, .. } => {
                 self.permit_revoking(user, &rights, of)
             }
-            Command::Change { change: CatalogChange::ForgetSetting { nodes, .. }, .. } => {
-                configure(&rights, self.config.desired.keys().filter(|node| nodes.mean(node)))
+            Command::Change { change: CatalogChange::ForgetSetting { nodes, key }, .. } => {
+                let of_types = self.type_values_reset_by(nodes, key);
+                let own = self.config.desired.keys().filter(|node| nodes.mean(node));
+                configure(&rights, own.chain(of_types.iter().map(|(_, holder)| &holder.node)))
             }
             Command::Change { .. } | Command::RemoveNode { .. } | Command::Reap { .. } => {
                 rights.need(&Privilege::NodeAdmin, "drop or alter nodes, tables or columns")
@@ -73,7 +75,15 @@ impl State {
     fn permit_intent(&self, rights: &Rights, wish: &ConfigIntent) -> Result<(), Denied> {
         match wish {
             ConfigIntent::Set { assignments, .. } => {
-                configure(rights, assignments.iter().flat_map(|assignment| &assignment.nodes))
+                let nodes = || assignments.iter().flat_map(|assignment| &assignment.nodes);
+                configure(rights, nodes())?;
+                if self.level() < FeatureLevel::V4 || !wish.is_for_types() {
+                    return Ok(());
+                }
+                nodes().try_for_each(|node| {
+                    let of_type = Privilege::Config(Scope::Type(node.node_type.clone()));
+                    rights.need(&of_type, "configure a whole node type")
+                })
             }
             ConfigIntent::Rollback { of } => configure(rights, self.nodes_of_change(*of)),
         }

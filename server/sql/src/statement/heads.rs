@@ -170,7 +170,7 @@ pub static HEADS: &[Head] = &[
     Head { words: &["RESTORE DEFAULT RULES"], usage: "RESTORE DEFAULT RULES", about: "Creates this version's built-in rules, replacing rules that have their names.", grammar: Grammar::Rule(rule::restore) },
     Head { words: &["ACKNOWLEDGE FINDING"], usage: "ACKNOWLEDGE FINDING id", about: "Records that a finding is being handled.", grammar: Grammar::Rule(rule::acknowledge) },
     change(&["DROP NODE"], "DROP NODE [IF EXISTS] 'type/id' [CHANGE KEY 'text']", "Removes a node, its rows and its publisher registration. It returns if its agent restarts or lists it in agent.toml.", drop_node::node),
-    change(&["RESET CONFIG"], "RESET CONFIG ALL \\| type \\| 'node' key [CHANGE KEY 'text']", "Clears the desired value set through SQL. Nodes keep their current value. A replica reverts to its configuration file at the next restart.", reset_config::parse),
+    change(&["RESET CONFIG"], "RESET CONFIG ALL \\| type \\| 'node' key [CHANGE KEY 'text']", "Clears the desired value set through SQL. Nodes keep their current value, unless it [lives in memory](FLEET-CONFIG.md#settings-in-memory). A replica reverts to its configuration file at the next restart.", reset_config::parse),
     Head { words: &["DROP REPLICA"], usage: "DROP REPLICA id", about: "Removes a replica from the cluster, like `unum member remove`.", grammar: Grammar::Administer(drop_node::replica) },
     access(&["CREATE USER"], "CREATE USER [IF NOT EXISTS] u [IDENTIFIED BY 'password']", "Creates a user with no privileges. See [Security](SECURITY.md).", account::create_user),
     access(&["ALTER USER"], "ALTER USER u IDENTIFIED BY 'password'", "Changes a password. Specify `CURRENT_USER` to change your own.", account::alter_user),

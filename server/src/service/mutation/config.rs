@@ -171,7 +171,12 @@ async fn proposal(
             check_replicas(author.own, state, &assignments)?;
             warnings.extend(super::shared_settings::check(state, &assignments, is_staged)?);
             let assignments = sealer.seal(assignments).map_err(refused)?;
-            ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce }
+            let set = ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce };
+            let is_by_type = matches!(
+                &configure.what,
+                ConfigOperation::Set { chosen: NodeSelector::All | NodeSelector::Type(_), .. }
+            );
+            if is_by_type && state.level() >= FeatureLevel::V4 { set.for_types() } else { set }
         }
         rollback @ ConfigIntent::Rollback { .. } => rollback,
     };

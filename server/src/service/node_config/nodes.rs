@@ -48,20 +48,24 @@ impl ConfigService {
             // Mark before reading the state, so that no later update is missed.
             updates.mark_unchanged();
             // Drop the state before the unbounded wait, or it would keep replaced data in memory.
-            let (revision, mut values, sealing) = {
+            let (revision, mut values, mut settled, sealing) = {
                 let state = self.group.state_reader().newest();
                 (
                     state.revision,
                     state.config.to_be_set(node, first),
+                    cursor.settled.is_some().then(|| state.current_values(node)),
                     cursor.sealing.as_mut().map(|own| own.key_status(&state, node)),
                 )
             };
-            if sealing.is_none() {
-                // A node without a sealing key cannot decrypt secrets and would apply them literally.
-                values.retain(|value| value.value.plain().is_some());
+            // A node without a sealing key cannot decrypt secrets and would apply them literally.
+            let is_readable = |value: &DesiredValue| sealing.is_some() || value.value.plain().is_some();
+            values.retain(is_readable);
+            if let Some(settled) = &mut settled {
+                settled.retain(|value| is_readable(value) && values.iter().all(|pending| pending.key != value.key));
             }
-            if first || values != cursor.values {
+            if first || values != cursor.values || settled != cursor.settled {
                 cursor.values.clone_from(&values);
+                cursor.settled = settled;
                 return (revision, values);
             }
             if let (Some(own), Some(KeyStatus::Lacking)) = (&mut cursor.sealing, sealing) {
@@ -132,6 +136,8 @@ impl ConfigService {
 pub struct WatchCursor {
     updates: Option<watch::Receiver<()>>,
     values: Vec<DesiredValue>,
+    /// The current values of the other keys, if the node keeps its settings in memory.
+    settled: Option<Vec<DesiredValue>>,
     sealing: Option<Sealing>,
 }
 
@@ -139,6 +145,16 @@ impl WatchCursor {
     /// Creates a cursor for a new stream. Secrets are sent only if `key` is given.
     pub fn of(by: Principal, key: Option<SealingKey>) -> Self {
         Self { sealing: key.map(|key| Sealing { by, key, is_told: false }), ..Self::default() }
+    }
+
+    /// Also follows the values that are not pending, for a node that keeps its settings in memory.
+    pub(crate) fn with_settled(self) -> Self {
+        Self { settled: Some(Vec::new()), ..self }
+    }
+
+    /// The settled values as of the last call of [`ConfigService::next`].
+    pub(crate) fn settled(&self) -> Option<&[DesiredValue]> {
+        self.settled.as_deref()
     }
 }
 

@@ -44,7 +44,7 @@ typed_rows! {
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "config_changes",
-    comment: "Configuration changes: the last 1000 and all that are in progress",
+    comment: "Configuration changes: up to 1000, including all that are in progress or that new nodes inherit",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows: |view| rows(view).collect(),
