@@ -22,6 +22,7 @@ use crate::frontend::grpc::{self, Services};
 use crate::frontend::http::{self, Probes, QueryApi, Trusted};
 use crate::frontend::listener::{self, Listener};
 use crate::frontend::mysql::{self, Authenticator};
+use crate::frontend::publishing::Publishing;
 use crate::frontend::revocations::Revocations;
 use crate::self_report;
 use crate::self_report::OwnTables;
@@ -255,7 +256,8 @@ impl Replica {
         tasks.spawn("revocations", revocations.clone().run());
         let local_only = options.certificates.is_none() && !options.is_insecure;
         let of_http = QueryApi { queries: query.clone(), log_ins: log_ins.clone(), local_only };
-        let uploads = UploadService::new(ingest.clone());
+        let publishing = Publishing::new(group.clone(), ingest.clone(), config.clone());
+        let publishers = (UploadService::new(ingest.clone()), publishing, clients.slots());
         let revoked = revocations.clone();
         let of_mysql = mysql::Services {
             queries: query.clone(),
@@ -314,7 +316,7 @@ impl Replica {
         };
         let trusted = Trusted::new(options.certificates.is_some(), &options.metrics_from);
         tasks.spawn_graceful("HTTP", async move {
-            http::serve_with_uploads(http, (probes, of_http), Some(uploads), trusted, revoked, stop).await;
+            http::serve_with_publishers(http, (probes, of_http), Some(publishers), trusted, revoked, stop).await;
         });
         tracing::info!(
             replica = u64::from(identity.replica),

@@ -4,6 +4,8 @@
 //! one setting, so an attacker who can write to the catalog cannot make a node reveal a password as, for example, its
 //! log level.
 
+mod raw_key;
+
 use std::fmt;
 use std::fs;
 use std::io::{self, Write};

@@ -11,7 +11,7 @@ use std::io::{Error, ErrorKind, Result};
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -225,6 +225,18 @@ impl Slots {
         taken.all.insert(number, Arc::clone(&activity));
         Ok(Slot { slots: Arc::clone(self), number, activity })
     }
+
+    /// Frees a slot, unless it is already free.
+    fn release(&self, number: u64) {
+        let mut taken = self.lock();
+        let Some(activity) = taken.all.remove(&number) else { return };
+        if let Some(own) = taken.by_address.get_mut(&activity.address) {
+            *own -= 1;
+            if *own == 0 {
+                taken.by_address.remove(&activity.address);
+            }
+        }
+    }
 }
 
 /// A connection slot, released on drop.
@@ -252,14 +264,41 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let mut taken = self.slots.lock();
-        taken.all.remove(&self.number);
-        if let Some(own) = taken.by_address.get_mut(&self.activity.address) {
-            *own -= 1;
-            if *own == 0 {
-                taken.by_address.remove(&self.activity.address);
-            }
-        }
+        self.slots.release(self.number);
+    }
+}
+
+/// A listener's slots, for the long-lived connections of another port. Empty until that listener accepts connections.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct SharedSlots(Arc<OnceLock<Arc<Slots>>>);
+
+/// Lets a request move its connection under the limits of another port.
+#[derive(Debug, Clone)]
+pub(super) struct SlotHandle {
+    slots: Arc<Slots>,
+    number: u64,
+    address: IpAddr,
+    activity: Weak<Activity>,
+}
+
+impl SlotHandle {
+    /// Exchanges the slot for one of `other`, or returns the reason for rejection. The connection counts as idle there,
+    /// and must not serve another request. The future holds the new slot until it is evicted.
+    pub(super) fn move_to(
+        &self,
+        other: &SharedSlots,
+    ) -> std::result::Result<impl Future<Output = ()> + Send + use<>, String> {
+        let slots = other.0.get().ok_or_else(|| "the replica is starting; retry".to_owned())?;
+        let slot = slots.take(self.address)?;
+        self.slots.release(self.number);
+        Ok(std::future::poll_fn(
+            move |context| if slot.poll_evicted(context) { Poll::Ready(()) } else { Poll::Pending },
+        ))
+    }
+
+    /// Whether the connection has closed or was told to.
+    pub(super) fn is_closing(&self) -> bool {
+        self.activity.upgrade().is_none_or(|activity| activity.must_go.load(Ordering::Relaxed))
     }
 }
 
@@ -286,6 +325,11 @@ impl Connections {
     pub fn new(socket: TcpListener, bounds: Bounds, members: MemberAddresses) -> Self {
         let slots = Arc::new(Slots { bounds, members, began: Instant::now(), taken: Mutex::default() });
         Self { socket, slots, refusals: LogThrottle::new(), failures: LogThrottle::new() }
+    }
+
+    /// Lets another port use these slots.
+    pub(super) fn share_slots(&self, shared: &SharedSlots) {
+        shared.0.get_or_init(|| Arc::clone(&self.slots));
     }
 
     /// Accepts the next connection, retrying while system resources are exhausted.
@@ -364,6 +408,17 @@ impl Connection {
     /// Returns a handle that can close this connection.
     pub(super) fn close_handle(&self) -> CloseHandle {
         CloseHandle(Arc::downgrade(&self.slot.activity))
+    }
+
+    /// Returns a handle that can exchange this connection's slot.
+    pub(super) fn slot_handle(&self) -> SlotHandle {
+        let Slot { slots, number, activity } = &self.slot;
+        SlotHandle {
+            slots: Arc::clone(slots),
+            number: *number,
+            address: activity.address,
+            activity: Arc::downgrade(activity),
+        }
     }
 
     /// Releases the slot and returns the socket.

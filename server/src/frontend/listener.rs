@@ -7,7 +7,7 @@ use std::os::fd::AsFd;
 use tokio::net::{TcpListener, TcpSocket};
 use unum_proto::pki::tls::Certificates;
 
-use super::connections::{Bounds, Connections, MemberAddresses};
+use super::connections::{Bounds, Connections, MemberAddresses, SharedSlots};
 
 /// The listen backlog, capped by `net.core.somaxconn`. On overflow a client can consider itself connected, and a MySQL
 /// client would then wait forever for the server's greeting.
@@ -47,6 +47,7 @@ pub struct Listener {
     addr: SocketAddr,
     /// Enables mutual TLS if set.
     certificates: Option<Certificates>,
+    slots: SharedSlots,
 }
 
 impl Listener {
@@ -67,7 +68,7 @@ impl Listener {
             std::io::Error::new(error.kind(), format!("cannot listen on {addr}: {error}; {remedy}"))
         })?;
         let addr = socket.local_addr()?;
-        Ok(Self { socket, addr, certificates: None })
+        Ok(Self { socket, addr, certificates: None, slots: SharedSlots::default() })
     }
 
     /// Enables mutual TLS if certificates are given.
@@ -82,7 +83,12 @@ impl Listener {
     /// If the process has run out of file descriptors.
     pub fn again(&self) -> std::io::Result<Self> {
         let socket = std::net::TcpListener::from(self.socket.as_fd().try_clone_to_owned()?);
-        Ok(Self { socket: TcpListener::from_std(socket)?, addr: self.addr, certificates: self.certificates.clone() })
+        Ok(Self {
+            socket: TcpListener::from_std(socket)?,
+            addr: self.addr,
+            certificates: self.certificates.clone(),
+            slots: SharedSlots::default(),
+        })
     }
 
     /// The bound local address.
@@ -95,8 +101,15 @@ impl Listener {
         self.certificates.clone()
     }
 
+    /// The slots that this listener has once it accepts connections.
+    pub(crate) fn slots(&self) -> SharedSlots {
+        self.slots.clone()
+    }
+
     /// Starts accepting connections within `bounds`.
     pub(super) fn connections(self, bounds: Bounds, members: MemberAddresses) -> Connections {
-        Connections::new(self.socket, bounds, members)
+        let connections = Connections::new(self.socket, bounds, members);
+        connections.share_slots(&self.slots);
+        connections
     }
 }

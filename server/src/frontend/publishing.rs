@@ -23,6 +23,11 @@ impl Publishing {
         Self { publishers: PublisherService::new(group, ingest.limits()), ingest, config }
     }
 
+    /// Checks that `who` may still act as the node.
+    pub(super) async fn permit(&self, who: &Principal, node: &NodeKey) -> Result<(), ProposeError> {
+        self.config.permit(who, node).await
+    }
+
     pub(super) async fn register(
         &self,
         who: &Principal,

@@ -12,6 +12,7 @@ mod json_fields;
 mod origin;
 mod probes;
 mod problem;
+mod publisher;
 mod push;
 mod query;
 mod report;
@@ -46,15 +47,17 @@ pub use self::auth::Trusted;
 use self::auth::{Caller, SEND_CREDENTIALS, untrusted_host};
 pub use self::probes::Probes;
 use self::problem::Problem;
-use super::connections::{Accepted, Bounds, Connection, MemberAddresses};
+use self::push::memory::Pool;
+use super::connections::{Accepted, Bounds, Connection, MemberAddresses, SharedSlots};
 use super::listener::Listener;
+use super::publishing::Publishing;
 use super::revocations::Revocations;
 use super::tls::secure;
 use super::wrong_protocol::{self, Opening, Protocol};
 use crate::service::cluster::init::InitialMember;
 use crate::service::ingest::upload::UploadService;
 
-/// The limit on open connections.
+/// The limit on open connections, except streams of settings.
 const CONNECTIONS: Bounds = Bounds::of(256);
 
 /// The time allowed for a request's headers, including the idle time before them.
@@ -68,7 +71,7 @@ struct Server {
     revocations: Revocations,
 }
 
-/// Serves the HTTP port until `stop`, then completes the requests in progress. Omits `/v1/push`.
+/// Serves the HTTP port until `stop`, then completes the requests in progress. Omits the routes that publish.
 pub async fn serve(
     listener: Listener,
     services: (Probes, QueryApi),
@@ -76,22 +79,27 @@ pub async fn serve(
     revocations: Revocations,
     stop: CancellationToken,
 ) {
-    serve_with_uploads(listener, services, None, trusted, revocations, stop).await;
+    serve_with_publishers(listener, services, None, trusted, revocations, stop).await;
 }
 
-pub(crate) async fn serve_with_uploads(
+pub(crate) async fn serve_with_publishers(
     listener: Listener,
     (probes, queries): (Probes, QueryApi),
-    uploads: Option<UploadService>,
+    publishers: Option<(UploadService, Publishing, SharedSlots)>,
     trusted: Trusted,
     revocations: Revocations,
     stop: CancellationToken,
 ) {
+    let publishers = publishers.map(|(uploads, publishing, client_slots)| {
+        let pool = Arc::new(Pool::new());
+        let uploads = push::routes(queries.clone(), uploads, Arc::clone(&pool));
+        uploads.merge(publisher::routes(queries.clone(), publishing, pool, client_slots, stop.clone()))
+    });
     let api = query::routes(queries.clone())
         .merge(report::routes(queries.clone()))
         .layer(middleware::from_fn_with_state(queries.clone(), session::renew))
         .merge(session::routes(queries.clone()))
-        .merge(uploads.map(|uploads| push::routes(queries.clone(), uploads)).unwrap_or_default())
+        .merge(publishers.unwrap_or_default())
         .merge(watch::routes(queries.clone(), stop.clone()))
         .layer(middleware::from_fn(session::without_password_dialog))
         .layer(middleware::from_fn_with_state(queries.clone(), cluster::check));
@@ -155,6 +163,7 @@ async fn serve_one(
     stop: CancellationToken,
 ) -> std::io::Result<()> {
     let mut caller = Caller::new(&connection.connect_info(), &server.trusted);
+    let slot = connection.slot_handle();
     let Some(opening) = stop.run_until_cancelled(Opening::of(&connection)).await else { return Ok(()) };
     let stream = match (opening?, certificates) {
         (Opening::Silent, _) => {
@@ -177,7 +186,7 @@ async fn serve_one(
         }
         _ => Either::Left(connection),
     };
-    let service = TowerToHyperService::new(Extension(caller).layer(server.routes.clone()));
+    let service = TowerToHyperService::new(Extension(slot).layer(Extension(caller).layer(server.routes.clone())));
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(REQUEST_TIMEOUT);
     let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), service));

@@ -8,7 +8,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+
+/// Maximum number of requests in progress or waiting. The limit leaves connections free for health checks and queries.
+const REQUESTS_MAX: usize = 96;
 
 /// The largest body of a small push. The limit on requests bounds the memory used to receive such bodies.
 pub(super) const SMALL_BODY_BYTES_MAX: usize = 512 * 1024;
@@ -30,7 +33,8 @@ const LARGE_WAITING_MAX: usize = 64;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
-pub(super) struct Pool {
+pub(in crate::frontend::http) struct Pool {
+    requests: Semaphore,
     /// One permit per byte.
     small: Arc<Semaphore>,
     large: Arc<Semaphore>,
@@ -39,22 +43,27 @@ pub(super) struct Pool {
 
 /// The memory of one push, which is released on drop.
 #[derive(Debug)]
-pub(super) struct Reservation {
+pub(in crate::frontend::http) struct Reservation {
     permit: OwnedSemaphorePermit,
     is_large: bool,
 }
 
 /// Other pushes hold the memory.
 #[derive(Debug)]
-pub(super) struct Busy;
+pub(in crate::frontend::http) struct Busy;
 
 impl Pool {
-    pub(super) fn new() -> Self {
+    pub(in crate::frontend::http) fn new() -> Self {
         let [small, large] = [POOL_BYTES, 1].map(|permits| Arc::new(Semaphore::new(permits)));
-        Self { small, large, large_waiting: Semaphore::new(LARGE_WAITING_MAX) }
+        Self { requests: Semaphore::new(REQUESTS_MAX), small, large, large_waiting: Semaphore::new(LARGE_WAITING_MAX) }
     }
 
-    pub(super) async fn reserve_small(&self) -> Result<Reservation, Busy> {
+    /// Admits a request, which may then receive a small body.
+    pub(in crate::frontend::http) fn admit(&self) -> Result<SemaphorePermit<'_>, Busy> {
+        self.requests.try_acquire().map_err(|_| Busy)
+    }
+
+    pub(in crate::frontend::http) async fn reserve_small(&self) -> Result<Reservation, Busy> {
         Ok(Reservation { permit: acquire(&self.small, PARSING_BYTES).await?, is_large: false })
     }
 
@@ -71,7 +80,7 @@ impl Reservation {
     }
 
     /// Releases the memory that is not needed to send cells that occupy `bytes`.
-    pub(super) fn shrink_to(&mut self, bytes: usize) {
+    pub(in crate::frontend::http) fn shrink_to(&mut self, bytes: usize) {
         if !self.is_large {
             let spare = self.permit.num_permits().saturating_sub(bytes + PART_BYTES);
             drop(self.permit.split(spare));

@@ -1,7 +1,7 @@
 //! The `/v1/push` endpoint: publishes the request body as a table of a node, like `unum push`.
 
 mod body;
-mod memory;
+pub(super) mod memory;
 mod parameters;
 
 use std::path::Path;
@@ -16,7 +16,6 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use serde_json::json;
-use tokio::sync::Semaphore;
 use unum_parsers::{LazyRows, ParseError, Parsed, TEXT_BYTES_MAX, unmatched};
 use unum_proto::model::{Invalid, NodeDescription, Principal, TableSchema};
 use unum_sdk::Table;
@@ -32,21 +31,17 @@ use super::request::{change_key, check_encoding, drain_up_to};
 use crate::service::ingest::quota::Limits;
 use crate::service::ingest::upload::{Upload, UploadError, UploadService};
 
-/// Maximum number of pushes in progress or waiting. The limit leaves connections free for health checks and queries.
-const REQUESTS_MAX: usize = 96;
-
 type ParseResult = Result<(Parsed, LazyRows), ParseError>;
 
 #[derive(Debug)]
 struct PushApi {
     api: QueryApi,
     uploads: UploadService,
-    requests: Semaphore,
-    memory: Pool,
+    memory: Arc<Pool>,
 }
 
-pub(super) fn routes(api: QueryApi, uploads: UploadService) -> Router {
-    let state = PushApi { api, uploads, requests: Semaphore::new(REQUESTS_MAX), memory: Pool::new() };
+pub(super) fn routes(api: QueryApi, uploads: UploadService, memory: Arc<Pool>) -> Router {
+    let state = PushApi { api, uploads, memory };
     Router::new().route("/v1/push", post(push)).with_state(Arc::new(state))
 }
 
@@ -60,7 +55,7 @@ async fn push(State(api): State<Arc<PushApi>>, Extension(caller): Extension<Call
 impl PushApi {
     async fn push(&self, caller: &Caller, head: Parts, body: &mut Body) -> Result<Response, Problem> {
         let who = self.api.admit_publisher(caller, &head).await?;
-        let _request = self.requests.try_acquire().map_err(|_| Busy)?;
+        let _request = self.memory.admit()?;
         let (input, reservation) = self.receive(caller, &who, head, body).await?;
         let (input, mut reservation, parsed) = self.parse(input, reservation).await?;
         let (table, rows, notes, mut warnings) = match parsed {
@@ -222,7 +217,7 @@ fn media_type(head: &Parts) -> String {
     header.and_then(|value| value.split(';').next()).unwrap_or_default().trim().to_ascii_lowercase()
 }
 
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
+pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|error| unum_sql::Error::Internal(format!("cannot parse the push: {error}")).into())
 }

@@ -1,0 +1,175 @@
+//! `/v1/ingest` and `/v1/config`: the gRPC services of those names as JSON, for long-running publishers.
+
+mod cell;
+mod replies;
+mod requests;
+mod settings;
+
+use std::sync::Arc;
+
+use axum::extract::{Extension, Request, State};
+use axum::http::header::{CACHE_CONTROL, CONNECTION, CONTENT_TYPE};
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::routing::post;
+use axum::{Router, middleware};
+use serde::de::DeserializeOwned;
+use serde_json::{Value as Json, json};
+use tokio::sync::SemaphorePermit;
+use tokio_util::sync::CancellationToken;
+use unum_proto::model::limits::MESSAGE_BYTES_MAX;
+use unum_proto::model::{DeltaPush, Invalid, Principal, SchemasSeen, Value};
+use unum_proto::wire;
+use unum_raft::ProposeError;
+
+use super::api::QueryApi;
+use super::auth::Caller;
+use super::problem::Problem;
+use super::push::blocking;
+use super::push::memory::Pool;
+use super::query::REVISION;
+use super::request::{drain, whole};
+use crate::frontend::connections::SharedSlots;
+use crate::frontend::publishing::Publishing;
+
+#[derive(Debug)]
+struct PublisherApi {
+    api: QueryApi,
+    publishing: Publishing,
+    pool: Arc<Pool>,
+    /// The gRPC port's connection slots, which streams of settings use.
+    client_slots: SharedSlots,
+    /// Ends those streams on shutdown.
+    stop: CancellationToken,
+}
+
+pub(super) fn routes(
+    api: QueryApi,
+    publishing: Publishing,
+    pool: Arc<Pool>,
+    client_slots: SharedSlots,
+    stop: CancellationToken,
+) -> Router {
+    Router::new()
+        .route("/v1/ingest/register", post(register))
+        .route("/v1/ingest/publish", post(publish))
+        .route("/v1/ingest/release", post(release))
+        .route("/v1/config/watch", post(settings::watch))
+        .route("/v1/config/report", post(report))
+        .with_state(Arc::new(PublisherApi { api, publishing, pool, client_slots, stop }))
+        .layer(middleware::map_response(without_keep_alive))
+}
+
+/// A publisher calls too often to count as idle, so a fleet's open connections would leave none for health checks.
+async fn without_keep_alive(mut response: Response) -> Response {
+    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    response
+}
+
+/// An authenticated request, which counts toward the limit on HTTP pushes until it is dropped.
+struct Call<'a> {
+    who: Principal,
+    body: Vec<u8>,
+    _permit: SemaphorePermit<'a>,
+}
+
+impl PublisherApi {
+    async fn receive(&self, caller: &Caller, request: Request) -> Result<Call<'_>, Problem> {
+        let (head, body) = request.into_parts();
+        let who = self.api.admit_publisher(caller, &head).await;
+        match who.and_then(|who| Ok((who, self.pool.admit()?))) {
+            Ok((who, permit)) => {
+                let body = whole(&head, body, MESSAGE_BYTES_MAX, "send a large table in parts").await?;
+                Ok(Call { who, body, _permit: permit })
+            }
+            Err(refused) => {
+                drain(body).await;
+                Err(refused)
+            }
+        }
+    }
+}
+
+async fn register(
+    State(api): State<Arc<PublisherApi>>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let call = api.receive(&caller, request).await?;
+    let request: requests::Register = parse(&call.body)?;
+    let reply = api.publishing.register(&call.who, request.into()).await?;
+    Ok(respond(&replies::register(reply)))
+}
+
+async fn publish(
+    State(api): State<Arc<PublisherApi>>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let mut call = api.receive(&caller, request).await?;
+    let (body, reservation) = (std::mem::take(&mut call.body), api.pool.reserve_small().await?);
+    // The task owns the reservation, because parsing continues if the client disconnects.
+    let (decoded, mut reservation) = blocking(move || (decode_push(&body), reservation)).await?;
+    let (sequence, push) = decoded?;
+    reservation.shrink_to(push.as_ref().map_or(0, value_count) * size_of::<Value>());
+    let reply = api.publishing.publish(&call.who, &caller.host(), sequence, push).await?;
+    let mut response = respond(&replies::push(&reply));
+    if let Some(wire::push_reply::Result::Accepted(accepted)) = reply.result {
+        response.headers_mut().insert(REVISION, accepted.revision.into());
+    }
+    Ok(response)
+}
+
+/// Returns the sequence number and the push, which is validated as on a gRPC stream.
+fn decode_push(body: &[u8]) -> Result<(u64, Result<DeltaPush, Invalid>), Problem> {
+    metrics::counter!("unum_push_received_bytes_total").increment(body.len() as u64);
+    let message = wire::Push::from(parse::<requests::Push>(body)?);
+    Ok((message.sequence, SchemasSeen::default().delta_push(message)))
+}
+
+fn value_count(message: &DeltaPush) -> usize {
+    message.push.tables.iter().map(|table| table.rows.len() * table.schema.columns.len()).sum()
+}
+
+async fn release(
+    State(api): State<Arc<PublisherApi>>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let call = api.receive(&caller, request).await?;
+    let request: requests::Release = parse(&call.body)?;
+    let wire::ReleaseReply { released, removed } = api.publishing.release(&call.who, request.into()).await?;
+    Ok(respond(&json!({"released": released, "removed": removed})))
+}
+
+async fn report(
+    State(api): State<Arc<PublisherApi>>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let call = api.receive(&caller, request).await?;
+    let request: requests::Reports = parse(&call.body)?;
+    api.publishing.report(&call.who, request.into()).await?;
+    Ok(respond(&json!({})))
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
+    serde_json::from_slice(body)
+        .map_err(|error| Problem::wrong(format!("invalid JSON body: {error}; see /v1/openapi.json")))
+}
+
+fn respond(reply: &Json) -> Response {
+    ([(CONTENT_TYPE, "application/json"), (CACHE_CONTROL, "no-store")], format!("{reply}\n")).into_response()
+}
+
+impl From<ProposeError> for Problem {
+    fn from(error: ProposeError) -> Self {
+        let status = match error {
+            ProposeError::Denied(_) => return Self::forbidden(error.to_string()),
+            ProposeError::Refused(_) => StatusCode::BAD_REQUEST,
+            ProposeError::NotLeader { .. } | ProposeError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
+            ProposeError::OutcomeUnknown(_) => StatusCode::GATEWAY_TIMEOUT,
+        };
+        Self::wrong(error.to_string()).with_status(status)
+    }
+}

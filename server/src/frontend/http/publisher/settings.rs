@@ -1,0 +1,120 @@
+//! `/v1/config/watch`: a node's desired settings as a stream of JSON lines.
+//!
+//! A stream lasts as long as its node, so it gives up its slot among the port's few connections and counts as a gRPC
+//! client's connection. While idle, it costs a socket and a timer.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{Extension, Request, State};
+use axum::http::StatusCode;
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use axum::response::{IntoResponse, Response};
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
+use serde_json::{Value as Json, json};
+use unum_proto::model::{Invalid, NodeKey, Principal};
+use unum_proto::pki::sealed_secret::{OpeningKey, Sealed};
+use unum_proto::wire;
+use unum_raft::ProposeError;
+
+use super::{PublisherApi, parse, requests};
+use crate::frontend::connections::SlotHandle;
+use crate::frontend::http::auth::Caller;
+use crate::frontend::http::problem::Problem;
+use crate::frontend::http::watch::ACCEL_BUFFERING;
+use crate::frontend::mysql::error::{Failure, TOO_MANY};
+
+/// An idle stream sends an empty line this often, so that both ends and any proxy can tell that it is alive.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(super) async fn watch(
+    State(api): State<Arc<PublisherApi>>,
+    Extension(caller): Extension<Caller>,
+    Extension(connection): Extension<SlotHandle>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let call = api.receive(&caller, request).await?;
+    // Other routes allow plaintext on loopback. A value set before authentication was enabled may be a bare secret.
+    if api.api.log_ins.is_needed() && !caller.is_tls {
+        return Err(Problem::forbidden("settings are sent only over TLS; connect with https://"));
+    }
+    let requests::Watch { node, sealing_key, opening_key, in_memory } = parse(&call.body)?;
+    let invalid = |invalid: Invalid| Problem::wrong(invalid.to_string());
+    let node = NodeKey::parse(&node.node_type, &node.id).map_err(invalid)?;
+    let opening_key = match opening_key.as_slice() {
+        [] => None,
+        _ if !caller.is_tls || !sealing_key.is_empty() => {
+            return Err(Problem::wrong("opening_key requires TLS and replaces sealing_key; omit it"));
+        }
+        bytes => Some(OpeningKey::try_from(bytes).map_err(invalid)?),
+    };
+    let sealing_key = opening_key.as_ref().map_or(sealing_key, |key| key.sealing().as_bytes().to_vec());
+    let request = wire::ConfigWatchRequest { node: Some((&node).into()), sealing_key, in_memory };
+    let desired = api.publishing.watch(call.who.clone(), request).await?;
+    let evicted = connection.move_to(&api.client_slots).map_err(|message| {
+        Problem::new(StatusCode::TOO_MANY_REQUESTS, Failure { code: TOO_MANY.0, state: TOO_MANY.1, message })
+    })?;
+
+    let lines = Lines { api: Arc::clone(&api), who: call.who.clone(), node, opening_key, desired, connection };
+    let lines =
+        stream::unfold(Some(lines), Lines::step).take_until(evicted).take_until(api.stop.clone().cancelled_owned());
+    let headers = [(CONTENT_TYPE, "application/x-ndjson"), (CACHE_CONTROL, "no-store"), (ACCEL_BUFFERING, "no")];
+    Ok((headers, Body::from_stream(lines.map(Ok::<_, Infallible>))).into_response())
+}
+
+struct Lines {
+    api: Arc<PublisherApi>,
+    who: Principal,
+    node: NodeKey,
+    opening_key: Option<OpeningKey>,
+    desired: BoxStream<'static, Result<wire::ConfigDesired, ProposeError>>,
+    connection: SlotHandle,
+}
+
+impl Lines {
+    /// Yields the next line. An error is the last one.
+    async fn step(lines: Option<Self>) -> Option<(Vec<u8>, Option<Self>)> {
+        let mut lines = lines?;
+        let next = tokio::time::timeout(HEARTBEAT_INTERVAL, lines.desired.next()).await;
+        let line = match next {
+            Ok(desired) => desired?.map(|desired| format!("{}\n", lines.to_json(desired)).into_bytes()),
+            Err(_) => lines.api.publishing.permit(&lines.who, &lines.node).await.map(|()| b"\n".to_vec()),
+        };
+        // A revocation closes the connection at its next read, which a pipelined request can put off.
+        if lines.connection.is_closing() {
+            return None;
+        }
+        Some(match line {
+            Ok(line) => (line, Some(lines)),
+            Err(error) => {
+                let problem = Problem::from(error).to_json();
+                ([&b"{\"error\":"[..], problem.trim_ascii_end(), b"}\n"].concat(), None)
+            }
+        })
+    }
+
+    fn to_json(&self, desired: wire::ConfigDesired) -> Json {
+        let wire::ConfigDesired { revision, values, settled, complete } = desired;
+        let [values, settled] =
+            [values, settled].map(|list| list.into_iter().map(|value| self.value_to_json(value)).collect::<Json>());
+        json!({"revision": revision, "values": values, "settled": settled, "complete": complete})
+    }
+
+    fn value_to_json(&self, desired: wire::ConfigDesiredValue) -> Json {
+        let wire::ConfigDesiredValue { change, key, value, attempts, removes_override } = desired;
+        let opened = match (&self.opening_key, Sealed::of_text(&value)) {
+            (Some(own), Some(sealed)) => own.open(&self.node, &key, &sealed),
+            _ => Ok(value),
+        };
+        let mut json =
+            json!({"change": change, "key": key, "attempts": attempts, "removes_override": removes_override});
+        match opened {
+            Ok(value) => json["value"] = value.into(),
+            Err(why) => json["error"] = why.to_string().into(),
+        }
+        json
+    }
+}
