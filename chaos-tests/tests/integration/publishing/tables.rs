@@ -1,10 +1,10 @@
 //! Warnings about a program's own tables.
 
 use anyhow::Result;
-use unum_chaos_tests::counter::publisher;
+use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::harness::cluster::Cluster;
 use unum_chaos_tests::harness::http::Http;
-use unum_client::{DataType, Table};
+use unum_client::{DataType, Table, TableRefusal};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_push_path_accepts_a_namesake_of_a_built_in_table_with_a_warning() -> Result<()> {
@@ -27,5 +27,21 @@ async fn every_push_path_accepts_a_namesake_of_a_built_in_table_with_a_warning()
     let (file, dir) = (format!("--file={}", file.display()), format!("--state-dir={}", dir.display()));
     let pushed = cluster.unum(&["push", "--node-type=test", "--id=cli", "--table=transactions", &file, &dir])?;
     assert!(pushed.code == Some(0) && pushed.stderr.contains(WARNING), "{pushed:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn warning_about_a_stale_table_of_a_program_points_to_cluster_agents() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let mut program = publisher(&client, "a");
+    program.push(counter(1)).await?;
+    program.leave_out(vec![TableRefusal::stale("counter", "timed out")]);
+    program.push(Vec::new()).await?;
+    let warnings = client.query("SELECT value FROM cluster_counter").await?.warnings;
+    assert!(
+        warnings.concat().contains("does not report cluster_counter; cluster_agents has the cause"),
+        "{warnings:?}"
+    );
     Ok(())
 }

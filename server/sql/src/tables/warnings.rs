@@ -8,7 +8,8 @@ use datafusion::physical_plan::ExecutionPlan;
 use unum_catalog::columnar::chunks;
 use unum_catalog::{Node, NodeStatus, Table};
 use unum_proto::model::limits::{SESSION_WARNINGS_MAX, WARNING_BYTES_MAX};
-use unum_proto::model::{CLUSTER_PREFIX, DataType};
+use unum_proto::model::{CLUSTER_PREFIX, DataType, TableName};
+use unum_proto::schemas::SOURCES;
 
 use super::read_context::{ReadContext, Reads, Source};
 use super::scan::TableScan;
@@ -111,18 +112,26 @@ impl ReadContext {
         let nodes = self.nodes_of(tables.iter().copied()).into_iter().filter_map(|key| self.state.nodes.get(key));
         let silent: Vec<_> = nodes.filter(|node| self.status_in(node, &tables) != NodeStatus::Up).collect();
         let warning = |node: &&Arc<unum_catalog::Hashed<Node>>| {
+            // A program that publishes its own tables has no sources.
+            let is_own_source = |(name, table): (&TableName, &Arc<Table>)| {
+                name.as_str() == SOURCES.name && table.snapshots.contains_key(&node.description.key)
+            };
+            let causes =
+                || if self.state.tables.iter().any(is_own_source) { "cluster_sources" } else { "cluster_agents" };
             if node.status_of(None) == NodeStatus::Up
                 && let Some((_, table)) = tables.iter().find(|table| self.status_in(node, &[**table]) != NodeStatus::Up)
             {
                 return format!(
-                    "node {} is up, but does not report {table}; cluster_sources has the cause and the remedy",
-                    node.description.key
+                    "node {} is up, but does not report {table}; {} has the cause and the remedy",
+                    node.description.key,
+                    causes()
                 );
             }
             if node.status == NodeStatus::Up {
                 return format!(
-                    "the source of node {} cannot be read, so its rows are stale or missing; see cluster_sources",
-                    node.description.key
+                    "the source of node {} cannot be read, so its rows are stale or missing; see {}",
+                    node.description.key,
+                    causes()
                 );
             }
             let since = chrono::DateTime::from_timestamp_micros(node.received_at_us)
