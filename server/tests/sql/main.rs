@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod fixture;
+mod freshness;
 mod grants;
 mod harness;
 mod history;

@@ -35,7 +35,7 @@ impl Entry {
         Self { table, scan: Scan::Streamed(rows) }
     }
 
-    /// A streamed table whose iterator needs memory of its own.
+    /// A streamed table whose iterator needs memory of its own, or the query's conditions.
     pub(super) const fn stateful(table: &'static SystemTable, rows: StatefulRows) -> Self {
         Self { table, scan: Scan::Stateful(rows) }
     }

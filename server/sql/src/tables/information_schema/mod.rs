@@ -25,6 +25,7 @@ pub mod create_statements;
 pub mod data_lock_waits;
 pub mod enabled_roles;
 pub mod engines;
+mod freshness;
 pub mod grants;
 pub(super) mod history;
 pub mod keywords;
@@ -67,6 +68,8 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::small(&privileges::TABLE),
     Entry::small(&enabled_roles::TABLE),
     Entry::streamed(&pushed_audit_log::TABLE, pushed_audit_log::rows),
+    Entry::stateful(&freshness::TABLES, |view, equalities, _| Ok(freshness::table_rows(view, equalities))),
+    Entry::stateful(&freshness::NODE_TABLES, |view, equalities, _| Ok(freshness::node_rows(view, equalities))),
     Entry::streamed(&history::SAMPLES, history::sample_rows),
     Entry::small(&history::GAPS),
     Entry::small(&history::BASELINES),

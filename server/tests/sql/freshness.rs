@@ -1,0 +1,96 @@
+//! Tests of `information_schema.pushed_tables` and `node_tables`.
+
+use std::sync::Arc;
+
+use unum_catalog::rbac::ActiveRoles;
+use unum_catalog::{Command, LivenessChange, NodeStatus, StampedPush, State};
+use unum_client::Table;
+use unum_proto::model::{DataType, NodeDescription, NodeKey, Push, TableRefusal, TableSnapshot, UnchangedTable, Value};
+
+use super::fixture::{Fixture, LIMITS};
+
+const TABLES: &str = "SELECT table_name, kind, nodes, stale_nodes, row_count, SECOND(oldest_received_at), \
+                      SECOND(newest_received_at) FROM information_schema.pushed_tables";
+const NODES: &str =
+    "SELECT table_name, node_id, status, row_count, SECOND(received_at) FROM information_schema.node_tables";
+
+/// 2026-01-01 00:00:00 UTC.
+const START_US: i64 = 1_767_225_600_000_000;
+
+/// A table whose own `status` column hides that of `cluster_T`.
+fn table(name: &str, rows: usize) -> TableSnapshot {
+    let empty = Table::new(name, &[("status", DataType::Text, "")]).unwrap();
+    (0..rows).fold(empty, |table, _| table.row([Value::from("up")])).snapshot()
+}
+
+fn key(id: &str) -> NodeKey {
+    NodeKey::parse("web", id).unwrap()
+}
+
+fn push(id: &str, sequence: u64, tables: Vec<TableSnapshot>) -> Push {
+    Push::new(NodeDescription::new(key(id)), 1, sequence, tables).unwrap()
+}
+
+/// At revision and second 4, `a` cannot collect `jobs` and confirms `queues`. Node `c` is down.
+fn fixture() -> Fixture {
+    let unchanged = vec![UnchangedTable { table: "queues".parse().unwrap(), revision: 1, collected_at_us: START_US }];
+    let pushes = [
+        push("a", 1, vec![table("jobs", 2), table("queues", 1)]),
+        push("b", 1, vec![table("jobs", 0), table("sources", 1)]),
+        push("c", 1, vec![table("jobs", 3)]),
+        Push { refused: vec![TableRefusal::stale("jobs", "timed out")], unchanged, ..push("a", 2, Vec::new()) },
+    ];
+    let mut state = State::default();
+    for (second, push) in (1_i64..).zip(pushes) {
+        let (received_at_us, pushes) = (START_US + second * 1_000_000, vec![StampedPush::new(push)]);
+        state.apply(state.revision + 1, Command::Pushes { received_at_us, pushes });
+    }
+    let silences = vec![LivenessChange { node: key("c"), epoch: 1, sequence: 1, status: NodeStatus::Down }];
+    state.apply(state.revision + 1, Command::Silences { at_us: START_US + 50_000_000, silences });
+    Fixture::of(state, LIMITS)
+}
+
+async fn check(fixture: &mut Fixture, sql: &str, expected: &[&str]) {
+    let lines = fixture.answer(sql).await.unwrap().unwrap().lines();
+    assert_eq!(lines.lines().collect::<Vec<_>>(), expected, "{sql}");
+}
+
+#[tokio::test]
+async fn freshness_covers_failed_unchanged_and_empty_tables() {
+    let mut fixture = fixture();
+    let tables = ["jobs,custom,3,2,5,1,3", "queues,custom,1,0,1,4,4", "sources,built-in,1,0,1,2,2"];
+    check(&mut fixture, TABLES, &tables).await;
+    let nodes = ["jobs,a,stale,2,1", "jobs,b,up,0,2", "jobs,c,down,3,3", "queues,a,up,1,4", "sources,b,up,1,2"];
+    check(&mut fixture, NODES, &nodes).await;
+
+    let state = Arc::make_mut(&mut fixture.state);
+    state.apply(state.revision + 1, Command::RemoveNode { at_us: START_US + 55_000_000, node: key("c") });
+    check(&mut fixture, &format!("{TABLES} WHERE table_name = 'jobs'"), &["jobs,custom,2,1,2,1,2"]).await;
+}
+
+#[tokio::test]
+async fn conditions_on_freshness_tables_skip_only_rows_that_do_not_match() {
+    let mut fixture = fixture();
+    let cases: [(&str, &[&str]); 7] = [
+        ("node_type = 'web' AND node_id = 'a'", &["jobs,a,stale,2,1", "queues,a,up,1,4"]),
+        ("node_type = 'web' AND node_id = 'b'", &["jobs,b,up,0,2", "sources,b,up,1,2"]),
+        ("node_type = 'web' AND node_id = 'not a name'", &[]),
+        ("node_id = 'c'", &["jobs,c,down,3,3"]),
+        ("table_name = 'queues'", &["queues,a,up,1,4"]),
+        ("kind = 'built-in'", &["sources,b,up,1,2"]),
+        ("table_name = 'queues' OR node_id = 'c'", &["jobs,c,down,3,3", "queues,a,up,1,4"]),
+    ];
+    for (condition, expected) in cases {
+        check(&mut fixture, &format!("{NODES} WHERE {condition}"), expected).await;
+    }
+}
+
+#[tokio::test]
+async fn freshness_tables_list_only_what_the_user_may_read() {
+    let mut fixture = fixture();
+    fixture.change("CREATE USER ann");
+    fixture.change("GRANT SELECT ON cluster_queues TO ann");
+    fixture.ask_as("ann", &ActiveRoles::All);
+    check(&mut fixture, TABLES, &["queues,custom,1,0,1,4,4"]).await;
+    check(&mut fixture, NODES, &["queues,a,up,1,4"]).await;
+}
