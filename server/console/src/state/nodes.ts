@@ -36,8 +36,13 @@ export interface FleetNode extends NodeRow {
   searchText: string;
 }
 
+/** Labels with this prefix are Unum's own bookkeeping. */
+const INTERNAL_PREFIX = 'unum.';
+
 export function labelList(json: string | null): string[] {
-  return Object.entries(JSON.parse(json ?? '{}') as Record<string, string>).map(([name, value]) => `${name}=${value}`);
+  return Object.entries(JSON.parse(json ?? '{}') as Record<string, string>)
+    .filter(([name]) => !name.startsWith(INTERNAL_PREFIX))
+    .map(([name, value]) => `${name}=${value}`);
 }
 
 export function useNodes() {
