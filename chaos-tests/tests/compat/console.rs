@@ -1,6 +1,7 @@
 //! Browser tests of the web console. This module starts the clusters; the tests are in `server/console/test/browser`.
 
 mod fleet;
+mod programs;
 
 use std::path::Path;
 use std::time::Duration;
@@ -46,6 +47,22 @@ async fn a_new_replica_shows_empty_states() -> Result<()> {
     }
     let cluster = third_party::cluster_with_a_node().await?;
     run_browser_tests(&cluster, "empty", vec![format!("http://{}", cluster.member(1).http_addr)]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn programs_show_their_own_tables_and_no_database_panels() -> Result<()> {
+    if skips() {
+        return Ok(());
+    }
+    let (cluster, _authority) = Cluster::start_secured(1).await?;
+    let root = cluster.client_of_all()?;
+    for (user, grant) in [("ann", "admin"), ("bob", "SELECT ON cluster_idle")] {
+        root.query(&format!("CREATE USER {user} IDENTIFIED BY '{PASSWORD}'")).await?;
+        root.query(&format!("GRANT {grant} TO {user}")).await?;
+    }
+    programs::push(&root).await?;
+    let url = format!("https://{}", cluster.member(1).http_addr);
+    run_browser_tests(&cluster, "programs", vec![url, PASSWORD.to_owned(), fleet::HOSTILE.to_owned()]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

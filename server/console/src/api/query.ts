@@ -41,6 +41,7 @@ export async function query<Row = AnyRow>(sql: string, options: QueryOptions = {
 }
 
 export const isNumeric = (column: ResultColumn) => /^(BIGINT|DOUBLE|DECIMAL)/.test(column.type);
+export const isText = (column: ResultColumn) => column.type === 'TEXT';
 export const isTime = (column: ResultColumn) => /^(DATE|TIMESTAMP)/.test(column.type);
 
 const UNKNOWN_COLUMN = 1054;

@@ -28,6 +28,24 @@ export function textColumn<Row>(label: string, value: (row: Row) => string | nul
   return { label, kind, sortBy: value, cell: value };
 }
 
+export interface Sort {
+  /** The label of the column, if the table is sorted. */
+  label?: string;
+  direction: number;
+  set: (label: string, direction: number) => void;
+}
+
+/** A table's order, which is kept in the URL. */
+export function useSort(table: string): Sort {
+  const [param, setParam] = useParam(`sort-${table.toLowerCase().replaceAll(' ', '-')}`);
+  const [, label, suffix] = /^(.*)\.(asc|desc)$/s.exec(param) ?? [];
+  return {
+    label,
+    direction: suffix === 'desc' ? -1 : 1,
+    set: (next, direction) => setParam(`${next}.${direction > 0 ? 'asc' : 'desc'}`),
+  };
+}
+
 interface Props<Row> {
   label: string;
   columns: Column<Row>[];
@@ -35,6 +53,8 @@ interface Props<Row> {
   /** Keeps a row's controls, and any open dialog, attached to it when a refresh reorders the rows. */
   rowKey?: (row: Row) => string;
   pageSize?: number;
+  /** The order in which the caller provides the rows. By default, the table sorts them. */
+  sortedBy?: Sort;
 }
 
 const collator = new Intl.Collator('en', { numeric: true });
@@ -48,12 +68,12 @@ function sortRows<Row>(rows: Row[], { sortBy, kind }: Column<Row>, direction: nu
   );
 }
 
-export function DataTable<Row>({ label, columns, rows, rowKey, pageSize = 10 }: Props<Row>) {
-  const [param, setParam] = useParam(`sort-${label.toLowerCase().replaceAll(' ', '-')}`);
-  const [, name, suffix] = /^(.*)\.(asc|desc)$/s.exec(param) ?? [];
-  const sort = { index: columns.findIndex((column) => column.label === name), direction: suffix === 'desc' ? -1 : 1 };
+export function DataTable<Row>({ label, columns, rows, rowKey, pageSize = 10, sortedBy }: Props<Row>) {
+  const ownSort = useSort(label);
+  const { label: name, direction: sign, set: setSort } = sortedBy ?? ownSort;
+  const sort = { index: columns.findIndex((column) => column.label === name), direction: sign };
   const [wantedPage, setPage] = useState(0);
-  const sortColumn = columns[sort.index];
+  const sortColumn = sortedBy ? undefined : columns[sort.index];
   const sorted = useMemo(
     () => (sortColumn ? sortRows(rows, sortColumn, sort.direction) : rows),
     [rows, sortColumn, sort.direction],
@@ -65,7 +85,7 @@ export function DataTable<Row>({ label, columns, rows, rowKey, pageSize = 10 }: 
   const toggleSort = (index: number) => {
     const first = columns[index]?.kind === 'number' ? -1 : 1;
     const direction = index === sort.index ? -sort.direction : first;
-    setParam(`${columns[index]?.label ?? ''}.${direction > 0 ? 'asc' : 'desc'}`);
+    setSort(columns[index]?.label ?? '', direction);
     setPage(0);
   };
   const order = sort.direction > 0 ? 'ascending' : 'descending';

@@ -3,6 +3,7 @@
 const PATHS = {
   overview: 'M4 4h7v9H4zM15 4h5v5h-5zM15 13h5v7h-5zM4 17h7v3H4z',
   nodes: 'M4 4h16v6H4zM4 14h16v6H4zM8 7h.01M8 17h.01',
+  tables: 'M4 5h16v14H4zM4 10h16M4 14.5h16M10 10v9',
   statements: 'M3 12h4l3-8 4 16 3-8h4',
   configuration: 'M4 7h9M17 7h3M4 17h3M11 17h9M15 4v6M9 14v6',
   sql: 'M5 7l5 5-5 5M13 18h6',

@@ -27,8 +27,10 @@ const COLUMNS: Column<DatabaseEvent>[] = [
 
 const EMPTY = 'No event was recorded in this range.';
 
-export function Events() {
+/** An optional panel is left out unless it has events. */
+export function Events({ isOptional }: { isOptional?: boolean }) {
   const events = useEvents(useScope().nodes);
+  if (isOptional && !events.query.answer?.rows.length) return null;
   return (
     <TablePanel
       title="Events"

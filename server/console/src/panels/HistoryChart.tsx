@@ -1,7 +1,7 @@
 // A panel that charts lines over the selected range.
 
 import { Empty } from '../components/messages';
-import { Panel } from '../components/Panel';
+import { Panel, type PanelProps } from '../components/Panel';
 import { TimeChart } from '../components/TimeChart';
 import type { PlotProps } from '../components/plot';
 import type { Value } from '../api/query';
@@ -26,7 +26,7 @@ export interface LineChart<Row> extends Pick<PlotProps, 'format' | 'max' | 'limi
   lines: Record<string, (row: Row) => Value | undefined>;
 }
 
-interface Props<Row> extends LineChart<Row> {
+interface Props<Row> extends LineChart<Row>, Pick<PanelProps<Row>, 'tools' | 'extras' | 'footnote'> {
   /** Returns one row per bucket. */
   query: QueryState<Row>;
   table?: string;
@@ -38,6 +38,7 @@ export const linesWithData = <Row,>({ lines }: LineChart<Row>, rows: Row[] = [])
 
 export function HistoryChart<Row extends Bucket>(props: Props<Row>) {
   const { title, subtitle, query, table, empty = 'No data in this range.', format, max, limit } = props;
+  const { tools, extras, footnote } = props;
   const range = useSampleRange();
   const { gapsMs } = useScope();
   return (
@@ -48,6 +49,7 @@ export function HistoryChart<Row extends Bucket>(props: Props<Row>) {
       table={table}
       empty={empty}
       missing={empty}
+      {...{ tools, extras, footnote }}
     >
       {(rows) => {
         const points = linesWithData(props, rows).flatMap(([series, value]) =>

@@ -1,5 +1,6 @@
 // Active sessions over time, against the number of CPUs.
 
+import { isMissingData } from '../api/query';
 import { Segmented } from '../components/inputs';
 import { Panel } from '../components/Panel';
 import { TimeChart } from '../components/TimeChart';
@@ -33,7 +34,8 @@ SELECT IF(COUNT(*) = COUNT(cpus), SUM(cpus), NULL) AS cpus FROM (
   );
 }
 
-export function LoadChart({ statement }: { statement?: Sql }) {
+/** An optional chart is left out unless it has data or an error to show. */
+export function LoadChart({ statement, isOptional }: { statement?: Sql; isOptional?: boolean }) {
   const { nodes } = useScope();
   const { isPast } = useTime();
   const [split, setSplit] = useChoice('split', SPLITS, 'wait');
@@ -48,6 +50,8 @@ WHERE ${nodeCondition(nodes)} AND status = 'up'`,
     ),
   );
   const sessions = current.error ? null : current.answer?.rows[0]?.sessions;
+  const isEmpty = query.error ? isMissingData(query.error) : !query.answer?.rows.length;
+  if (isOptional && isEmpty && split === 'wait') return null;
   return (
     <Panel
       title="Database load"

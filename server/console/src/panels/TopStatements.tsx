@@ -1,6 +1,5 @@
 // The statements that cost the most database time in the range, including those that are still running.
 
-import { useEffect, useState } from 'preact/hooks';
 import { NodeLink, StatementLink } from '../components/cells';
 import { numberColumn, type Column } from '../components/DataTable';
 import { FilterInput } from '../components/inputs';
@@ -11,8 +10,7 @@ import { mergeStatements, sumOf, type Statement } from '../lib/statements';
 import { useParam } from '../state/route';
 import { useScope } from '../state/scope';
 import { STATEMENTS_MAX, useStatementRanking } from '../state/statements';
-
-const TYPING_PAUSE_MS = 400;
+import { useTyped } from '../state/useTyped';
 
 const load = (row: Statement) => sumOf(row.sampled, (own) => own.sessions);
 const total = (row: Statement, name: 'time_s' | 'executions' | 'rows_examined' | 'errors' | 'is_lower_bound') =>
@@ -72,11 +70,7 @@ const columns = (nodes: string, highest: number): Column<Statement>[] => [
 export function TopStatements({ pageSize = 10 }: { pageSize?: number }) {
   const { nodes } = useScope();
   const [typed, setTyped] = useParam('search');
-  const [search, setSearch] = useState(typed);
-  useEffect(() => {
-    const timer = setTimeout(() => setSearch(typed), TYPING_PAUSE_MS);
-    return () => clearTimeout(timer);
-  }, [typed]);
+  const search = useTyped(typed);
 
   const { range, completed, sampled } = useStatementRanking(nodes, search);
   const rows = mergeStatements(sampled.answer?.rows ?? [], completed.answer?.rows ?? []).slice(0, STATEMENTS_MAX);

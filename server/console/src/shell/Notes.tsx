@@ -16,7 +16,7 @@ export function Notes({ notes }: { notes: Note[] }) {
       <ul id="notes" popover="auto" aria-label="Data notes" tabIndex={0}>
         {notes.map(({ node, text }) => (
           <li key={text}>
-            {localizeTimes(text)} {node && <a href={href(`nodes/${node}`, { tab: 'host' })}>Check its sources</a>}
+            {localizeTimes(text)} {node && <a href={href(`nodes/${node}`, { tab: 'host' })}>Check this node</a>}
           </li>
         ))}
       </ul>

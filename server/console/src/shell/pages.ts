@@ -10,6 +10,7 @@ import { ReportsPage } from '../pages/reports/ReportsPage';
 import { RulesPage } from '../pages/rules/RulesPage';
 import { SqlPage } from '../pages/sql/SqlPage';
 import { StatementsPage } from '../pages/statements/StatementsPage';
+import { TablesPage } from '../pages/tables/TablesPage';
 import type { Route } from '../state/route';
 
 export interface Page {
@@ -24,6 +25,7 @@ export interface Page {
 export const PAGES: Page[] = [
   { id: 'overview', title: 'Overview', View: OverviewPage },
   { id: 'nodes', title: 'Nodes', View: NodesPage },
+  { id: 'tables', title: 'Tables', View: TablesPage },
   { id: 'statements', title: 'Statements', itemTitle: 'Statement', View: StatementsPage },
   { id: 'configuration', title: 'Configuration', View: ConfigurationPage },
   { id: 'sql', title: 'SQL', View: SqlPage },

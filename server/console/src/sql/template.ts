@@ -41,6 +41,9 @@ export function sql(strings: TemplateStringsArray, ...values: (Sql | string | nu
 /** Comma-separated literals. */
 export const list = (values: string[]) => fragment(values.map(quote).join(', '));
 
+/** Separates at least one fragment by commas. */
+export const joined = (parts: Sql[]) => parts.reduce((all, part) => sql`${all}, ${part}`);
+
 /** Marks a part that changes as a live range advances, so that a panel keeps its rows meanwhile. */
 export const transient = (part: Sql): Sql => ({ ...part, identity: '' });
 

@@ -34,6 +34,7 @@ export function href(path: string, params: Params = {}): string {
 }
 
 export const statementPath = (digest: string) => `statements/${encodeURIComponent(digest)}`;
+export const tablePath = (table: string) => `tables/${encodeURIComponent(table)}`;
 
 /** A link to the current page with changed parameters. */
 export function withParams(params: Params): string {

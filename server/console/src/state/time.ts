@@ -30,6 +30,8 @@ export interface TimeWindow extends TimeSelection {
   to: Sql;
   /** A table at the selected time. */
   table: (name: Sql) => Sql;
+  /** The ID of the sample that `table` reads in the past. */
+  sample: Sql;
   /** The IDs of the first and last sample, for history queries. They block the query if they are equal. */
   firstSample: Sql;
   lastSample: Sql;
@@ -61,16 +63,15 @@ WHERE NOT is_lost AND sampled_at BETWEEN ${from} AND ${to}`);
   const blocked: Sql = { ...sql`NULL`, obstacle: obstacleOf(state, row?.oldest_at) };
   const sample = (id: string): Sql => ({ ...integer(id), identity: from.text + to.text, readsSamples: true });
   const hasInterval = samples && samples.firstId !== samples.lastId;
+  const last = samples ? sample(samples.lastId) : blocked;
   return {
     ...selection,
     isPast,
     samples,
     from,
     to,
-    table: (name) =>
-      isPast
-        ? sql`${name} AS OF SAMPLE ${samples ? sample(samples.lastId) : blocked}`
-        : { ...name, readsCurrent: true },
+    table: (name) => (isPast ? sql`${name} AS OF SAMPLE ${last}` : { ...name, readsCurrent: true }),
+    sample: last,
     firstSample: hasInterval ? sample(samples.firstId) : blocked,
     lastSample: hasInterval ? sample(samples.lastId) : blocked,
   };

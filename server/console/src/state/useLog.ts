@@ -1,7 +1,7 @@
 // Reads the entries of a log table in the selected range. Nodes keep only their latest ones, and history has the rest.
 
 import { useMemo } from 'preact/hooks';
-import { identifier, sql, suspended, transient, type Sql } from '../sql/template';
+import { identifier, joined, sql, suspended, transient, type Sql } from '../sql/template';
 import { useSampleRange } from './sampleRange';
 import { useTime } from './time';
 import { isSettled, useQuery, type QueryState } from './useQuery';
@@ -17,8 +17,6 @@ export interface Log<Row> {
   /** Entries are in descending order of this column. */
   order: keyof Row & string;
 }
-
-const joined = (parts: Sql[]) => parts.reduce((all, part) => sql`${all}, ${part}`);
 
 export function useLog<Row>(log: Log<Row>, condition: Sql): { query: QueryState<Row>; extras: QueryState<Row>[] } {
   const time = useTime();

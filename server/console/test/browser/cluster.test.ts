@@ -210,6 +210,7 @@ test('hostile values stay text on every page', async () => {
     'nodes/app/hostile?tab=logs': ['Events', 'Errors', 'Log'],
     'nodes/app/hostile?tab=settings': ['Settings'],
     'nodes/app/hostile?tab=host': ['Sources'],
+    'nodes/app/hostile?tab=pushed&table=table_sizes': ['Rows'],
     [`statements/${encodeURIComponent(hostile)}`]: ['Text', 'Waits', 'Users', 'Sessions', 'Plans', 'Errors'],
     'incident?nodes=app': ['Database load', 'Sessions', 'Events'],
     'statements?nodes=app': ['Top statements', 'Slow queries', 'Blocking tree'],

@@ -1,5 +1,6 @@
 // One node's status and host.
 
+import type { ComponentChildren } from 'preact';
 import { Badge } from '../../components/Badge';
 import { LongText } from '../../components/cells';
 import { Notice } from '../../components/messages';
@@ -26,7 +27,7 @@ interface Facts {
   started_at: string | null;
 }
 
-function FactList({ row }: { row: Facts }) {
+function FactList({ row, hasHostTab }: { row: Facts; hasHostTab: boolean }) {
   const facts = {
     'Last push': formatTime(row.received_at),
     Started: row.started_at && formatTime(row.started_at),
@@ -42,8 +43,8 @@ function FactList({ row }: { row: Facts }) {
     <>
       {row.status !== 'up' && (
         <Notice tone="warning">
-          This node is {row.status}. The panels below show the last data that it pushed, and the Host tab may name the
-          cause.
+          This node is {row.status}. The panels below show the last data that it pushed.
+          {hasHostTab && ' The Host tab may name the cause.'}
         </Notice>
       )}
       <dl class="facts">
@@ -70,7 +71,16 @@ function FactList({ row }: { row: Facts }) {
   );
 }
 
-export function NodeFacts({ type, id }: { type: string; id: string }) {
+interface Props {
+  type: string;
+  id: string;
+  isDatabase: boolean;
+  hasHostTab: boolean;
+  /** Further notices. */
+  children: ComponentChildren;
+}
+
+export function NodeFacts({ type, id, isDatabase, hasHostTab, children }: Props) {
   const time = useTime();
   const { nodes } = useScope();
   const query = useQuery<Facts>(sql`
@@ -82,11 +92,18 @@ WHERE n.node_type = ${type} AND n.id = ${id}`);
   return (
     <Panel
       title="Summary"
-      tools={<a href={href('statements', { nodes })}>Statements of this node</a>}
+      tools={isDatabase && <a href={href('statements', { nodes })}>Statements of this node</a>}
       query={query}
       empty="This node does not exist at the selected time."
     >
-      {([row]) => row && <FactList row={row} />}
+      {([row]) =>
+        row && (
+          <>
+            {children}
+            <FactList row={row} hasHostTab={hasHostTab} />
+          </>
+        )
+      }
     </Panel>
   );
 }

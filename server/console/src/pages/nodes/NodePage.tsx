@@ -1,6 +1,7 @@
 // One node, in tabs. The page of a TiDB cluster's node covers all of its members.
 
 import { Loading } from '../../components/messages';
+import { nodeKind } from '../../lib/nodeKind';
 import { BlockingTree } from '../../panels/BlockingTree';
 import { Errors } from '../../panels/Errors';
 import { Events } from '../../panels/Events';
@@ -15,26 +16,19 @@ import { sql } from '../../sql/template';
 import type { Fleet } from '../../state/nodes';
 import { href } from '../../state/route';
 import { Scope } from '../../state/scope';
+import { useTablesOfNode } from '../../state/tables';
 import { useTime } from '../../state/time';
 import { isSettled, useQuery } from '../../state/useQuery';
 import { DatabaseLog } from './DatabaseLog';
 import { HealthCharts } from './HealthCharts';
 import { HostCharts } from './HostCharts';
 import { NodeFacts } from './NodeFacts';
+import { PushedTables, PushProblems } from './PushedTables';
 import { Replication } from './Replication';
 import { Settings } from './Settings';
 import { Sources } from './Sources';
 import { Tables } from './Tables';
 import { clusterOf, Topology } from './Topology';
-
-const TABS = {
-  health: 'Health',
-  sessions: 'Sessions',
-  tables: 'Tables',
-  logs: 'Logs',
-  settings: 'Settings',
-  host: 'Host',
-};
 
 export function NodePage({ type, id, tab, fleet }: { type: string; id: string; tab: string | null; fleet: Fleet }) {
   const node = `${type}/${id}`;
@@ -48,16 +42,19 @@ export function NodePage({ type, id, tab, fleet }: { type: string; id: string; t
   const source = useQuery<{ engine: string }>(sql`
 SELECT IF(version LIKE '%TiDB%', 'tidb', kind) AS engine FROM ${useTime().table(sql`cluster_sources`)}
 WHERE ${nodeCondition(node)} AND kind IN ('mysql', 'postgres', 'redis') LIMIT 1`);
-  if (!isSettled(source) || !isSettled(fleet.query)) return <Loading />;
+  const tables = useTablesOfNode(node);
+  if (!isSettled(source) || !isSettled(fleet.query) || !isSettled(tables.query)) return <Loading />;
   const engine = source.answer?.rows[0]?.engine;
-  const tabs = Object.entries(TABS).filter(([name]) => name !== 'tables' || (engine && engine !== 'redis'));
-  const current = tabs.find(([name]) => name === tab)?.[0] ?? 'health';
-  const isHost = type === 'host' && !engine;
+  const { isDatabase, hasStatus, tabs } = nodeKind({ engine, hasMembers: nodes !== node, tables: tables.rows });
+  const hasTab = (wanted: string | null) => tabs.some(({ name }) => name === wanted);
+  const current = hasTab(tab) ? tab : tabs[0]?.name;
   return (
     <Scope nodes={nodes}>
-      <NodeFacts type={type} id={id} />
+      <NodeFacts type={type} id={id} isDatabase={isDatabase} hasHostTab={hasTab('host')}>
+        {!isDatabase && <PushProblems node={node} tables={tables} />}
+      </NodeFacts>
       <nav class="tabs" aria-label="Sections">
-        {tabs.map(([name, label]) => (
+        {tabs.map(({ name, label }) => (
           <a
             key={name}
             href={href(`nodes/${node}`, { tab: name })}
@@ -71,15 +68,12 @@ WHERE ${nodeCondition(node)} AND kind IN ('mysql', 'postgres', 'redis') LIMIT 1`
         <>
           <Findings node={nodes} />
           {!engine && <HostCharts node={node} />}
-          {!isHost && (
-            <>
-              <LoadChart />
-              <TopStatements pageSize={5} />
-              <HealthCharts />
-              <Topology fleet={fleet} node={node} />
-              <Replication />
-            </>
-          )}
+          {isDatabase && <LoadChart />}
+          {isDatabase && <TopStatements pageSize={5} />}
+          {hasStatus && <HealthCharts />}
+          <Topology fleet={fleet} node={node} />
+          {hasStatus && <Replication />}
+          {!hasTab('logs') && <Events isOptional />}
         </>
       )}
       {current === 'sessions' && (
@@ -89,6 +83,7 @@ WHERE ${nodeCondition(node)} AND kind IN ('mysql', 'postgres', 'redis') LIMIT 1`
         </>
       )}
       {current === 'tables' && <Tables engine={engine} />}
+      {current === 'pushed' && <PushedTables node={node} tables={tables} />}
       {current === 'logs' && (
         <>
           <Events />

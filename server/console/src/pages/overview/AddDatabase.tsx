@@ -5,11 +5,15 @@ import { Card } from '../../components/Card';
 import { sql } from '../../sql/template';
 import { useQuery } from '../../state/useQuery';
 
-export function AddDatabase() {
+/** Whether it is known that no agent monitors a database. */
+export function useHasNoDatabase(): boolean {
   const { answer, error } = useQuery(
     sql`SELECT 1 FROM cluster_sources WHERE kind IN ('mysql', 'postgres', 'redis', 'tidb') LIMIT 1`,
   );
-  if (error ? !isMissingData(error) : answer?.rows.length !== 0) return null;
+  return error ? isMissingData(error) : answer?.rows.length === 0;
+}
+
+export function AddDatabase() {
   return (
     <Card title="Add a database">
       <div class="card-body stack">

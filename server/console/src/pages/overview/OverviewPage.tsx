@@ -5,16 +5,23 @@ import { Findings } from '../../panels/Findings';
 import { LoadChart } from '../../panels/LoadChart';
 import { RecentChanges } from '../../panels/RecentChanges';
 import { Scope } from '../../state/scope';
-import { AddDatabase } from './AddDatabase';
+import { useTables } from '../../state/tables';
+import { TableList } from '../tables/TableList';
+import { AddDatabase, useHasNoDatabase } from './AddDatabase';
 import { HeatMap } from './HeatMap';
 import { Replicas } from './Replicas';
 
 export function OverviewPage() {
+  const hasNoDatabase = useHasNoDatabase();
+  const tables = useTables('custom');
+  const { answer, error } = tables.query;
+  const hasTables = answer ? answer.rows.length > 0 : error !== undefined;
   return (
     <Scope nodes="">
-      <AddDatabase />
+      {hasNoDatabase && answer && !hasTables && <AddDatabase />}
       <Findings />
-      <LoadChart />
+      <LoadChart isOptional={hasNoDatabase} />
+      {hasTables && <TableList title="Custom tables" tables={tables} pageSize={5} />}
       <div class="columns">
         <div>
           <HeatMap />
@@ -25,6 +32,7 @@ export function OverviewPage() {
           <Events />
         </div>
       </div>
+      {hasNoDatabase && hasTables && <AddDatabase />}
     </Scope>
   );
 }

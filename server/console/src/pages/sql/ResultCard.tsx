@@ -1,10 +1,10 @@
 // A statement's result as a grid, a chart or a CSV file.
 
 import { useMemo, useState } from 'preact/hooks';
-import { isNumeric, isTime, type Answer, type AnyRow, type ResultColumn } from '../../api/query';
+import { isTime, type Answer } from '../../api/query';
 import { Card } from '../../components/Card';
-import { LongText } from '../../components/cells';
-import { DataTable, type Column } from '../../components/DataTable';
+import { DataTable } from '../../components/DataTable';
+import { gridColumn } from '../../components/grid';
 import { Segmented } from '../../components/inputs';
 import { Empty, Warnings } from '../../components/messages';
 import { toCsv } from '../../lib/csv';
@@ -18,18 +18,6 @@ export interface Outcome {
   statement: string;
   answer: Answer;
   receivedAtMs: number;
-}
-
-function gridColumn(column: ResultColumn): Column<AnyRow> {
-  return {
-    label: column.name,
-    kind: isNumeric(column) ? 'number' : undefined,
-    sortBy: (row) => row[column.name],
-    cell(row) {
-      const value = row[column.name];
-      return value == null ? <i class="muted">NULL</i> : <LongText text={String(value)} />;
-    },
-  };
 }
 
 export function ResultCard({ outcome: { statement, answer, receivedAtMs } }: { outcome: Outcome }) {

@@ -1,0 +1,89 @@
+// The columns and the freshness of pushed tables.
+
+import type { ResultColumn } from '../api/query';
+import { nodeName, type NodeKey } from '../sql/nodes';
+import { formatNumber } from './format';
+import { groupBy } from './group';
+
+/** The columns of `cluster_T` that its nodes pushed. The added ones, which may include `status`, follow them. */
+export function ownColumns(columns: ResultColumn[]): ResultColumn[] {
+  const end = columns.findIndex(({ name }) => name === 'node_id');
+  return columns.filter(({ name }, index) => index < end && name !== 'node_type');
+}
+
+/** A row of `cluster_agents`. */
+export interface Problem extends NodeKey {
+  table_name: string | null;
+  message: string;
+}
+
+/** One node's part of one table. It has only a problem if the node has never pushed the table successfully. */
+export interface NodeTable extends NodeKey {
+  table_name: string;
+  kind?: string;
+  status?: string;
+  row_count?: string;
+  received_at?: string;
+  problem?: string;
+}
+
+export function withProblems(stored: NodeTable[], problems: Problem[]): NodeTable[] {
+  const keyOf = (row: NodeTable) => `${nodeName(row)}/${row.table_name}`;
+  const all = new Map(stored.map((row) => [keyOf(row), row]));
+  for (const { node_type, node_id, table_name, message } of problems) {
+    if (table_name === null) continue;
+    const failed = { node_type, node_id, table_name };
+    const known = all.get(keyOf(failed));
+    all.set(keyOf(failed), { ...failed, ...known, problem: known?.problem ? `${known.problem}; ${message}` : message });
+  }
+  return [...all.values()];
+}
+
+/** A rejected push leaves the old rows with the status `up`, which overstates their freshness. */
+export const stateOf = ({ status = 'up', problem }: NodeTable) =>
+  status === 'up' && problem !== undefined ? 'failing' : status;
+
+/** The audit entries of a removed replica are final, not outdated. */
+export const isOutdated = (row: NodeTable) => !['up', 'removed'].includes(stateOf(row));
+
+/** One table on all nodes. It has only a problem if no node has pushed it successfully. */
+export interface TableSummary {
+  table_name: string;
+  kind?: string;
+  nodes?: string;
+  stale_nodes?: string;
+  row_count?: string;
+  oldest_received_at?: string | null;
+  newest_received_at?: string | null;
+  /** The number of nodes that report a problem, and one of their messages. */
+  failing_nodes?: string;
+  problem?: string;
+}
+
+export function summaryState({ nodes, stale_nodes: stale = '0', problem }: TableSummary): string {
+  if (stale !== '0') return stale === nodes ? 'stale' : `${formatNumber(stale)} of ${formatNumber(nodes)} stale`;
+  if (problem !== undefined) return 'failing';
+  return nodes === '0' ? 'unused' : 'up';
+}
+
+/** Lists the tables of programs before those that Unum defines. */
+export const customFirst = <Row extends { table_name: string; kind?: string }>(rows: Row[]) =>
+  rows.toSorted(
+    (a, b) => Number(a.kind === 'built-in') - Number(b.kind === 'built-in') || a.table_name.localeCompare(b.table_name),
+  );
+
+export interface SeriesRow {
+  bucket: string;
+  time: string;
+  /** NULL if the table had none of the charted rows. */
+  series: string | null;
+  value: number | null;
+}
+
+/** Returns one row per bucket, so that a line breaks where its series is absent. */
+export function byBucket(rows: SeriesRow[]): { time: string; values: Map<string | null, number | null> }[] {
+  return [...groupBy(rows, (row) => row.bucket).values()].map((own) => ({
+    time: own.reduce((latest, { time }) => (time > latest ? time : latest), ''),
+    values: new Map(own.map((row) => [row.series, row.value])),
+  }));
+}

@@ -1,0 +1,57 @@
+// One pushed table: its rows, with their history on one node, or with the state of each node.
+
+import { isDenied, isNumeric, type AnyRow } from '../../api/query';
+import { DataTable, type Column } from '../../components/DataTable';
+import { Panel } from '../../components/Panel';
+import { ownColumns, type NodeTable } from '../../lib/tables';
+import { nodeName } from '../../sql/nodes';
+import { clusterTable } from '../../sql/tables';
+import { sql } from '../../sql/template';
+import { useNodesOfTable, type NodeTables } from '../../state/tables';
+import { useTime } from '../../state/time';
+import { useQuery } from '../../state/useQuery';
+import { FRESHNESS_COLUMNS, nodeTableHref } from './freshness';
+import { TableHistory } from './TableHistory';
+import { TableRows } from './TableRows';
+
+const COLUMNS: Column<NodeTable>[] = [
+  {
+    label: 'Node',
+    sortBy: nodeName,
+    cell: (row) => (
+      <a class="node-link" href={nodeTableHref(nodeName(row), row.table_name)}>
+        {nodeName(row)}
+      </a>
+    ),
+  },
+  ...FRESHNESS_COLUMNS,
+];
+
+function Nodes({ nodes }: { nodes: NodeTables }) {
+  return (
+    <Panel
+      title="Nodes"
+      subtitle="Open a node to chart its history"
+      query={nodes.query}
+      extras={[nodes.problems]}
+      empty="No node has this table at the selected time."
+    >
+      {(rows) => <DataTable label="Nodes" columns={COLUMNS} rows={rows} />}
+    </Panel>
+  );
+}
+
+export function TableView({ table, node }: { table: string; node?: string }) {
+  const time = useTime();
+  // The columns that the user may read at the selected time.
+  const schema = useQuery<AnyRow>(sql`SELECT * FROM ${time.table(clusterTable(table))} LIMIT 0`);
+  const nodes = useNodesOfTable(table, node);
+  const columns = ownColumns(schema.answer?.columns ?? []);
+  return (
+    <>
+      <TableRows table={table} node={node} schema={schema} nodes={nodes} />
+      {node && columns.some(isNumeric) && <TableHistory table={table} node={node} columns={columns} />}
+      {!node && !(schema.error && isDenied(schema.error)) && <Nodes nodes={nodes} />}
+    </>
+  );
+}

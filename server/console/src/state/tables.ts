@@ -1,0 +1,87 @@
+// Which nodes push which tables, how current they are, and why not. No query here reads a pushed row.
+
+import { customFirst, withProblems, type NodeTable, type Problem, type TableSummary } from '../lib/tables';
+import { nodeCondition } from '../sql/nodes';
+import { onlyIf, sql, type Sql } from '../sql/template';
+import { useTime } from './time';
+import { useQuery, type QueryState } from './useQuery';
+
+/** The server stores at most 1,000 tables, but nodes can report problems with any number of others. */
+const TABLES_MAX = 2000;
+const NODE_TABLES_MAX = 1000;
+
+/** The server visits every node of every listed table. */
+const LIST_POLL_MS = 10_000;
+
+export const NO_HISTORY = 'This list has no history, and shows the present.';
+
+/** Replaces the rows of a query by those merged with `problems`. They are cut if either reached the limit. */
+function merged<Row>(
+  query: QueryState<Row>,
+  problems: QueryState<unknown>,
+  limit: number,
+  rows: Row[],
+): QueryState<Row> {
+  const isCut = query.answer?.rows.length === limit || problems.answer?.rows.length === limit;
+  return { ...query, answer: query.answer && { ...query.answer, rows, isCut } };
+}
+
+/** The tables that the user may read. */
+export function useTables(kinds: 'all' | 'custom') {
+  const stored = useQuery<TableSummary>(
+    sql`
+SELECT table_name, kind, nodes, stale_nodes, row_count, oldest_received_at, newest_received_at
+FROM information_schema.pushed_tables WHERE ${kinds === 'all' ? sql`TRUE` : sql`kind = 'custom'`}
+LIMIT ${TABLES_MAX}`,
+    { pollMs: LIST_POLL_MS },
+  );
+  const problems = useQuery<TableSummary>(
+    onlyIf(
+      kinds === 'all' || Boolean(stored.answer?.rows.length),
+      sql`
+SELECT table_name, COUNT(*) AS failing_nodes, MIN(message) AS problem FROM cluster_agents
+WHERE table_name IS NOT NULL GROUP BY table_name ORDER BY table_name LIMIT ${TABLES_MAX}`,
+    ),
+    { pollMs: LIST_POLL_MS },
+  );
+  const all = new Map(stored.answer?.rows.map((row) => [row.table_name, row]));
+  for (const row of problems.answer?.rows ?? []) {
+    const known = all.get(row.table_name);
+    if (known !== undefined || kinds === 'all') all.set(row.table_name, { ...known, ...row });
+  }
+  return { query: merged(stored, problems, TABLES_MAX, customFirst([...all.values()])), problems };
+}
+
+export type Tables = ReturnType<typeof useTables>;
+
+/** `past` replaces the current state, and has no problems. Nodes that are not up come first, so they are cut last. */
+function useParts(condition: Sql, past?: Sql) {
+  const current = sql`
+SELECT table_name, kind, node_type, node_id, status, row_count, received_at
+FROM information_schema.node_tables WHERE ${condition}`;
+  const stored = useQuery<NodeTable>(sql`${past ?? current}
+ORDER BY status = 'up', node_type, node_id LIMIT ${NODE_TABLES_MAX}`);
+  const problems = useQuery<Problem>(
+    onlyIf(
+      past === undefined,
+      sql`SELECT node_type, node_id, table_name, message FROM cluster_agents WHERE ${condition} LIMIT ${NODE_TABLES_MAX}`,
+    ),
+  );
+  const rows = withProblems(stored.answer?.rows ?? [], problems.answer?.rows ?? []);
+  return { query: merged(stored, problems, NODE_TABLES_MAX, rows), problems, rows };
+}
+
+export type NodeTables = ReturnType<typeof useParts>;
+
+/** The tables of one node at present. */
+export const useTablesOfNode = (node: string) => useParts(nodeCondition(node));
+
+/** The nodes of one table at the selected time, or only `node`. */
+export function useNodesOfTable(table: string, node?: string): NodeTables {
+  const { isPast, sample } = useTime();
+  const onNode = node ? nodeCondition(node) : sql`TRUE`;
+  const past = sql`
+SELECT ${table} AS table_name, node_type, node_id, status, row_count, received_at
+FROM readings(${table}, ${sample}, ${sample}) WHERE ${onNode}`;
+  return useParts(sql`table_name = ${table} AND ${onNode}`, isPast ? past : undefined);
+}

@@ -1,0 +1,146 @@
+// A cluster with only programs that are no databases. chaos-tests/tests/compat/console/programs.rs lists their tables.
+// Usage: node programs.test.js URL PASSWORD HOSTILE_TEXT
+
+import assert from 'node:assert/strict';
+import { after, afterEach, test } from 'node:test';
+import { seriesPeaks } from '../../src/sql/tables';
+import { sql } from '../../src/sql/template';
+import { atParam } from '../../src/state/selection';
+import { launchChromium } from '../chromium';
+import { button, sees, Tab } from './tab';
+
+const [url = '', password = '', hostile = ''] = process.argv.slice(2);
+const browser = await launchChromium();
+after(() => browser.close());
+
+async function logIn(user: string): Promise<Tab> {
+  const opened = await Tab.open(browser, url);
+  await opened.submitLogin(user, password);
+  await button(opened.page, `Log out ${user}`).waitFor();
+  return opened;
+}
+
+const tab = await logIn('ann');
+const { page } = tab;
+// Queries on the tables of databases fail, because no node has pushed them.
+afterEach(() => tab.checkErrors(/status of 400/));
+
+const titles = () => tab.main.getByRole('heading', { level: 2 }).allInnerTexts();
+const link = (name: string) => tab.main.getByRole('link', { name, exact: true });
+
+test('the overview shows the tables instead of database load', async () => {
+  await tab.go('overview');
+  await sees(tab.rows('Custom tables', 'jobs'), 'stale', hostile);
+  await tab.panel('Add a database').waitFor();
+  const shown = await titles();
+  assert.deepEqual([shown[0], shown[1], shown.at(-1)], ['Findings', 'Custom tables', 'Add a database']);
+  assert.equal(await tab.panel('Database load').count(), 0);
+});
+
+test('the list has the nodes, rows and freshness of every table', async () => {
+  await tab.go('tables');
+  await sees(tab.rows('All tables', 'queues'), /^queuesup2251/);
+  await sees(tab.rows('All tables', 'idle'), /^idleup10/);
+  await sees(tab.rows('All tables', 'jobs'), /^jobsstale11/, hostile);
+  await sees(tab.rows('All tables', 'broken'), 'failing', 'the provider panicked');
+  await sees(tab.rows('All tables', 'node_info'), 'built-in');
+  await tab.checkAccessibility();
+  await tab.checkPhoneLayout();
+  await page.getByLabel('Filter tables').fill('QUEUE');
+  await sees(tab.panel('All tables'), /1 of \d+ tables/);
+});
+
+test('sorting and filtering cover the rows beyond the limit', async () => {
+  await link('queues').click();
+  await sees(tab.panel('Rows'), '200 of 251 rows', 'Only the first 200 rows were read');
+  await sees(tab.rows('Rows').first(), 'web/web_1', '18446744073709551615', 'cafe');
+  await sees(tab.rows('Nodes', 'web/web_2'), 'up');
+  await button(tab.panel('Rows'), 'order').click();
+  await sees(tab.rows('Rows').first(), hostile, '18446744073709551366');
+  assert.equal(await tab.main.locator('img, script').count(), 0);
+  await tab.checkPhoneLayout();
+  await page.getByLabel('Filter rows').fill(hostile.toUpperCase());
+  await sees(tab.panel('Rows'), '125 of 251 rows');
+  await page.getByLabel('Filter rows').fill('web_2');
+  await sees(tab.panel('Rows'), '· 1 of 251 rows');
+});
+
+test("a program's page charts a column by series and over all rows", async () => {
+  await tab.panel('Nodes').getByRole('link', { name: 'web/web_1' }).click();
+  const legend = tab.panel('History').locator('figcaption');
+  await sees(legend, 'mail15,500', `${hostile}15,625`);
+  await tab.checkAccessibility();
+  await tab.checkPhoneLayout();
+  await page.getByLabel('Series', { exact: true }).selectOption('All');
+  await sees(legend, 'All rows31,125');
+  await button(page, 'Maximum').click();
+  await sees(legend, 'All rows249');
+  await page.getByLabel('Column', { exact: true }).selectOption('sample_id');
+  await page.reload();
+  await sees(legend, 'All rows1,000');
+});
+
+test('a stale table shows its cause, and its line ends', async () => {
+  await link('jobs').click();
+  await sees(tab.panel('Rows').locator('.notice'), 'stale', 'last received', hostile);
+  await sees(tab.panel('Summary'), 'cannot push 2 tables');
+  await link('This table on all nodes').click();
+  await sees(tab.rows('Rows').locator('.badge'), 'stale');
+
+  const [samples] = await tab.query(
+    'SELECT MAX(sample_id) AS id, UNIX_TIMESTAMP(MAX(sampled_at)) AS s FROM information_schema.history_samples',
+  );
+  const range = { first: sql`1`, last: sql`${Number(samples?.id)}`, step: sql`1` };
+  const peaks = seriesPeaks({ table: 'jobs', node: 'web/web_1', column: 'value', aggregate: 'sum', range }, [
+    'All rows',
+  ]);
+  const values = (await tab.query(`${peaks.text} ORDER BY bucket`)).map((row) => row.value);
+  assert.deepEqual([values[0], values.at(-1)], [7, null]);
+
+  await tab.go(`tables/jobs?at=${atParam(Number(samples?.s) * 1000)}`);
+  await sees(tab.main, 'Viewing the past');
+  await sees(tab.rows('Rows').locator('.badge'), 'stale');
+});
+
+test('tables without rows, with 512 columns or with an invalid name have pages', async () => {
+  const texts = {
+    idle: 'This table has no rows',
+    'wide&filter=9511&sort-rows=c511.desc': '9511',
+    broken: 'the provider panicked',
+    [encodeURIComponent(`\`${hostile}`)]: 'This table does not exist',
+  };
+  for (const [table, text] of Object.entries(texts)) {
+    await tab.go(`nodes/web/web_1?tab=pushed&table=${table}`);
+    await sees(tab.panel('Rows'), text);
+    await tab.settled();
+    assert.deepEqual(await page.getByRole('alert').allInnerTexts(), [], table);
+  }
+});
+
+test('a program has no database panels and no internal labels', async () => {
+  // A link to a tab that this node lacks opens its tables.
+  await tab.go('nodes/web/web_2?tab=sessions');
+  await sees(tab.panel('Rows'), 'queues · 1 row');
+  const tabs = page.getByRole('navigation', { name: 'Sections' }).getByRole('link');
+  assert.deepEqual(await tabs.allInnerTexts(), ['Tables', 'Health', 'Settings']);
+  await link('Health').click();
+  await sees(tab.panel('Process memory'), '64 MiB');
+  assert.deepEqual(await titles(), ['Summary', 'Findings', 'Process CPU', 'Process memory']);
+  for (const [path, panel] of [
+    ['nodes/web/web_2', 'Summary'],
+    ['nodes', 'All nodes'],
+  ] as const) {
+    await tab.go(path);
+    await sees(tab.panel(panel), 'zone=east');
+    assert.doesNotMatch(await tab.main.innerText(), /push_keys/);
+  }
+});
+
+test('a user sees only the granted table', async () => {
+  const limited = await logIn('bob');
+  await limited.go('tables');
+  await sees(limited.panel('All tables'), '1 of 1 table', 'idle');
+  await limited.go('tables/queues');
+  await sees(limited.panel('Rows'), 'Not permitted', 'GRANT SELECT ON cluster_queues');
+  limited.checkErrors(/status of 40[03]/);
+});

@@ -1,0 +1,77 @@
+// The columns, freshness and queries of pushed tables. The browser tests run the queries.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { byBucket, isOutdated, ownColumns, stateOf, summaryState, withProblems } from '../../src/lib/tables';
+import { containsText, historyName, orderBy } from '../../src/sql/tables';
+
+const columns = (names: string) => names.split(' ').map((name) => ({ name, type: 'TEXT' }));
+
+test('a status column is pushed only if it precedes the added columns', () => {
+  const own = (names: string) => ownColumns(columns(names)).map(({ name }) => name);
+  assert.deepEqual(own('key node_type node_id status collected_at received_at revision'), ['key']);
+  assert.deepEqual(own('key status node_type node_id collected_at received_at revision'), ['key', 'status']);
+  assert.deepEqual(own('cpu node_type id node_id status collected_at received_at revision'), ['cpu', 'id']);
+});
+
+test('a table with a problem is never up, even if it was never stored', () => {
+  const node = { node_type: 'web', node_id: 'a' };
+  const stored = Object.entries({ fine: 'up', rejected: 'up', hung: 'stale', audit_log: 'removed' }).map(
+    ([table_name, status]) => ({ ...node, table_name, status }),
+  );
+  const problems = ['rejected', 'hung', 'absent', null].map((table_name) => ({ ...node, table_name, message: 'why' }));
+  assert.deepEqual(
+    withProblems(stored, problems).map((row) => [row.table_name, stateOf(row), isOutdated(row), row.problem]),
+    [
+      ['fine', 'up', false, undefined],
+      ['rejected', 'failing', true, 'why'],
+      ['hung', 'stale', true, 'why'],
+      ['audit_log', 'removed', false, undefined],
+      ['absent', 'failing', true, 'why'],
+    ],
+  );
+});
+
+test('a table is up only if it is up on every node', () => {
+  const state = (nodes?: string, stale_nodes?: string, problem?: string) =>
+    summaryState({ table_name: 't', nodes, stale_nodes, problem });
+  assert.deepEqual(
+    [state('2', '0'), state('20000', '1'), state('2', '2'), state('2', '0', 'why'), state('0', '0')],
+    ['up', '1 of 20,000 stale', 'stale', 'failing', 'unused'],
+  );
+  assert.equal(state(undefined, undefined, 'why'), 'failing');
+});
+
+test('names are quoted, and the filter is a literal that skips BLOBs', () => {
+  const all = [...columns('key'), { name: 'order', type: 'BIGINT UNSIGNED' }, { name: 'data', type: 'BLOB' }];
+  assert.equal(
+    containsText(all, "100%'", false).text,
+    "INSTR(LOWER(CONCAT_WS(' ', '', `key`, `order`)), LOWER('100%''')) > 0",
+  );
+  assert.equal(containsText(all, '', true).text, 'TRUE');
+  assert.equal(orderBy(['order', 'key'], -1).text, 'ORDER BY `order` DESC, `key` DESC');
+  assert.equal(orderBy([], 1).text, '');
+});
+
+test('a column that history also adds gets the first free name', () => {
+  const all = columns('value sample_id sample_id_ sampled_at');
+  assert.deepEqual(
+    all.map(({ name }) => historyName(name, all)),
+    ['value', 'sample_id__', 'sample_id_', 'sampled_at_'],
+  );
+});
+
+test('a bucket has one time, and no value for an absent series', () => {
+  const buckets = byBucket([
+    { bucket: '0', time: '2026-01-01 00:01:00', series: 'a', value: 1 },
+    { bucket: '0', time: '2026-01-01 00:02:00', series: 'b', value: 2 },
+    { bucket: '1', time: '2026-01-01 00:04:00', series: null, value: null },
+  ]);
+  assert.deepEqual(
+    buckets.map(({ time, values }) => [time, values.get('a')]),
+    [
+      ['2026-01-01 00:02:00', 1],
+      ['2026-01-01 00:04:00', undefined],
+    ],
+  );
+});
