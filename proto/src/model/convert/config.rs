@@ -5,7 +5,7 @@ use crate::model::config::{check_key, check_value};
 use crate::model::invalid::at_most;
 use crate::model::limits::CONFIG_REPORTS_MAX;
 use crate::model::{ConfigOutcome, ConfigReport, ConfigReports, DesiredValue, Invalid, ReportDetails};
-use crate::{stored, wire};
+use crate::wire;
 
 impl From<DesiredValue> for wire::ConfigDesiredValue {
     fn from(value: DesiredValue) -> Self {
@@ -90,11 +90,5 @@ impl From<ReportDetails> for wire::ConfigReportDetails {
 impl From<wire::ConfigReportDetails> for ReportDetails {
     fn from(wire::ConfigReportDetails { canonical, warning, added_override }: wire::ConfigReportDetails) -> Self {
         Self { canonical, warning, added_override }.limited()
-    }
-}
-
-impl From<ReportDetails> for stored::ReportDetails {
-    fn from(ReportDetails { canonical, warning, added_override }: ReportDetails) -> Self {
-        Self { canonical, warning, added_override }
     }
 }

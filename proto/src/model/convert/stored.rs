@@ -1,5 +1,6 @@
 //! Conversions between model types and the messages that replicas store.
 
+use crate::model::ReportDetails;
 use crate::model::kill::{KillOutcome, KillReport, SessionKill};
 use crate::stored::{self, KillState};
 
@@ -20,5 +21,11 @@ impl From<KillReport> for stored::KillStep {
             Some(KillOutcome::Unknown(why)) => (KillState::Unknown, why),
         };
         Self { id, node: node.to_string(), state: state.into(), token, message }
+    }
+}
+
+impl From<ReportDetails> for stored::ReportDetails {
+    fn from(ReportDetails { canonical, warning, added_override }: ReportDetails) -> Self {
+        Self { canonical, warning, added_override }
     }
 }
