@@ -25,7 +25,7 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 const REJECTED_PAUSE: Duration = Duration::from_secs(10);
 
 /// How often an idle stream checks whether the publisher has failed over to another replica.
-const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct KillServer {
     pub(crate) endpoints: Endpoints,

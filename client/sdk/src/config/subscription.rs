@@ -18,6 +18,7 @@ use unum_proto::model::{
 use unum_proto::pki::sealed_secret::OpeningKey;
 
 use crate::attempt::{Attempt, Time};
+use crate::kill::FOLLOW_INTERVAL;
 use crate::retry::Repeat;
 use crate::transport::{self, ConfigWatch, Endpoint, Endpoints};
 use crate::{Error, retry};
@@ -151,7 +152,7 @@ impl Subscriber {
         }
     }
 
-    /// Applies values from one endpoint until its stream fails, and returns the failure.
+    /// Applies values from one endpoint until its stream fails or the publisher fails over, and returns the cause.
     async fn watch(&mut self, endpoint: &Endpoint) -> Attempt {
         let mut watch = match ConfigWatch::open(
             endpoint,
@@ -166,9 +167,12 @@ impl Subscriber {
             Err(attempt) => return attempt,
         };
         loop {
-            let mut values = match watch.next().await {
-                Ok(values) => values,
-                Err(attempt) => return attempt,
+            let mut values = match tokio::time::timeout(FOLLOW_INTERVAL, watch.next()).await {
+                Ok(Ok(values)) => values,
+                Ok(Err(attempt)) => return attempt,
+                Err(_) if self.endpoints.current().addr == endpoint.addr => continue,
+                // A replica that is cut off from its cluster keeps the stream open, and only the pushes notice.
+                Err(_) => return Attempt::Retry(format!("the publisher has left {}", endpoint.addr)),
             };
             self.removals = std::mem::take(&mut watch.removals);
             if let Some(mut settled) = watch.settled.take() {
