@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import Any
 
 STABLE_CRATES = ["unum_client", "unum_node", "unum_proto", "unum_server"]
+# The crate that `unum_proto` re-exports. The released lists have its items under that name.
+PROTO_CORE = "unum_proto_core"
 FORMAT_VERSION = 57
 
 # Turns Cargo's command for a crate's doctests into one that writes its JSON. RUSTC_BOOTSTRAP in Cargo's own environment
@@ -166,7 +168,7 @@ class Listing:
 
     def is_generated(self, item: Item) -> bool:
         span = self.crates.node(item)["span"]
-        return item.crate == "unum_proto" and "/out/" in span["filename"]
+        return item.crate == PROTO_CORE and "/out/" in span["filename"]
 
     def name(self, crate: str, reference: Any) -> str:
         """The name of a type in a signature. One of Unum's unexported types is queued for a description of its own."""
@@ -175,7 +177,8 @@ class Listing:
             summary = self.crates.crates[crate]["paths"].get(str(reference["id"]))
             return str(summary["path"][-1] if summary else reference["path"])
         if item not in self.names:
-            self.names[item] = f"{item.crate}::{self.crates.node(item)['name']}"
+            owner = "unum_proto" if item.crate == PROTO_CORE else item.crate
+            self.names[item] = f"{owner}::{self.crates.node(item)['name']}"
             self.pending.append(item)
         return self.names[item]
 

@@ -7,39 +7,6 @@
 //! - [`pki`]: mutual TLS, certificate issuance, enrollment, signed tokens and sealed secrets.
 //! - [`schemas`]: the schemas of the tables that sources publish.
 //!
-//! This crate does not depend on the Raft, storage or SQL layers.
-//!
-//! # Features
-//!
-//! - `full` (default): the whole API. Without it, the crate has only what a publisher needs. Enables `ring`.
-//! - `ring`, `aws-lc-rs`: the TLS provider; `aws-lc-rs` overrides `ring`. With neither, TLS uses the default provider
-//!   that the program has installed. This crate never installs one.
+//! This crate does not depend on the Raft, storage or SQL layers. It enables rustls's `ring` provider.
 
-#![warn(missing_docs)]
-
-#[doc(hidden)]
-pub mod io_error;
-pub mod model;
-pub mod net;
-#[doc(hidden)]
-pub mod owner_only;
-pub mod pki;
-pub mod schemas;
-#[cfg(feature = "full")]
-#[doc(hidden)]
-pub mod stored;
-pub mod wire;
-
-// Re-exports that keep the import paths of earlier releases working.
-#[cfg(feature = "full")]
-#[doc(hidden)]
-pub use self::{
-    net::resolver as names,
-    pki::{enrollment as enrolment, issuer as issuing, sealed_secret as sealing, tls, token},
-};
-
-#[doc(hidden)]
-pub mod socket {
-    pub use crate::net::connector::{CLUSTER, Secured, connect_lazy, connect_lazy_or};
-    pub use crate::net::write_coalescing::CoalescingStream as Together;
-}
+pub use unum_proto_core::*;

@@ -1,6 +1,6 @@
 //! Compiles `proto/unum/v1/*.proto` with protox, so that no `protoc` is needed.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use prost::Message;
 
@@ -11,14 +11,16 @@ const PUBLISHER_FILES: [&str; 6] = ["access", "admin", "config", "data", "ingest
 const OTHER_FILES: [&str; 7] = ["export", "founding", "history", "query", "replica", "upgrade", "watch"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    println!("cargo:rerun-if-changed=proto");
+    // `cargo package` copies the files through the symbolic link `proto`, which a checkout on Windows may lack.
+    let root = if Path::new("proto").is_dir() { "proto" } else { "../proto" };
+    println!("cargo:rerun-if-changed={root}");
     let is_full = cfg!(feature = "full");
     let mut names = PUBLISHER_FILES.to_vec();
     if is_full {
         names.extend(OTHER_FILES);
         names.sort_unstable();
     }
-    let descriptors = protox::compile(names.iter().map(|name| format!("unum/v1/{name}.proto")), ["proto"])?;
+    let descriptors = protox::compile(names.iter().map(|name| format!("unum/v1/{name}.proto")), [root])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?).join("unum_descriptor.bin");
     std::fs::write(&out, descriptors.encode_to_vec())?;
     tonic_prost_build::configure()
@@ -31,7 +33,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .compile_fds(descriptors)?;
     if is_full {
         let stored = ["catalog", "history", "rollouts", "rules"].map(|name| format!("unum/storage/{name}.proto"));
-        tonic_prost_build::configure().compile_fds(protox::compile(stored, ["proto"])?)?;
+        tonic_prost_build::configure().compile_fds(protox::compile(stored, [root])?)?;
     }
     Ok(())
 }

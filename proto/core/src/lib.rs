@@ -1,0 +1,36 @@
+//! The implementation of `unum-proto`, which re-exports all of it. Unum's own crates import it as `unum_proto`.
+//!
+//! # Features
+//!
+//! - `full` (default): the whole API. Without it, the crate has only what a publisher needs. Enables `ring`.
+//! - `ring`, `aws-lc-rs`: the TLS provider; `aws-lc-rs` overrides `ring`. With neither, TLS uses the default provider
+//!   that the program has installed. This crate never installs one.
+
+#![warn(missing_docs)]
+
+#[doc(hidden)]
+pub mod io_error;
+pub mod model;
+pub mod net;
+#[doc(hidden)]
+pub mod owner_only;
+pub mod pki;
+pub mod schemas;
+#[cfg(feature = "full")]
+#[doc(hidden)]
+pub mod stored;
+pub mod wire;
+
+// Re-exports that keep the import paths of earlier releases working.
+#[cfg(feature = "full")]
+#[doc(hidden)]
+pub use self::{
+    net::resolver as names,
+    pki::{enrollment as enrolment, issuer as issuing, sealed_secret as sealing, tls, token},
+};
+
+#[doc(hidden)]
+pub mod socket {
+    pub use crate::net::connector::{CLUSTER, Secured, connect_lazy, connect_lazy_or};
+    pub use crate::net::write_coalescing::CoalescingStream as Together;
+}
