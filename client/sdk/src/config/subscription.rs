@@ -99,6 +99,7 @@ impl Subscription {
             reset,
             revision: 0,
             has_lost_reports: false,
+            has_warned: false,
             opening_key: None,
             is_unreadable: false,
             done: HashMap::new(),
@@ -119,6 +120,8 @@ struct Subscriber {
     revision: u64,
     /// Whether reports may not have arrived. A settled value, unlike a pending one, does not show this.
     has_lost_reports: bool,
+    /// Whether a failure has been logged since the last message.
+    has_warned: bool,
     /// The key that decrypts secret values. `None` without TLS.
     opening_key: Option<OpeningKey>,
     /// Whether a secret could not be decrypted, in which case the stream is reopened to resend the public key.
@@ -142,8 +145,9 @@ impl Subscriber {
         loop {
             let endpoint = self.endpoints.current();
             match self.watch(&endpoint).await {
-                Attempt::Final(error) | Attempt::Certain(error) => {
-                    tracing::warn!(%error, "configuration subscription failed")
+                Attempt::Final(error) | Attempt::Certain(error) if !self.has_warned => {
+                    self.has_warned = true;
+                    tracing::warn!(%error, "configuration subscription failed");
                 }
                 broken => tracing::debug!(why = broken.into_message(), "configuration subscription disconnected"),
             }
@@ -174,6 +178,7 @@ impl Subscriber {
                 // A replica that is cut off from its cluster keeps the stream open, and only the pushes notice.
                 Err(_) => return Attempt::Retry(format!("the publisher has left {}", endpoint.addr)),
             };
+            self.has_warned = false;
             self.removals = std::mem::take(&mut watch.removals);
             if let Some(mut settled) = watch.settled.take() {
                 // A lagging replica would take the settings back to earlier values.
