@@ -1,5 +1,6 @@
 //! Query results, as typed rows or Arrow record batches.
 
+mod decode;
 mod small;
 
 use std::sync::{Arc, OnceLock};
@@ -105,6 +106,13 @@ enum RowLocation<'a> {
 }
 
 impl Row<'_> {
+    fn value(&self, position: usize) -> Found<'_> {
+        match self.place {
+            RowLocation::Batch(batch, index) => Found::of(batch.column(position), index),
+            RowLocation::Small(cells, types, index) => Found::Plain(cells.get(index, position, types[position])),
+        }
+    }
+
     /// Returns the value of the named column as a `T`.
     ///
     /// # Errors
@@ -115,14 +123,10 @@ impl Row<'_> {
             let names: Vec<_> = self.schema.fields().iter().map(|field| field.name().clone()).collect();
             Error::Refused(format!("the result has no column {column:?}; it has {}", names.join(", ")))
         })?;
-        let value = match self.place {
-            RowLocation::Batch(batch, index) => Found::of(batch.column(position), index),
-            RowLocation::Small(cells, types, index) => Found::Plain(cells.get(index, position, types[position])),
-        };
         let mistyped = |what: &str| {
             Error::Refused(format!("column {column:?} is {what}; read it as another type, or as an Option"))
         };
-        match value {
+        match self.value(position) {
             Found::Plain(ValueRef::Null) => T::from_null().ok_or_else(|| mistyped("NULL")),
             value => T::from_value(value).ok_or_else(|| mistyped(&field.data_type().to_string())),
         }
