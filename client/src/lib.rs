@@ -24,6 +24,8 @@
 //! # }
 //! ```
 //!
+//! - [`Node`] publishes a program's structs and [`Setting`]s in the background. A program that needs nothing else can
+//!   depend on the lighter `unum-node`.
 //! - [`Client`] runs queries, with failover between endpoints within its timeout.
 //! - [`Watch`] streams the changes of a query's result.
 //! - [`Publisher`] pushes exactly once while it holds the lease on the node's name.
@@ -54,6 +56,7 @@ pub use unum_agent::{parsers as rows, sources};
 pub use unum_host::{
     Contents, Program, SharedFile, Stamp, collect, log_writer as logs, signal, terminal, this_program, user_path,
 };
+pub use unum_node::{Node, NodeBuilder, NodeStatus, PendingPush, Setting, SettingValue};
 pub use unum_sdk::certs::private_files as own_files;
 pub use unum_sdk::{
     Ack, Address, Build, CertificateRequest, Certificates, Change, ChangeId, Client, ClientBuilder, ClusterId, Column,

@@ -47,6 +47,7 @@ mod rollback;
 mod rollouts;
 mod rules;
 mod sdk;
+mod sdk_node;
 mod service;
 mod setup;
 mod shared_pushes;

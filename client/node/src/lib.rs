@@ -1,5 +1,26 @@
 //! Publishes a program's tables to a Unum cluster and receives its settings.
 //!
+//! ```no_run
+//! use unum_node::{Node, Setting};
+//!
+//! #[derive(serde::Serialize, serde::Deserialize)]
+//! struct Queue {
+//!     name: String,
+//!     depth: u64,
+//! }
+//!
+//! let level = Setting::one_of("info", ["debug", "info", "warn"]);
+//! let _node = Node::builder(["127.0.0.1:7400"], "web", "web_1")
+//!     .table("queues", || vec![Queue { name: "mail".into(), depth: 12 }])
+//!     .setting("log.level", level.clone())
+//!     .start()?;
+//! println!("{}", level.get());
+//! # Ok::<(), unum_node::Error>(())
+//! ```
+//!
+//! A [`Node`] has its own threads, so it works with any async runtime, or none. It logs through `tracing`. The guide is
+//! `docs/SDK.md`.
+//!
 //! This crate has a stable API and builds without Arrow. To run queries too, use `unum-client`.
 //!
 //! # Features
@@ -10,10 +31,25 @@
 //! - `aws-lc-rs`: use aws-lc-rs, which is rustls's default. It overrides `ring`.
 //!
 //! Select the provider that the rest of the program uses: with both compiled in, rustls's `ClientConfig::builder`
-//! panics unless a default is installed. With neither feature, [`Certificates::read`] uses the default that the program
-//! has installed, and fails if there is none. This crate never installs one.
+//! panics unless a default is installed. With neither feature, [`NodeBuilder::certs`] uses the default that the program
+//! has installed, and [`NodeBuilder::start`] fails if there is none. This crate never installs one.
 
 #![warn(missing_docs)]
 
+mod builder;
+mod node;
+mod panics;
+mod pending_push;
+mod runner;
+mod settings;
+mod shared;
+mod status;
+mod tables;
+
 // Re-export each item by name, because a released export can never be removed.
-pub use unum_sdk::{Certificates, DataType, Error, Invalid, Value};
+pub use builder::NodeBuilder;
+pub use node::Node;
+pub use pending_push::PendingPush;
+pub use settings::{Setting, SettingValue};
+pub use status::NodeStatus;
+pub use unum_sdk::Error;

@@ -1,0 +1,96 @@
+//! `SET CONFIG` on a `Setting`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::Result;
+use parking_lot::Mutex;
+use unum_chaos_tests::harness::assert_fails;
+use unum_chaos_tests::harness::cluster::{Cluster, until};
+use unum_chaos_tests::harness::query::{first, texts};
+use unum_client::{Client, Setting};
+
+use super::{builder, push_all, reaches};
+
+async fn last_change(client: &Client) -> Result<u64> {
+    first(client, "SELECT MAX(id) AS id FROM config_changes", "id").await
+}
+
+/// A query for the state and the error of the latest change.
+async fn outcome_sql(client: &Client) -> Result<String> {
+    let change = last_change(client).await?;
+    Ok(format!("SELECT CONCAT_WS(': ', state, NULLIF(error, '')) FROM config_change_nodes WHERE change_id = {change}"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn setting_is_applied_rejected_rolled_back_restored_after_a_restart_and_reset() -> Result<()> {
+    const PUBLISHED: &str =
+        "SELECT CONCAT_WS(' ', `key`, `type`, value) FROM cluster_config WHERE node_id = 'a' ORDER BY 1";
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let start = || -> Result<_> {
+        let workers = Setting::new(4_u32).validate(|count| if *count > 0 { Ok(()) } else { Err("use at least 1") });
+        let level = Setting::one_of("info", ["debug", "info"]);
+        // With this interval, only a change causes a push.
+        let node = builder(&cluster, "a").interval(Duration::from_secs(3600));
+        let node = node.setting("workers", workers.clone()).setting("level", level.clone());
+        Ok((node.setting("timeout", Setting::new(Duration::from_secs(90))).start()?, workers, level))
+    };
+    let (node, workers, level) = start()?;
+    push_all(&node).await?;
+    let defaults = ["level enum(debug,info) info", "timeout duration 90s", "workers integer 4"];
+    assert_eq!(texts(&client, PUBLISHED).await?, defaults);
+
+    client.query("SET CONFIG test workers = 8, level = 'DEBUG' WAIT 30s").await?;
+    assert_eq!((workers.get(), level.get()), (8, "debug"));
+    let changed = ["level enum(debug,info) debug", "timeout duration 90s", "workers integer 8"];
+    assert_eq!(texts(&client, PUBLISHED).await?, changed);
+
+    assert_fails(client.query("SET CONFIG test level = 'loud'").await, "use one of debug, info");
+    client.query("SET CONFIG test workers = 0").await?;
+    reaches(&client, &outcome_sql(&client).await?, &["rejected: use at least 1"]).await?;
+    assert_eq!(workers.get(), 8);
+
+    client.query("SET CONFIG test workers = 16 WAIT 30s").await?;
+    assert_eq!(workers.get(), 16);
+    client.query(&format!("ROLLBACK CHANGE {} WAIT 30s", last_change(&client).await?)).await?;
+    assert_eq!(workers.get(), 8);
+
+    drop(node);
+    let (_node, workers, level) = start()?;
+    until("the values are restored", async || (workers.get() == 8 && level.get() == "debug").then_some(())).await?;
+    client.query("RESET CONFIG test workers").await?;
+    reaches(&client, PUBLISHED, &[changed[0], changed[1], defaults[2]]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn hung_callback_fails_only_its_change_and_later_reaches_the_latest_value() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let (is_hung, calls) = (Arc::new(AtomicBool::new(true)), Arc::new(Mutex::new(Vec::new())));
+    let (hangs, seen) = (Arc::clone(&is_hung), Arc::clone(&calls));
+    let slow = Setting::new(0_u32).on_change(move |value| {
+        seen.lock().push(*value);
+        while hangs.load(Ordering::SeqCst) {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    });
+    let other = Setting::new(false);
+    let node = builder(&cluster, "a").setting("slow", slow.clone()).setting("other", other.clone()).start()?;
+    push_all(&node).await?;
+
+    client.query("SET CONFIG test slow = 1").await?;
+    let failure = "failed: the validator or callback has not returned within 2s; the change continues later";
+    reaches(&client, &outcome_sql(&client).await?, &[failure]).await?;
+    client.query("SET CONFIG test slow = 2, other = 'on'").await?;
+    reaches(&client, &format!("{} ORDER BY 1", outcome_sql(&client).await?), &["applied", failure]).await?;
+    assert!(other.get());
+    assert_eq!(*calls.lock(), [1], "a hung callback must not be called again");
+
+    is_hung.store(false, Ordering::SeqCst);
+    until("the second value is applied", async || (calls.lock().len() == 2).then_some(())).await?;
+    assert_eq!(slow.get(), 2);
+    Ok(())
+}

@@ -1,0 +1,263 @@
+//! Registration of a node's tables and settings, and their validation.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::fmt::{self, Display};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use unum_proto::model::Push;
+use unum_sdk::{Certificates, Client, Error, Invalid, NodeDescription, NodeKey};
+
+use crate::runner::{self, Options};
+use crate::settings::Settings;
+use crate::tables::{self, Table};
+use crate::{Node, Setting};
+
+const INTERVAL_DEFAULT: Duration = Duration::from_secs(5);
+const INTERVAL_MIN: Duration = Duration::from_millis(100);
+const INTERVAL_MAX: Duration = Duration::from_secs(3600);
+
+/// A node becomes stale after this many intervals without a push.
+const TTL_INTERVALS: u32 = 3;
+
+/// The shortest TTL. It outlasts a leader election, and the wait for a hung provider.
+const TTL_MIN: Duration = Duration::from_secs(3);
+
+const STOP_TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
+const STOP_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
+
+/// The timeout of one request to the cluster, including failover. A shorter outage is not reported.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The tables, settings and options of a [`Node`]. [`NodeBuilder::start`] reports any mistake in them.
+#[must_use = "call `start` to run the node"]
+pub struct NodeBuilder {
+    endpoints: Vec<String>,
+    key: Result<NodeKey, Invalid>,
+    tables: Vec<Result<Table, Invalid>>,
+    settings: Settings,
+    labels: BTreeMap<String, String>,
+    version: String,
+    interval: Duration,
+    certs: Option<PathBuf>,
+    login: Option<(String, String)>,
+    removes_node: bool,
+    stop_timeout: Duration,
+}
+
+/// Omits the password.
+impl fmt::Debug for NodeBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeBuilder")
+            .field("endpoints", &self.endpoints)
+            .field("key", &self.key)
+            .finish_non_exhaustive()
+    }
+}
+
+impl NodeBuilder {
+    pub(crate) fn new(endpoints: Vec<String>, node_type: &str, id: &str) -> Self {
+        Self {
+            endpoints,
+            key: NodeKey::parse(node_type, id),
+            tables: Vec::new(),
+            settings: Settings::default(),
+            labels: BTreeMap::new(),
+            version: String::new(),
+            interval: INTERVAL_DEFAULT,
+            certs: None,
+            login: None,
+            removes_node: false,
+            stop_timeout: STOP_TIMEOUT_DEFAULT,
+        }
+    }
+
+    /// Publishes the rows that `provider` returns as `cluster_NAME`. It is called before each push, on one of the
+    /// node's threads.
+    ///
+    /// Each field of the struct `R` is a column. `Deserialize` reveals the columns even if there are no rows.
+    ///
+    /// | Field | Column |
+    /// |---|---|
+    /// | `bool` | `BOOLEAN` |
+    /// | `i8` to `i64`; `u8` to `u64` | `BIGINT`; `BIGINT UNSIGNED` |
+    /// | `f32`, `f64`; `Duration`, in seconds | `DOUBLE` |
+    /// | Strings, `char`, enums without data, and types that serialize as strings | `TEXT` |
+    /// | `Vec<u8>` | `BLOB` |
+    /// | `SystemTime` | `TIMESTAMP` |
+    /// | `Option<T>`, `Box<T>`, `struct Id(T)` | That of `T` |
+    ///
+    /// The table becomes stale if the provider panics, returns over 32 MiB, or takes longer than half the interval (at
+    /// least 1 second, and at most 10). The provider is never called while an earlier call is running.
+    pub fn table<R, I>(self, name: &str, mut provider: impl FnMut() -> I + Send + 'static) -> Self
+    where
+        R: Serialize + Deserialize<'static>,
+        I: IntoIterator<Item = R>,
+    {
+        self.try_table(name, move || Ok::<I, Infallible>(provider()))
+    }
+
+    /// Like [`NodeBuilder::table`], for a provider that can fail. The table then keeps its last rows and becomes stale,
+    /// and `cluster_agents` shows the error.
+    pub fn try_table<R, I, E>(mut self, name: &str, provider: impl FnMut() -> Result<I, E> + Send + 'static) -> Self
+    where
+        R: Serialize + Deserialize<'static>,
+        I: IntoIterator<Item = R>,
+        E: Display,
+    {
+        self.tables.push(Table::of_program(name, provider));
+        self
+    }
+
+    /// Publishes `setting` in `cluster_config`, and lets `SET CONFIG` change it. Keep a clone to read its value.
+    pub fn setting<T: Send + Sync + 'static>(mut self, key: &str, setting: Setting<T>) -> Self {
+        self.settings.add(key, setting);
+        self
+    }
+
+    /// Sets the time between pushes, from 100 milliseconds to an hour. The default is 5 seconds.
+    ///
+    /// The node's TTL is three intervals, and at least 3 seconds.
+    pub fn interval(self, interval: Duration) -> Self {
+        Self { interval, ..self }
+    }
+
+    /// Adds a label, which `nodes.labels` shows.
+    pub fn label(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.labels.insert(name.into(), value.into());
+        self
+    }
+
+    /// Sets the program's version, which `nodes` and `cluster_node_infos` show.
+    pub fn version(self, version: impl Into<String>) -> Self {
+        Self { version: version.into(), ..self }
+    }
+
+    /// Connects over TLS with a certificate directory, as written by `unum cert issue`. Changed files are reloaded
+    /// within 30 seconds. The node does not renew its certificate.
+    pub fn certs(self, dir: impl Into<PathBuf>) -> Self {
+        Self { certs: Some(dir.into()), ..self }
+    }
+
+    /// Logs in as a user who has the privilege `PUSH AS`. This requires [`NodeBuilder::certs`], whose directory then
+    /// needs only `replicas-authority.pem`.
+    pub fn password(self, user: impl Into<String>, password: impl Into<String>) -> Self {
+        Self { login: Some((user.into(), password.into())), ..self }
+    }
+
+    /// Removes the node and its rows from the cluster when it stops, so that its absence raises no alert. This requires
+    /// feature level 4.
+    pub fn remove_on_stop(self) -> Self {
+        Self { removes_node: true, ..self }
+    }
+
+    /// Sets the longest time that stopping or dropping the node blocks, up to an hour. The default is 1 second.
+    pub fn stop_timeout(self, stop_timeout: Duration) -> Self {
+        Self { stop_timeout, ..self }
+    }
+
+    /// Starts the node's thread. This reads the certificate files, but neither resolves names nor waits for the
+    /// cluster.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if an endpoint, name, row type, setting or option is invalid, a table has the name of a
+    /// built-in one, the certificates cannot be loaded, or no thread can be started.
+    pub fn start(self) -> Result<Node, Error> {
+        let Self { interval, stop_timeout, removes_node, labels, version, settings, .. } = self;
+        if !(INTERVAL_MIN..=INTERVAL_MAX).contains(&interval) {
+            let remedy = format!("use {INTERVAL_MIN:?} to {INTERVAL_MAX:?}");
+            return Err(Invalid::new(format!("the interval {interval:?} is out of range"), remedy).into());
+        }
+        if stop_timeout > STOP_TIMEOUT_MAX {
+            let remedy = format!("use at most {STOP_TIMEOUT_MAX:?}");
+            return Err(Invalid::new(format!("the stop timeout {stop_timeout:?} is out of range"), remedy).into());
+        }
+        let ttl_ms = u32::try_from((interval * TTL_INTERVALS).max(TTL_MIN).as_millis()).unwrap_or(u32::MAX);
+        let ip = unum_host::collect::host_ip().to_string();
+        let node = NodeDescription { key: self.key?, ip, version, labels, ttl_ms };
+        // An empty push validates the description.
+        Push::new(node.clone(), 1, 1, Vec::new())?;
+        let tables = tables::with_node_info(self.tables.into_iter().collect::<Result<_, Invalid>>()?, &node)?;
+        settings.check()?;
+
+        let certificates = match (&self.certs, &self.login) {
+            (Some(dir), None) => Some(Certificates::read(dir)?),
+            (Some(dir), Some(_)) => Some(Certificates::believed(dir)?),
+            (None, None) => None,
+            (None, Some(_)) => {
+                let remedy = "pass a directory with replicas-authority.pem to `NodeBuilder::certs`";
+                return Err(Invalid::new("password authentication requires TLS", remedy).into());
+            }
+        };
+        let mut client = Client::builder(self.endpoints).timeout(REQUEST_TIMEOUT).certificates(certificates.clone());
+        if let Some((user, password)) = self.login {
+            client = client.password(user, password);
+        }
+        let options = Options { client, certificates, node, interval, stop_timeout, removes_node };
+        Ok(Node { shared: runner::spawn(options, tables, settings)?, stop_timeout })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[derive(Serialize, Deserialize)]
+    struct Queue {
+        depth: u64,
+    }
+
+    fn builder() -> NodeBuilder {
+        Node::builder(["127.0.0.1:1"], "web", "web_1")
+    }
+
+    fn with_table(builder: NodeBuilder, name: &str) -> NodeBuilder {
+        builder.table(name, Vec::<Queue>::new)
+    }
+
+    #[test]
+    fn start_reports_each_mistake() {
+        let many_tables = (0..63).fold(builder(), |builder, number| with_table(builder, &format!("t{number}")));
+        for (builder, expected) in [
+            (Node::builder(Vec::<String>::new(), "web", "web_1"), "no endpoints"),
+            (Node::builder(["localhost"], "web", "web_1"), "\"localhost\""),
+            (Node::builder(["127.0.0.1:1"], "Web", "web_1"), "\"Web\" is not a node type"),
+            (with_table(builder(), "transactions"), "transactions is the name of a built-in table"),
+            (with_table(builder(), "cluster_queues"), "cluster_queues is the name of a built-in table"),
+            (with_table(builder(), "Queues"), "\"Queues\" is not a table name"),
+            (with_table(with_table(builder(), "queues"), "queues"), "table queues is registered twice"),
+            (many_tables, "63 tables; the limit is 62"),
+            (builder().setting("log level", Setting::new(true)), "\"log level\" is not a config key"),
+            (builder().setting("a", Setting::new(1)).setting("a", Setting::new(2)), "setting a is registered twice"),
+            (builder().setting("a", Setting::new(f64::NAN)), "the default of setting a is invalid"),
+            (builder().setting("a", Setting::new("x".repeat(5000))), "the value of a has 5000 bytes"),
+            (builder().setting("a", Setting::one_of("x", ["y"])), "the default of setting a is invalid"),
+            (builder().setting("a", Setting::one_of("x", ["x", "y,z"])), "invalid choice \"y,z\""),
+            (builder().interval(Duration::ZERO), "the interval 0ns is out of range"),
+            (builder().interval(Duration::MAX), "is out of range"),
+            (builder().stop_timeout(Duration::MAX), "the stop timeout"),
+            (builder().label("zone", "x".repeat(300)), "a label of node web/web_1"),
+            (builder().password("ann", "secret"), "NodeBuilder::certs"),
+        ] {
+            let error = builder.start().unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn node_starts_and_stops_without_a_cluster_on_a_current_thread_runtime() {
+        builder().interval(Duration::ZERO).start().unwrap_err();
+        // It accepts connections, and never answers.
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let node = Node::builder([silent.local_addr().unwrap().to_string()], "web", "web_1").start().unwrap();
+        let pending = node.push_now();
+        assert_eq!(node.status().revision, None);
+        node.stop();
+        assert!(pending.await.is_err());
+        assert!(matches!(node.push_now().wait(), Err(Error::Refused(_))));
+    }
+}

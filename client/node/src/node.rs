@@ -1,0 +1,52 @@
+//! The program's handle to a running node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::shared::Shared;
+use crate::{NodeBuilder, NodeStatus, PendingPush};
+
+/// Pushes a program's tables and applies its settings in the background, until it is stopped or dropped.
+///
+/// Every method can be called from any thread, inside or outside an async runtime.
+#[derive(Debug)]
+#[must_use = "dropping it stops the node"]
+pub struct Node {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) stop_timeout: Duration,
+}
+
+impl Node {
+    /// Returns a builder for the node `node_type/id` in the cluster with these `host:port` addresses. The type and the
+    /// ID each match `[a-z0-9_.-]{1,64}`.
+    pub fn builder<S: Into<String>>(endpoints: impl IntoIterator<Item = S>, node_type: &str, id: &str) -> NodeBuilder {
+        NodeBuilder::new(endpoints.into_iter().map(Into::into).collect(), node_type, id)
+    }
+
+    /// Reads and pushes all tables without waiting for the interval. Returns at once; await the result, call
+    /// [`PendingPush::wait`] or drop it.
+    ///
+    /// The providers run after this call. Calls that arrive before they do share one push.
+    pub fn push_now(&self) -> PendingPush {
+        self.shared.request_push()
+    }
+
+    /// Returns the outcome of the latest push, and the node's current problems.
+    pub fn status(&self) -> NodeStatus {
+        self.shared.status()
+    }
+
+    /// Stops pushing and releases the lease, or [removes the node](NodeBuilder::remove_on_stop).
+    ///
+    /// It blocks for at most the [stop timeout](NodeBuilder::stop_timeout), and usually for one commit. It does not
+    /// wait for a running provider or callback. Later calls, and dropping the node, share that deadline.
+    pub fn stop(&self) {
+        self.shared.stop(self.stop_timeout);
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}

@@ -1,0 +1,272 @@
+//! The node's thread: it holds the lease, pushes on schedule, and releases the lease when it is asked to stop.
+//!
+//! It runs none of the program's providers and callbacks, so it can always stop. They run on its runtime's blocking
+//! threads, which it abandons.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use unum_sdk::config::Subscription;
+use unum_sdk::{
+    Certificates, Client, ClientBuilder, Error, FeatureLevel, NodeDescription, NodeKey, OwnInstance, Publisher,
+    TableRefusal,
+};
+
+use crate::NodeStatus;
+use crate::settings::Settings;
+use crate::shared::Shared;
+use crate::status::{is_outage, with_own_remedy};
+use crate::tables::{self, Table};
+
+const THREAD_NAME: &str = "unum-node";
+
+const LEASE_REMEDY: &str = "This `Node` keeps trying, and resumes when the lease ends";
+
+/// The longest time between attempts during an outage, or while another publisher holds the lease.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The longest time between attempts that the cluster rejects.
+const REJECTION_PAUSE: Duration = Duration::from_secs(5);
+
+/// How long a stopping node waits for a cluster that has not been answering.
+const LAST_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// The share of the stop timeout in which the lease must be released. The rest is for logging a failure.
+const RELEASE_SHARE: f64 = 0.9;
+
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(crate) struct Options {
+    pub(crate) client: ClientBuilder,
+    pub(crate) certificates: Option<Certificates>,
+    pub(crate) node: NodeDescription,
+    pub(crate) interval: Duration,
+    pub(crate) stop_timeout: Duration,
+    pub(crate) removes_node: bool,
+}
+
+/// Starts the thread, and waits until it has created its client.
+pub(crate) fn spawn(options: Options, tables: Vec<Table>, settings: Settings) -> Result<Arc<Shared>, Error> {
+    let cannot_start = |why: String| Error::Refused(format!("cannot start the node's thread: {why}"));
+    let (started, outcome) = mpsc::sync_channel(1);
+    // The runtime is created on its own thread, because dropping one in the caller's async context would panic.
+    // Sending cannot fail, because the caller waits.
+    let run = move || {
+        let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().thread_name(THREAD_NAME).build()
+        {
+            Ok(runtime) => runtime,
+            Err(error) => {
+                let _ = started.send(Err(cannot_start(error.to_string())));
+                return;
+            }
+        };
+        runtime.block_on(async {
+            match Runner::new(options, tables, settings) {
+                Ok(mut runner) => {
+                    let _ = started.send(Ok(Arc::clone(&runner.shared)));
+                    runner.run().await;
+                }
+                Err(error) => {
+                    let _ = started.send(Err(error));
+                }
+            }
+        });
+        runtime.shutdown_background();
+    };
+    std::thread::Builder::new().name(THREAD_NAME.into()).spawn(run).map_err(|error| cannot_start(error.to_string()))?;
+    outcome.recv().map_err(|_| cannot_start("it panicked".into()))?
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Lease {
+    Missing,
+    /// A registration is under way, and may have been committed.
+    Requested,
+    Held,
+}
+
+/// Everything that belongs to one cluster.
+struct Connection {
+    publisher: Publisher,
+    lease: Lease,
+    subscription: Option<Subscription>,
+    _discovery: JoinSet<()>,
+}
+
+impl Connection {
+    fn new(options: &Options, instance_id: &str) -> Result<Self, Error> {
+        let client = options.client.clone().build()?;
+        let publisher = client.publisher(options.node.clone()).with_instance(OwnInstance::of_id(instance_id)?);
+        let publisher = publisher.with_lease_remedy(LEASE_REMEDY.to_owned());
+        let mut discovery = JoinSet::new();
+        discovery.spawn(discover_endpoints(client));
+        Ok(Self { publisher, lease: Lease::Missing, subscription: None, _discovery: discovery })
+    }
+}
+
+struct Runner {
+    options: Options,
+    /// Unlike the process-wide default, it keeps two nodes of one name in a program from displacing each other.
+    instance_id: String,
+    connection: Connection,
+    tables: Vec<Table>,
+    settings: Settings,
+    shared: Arc<Shared>,
+}
+
+/// Runs before the program's providers are dropped, which may block, and also after a panic.
+impl Drop for Runner {
+    fn drop(&mut self) {
+        self.shared.end();
+    }
+}
+
+impl Runner {
+    fn new(options: Options, tables: Vec<Table>, settings: Settings) -> Result<Self, Error> {
+        let instance_id = format!("{:032x}", rand::random::<u128>());
+        let connection = Connection::new(&options, &instance_id)?;
+        Ok(Self { options, instance_id, connection, tables, settings, shared: Arc::default() })
+    }
+
+    async fn run(&mut self) {
+        let (shared, node) = (Arc::clone(&self.shared), self.options.node.key.clone());
+        let certificates = self.options.certificates.clone();
+        tokio::select! {
+            biased;
+            () = shared.until_stop_requested() => {}
+            () = self.push_forever() => {}
+            () = reload_certificates(certificates, &shared, &node) => {}
+        }
+        self.connection.subscription = None;
+        let mut limit = self.options.stop_timeout.mul_f64(RELEASE_SHARE);
+        if shared.status().error.as_ref().is_some_and(is_outage) {
+            limit = limit.min(LAST_ATTEMPT_TIMEOUT);
+        }
+        let error = match timeout(limit, self.release()).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => with_own_remedy(error).to_string(),
+            Err(_) => format!("no answer within {limit:?}"),
+        };
+        tracing::warn!(%node, %error, "stopping without releasing the lease; it ends after the node's TTL");
+    }
+
+    async fn push_forever(&mut self) {
+        loop {
+            let (started, request) = (Instant::now(), self.shared.take_request());
+            let pushed = self.push().await.map_err(with_own_remedy);
+            let result = pushed.as_ref().map(|(revision, _)| *revision).map_err(Error::clone);
+            report(&self.shared, &self.options.node.key, |status| match pushed {
+                Ok((revision, table_errors)) => {
+                    (status.revision, status.error, status.table_errors) = (Some(revision), None, table_errors);
+                }
+                Err(error) => status.error = Some(error),
+            });
+            let pause = match &result {
+                Ok(_) => self.options.interval,
+                Err(Error::NotPermitted(_) | Error::Refused(_) | Error::Protocol(_)) => REJECTION_PAUSE,
+                Err(_) => RETRY_PAUSE,
+            };
+            if let Some(request) = request {
+                // The caller need not wait for the result.
+                let _ = request.send(result);
+            }
+            tokio::select! {
+                () = sleep_until(started + pause.min(self.options.interval)) => {}
+                () = self.shared.until_push_requested() => {}
+            }
+        }
+    }
+
+    /// Returns the revision, and the causes of the tables that were left out.
+    async fn push(&mut self) -> Result<(u64, BTreeMap<String, String>), Error> {
+        let pushed = self.push_to_known_cluster().await;
+        if matches!(pushed, Err(Error::OtherCluster(_))) {
+            self.connection = Connection::new(&self.options, &self.instance_id)?;
+        }
+        pushed
+    }
+
+    /// A failed push is never resent, because the next one has newer rows.
+    async fn push_to_known_cluster(&mut self) -> Result<(u64, BTreeMap<String, String>), Error> {
+        if self.connection.lease != Lease::Held {
+            self.register().await?;
+        }
+        let (mut snapshots, mut errors) = tables::read_all(&mut self.tables, self.options.interval).await;
+        snapshots.extend(self.settings.table()?);
+        let Connection { publisher, lease, .. } = &mut self.connection;
+        publisher.leave_out(errors.iter().map(|(table, why)| TableRefusal::stale(table, why)).collect());
+        let pushed = publisher.push(snapshots).await;
+        // Replicas before 0.4.0 do not report a lost lease. Registering again displaces nobody.
+        let may_be_lost = matches!(pushed, Err(Error::Refused(_))) && publisher.feature_level() < FeatureLevel::V4;
+        if publisher.has_lost_lease() || may_be_lost {
+            *lease = Lease::Missing;
+        }
+        let ack = pushed?;
+        for TableRefusal { table, why } in ack.refused {
+            errors.entry(table).or_insert(why);
+        }
+        Ok((ack.revision, errors))
+    }
+
+    async fn register(&mut self) -> Result<(), Error> {
+        let Connection { publisher, lease, subscription, .. } = &mut self.connection;
+        *lease = Lease::Requested;
+        let registered = publisher.register().await;
+        *lease = if registered.is_ok() { Lease::Held } else { Lease::Missing };
+        // Only the holder of the lease may apply settings and report on them.
+        match &registered {
+            Ok(_) if subscription.is_none() => *subscription = self.settings.subscribe(publisher, &self.shared),
+            Err(Error::NameHeld(_)) => *subscription = None,
+            _ => {}
+        }
+        registered.map(drop)
+    }
+
+    async fn release(&mut self) -> Result<(), Error> {
+        let Connection { publisher, lease, .. } = &mut self.connection;
+        let is_held = match *lease {
+            Lease::Missing => false,
+            // The same instance gets the lease again at once, and so learns the epoch to release.
+            Lease::Requested => matches!(timeout(LAST_ATTEMPT_TIMEOUT, publisher.register()).await, Ok(Ok(_))),
+            Lease::Held => true,
+        };
+        if !is_held {
+            return Ok(());
+        }
+        if !self.options.removes_node {
+            publisher.release().await?;
+        } else if !publisher.remove_node().await? {
+            let node = &self.options.node.key;
+            tracing::warn!(%node, "node not removed: it has another publisher, or the feature level is below 4");
+        }
+        Ok(())
+    }
+}
+
+fn report(shared: &Shared, node: &NodeKey, update: impl FnOnce(&mut NodeStatus)) {
+    let (before, after) = shared.update_status(update);
+    after.log_changes(&before, node);
+}
+
+/// Unlike [`unum_sdk::keep_up`], it reports a lasting failure only once. Never returns.
+async fn reload_certificates(certificates: Option<Certificates>, shared: &Shared, node: &NodeKey) {
+    let Some(certificates) = certificates else { return std::future::pending().await };
+    loop {
+        let error = certificates.changed().await.err().map(|error| error.to_string());
+        report(shared, node, |status| status.certificate_error = error);
+    }
+}
+
+/// Lets the node outlive the replicas that it was configured with.
+async fn discover_endpoints(client: Client) {
+    loop {
+        sleep(DISCOVERY_INTERVAL).await;
+        // Failed pushes already report an outage.
+        if let Err(error) = client.discover_endpoints().await {
+            tracing::debug!(%error, "endpoint discovery failed");
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! The state that the program's threads share with the node's thread. Nothing blocks or logs while it is locked.
+
+use std::sync::{Condvar, Mutex};
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+use unum_sdk::Error;
+
+use crate::panics::lock;
+use crate::pending_push::Reply;
+use crate::{NodeStatus, PendingPush};
+
+#[derive(Debug, Default)]
+pub(crate) struct Shared {
+    state: Mutex<State>,
+    push_requested: Notify,
+    stop_requested: Notify,
+    ended: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    status: NodeStatus,
+    /// All requests share the next push, so they take no more memory during an outage.
+    request: Option<(Reply, PendingPush)>,
+    stop_deadline: Option<Instant>,
+    has_ended: bool,
+}
+
+impl Shared {
+    pub(crate) fn status(&self) -> NodeStatus {
+        lock(&self.state).status.clone()
+    }
+
+    /// Changes the status, and returns it as it was before and after.
+    pub(crate) fn update_status(&self, update: impl FnOnce(&mut NodeStatus)) -> (NodeStatus, NodeStatus) {
+        let mut state = lock(&self.state);
+        let before = state.status.clone();
+        update(&mut state.status);
+        (before, state.status.clone())
+    }
+
+    pub(crate) fn request_push(&self) -> PendingPush {
+        let mut state = lock(&self.state);
+        if state.has_ended || state.stop_deadline.is_some() {
+            let (reply, push) = PendingPush::channel();
+            // This cannot fail while `push` exists.
+            let _ = reply.send(Err(Error::Refused("the node has stopped".into())));
+            return push;
+        }
+        self.push_requested.notify_one();
+        state.request.get_or_insert_with(PendingPush::channel).1.clone()
+    }
+
+    /// Waits until [`Shared::take_request`] has a request.
+    pub(crate) async fn until_push_requested(&self) {
+        while !self.has_request() {
+            self.push_requested.notified().await;
+        }
+    }
+
+    fn has_request(&self) -> bool {
+        lock(&self.state).request.is_some()
+    }
+
+    pub(crate) fn take_request(&self) -> Option<Reply> {
+        lock(&self.state).request.take().map(|(reply, _)| reply)
+    }
+
+    /// Asks the node's thread to stop, and waits until it has, or `timeout` has passed since the first call.
+    pub(crate) fn stop(&self, timeout: Duration) {
+        let mut state = lock(&self.state);
+        let deadline = *state.stop_deadline.get_or_insert_with(|| Instant::now() + timeout);
+        self.stop_requested.notify_one();
+        let rest = deadline.saturating_duration_since(Instant::now());
+        drop(self.ended.wait_timeout_while(state, rest, |state| !state.has_ended));
+    }
+
+    pub(crate) async fn until_stop_requested(&self) {
+        self.stop_requested.notified().await;
+    }
+
+    /// Records that the node's thread is done, and fails a push that it has not started.
+    pub(crate) fn end(&self) {
+        lock(&self.state).has_ended = true;
+        self.ended.notify_all();
+        drop(self.take_request());
+    }
+}

@@ -1,0 +1,74 @@
+//! A node's problems, as its program sees them and as they are logged.
+
+use std::collections::BTreeMap;
+use std::mem::discriminant;
+
+use unum_sdk::{Error, NodeKey};
+
+const OUTAGE_REMEDY: &str = "check the replicas with `unum doctor`, and the endpoints and certificates of the `Node`";
+
+/// The state of a [`Node`](crate::Node). Each problem is also logged when it begins and when it ends.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct NodeStatus {
+    /// The revision of the latest successful push, or `None` before the first.
+    pub revision: Option<u64>,
+    /// Why the latest push failed, if it did. The node keeps trying.
+    ///
+    /// An outage is [`Error::Unreachable`], [`Error::Deadline`] or [`Error::OutcomeUnknown`], and so is a failed TLS
+    /// handshake. Other causes are [`Error::NameHeld`], [`Error::NotPermitted`] and [`Error::Refused`].
+    pub error: Option<Error>,
+    /// The tables that the latest successful push left out, with the causes. Their provider failed, or the cluster
+    /// rejected them.
+    pub table_errors: BTreeMap<String, String>,
+    /// Why the changed certificate files could not be loaded. The earlier certificates stay in use.
+    pub certificate_error: Option<String>,
+}
+
+impl NodeStatus {
+    /// Logs the problems that have begun or ended since `before`. The wording of a problem may vary while it lasts.
+    pub(crate) fn log_changes(&self, before: &Self, node: &NodeKey) {
+        match (&before.error, &self.error) {
+            (Some(before), Some(error)) if is_same_problem(before, error) => {}
+            (_, Some(error)) => tracing::warn!(%node, %error, "cannot push; retrying in the background"),
+            (Some(_), None) => tracing::info!(%node, "pushes succeed again"),
+            (None, None) => {}
+        }
+        for (table, error) in self.table_errors.iter().filter(|(table, _)| !before.table_errors.contains_key(*table)) {
+            tracing::warn!(%node, %table, %error, "cannot publish a table");
+        }
+        for table in before.table_errors.keys().filter(|table| !self.table_errors.contains_key(*table)) {
+            tracing::info!(%node, %table, "table is published again");
+        }
+        match (&before.certificate_error, &self.certificate_error) {
+            (None, Some(error)) => {
+                tracing::warn!(%node, %error, "cannot reload the certificates; keeping the current ones");
+            }
+            (Some(_), None) => tracing::info!(%node, "certificates are valid again"),
+            _ => {}
+        }
+    }
+}
+
+pub(crate) fn is_outage(error: &Error) -> bool {
+    matches!(error, Error::Unreachable { .. } | Error::Deadline { .. } | Error::OutcomeUnknown { .. })
+}
+
+fn is_same_problem(a: &Error, b: &Error) -> bool {
+    discriminant(a) == discriminant(b) || (is_outage(a) && is_outage(b))
+}
+
+/// Replaces the transport's remedies, which name flags of the `unum` command.
+pub(crate) fn with_own_remedy(mut error: Error) -> Error {
+    match &mut error {
+        Error::Unreachable { last, .. } | Error::Deadline { last, .. } | Error::OutcomeUnknown { last, .. } => {
+            let cause = last.split("; ").next().unwrap_or_default();
+            *last = format!("{cause}; {OUTAGE_REMEDY}");
+        }
+        Error::OtherCluster(why) => {
+            *why = "the endpoints now serve another cluster, as after a restore; the node registers there".to_owned();
+        }
+        _ => {}
+    }
+    error
+}

@@ -1,0 +1,142 @@
+//! A node's tables, and the calls of their providers.
+//!
+//! `columns` derives a schema from a row type, and `rows` converts its values.
+
+mod columns;
+mod rows;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures::future::maybe_done;
+use serde::{Deserialize, Serialize};
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::timeout;
+use unum_host::EmbeddedCollector;
+use unum_proto::model::limits::{PUSH_TABLES_MAX, REFUSAL_BYTES_MAX};
+use unum_proto::schemas::is_built_in;
+use unum_sdk::{Invalid, NodeDescription, TableSnapshot};
+
+use crate::panics::{catch, lock};
+
+/// A push also has `node_info` and `config`.
+const TABLES_MAX: usize = PUSH_TABLES_MAX - 2;
+
+/// The bounds of the time that a push waits for a provider, which is otherwise half the interval. The upper one is
+/// below the 15 seconds in which a new lease needs its first push.
+const PROVIDER_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+const PROVIDER_TIMEOUT_MAX: Duration = Duration::from_secs(10);
+
+/// How long a provider runs before the next one starts beside it. Quick providers thus share a thread.
+const HEAD_START: Duration = Duration::from_millis(20);
+
+/// A snapshot, or why there is none.
+type Reading = Result<TableSnapshot, String>;
+
+type Provider = Box<dyn FnMut() -> Reading + Send>;
+
+pub(crate) struct Table {
+    name: String,
+    provider: Arc<Mutex<Provider>>,
+    /// A call that has outlasted its push.
+    late_call: Option<JoinHandle<Reading>>,
+}
+
+impl Table {
+    fn new(name: &str, provider: Provider) -> Self {
+        Self { name: name.to_owned(), provider: Arc::new(Mutex::new(provider)), late_call: None }
+    }
+
+    pub(crate) fn of_program<R, I, E>(
+        name: &str,
+        mut provider: impl FnMut() -> Result<I, E> + Send + 'static,
+    ) -> Result<Self, Invalid>
+    where
+        R: Serialize + Deserialize<'static>,
+        I: IntoIterator<Item = R>,
+        E: Display,
+    {
+        if is_built_in(name) {
+            let what = format!("{name} is the name of a built-in table, or is reserved");
+            return Err(Invalid::new(what, "choose another, for example with your program's name as a prefix"));
+        }
+        let schema = columns::schema_of::<R>(name)?;
+        let read = move || -> Reading {
+            let values = provider().map_err(|error| format!("{error:#}"))?;
+            let rows = rows::convert(&schema, values)?;
+            Ok(unum_sdk::Table::of(schema.clone(), rows).snapshot())
+        };
+        Ok(Self::new(name, Box::new(read)))
+    }
+
+    /// Calls the provider, unless it is still running. The rows of a late call are outdated, and are discarded.
+    async fn read(&mut self, limit: Duration) -> Reading {
+        let late = || format!("the provider has not returned within {limit:?}");
+        self.late_call.take_if(|call| call.is_finished());
+        if self.late_call.is_some() {
+            return Err(late());
+        }
+        let provider = Arc::clone(&self.provider);
+        let mut call = spawn_blocking(move || {
+            let mut provider = lock(&provider);
+            catch(&mut *provider).unwrap_or_else(|panic| Err(format!("the provider panicked: {panic}")))
+        });
+        let returned = timeout(limit, &mut call).await;
+        let Ok(reading) = returned else {
+            self.late_call = Some(call);
+            return Err(late());
+        };
+        reading.map_err(|error| error.to_string())?
+    }
+}
+
+/// Checks the program's tables as a whole, and adds `node_info`.
+pub(crate) fn with_node_info(mut tables: Vec<Table>, node: &NodeDescription) -> Result<Vec<Table>, Invalid> {
+    if tables.len() > TABLES_MAX {
+        return Err(Invalid::new(
+            format!("the node has {} tables", tables.len()),
+            format!("the limit is {TABLES_MAX}"),
+        ));
+    }
+    let mut names = BTreeSet::new();
+    if let Some(table) = tables.iter().find(|table| !names.insert(table.name.clone())) {
+        return Err(Invalid::new(format!("table {} is registered twice", table.name), "give each table its own name"));
+    }
+    let (node, mut collector) = (node.clone(), None::<EmbeddedCollector>);
+    let read =
+        move || -> Reading { collector.get_or_insert_default().collect(&node).map_err(|error| error.to_string()) };
+    // Its first reading is slow, and overlaps with the others if it comes first.
+    tables.insert(0, Table::new("node_info", Box::new(read)));
+    Ok(tables)
+}
+
+/// Returns the snapshots, and the causes of the tables that have none.
+pub(crate) async fn read_all(
+    tables: &mut [Table],
+    interval: Duration,
+) -> (Vec<TableSnapshot>, BTreeMap<String, String>) {
+    let limit = (interval / 2).clamp(PROVIDER_TIMEOUT_MIN, PROVIDER_TIMEOUT_MAX);
+    let mut calls = Vec::with_capacity(tables.len());
+    for table in tables {
+        let name = table.name.clone();
+        let mut call = Box::pin(maybe_done(table.read(limit)));
+        // A call that is still running is awaited below.
+        let _ = timeout(HEAD_START, call.as_mut()).await;
+        calls.push((name, call));
+    }
+    let (mut snapshots, mut errors) = (Vec::new(), BTreeMap::new());
+    for (name, mut call) in calls {
+        call.as_mut().await;
+        match call.as_mut().take_output().expect("the call is done") {
+            Ok(snapshot) => snapshots.push(snapshot),
+            Err(why) => {
+                errors.insert(name, why[..why.floor_char_boundary(REFUSAL_BYTES_MAX)].to_owned());
+            }
+        }
+    }
+    (snapshots, errors)
+}
