@@ -17,6 +17,10 @@ use super::cluster::binary;
 const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 const POLL: Duration = Duration::from_millis(100);
 
+/// The documented ports, including the peer and MySQL ports that `unumd` derives from `--listen`.
+const FIRST_PORT: u16 = 7400;
+pub const PORT_COUNT: u16 = 37;
+
 /// The repository root. Resolved at run time, because several checkouts may share a target directory.
 pub fn root() -> Result<PathBuf> {
     let package = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").context("CARGO_MANIFEST_DIR is not set")?);
@@ -127,6 +131,19 @@ fn without_code_spans(mut line: &str) -> String {
 /// The anchor of a heading.
 pub fn slug(heading: &str) -> String {
     heading.trim().to_lowercase().replace(' ', "-").replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+}
+
+/// Moves the documented addresses to the ports starting at `first`, preserving their offsets.
+pub fn map_ports(script: &str, first: u16) -> Result<String> {
+    let mut parts = script.split("127.0.0.1:");
+    let mut mapped = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let rest = part.trim_start_matches(|c: char| c.is_ascii_digit());
+        let port: u16 = part[..part.len() - rest.len()].parse().context("an address has no literal port")?;
+        ensure!((FIRST_PORT..FIRST_PORT + PORT_COUNT).contains(&port), "port {port} is outside the tutorial's range");
+        mapped += &format!("127.0.0.1:{}{rest}", first + (port - FIRST_PORT));
+    }
+    Ok(mapped)
 }
 
 /// A Bash session in a temporary directory. Its background jobs are killed when it is dropped.

@@ -6,28 +6,11 @@ use anyhow::{Context, Result, ensure};
 use unum_chaos_tests::harness::cluster::ports;
 use unum_chaos_tests::harness::databases::{Database, Kind};
 use unum_chaos_tests::harness::host::{missing, skip};
-use unum_chaos_tests::harness::manual::{Block, Page, Shell, read, root};
+use unum_chaos_tests::harness::manual::{Block, PORT_COUNT, Page, Shell, map_ports, read, root};
 
 use crate::add_database::require_passwords;
 
-/// The documented ports, including the peer and MySQL ports that `unumd` derives from `--listen`.
-const FIRST_PORT: u16 = 7400;
-const PORT_COUNT: u16 = 37;
-
 const CONSOLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../server/console");
-
-/// Moves the documented addresses to the ports starting at `first`, preserving their offsets.
-fn map_ports(script: &str, first: u16) -> Result<String> {
-    let mut parts = script.split("127.0.0.1:");
-    let mut mapped = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let rest = part.trim_start_matches(|c: char| c.is_ascii_digit());
-        let port: u16 = part[..part.len() - rest.len()].parse().context("an address has no literal port")?;
-        ensure!((FIRST_PORT..FIRST_PORT + PORT_COUNT).contains(&port), "port {port} is outside the tutorial's range");
-        mapped += &format!("127.0.0.1:{}{rest}", first + (port - FIRST_PORT));
-    }
-    Ok(mapped)
-}
 
 async fn postgres() -> Result<Option<Database>> {
     let has_packages = Path::new(CONSOLE).join("node_modules/playwright-core").exists();

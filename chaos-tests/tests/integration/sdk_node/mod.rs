@@ -1,6 +1,7 @@
 //! `Node`: a program's own tables and settings.
 
 mod lifecycle;
+mod manual;
 mod process;
 mod security;
 mod settings;

@@ -1,0 +1,55 @@
+//! The code in the README and in docs/SDK.md. `.ci/outside` builds it as a dependency of another project.
+
+use anyhow::{Context, Result};
+use unum_chaos_tests::harness::cluster::{binary, ports};
+use unum_chaos_tests::harness::host::{missing, skip};
+use unum_chaos_tests::harness::manual::{PORT_COUNT, Page, Shell, map_ports, read, root};
+
+const EXAMPLES: [&str; 3] =
+    ["client/node/examples/quick_start.rs", "client/node/examples/worker.rs", "client/examples/decode.rs"];
+
+fn unindented(code: &str) -> String {
+    code.lines().map(str::trim).collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn rust_in_the_manual_is_quoted_from_the_examples() -> Result<()> {
+    let root = root()?;
+    let examples = EXAMPLES.iter().map(|path| Ok(unindented(&read(&root.join(path))?))).collect::<Result<Vec<_>>>()?;
+    for page in ["README.md", "docs/SDK.md"] {
+        let mut blocks = Page::parse(&read(&root.join(page))?).blocks;
+        // The workspace does not have aws-lc-rs, so only `.ci/outside` can compile the line that installs it.
+        blocks.retain(|block| block.language == "rust" && !block.text.contains("aws_lc_rs"));
+        assert!(!blocks.is_empty(), "{page}");
+        for block in blocks {
+            let code = unindented(&block.text);
+            let is_quoted = |example: &String| code.split("\n\n").all(|part| example.contains(part));
+            assert!(examples.iter().any(is_quoted), "{page}:{} is in none of {EXAMPLES:?}", block.line);
+        }
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn sdk_guide_runs_as_written() -> Result<()> {
+    if let Some(why) = missing(false, &["bash"]) {
+        skip(&why);
+        return Ok(());
+    }
+    let (mut shell, port) = (Shell::start()?, ports::free_in_a_row(PORT_COUNT)?);
+    let example = |name: &str| binary(&format!("examples/{name}")).map(|path| format!("'{}'", path.display()));
+    shell.run(&format!("cargo() {{ {}; }}", example("quick_start")?))?;
+    let blocks = Page::parse(&read(&root()?.join("docs/SDK.md"))?).blocks;
+    for (position, block) in blocks.iter().enumerate().filter(|(_, block)| block.language == "sh") {
+        let script = map_ports(&block.text, port)?;
+        let ran = match blocks.get(position + 1).filter(|next| next.language == "text") {
+            Some(result) => shell.await_result(script.trim_end(), &result.text),
+            None => shell.run(&script),
+        };
+        ran.with_context(|| format!("docs/SDK.md:{}{}", block.line, shell.logs()))?;
+    }
+    assert_eq!(shell.output(&example("decode")?)?, "mail: 12\n");
+    assert!(shell.output(&example("worker")?)?.starts_with("pushed at revision"));
+    Ok(())
+}
