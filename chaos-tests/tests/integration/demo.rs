@@ -15,14 +15,27 @@ fn demo_runs_queries_and_removes_its_directory() -> anyhow::Result<()> {
     let output = Command::new(binary("unumd")?)
         .args(["demo", "--format", "csv", "-e", "SELECT id, node_type FROM cluster_node_infos ORDER BY id"])
         .args(["-e", "SELECT count(*) AS replicas FROM replicas"])
+        .args(["-e", "SELECT name FROM cluster_queues WHERE depth > 0 ORDER BY name"])
         .env("TMPDIR", temporary.path())
         .output()?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(0), "{stderr}");
-    let expected = "id,node_type\nunum_1,unum\nunum_2,unum\nunum_3,unum\nreplicas\n3\n";
+    let expected =
+        "id,node_type\nunum_1,unum\nunum_2,unum\nunum_3,unum\nweb_demo,web\nreplicas\n3\nname\nmail\nreports\n";
     assert_eq!(String::from_utf8(output.stdout)?, expected);
     assert_eq!(stderr, "");
     assert_eq!(std::fs::read_dir(temporary.path())?.count(), 0, "the temporary directory is not empty");
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn demo_program_applies_a_setting() -> anyhow::Result<()> {
+    let output = Command::new(binary("unumd")?)
+        .args(["demo", "--format", "csv", "-e", "SET CONFIG web log.level = 'debug' WAIT"])
+        .args(["-e", "SELECT value FROM cluster_config WHERE node_type = 'web'"])
+        .output()?;
+    assert!(output.status.success() && output.stdout.ends_with(b"value\ndebug\n"), "{output:?}");
     Ok(())
 }
 

@@ -1,10 +1,12 @@
 //! `unumd demo`: three replicas, their web console and the SQL prompt in one process.
 //!
-//! The replicas are real. They use gRPC on automatically chosen loopback ports and sled in a temporary directory that is
-//! removed on exit. Each publishes this host's tables. A [`Scenario`] adds simulated databases.
+//! The replicas are real. They use gRPC on automatically chosen loopback ports and sled in a temporary directory that
+//! is removed on exit. Each publishes this host's tables, and a small program publishes a table and a setting. A
+//! [`Scenario`] adds simulated databases.
 
 mod agent;
 mod incident;
+mod program;
 mod simulation;
 
 use std::collections::BTreeMap;
@@ -26,6 +28,9 @@ use crate::replica::{Listeners, Replica};
 use crate::telemetry::Telemetry;
 
 const REPLICAS: u64 = 3;
+
+/// The replicas and the program.
+const NODES: u64 = REPLICAS + 1;
 
 /// How long the replicas may take to elect a leader and publish themselves, on a machine that is busy.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -76,6 +81,7 @@ pub async fn run_scenario(
         replicas.push(Replica::start(options, listeners, telemetry.clone(), program, &|_| {}).await?);
     }
     let client = Client::connect(addresses.clone()).await?;
+    let node = self::program::start(&addresses)?;
     let used = tokio::select! {
         used = use_cluster(&client, &banner, scenario, statements, format) => used,
         failed = futures::future::select_all(replicas.iter().map(|replica| Box::pin(replica.failed()))) => {
@@ -83,6 +89,7 @@ pub async fn run_scenario(
         }
         _ = stop => Ok(()),
     };
+    tokio::task::spawn_blocking(move || node.stop()).await?;
     for replica in replicas {
         replica.stop().await?;
     }
@@ -150,7 +157,7 @@ async fn wait_until_all_published(client: &Client) -> anyhow::Result<()> {
     let all = async {
         loop {
             let nodes = client.query("SELECT id FROM nodes").await;
-            if nodes.is_ok_and(|nodes| nodes.row_count() as u64 == REPLICAS) {
+            if nodes.is_ok_and(|nodes| nodes.row_count() as u64 == NODES) {
                 return;
             }
             tokio::time::sleep(PAUSE).await;
