@@ -127,24 +127,47 @@ class Unum(System):
         (self.directory / "unum.toml").write_text(self.config)
         (self.directory / "key").write_bytes(base64.b64encode(os.urandom(32)))
         if self.tls:
-            cert, authority = [f"{self.binaries}/unum", "cert"], f"--authority={self.directory}/authority"
-            output(*cert, "init", authority)
+            output(f"{self.binaries}/unum", "cert", "init", f"--authority={self.directory}/authority")
             for name in ("replica/1", "replica/2", "replica/3", "user/root"):
-                output(*cert, "issue", name, f"--out={self.directory}/{name.split('/')[1]}.certs", authority)
+                self.issue(name)
         self.start(bootstrap=True)
 
+    def issue(self, name: str) -> str:
+        """Issues a certificate, and returns its directory."""
+        out = f"{self.directory}/{name.split('/')[1]}.certs"
+        output(f"{self.binaries}/unum", "cert", "issue", name, f"--out={out}", f"--authority={self.directory}/authority")
+        return out
+
     def start(self, bootstrap: bool = False) -> None:
-        members = ",".join(f"{number}={address}" for number, address in enumerate(self.addresses(2), 1))
-        key = [f"--key-file={self.directory}/key"] if self.encrypted else []
-        for number, (grpc, http) in enumerate(zip(self.addresses(0), self.addresses(1)), 1):
-            self.spawn(
-                f"{self.binaries}/unumd", "serve", f"--id={number}", f"--data-dir={self.directory}/{number}",
-                f"--listen={grpc}", f"--http-listen={http}", f"--initial-cluster={members}",
-                f"--config={self.directory}/unum.toml", *self.certs(str(number)), *key,
-            )
+        for number in (1, 2, 3):
+            self.serve(number)
         if bootstrap:
             output(f"{self.binaries}/unum", "init", *self.connection())
+        self.wait_until_ready()
+
+    def serve(self, number: int) -> None:
+        members = ",".join(f"{member}={address}" for member, address in enumerate(self.addresses(2), 1))
+        key = [f"--key-file={self.directory}/key"] if self.encrypted else []
+        grpc, http = self.addresses(0)[number - 1], self.addresses(1)[number - 1]
+        self.spawn(
+            f"{self.binaries}/unumd", "serve", f"--id={number}", f"--data-dir={self.directory}/{number}",
+            f"--listen={grpc}", f"--http-listen={http}", f"--initial-cluster={members}",
+            f"--config={self.directory}/unum.toml", *self.certs(str(number)), *key,
+        )
+
+    def wait_until_ready(self) -> None:
         self.wait_until(lambda: all(responds(f"http://{address}/readyz") for address in self.addresses(1)))
+
+    def kill(self, number: int) -> None:
+        self.processes[number - 1].kill()
+        self.processes[number - 1].wait()
+
+    def restart(self, number: int) -> None:
+        """Starts a killed replica."""
+        self.serve(number)
+        started = self.processes.pop()
+        self.processes[number - 1] = started
+        self.wait_until_ready()
 
     def certs(self, name: str) -> list[str]:
         return [f"--certs={self.directory}/{name}.certs"] if self.tls else []
@@ -155,8 +178,11 @@ class Unum(System):
     def target(self) -> list[str]:
         return [*self.connection(), "--metrics", ",".join(self.addresses(1))]
 
-    def sql(self, statement: str) -> str:
-        return output(f"{self.binaries}/unum", "sql", "--timeout=60s", *self.connection(), "-e", statement)
+    def sql(self, statement: str, *more: str) -> str:
+        return output(f"{self.binaries}/unum", "sql", "--timeout=60s", *self.connection(), "-e", statement, *more)
+
+    def rows(self, query: str) -> list[dict[str, Any]]:
+        return [json.loads(line) for line in self.sql(query, "--format=ndjson").splitlines()]
 
     def counters(self) -> list[dict[str, float]]:
         """Each replica's metrics, with the numbers in its /proc/PID/io and /proc/PID/status."""
