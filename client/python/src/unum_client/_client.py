@@ -96,8 +96,7 @@ class Client(AttributeHint):
             raise InterfaceError(f"invalid timeout {timeout!r}; pass a positive number of seconds")
         if not isinstance(retry_for, int | float):
             raise InterfaceError(f"invalid retry_for {retry_for!r}; pass a number of seconds, or 0 for no retries")
-        addresses = endpoints.split(",") if isinstance(endpoints, str) else list(endpoints or ())
-        self._transport = Transport(addresses, certs, user, password)
+        self._transport = Transport(endpoints, certs, user, password)
         self._consistency, self._timeout, self._retry_for = consistency, timeout, retry_for
 
     def close(self) -> None:

@@ -5,10 +5,11 @@ import json
 import os
 import random
 import re
+import socket
 import ssl
 import threading
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from http.client import BadStatusLine, HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from pathlib import Path
@@ -30,6 +31,9 @@ UNSUPPORTED_STATEMENT = 1290
 CLUSTER_HEADER = "Unum-Cluster"
 # Follows the low byte of the packet length: its high bytes, sequence number 0 and protocol version 10.
 MYSQL_GREETING = "\0\0\0\n"
+
+# A background thread must not draw from the generator that its program may have seeded.
+JITTER = random.SystemRandom()
 
 _ERRORS = {400: errors.ProgrammingError, 413: errors.DataError, 500: errors.InternalError}
 
@@ -141,11 +145,12 @@ class Transport:
 
     def __init__(
         self,
-        endpoints: Sequence[str],
+        endpoints: str | Sequence[str],
         certs: str | os.PathLike[str] | ssl.SSLContext | None,
         user: str | None,
         password: str,
     ) -> None:
+        endpoints = endpoints.split(",") if isinstance(endpoints, str) else list(endpoints or ())
         if not endpoints:
             raise errors.InterfaceError("no endpoints; pass the HTTP address of at least one replica")
         if not all(isinstance(endpoint, str) for endpoint in endpoints):
@@ -161,12 +166,23 @@ class Transport:
         self.revision = 0
         self._cluster: str | None = None
         self._lock = threading.Lock()
-        self._tls = certs if isinstance(certs, ssl.SSLContext | None) else _tls_context(Path(certs), user is None)
+        self._certs, self._has_identity = certs, user is None
+        self.load_certs()
         credentials = base64.b64encode(f"{user}:{password}".encode()).decode()
         self._headers = {} if user is None else {"Authorization": f"Basic {credentials}"}
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("a client cannot be pickled; create one in each process, or share it between threads")
+
+    def load_certs(self) -> None:
+        """Reads the certificate directory. After an error, the previous certificates remain in use."""
+        certs = self._certs
+        self._tls = certs if isinstance(certs, ssl.SSLContext | None) else _tls_context(Path(certs), self._has_identity)
+
+    def unpin(self) -> None:
+        """Forgets the cluster, so that the next one to serve a request is pinned."""
+        with self._lock:
+            self._cluster, self.revision = None, 0
 
     def observe(self, revision: int) -> None:
         with self._lock:
@@ -174,7 +190,15 @@ class Transport:
 
     @contextmanager
     def post(
-        self, replica: int, path: str, body: bytes, headers: Mapping[str, str], timeout: float
+        self,
+        replica: int,
+        path: str,
+        body: bytes,
+        headers: Mapping[str, str],
+        timeout: float,
+        *,
+        grace: float = GRACE_S,
+        on_connect: Callable[[socket.socket], object] | None = None,
     ) -> Iterator[HTTPResponse]:
         """Makes one attempt and yields its successful response."""
         host, port = self.addresses[replica]
@@ -188,7 +212,9 @@ class Transport:
                 remedy = _connect_remedy(error)
                 raise NotConnectedError(f"cannot connect to {host}:{port}: {error}; {remedy}") from error
             try:
-                connection.sock.settimeout(timeout + GRACE_S)
+                connection.sock.settimeout(timeout + grace)
+                if on_connect:
+                    on_connect(connection.sock)
                 # A replica stops reading a large request that it has rejected. Its response gives the reason.
                 with suppress(ConnectionError, ssl.SSLEOFError):
                     connection.request("POST", path, body, {**self._headers, **pinned, **headers})
@@ -276,5 +302,5 @@ class Attempts:
                 why = f"the request may have been applied, so query its effect before repeating it; last error: {error}"
                 raise errors.OutcomeUnknownError(why) from error
             raise error
-        time.sleep(self._backoff_s * random.uniform(0.5, 1))
+        time.sleep(self._backoff_s * JITTER.uniform(0.5, 1))
         self._backoff_s = min(2 * self._backoff_s, BACKOFF_MAX_S)
