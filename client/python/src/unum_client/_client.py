@@ -12,9 +12,10 @@ from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from types import FrameType
-from typing import Self
+from typing import Self, TypeVar
 from urllib.parse import urlencode
 
+from ._records import decode_records
 from ._transport import Attempts, Transport, read_json
 from ._usage import USE_A_THREAD, AttributeHint, example
 from ._values import Column, Row, check_local_times, decode_columns, decode_rows, encode, encode_option, encode_rows
@@ -22,6 +23,7 @@ from ._watch import Batch, Follower, Watch
 from .errors import Error, InterfaceError, ProgrammingError, Warning
 
 _LOG = logging.getLogger("unum_client")
+_T = TypeVar("_T")
 
 # An unanswered attempt of these statements cannot have changed anything.
 _READ = re.compile(
@@ -56,6 +58,10 @@ class Result(AttributeHint):
             return self.rows[index]
         except IndexError:
             raise IndexError(f"the result has {len(self)} rows; check len(result) first") from None
+
+    def decode(self, row: type[_T]) -> list[_T]:
+        """Converts the rows to instances of a dataclass or named tuple, matching its fields to columns by name."""
+        return decode_records(row, [column.name for column in self.columns], self.rows)
 
 
 @dataclass(frozen=True)
