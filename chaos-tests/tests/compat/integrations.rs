@@ -12,12 +12,13 @@ use unum_chaos_tests::op_log;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
-fn pytest(cluster: &Cluster, tests: &str) -> anyhow::Result<()> {
+pub(crate) fn pytest(cluster: &Cluster, arguments: &[&str], env: &[(&str, String)]) -> anyhow::Result<()> {
     if skip_unless(&["python3", "-m", "pip", "show", "--quiet", "pytest"]) {
         return Ok(());
     }
     let mut command = Command::new("python3");
-    command.args(["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", tests]).current_dir(ROOT);
+    command.args(["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"]).args(arguments).current_dir(ROOT);
+    command.envs(env.iter().cloned());
     command.env("TEST_UNUM", binary("unum")?).env("TEST_ENDPOINT", &cluster.endpoints()[0]);
     command.env("TEST_HTTP", &cluster.member(1).http_addr);
     if let Some(authority) = &cluster.authority {
@@ -32,18 +33,18 @@ fn pytest(cluster: &Cluster, tests: &str) -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn http_push_behaves_like_unum_push() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[limits]\ntable_rows_max = 30000\n").await?;
-    pytest(&cluster, "chaos-tests/tests/compat/integrations/test_http_push.py")
+    pytest(&cluster, &["chaos-tests/tests/compat/integrations/test_http_push.py"], &[])
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mcp_server_works_with_the_official_client() -> anyhow::Result<()> {
-    pytest(&third_party::cluster_with_a_node().await?, "chaos-tests/tests/compat/integrations/test_mcp.py")
+    pytest(&third_party::cluster_with_a_node().await?, &["chaos-tests/tests/compat/integrations/test_mcp.py"], &[])
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn python_package_passes_its_tests_over_tls() -> anyhow::Result<()> {
     let (cluster, _authority) = Cluster::start_secured(1).await?;
-    pytest(&cluster, "client/python/tests")
+    pytest(&cluster, &["client/python/tests", "--ignore=client/python/tests/node"], &[])
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -19,6 +19,7 @@ mod languages;
 mod mistakes;
 mod monitoring;
 mod mysql;
+mod python_node;
 mod report;
 mod snapshot_transactions;
 mod source_values;

@@ -1,8 +1,13 @@
-"""Query, push to and watch a Unum cluster. `unum_client.dbapi` is the DB-API 2.0 interface."""
+"""A client of Unum clusters.
+
+`Node` publishes a program's tables and settings. `Client` queries, pushes and watches. `unum_client.dbapi` is the
+DB-API 2.0 interface.
+"""
 
 from typing import TYPE_CHECKING
 
 from ._client import Ack, Client, Result
+from ._node import Node, NodeStatus, Setting
 from ._values import Column, Row
 from ._watch import Batch
 from .dbapi import connect
@@ -27,6 +32,8 @@ __all__ = [
     "DatabaseError",
     "Error",
     "InterfaceError",
+    "Node",
+    "NodeStatus",
     "NotSupportedError",
     "OperationalError",
     "OtherClusterError",
@@ -34,6 +41,7 @@ __all__ = [
     "ProgrammingError",
     "Result",
     "Row",
+    "Setting",
     "connect",
 ]
 

@@ -1,0 +1,149 @@
+"""The calls of the publisher protocol, with failover, and the lease under which they are made."""
+
+import os
+import socket
+import threading
+import time
+from typing import Any
+
+from .._transport import Attempts, NoResponseError, NotConnectedError, Transport, read_json
+from ..errors import Error, OperationalError, OtherClusterError
+from .system import read_text
+from .tables import to_json
+
+ATTEMPT_TIMEOUT_S = 3.0
+# An attempt gets one more second for this much input.
+BODY_BYTES_PER_S = 256 << 10
+# A call tries each replica once, and goes on for this long, so that an election is not reported as an outage.
+RETRY_FOR_S = 2.0
+RETRY_AFTER_MAX_S = 5.0
+# Others can register between two attempts, each of which learns the latest epoch.
+REGISTER_ATTEMPTS_MAX = 5
+
+_RETRYABLE = (408, 429, 503, 504)
+
+
+class StoppedError(OperationalError):
+    """The node is stopping."""
+
+
+class HeldError(OperationalError):
+    """Another publisher has the lease, or a limit on nodes is reached."""
+
+
+class RowsNeededError(OperationalError):
+    """The catalog lacks the rows of a table that was declared unchanged."""
+
+
+def is_outage(error: BaseException) -> bool:
+    """Whether an error concerns the replicas, and not the request."""
+    if isinstance(error, NotConnectedError | NoResponseError | OtherClusterError):
+        return True
+    return isinstance(error, Error) and error.status in _RETRYABLE
+
+
+class Api:
+    def __init__(self, transport: Transport, stopping: threading.Event) -> None:
+        self.transport = transport
+        # This host's address, as used to reach a replica.
+        self.ip = ""
+        self._stopping = stopping
+
+    def call(self, path: str, body: bytes) -> dict[str, Any]:
+        """Repeats the same request on one replica after another. Raises the last error if all of them fail."""
+        attempts = Attempts(self.transport, float("inf"), writes=False)
+        untried, deadline = len(self.transport.addresses), time.monotonic() + RETRY_FOR_S
+        timeout = ATTEMPT_TIMEOUT_S + len(body) / BODY_BYTES_PER_S
+        while not self._stopping.is_set():
+            try:
+                reply = self.attempt(attempts.replica, path, body, timeout)
+                if unavailable := reply.get("unavailable"):
+                    raise self._unavailable(unavailable)
+                return reply
+            except Error as error:
+                attempts.failed(error)
+                untried -= 1
+                if untried <= 0 and time.monotonic() >= deadline:
+                    raise
+        raise StoppedError("the node has stopped")
+
+    def attempt(self, replica: int, path: str, body: bytes, timeout: float) -> dict[str, Any]:
+        try:
+            with self.transport.post(replica, path, body, {}, timeout, grace=0, on_connect=self._note_ip) as response:
+                return read_json(response)
+        except Error as error:
+            if error.status != 404:
+                raise
+            # During a rolling upgrade, another replica can serve the call.
+            host, port = self.transport.addresses[replica]
+            raise NotConnectedError(f"{host}:{port} has no {path}; upgrade it to 0.4.0 or later") from error
+
+    def _note_ip(self, connection: socket.socket) -> None:
+        self.ip = connection.getsockname()[0]
+
+    def _unavailable(self, unavailable: dict[str, Any]) -> Error:
+        if unavailable["reason"] == "PUSH_UNAVAILABLE_REASON_ROWS_NEEDED":
+            return RowsNeededError(unavailable["message"])
+        self._stopping.wait(min(unavailable["retry_after_ms"] / 1000, RETRY_AFTER_MAX_S))
+        error = OperationalError(unavailable["message"])
+        error.status = 503
+        return error
+
+
+class Lease:
+    """A publisher's claim on one node. `instance` lets a successor that knows it take over without waiting."""
+
+    def __init__(self, api: Api, node_type: str, node_id: str, instance: str | None = None) -> None:
+        self.key = {"node_type": node_type, "id": node_id}
+        self.epoch: int | None = None
+        self._api, self._after, self._sequence = api, 0, 0
+        self._instance = {
+            "id": instance or os.urandom(16).hex(),
+            "host": socket.gethostname(),
+            "boot_id": read_text("/proc/sys/kernel/random/boot_id"),
+            "machine_id": read_text("/etc/machine-id"),
+        }
+
+    def acquire(self) -> None:
+        for _ in range(REGISTER_ATTEMPTS_MAX):
+            request = {"node": self.key, "instance": self._instance, "after": self._after}
+            reply = self._api.call("/v1/ingest/register", to_json(request))
+            if "held" in reply:
+                raise HeldError(reply["held"])
+            if "epoch" in reply:
+                self.epoch = self._after = reply["epoch"]
+                self._sequence = 0
+                return
+            self._after = reply["last_epoch"]
+        raise HeldError("other publishers keep registering this node; use another node ID")
+
+    def push(self, node: bytes, fields: bytes) -> dict[str, Any]:
+        """Sends the next push, whose other JSON members are `fields`, and returns the reply's `accepted`."""
+        self._sequence += 1
+        body = b'{"node":%b,"epoch":%d,"sequence":%d,%b}' % (node, self.epoch or 0, self._sequence, fields)
+        reply = self._api.call("/v1/ingest/publish", body)
+        if refused := reply.get("refused"):
+            if refused["lease_lost"]:
+                self.epoch = None
+                raise HeldError("the node was removed, or another publisher has taken its lease")
+            raise OperationalError(refused["message"])
+        accepted: dict[str, Any] = reply["accepted"]
+        return accepted
+
+    def release(self, *, remove: bool, deadline: float, replica: int) -> None:
+        """Tries each replica at most once, starting with `replica`."""
+        body = to_json({"node": self.key, "epoch": self.epoch, "remove": remove})
+        count = len(self._api.transport.addresses)
+        failure: Error = NoResponseError("the release timed out")
+        for number in range(count):
+            # A frozen replica must leave time for the next one.
+            timeout = (deadline - time.monotonic()) / (1 if number == count - 1 else 2)
+            if timeout <= 0:
+                break
+            try:
+                self._api.attempt((replica + number) % count, "/v1/ingest/release", body, timeout)
+            except Error as error:
+                failure = error
+            else:
+                return
+        raise failure

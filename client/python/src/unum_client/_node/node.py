@@ -1,0 +1,226 @@
+"""The public `Node`: registration, and its life across forks and at exit."""
+
+import atexit
+import functools
+import inspect
+import logging
+import os
+import re
+import ssl
+import threading
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import timedelta
+from pathlib import Path
+from typing import Any, Self
+
+from .._built_in_tables import is_built_in
+from .._transport import Transport
+from ..errors import InterfaceError, ProgrammingError
+from .options import Options
+from .publisher import NodeStatus, Publisher
+from .setting import Setting
+from .slots import SLOTS_MAX
+from .tables import Table, check_name
+
+_LOG = logging.getLogger("unum_client")
+
+NAME_CHARS_MAX = 64
+KEY_BYTES_MAX = 256
+LABELS_MAX = 64
+LABEL_CHARS_MAX = 256
+# A push holds 64 tables, including node_info and config.
+TABLES_MAX = 62
+# Three intervals stay below the TTL of one day, which raises no alert.
+INTERVAL_MIN_S, INTERVAL_MAX_S = 0.1, 6 * 3600
+WAIT_MAX_S = 24 * 3600
+
+# The publishers that this process has started and not yet stopped.
+_RUNNING: set[Publisher] = set()
+_start_lock = threading.RLock()
+
+
+class Node:
+    """Publishes this process as the node `node_type`/`id`, from background threads.
+
+    `endpoints`, `certs`, `user` and `password` are those of `Client`. Times are seconds or a `timedelta`.
+    With `workers`, each process that starts the node takes the first free ID of `id-0`, `id-1` and so on, and is
+    removed when it ends.
+    """
+
+    def __init__(
+        self,
+        endpoints: str | Sequence[str],
+        node_type: str,
+        id: str,
+        *,
+        interval: float | timedelta = 5,
+        labels: Mapping[str, str] | None = None,
+        version: str = "",
+        certs: str | os.PathLike[str] | ssl.SSLContext | None = None,
+        user: str | None = None,
+        password: str = "",
+        remove_on_stop: bool = False,
+        stop_timeout: float | timedelta = 1,
+        workers: bool = False,
+    ) -> None:
+        if workers and os.name != "posix":
+            raise InterfaceError("workers=True requires a Unix system; give each process its own ID")
+        _check_node_name("type", node_type, NAME_CHARS_MAX)
+        _check_node_name("ID", id, NAME_CHARS_MAX - (len(f"-{SLOTS_MAX - 1}") if workers else 0))
+        labels = dict(labels or {})
+        if len(labels) > LABELS_MAX:
+            raise InterfaceError(f"the node has {len(labels)} labels; the limit is {LABELS_MAX}")
+        for text in (version, *labels, *labels.values()):
+            if not isinstance(text, str) or len(text) > LABEL_CHARS_MAX:
+                remedy = f"pass a str of at most {LABEL_CHARS_MAX} characters"
+                raise InterfaceError(f"invalid label or version {text!r:.100}; {remedy}")
+        if not isinstance(certs, ssl.SSLContext | None):
+            # The files are read again later, when the working directory may have changed.
+            certs = Path(certs).expanduser().absolute()
+        self._connect = functools.partial(Transport, endpoints, certs, user, password)
+        # Reports invalid endpoints and certificates where they were passed.
+        self._connect()
+        self._options = Options(
+            node_type=node_type,
+            id=id,
+            interval_s=_seconds("interval", interval, INTERVAL_MIN_S, INTERVAL_MAX_S),
+            labels=labels,
+            version=version,
+            certs=certs,
+            remove_on_stop=remove_on_stop or workers,
+            stop_timeout_s=_seconds("stop_timeout", stop_timeout, 0, WAIT_MAX_S),
+            workers=workers,
+        )
+        self._tables: dict[str, Table] = {}
+        self._settings: dict[str, Setting[Any]] = {}
+        self._publisher: Publisher | None = None
+
+    def table(self, name: str, provider: Callable[[], Iterable[object]], *, row: type | None = None) -> Self:
+        """Publishes the dataclasses, named tuples or dicts that `provider` returns as `cluster_NAME`.
+
+        The columns come from `row`, from an annotation such as `-> list[Queue]`, or else from the rows.
+        """
+        self._check_stopped()
+        check_name("table", name)
+        if is_built_in(name):
+            raise ProgrammingError(f"{name} is the name of a built-in table; use another one, such as app_{name}")
+        if name in self._tables:
+            raise ProgrammingError(f"table {name} is already registered")
+        if len(self._tables) == TABLES_MAX:
+            raise ProgrammingError(f"cannot register table {name}; the limit is {TABLES_MAX} tables")
+        self._tables[name] = Table(name, provider, row)
+        return self
+
+    def setting(self, key: str, setting: Setting[Any]) -> Self:
+        """Publishes a setting in `cluster_config`, and lets `SET CONFIG` change it."""
+        self._check_stopped()
+        is_word = isinstance(key, str) and key.isprintable() and " " not in key
+        if not is_word or not 0 < len(key.encode()) <= KEY_BYTES_MAX:
+            remedy = f"use at most {KEY_BYTES_MAX} bytes without spaces, such as log.level"
+            raise ProgrammingError(f"invalid setting key {key!r:.100}; {remedy}")
+        if not isinstance(setting, Setting):
+            raise ProgrammingError(f"setting {key} is a {type(setting).__name__}; pass Setting(default)")
+        if key in self._settings or setting in self._settings.values():
+            raise ProgrammingError(f"setting {key} is already registered; use one key for each Setting")
+        self._settings[key] = setting
+        return self
+
+    def start(self, *, wait: float | timedelta = 0) -> Self:
+        """Starts publishing, unless this process already does. It needs no reachable cluster.
+
+        `wait` is the longest time to wait for the first push and the current settings. A failure ends the wait.
+        """
+        wait_s = _seconds("wait", wait, 0, WAIT_MAX_S)
+        with _start_lock:
+            publisher = self._publisher = self._running() or self._start()
+        publisher.wait_until_ready(wait_s)
+        return self
+
+    def _start(self) -> Publisher:
+        # A new transport, because a parent's thread may have held the old one's locks at a fork.
+        publisher = Publisher(self._connect(), self._options, list(self._tables.values()), dict(self._settings))
+        publisher.start()
+        _RUNNING.add(publisher)
+        # The latest handler runs first, so providers stop before the program's earlier handlers close their state.
+        atexit.unregister(_stop_all)
+        atexit.register(_stop_all)
+        return publisher
+
+    def push_now(self, *, timeout: float | timedelta = 10) -> int:
+        """Collects and pushes all tables, and returns the revision from which reads include them.
+
+        Raises `OperationalError` if the push is rejected, or not committed within `timeout`. `status` lists the tables
+        that were left out.
+        """
+        timeout_s = _seconds("timeout", timeout, 0, WAIT_MAX_S)
+        if publisher := self._running():
+            return publisher.push_now(timeout_s)
+        raise InterfaceError("the node is not running in this process; call start() first, also after a fork")
+
+    def status(self) -> NodeStatus:
+        """Returns the node's state in this process, without contacting the cluster."""
+        if publisher := self._running():
+            return publisher.status()
+        problems = ["the node is not running in this process"]
+        return NodeStatus(id=self._options.id, is_publishing=False, revision=None, problems=problems)
+
+    def stop(self) -> None:
+        """Stops publishing and releases the lease, within `stop_timeout`. The interpreter's exit does the same."""
+        if publisher := self._running():
+            self._publisher = None
+            _stop([publisher])
+
+    def __enter__(self) -> Self:
+        return self.start()
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+
+    def _running(self) -> Publisher | None:
+        """A forked child has its parent's publisher in memory, and must not touch it."""
+        publisher = self._publisher
+        return publisher if publisher and publisher.pid == os.getpid() else None
+
+    def _check_stopped(self) -> None:
+        if self._running():
+            raise ProgrammingError("the node is running; register tables and settings before start()")
+
+
+def _check_node_name(what: str, name: object, chars_max: int) -> None:
+    if not isinstance(name, str) or len(name) > chars_max or not re.fullmatch(r"[a-z0-9_.-]+", name):
+        remedy = f"use 1 to {chars_max} lowercase letters, digits, _, . and -"
+        raise InterfaceError(f"invalid node {what} {name!r:.100}; {remedy}")
+
+
+def _seconds(name: str, value: float | timedelta, least: float, most: float) -> float:
+    seconds = value.total_seconds() if isinstance(value, timedelta) else value
+    if not isinstance(seconds, int | float) or not least <= seconds <= most:
+        raise InterfaceError(f"invalid {name} {value!r}; pass {least} to {most} seconds")
+    return seconds
+
+
+def _stop(publishers: Sequence[Publisher]) -> None:
+    """Stops publishers concurrently, so that their timeouts do not add up."""
+    deadlines = [publisher.begin_stop() for publisher in publishers]
+    for publisher, deadline in zip(publishers, deadlines, strict=True):
+        publisher.stopped.wait(deadline - time.monotonic())
+        _RUNNING.discard(publisher)
+
+
+def _stop_all() -> None:
+    _stop([publisher for publisher in list(_RUNNING) if publisher.pid == os.getpid()])
+
+
+def _after_fork() -> None:
+    global _start_lock
+    _start_lock = threading.RLock()
+    # With --preload, a start() at import runs in the master, and the workers would silently get no settings.
+    frame = inspect.currentframe()
+    if _RUNNING and frame and frame.f_back and frame.f_back.f_globals.get("__name__") == "gunicorn.arbiter":
+        _LOG.warning("a node was started in gunicorn's master; call its start() in post_worker_init instead")
+    _RUNNING.clear()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)

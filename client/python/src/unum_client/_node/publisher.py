@@ -1,0 +1,250 @@
+"""The threads of a started node. The program's own threads only signal them, and wait with a timeout."""
+
+import logging
+import os
+import threading
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from .._transport import JITTER, NotConnectedError, Transport
+from ..errors import Error, OperationalError, OtherClusterError
+from .collector import Collected, Collector
+from .desired import config_table
+from .lease import Api, HeldError, Lease, is_outage
+from .membership import Membership
+from .node_info import COLUMNS, NodeInfo
+from .options import Options
+from .problems import Problems, describe
+from .pushes import Pusher
+from .setting import Setting
+from .stream import Session, Stream
+from .tables import Table, to_json
+
+_LOG = logging.getLogger("unum_client")
+
+# The share of the stop timeout in which a request in progress may finish.
+FINISH_SHARE = 0.25
+# How long applied settings wait for their push before the stream starts again.
+CONFIG_PUSH_TIMEOUT_S = 60.0
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeStatus:
+    """`is_publishing` means that the latest push was committed. `revision` is that of the last one that was."""
+
+    id: str
+    is_publishing: bool
+    revision: int | None
+    problems: list[str]
+
+
+class Publisher:
+    def __init__(
+        self, transport: Transport, options: Options, tables: Sequence[Table], settings: Mapping[str, Setting[Any]]
+    ) -> None:
+        self.pid = os.getpid()
+        self.stopped = threading.Event()
+        self._options, self._id = options, options.id
+        self._stopping, self._stop_deadline = threading.Event(), 0.0
+        self._problems = Problems(f"{options.node_type}/{options.id}", self._stopping)
+        self._api = Api(transport, self._stopping)
+        self._membership = Membership(self._api, options)
+        info = NodeInfo()
+        built_in = [Table("node_info", lambda: [info.read() | self._identity()], columns=COLUMNS)]
+        # It comes before the program's tables, because it cannot be sent in parts.
+        built_in += [config_table(settings)] if settings else []
+        self._collector = Collector([*built_in, *tables], options.provider_timeout_s, self._problems)
+        self._stream = None
+        if settings:
+            self._stream = Stream(self._api, options, settings, self._problems, self._push_config, self._set_ready)
+        self._thread = threading.Thread(target=self._run, name="unum publisher", daemon=True)
+        self._pusher: Pusher | None = None
+        self._session: Session | None = None
+        self._sweep_at = 0.0
+
+        # Guards the following. Its lock is reentrant, so a signal handler may call `stop` or `status`.
+        self._changed = threading.Condition()
+        self._is_ready = self._is_publishing = False
+        self._revision: int | None = None
+        # Each `push_now` takes the next ticket. A push serves the tickets taken before its rows were collected.
+        self._tickets = self._served = self._denied = 0
+
+    def start(self) -> None:
+        try:
+            # Started now, because Python 3.12 starts no thread during its exit.
+            threading.Thread(target=self._stop_when_asked, name="unum stop", daemon=True).start()
+            if self._stream:
+                threading.Thread(target=self._stream.run, name="unum settings", daemon=True).start()
+            self._thread.start()
+        except RuntimeError:
+            self.begin_stop()
+            raise
+
+    def wait_until_ready(self, timeout_s: float) -> None:
+        with self._changed:
+            self._changed.wait_for(lambda: self._is_ready or self._stopping.is_set(), timeout_s)
+
+    def status(self) -> NodeStatus:
+        with self._changed:
+            problems = self._problems.messages()
+            return NodeStatus(
+                id=self._id, is_publishing=self._is_publishing, revision=self._revision, problems=problems
+            )
+
+    def push_now(self, timeout_s: float) -> int:
+        with self._changed:
+            self._tickets = ticket = self._tickets + 1
+            self._changed.notify_all()
+            self._changed.wait_for(
+                lambda: max(self._served, self._denied) >= ticket or self._stopping.is_set(), timeout_s
+            )
+            if self._served >= ticket and self._revision is not None:
+                return self._revision
+            if self._stopping.is_set():
+                raise OperationalError("the node stopped before the push was committed")
+            what = "failed" if self._denied >= ticket else f"was not committed within {timeout_s:g} s"
+            raise OperationalError(
+                "; ".join([f"the push {what}, and the node keeps trying", *self._problems.messages()])
+            )
+
+    def begin_stop(self) -> float:
+        """Returns the time by which the caller stops waiting for `stopped`."""
+        with self._changed:
+            if not self._stop_deadline:
+                self._stop_deadline = time.monotonic() + self._options.stop_timeout_s
+                self._stopping.set()
+                self._changed.notify_all()
+            return self._stop_deadline
+
+    def _stop_when_asked(self) -> None:
+        """Releases the lease even while the publisher's thread waits for a frozen replica or a provider."""
+        self._stopping.wait()
+        try:
+            if self._stream:
+                self._stream.close()
+            if self._thread.is_alive():
+                self._thread.join(FINISH_SHARE * self._options.stop_timeout_s)
+            is_stuck = self._thread.is_alive()
+            self._membership.leave(self._stop_deadline, self._api.transport.preferred + is_stuck)
+        except (Error, OSError) as error:
+            _LOG.debug("node %s: the lease was not released, and will expire: %s", self._problems.node, error)
+        finally:
+            self.stopped.set()
+
+    def _set_ready(self) -> None:
+        with self._changed:
+            self._is_ready = True
+            self._changed.notify_all()
+
+    def _push_config(self) -> None:
+        self.push_now(CONFIG_PUSH_TIMEOUT_S)
+
+    def _identity(self) -> dict[str, object]:
+        options = self._options
+        return {"node_type": options.node_type, "id": self._id, "ip": self._api.ip, "version": options.version}
+
+    def _run(self) -> None:
+        collected: Collected | None = None
+        ticket, wake_at = 0, 0.0
+        while (latest := self._wait(ticket, wake_at)) is not None:
+            started_at = time.monotonic()
+            # Quick retries reuse the rows, so that an outage does not make the providers work harder.
+            if latest > ticket or (collected and started_at - collected.at >= self._options.slow_retry_pause_s):
+                collected = None
+            ticket = latest
+            try:
+                lease = self._register()
+                collected = collected or self._collector.collect()
+                self._push(lease, collected, ticket)
+            except Exception as error:  # noqa: BLE001 - this thread must outlive any failure
+                if not self._stopping.is_set():
+                    wake_at = time.monotonic() + self._failed(error, ticket)
+            else:
+                wake_at, collected = collected.at + self._options.interval_s, None
+                self._remove_abandoned()
+        self._collector.close()
+
+    def _wait(self, ticket: int, wake_at: float) -> int | None:
+        """Returns the latest ticket when a push is due, or None when the node stops."""
+        with self._changed:
+            self._changed.wait_for(
+                lambda: self._tickets > ticket or self._stopping.is_set(), wake_at - time.monotonic()
+            )
+            return None if self._stopping.is_set() else self._tickets
+
+    def _register(self) -> Lease:
+        lease = self._membership.claim()
+        self._id = lease.key["id"]
+        self._problems.node = f"{self._options.node_type}/{self._id}"
+        if lease.epoch is None:
+            self._pusher = self._session = None
+            lease.acquire()
+        return lease
+
+    def _push(self, lease: Lease, collected: Collected, ticket: int) -> None:
+        options = self._options
+        node = {"ip": self._api.ip, "version": options.version, "labels": options.labels, "ttl_ms": options.ttl_ms}
+        self._pusher = self._pusher or Pusher(lease)
+        pushed = self._pusher.push(to_json({"key": lease.key, **node}), collected.snapshots, collected.stale)
+        self._problems.end("outage", "the cluster is available again")
+        self._problems.end("lease", "acquired the lease")
+        self._problems.end("push", "pushes are accepted again")
+        self._collector.pushed(collected, pushed)
+        self._session = self._session or Session(lease.key, pushed.revision)
+        if self._stream:
+            self._stream.pushed(self._session)
+        with self._changed:
+            self._is_publishing, self._revision, self._served = True, pushed.revision, ticket
+            self._is_ready |= not self._stream
+            self._changed.notify_all()
+
+    def _failed(self, error: Exception, ticket: int) -> float:
+        """Records a failure, and returns the pause before the next attempt."""
+        lease, transport, cause = self._membership.lease, self._api.transport, describe(error)
+        is_transient = is_outage(error) or isinstance(error, HeldError)
+        if isinstance(error, OtherClusterError) and lease:
+            # After a restore, epochs and revisions start again.
+            lease.epoch = None
+            transport.unpin()
+        if is_outage(error):
+            self._problems.begin("outage", f"the cluster is unavailable, retrying in the background: {cause}")
+        else:
+            self._problems.end("outage", "the cluster is available again")
+        if isinstance(error, HeldError):
+            self._problems.begin("lease", f"waiting for the lease: {cause}")
+        elif not is_transient:
+            self._problems.begin("push", f"cannot push: {cause}", None if isinstance(error, Error) else error)
+            # The cause may be one replica's configuration.
+            transport.preferred = (transport.preferred + 1) % len(transport.addresses)
+        if self._stream:
+            self._stream.push_failed(has_lease=bool(lease and lease.epoch is not None))
+        with self._changed:
+            self._is_publishing, self._is_ready = False, True
+            self._denied = self._denied if is_transient else ticket
+            self._changed.notify_all()
+        if isinstance(error, NotConnectedError) or not is_transient:
+            self._reload_certs()
+        pause_s = self._options.retry_pause_s if is_transient else self._options.slow_retry_pause_s
+        return pause_s * JITTER.uniform(0.5, 1)
+
+    def _reload_certs(self) -> None:
+        """The certificates may have expired or been revoked, and been replaced on disk."""
+        try:
+            self._api.transport.load_certs()
+        except Error as error:
+            self._problems.note(describe(error))
+
+    def _remove_abandoned(self) -> None:
+        if time.monotonic() < self._sweep_at:
+            return
+        self._sweep_at = time.monotonic() + self._options.interval_s / 2
+        try:
+            self._membership.remove_abandoned()
+        except Exception as error:  # noqa: BLE001 - this thread must outlive any failure
+            # The next push reports an outage.
+            if not is_outage(error):
+                self._problems.begin("workers", f"cannot remove the nodes of ended workers: {describe(error)}")
+        else:
+            self._problems.end("workers", "the nodes of ended workers are removed again")

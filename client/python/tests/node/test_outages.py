@@ -1,0 +1,194 @@
+"""A node while its replicas are killed and frozen. The harness bootstraps them, and these tests run them."""
+
+import gc
+import itertools
+import json
+import os
+import shutil
+import signal
+import subprocess
+import threading
+import time
+from contextlib import suppress
+
+import pytest
+from support import FULL, PACKAGE, logged, python, select, statuses, until
+
+from unum_client import Client, OperationalError, Setting
+from unum_client._node.tables import Snapshot
+
+
+class Replicas:
+    def __init__(self, described):
+        self.described = {replica["id"]: replica for replica in described}
+        self.endpoints = ",".join(replica["http"] for replica in described)
+        self.processes = {}
+
+    def start(self):
+        """Starts or continues each replica, and waits until it answers."""
+        for number, replica in self.described.items():
+            if number not in self.processes:
+                self.processes[number] = subprocess.Popen(replica["command"], stdin=subprocess.DEVNULL)
+            self.processes[number].send_signal(signal.SIGCONT)
+        for replica in self.described.values():
+            until(lambda replica=replica: answers(replica["http"]))
+
+    def kill(self, *numbers):
+        for number in numbers or list(self.processes):
+            process = self.processes.pop(number)
+            process.kill()
+            process.wait()
+
+    def freeze(self, *numbers):
+        for number in numbers or self.processes:
+            self.processes[number].send_signal(signal.SIGSTOP)
+            os.waitpid(self.processes[number].pid, os.WUNTRACED)
+
+    def leader_first(self):
+        """Returns the leader's ID, and the endpoints starting with its own."""
+        [(leader,)] = until(lambda: select(Client(self.endpoints), "SELECT id FROM replicas WHERE role = 'leader'"))
+        order = sorted(self.described, key=lambda number: number != leader)
+        return leader, ",".join(self.described[number]["http"] for number in order)
+
+
+def answers(endpoint):
+    with suppress(OperationalError):
+        return Client(endpoint, timeout=2, retry_for=0).query("SELECT 1")
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    replicas = Replicas(json.loads(os.environ["TEST_REPLICAS"]))
+    yield replicas
+    replicas.kill()
+
+
+@pytest.fixture
+def replicas(cluster):
+    cluster.start()
+    return cluster
+
+
+@pytest.fixture
+def endpoint(replicas):
+    return replicas.endpoints
+
+
+@pytest.fixture
+def certs():
+    return None
+
+
+def test_leader_kills_fail_no_push_or_read(replicas):
+    example = (PACKAGE / "examples/failover.py").read_text()
+    example = example.replace("127.0.0.1:7401,127.0.0.1:7411,127.0.0.1:7421", replicas.leader_first()[1])
+    with python("-c", example) as program:
+        for _ in range(3 if FULL else 1):
+            assert program.stdout.readline()
+            leader, _ = replicas.leader_first()
+            replicas.kill(leader)
+            client = Client(replicas.endpoints)
+            [(ticks,)] = select(client, "SELECT ticks FROM cluster_ticks")
+            while int(program.stdout.readline().split()[0]) < ticks + 3:
+                pass
+            replicas.start()
+
+
+def test_outage_logs_one_line_at_its_start_and_one_at_its_end(replicas, client, new_node, name, prelude, caplog):
+    counter, level = itertools.count(), Setting("info")
+    node = new_node(interval=0.2).table(name, lambda: [{"n": next(counter)}]).setting("level", level).start(wait=30)
+    # This worker ends during the outage, so it cannot remove its node, and it has no successor.
+    with python("-c", prelude + "new_node('w', workers=True).start(wait=30)\nprint()\nsys.stdin.read()") as worker:
+        worker.stdout.readline()
+        sibling = new_node("w", workers=True, interval=0.2).start(wait=30)
+        replicas.kill()
+        worker.stdin.close()
+        assert worker.wait(30) == 0
+    late = new_node("late", interval=0.2).start(wait=30)
+    until(lambda: not node.status().is_publishing)
+    with pytest.raises(OperationalError, match="the cluster is unavailable"):
+        node.push_now(timeout=60 if FULL else 1)
+    missed = next(counter)
+
+    replicas.start()
+    until(lambda: select(client, f"SELECT n FROM cluster_{name} WHERE n > ?", missed))
+    until(lambda: statuses(client, name) == dict.fromkeys(["a", "late", "w-1"], "up"))
+    client.query(f"SET CONFIG {name} level = 'debug' WAIT")
+    assert level.get() == "debug"
+    until(lambda: all(one.status().is_publishing for one in (node, late, sibling)))
+    for node_id in "a", "late", "w-1":
+        lines = [line.split(": ")[1] for line in logged(caplog, name) if line.startswith(f"node {name}/{node_id}:")]
+        assert lines == ["the cluster is unavailable, retrying in the background", "the cluster is available again"]
+    assert not select(client, "SELECT message FROM cluster_agents WHERE node_type = ?", name)
+
+
+def test_outage_does_not_grow_memory(replicas, new_node, name):
+    collected = threading.Semaphore(0)
+
+    def provider():
+        collected.release()
+        return [{"n": n, "at": time.time()} for n in range(1000)]
+
+    def held_after(rounds):
+        for _ in range(rounds):
+            assert collected.acquire(timeout=30)
+        gc.collect()
+        return sum(type(one) is Snapshot for one in gc.get_objects()), threading.active_count()
+
+    new_node(interval=0.1).table(name, provider).start(wait=30)
+    replicas.kill()
+    _, threads = held_after(3)
+    snapshots, threads_later = held_after(10)
+    # A node has two tables. It may hold the rows that it is sending, and those of its last error.
+    assert snapshots <= 4 and threads_later <= threads
+
+
+@pytest.mark.parametrize("ending", ["node.stop()\nos._exit(0)", ""], ids=["stop", "exit"])
+def test_frozen_cluster_delays_the_exit_only_by_the_stop_timeout(replicas, prelude, ending):
+    # With these limits, only the stop timeout can end the program before the test gives up.
+    program = f"""
+from unum_client._node import lease
+lease.ATTEMPT_TIMEOUT_S = 3600
+node = new_node(interval=0.1, stop_timeout=1).setting("level", Setting("info")).start(wait=30)
+print(node.status().is_publishing)
+sys.stdin.read()
+{ending}
+"""
+    with python("-c", prelude + program) as process:
+        assert process.stdout.readline() == "True\n"
+        replicas.freeze()
+        process.stdin.close()
+        assert process.wait(10) == 0
+
+
+def test_pushes_settings_and_release_leave_a_frozen_replica(replicas, new_node, name):
+    _, endpoints = replicas.leader_first()
+    *others, follower = endpoints.split(",")
+    client, level = Client(others), Setting("info")
+    node = new_node(endpoints=[follower, *others], interval=0.2).setting("level", level).start(wait=30)
+    leaving = new_node("b", endpoints=[follower, *others], remove_on_stop=True, stop_timeout=4).start(wait=30)
+    replicas.freeze(next(number for number, replica in replicas.described.items() if replica["http"] == follower))
+    leaving.stop()
+    assert "b" not in statuses(client, name)
+    node.push_now(timeout=30)
+    # The frozen replica's stream would time out only after 30 s.
+    client.query(f"SET CONFIG {name} level = 'debug' WAIT")
+    assert level.get() == "debug"
+
+
+def test_node_registers_with_a_cluster_that_replaces_its_own(new_node, name):
+    single = Replicas(json.loads(os.environ["TEST_SINGLE"]))
+    try:
+        single.start()
+        level = Setting("info")
+        node = new_node(endpoints=single.endpoints, interval=0.2).table(name, lambda: [{"n": 1}])
+        node.setting("level", level).start(wait=30)
+        Client(single.endpoints).query(f"SET CONFIG {name} level = 'debug' WAIT")
+        single.kill()
+        shutil.rmtree(single.described[1]["directory"])
+        single.start()
+        until(lambda: select(Client(single.endpoints), f"SELECT n FROM cluster_{name}"))
+        until(lambda: level.get() == "info")
+        node.stop()
+    finally:
+        single.kill()

@@ -1,0 +1,74 @@
+"""Mistakes are reported where they are made, without a cluster."""
+
+from dataclasses import dataclass, make_dataclass
+from datetime import timedelta
+
+import pytest
+
+from unum_client import InterfaceError, Node, ProgrammingError, Setting
+
+
+@dataclass
+class Nested:
+    items: list[int]
+
+
+async def coroutine():
+    return []
+
+
+@pytest.mark.parametrize(
+    ("register", "message"),
+    [
+        (lambda node: node.table("transactions", list), "built-in table; use another one, such as app_transactions"),
+        (lambda node: node.table("hardware", list), "built-in"),
+        (lambda node: node.table("cluster_jobs", list), "built-in"),
+        (lambda node: node.table("Jobs", list), "invalid table name 'Jobs'"),
+        (lambda node: node.table("jobs", list).table("jobs", list), "already registered"),
+        (lambda node: [node.table(f"t{n}", list) for n in range(63)], "t62; the limit is 62"),
+        (lambda node: node.table("jobs", []), "must be a synchronous function"),
+        (lambda node: node.table("jobs", coroutine), "must be a synchronous function"),
+        (lambda node: node.table("jobs", list, row=dict), "does not describe a row"),
+        (lambda node: node.table("jobs", list, row=Nested), "items has the unsupported type list"),
+        (lambda node: node.table("jobs", list, row=make_dataclass("R", [("revision", int)])), "revision is reserved"),
+        (lambda node: node.setting("log level", Setting("")), "invalid setting key"),
+        (lambda node: node.setting("level", "info"), r"pass Setting\(default\)"),
+        (lambda node: node.setting("a", Setting(1)).setting("a", Setting(1)), "already registered"),
+        (lambda _: Setting(None), "is a NoneType"),
+        (lambda _: Setting(float("inf")), "finite"),
+        (lambda _: Setting(timedelta(seconds=-1)), "expected a duration"),
+        (lambda _: Setting("c", choices=["a", "b"]), "expected one of a, b"),
+        (lambda _: Setting("a", choices=["a", "A"]), "differ in more than case"),
+        (lambda _: Setting("a", choices=["a", "b,c"]), "without commas"),
+        (lambda _: Setting(1, on_change=coroutine), "synchronous"),
+    ],
+)
+def test_invalid_table_or_setting_is_rejected(register, message):
+    with pytest.raises(ProgrammingError, match=message):
+        register(Node("127.0.0.1", "web", "web_1"))
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ({"id": "Web-1"}, "invalid node ID 'Web-1'"),
+        ({"id": "x" * 61, "workers": True}, "1 to 60"),
+        ({"interval": 0}, "invalid interval"),
+        ({"interval": "5s"}, "invalid interval"),
+        ({"stop_timeout": float("nan")}, "invalid stop_timeout"),
+        ({"labels": {"shard": 1}}, "invalid label"),
+        ({"endpoints": "a:b"}, "HOST:PORT"),
+        ({"certs": "/absent"}, "cannot load certificates"),
+    ],
+)
+def test_invalid_argument_is_rejected(arguments, message):
+    with pytest.raises(InterfaceError, match=message):
+        Node(**{"endpoints": "127.0.0.1", "node_type": "web", "id": "web_1", **arguments})
+
+
+def test_node_that_was_not_started_says_so():
+    node = Node("127.0.0.1", "web", "web_1")
+    node.stop()
+    assert not node.status().is_publishing
+    with pytest.raises(InterfaceError, match=r"call start\(\)"):
+        node.push_now()

@@ -1,0 +1,167 @@
+"""A node's settings on a real replica."""
+
+import shutil
+import threading
+from contextlib import suppress
+from datetime import timedelta
+from enum import Enum
+
+import pytest
+from support import logged, select, until
+
+from unum_client import DatabaseError, Setting
+from unum_client._node import desired, stream
+
+
+class Mode(Enum):
+    FAST = "fast"
+    SAFE = "safe"
+
+
+@pytest.fixture
+def change(client, name):
+    """Sets a value on all nodes of the test, and returns the change's ID when each has responded."""
+
+    def run(key, value):
+        change_id = client.query(f"SET CONFIG {name} {key} = '{value}'")[0]["change_id"]
+        until(lambda: all(state != "pending" for state, _ in outcomes(client, change_id)))
+        return change_id
+
+    return run
+
+
+def outcomes(client, change_id):
+    return select(client, "SELECT state, error FROM config_change_nodes WHERE change_id = ?", change_id)
+
+
+def published(client, name, key):
+    sql = "SELECT value, type, default_value, secret, description FROM cluster_config WHERE node_type = ? AND `key` = ?"
+    return select(client, sql, name, key)[0]
+
+
+@pytest.mark.parametrize(
+    ("setting", "text", "value", "row"),
+    [
+        (Setting(False), "ON", True, ("true", "boolean", "false")),
+        (Setting(1), "-12", -12, ("-12", "integer", "1")),
+        (Setting(0.5), "1e3", 1000.0, ("1000.0", "number", "0.5")),
+        (Setting(""), " é ", " é ", (" é ", "text", "")),
+        (Setting(timedelta(minutes=90)), "1m1.5s", timedelta(seconds=61.5), ("61500ms", "duration", "90m")),
+        (Setting("a", choices=["a", "b"]), "B", "b", ("b", "enum(a,b)", "a")),
+        (Setting(Mode.FAST), "safe", Mode.SAFE, ("safe", "enum(fast,safe)", "fast")),
+    ],
+)
+def test_value_is_typed_and_visible_once_applied(client, new_node, name, change, setting, text, value, row):
+    new_node().setting("tuning", setting).start().push_now()
+    assert [state for state, _ in outcomes(client, change("tuning", text))] == ["applied"]
+    assert repr(setting.get()) == repr(value)
+    assert published(client, name, "tuning")[:3] == row
+
+
+def test_callback_follows_a_change_a_rollback_and_a_reset(client, new_node, name, change):
+    seen = []
+    size = Setting(1, on_change=lambda value: seen.append((value, size.get())), description="Pool size")
+    new_node().setting("pool.size", size).start().push_now()
+    assert published(client, name, "pool.size")[3:] == (False, "Pool size")
+    change("pool.size", 2)
+    client.query(f"ROLLBACK CHANGE {change('pool.size', 3)}")
+    until(
+        lambda: not select(client, "SELECT 1 FROM config_change_nodes WHERE node_type = ? AND state = 'pending'", name)
+    )
+    assert published(client, name, "pool.size")[0] == "2"
+    client.query(f"RESET CONFIG {name} pool.size")
+    until(lambda: published(client, name, "pool.size")[0] == "1")
+    assert seen == [(2, 2), (3, 3), (2, 2), (1, 1)]
+
+
+def at_most_ten(value):
+    if value > 10:
+        raise ValueError("at most 10")
+    return True
+
+
+@pytest.mark.parametrize(
+    ("options", "reason"),
+    [
+        ({"validate": lambda value: value <= 10}, "the program's validator returned False"),
+        ({"validate": at_most_ten}, "ValueError: at most 10"),
+        ({"on_change": at_most_ten}, "ValueError: at most 10"),
+    ],
+)
+def test_bad_value_is_rejected_and_changes_nothing(client, new_node, change, options, reason):
+    size = Setting(1, **options)
+    new_node().setting("pool.size", size).start().push_now()
+    change("pool.size", 2)
+    assert outcomes(client, change("pool.size", 11)) == [("rejected", reason)]
+    assert size.get() == 2
+
+
+def test_hanging_callback_holds_up_only_its_setting(client, new_node, change, monkeypatch):
+    monkeypatch.setattr(desired, "APPLY_TIMEOUT_S", 0.5)
+    gate, calls = threading.Event(), []
+    slow, other = Setting(0, on_change=lambda value: (calls.append(value), gate.wait())), Setting(0)
+    node = new_node().setting("slow", slow).setting("other", other).start()
+    node.push_now()
+    hung = change("slow", 1)
+    assert outcomes(client, hung) == [("failed", "its validator or callback did not return within 0.5 s")]
+    change("other", 1)
+    assert other.get() == 1 and len(node.status().problems) == 1
+    gate.set()
+    # The node tries again at the stream's next line. A message comes sooner than a heartbeat.
+    change("other", 2)
+    until(lambda: outcomes(client, hung)[0][0] == "applied")
+    assert calls == [1] and not node.status().problems
+
+
+def test_restarted_and_new_nodes_start_with_the_current_value(new_node, change):
+    with new_node().setting("level", Setting("info")) as node:
+        node.push_now()
+        change("level", "debug")
+    for node_id in "a", "b":
+        level = Setting("info")
+        new_node(node_id).setting("level", level).start(wait=30)
+        assert level.get() == "debug"
+
+
+def test_removal_on_stop_keeps_the_values(new_node, change):
+    level = Setting("info")
+    with new_node(remove_on_stop=True).setting("level", level) as node:
+        node.push_now()
+        change("level", "debug")
+    assert level.get() == "debug"
+
+
+def test_secret_is_masked_and_survives_a_restart(client, new_node, name, certs, tmp_path, caplog):
+    directory = shutil.copytree(certs, tmp_path / "certs")
+    (directory / "secrets.key").unlink(missing_ok=True)
+
+    def start():
+        secret = Setting("hunter0", secret=True, validate=lambda value: int(value.removeprefix("hunter")))
+        node = new_node(certs=directory, remove_on_stop=True).setting("signing", secret)
+        return node.setting("db.password", Setting("hunter1")).start(wait=30), secret
+
+    def try_to_set(value):
+        # It fails until the replica has committed the node's key.
+        with suppress(DatabaseError):
+            return client.query(f"SET CONFIG {name} signing = '{value}' WAIT")
+
+    node, secret = start()
+    until(lambda: try_to_set("hunter2"))
+    assert secret.get() == "hunter2"
+    client.query(f"SET CONFIG {name} signing = 'hunter_bad' WAIT")
+    assert secret.get() == "hunter2"
+    for table in "cluster_config", "config_change_nodes":
+        assert "hunter" not in repr(select(client, f"SELECT * FROM {table} WHERE node_type = ?", name))
+    assert "_bad" not in caplog.text and "ValueError" in caplog.text
+    assert (directory / "secrets.key").stat().st_mode & 0o777 == 0o600
+    node.stop()
+    assert start()[1].get() == "hunter2"
+
+
+def test_lasting_failure_of_the_stream_is_logged_once(new_node, name, caplog, monkeypatch):
+    monkeypatch.setattr(stream, "LINE_BYTES_MAX", 1)
+    node = new_node(interval=0.1).setting("level", Setting("info")).start()
+    until(lambda: node.status().problems)
+    monkeypatch.setattr(stream, "LINE_BYTES_MAX", 1000)
+    until(lambda: not node.status().problems)
+    assert ["cannot receive settings" in line for line in logged(caplog, name)] == [True, False]
