@@ -11,6 +11,7 @@ mod console;
 mod export;
 mod flight;
 mod getting_started;
+mod go_example;
 mod grafana;
 mod http;
 mod integrations;
