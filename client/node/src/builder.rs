@@ -191,7 +191,8 @@ impl NodeBuilder {
                 return Err(Invalid::new("password authentication requires TLS", remedy).into());
             }
         };
-        let mut client = Client::builder(self.endpoints).timeout(REQUEST_TIMEOUT).certificates(certificates.clone());
+        let mut client =
+            Client::builder(self.endpoints).for_node().timeout(REQUEST_TIMEOUT).certificates(certificates.clone());
         if let Some((user, password)) = self.login {
             client = client.password(user, password);
         }

@@ -18,7 +18,7 @@ use unum_sdk::{
 use crate::NodeStatus;
 use crate::settings::Settings;
 use crate::shared::Shared;
-use crate::status::{is_outage, with_own_remedy};
+use crate::status::is_outage;
 use crate::tables::{self, Table};
 
 const THREAD_NAME: &str = "unum-node";
@@ -147,7 +147,7 @@ impl Runner {
         }
         let error = match timeout(limit, self.release()).await {
             Ok(Ok(())) => return,
-            Ok(Err(error)) => with_own_remedy(error).to_string(),
+            Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no answer within {limit:?}"),
         };
         tracing::warn!(%node, %error, "stopping without releasing the lease; it ends after the node's TTL");
@@ -156,7 +156,7 @@ impl Runner {
     async fn push_forever(&mut self) {
         loop {
             let (started, request) = (Instant::now(), self.shared.take_request());
-            let pushed = self.push().await.map_err(with_own_remedy);
+            let pushed = self.push().await;
             let result = pushed.as_ref().map(|(revision, _)| *revision).map_err(Error::clone);
             report(&self.shared, &self.options.node.key, |status| match pushed {
                 Ok((revision, table_errors)) => {
@@ -185,6 +185,8 @@ impl Runner {
         let pushed = self.push_to_known_cluster().await;
         if matches!(pushed, Err(Error::OtherCluster(_))) {
             self.connection = Connection::new(&self.options, &self.instance_id)?;
+            let why = "the endpoints now serve another cluster, as after a restore; the node registers there";
+            return Err(Error::OtherCluster(why.into()));
         }
         pushed
     }

@@ -5,8 +5,6 @@ use std::mem::discriminant;
 
 use unum_sdk::{Error, NodeKey};
 
-const OUTAGE_REMEDY: &str = "check the replicas with `unum doctor`, and the endpoints and certificates of the `Node`";
-
 /// The state of a [`Node`](crate::Node). Each problem is also logged when it begins and when it ends.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
@@ -56,19 +54,4 @@ pub(crate) fn is_outage(error: &Error) -> bool {
 
 fn is_same_problem(a: &Error, b: &Error) -> bool {
     discriminant(a) == discriminant(b) || (is_outage(a) && is_outage(b))
-}
-
-/// Replaces the transport's remedies, which name flags of the `unum` command.
-pub(crate) fn with_own_remedy(mut error: Error) -> Error {
-    match &mut error {
-        Error::Unreachable { last, .. } | Error::Deadline { last, .. } | Error::OutcomeUnknown { last, .. } => {
-            let cause = last.split("; ").next().unwrap_or_default();
-            *last = format!("{cause}; {OUTAGE_REMEDY}");
-        }
-        Error::OtherCluster(why) => {
-            *why = "the endpoints now serve another cluster, as after a restore; the node registers there".to_owned();
-        }
-        _ => {}
-    }
-    error
 }

@@ -6,7 +6,7 @@ use unum_proto::model::limits::QUERY_TIMEOUT_MS_DEFAULT;
 use unum_proto::model::{ClusterId, Consistency};
 use unum_proto::pki::tls::Certificates;
 
-use crate::transport::{Dialer, Endpoints, LogIn};
+use crate::transport::{Dialer, Endpoints, LogIn, OptionNames};
 use crate::{Client, Error};
 
 impl Client {
@@ -103,6 +103,14 @@ impl ClientBuilder {
     #[must_use]
     pub fn user(self, user: impl Into<String>) -> Self {
         Self { user: user.into(), ..self }
+    }
+
+    /// Makes errors name the API of `unum-node` instead of the flags of the `unum` command.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_node(mut self) -> Self {
+        self.dialer.option_names = OptionNames::OF_NODE;
+        self
     }
 
     /// Creates a client that connects on first use, for programs that may start before the replicas.

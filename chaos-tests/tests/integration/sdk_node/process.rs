@@ -86,6 +86,6 @@ async fn outage_logs_one_line_when_it_starts_and_one_when_it_ends() -> Result<()
     for text in [FAILURE, RECOVERY, "table=hung", "provider hangs"] {
         assert_eq!(log.matches(text).count(), 1, "{text}:\n{log}");
     }
-    assert!(log.lines().all(|line| !line.contains("unum_sdk") && !line.contains(" --")), "{log}");
+    assert!(["unum_sdk", "--endpoints", "--timeout"].iter().all(|text| !log.contains(text)), "{log}");
     Ok(())
 }

@@ -51,6 +51,9 @@ async fn certificate_of_another_ca_is_named_as_the_cause_without_flags() -> Resu
     let other = Authority::make(&cluster.dir().join("other"))?;
     let node = builder(&cluster, "a").certs(other.issue("node/test/a")?).start()?;
     let error = node.push_now().await.unwrap_err().to_string();
-    assert!(error.contains("cannot verify the replica's certificate") && !error.contains(" --"), "{error}");
+    assert!(
+        error.contains("CA mismatch") && error.contains("`NodeBuilder::certs`") && !error.contains(" --"),
+        "{error}"
+    );
     Ok(())
 }

@@ -172,8 +172,8 @@ async fn send(
     time: Duration,
 ) -> Result<PushOutcome, Attempt> {
     let deadline = Instant::now() + time;
-    let late = || no_answer(&endpoint.addr, time);
-    let usable = stream.take().filter(|open| open.addr == endpoint.addr);
+    let late = || no_answer(endpoint, time);
+    let usable = stream.take().filter(|open| open.endpoint.addr == endpoint.addr);
     let usable = usable.and_then(PublishStream::still_open);
     let mut open = match usable {
         Some(open) => open,

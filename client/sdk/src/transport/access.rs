@@ -42,9 +42,9 @@ pub(crate) async fn certificate(
             }
         }
     };
-    let reply = tokio::time::timeout(time, made).await.map_err(|_| late(&endpoint.addr, time))?;
+    let reply = tokio::time::timeout(time, made).await.map_err(|_| late(endpoint, time))?;
     let wire::EnrollReply { certificates, authority, clients_authority } =
-        reply.map_err(|status| to_attempt(&endpoint.addr, &status))?.into_inner();
+        reply.map_err(|status| to_attempt(endpoint, &status))?.into_inner();
     let clients_authority = (!clients_authority.is_empty()).then_some(clients_authority);
     Ok(IssuedCertificate { certificates, replicas_authority: authority, clients_authority })
 }
@@ -69,7 +69,7 @@ pub(crate) async fn token(
 ) -> Result<String, Attempt> {
     let mut client = AccessClient::new(endpoint.channel.clone());
     let reply = tokio::time::timeout(time, client.create_token(request.clone())).await;
-    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(endpoint, &status))?;
     Ok(reply.into_inner().token)
 }
 

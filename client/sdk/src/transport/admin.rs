@@ -19,7 +19,7 @@ pub(super) fn client(endpoint: &Endpoint) -> AdminClient<Channel> {
 pub(crate) async fn status(endpoint: &Endpoint, time: Duration) -> Result<ReplicaStatus, Attempt> {
     let mut client = AdminClient::new(endpoint.channel.unpinned());
     let reply = tokio::time::timeout(time, client.status(wire::StatusRequest {})).await;
-    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(endpoint, &status))?;
     Ok(reply.into_inner().into())
 }
 
@@ -27,7 +27,7 @@ pub(crate) async fn status(endpoint: &Endpoint, time: Duration) -> Result<Replic
 pub(crate) async fn member_endpoints(endpoint: &Endpoint, time: Duration) -> Result<Vec<String>, Attempt> {
     let mut client = client(endpoint);
     let reply = tokio::time::timeout(time, client.status(wire::StatusRequest {})).await;
-    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(endpoint, &status))?;
     Ok(reply.into_inner().endpoints)
 }
 
@@ -35,6 +35,6 @@ pub(crate) async fn member_endpoints(endpoint: &Endpoint, time: Duration) -> Res
 pub(crate) async fn change(endpoint: &Endpoint, request: &ChangeRequest, time: Duration) -> Result<String, Attempt> {
     let mut client = client(endpoint);
     let reply = tokio::time::timeout(time, client.change(wire::ChangeRequest::from(request))).await;
-    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(endpoint, &status))?;
     Ok(reply.into_inner().done)
 }

@@ -18,7 +18,7 @@ use crate::attempt::Attempt;
 /// An open stream of a node's desired configuration values.
 #[derive(Debug)]
 pub(crate) struct ConfigWatch {
-    addr: String,
+    endpoint: Endpoint,
     desired: Streaming<wire::ConfigDesired>,
     /// The values of the last message that remove an override, by change and key.
     pub(crate) removals: HashSet<(ChangeId, String)>,
@@ -42,10 +42,10 @@ impl ConfigWatch {
         let mut client = ConfigClient::new(endpoint.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let opened = tokio::time::timeout(time, client.watch(request)).await;
         let opened = opened
-            .map_err(|_| Attempt::Retry(no_answer(&endpoint.addr, time)))?
-            .map_err(|status| to_attempt(&endpoint.addr, &status))?;
+            .map_err(|_| Attempt::Retry(no_answer(endpoint, time)))?
+            .map_err(|status| to_attempt(endpoint, &status))?;
         Ok(Self {
-            addr: endpoint.addr.clone(),
+            endpoint: endpoint.clone(),
             desired: opened.into_inner(),
             removals: HashSet::new(),
             revision: 0,
@@ -55,13 +55,13 @@ impl ConfigWatch {
 
     /// Waits for the next message, which lists all pending values.
     pub(crate) async fn next(&mut self) -> Result<Vec<DesiredValue>, Attempt> {
-        let message = self.desired.message().await.map_err(|status| to_attempt(&self.addr, &status))?;
-        let message = message.ok_or_else(|| Attempt::Retry(format!("{}: the stream ended", self.addr)))?;
+        let message = self.desired.message().await.map_err(|status| to_attempt(&self.endpoint, &status))?;
+        let message = message.ok_or_else(|| Attempt::Retry(format!("{}: the stream ended", self.endpoint.addr)))?;
         let removals = message.values.iter().filter(|value| value.removes_override);
         self.removals = removals.map(|value| (value.change.into(), value.key.clone())).collect();
         let decode = |values: Vec<wire::ConfigDesiredValue>| {
             let values = values.into_iter().map(DesiredValue::try_from).collect::<Result<Vec<_>, _>>();
-            values.map_err(|invalid| Attempt::Final(Error::Protocol(format!("{}: {invalid}", self.addr))))
+            values.map_err(|invalid| Attempt::Final(Error::Protocol(format!("{}: {invalid}", self.endpoint.addr))))
         };
         let (values, settled) = (decode(message.values)?, decode(message.settled)?);
         (self.revision, self.settled) = (message.revision, message.complete.then_some(settled));
@@ -82,6 +82,6 @@ pub(crate) async fn report_config(
     }
     let mut client = ConfigClient::new(endpoint.channel.clone());
     let reported = tokio::time::timeout(time, client.report(request)).await;
-    reported.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    reported.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(endpoint, &status))?;
     Ok(())
 }

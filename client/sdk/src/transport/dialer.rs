@@ -11,6 +11,7 @@ use unum_proto::net::connector::Secured;
 use unum_proto::pki::tls::Certificates;
 
 use super::login::LogIn;
+use super::option_names::OptionNames;
 use super::status::connect_failure;
 use crate::Error;
 
@@ -34,11 +35,18 @@ pub(crate) struct Dialer {
     pub(crate) log_in: Option<LogIn>,
     /// The only cluster to use, if the caller specified one.
     pub(crate) cluster_id: Option<ClusterId>,
+    pub(crate) option_names: &'static OptionNames,
 }
 
 impl Default for Dialer {
     fn default() -> Self {
-        Self { connect_timeout: CONNECT_TIMEOUT, certificates: None, log_in: None, cluster_id: None }
+        Self {
+            connect_timeout: CONNECT_TIMEOUT,
+            certificates: None,
+            log_in: None,
+            cluster_id: None,
+            option_names: OptionNames::OF_COMMAND,
+        }
     }
 }
 
@@ -60,7 +68,10 @@ impl Dialer {
         let connect = async {
             let found = tokio::net::lookup_host(addr).await.map_err(|error| format!("{error}; check the host name"))?;
             let found: Vec<_> = found.collect();
-            tokio::net::TcpStream::connect(&found[..]).await.map(drop).map_err(|error| connect_failure(addr, &error))
+            tokio::net::TcpStream::connect(&found[..])
+                .await
+                .map(drop)
+                .map_err(|error| connect_failure(addr, &error, self.option_names))
         };
         let connected = tokio::time::timeout(self.connect_timeout, connect).await;
         connected.map_err(|_| "the connection timed out; check the address and the firewall".to_owned())?

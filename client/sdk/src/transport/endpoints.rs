@@ -14,6 +14,7 @@ use unum_proto::pki::tls::Certificates;
 
 use super::channel::{Channel, PinnedCluster, lock};
 use super::dialer::Dialer;
+use super::option_names::OptionNames;
 use super::shared_pushes::SharedPushes;
 use crate::Error;
 
@@ -28,6 +29,7 @@ pub(crate) struct Endpoint {
     #[cfg(feature = "full")]
     pub(crate) lookups: super::lookups::Lookups,
     pub(super) pushes: SharedPushes,
+    pub(super) option_names: &'static OptionNames,
 }
 
 /// The maximum number of publishers that share a connection. This allows four HTTP/2 streams per publisher (pushes,
@@ -74,6 +76,7 @@ impl Pool {
                 #[cfg(feature = "full")]
                 lookups: Default::default(),
                 pushes,
+                option_names: self.dialer.option_names,
             })
         };
         *endpoints = addresses.iter().enumerate().map(endpoint).collect::<Result<_, _>>()?;

@@ -20,17 +20,17 @@ fn client(endpoint: &Endpoint) -> HistoryExportClient<Channel> {
 }
 
 fn failed(endpoint: &Endpoint, status: &Status) -> Attempt {
-    to_attempt_if_served(&endpoint.addr, status, "HistoryExport", "the history export")
+    to_attempt_if_served(endpoint, status, "HistoryExport", "the history export")
 }
 
 pub(crate) async fn list_blocks(endpoint: &Endpoint, time: Duration) -> Result<Vec<wire::ExportableBlock>, Attempt> {
     let reply = tokio::time::timeout(time, client(endpoint).list_blocks(wire::ListBlocksRequest {})).await;
-    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| failed(endpoint, &status))?;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| failed(endpoint, &status))?;
     Ok(reply.into_inner().blocks)
 }
 
 pub(crate) async fn export_block(endpoint: &Endpoint, block: u64, time: Duration) -> Result<ExportStream, Attempt> {
     let reply = tokio::time::timeout(time, client(endpoint).export_block(wire::ExportBlockRequest { block })).await;
-    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| failed(endpoint, &status))?;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| failed(endpoint, &status))?;
     Ok(Download::new(endpoint, "export", reply.into_inner(), |piece| (&piece.data, piece.crc32)))
 }

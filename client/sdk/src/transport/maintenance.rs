@@ -21,7 +21,7 @@ use crate::backup::Header;
 pub(crate) async fn init(endpoint: &Endpoint, time: Duration) -> Result<String, Attempt> {
     let mut client = FoundingClient::new(endpoint.channel.unpinned());
     let reply = tokio::time::timeout(time, client.init(wire::InitRequest {})).await;
-    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| to_attempt(&endpoint.addr, &status))?;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(endpoint, &status))?;
     Ok(reply.into_inner().done)
 }
 
@@ -29,7 +29,7 @@ pub(crate) async fn init(endpoint: &Endpoint, time: Duration) -> Result<String, 
 pub(crate) async fn upgrade_status(endpoint: &Endpoint, time: Duration) -> Result<UpgradeStatus, Attempt> {
     let mut client = UpgradeClient::new(endpoint.channel.clone());
     let reply = tokio::time::timeout(time, client.status(wire::UpgradeStatusRequest {})).await;
-    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| upgrade_failed(endpoint, &status))?;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| upgrade_failed(endpoint, &status))?;
     Ok(reply.into_inner().into())
 }
 
@@ -41,12 +41,12 @@ pub(crate) async fn finalize_upgrade(
 ) -> Result<FeatureLevel, Attempt> {
     let mut client = UpgradeClient::new(endpoint.channel.clone());
     let reply = tokio::time::timeout(time, client.finalize(wire::FinalizeRequest { user })).await;
-    let reply = reply.map_err(|_| late(&endpoint.addr, time))?.map_err(|status| upgrade_failed(endpoint, &status))?;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| upgrade_failed(endpoint, &status))?;
     Ok(FeatureLevel::new(reply.into_inner().feature_level))
 }
 
 fn upgrade_failed(endpoint: &Endpoint, status: &Status) -> Attempt {
-    to_attempt_if_served(&endpoint.addr, status, "Upgrade", "the upgrade commands")
+    to_attempt_if_served(endpoint, status, "Upgrade", "the upgrade commands")
 }
 
 /// A backup that is being downloaded.
@@ -69,8 +69,8 @@ pub(crate) async fn backup(
         let first = pieces.message().await?;
         Ok((first.map(|first| first.header).unwrap_or_default(), pieces))
     };
-    let begun = tokio::time::timeout(time, begin).await.map_err(|_| late(&endpoint.addr, time))?;
-    let (header, pieces) = begun.map_err(|status: Status| to_attempt(&endpoint.addr, &status))?;
+    let begun = tokio::time::timeout(time, begin).await.map_err(|_| late(endpoint, time))?;
+    let (header, pieces) = begun.map_err(|status: Status| to_attempt(endpoint, &status))?;
     let header = serde_json::from_str(&header)
         .map_err(|e| Attempt::Final(Error::Protocol(format!("{}: invalid backup header: {e}", endpoint.addr))))?;
     Ok(BackupStream { header, pieces: Download::new(endpoint, "backup", pieces, |piece| (&piece.data, piece.crc32)) })

@@ -23,6 +23,7 @@ mod login;
 mod lookups;
 #[cfg(feature = "full")]
 mod maintenance;
+mod option_names;
 mod publish;
 #[cfg(feature = "full")]
 mod query;
@@ -50,6 +51,7 @@ pub(crate) use kill::{KillWatch, report_kill};
 pub(crate) use login::LogIn;
 #[cfg(feature = "full")]
 pub(crate) use maintenance::{backup, finalize_upgrade, init, upgrade_status};
+pub(crate) use option_names::OptionNames;
 pub(crate) use publish::{PublishStream, register, release};
 #[cfg(feature = "full")]
 pub(crate) use query::execute;

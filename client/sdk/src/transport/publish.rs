@@ -51,14 +51,14 @@ async fn answered<T>(
     time: Duration,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, Attempt> {
-    let reply = tokio::time::timeout(time, call).await.map_err(|_| late(&endpoint.addr, time))?;
-    reply.map(Response::into_inner).map_err(|status| to_attempt(&endpoint.addr, &status))
+    let reply = tokio::time::timeout(time, call).await.map_err(|_| late(endpoint, time))?;
+    reply.map(Response::into_inner).map_err(|status| to_attempt(endpoint, &status))
 }
 
 /// An open push stream. It must be discarded after any error.
 #[derive(Debug)]
 pub(crate) struct PublishStream {
-    pub(crate) addr: String,
+    pub(crate) endpoint: Endpoint,
     /// The cluster's feature level according to the last reply.
     pub(crate) feature_level: FeatureLevel,
     /// Whether the last reply rejected the push for its epoch.
@@ -76,13 +76,13 @@ impl PublishStream {
         let replies = client(&endpoint.channel)
             .publish(ReceiverStream::new(outgoing))
             .await
-            .map_err(|status| match to_attempt(&endpoint.addr, &status) {
+            .map_err(|status| match to_attempt(endpoint, &status) {
                 Attempt::Unknown(why) => Attempt::Retry(why),
                 other => other,
             })?
             .into_inner();
         Ok(Self {
-            addr: endpoint.addr.clone(),
+            endpoint: endpoint.clone(),
             feature_level: FeatureLevel::V1,
             has_lost_lease: false,
             pushes,
@@ -110,7 +110,7 @@ impl PublishStream {
 
     /// Sends one push and reads its reply.
     pub(crate) async fn push(&mut self, push: &DeltaPush) -> Result<PushOutcome, Attempt> {
-        let addr = &self.addr;
+        let addr = &self.endpoint.addr;
         let mut message = self.schemas.delta_push(push);
         message.compress_deltas();
         let reply = match self.may_share(push).then(|| self.shared.try_send(&mut message)).flatten() {
@@ -121,12 +121,11 @@ impl PublishStream {
                 self.replies.message().await
             }
         };
-        let (push, reply) = (&push.push, reply.map_err(|status| to_attempt(addr, &status))?);
+        let (push, reply) = (&push.push, reply.map_err(|status| to_attempt(&self.endpoint, &status))?);
         let reply = reply
             .ok_or_else(|| Attempt::Unknown(format!("{addr}: the stream closed before the push was acknowledged")))?;
         if reply.sequence != push.sequence {
-            let what =
-                format!("{}: received a reply to push {}, expected {}", self.addr, reply.sequence, push.sequence);
+            let what = format!("{addr}: received a reply to push {}, expected {}", reply.sequence, push.sequence);
             return Err(Attempt::Final(Error::Protocol(what)));
         }
         self.feature_level = FeatureLevel::new(reply.feature_level);
@@ -135,7 +134,7 @@ impl PublishStream {
         match reply.into_result().map_err(|invalid| Attempt::Final(Error::Protocol(invalid.to_string())))? {
             Ok(outcome) => Ok(outcome),
             Err(retry) => {
-                let why = format!("{}: {}", self.addr, retry.message);
+                let why = format!("{addr}: {}", retry.message);
                 Err(match retry.reason {
                     RetryReason::OutcomeUnknown => Attempt::Unknown(why),
                     RetryReason::NotWritten | RetryReason::ResourceExhausted => {

@@ -65,7 +65,7 @@ pub(crate) async fn execute(
 
 fn failed(endpoint: &Endpoint, status: &tonic::Status, number: &AtomicU32) -> Attempt {
     number.store(error_number::of(status), Ordering::Relaxed);
-    to_attempt_at_statement(&endpoint.addr, status)
+    to_attempt_at_statement(endpoint, status)
 }
 
 /// Whether the replica's process has exited, as opposed to being unreachable.
@@ -100,7 +100,7 @@ async fn run(endpoint: &Endpoint, query: &Query, time: Time, number: &AtomicU32)
             let lookup = pin!(lookups.ask(channel, schemas, query, time.share));
             tokio::time::timeout_at(started + time.share + GRACE, lookup)
                 .await
-                .map_err(|_| late(&endpoint.addr, time.share))?
+                .map_err(|_| late(endpoint, time.share))?
         }
     };
     match answer {
@@ -127,13 +127,13 @@ async fn run_execute(
     let opened = tokio::time::timeout(left(time.share) + GRACE, opening).await;
     drop(planning);
     let replies =
-        opened.map_err(|_| late(&endpoint.addr, time.share))?.map_err(|status| failed(endpoint, &status, number))?;
+        opened.map_err(|_| late(endpoint, time.share))?.map_err(|status| failed(endpoint, &status, number))?;
     // Only a statement with a WAIT clause may extend the caller's timeout.
     let may_wait = query.sql.to_ascii_lowercase().contains("wait");
     let mut receiver = Receiver { endpoint, replies, deadline: started + time.rest + GRACE, may_wait };
     match receiver.receive(number).await {
         Some(received) => received,
-        None => Err(late(&endpoint.addr, receiver.deadline - started - GRACE)),
+        None => Err(late(endpoint, receiver.deadline - started - GRACE)),
     }
 }
 

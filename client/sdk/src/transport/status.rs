@@ -8,16 +8,15 @@ use rustls::CertificateError;
 use tonic::{Code, ConnectError, Status};
 
 use super::channel::{OtherCluster, TokenRejected};
+use super::{Endpoint, OptionNames};
 use crate::Error;
 use crate::attempt::Attempt;
 
 const ALERT: &str = "received fatal alert: ";
 
-const CHECK_PORT: &str = "check that --endpoints has the client port (7400 by default) of a running replica";
-
-/// Classifies a failed call to `addr` for the retry loop.
-pub(super) fn to_attempt(addr: &str, status: &Status) -> Attempt {
-    let message = status.message();
+/// Classifies a failed call for the retry loop.
+pub(super) fn to_attempt(endpoint: &Endpoint, status: &Status) -> Attempt {
+    let (addr, message) = (&endpoint.addr, status.message());
     if let Some(other) = sources(status).find_map(|error| error.downcast_ref::<OtherCluster>()) {
         return Attempt::OtherCluster(format!("{addr}: {other}"));
     }
@@ -32,14 +31,14 @@ pub(super) fn to_attempt(addr: &str, status: &Status) -> Attempt {
         ))),
         // The replica was reached, and rejected the client certificate before it read a request.
         Code::Unavailable if not_connected(status) && sources(status).any(is_certificate_alert) => {
-            Attempt::Retry(format!("{addr}: {}", innermost(addr, status)))
+            Attempt::Retry(format!("{addr}: {}", innermost(endpoint, status)))
         }
         Code::Unavailable if not_connected(status) => {
-            Attempt::NotReached(format!("{addr}: {}", innermost(addr, status)))
+            Attempt::NotReached(format!("{addr}: {}", innermost(endpoint, status)))
         }
         // A status with a source error was generated locally by a broken connection, whatever its code.
         _ if std::error::Error::source(status).is_some() => {
-            Attempt::Unknown(format!("{addr}: {}", innermost(addr, status)))
+            Attempt::Unknown(format!("{addr}: {}", innermost(endpoint, status)))
         }
         // ABORTED includes killed queries, which must not be retried.
         Code::InvalidArgument
@@ -61,8 +60,8 @@ pub(super) fn to_attempt(addr: &str, status: &Status) -> Attempt {
 /// Like [`to_attempt`], for a SQL statement. Every replica rejects an invalid or oversized statement, so earlier
 /// attempts cannot have taken effect either. Rejections that depend on the current state use ABORTED instead.
 #[cfg(feature = "full")]
-pub(super) fn to_attempt_at_statement(addr: &str, status: &Status) -> Attempt {
-    match (to_attempt(addr, status), status.code()) {
+pub(super) fn to_attempt_at_statement(endpoint: &Endpoint, status: &Status) -> Attempt {
+    match (to_attempt(endpoint, status), status.code()) {
         (Attempt::Final(error), Code::InvalidArgument | Code::ResourceExhausted) => Attempt::Certain(error),
         // CANCELLED from the replica means that the statement was killed or reached its session's time limit. A status
         // with a source error was generated locally, so it is excluded.
@@ -73,14 +72,15 @@ pub(super) fn to_attempt_at_statement(addr: &str, status: &Status) -> Attempt {
 
 /// Like [`to_attempt`], for a `service` that version 0.1.0 lacks. Another endpoint may have been upgraded already.
 #[cfg(feature = "full")]
-pub(super) fn to_attempt_if_served(addr: &str, status: &Status, service: &str, feature: &str) -> Attempt {
+pub(super) fn to_attempt_if_served(endpoint: &Endpoint, status: &Status, service: &str, feature: &str) -> Attempt {
     // With authentication enabled, version 0.1.0 returns PERMISSION_DENIED for unknown methods.
     let is_denied = status.code() == Code::PermissionDenied
         && status.message().contains("user/")
         && status.message().contains(&format!(" may not call unum.v1.{service}/"));
     if status.code() != Code::Unimplemented && !is_denied {
-        return to_attempt(addr, status);
+        return to_attempt(endpoint, status);
     }
+    let addr = &endpoint.addr;
     Attempt::Unsupported(format!(
         "{addr} does not serve {feature}: the replica is too old, or this is not its client port; use a replica with \
          version 0.2.0 or later"
@@ -93,15 +93,20 @@ fn not_connected(status: &Status) -> bool {
 }
 
 fn is_certificate_alert(error: &(dyn std::error::Error + 'static)) -> bool {
-    error.to_string().starts_with(ALERT) && certificate_failure(error).is_some()
+    error.to_string().starts_with(ALERT) && certificate_failure(error, OptionNames::OF_COMMAND).is_some()
 }
 
 fn sources(status: &Status) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
     std::iter::successors(std::error::Error::source(status), |error| error.source())
 }
 
-fn innermost(addr: &str, status: &Status) -> String {
-    if let Some(why) = sources(status).find_map(certificate_failure) {
+fn check_port(names: &OptionNames) -> String {
+    format!("check that {} has the client port (7400 by default) of a running replica", names.endpoints)
+}
+
+fn innermost(endpoint: &Endpoint, status: &Status) -> String {
+    let names = endpoint.option_names;
+    if let Some(why) = sources(status).find_map(|error| certificate_failure(error, names)) {
         return why;
     }
     let mut error: &dyn std::error::Error = status;
@@ -109,56 +114,58 @@ fn innermost(addr: &str, status: &Status) -> String {
         error = source;
     }
     match error.downcast_ref::<io::Error>() {
-        Some(error) if not_connected(status) => connect_failure(addr, error),
-        _ if not_connected(status) => format!("{error}; {CHECK_PORT}"),
-        _ => format!("{error}; run `unum doctor` in case the replica or network failed, and {CHECK_PORT}"),
+        Some(error) if not_connected(status) => connect_failure(&endpoint.addr, error, names),
+        _ if not_connected(status) => format!("{error}; {}", check_port(names)),
+        _ => format!("{error}; run `unum doctor` in case the replica or network failed, and {}", check_port(names)),
     }
 }
 
 /// Describes a failure to connect, and adds a remedy to socket errors. DNS and TLS errors already include an
 /// explanation.
-pub(super) fn connect_failure(addr: &str, error: &io::Error) -> String {
+pub(super) fn connect_failure(addr: &str, error: &io::Error, names: &OptionNames) -> String {
     let is_local = addr.starts_with("localhost:") || addr.parse().is_ok_and(|addr: SocketAddr| addr.ip().is_loopback());
+    let sources = names.endpoint_sources;
     let remedy = match error.kind() {
-        ErrorKind::ConnectionRefused if !is_local => {
-            "check that `unumd serve` is running there, and the port in --endpoints or --profile; by default it \
-             listens only on 127.0.0.1, and other hosts need its --listen and --certs (see `unum setup`)"
-        }
+        ErrorKind::ConnectionRefused if !is_local => format!(
+            "check that `unumd serve` is running there, and the port in {sources}; by default it listens only on \
+             127.0.0.1, and other hosts need its --listen and --certs (see `unum setup`)"
+        ),
         ErrorKind::ConnectionRefused => {
-            "check that `unumd serve` is running, and that --endpoints or --profile has its --listen address"
+            format!("check that `unumd serve` is running, and that {sources} has its --listen address")
         }
         ErrorKind::TimedOut | ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => {
-            "check the address and the firewall"
+            "check the address and the firewall".to_owned()
         }
-        kind if kind == ErrorKind::UnexpectedEof || error.raw_os_error().is_some() => CHECK_PORT,
+        kind if kind == ErrorKind::UnexpectedEof || error.raw_os_error().is_some() => check_port(names),
         _ => return error.to_string(),
     };
     format!("{error}; {remedy}")
 }
 
 /// The failure of an attempt that timed out. The request may still have taken effect.
-pub(super) fn late(addr: &str, time: Duration) -> Attempt {
-    Attempt::Unknown(no_answer(addr, time))
+pub(super) fn late(endpoint: &Endpoint, time: Duration) -> Attempt {
+    Attempt::Unknown(no_answer(endpoint, time))
 }
 
-/// Describes a request that `addr` did not answer in `time`.
-pub(crate) fn no_answer(addr: &str, time: Duration) -> String {
+/// Describes a request that got no answer in `time`.
+pub(crate) fn no_answer(endpoint: &Endpoint, time: Duration) -> String {
     format!(
-        "{addr}: no answer within {} ms; it may be slow or have no quorum, so check the replicas with `unum doctor`, \
-         or raise --timeout",
-        time.as_millis()
+        "{}: no answer within {} ms; it may be slow or have no quorum, so check the replicas with `unum doctor`{}",
+        endpoint.addr,
+        time.as_millis(),
+        endpoint.option_names.or_raise_timeout
     )
 }
 
 /// Describes the certificate failures that `Certificates::connect` does not already explain.
-fn certificate_failure(error: &(dyn std::error::Error + 'static)) -> Option<String> {
-    const REMEDY: &str = "check that --certs or --profile refers to certificates issued by this cluster's CA";
+fn certificate_failure(error: &(dyn std::error::Error + 'static), names: &OptionNames) -> Option<String> {
     const HAS_CHAIN: &str = "certificate.pem includes any intermediate CAs";
+    let remedy = format!("check that {} refers to certificates issued by this cluster's CA", names.certs);
     let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
     if let Some(rustls::Error::InvalidCertificate(invalid)) = inner.and_then(|e| e.downcast_ref::<rustls::Error>()) {
         let why = match invalid {
             // Unum's own checks return I/O errors. Any other is a defect of the certificate.
-            CertificateError::Other(why) if why.0.is::<io::Error>() => format!("{why}; {REMEDY}"),
+            CertificateError::Other(why) if why.0.is::<io::Error>() => format!("{why}; {remedy}"),
             CertificateError::Other(why) => format!("{why}; see the replica's log, and reissue its certificate"),
             CertificateError::InvalidPurposeContext { .. } => {
                 format!("{invalid}; reissue it with serverAuth and clientAuth")
@@ -167,7 +174,7 @@ fn certificate_failure(error: &(dyn std::error::Error + 'static)) -> Option<Stri
                 "unsupported signature algorithm; have it signed with SHA-256".to_owned()
             }
             CertificateError::BadSignature | CertificateError::UnknownIssuer => {
-                format!("CA mismatch; {REMEDY}, and that the replica's {HAS_CHAIN}")
+                format!("CA mismatch; {remedy}, and that the replica's {HAS_CHAIN}")
             }
             other => format!("{other}; check the system clock and the replica's certificate"),
         };
@@ -184,7 +191,7 @@ fn certificate_failure(error: &(dyn std::error::Error + 'static)) -> Option<Stri
             "the replica rejected the client certificate; reissue it with the extended key usage clientAuth".to_owned(),
         ),
         alert @ ("UnknownCA" | "DecryptError" | "BadCertificate" | "CertificateUnknown") => {
-            Some(format!("the replica rejected the client certificate ({alert}); {REMEDY}, and that {HAS_CHAIN}"))
+            Some(format!("the replica rejected the client certificate ({alert}); {remedy}, and that {HAS_CHAIN}"))
         }
         _ => None,
     }
@@ -198,27 +205,29 @@ mod tests {
 
     use tonic::Status;
 
-    use super::{Attempt, certificate_failure, connect_failure, to_attempt_if_served};
+    use super::{Attempt, OptionNames, certificate_failure, connect_failure, to_attempt_if_served};
+    use crate::transport::{Dialer, Endpoints};
 
     #[test]
     fn refusal_by_another_host_names_the_loopback_default() {
         for (addr, is_remote) in
             [("db1:7400", true), ("10.0.0.1:7400", true), ("localhost:1", false), ("[::1]:1", false)]
         {
-            let why = connect_failure(addr, &io::ErrorKind::ConnectionRefused.into());
+            let why = connect_failure(addr, &io::ErrorKind::ConnectionRefused.into(), OptionNames::OF_COMMAND);
             assert_eq!(why.contains("only on 127.0.0.1"), is_remote, "{addr}: {why}");
         }
     }
 
-    #[test]
-    fn a_missing_service_is_reported_as_an_old_replica() {
+    #[tokio::test]
+    async fn a_missing_service_is_reported_as_an_old_replica() {
+        let endpoint = Endpoints::parse(vec!["127.0.0.1:1".into()], &Dialer::default()).unwrap().current();
         for (status, is_old) in [
             (Status::unimplemented(""), true),
             (Status::permission_denied("user/ann may not call unum.v1.QueryWatch/Watch"), true),
             (Status::permission_denied("node/a/b may not call unum.v1.QueryWatch/Watch"), false),
             (Status::permission_denied("user/ann may not read nodes"), false),
         ] {
-            let attempt = to_attempt_if_served("a:1", &status, "QueryWatch", "WATCH");
+            let attempt = to_attempt_if_served(&endpoint, &status, "QueryWatch", "WATCH");
             assert_eq!(matches!(&attempt, Attempt::Unsupported(why) if why.contains("too old")), is_old, "{attempt:?}");
         }
     }
@@ -231,9 +240,9 @@ mod tests {
             (Error::AlertReceived(AlertDescription::UnknownCA), "rejected the client certificate"),
             (Error::AlertReceived(AlertDescription::CertificateExpired), "has expired"),
         ] {
-            let why = certificate_failure(&io::Error::other(error)).unwrap();
+            let why = certificate_failure(&io::Error::other(error), OptionNames::OF_COMMAND).unwrap();
             assert!(why.contains(expected), "{why}");
         }
-        assert_eq!(certificate_failure(&io::Error::other("broken pipe")), None);
+        assert_eq!(certificate_failure(&io::Error::other("broken pipe"), OptionNames::OF_COMMAND), None);
     }
 }

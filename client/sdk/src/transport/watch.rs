@@ -73,9 +73,9 @@ impl WatchStream {
             Ok(Ok(replies)) => Ok(Self { endpoint, replies: replies.into_inner(), silence_max: time.rest }),
             Ok(Err(status)) => {
                 number.store(error_number::of(&status), Ordering::Relaxed);
-                Err(to_attempt_if_served(&endpoint.addr, &status, "QueryWatch", "WATCH"))
+                Err(to_attempt_if_served(&endpoint, &status, "QueryWatch", "WATCH"))
             }
-            Err(_) => Err(late(&endpoint.addr, time.share)),
+            Err(_) => Err(late(&endpoint, time.share)),
         }
     }
 
@@ -103,7 +103,7 @@ impl WatchStream {
                     return Err(Attempt::Unknown(format!("{}: the watch was interrupted", self.endpoint.addr)));
                 }
                 Ok(Err(status)) => return Err(self.failed(&status, number)),
-                Err(_) => return Err(late(&self.endpoint.addr, self.silence_max)),
+                Err(_) => return Err(late(&self.endpoint, self.silence_max)),
             };
             bytes += reply.arrow_stream.len();
             if bytes > BATCH_BYTES_MAX {
@@ -122,7 +122,7 @@ impl WatchStream {
         match status.code() {
             // The session token has expired. A new stream logs in again.
             Code::Unauthenticated => Attempt::Retry(format!("{}: {}", self.endpoint.addr, status.message())),
-            _ => to_attempt(&self.endpoint.addr, status),
+            _ => to_attempt(&self.endpoint, status),
         }
     }
 }

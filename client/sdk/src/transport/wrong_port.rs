@@ -18,13 +18,14 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
 pub(crate) fn explain_wrong_port(endpoints: &[Endpoint], why: String) -> BoxFuture<'static, String> {
     let suspects = if endpoints.iter().any(|endpoint| endpoint.channel.has_answered()) { &[][..] } else { endpoints };
     let probes = join_all(suspects.iter().map(|endpoint| probe(endpoint.addr.clone())));
+    let option = endpoints.first().map_or("", |endpoint| endpoint.option_names.endpoints);
     Box::pin(async move {
         let found: Vec<String> = probes.await.into_iter().flatten().collect();
         if found.is_empty() {
             return why;
         }
         let found = found.join(", ");
-        format!("{found}; use the replica's gRPC port (--listen, 7400 by default) in --endpoints ({why})")
+        format!("{found}; use the replica's gRPC port (--listen, 7400 by default) in {option} ({why})")
     })
 }
 

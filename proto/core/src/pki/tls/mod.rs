@@ -237,7 +237,8 @@ impl Certificates {
             match inner {
                 Some(Error::InvalidMessage(_)) => io::Error::other(
                     "the server does not use TLS on this port; check the address, or connect without \
-                     certificates if authentication is disabled (--endpoints without --certs or --profile)",
+                     certificates if authentication is disabled (in the `unum` command, --endpoints without --certs or \
+                     --profile)",
                 ),
                 _ => error,
             }

@@ -1,0 +1,27 @@
+//! The names by which remedies refer to a client's options.
+
+#[derive(Debug)]
+pub(crate) struct OptionNames {
+    pub(super) endpoints: &'static str,
+    /// Every place that the endpoints can come from.
+    pub(super) endpoint_sources: &'static str,
+    pub(super) certs: &'static str,
+    /// The last clause of the remedy for a timeout. Empty if the timeout is fixed.
+    pub(super) or_raise_timeout: &'static str,
+}
+
+impl OptionNames {
+    pub(crate) const OF_COMMAND: &'static Self = &Self {
+        endpoints: "--endpoints",
+        endpoint_sources: "--endpoints or --profile",
+        certs: "--certs or --profile",
+        or_raise_timeout: ", or raise --timeout",
+    };
+
+    pub(crate) const OF_NODE: &'static Self = &Self {
+        endpoints: "`Node::builder`",
+        endpoint_sources: "`Node::builder`",
+        certs: "`NodeBuilder::certs`",
+        or_raise_timeout: "",
+    };
+}
