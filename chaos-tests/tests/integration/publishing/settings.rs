@@ -6,7 +6,7 @@ use anyhow::Result;
 use parking_lot::Mutex;
 use unum_chaos_tests::counter::publisher;
 use unum_chaos_tests::harness::cluster::{Cluster, until};
-use unum_chaos_tests::harness::query::{first, texts};
+use unum_chaos_tests::harness::query::{last_change, reaches};
 use unum_chaos_tests::harness::release::Fixture;
 use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, Subscription, config_table};
 use unum_client::{Client, Publisher};
@@ -58,13 +58,7 @@ impl Worker {
 
 async fn set(client: &Client, level: &str) -> Result<u64> {
     client.query(&format!("SET CONFIG test level = '{level}' WAIT 30s")).await?;
-    first(client, "SELECT MAX(id) AS id FROM config_changes", "id").await
-}
-
-async fn states_reach(client: &Client, change: u64, expected: &[&str]) -> Result<()> {
-    let sql = format!("SELECT state FROM config_change_nodes WHERE change_id = {change} ORDER BY node_id");
-    until(&format!("the states are {expected:?}"), async || (texts(client, &sql).await.ok()? == expected).then_some(()))
-        .await
+    last_change(client).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -85,7 +79,8 @@ async fn restarted_and_new_workers_get_the_current_value_and_follow_a_rollback_a
     new.reaches("debug").await?;
     let stricter = Worker::start(&client, "c", "debug").await?;
     stricter.reaches("warn").await?;
-    states_reach(&client, change, &["applied", "applied", "rejected"]).await?;
+    let states = format!("SELECT state FROM config_change_nodes WHERE change_id = {change} ORDER BY node_id");
+    reaches(&client, &states, &["applied", "applied", "rejected"]).await?;
 
     client.query(&format!("ROLLBACK CHANGE {change} WAIT 30s")).await?;
     assert_eq!(*new.level.lock(), "warn");

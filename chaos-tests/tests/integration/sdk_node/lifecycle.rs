@@ -6,10 +6,10 @@ use std::sync::{Arc, OnceLock};
 use anyhow::Result;
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, until};
-use unum_chaos_tests::harness::query::{first, texts};
+use unum_chaos_tests::harness::query::{first, reaches, texts};
 use unum_client::{Client, Node, Setting};
 
-use super::{Reading, builder, push_all, reaches};
+use super::{Reading, builder, push_all};
 
 const LEASE: &str = "SELECT status FROM publishers WHERE node_id = 'a'";
 const STATUS: &str = "SELECT status FROM nodes WHERE id = 'a'";

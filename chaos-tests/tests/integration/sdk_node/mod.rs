@@ -12,8 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 use unum_chaos_tests::harness::cluster::{Cluster, WAIT_TIMEOUT, until};
-use unum_chaos_tests::harness::query::texts;
-use unum_client::{Client, Node, NodeBuilder};
+use unum_client::{Node, NodeBuilder};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct Reading {
@@ -29,14 +28,4 @@ fn builder(cluster: &Cluster, id: &str) -> NodeBuilder {
 async fn push_all(node: &Node) -> Result<u64> {
     let push = async || node.push_now().await.ok().filter(|_| node.status().table_errors.is_empty());
     until("all tables are pushed", push).await.with_context(|| format!("{:?}", node.status()))
-}
-
-/// Waits until the first column of a query has these values.
-async fn reaches(client: &Client, sql: &str, expected: &[&str]) -> Result<()> {
-    let mut last = Ok(Vec::new());
-    let matched = until(sql, async || {
-        last = texts(client, sql).await;
-        last.as_ref().is_ok_and(|values| values == expected).then_some(())
-    });
-    matched.await.with_context(|| format!("expected {expected:?}, found {last:?}"))
 }

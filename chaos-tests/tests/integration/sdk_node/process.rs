@@ -2,10 +2,10 @@
 
 use anyhow::{Context, Result};
 use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, until};
-use unum_chaos_tests::harness::query::first;
+use unum_chaos_tests::harness::query::{first, reaches};
 use unum_client::{Client, Error};
 
-use super::{builder, reaches};
+use super::builder;
 
 const FAILURE: &str = "cannot push; retrying";
 const RECOVERY: &str = "pushes succeed again";

@@ -2,11 +2,11 @@
 
 use anyhow::Result;
 use unum_chaos_tests::harness::cluster::{Authority, Cluster, until};
-use unum_chaos_tests::harness::query::texts;
+use unum_chaos_tests::harness::query::{reaches, texts};
 use unum_chaos_tests::harness::{assert_denied, assert_fails};
 use unum_client::{Error, Setting};
 
-use super::{builder, push_all, reaches};
+use super::{builder, push_all};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_a_certificate_receives_a_secret_and_never_shows_it() -> Result<()> {

@@ -8,14 +8,10 @@ use anyhow::Result;
 use parking_lot::Mutex;
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, until};
-use unum_chaos_tests::harness::query::{first, texts};
+use unum_chaos_tests::harness::query::{last_change, reaches, texts};
 use unum_client::{Client, Setting};
 
-use super::{builder, push_all, reaches};
-
-async fn last_change(client: &Client) -> Result<u64> {
-    first(client, "SELECT MAX(id) AS id FROM config_changes", "id").await
-}
+use super::{builder, push_all};
 
 /// A query for the state and the error of the latest change.
 async fn outcome_sql(client: &Client) -> Result<String> {

@@ -8,9 +8,9 @@ use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, until};
-use unum_chaos_tests::harness::query::{first, texts};
+use unum_chaos_tests::harness::query::{first, reaches, texts};
 
-use super::{Reading, builder, push_all, reaches};
+use super::{Reading, builder, push_all};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
