@@ -198,15 +198,22 @@ impl Runner {
         }
         let (mut snapshots, mut errors) = tables::read_all(&mut self.tables, self.options.interval).await;
         snapshots.extend(self.settings.table()?);
-        let Connection { publisher, lease, .. } = &mut self.connection;
+        let Connection { publisher, lease, subscription, .. } = &mut self.connection;
         publisher.leave_out(errors.iter().map(|(table, why)| TableRefusal::stale(table, why)).collect());
         let pushed = publisher.push(snapshots).await;
         // Replicas before 0.4.0 do not report a lost lease. Registering again displaces nobody.
         let may_be_lost = matches!(pushed, Err(Error::Refused(_))) && publisher.feature_level() < FeatureLevel::V4;
         if publisher.has_lost_lease() || may_be_lost {
-            *lease = Lease::Missing;
+            // Only the holder of the lease may apply settings and report on them.
+            (*lease, *subscription) = (Lease::Missing, None);
+        }
+        if publisher.has_lost_lease() {
+            return Err(Error::NameHeld("the node was removed, or another publisher has taken its lease".into()));
         }
         let ack = pushed?;
+        if self.shared.take_resubscription() || subscription.is_none() {
+            *subscription = self.settings.subscribe(publisher, &self.shared);
+        }
         for TableRefusal { table, why } in ack.refused {
             errors.entry(table).or_insert(why);
         }
@@ -214,16 +221,10 @@ impl Runner {
     }
 
     async fn register(&mut self) -> Result<(), Error> {
-        let Connection { publisher, lease, subscription, .. } = &mut self.connection;
+        let Connection { publisher, lease, .. } = &mut self.connection;
         *lease = Lease::Requested;
         let registered = publisher.register().await;
         *lease = if registered.is_ok() { Lease::Held } else { Lease::Missing };
-        // Only the holder of the lease may apply settings and report on them.
-        match &registered {
-            Ok(_) if subscription.is_none() => *subscription = self.settings.subscribe(publisher, &self.shared),
-            Err(Error::NameHeld(_)) => *subscription = None,
-            _ => {}
-        }
         registered.map(drop)
     }
 

@@ -23,6 +23,7 @@ struct State {
     status: NodeStatus,
     /// All requests share the next push, so they take no more memory during an outage.
     request: Option<(Reply, PendingPush)>,
+    wants_resubscription: bool,
     stop_deadline: Option<Instant>,
     has_ended: bool,
 }
@@ -65,6 +66,16 @@ impl Shared {
 
     pub(crate) fn take_request(&self) -> Option<Reply> {
         lock(&self.state).request.take().map(|(reply, _)| reply)
+    }
+
+    /// Asks for a push and then a new subscription, to which the cluster delivers the failed values again.
+    pub(crate) fn request_resubscription(&self) {
+        lock(&self.state).wants_resubscription = true;
+        drop(self.request_push());
+    }
+
+    pub(crate) fn take_resubscription(&self) -> bool {
+        std::mem::take(&mut lock(&self.state).wants_resubscription)
     }
 
     /// Asks the node's thread to stop, and waits until it has, or `timeout` has passed since the first call.

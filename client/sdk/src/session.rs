@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub(crate) struct Session(Arc<AtomicU64>);
 
 impl Session {
-    #[cfg(feature = "full")]
     pub(crate) fn revision(&self) -> u64 {
         self.0.load(Ordering::Acquire)
     }

@@ -24,7 +24,7 @@ impl Worker {
     /// Starts a worker that accepts every value except `rejected`.
     async fn start(client: &Client, id: &str, rejected: &'static str) -> Result<Self> {
         let mut publisher = publisher(client, id);
-        publisher.register().await?;
+        publisher.push(vec![config_table([ConfigEntry::new("level", DEFAULT, ConfigType::Text)])?]).await?;
         let level = Arc::new(Mutex::new(DEFAULT.to_owned()));
         let (to_set, to_reset) = (Arc::clone(&level), Arc::clone(&level));
         let apply = move |request: ConfigRequest| {
@@ -35,13 +35,13 @@ impl Worker {
             ConfigOutcome::Applied
         };
         let subscription = publisher.on_config_in_memory(
+            Vec::new(),
             move |requests| std::future::ready(requests.into_iter().map(&apply).collect::<Vec<_>>()),
             move |_keys| {
                 *to_reset.lock() = DEFAULT.into();
                 std::future::ready(())
             },
         );
-        publisher.push(vec![config_table([ConfigEntry::new("level", DEFAULT, ConfigType::Text)])?]).await?;
         Ok(Self { publisher, level, subscription })
     }
 

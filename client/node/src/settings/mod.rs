@@ -25,7 +25,7 @@ use crate::panics::lock;
 use crate::shared::Shared;
 
 /// How long a change waits for a setting's validator and callback before it is reported as failed.
-const CALLBACK_TIMEOUT: Duration = Duration::from_secs(2);
+const CALLBACK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A key and its new value. `None` restores the default.
 type Change = (String, Option<String>);
@@ -67,20 +67,19 @@ impl Settings {
             let changes = keys.into_iter().map(|key| (key, None)).collect();
             settings.clone().change(changes, Arc::clone(&node)).map(drop)
         };
-        (!self.0.is_empty()).then(|| publisher.on_config_in_memory(apply, reset))
+        let changed = self.0.iter().filter(|slot| slot.may_be_changed()).map(|slot| slot.key.clone()).collect();
+        (!self.0.is_empty()).then(|| publisher.on_config_in_memory(changed, apply, reset))
     }
 
     async fn change(self, changes: Vec<Change>, shared: Arc<Shared>) -> Vec<ConfigOutcome> {
         let mut outcomes = Vec::with_capacity(changes.len());
         for (key, value) in changes {
-            let is_reset = value.is_none();
             let outcome = match self.slot(&key) {
-                Some(slot) => slot.set(value).await,
+                Some(slot) => slot.set(value, Arc::clone(&shared)).await,
                 None => ConfigOutcome::Rejected("the program has no such setting".into()),
             };
-            // The subscription logs and reports the outcomes of other changes.
-            if is_reset && let ConfigOutcome::Failed(error) = &outcome {
-                tracing::warn!(%key, %error, "cannot reset a setting");
+            if let ConfigOutcome::Rejected(error) | ConfigOutcome::Failed(error) = &outcome {
+                tracing::warn!(%key, %error, "cannot change a setting");
             }
             outcomes.push(outcome);
         }
@@ -106,6 +105,8 @@ struct Mailbox {
     /// The latest change that has not started. After a hung callback, the setting thus still reaches its desired value.
     next: Option<(Option<String>, oneshot::Sender<ConfigOutcome>)>,
     is_running: bool,
+    /// The last change and its outcome, if that came too late to be reported.
+    late: Option<(Option<String>, ConfigOutcome)>,
 }
 
 impl Slot {
@@ -126,37 +127,52 @@ impl Slot {
         check_value(key, &ConfigValue::Plain(default))
     }
 
-    async fn set(self: Arc<Self>, value: Option<String>) -> ConfigOutcome {
-        let (reply, outcome) = oneshot::channel();
+    fn may_be_changed(&self) -> bool {
+        let is_running = lock(&self.mailbox).is_running;
+        let entry = self.control.entry(&self.key);
+        is_running || entry.value != entry.default
+    }
+
+    async fn set(self: Arc<Self>, value: Option<String>, shared: Arc<Shared>) -> ConfigOutcome {
+        let (reply, mut outcome) = oneshot::channel();
         let was_running = {
             let mut mailbox = lock(&self.mailbox);
+            if let Some((_, late)) = mailbox.late.take().filter(|(late_value, _)| *late_value == value) {
+                return late;
+            }
             mailbox.next = Some((value, reply));
             std::mem::replace(&mut mailbox.is_running, true)
         };
         if !was_running {
-            spawn_blocking(move || self.work());
+            spawn_blocking(move || self.work(&shared));
         }
-        match timeout(CALLBACK_TIMEOUT, outcome).await {
-            Ok(Ok(outcome)) => outcome,
-            _ => ConfigOutcome::Failed(format!(
-                "the validator or callback has not returned within {CALLBACK_TIMEOUT:?}; the change continues later"
-            )),
-        }
+        let returned = timeout(CALLBACK_TIMEOUT, &mut outcome).await;
+        // After this, an outcome has either arrived or counts as late.
+        outcome.close();
+        returned.map_or_else(|_| outcome.try_recv().ok(), Result::ok).unwrap_or_else(|| {
+            ConfigOutcome::Failed(format!("the validator or callback has not returned within {CALLBACK_TIMEOUT:?}"))
+        })
     }
 
-    fn work(&self) {
-        while let Some((value, reply)) = self.take_next() {
+    fn work(&self, shared: &Shared) {
+        let mut late = None;
+        loop {
+            let mut mailbox = lock(&self.mailbox);
+            let Some((value, reply)) = mailbox.next.take() else {
+                let is_late = late.is_some();
+                (mailbox.is_running, mailbox.late) = (false, late);
+                drop(mailbox);
+                if is_late {
+                    shared.request_resubscription();
+                }
+                return;
+            };
+            drop(mailbox);
             let outcome = self.control.set(value.as_deref());
             let is_secret = self.control.entry(&self.key).is_secret();
             let secret = value.as_deref().filter(|value| is_secret || is_secret_value(value));
-            // A late outcome has no receiver. The next push shows the value.
-            let _ = reply.send(outcome.map_why(|why| redacted(&why, secret)));
+            let outcome = outcome.map_why(|why| redacted(&why, secret));
+            late = reply.send(outcome).err().map(|outcome| (value, outcome));
         }
-    }
-
-    fn take_next(&self) -> Option<(Option<String>, oneshot::Sender<ConfigOutcome>)> {
-        let mut mailbox = lock(&self.mailbox);
-        mailbox.is_running = mailbox.next.is_some();
-        mailbox.next.take()
     }
 }

@@ -24,7 +24,8 @@ type Callback<T> = Arc<dyn Fn(&T) + Send + Sync>;
 /// ```
 ///
 /// It has its default until the node has reached the cluster, and returns to it after `RESET CONFIG`. The validator and
-/// the callback run on one of the node's threads. If they take over 2 seconds, the change is reported as failed.
+/// the callback run on one of the node's threads. If they take over 5 seconds, the change is `failed` until they
+/// return.
 pub struct Setting<T>(Arc<Inner<T>>);
 
 struct Inner<T> {
@@ -123,7 +124,7 @@ impl<T: Send + Sync + 'static> Setting<T> {
     }
 
     /// Sets a function to call after the value has changed. If it panics, the previous value is restored and the change
-    /// fails.
+    /// is rejected.
     #[must_use]
     pub fn on_change(self, callback: impl Fn(&T) + Send + Sync + 'static) -> Self {
         let callback: Callback<T> = Arc::new(callback);
@@ -181,7 +182,7 @@ impl<T: Send + Sync> Control for Inner<T> {
             match catch(|| validator(&new.value)) {
                 Ok(Ok(())) => {}
                 Ok(Err(why)) => return ConfigOutcome::Rejected(why),
-                Err(panic) => return ConfigOutcome::Failed(format!("the validator panicked: {panic}")),
+                Err(panic) => return ConfigOutcome::Rejected(format!("the validator panicked: {panic}")),
             }
         }
         let old = self.replace(Arc::clone(&new));
@@ -189,7 +190,7 @@ impl<T: Send + Sync> Control for Inner<T> {
             && let Err(panic) = catch(|| callback(&new.value))
         {
             self.replace(old);
-            return ConfigOutcome::Failed(format!("the callback panicked: {panic}"));
+            return ConfigOutcome::Rejected(format!("the callback panicked: {panic}"));
         }
         ConfigOutcome::Applied
     }
@@ -241,8 +242,11 @@ mod tests {
         let number = || Setting::new(1_u32);
         assert_eq!(set(number().validate(|_| Err("too many")), "2"), "Rejected(\"too many\")");
         let panics = |_: &u32| -> Result<(), String> { panic!("bug") };
-        assert_eq!(set(number().validate(panics), "2"), "Failed(\"the validator panicked: bug\")");
-        assert_eq!(set(number().on_change(|new| panic!("bug {new}")), "2"), "Failed(\"the callback panicked: bug 2\")");
+        assert_eq!(set(number().validate(panics), "2"), "Rejected(\"the validator panicked: bug\")");
+        assert_eq!(
+            set(number().on_change(|new| panic!("bug {new}")), "2"),
+            "Rejected(\"the callback panicked: bug 2\")"
+        );
     }
 
     #[test]

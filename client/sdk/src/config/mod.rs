@@ -5,8 +5,11 @@
 //! - [`push_requests`] lets a configuration handler wait until the new values are published.
 
 mod deprecated;
+mod in_memory;
 mod push_request;
 mod subscription;
+#[cfg(test)]
+mod subscription_tests;
 
 use unum_proto::model::secrets::{is_secret, is_secret_value};
 pub use unum_proto::model::{CONFIG_COLUMNS, CONFIG_TABLE, ConfigOutcome, ConfigType, MASK, ReportDetails};
@@ -14,8 +17,8 @@ use unum_proto::model::{Invalid, TableSnapshot, Value};
 
 #[allow(deprecated)]
 pub use self::deprecated::{Announcement, Announcements, Announcer, announcements};
+pub(crate) use self::in_memory::{InMemory, Reset};
 pub use self::push_request::{PushRequest, PushRequester, PushRequests, push_requests};
-pub(crate) use self::subscription::Reset;
 pub use self::subscription::{ConfigRequest, ConfigUpdate, Subscription};
 use crate::Table;
 

@@ -6,7 +6,7 @@
 //! For settings that live in memory, a replica also lists the settled values. The subscriber applies those that it has
 //! not seen, and resets the settings that are no longer listed.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use unum_proto::model::{
 };
 use unum_proto::pki::sealed_secret::OpeningKey;
 
+use super::InMemory;
 use crate::attempt::{Attempt, Time};
 use crate::kill::FOLLOW_INTERVAL;
 use crate::retry::Repeat;
@@ -73,9 +74,6 @@ pub struct Subscription(#[expect(dead_code, reason = "dropping it ends the task"
 
 type Apply = Arc<dyn Fn(Vec<ConfigUpdate>) -> BoxFuture<'static, Vec<(ConfigOutcome, ReportDetails)>> + Send + Sync>;
 
-/// Returns settings that live in memory to their defaults.
-pub(crate) type Reset = Arc<dyn Fn(Vec<String>) -> BoxFuture<'static, ()> + Send + Sync>;
-
 type Report = (ConfigReport, ReportDetails);
 
 impl Subscription {
@@ -84,7 +82,7 @@ impl Subscription {
         node: NodeKey,
         timeout: Duration,
         apply: F,
-        reset: Option<Reset>,
+        in_memory: Option<InMemory>,
     ) -> Self
     where
         F: Fn(Vec<ConfigUpdate>) -> Fut + Send + Sync + 'static,
@@ -96,8 +94,7 @@ impl Subscription {
             node,
             timeout,
             apply,
-            reset,
-            revision: 0,
+            in_memory,
             has_lost_reports: false,
             has_warned: false,
             opening_key: None,
@@ -114,10 +111,7 @@ struct Subscriber {
     node: NodeKey,
     timeout: Duration,
     apply: Apply,
-    /// Set if the settings live in memory.
-    reset: Option<Reset>,
-    /// The revision of the last message with settled values.
-    revision: u64,
+    in_memory: Option<InMemory>,
     /// Whether reports may not have arrived. A settled value, unlike a pending one, does not show this.
     has_lost_reports: bool,
     /// Whether a failure has been logged since the last message.
@@ -162,7 +156,7 @@ impl Subscriber {
             endpoint,
             &self.node,
             self.opening_key.as_ref().map(OpeningKey::sealing),
-            self.reset.is_some(),
+            self.in_memory.is_some(),
             self.timeout,
         )
         .await
@@ -180,13 +174,14 @@ impl Subscriber {
             };
             self.has_warned = false;
             self.removals = std::mem::take(&mut watch.removals);
-            if let Some(mut settled) = watch.settled.take() {
-                // A lagging replica would take the settings back to earlier values.
-                if watch.revision < self.revision {
-                    return Attempt::Retry(format!("{} is behind revision {}", endpoint.addr, self.revision));
+            if let Some((mut settled, in_memory)) = watch.settled.take().zip(self.in_memory.as_mut()) {
+                if watch.revision < in_memory.revision {
+                    return Attempt::Retry(format!("{} is behind revision {}", endpoint.addr, in_memory.revision));
                 }
-                self.revision = watch.revision;
-                self.reset_unlisted(&values, &settled).await;
+                in_memory.revision = watch.revision;
+                let listed: BTreeSet<String> = values.iter().chain(&settled).map(|value| value.key.clone()).collect();
+                in_memory.reset_unlisted(&listed).await;
+                self.done.retain(|(_, key), _| listed.contains(key));
                 settled.retain(|value| self.has_lost_reports || self.report_of(value).is_none());
                 self.has_lost_reports = false;
                 settled.append(&mut values);
@@ -208,24 +203,14 @@ impl Subscriber {
         }
     }
 
-    /// Resets the settings that had a value, and have none in the latest message.
-    async fn reset_unlisted(&mut self, pending: &[DesiredValue], settled: &[DesiredValue]) {
-        let is_listed = |key: &str| pending.iter().chain(settled).any(|value| value.key == key);
-        let keys: Vec<String> = self.done.extract_if(|(_, key), _| !is_listed(key)).map(|((_, key), _)| key).collect();
-        let Some(reset) = self.reset.as_ref().filter(|_| !keys.is_empty()) else { return };
-        tracing::info!(?keys, "resetting settings to their defaults");
-        // Run the caller's handler in its own task, so that a panic does not end the subscription.
-        if let Err(error) = AbortOnDropHandle::new(tokio::spawn(reset(keys))).await {
-            tracing::error!(%error, "the handler that resets settings panicked");
-        }
-    }
-
     /// Applies one change's pending values as a batch, and retries failed ones with backoff.
     async fn set(&mut self, values: Vec<DesiredValue>) -> Result<(), Error> {
         let (known, mut open): (Vec<_>, Vec<_>) = values.into_iter().partition(|value| self.is_done(value));
         let known: Vec<_> = known.iter().filter_map(|value| self.report_of(value).cloned()).collect();
         self.report(known).await?;
-        for tried in 0..ATTEMPTS_MAX {
+        // A program's hung callback must not hold up its other settings.
+        let attempts_max = if self.in_memory.is_some() { 1 } else { ATTEMPTS_MAX };
+        for tried in 0..attempts_max {
             if open.is_empty() {
                 break;
             }
@@ -296,7 +281,7 @@ impl Subscriber {
             tracing::info!(%change, key, attempt, ?outcome, "configuration");
             // A setting in memory applies an earlier value again if it returns. For other settings, that value's report
             // keeps a lagging replica from bringing it back.
-            if self.reset.is_some() {
+            if self.in_memory.is_some() {
                 self.done.retain(|(_, other), _| other != key);
             }
             self.done.insert((*change, key.clone()), report.clone());

@@ -6,7 +6,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
 use super::Publisher;
-use crate::config::{ConfigOutcome, ConfigRequest, ConfigUpdate, ReportDetails, Reset, Subscription};
+use crate::config::{ConfigOutcome, ConfigRequest, ConfigUpdate, InMemory, ReportDetails, Reset, Subscription};
 
 impl Publisher {
     /// Subscribes to `SET CONFIG` changes for this node until the returned subscription is dropped.
@@ -61,10 +61,14 @@ impl Publisher {
     /// settings, those that it inherits from its type. It may receive a value again. `reset` receives the keys that no
     /// longer have a desired value, and must return them to their defaults. The two are never called concurrently.
     ///
-    /// Subscribe after registering, so that only the lease holder reports. Inheritance requires feature level 4, and a
-    /// replica before version 0.4.0 delivers only pending values.
+    /// `changed` has the keys that an earlier subscription has left without their default. A value that fails is
+    /// delivered again only to a new stream or subscription.
+    ///
+    /// Subscribe after the lease's first push of `config`, on which inheritance depends, and drop the subscription when
+    /// the lease is lost. Inheritance requires feature level 4, and a replica before version 0.4.0 delivers only
+    /// pending values.
     #[must_use = "dropping it ends the subscription"]
-    pub fn on_config_in_memory<F, Fut, R, ResetFut>(&self, apply: F, reset: R) -> Subscription
+    pub fn on_config_in_memory<F, Fut, R, ResetFut>(&self, changed: Vec<String>, apply: F, reset: R) -> Subscription
     where
         F: Fn(Vec<ConfigRequest>) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Vec<ConfigOutcome>> + Send + 'static,
@@ -72,12 +76,13 @@ impl Publisher {
         ResetFut: Future<Output = ()> + Send + 'static,
     {
         let reset: Reset = Arc::new(move |keys| Box::pin(reset(keys)));
+        let in_memory = InMemory { reset, changed: changed.into_iter().collect(), revision: self.session.revision() };
         Subscription::start(
             self.endpoints.clone(),
             self.node.key.clone(),
             self.timeout,
             without_details(apply),
-            Some(reset),
+            Some(in_memory),
         )
     }
 }
