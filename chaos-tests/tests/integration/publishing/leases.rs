@@ -4,9 +4,9 @@ use anyhow::Result;
 use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, until};
-use unum_chaos_tests::harness::query::texts;
+use unum_chaos_tests::harness::query::{reaches, texts};
 use unum_chaos_tests::harness::release::Fixture;
-use unum_client::{DataType, Error, OwnInstance, Table};
+use unum_client::{DataType, Error, NodeDescription, NodeKey, OwnInstance, Table};
 
 const STATUS: &str = "SELECT status FROM nodes WHERE node_type = 'test' AND id = 'a'";
 
@@ -53,6 +53,24 @@ async fn lease_error_of_the_sdk_names_its_api_instead_of_flags() -> Result<()> {
         "{message}"
     );
     assert!(!message.contains(" --") && !message.contains("unum node"), "{message}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn conflict_is_no_problem_once_both_publishers_are_gone() -> Result<()> {
+    const PROBLEMS: &str = "SELECT problem FROM cluster_agents WHERE node_id = 'a'";
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let node = NodeDescription { ttl_ms: 4000, ..NodeDescription::new(NodeKey::parse("test", "a")?) };
+    client.publisher(node).push(counter(1)).await?;
+    assert_fails(
+        publisher(&client, "a").with_instance(OwnInstance::of_id("other")?).register().await,
+        "live publisher",
+    );
+    assert_eq!(texts(&client, PROBLEMS).await?, ["two publishers"]);
+
+    reaches(&client, PROBLEMS, &[]).await?;
+    assert_eq!(texts(&client, "SELECT rival_instance FROM publishers WHERE node_id = 'a'").await?, ["other"]);
     Ok(())
 }
 

@@ -50,7 +50,7 @@ async fn restart_after_a_crash_resumes_by_itself_and_a_live_node_is_never_displa
     let restarted = spawn(&cluster, "second.log")?;
     pushed_epoch(&client, epoch).await?;
     assert!(lines(&restarted, FAILURE) <= 1, "{}", restarted.log());
-    Ok(())
+    reaches(&client, "SELECT message FROM cluster_agents WHERE problem = 'two publishers'", &[]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
