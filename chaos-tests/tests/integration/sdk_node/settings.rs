@@ -57,7 +57,8 @@ async fn setting_is_applied_rejected_rolled_back_restored_after_a_restart_and_re
     drop(node);
     let (_node, workers, level) = start()?;
     until("the values are restored", async || (workers.get() == 8 && level.get() == "debug").then_some(())).await?;
-    client.query("RESET CONFIG test workers").await?;
+    let warnings = client.query("RESET CONFIG test workers").await?.warnings;
+    assert!(warnings.is_empty(), "{warnings:?}");
     reaches(&client, PUBLISHED, &[changed[0], changed[1], defaults[2]]).await
 }
 

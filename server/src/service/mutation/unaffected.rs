@@ -1,9 +1,10 @@
 //! Warnings for statements that succeed, but leave something in place that their names suggest they change.
 
 use unum_catalog::State;
-use unum_catalog::change::CatalogChange;
+use unum_catalog::change::{CatalogChange, Nodes};
 use unum_catalog::rbac::{AccountChange, ActiveRoles};
-use unum_proto::model::{Principal, UserName, Who};
+use unum_proto::model::{CONFIG_TABLE, Principal, UserName, Who};
+use unum_proto::schemas::is_built_in;
 
 pub(super) const ACKNOWLEDGED: &str = "acknowledging neither resolves a finding nor silences its alert; to silence \
     it, use Alertmanager (see docs/ALERTS.md)";
@@ -18,7 +19,7 @@ const TOKENS: &str = "agents and replicas that have already enrolled keep their 
 /// The warning for a change that `state` contains. Of several accounts, it names the first that is affected.
 pub(super) fn warning(change: &CatalogChange, state: &State) -> Option<String> {
     match change {
-        CatalogChange::ForgetSetting { .. } => Some(RESET.to_owned()),
+        CatalogChange::ForgetSetting { nodes, key } => keeps_value(state, nodes, key).then(|| RESET.to_owned()),
         CatalogChange::RevokeTokens => Some(TOKENS.to_owned()),
         CatalogChange::Account(AccountChange::Revoke { granted, from }) => from.iter().find_map(|user| {
             // This fails only for a role.
@@ -41,4 +42,13 @@ pub(super) fn warning(change: &CatalogChange, state: &State) -> Option<String> {
         }
         _ => None,
     }
+}
+
+/// Whether an agent or a replica among `nodes` has the setting. Any other node may be a program whose settings return to
+/// their defaults. Such a program has no built-in table besides `config` and `node_info`.
+fn keeps_value(state: &State, nodes: &Nodes, key: &str) -> bool {
+    let is_of_agents = |table: &str| is_built_in(table) && ![CONFIG_TABLE, "node_info"].contains(&table);
+    let tables = state.tables.iter().filter(|(name, _)| is_of_agents(name.as_str()));
+    let mut agents = tables.flat_map(|(_, table)| table.snapshots.keys());
+    agents.any(|node| nodes.mean(node) && state.config_key(node, key).is_some())
 }
