@@ -46,7 +46,7 @@ impl Shared {
         if state.has_ended || state.stop_deadline.is_some() {
             let (reply, push) = PendingPush::channel();
             // This cannot fail while `push` exists.
-            let _ = reply.send(Err(Error::Refused("the node has stopped".into())));
+            let _ = reply.send(Err(stopped()));
             return push;
         }
         self.push_requested.notify_one();
@@ -93,8 +93,14 @@ impl Shared {
 
     /// Records that the node's thread is done, and fails a push that it has not started.
     pub(crate) fn end(&self) {
-        lock(&self.state).has_ended = true;
+        let mut state = lock(&self.state);
+        (state.has_ended, state.status.error) = (true, Some(stopped()));
+        drop(state);
         self.ended.notify_all();
         drop(self.take_request());
     }
+}
+
+fn stopped() -> Error {
+    Error::Refused("the node has stopped".into())
 }

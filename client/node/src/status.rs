@@ -11,7 +11,7 @@ use unum_sdk::{Error, NodeKey};
 pub struct NodeStatus {
     /// The revision of the latest successful push, or `None` before the first.
     pub revision: Option<u64>,
-    /// Why the latest push failed, if it did. The node keeps trying.
+    /// Why the latest push failed, if it did. The node keeps trying until it is stopped.
     ///
     /// An outage is [`Error::Unreachable`], [`Error::Deadline`] or [`Error::OutcomeUnknown`], and so is a failed TLS
     /// handshake. Other causes are [`Error::NameHeld`], [`Error::NotPermitted`] and [`Error::Refused`].
@@ -24,25 +24,31 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// Logs the problems that have begun or ended since `before`. The wording of a problem may vary while it lasts.
+    /// Whether the node is running and its latest push was committed.
+    pub fn is_publishing(&self) -> bool {
+        self.revision.is_some() && self.error.is_none()
+    }
+
+    /// Logs the problems that have begun or ended since `before`. The wording of a problem may vary while it lasts. Its
+    /// end has the level of its start, or a log of warnings would show a problem that never ends.
     pub(crate) fn log_changes(&self, before: &Self, node: &NodeKey) {
         match (&before.error, &self.error) {
             (Some(before), Some(error)) if is_same_problem(before, error) => {}
             (_, Some(error)) => tracing::warn!(%node, %error, "cannot push; retrying in the background"),
-            (Some(_), None) => tracing::info!(%node, "pushes succeed again"),
+            (Some(_), None) => tracing::warn!(%node, "pushes succeed again"),
             (None, None) => {}
         }
         for (table, error) in self.table_errors.iter().filter(|(table, _)| !before.table_errors.contains_key(*table)) {
             tracing::warn!(%node, %table, %error, "cannot publish a table");
         }
         for table in before.table_errors.keys().filter(|table| !self.table_errors.contains_key(*table)) {
-            tracing::info!(%node, %table, "table is published again");
+            tracing::warn!(%node, %table, "table is published again");
         }
         match (&before.certificate_error, &self.certificate_error) {
             (None, Some(error)) => {
                 tracing::warn!(%node, %error, "cannot reload the certificates; keeping the current ones");
             }
-            (Some(_), None) => tracing::info!(%node, "certificates are valid again"),
+            (Some(_), None) => tracing::warn!(%node, "certificates are valid again"),
             _ => {}
         }
     }

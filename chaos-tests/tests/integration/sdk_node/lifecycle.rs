@@ -21,7 +21,9 @@ async fn node_starts_pushes_stops_and_drops_on_a_current_thread_runtime() -> Res
     let node = builder(&cluster, "a").table("readings", || [Reading { value: 1 }]).start()?;
     let awaited = push_all(&node).await?;
     assert!(node.push_now().wait()? >= awaited);
+    assert!(node.status().is_publishing());
     node.stop();
+    assert!(!node.status().is_publishing());
     assert_eq!(texts(&client, LEASE).await?, ["released"]);
     assert_eq!(texts(&client, "SELECT value FROM cluster_readings").await?, ["1"]);
     assert_fails(node.push_now().await, "the node has stopped");

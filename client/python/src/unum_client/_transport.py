@@ -179,6 +179,16 @@ class Transport:
         certs = self._certs
         self._tls = certs if isinstance(certs, ssl.SSLContext | None) else _tls_context(Path(certs), self._has_identity)
 
+    def certs_changed_at(self) -> dict[str, int]:
+        """The change time of each certificate file that exists."""
+        times: dict[str, int] = {}
+        if not isinstance(self._certs, ssl.SSLContext | None):
+            for name in ("replicas-authority.pem", "certificate.pem", "key.pem"):
+                # `load_certs` reports a file that cannot be read.
+                with suppress(OSError):
+                    times[name] = Path(self._certs, name).expanduser().stat().st_ctime_ns
+        return times
+
     def unpin(self) -> None:
         """Forgets the cluster, so that the next one to serve a request is pinned."""
         with self._lock:

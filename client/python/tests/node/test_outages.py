@@ -106,7 +106,7 @@ def test_outage_logs_one_line_at_its_start_and_one_at_its_end(replicas, client, 
         assert worker.wait(30) == 0
     late = new_node("late", interval=0.2).start(wait=30)
     until(lambda: not node.status().is_publishing)
-    with pytest.raises(OperationalError, match="the cluster is unavailable"):
+    with pytest.raises(OperationalError, match="was not committed within .*: cannot connect"):
         node.push_now(timeout=60 if FULL else 1)
     missed = next(counter)
 
@@ -118,7 +118,7 @@ def test_outage_logs_one_line_at_its_start_and_one_at_its_end(replicas, client, 
     until(lambda: all(one.status().is_publishing for one in (node, late, sibling)))
     for node_id in "a", "late", "w-1":
         lines = [line.split(": ")[1] for line in logged(caplog, name) if line.startswith(f"node {name}/{node_id}:")]
-        assert lines == ["the cluster is unavailable, retrying in the background", "the cluster is available again"]
+        assert lines == ["cannot push; retrying in the background", "pushes succeed again"]
     assert not select(client, "SELECT message FROM cluster_agents WHERE node_type = ?", name)
 
 

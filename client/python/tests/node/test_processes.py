@@ -53,7 +53,7 @@ for number in range(int(sys.argv[1])):
         new_node("child", remove_on_stop=True).setting("level", Setting("info")).start().push_now(timeout=30)
         sys.exit()
     assert os.waitpid(child, 0)[1] == 0
-print(parent.status().problems)
+print(parent.status().error)
 while level.get() != "debug":
     time.sleep(0.02)
 print("changed")
@@ -64,7 +64,7 @@ os._exit(0)
         assert process.stdout.readline()
         before = select(client, epoch, name)
         print(file=process.stdin, flush=True)
-        assert process.stdout.readline() == "[]\n"
+        assert process.stdout.readline() == "None\n"
         assert select(client, epoch, name) == before
         client.query(f"SET CONFIG {name} level = 'debug'")
         assert process.stdout.readline() == "changed\n"
@@ -84,12 +84,12 @@ if __name__ == "__main__":
     with multiprocessing.get_context(sys.argv[1]).Pool(1) as pool:
         assert pool.map(is_publishing, [1]) == [False]
     node.push_now()
-    print(node.status().problems)
+    print(node.status().error)
     sys.stdin.read()
 """
     (tmp_path / "program.py").write_text(prelude + program)
     with python(tmp_path / "program.py", method) as process:
-        assert process.stdout.readline() == "[]\n"
+        assert process.stdout.readline() == "None\n"
         assert select(client, "SELECT id, status FROM nodes WHERE node_type = ?", name) == [("a-0", "up")]
 
 
@@ -125,8 +125,8 @@ def test_directory_that_others_can_write_is_not_used(new_node, tmp_path):
     with new_node(workers=True).start(wait=30):
         [directory] = tmp_path.iterdir()
     directory.chmod(0o777)
-    [problem] = new_node(workers=True).start(wait=30).status().problems
-    assert "not a private directory" in problem and "TMPDIR" in problem
+    error = new_node(workers=True).start(wait=30).status().error
+    assert "not a private directory" in error and "TMPDIR" in error
 
 
 def test_host_certificate_publishes_all_workers(client, name, new_node):

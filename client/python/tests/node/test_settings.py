@@ -1,5 +1,6 @@
 """A node's settings on a real replica."""
 
+import itertools
 import shutil
 import threading
 from contextlib import suppress
@@ -103,14 +104,27 @@ def test_hanging_callback_holds_up_only_its_setting(client, new_node, change, mo
     node = new_node().setting("slow", slow).setting("other", other).start()
     node.push_now()
     hung = change("slow", 1)
-    assert outcomes(client, hung) == [("failed", "its validator or callback did not return within 0.5 s")]
+    assert outcomes(client, hung) == [("failed", "the validator or callback has not returned within 0.5s")]
     change("other", 1)
-    assert other.get() == 1 and len(node.status().problems) == 1
+    assert other.get() == 1
     gate.set()
     # The node tries again at the stream's next line. A message comes sooner than a heartbeat.
     change("other", 2)
     until(lambda: outcomes(client, hung)[0][0] == "applied")
-    assert calls == [1] and not node.status().problems
+    assert calls == [1]
+
+
+def test_late_rejection_is_reported_and_the_default_is_not_validated(client, new_node, name, change, monkeypatch):
+    monkeypatch.setattr(desired, "APPLY_TIMEOUT_S", 0.5)
+    gate, calls = threading.Event(), []
+    size = Setting(0, validate=lambda value: (calls.append(value), gate.wait(), value == 2)[-1])
+    new_node().setting("size", size).setting("other", Setting(0)).start().push_now()
+    late = change("size", 1)
+    gate.set()
+    others = itertools.count(1)
+    until(lambda: change("other", next(others)) and outcomes(client, late)[0][0] == "rejected")
+    client.query(f"ROLLBACK CHANGE {change('size', 2)} WAIT")
+    assert size.get() == 0 and calls == [1, 2]
 
 
 def test_restarted_and_new_nodes_start_with_the_current_value(new_node, change):
@@ -160,8 +174,8 @@ def test_secret_is_masked_and_survives_a_restart(client, new_node, name, certs, 
 
 def test_lasting_failure_of_the_stream_is_logged_once(new_node, name, caplog, monkeypatch):
     monkeypatch.setattr(stream, "LINE_BYTES_MAX", 1)
-    node = new_node(interval=0.1).setting("level", Setting("info")).start()
-    until(lambda: node.status().problems)
+    new_node(interval=0.1).setting("level", Setting("info")).start()
+    until(lambda: logged(caplog, name))
     monkeypatch.setattr(stream, "LINE_BYTES_MAX", 1000)
-    until(lambda: not node.status().problems)
+    until(lambda: len(logged(caplog, name)) > 1)
     assert ["cannot receive settings" in line for line in logged(caplog, name)] == [True, False]

@@ -96,7 +96,7 @@ def test_dicts_give_their_columns_and_can_be_emptied(client, new_node, name):
     rows.clear()
     node.push_now()
     assert select(client, f"SELECT COUNT(*) FROM cluster_{name}") == [(0,)]
-    assert node.status().problems == []
+    assert node.status().table_errors == {}
 
 
 def test_node_is_described_and_pushes_on_its_interval(client, new_node, name):
@@ -143,7 +143,7 @@ def test_unchanged_table_is_sent_again_only_when_the_catalog_lacks_it(client, ne
 def test_large_tables_become_visible_together(client, new_node, name):
     node = new_node().table(name, lambda: map(Job, range(12_000))).table(f"{name}_2", lambda: [Job(1)])
     node.table(f"{name}_3", lambda: [{"n": n, "note": "é" * 10_000} for n in range(60)]).start(wait=30)
-    assert node.status().problems == []
+    assert node.status().is_publishing and node.status().table_errors == {}
     totals = "SELECT COUNT(*), SUM(n), MAX(revision) FROM cluster_" + name
     [[many], [small], [wide]] = (select(client, totals + suffix) for suffix in ("", "_2", "_3"))
     assert (many[:2], wide[:2]) == ((12_000, sum(range(12_000))), (60, sum(range(60))))
@@ -176,11 +176,11 @@ def test_failing_provider_makes_only_its_table_stale(client, new_node, name, cap
     assert select(client, f"SELECT n, status FROM cluster_{name}") == [(1, "stale")]
     assert select(client, f"SELECT n, status FROM cluster_{name}_2") == [(1, "up")]
     assert problems_in_sql(client, name)[name].startswith(f"stale: {cause}")
-    assert [cause in problem for problem in node.status().problems] == [True]
+    assert node.status().table_errors.keys() == {name} and cause in node.status().table_errors[name]
     providers.pop()
     node.push_now()
     assert select(client, f"SELECT n, status FROM cluster_{name}") == [(1, "up")]
-    assert node.status().problems == []
+    assert node.status().table_errors == {}
     assert len(logged(caplog, name)) == 2
 
 
@@ -195,7 +195,7 @@ def test_hanging_provider_is_not_called_again_until_it_returns(client, new_node,
 
     node = new_node(interval=0.1).table(name, hang).table(f"{name}_2", lambda: [Job(next(counter))]).start()
     until(lambda: select(client, f"SELECT n FROM cluster_{name}_2 WHERE n >= 3 AND status = 'up'"))
-    assert problems_in_sql(client, name) == {name: "stale: the provider did not return within 1 s"}
+    assert problems_in_sql(client, name) == {name: "stale: the provider has not returned within 1s"}
     assert len(calls) == 1
     gate.set()
     until(lambda: select(client, f"SELECT status FROM cluster_{name}") == [("up",)])
@@ -210,31 +210,32 @@ def test_rejected_table_is_logged_once(client, new_node, name, caplog, rows):
     node.push_now()
     assert select(client, f"SELECT n FROM cluster_{name}_2") == [(1,)]
     assert problems_in_sql(client, name).keys() == {name}
-    [problem] = node.status().problems
-    assert problem.startswith(f"table {name} is rejected: ")
-    assert logged(caplog, name) == [f"node {name}/a: {problem}"]
+    assert logged(caplog, name) == [f"node {name}/a: cannot publish table {name}: {node.status().table_errors[name]}"]
 
 
 def test_denied_privilege_is_logged_once_and_a_grant_ends_it(client, new_node, name, caplog):
     client.query(f"CREATE USER {name} IDENTIFIED BY 'pass: wörd'")
     node = new_node(user=name, password="pass: wörd").start()
     for _ in range(3):
-        with pytest.raises(OperationalError, match="the push failed.*cannot push"):
+        with pytest.raises(OperationalError, match="the push failed, and the node keeps trying: "):
             node.push_now()
     assert not node.status().is_publishing
-    assert len(node.status().problems) == len(logged(caplog, name)) == 1
+    assert logged(caplog, name) == [f"node {name}/a: cannot push; retrying in the background: {node.status().error}"]
     client.query(f"GRANT PUSH AS TYPE {name} TO {name}")
     node.push_now()
-    assert node.status().is_publishing and not node.status().problems
+    assert node.status().is_publishing
 
 
 def test_replaced_certificate_is_used_without_a_restart(new_node, certs, tmp_path):
     directory = shutil.copytree(os.environ["TEST_NODE_CERTS"], tmp_path / "certs")
     node = new_node(certs=directory, interval=0.1).start(wait=30)
-    assert node.status().problems
+    assert node.status().error
     for file in "certificate.pem", "key.pem":
         shutil.copy(Path(certs, file), directory)
     until(lambda: node.status().is_publishing)
+    (directory / "key.pem").write_text("")
+    until(lambda: node.status().certificate_error)
+    node.push_now()
 
 
 def test_stop_releases_the_lease_and_can_remove_the_node(client, new_node, name):
@@ -251,11 +252,11 @@ def test_live_publisher_is_never_displaced(client, new_node, name):
     first = new_node().table(name, lambda: [Job(1)]).start()
     first.push_now()
     second = new_node().table(name, lambda: [Job(2)]).start(wait=30)
-    with pytest.raises(OperationalError, match="waiting for the lease") as waiting:
+    with pytest.raises(OperationalError, match="already has a live publisher") as waiting:
         second.push_now(timeout=0.3)
     assert "--" not in str(waiting.value)
     first.push_now()
-    assert first.status().problems == []
+    assert first.status().is_publishing
     first.stop()
     second.push_now()
     assert select(client, f"SELECT n FROM cluster_{name}") == [(2,)]

@@ -1,7 +1,7 @@
 """A long-running publisher, on the protocol of docs/PROTOCOL.md."""
 
 from .node import Node
-from .publisher import NodeStatus
 from .setting import Setting
+from .status import NodeStatus
 
 __all__ = ["Node", "NodeStatus", "Setting"]

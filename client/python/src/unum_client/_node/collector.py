@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from ..errors import Error
-from .problems import Problems, describe
+from .problems import Problems, describe, table_topic
 from .pushes import Pushed
 from .runner import Runner
 from .tables import Snapshot, Table
@@ -28,7 +28,7 @@ class Collector:
     def collect(self) -> Collected:
         """Waits only for the calls that it starts, so a provider that hangs delays one push."""
         collected = Collected(time.monotonic())
-        late = f"the provider did not return within {self._timeout_s:g} s"
+        late = f"the provider has not returned within {self._timeout_s:g}s"
         calls = {
             table.name: None if runner.is_busy else runner.submit(table.collect)
             for table, runner in self._runners.items()
@@ -49,16 +49,20 @@ class Collector:
 
     def _stale(self, collected: Collected, table: str, cause: str, error: BaseException | None) -> None:
         collected.stale[table] = cause
-        self._problems.begin(f"table {table}", f"table {table} is stale: {cause}", error)
+        self._problems.begin(table_topic(table), cause, error)
 
     def pushed(self, collected: Collected, pushed: Pushed) -> None:
         for name in (table.name for table in self._runners if table.name not in collected.stale):
             if name in pushed.rejected:
-                self._problems.begin(f"table {name}", f"table {name} is rejected: {pushed.rejected[name]}")
+                self._problems.begin(table_topic(name), pushed.rejected[name])
             else:
-                self._problems.end(f"table {name}", f"table {name} is up to date again")
+                self._problems.end(table_topic(name))
         for note in pushed.notes:
             self._problems.note(note)
+
+    def errors(self) -> dict[str, str]:
+        causes = {table.name: self._problems.cause(table_topic(table.name)) for table in self._runners}
+        return {name: cause for name, cause in causes.items() if cause is not None}
 
     def close(self) -> None:
         for runner in self._runners.values():

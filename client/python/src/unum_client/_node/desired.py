@@ -1,7 +1,7 @@
 """Applies the messages of the settings stream, and remembers what to report."""
 
-import logging
 from collections.abc import Mapping
+from concurrent.futures import Future
 from typing import Any
 
 from .columns import BOOL, TEXT
@@ -38,6 +38,8 @@ class Desired:
         # The last report for each key, and the number of attempts at its change.
         self._last: dict[str, tuple[Report, int]] = {}
         self._reset: set[str] = set()
+        # For each key, the value and the call that has outlasted its time.
+        self._late: dict[str, tuple[str | None, Future[str | None]]] = {}
 
     def forget(self) -> None:
         """Starts again under a new lease. The node may have been removed, and change IDs may be another cluster's."""
@@ -70,10 +72,9 @@ class Desired:
         if runner.is_busy:
             return
         self._reset.add(key)
-        if setting.get() != setting._default and (error := self._apply(key, None)[1]):
-            self._problems.begin(f"setting {key}", f"setting {key} did not return to its default: {error}")
-        else:
-            self._problems.end(f"setting {key}", f"setting {key} has its default")
+        self._late.pop(key, None)
+        if setting.get() != setting._default:
+            self._log(key, self._apply(key, None)[1])
 
     def _consider(self, entry: Mapping[str, Any], *, is_pending: bool) -> None:
         key = entry["key"]
@@ -81,7 +82,7 @@ class Desired:
         if last.get("change") != entry["change"]:
             last, tries = {"attempt": 0}, 0
         is_asked = not tries or (is_pending and last["attempt"] <= entry["attempts"])
-        # A value that timed out is tried again once its call has returned.
+        # A value that timed out is reported again once its call has returned.
         is_retry = last.get("outcome") == FAILED and tries < ATTEMPTS_MAX and not self._runners[key].is_busy
         if not is_asked and not is_retry:
             return
@@ -94,20 +95,22 @@ class Desired:
         attempt = max(entry["attempts"], last["attempt"]) + 1
         report = {"change": entry["change"], "key": key, "outcome": outcome, "error": error, "attempt": attempt}
         self._last[key], self.unsent[key] = (report, tries + 1), report
-        if outcome == REJECTED:
-            self._problems.log(logging.WARNING, f"rejected a value of {key}: {error}")
-        if outcome == FAILED:
-            self._problems.begin(f"setting {key}", f"setting {key} is not applied: {error}")
-        else:
-            self._problems.end(f"setting {key}", f"setting {key} can be changed again")
+        self._log(key, error)
+
+    def _log(self, key: str, error: str) -> None:
+        if error:
+            self._problems.warn(f"cannot change setting {key}: {error}")
 
     def _apply(self, key: str, text: str | None) -> tuple[str, str]:
         setting = self._settings[key]
-        call = self._runners[key].submit(lambda: setting._apply(key, text))
+        late_text, call = self._late.pop(key, (None, None))
+        if call is None or late_text != text:
+            call = self._runners[key].submit(lambda: setting._apply(key, text))
         try:
             error = call.exception(APPLY_TIMEOUT_S)
         except TimeoutError:
-            return FAILED, f"its validator or callback did not return within {APPLY_TIMEOUT_S:g} s"
+            self._late[key] = (text, call)
+            return FAILED, f"the validator or callback has not returned within {APPLY_TIMEOUT_S:g}s"
         if error:
             return FAILED, describe(error)
         reason = call.result()

@@ -15,7 +15,7 @@ ATTEMPT_TIMEOUT_S = 3.0
 # An attempt gets one more second for this much input.
 BODY_BYTES_PER_S = 256 << 10
 # A call tries each replica once, and goes on for this long, so that an election is not reported as an outage.
-RETRY_FOR_S = 2.0
+RETRY_FOR_S = 5.0
 RETRY_AFTER_MAX_S = 5.0
 # Others can register between two attempts, each of which learns the latest epoch.
 REGISTER_ATTEMPTS_MAX = 5

@@ -8,7 +8,6 @@ import os
 import re
 import ssl
 import threading
-import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
 from pathlib import Path
@@ -18,9 +17,10 @@ from .._built_in_tables import is_built_in
 from .._transport import Transport
 from ..errors import InterfaceError, ProgrammingError
 from .options import Options
-from .publisher import NodeStatus, Publisher
+from .publisher import Publisher
 from .setting import Setting
 from .slots import SLOTS_MAX
+from .status import NodeStatus
 from .tables import Table, check_name
 
 _LOG = logging.getLogger("unum_client")
@@ -31,9 +31,8 @@ LABELS_MAX = 64
 LABEL_CHARS_MAX = 256
 # A push holds 64 tables, including node_info and config.
 TABLES_MAX = 62
-# Three intervals stay below the TTL of one day, which raises no alert.
-INTERVAL_MIN_S, INTERVAL_MAX_S = 0.1, 6 * 3600
-WAIT_MAX_S = 24 * 3600
+INTERVAL_MIN_S, INTERVAL_MAX_S = 0.1, 3600
+WAIT_MAX_S = 3600
 
 # The publishers that this process has started and not yet stopped.
 _RUNNING: set[Publisher] = set()
@@ -162,8 +161,7 @@ class Node:
         """Returns the node's state in this process, without contacting the cluster."""
         if publisher := self._running():
             return publisher.status()
-        problems = ["the node is not running in this process"]
-        return NodeStatus(id=self._options.id, is_publishing=False, revision=None, problems=problems)
+        return NodeStatus(id=self._options.id, error="the node is not running in this process")
 
     def stop(self) -> None:
         """Stops publishing and releases the lease, within `stop_timeout`. The interpreter's exit does the same."""
@@ -202,9 +200,10 @@ def _seconds(name: str, value: float | timedelta, least: float, most: float) -> 
 
 def _stop(publishers: Sequence[Publisher]) -> None:
     """Stops publishers concurrently, so that their timeouts do not add up."""
-    deadlines = [publisher.begin_stop() for publisher in publishers]
-    for publisher, deadline in zip(publishers, deadlines, strict=True):
-        publisher.stopped.wait(deadline - time.monotonic())
+    for publisher in publishers:
+        publisher.begin_stop()
+    for publisher in publishers:
+        publisher.finish_stop()
         _RUNNING.discard(publisher)
 
 

@@ -6,12 +6,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 INTERVALS_PER_TTL = 3
-# A shorter interval shortens neither the TTL nor a provider's time, because other threads can hold the GIL that long.
-PATIENCE_MIN_S = 1.0
-PROVIDER_TIMEOUT_MAX_S = 30.0
+# It outlasts a leader election, and the wait for a hung provider.
+TTL_MIN_S = 3.0
+# Otherwise half the interval. The upper bound is below the 15 seconds in which a new lease needs its first push.
+PROVIDER_TIMEOUT_MIN_S, PROVIDER_TIMEOUT_MAX_S = 1.0, 10.0
 RETRY_PAUSE_MAX_S = 1.0
 # After a rejection, which is unlikely to end soon.
-SLOW_RETRY_PAUSE_MAX_S = 10.0
+SLOW_RETRY_PAUSE_MAX_S = 5.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -28,11 +29,11 @@ class Options:
 
     @property
     def ttl_ms(self) -> int:
-        return round(1000 * INTERVALS_PER_TTL * max(self.interval_s, PATIENCE_MIN_S))
+        return round(1000 * max(INTERVALS_PER_TTL * self.interval_s, TTL_MIN_S))
 
     @property
     def provider_timeout_s(self) -> float:
-        return min(max(self.interval_s, PATIENCE_MIN_S), PROVIDER_TIMEOUT_MAX_S)
+        return min(max(self.interval_s / 2, PROVIDER_TIMEOUT_MIN_S), PROVIDER_TIMEOUT_MAX_S)
 
     @property
     def retry_pause_s(self) -> float:

@@ -3,6 +3,7 @@
 import logging
 import threading
 import traceback
+from typing import NamedTuple
 
 from ..errors import Error
 from .secret import mask_passwords
@@ -21,34 +22,58 @@ def describe(error: BaseException) -> str:
     return mask_passwords(text).encode(errors="replace")[:CAUSE_BYTES_MAX].decode(errors="ignore")
 
 
+class Topic(NamedTuple):
+    """Something that can fail, with the log messages for the start and the end of its problem."""
+
+    started: str
+    ended: str
+
+
+PUSH = Topic("cannot push; retrying in the background", "pushes succeed again")
+CERTIFICATES = Topic("cannot reload the certificates; keeping the current ones", "certificates are valid again")
+SETTINGS = Topic("cannot receive settings", "settings are received again")
+WORKERS = Topic("cannot remove the nodes of ended workers", "the nodes of ended workers are removed again")
+
+
+def table_topic(name: str) -> Topic:
+    return Topic(f"cannot publish table {name}", f"table {name} is published again")
+
+
+class Problem(NamedTuple):
+    cause: str
+    kind: str
+
+
 class Problems:
     def __init__(self, node: str, stopping: threading.Event) -> None:
         self.node = node
         self._stopping = stopping
-        self._current: dict[str, str] = {}
+        self._current: dict[Topic, Problem] = {}
         self._notes: set[str] = set()
 
-    def messages(self) -> list[str]:
-        return list(self._current.copy().values())
+    def cause(self, topic: Topic) -> str | None:
+        problem = self._current.get(topic)
+        return problem.cause if problem else None
 
-    def begin(self, subject: str, message: str, error: BaseException | None = None) -> None:
-        """Records a problem. `error` adds a traceback to the log."""
-        if subject not in self._current:
-            self.log(logging.WARNING, message, error)
-        self._current[subject] = message
+    def begin(self, topic: Topic, cause: str, error: BaseException | None = None, *, kind: str = "") -> None:
+        """Records a problem, and logs it unless it is the current one's kind. `error` adds a traceback to the log."""
+        before = self._current.get(topic)
+        if before is None or before.kind != kind:
+            self.warn(f"{topic.started}: {cause}", error)
+        self._current[topic] = Problem(cause, kind)
 
-    def end(self, subject: str, message: str) -> None:
+    def end(self, topic: Topic) -> None:
         # At the level of its start, or a log of warnings would show a problem that never ends.
-        if self._current.pop(subject, None):
-            self.log(logging.WARNING, message)
+        if self._current.pop(topic, None):
+            self.warn(topic.ended)
 
     def note(self, message: str) -> None:
         """Logs a warning the first time."""
         if message not in self._notes and len(self._notes) < NOTES_MAX:
             self._notes.add(message)
-            self.log(logging.WARNING, message)
+            self.warn(message)
 
-    def log(self, level: int, message: str, error: BaseException | None = None) -> None:
+    def warn(self, message: str, error: BaseException | None = None) -> None:
         # A daemon thread that writes to stderr while the interpreter exits can abort the process.
         if not self._stopping.is_set():
-            _LOG.log(level, "node %s: %s", self.node, message, exc_info=error)
+            _LOG.warning("node %s: %s", self.node, message, exc_info=error)

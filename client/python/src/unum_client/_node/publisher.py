@@ -5,10 +5,9 @@ import os
 import threading
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
 
-from .._transport import JITTER, NotConnectedError, Transport
+from .._transport import JITTER, Transport
 from ..errors import Error, OperationalError, OtherClusterError
 from .collector import Collected, Collector
 from .desired import config_table
@@ -16,9 +15,10 @@ from .lease import Api, HeldError, Lease, is_outage
 from .membership import Membership
 from .node_info import COLUMNS, NodeInfo
 from .options import Options
-from .problems import Problems, describe
+from .problems import CERTIFICATES, PUSH, WORKERS, Problems, describe
 from .pushes import Pusher
 from .setting import Setting
+from .status import NodeStatus
 from .stream import Session, Stream
 from .tables import Table, to_json
 
@@ -30,22 +30,13 @@ FINISH_SHARE = 0.25
 CONFIG_PUSH_TIMEOUT_S = 60.0
 
 
-@dataclass(frozen=True, kw_only=True)
-class NodeStatus:
-    """`is_publishing` means that the latest push was committed. `revision` is that of the last one that was."""
-
-    id: str
-    is_publishing: bool
-    revision: int | None
-    problems: list[str]
-
-
 class Publisher:
     def __init__(
         self, transport: Transport, options: Options, tables: Sequence[Table], settings: Mapping[str, Setting[Any]]
     ) -> None:
         self.pid = os.getpid()
-        self.stopped = threading.Event()
+        self._stopped = threading.Event()
+        self._release_error: str | None = "no answer within the stop timeout"
         self._options, self._id = options, options.id
         self._stopping, self._stop_deadline = threading.Event(), 0.0
         self._problems = Problems(f"{options.node_type}/{options.id}", self._stopping)
@@ -63,10 +54,11 @@ class Publisher:
         self._pusher: Pusher | None = None
         self._session: Session | None = None
         self._sweep_at = 0.0
+        self._certs_changed_at = transport.certs_changed_at()
 
         # Guards the following. Its lock is reentrant, so a signal handler may call `stop` or `status`.
         self._changed = threading.Condition()
-        self._is_ready = self._is_publishing = False
+        self._is_ready = False
         self._revision: int | None = None
         # Each `push_now` takes the next ticket. A push serves the tickets taken before its rows were collected.
         self._tickets = self._served = self._denied = 0
@@ -88,9 +80,12 @@ class Publisher:
 
     def status(self) -> NodeStatus:
         with self._changed:
-            problems = self._problems.messages()
             return NodeStatus(
-                id=self._id, is_publishing=self._is_publishing, revision=self._revision, problems=problems
+                id=self._id,
+                revision=self._revision,
+                error=self._problems.cause(PUSH),
+                table_errors=self._collector.errors(),
+                certificate_error=self._problems.cause(CERTIFICATES),
             )
 
     def push_now(self, timeout_s: float) -> int:
@@ -105,18 +100,23 @@ class Publisher:
             if self._stopping.is_set():
                 raise OperationalError("the node stopped before the push was committed")
             what = "failed" if self._denied >= ticket else f"was not committed within {timeout_s:g} s"
-            raise OperationalError(
-                "; ".join([f"the push {what}, and the node keeps trying", *self._problems.messages()])
-            )
+            cause = self._problems.cause(PUSH)
+            raise OperationalError(f"the push {what}, and the node keeps trying" + (f": {cause}" if cause else ""))
 
-    def begin_stop(self) -> float:
-        """Returns the time by which the caller stops waiting for `stopped`."""
+    def begin_stop(self) -> None:
         with self._changed:
             if not self._stop_deadline:
                 self._stop_deadline = time.monotonic() + self._options.stop_timeout_s
                 self._stopping.set()
                 self._changed.notify_all()
-            return self._stop_deadline
+
+    def finish_stop(self) -> None:
+        """Waits until the lease is released or the stop timeout has passed."""
+        self._stopped.wait(self._stop_deadline - time.monotonic())
+        # Logged on the caller's thread, because the interpreter may be exiting.
+        if error := self._release_error:
+            message = "node %s: stopping without releasing the lease; it ends after the node's TTL: %s"
+            _LOG.warning(message, self._problems.node, error)
 
     def _stop_when_asked(self) -> None:
         """Releases the lease even while the publisher's thread waits for a frozen replica or a provider."""
@@ -128,10 +128,11 @@ class Publisher:
                 self._thread.join(FINISH_SHARE * self._options.stop_timeout_s)
             is_stuck = self._thread.is_alive()
             self._membership.leave(self._stop_deadline, self._api.transport.preferred + is_stuck)
+            self._release_error = None
         except (Error, OSError) as error:
-            _LOG.debug("node %s: the lease was not released, and will expire: %s", self._problems.node, error)
+            self._release_error = describe(error)
         finally:
-            self.stopped.set()
+            self._stopped.set()
 
     def _set_ready(self) -> None:
         with self._changed:
@@ -155,6 +156,7 @@ class Publisher:
                 collected = None
             ticket = latest
             try:
+                self._reload_certs()
                 lease = self._register()
                 collected = collected or self._collector.collect()
                 self._push(lease, collected, ticket)
@@ -188,15 +190,13 @@ class Publisher:
         node = {"ip": self._api.ip, "version": options.version, "labels": options.labels, "ttl_ms": options.ttl_ms}
         self._pusher = self._pusher or Pusher(lease)
         pushed = self._pusher.push(to_json({"key": lease.key, **node}), collected.snapshots, collected.stale)
-        self._problems.end("outage", "the cluster is available again")
-        self._problems.end("lease", "acquired the lease")
-        self._problems.end("push", "pushes are accepted again")
+        self._problems.end(PUSH)
         self._collector.pushed(collected, pushed)
         self._session = self._session or Session(lease.key, pushed.revision)
         if self._stream:
             self._stream.pushed(self._session)
         with self._changed:
-            self._is_publishing, self._revision, self._served = True, pushed.revision, ticket
+            self._revision, self._served = pushed.revision, ticket
             self._is_ready |= not self._stream
             self._changed.notify_all()
 
@@ -208,33 +208,32 @@ class Publisher:
             # After a restore, epochs and revisions start again.
             lease.epoch = None
             transport.unpin()
-        if is_outage(error):
-            self._problems.begin("outage", f"the cluster is unavailable, retrying in the background: {cause}")
-        else:
-            self._problems.end("outage", "the cluster is available again")
-        if isinstance(error, HeldError):
-            self._problems.begin("lease", f"waiting for the lease: {cause}")
-        elif not is_transient:
-            self._problems.begin("push", f"cannot push: {cause}", None if isinstance(error, Error) else error)
+        kind = "outage" if is_outage(error) else "lease" if is_transient else "rejection"
+        self._problems.begin(PUSH, cause, None if isinstance(error, Error) else error, kind=kind)
+        if not is_transient:
             # The cause may be one replica's configuration.
             transport.preferred = (transport.preferred + 1) % len(transport.addresses)
         if self._stream:
             self._stream.push_failed(has_lease=bool(lease and lease.epoch is not None))
         with self._changed:
-            self._is_publishing, self._is_ready = False, True
+            self._is_ready = True
             self._denied = self._denied if is_transient else ticket
             self._changed.notify_all()
-        if isinstance(error, NotConnectedError) or not is_transient:
-            self._reload_certs()
         pause_s = self._options.retry_pause_s if is_transient else self._options.slow_retry_pause_s
         return pause_s * JITTER.uniform(0.5, 1)
 
     def _reload_certs(self) -> None:
-        """The certificates may have expired or been revoked, and been replaced on disk."""
+        transport = self._api.transport
+        changed_at = transport.certs_changed_at()
+        if changed_at == self._certs_changed_at:
+            return
+        self._certs_changed_at = changed_at
         try:
-            self._api.transport.load_certs()
+            transport.load_certs()
         except Error as error:
-            self._problems.note(describe(error))
+            self._problems.begin(CERTIFICATES, describe(error))
+        else:
+            self._problems.end(CERTIFICATES)
 
     def _remove_abandoned(self) -> None:
         if time.monotonic() < self._sweep_at:
@@ -245,6 +244,6 @@ class Publisher:
         except Exception as error:  # noqa: BLE001 - this thread must outlive any failure
             # The next push reports an outage.
             if not is_outage(error):
-                self._problems.begin("workers", f"cannot remove the nodes of ended workers: {describe(error)}")
+                self._problems.begin(WORKERS, describe(error))
         else:
-            self._problems.end("workers", "the nodes of ended workers are removed again")
+            self._problems.end(WORKERS)

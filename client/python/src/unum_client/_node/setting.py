@@ -63,8 +63,9 @@ _TYPES: dict[type, tuple[str, Callable[[str], Any]]] = {
 class Setting(Generic[_T]):
     """A value that `SET CONFIG` changes. Its default is a bool, int, float, str, timedelta or enum member.
 
-    A new value is rejected unless it is among `choices` and `validate` returns true for it. It then takes effect, and
-    `on_change` is called with it; if that raises, the old value returns. Both run on a background thread.
+    A value other than the default is rejected unless it is among `choices` and `validate` returns true for it. It then
+    takes effect, and `on_change` is called with it; if that raises, the old value returns. Both run on a background
+    thread.
     """
 
     def __init__(
@@ -128,7 +129,8 @@ class Setting(Generic[_T]):
             new = self._default if text is None else self._parse(text)
             if new == old:
                 return None
-            if text is not None and self._validate and not (verdict := self._validate(new)):
+            # A rollback to the default must always succeed.
+            if new != self._default and self._validate and not (verdict := self._validate(new)):
                 return f"the program's validator returned {None if verdict is None else False}"
             self._value = new
             if self._on_change:

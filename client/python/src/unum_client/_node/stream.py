@@ -15,7 +15,7 @@ from ..errors import Error
 from .desired import Desired
 from .lease import Api
 from .options import Options
-from .problems import Problems, describe
+from .problems import SETTINGS, Problems, describe
 from .secret import KEY_FILE, opening_key
 from .setting import Setting
 from .tables import to_json
@@ -120,7 +120,7 @@ class Stream:
             is_lasting = self._failures > replicas and self._pushes_while_failing >= PUSHES_WHILE_FAILING
             self._replica = (replica + 1) % replicas
         if is_lasting:
-            self._problems.begin("settings", f"cannot receive settings: {describe(error)}")
+            self._problems.begin(SETTINGS, describe(error))
 
     def _connected(self, connection: socket.socket) -> None:
         with self._changed:
@@ -164,7 +164,7 @@ class Stream:
                     self._report(session)
                 with self._changed:
                     self._failures = self._pushes_while_failing = 0
-                self._problems.end("settings", "receiving settings again")
+                self._problems.end(SETTINGS)
 
     def _read(self, response: HTTPResponse) -> dict[str, Any] | None:
         """Returns the next message, or None for a heartbeat."""

@@ -20,7 +20,7 @@ COLUMNS_MAX = 512
 RESERVED_COLUMNS = ("node_type", "node_id", "collected_at", "received_at", "revision")
 # The server's default quota. It also ends an endless generator.
 TABLE_ROWS_MAX = 1_000_000
-TABLE_BYTES_MAX = 64 << 20
+TABLE_BYTES_MAX = 32 << 20
 # Encoding holds the GIL, so it takes this many values at a time.
 PIECE_VALUES_MAX = 2_000
 PIECE_COST_MAX = 100_000
@@ -95,7 +95,7 @@ class Table:
         digest, pieces, size = hashlib.sha256(schema), [], 0
         for piece in _pieces(columns):
             if (size := size + len(piece.json)) > TABLE_BYTES_MAX:
-                raise DataError(f"the rows exceed the limit of {TABLE_BYTES_MAX >> 20} MiB as JSON; return fewer")
+                raise DataError(f"the table exceeds {TABLE_BYTES_MAX >> 20} MiB; publish fewer rows")
             digest.update(piece.json)
             pieces.append(piece)
         return Snapshot(schema, pieces, collected_at_us, digest.digest())
