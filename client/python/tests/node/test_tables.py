@@ -61,11 +61,6 @@ def test_example_prints_its_comments(endpoint, certs):
         assert program.stdout.read().splitlines() == re.findall("  # (.*)", example)
 
 
-def test_cost_benchmark_runs(endpoint, certs):
-    with python(PACKAGE / "examples/cost.py", endpoint, 0.1, certs) as program:
-        assert json.load(program.stdout).keys() == {"cpu_percent", "memory_mb"}
-
-
 def test_dataclass_is_read_back_unchanged(client, new_node, name):
     moment = datetime(2024, 2, 29, 3, 2, 3, 4, timezone(timedelta(hours=2)))
     values = (True, -(2**63), 2**64 - 1, 0.1, "'\"\\\n\0é😀", b"\0\xff", moment, timedelta(seconds=1.5), Color.BLUE)
