@@ -135,7 +135,9 @@ class Unum(System):
     def issue(self, name: str) -> str:
         """Issues a certificate, and returns its directory."""
         out = f"{self.directory}/{name.split('/')[1]}.certs"
-        output(f"{self.binaries}/unum", "cert", "issue", name, f"--out={out}", f"--authority={self.directory}/authority")
+        # Python verifies a replica's host name.
+        flags = [f"--out={out}", *(["--host=127.0.0.1"] if name.startswith("replica/") else [])]
+        output(f"{self.binaries}/unum", "cert", "issue", name, *flags, f"--authority={self.directory}/authority")
         return out
 
     def start(self, bootstrap: bool = False) -> None:

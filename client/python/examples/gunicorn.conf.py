@@ -1,7 +1,7 @@
 """gunicorn reads this file from its working directory."""
 
 
-def post_worker_init(worker: object) -> None:
-    from flask_service import node
+def post_worker_init(worker: object) -> None:  # +
+    from flask_service import node  # +
 
-    node.start(wait=1)
+    node.start(wait=1)  # +

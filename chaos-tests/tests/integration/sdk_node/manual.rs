@@ -1,25 +1,34 @@
-//! The code in the README and in docs/SDK.md. `.ci/outside` builds it as a dependency of another project.
+//! The code in the README and the SDK's pages. `.ci/outside` builds it as a dependency of other projects.
 
 use anyhow::{Context, Result};
 use unum_chaos_tests::harness::cluster::{binary, ports};
 use unum_chaos_tests::harness::host::{missing, skip};
 use unum_chaos_tests::harness::manual::{PORT_COUNT, Page, Shell, map_ports, read, root};
 
-const EXAMPLES: [&str; 3] =
-    ["client/node/examples/quick_start.rs", "client/node/examples/worker.rs", "client/examples/decode.rs"];
+const EXAMPLES: [&str; 7] = [
+    "client/node/examples/quick_start.rs",
+    "client/node/examples/worker.rs",
+    "client/examples/decode.rs",
+    "client/python/examples/quick_start.py",
+    "client/python/examples/decode.py",
+    "client/python/examples/flask_service.py",
+    "client/python/examples/gunicorn.conf.py",
+];
 
 fn unindented(code: &str) -> String {
     code.lines().map(str::trim).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
-fn rust_in_the_manual_is_quoted_from_the_examples() -> Result<()> {
+fn code_in_the_manual_is_quoted_from_the_examples() -> Result<()> {
     let root = root()?;
     let examples = EXAMPLES.iter().map(|path| Ok(unindented(&read(&root.join(path))?))).collect::<Result<Vec<_>>>()?;
-    for page in ["README.md", "docs/SDK.md"] {
-        let mut blocks = Page::parse(&read(&root.join(page))?).blocks;
+    // The Python package's own tests run the first block of its page.
+    for (page, skipped) in [("README.md", 0), ("docs/SDK.md", 0), ("docs/PYTHON.md", 1)] {
+        let mut blocks = Page::parse(&read(&root.join(page))?).blocks.split_off(skipped);
         // The workspace does not have aws-lc-rs, so only `.ci/outside` can compile the line that installs it.
-        blocks.retain(|block| block.language == "rust" && !block.text.contains("aws_lc_rs"));
+        blocks
+            .retain(|block| ["rust", "python"].contains(&block.language.as_str()) && !block.text.contains("aws_lc_rs"));
         assert!(!blocks.is_empty(), "{page}");
         for block in blocks {
             let code = unindented(&block.text);
@@ -33,13 +42,19 @@ fn rust_in_the_manual_is_quoted_from_the_examples() -> Result<()> {
 #[test]
 #[ignore = "slow tier"]
 fn sdk_guide_runs_as_written() -> Result<()> {
-    if let Some(why) = missing(false, &["bash"]) {
+    if let Some(why) = missing(false, &["bash", "python3"]) {
         skip(&why);
         return Ok(());
     }
     let (mut shell, port) = (Shell::start()?, ports::free_in_a_row(PORT_COUNT)?);
     let example = |name: &str| binary(&format!("examples/{name}")).map(|path| format!("'{}'", path.display()));
     shell.run(&format!("cargo() {{ {}; }}", example("quick_start")?))?;
+    let package = root()?.join("client/python");
+    shell.run(&format!("export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH='{}/src'", package.display()))?;
+    for name in ["quick_start.py", "decode.py"] {
+        let code = map_ports(&read(&package.join("examples").join(name))?, port)?;
+        shell.run(&format!("cat >{name} <<'EOF'\n{code}EOF\n"))?;
+    }
     let blocks = Page::parse(&read(&root()?.join("docs/SDK.md"))?).blocks;
     for (position, block) in blocks.iter().enumerate().filter(|(_, block)| block.language == "sh") {
         let script = map_ports(&block.text, port)?;
@@ -49,7 +64,9 @@ fn sdk_guide_runs_as_written() -> Result<()> {
         };
         ran.with_context(|| format!("docs/SDK.md:{}{}", block.line, shell.logs()))?;
     }
-    assert_eq!(shell.output(&example("decode")?)?, "mail: 12\n");
+    for decode in [example("decode")?, "python3 decode.py".to_owned()] {
+        assert_eq!(shell.output(&decode)?, "mail: 15\n", "{decode}");
+    }
     assert!(shell.output(&example("worker")?)?.starts_with("pushed at revision"));
     Ok(())
 }

@@ -17,9 +17,11 @@ WORKERS = 2
 
 
 @pytest.fixture
-def gunicorn(name, endpoint, certs, tmp_path):
-    arguments = f'{endpoint!r}, {name!r}, "web_1", certs={certs!r}, interval=1, stop_timeout=10'
-    service = (EXAMPLES / "flask_service.py").read_text().replace('"127.0.0.1:7401", "web", "web_1"', arguments)
+def gunicorn(name, endpoint, certs, tmp_path, monkeypatch):
+    monkeypatch.setenv("UNUM_HTTP_ENDPOINTS", endpoint)
+    monkeypatch.setenv("UNUM_CERTS", certs)
+    arguments = f'{name!r}, "web_1", interval=1, stop_timeout=10'
+    service = (EXAMPLES / "flask_service.py").read_text().replace('"web", "web_1"', arguments)
     # A loaded test machine can take longer than a second.
     config = (EXAMPLES / "gunicorn.conf.py").read_text().replace("wait=1", "wait=20")
     (tmp_path / "gunicorn.conf.py").write_text(config)
@@ -53,15 +55,6 @@ def booted(master):
     return [int(pid) for pid in re.findall(r"Booting worker with pid: (\d+)", master.log())]
 
 
-def test_example_adds_at_most_15_lines_and_is_in_the_manual():
-    service = (EXAMPLES / "flask_service.py").read_text().splitlines()
-    added = [line for line in service if re.search(r"\b(node|greeting|unum_client)\b", line)]
-    added += filter(None, (EXAMPLES / "gunicorn.conf.py").read_text().splitlines()[1:])
-    assert len(added) <= 15
-    manual = (PACKAGE / "../../docs/PYTHON.md").read_text()
-    assert [line for line in added if line not in manual] == []
-
-
 @pytest.mark.parametrize("flags", [[], ["--preload"]], ids=["plain", "preload"])
 def test_recycled_workers_keep_the_settings_and_do_not_pile_up(client, name, gunicorn, flags):
     restarts, requests = (200, 50) if FULL else (8, 5)
@@ -69,9 +62,8 @@ def test_recycled_workers_keep_the_settings_and_do_not_pile_up(client, name, gun
     with gunicorn("--max-requests", requests, *flags) as master:
         until(lambda: statuses(client, name).keys() == ids)
         assert greet(master) == "Hello, ann"
-        until(
-            lambda: select(client, "SELECT name, total FROM cluster_visits WHERE node_type = ?", name) == [("ann", 1)]
-        )
+        visits = "SELECT name, total FROM cluster_visits WHERE node_type = ? AND total > 0"
+        until(lambda: select(client, visits, name) == [("ann", 1)])
         assert len(select(client, "SELECT id FROM cluster_node_infos WHERE node_type = ?", name)) == WORKERS
 
         client.query(f"SET CONFIG {name} greeting = 'Hi' WAIT")

@@ -4,7 +4,6 @@ import itertools
 import json
 import os
 import random
-import re
 import shutil
 import sys
 import threading
@@ -17,7 +16,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 import pytest
-from support import PACKAGE, logged, python, select, statuses, until
+from support import logged, select, statuses, until
 
 from unum_client import OperationalError, ProgrammingError, Setting
 
@@ -50,15 +49,6 @@ class Job(NamedTuple):
 
 def problems_in_sql(client, name):
     return dict(select(client, "SELECT table_name, message FROM cluster_agents WHERE node_type = ?", name))
-
-
-def test_example_prints_its_comments(endpoint, certs):
-    example = (PACKAGE / "examples/queues.py").read_text()
-    manual = (PACKAGE / "../../docs/PYTHON.md").read_text().partition("## Publish a node")[2]
-    assert re.search(r"```python\n(.*?)```", manual, re.DOTALL)[1] in example
-    example = re.sub(r'\(("127.0.0.1:7401")(.*)\)', rf"({endpoint!r}\2, certs={certs!r})", example)
-    with python("-c", example) as program:
-        assert program.stdout.read().splitlines() == re.findall("  # (.*)", example)
 
 
 def test_dataclass_is_read_back_unchanged(client, new_node, name):
