@@ -55,7 +55,7 @@ def booted(master):
     return [int(pid) for pid in re.findall(r"Booting worker with pid: (\d+)", master.log())]
 
 
-@pytest.mark.parametrize("flags", [[], ["--preload"]], ids=["plain", "preload"])
+@pytest.mark.parametrize("flags", [["--preload"], []] if FULL else [["--preload"]], ids=str)
 def test_recycled_workers_keep_the_settings_and_do_not_pile_up(client, name, gunicorn, flags):
     restarts, requests = (200, 50) if FULL else (8, 5)
     ids = {f"web_1-{number}" for number in range(WORKERS)}
