@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use unum_proto::model::Push;
+use unum_proto::model::config::IN_MEMORY_LABEL;
 use unum_sdk::{Certificates, Client, Error, Invalid, NodeDescription, NodeKey};
 
 use crate::runner::{self, Options};
@@ -165,7 +166,7 @@ impl NodeBuilder {
     /// [`Error::Refused`] if an endpoint, name, row type, setting or option is invalid, a table has the name of a
     /// built-in one, the certificates cannot be loaded, or no thread can be started.
     pub fn start(self) -> Result<Node, Error> {
-        let Self { interval, stop_timeout, removes_node, labels, version, settings, .. } = self;
+        let Self { interval, stop_timeout, removes_node, mut labels, version, settings, .. } = self;
         if !(INTERVAL_MIN..=INTERVAL_MAX).contains(&interval) {
             let remedy = format!("use {INTERVAL_MIN:?} to {INTERVAL_MAX:?}");
             return Err(Invalid::new(format!("the interval {interval:?} is out of range"), remedy).into());
@@ -173,6 +174,9 @@ impl NodeBuilder {
         if stop_timeout > STOP_TIMEOUT_MAX {
             let remedy = format!("use at most {STOP_TIMEOUT_MAX:?}");
             return Err(Invalid::new(format!("the stop timeout {stop_timeout:?} is out of range"), remedy).into());
+        }
+        if !settings.is_empty() {
+            labels.insert(IN_MEMORY_LABEL.to_owned(), "true".to_owned());
         }
         let ttl_ms = u32::try_from((interval * TTL_INTERVALS).max(TTL_MIN).as_millis()).unwrap_or(u32::MAX);
         let ip = unum_host::collect::host_ip().to_string();

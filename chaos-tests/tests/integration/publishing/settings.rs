@@ -90,6 +90,19 @@ async fn restarted_and_new_workers_get_the_current_value_and_follow_a_rollback_a
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn reset_warns_that_a_program_with_a_plain_handler_keeps_its_value() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let mut program = publisher(&client, "a");
+    program.push(vec![config_table([ConfigEntry::new("level", DEFAULT, ConfigType::Text)])?]).await?;
+    let _subscription = program.on_config(|_| std::future::ready(ConfigOutcome::Applied));
+    set(&client, "debug").await?;
+    let warnings = client.query("RESET CONFIG test level").await?.warnings;
+    assert!(warnings.concat().contains("keep their current value"), "{warnings:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn restarted_worker_gets_its_own_value_below_feature_level_4() -> Result<()> {
     let mut fixture = Fixture::open("0ba06a1", "plain")?;
     fixture.cluster.start_all().await?;

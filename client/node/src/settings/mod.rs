@@ -38,6 +38,10 @@ impl Settings {
         self.0.push(Arc::new(Slot { key: key.to_owned(), control: setting.into_control(), mailbox: Mutex::default() }));
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(crate) fn check(&self) -> Result<(), Invalid> {
         for (position, slot) in self.0.iter().enumerate() {
             slot.check()?;
@@ -52,7 +56,7 @@ impl Settings {
     /// The `config` table, unless there are no settings.
     pub(crate) fn table(&self) -> Result<Option<TableSnapshot>, Invalid> {
         let entries = self.0.iter().map(|slot| slot.control.entry(&slot.key));
-        (!self.0.is_empty()).then(|| config_table(entries)).transpose()
+        (!self.is_empty()).then(|| config_table(entries)).transpose()
     }
 
     /// Subscribes to changes, unless there are no settings.
@@ -68,7 +72,7 @@ impl Settings {
             settings.clone().change(changes, Arc::clone(&node)).map(drop)
         };
         let changed = self.0.iter().filter(|slot| slot.may_be_changed()).map(|slot| slot.key.clone()).collect();
-        (!self.0.is_empty()).then(|| publisher.on_config_in_memory(changed, apply, reset))
+        (!self.is_empty()).then(|| publisher.on_config_in_memory(changed, apply, reset))
     }
 
     async fn change(self, changes: Vec<Change>, shared: Arc<Shared>) -> Vec<ConfigOutcome> {

@@ -67,6 +67,8 @@ impl Publisher {
     /// Subscribe after the lease's first push of `config`, on which inheritance depends, and drop the subscription when
     /// the lease is lost. Inheritance requires feature level 4, and a replica before version 0.4.0 delivers only
     /// pending values.
+    ///
+    /// Give the node the label `unum.settings_in_memory`, or `RESET CONFIG` warns that it keeps its value.
     #[must_use = "dropping it ends the subscription"]
     pub fn on_config_in_memory<F, Fut, R, ResetFut>(&self, changed: Vec<String>, apply: F, reset: R) -> Subscription
     where

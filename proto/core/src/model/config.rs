@@ -27,6 +27,10 @@ pub const SHARED_SETTING: &str = "Shared by all servers of the cluster";
 #[doc(hidden)]
 pub const CLUSTER_NODE_LABEL: &str = "cluster_node";
 
+/// The label of a node whose settings return to their defaults after `RESET CONFIG`. Its value is ignored.
+#[doc(hidden)]
+pub const IN_MEMORY_LABEL: &str = "unum.settings_in_memory";
+
 /// The name, type and comment of each column of [`CONFIG_TABLE`]. Only the first two columns are required.
 pub const CONFIG_COLUMNS: &[(&str, DataType, &str)] = &[
     ("key", DataType::Text, "Setting name"),

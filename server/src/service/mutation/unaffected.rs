@@ -3,8 +3,8 @@
 use unum_catalog::State;
 use unum_catalog::change::{CatalogChange, Nodes};
 use unum_catalog::rbac::{AccountChange, ActiveRoles};
-use unum_proto::model::{CONFIG_TABLE, Principal, UserName, Who};
-use unum_proto::schemas::is_built_in;
+use unum_proto::model::config::IN_MEMORY_LABEL;
+use unum_proto::model::{Principal, UserName, Who};
 
 pub(super) const ACKNOWLEDGED: &str = "acknowledging neither resolves a finding nor silences its alert; to silence \
     it, use Alertmanager (see docs/ALERTS.md)";
@@ -44,11 +44,11 @@ pub(super) fn warning(change: &CatalogChange, state: &State) -> Option<String> {
     }
 }
 
-/// Whether an agent or a replica among `nodes` has the setting. Any other node may be a program whose settings return to
-/// their defaults. Such a program has no built-in table besides `config` and `node_info`.
+/// Whether one of `nodes` has the setting, and does not return it to its default.
 fn keeps_value(state: &State, nodes: &Nodes, key: &str) -> bool {
-    let is_of_agents = |table: &str| is_built_in(table) && ![CONFIG_TABLE, "node_info"].contains(&table);
-    let tables = state.tables.iter().filter(|(name, _)| is_of_agents(name.as_str()));
-    let mut agents = tables.flat_map(|(_, table)| table.snapshots.keys());
-    agents.any(|node| nodes.mean(node) && state.config_key(node, key).is_some())
+    state.nodes.iter().any(|(name, node)| {
+        nodes.mean(name)
+            && !node.description.labels.contains_key(IN_MEMORY_LABEL)
+            && state.config_key(name, key).is_some()
+    })
 }
