@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use unum_proto::net::resolver::resolve;
 
 use super::endpoints::Endpoint;
 
@@ -35,7 +36,8 @@ async fn probe(addr: String) -> Option<String> {
 }
 
 async fn first_bytes(addr: &str) -> std::io::Result<[u8; 5]> {
-    let mut stream = TcpStream::connect(addr).await?;
+    let found = resolve(addr).await?;
+    let mut stream = TcpStream::connect(found.as_slice()).await?;
     stream.write_all(b"GET /healthz HTTP/1.0\r\n\r\n").await?;
     let mut reply = [0; 5];
     stream.read_exact(&mut reply).await?;

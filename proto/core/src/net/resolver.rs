@@ -94,6 +94,22 @@ pub async fn learn(addr: String) {
     }
 }
 
+/// Resolves `addr` (`host:port`) as [`Resolver`] does, so that a hanging lookup blocks at most one thread per name.
+///
+/// # Errors
+/// If `addr` has no port, or its host has never been resolved and cannot be now.
+#[doc(hidden)]
+pub async fn resolve(addr: &str) -> Result<Vec<SocketAddr>> {
+    if let Ok(address) = addr.parse::<SocketAddr>() {
+        return Ok(vec![address]);
+    }
+    let parts = addr.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));
+    let (host, port) = parts.ok_or_else(|| not_found(addr))?;
+    let mut found = Host::named(host).look_up(host.to_owned()).await?;
+    found.iter_mut().for_each(|address| address.set_port(port));
+    Ok(found)
+}
+
 /// A DNS resolver that falls back to each host's last known addresses.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Resolver;
@@ -127,6 +143,7 @@ mod tests {
         assert_eq!(Arc::clone(&host).look_up(GONE.to_owned()).await.unwrap(), was);
         // Simulate a hanging lookup.
         let _turn = host.turn.lock().await;
+        assert_eq!(resolve(&format!("{GONE}:7400")).await.unwrap(), [SocketAddr::from(([127, 0, 0, 1], 7400))]);
         assert_eq!(Arc::clone(&host).look_up(GONE.to_owned()).await.unwrap(), was);
         learn("localhost:7400".to_owned()).await;
         assert!(Host::named("localhost").found().iter().all(|addr| addr.ip().is_loopback()));
