@@ -227,6 +227,7 @@ mod tests {
     #[test]
     fn start_reports_each_mistake() {
         let many_tables = (0..63).fold(builder(), |builder, number| with_table(builder, &format!("t{number}")));
+        let flag = Setting::new(true);
         for (builder, expected) in [
             (Node::builder(Vec::<String>::new(), "web", "web_1"), "no endpoints"),
             (Node::builder(["localhost"], "web", "web_1"), "\"localhost\""),
@@ -238,6 +239,7 @@ mod tests {
             (many_tables, "63 tables; the limit is 62"),
             (builder().setting("log level", Setting::new(true)), "\"log level\" is not a config key"),
             (builder().setting("a", Setting::new(1)).setting("a", Setting::new(2)), "setting a is registered twice"),
+            (builder().setting("a", flag.clone()).setting("b", flag), "setting b is registered twice"),
             (builder().setting("a", Setting::new(f64::NAN)), "the default of setting a is invalid"),
             (builder().setting("a", Setting::new("x".repeat(5000))), "the value of a has 5000 bytes"),
             (builder().setting("a", Setting::one_of("x", ["y"])), "the default of setting a is invalid"),

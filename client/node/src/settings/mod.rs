@@ -45,9 +45,10 @@ impl Settings {
     pub(crate) fn check(&self) -> Result<(), Invalid> {
         for (position, slot) in self.0.iter().enumerate() {
             slot.check()?;
-            if self.0[..position].iter().any(|earlier| earlier.key == slot.key) {
+            let is_same = |earlier: &Arc<Slot>| earlier.key == slot.key || Arc::ptr_eq(&earlier.control, &slot.control);
+            if self.0[..position].iter().any(is_same) {
                 let what = format!("setting {} is registered twice", slot.key);
-                return Err(Invalid::new(what, "give each setting its own key"));
+                return Err(Invalid::new(what, "use one key for each `Setting`"));
             }
         }
         Ok(())
