@@ -84,6 +84,14 @@ def test_dicts_give_their_columns_and_can_be_emptied(client, new_node, name):
     assert node.status().table_errors == {}
 
 
+def test_rows_of_a_predecessor_are_stale_while_the_columns_are_unknown(client, new_node, name):
+    with new_node().table(name, lambda: [{"n": 1}]) as node:
+        node.push_now()
+    new_node().table(name, list).start().push_now()
+    assert select(client, f"SELECT n, status FROM cluster_{name}") == [(1, "stale")]
+    assert "row=" in problems_in_sql(client, name)[name]
+
+
 def test_node_is_described_and_pushes_on_its_interval(client, new_node, name):
     counter = itertools.count()
     node = new_node(interval=0.1, labels={"zone": "a"}, version="1.2").table(name, lambda: [Job(next(counter))])

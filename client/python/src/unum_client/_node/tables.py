@@ -75,8 +75,7 @@ class Table:
         # The types in the last snapshot, for columns that have no value to show theirs.
         self._last: dict[str, str] = {}
 
-    def collect(self) -> Snapshot | None:
-        """Returns None while no column has a known type."""
+    def collect(self) -> Snapshot:
         collected_at_us = time.time_ns() // 1000
         rows = self._rows()
         types, columns = {}, []
@@ -88,7 +87,8 @@ class Table:
         if not types and self._last:
             types, columns = self._last, [[None] * len(rows)] * len(self._last)
         if not types:
-            return None
+            # Leaving the table out would show the rows of the node's previous process as current.
+            raise DataError("the columns are unknown until a row has a value; declare them with row=")
         self._last = types
         described = [{"name": name, "data_type": f"DATA_TYPE_{kind}", "nullable": True} for name, kind in types.items()]
         schema = to_json({"name": self.name, "columns": described})
