@@ -56,6 +56,7 @@ class Stream:
         # A second descriptor of the open stream, with which another thread ends the read.
         self._socket: socket.socket | None = None
         self._revision = self._failures = self._pushes_while_failing = 0
+        self._backoff_s = BACKOFF_MIN_S
         self._published = self._desired.values()
 
     def pushed(self, session: Session) -> None:
@@ -88,7 +89,7 @@ class Stream:
                 self._socket.shutdown(socket.SHUT_RD)
 
     def run(self) -> None:
-        known, backoff_s = None, BACKOFF_MIN_S
+        known = None
         while session := self._next_session():
             if session is not known:
                 known, self._revision = session, session.revision
@@ -98,11 +99,11 @@ class Stream:
                 self._follow(session, replica)
             except Exception as error:  # noqa: BLE001 - this thread must outlive any failure
                 self._failed(replica, error)
-            backoff_s = BACKOFF_MIN_S if self._failures <= 1 else min(2 * backoff_s, self._options.retry_pause_s)
             with self._changed:
                 self._disconnect()
                 if not self._is_closed:
-                    self._changed.wait(backoff_s * JITTER.uniform(0.5, 1))
+                    self._changed.wait(self._backoff_s * JITTER.uniform(0.5, 1))
+            self._backoff_s = min(2 * self._backoff_s, self._options.retry_pause_s)
         self._desired.close()
 
     def _next_session(self) -> Session | None:
@@ -164,6 +165,7 @@ class Stream:
                     self._report(session)
                 with self._changed:
                     self._failures = self._pushes_while_failing = 0
+                self._backoff_s = BACKOFF_MIN_S
                 self._problems.end(SETTINGS)
 
     def _read(self, response: HTTPResponse) -> dict[str, Any] | None:
