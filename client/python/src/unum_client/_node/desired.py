@@ -12,8 +12,8 @@ from .tables import Table
 
 # The time for a setting's validator and callback together.
 APPLY_TIMEOUT_S = 5.0
-# Attempts at one value in one process.
-ATTEMPTS_MAX = 5
+# Further attempts at a failed value that the cluster has not asked for.
+RETRIES_MAX = 5
 
 APPLIED, REJECTED, FAILED = "CONFIG_OUTCOME_APPLIED", "CONFIG_OUTCOME_REJECTED", "CONFIG_OUTCOME_FAILED"
 
@@ -35,7 +35,7 @@ class Desired:
         self.unsent: dict[str, Report] = {}
         self._settings, self._problems = settings, problems
         self._runners = {key: Runner(f"unum setting {key}") for key in settings}
-        # The last report for each key, and the number of attempts at its change.
+        # The last report for each key, and the number of retries of its change.
         self._last: dict[str, tuple[Report, int]] = {}
         self._reset: set[str] = set()
         # For each key, the value and the call that has outlasted its time.
@@ -78,12 +78,12 @@ class Desired:
 
     def _consider(self, entry: Mapping[str, Any], *, is_pending: bool) -> None:
         key = entry["key"]
-        last, tries = self._last.get(key, ({}, 0))
-        if last.get("change") != entry["change"]:
-            last, tries = {"attempt": 0}, 0
-        is_asked = not tries or (is_pending and last["attempt"] <= entry["attempts"])
+        last, retries = self._last.get(key, ({}, 0))
+        if is_new := last.get("change") != entry["change"]:
+            last, retries = {"attempt": 0}, 0
+        is_asked = is_new or (is_pending and last["attempt"] <= entry["attempts"])
         # A value that timed out is reported again once its call has returned.
-        is_retry = last.get("outcome") == FAILED and tries < ATTEMPTS_MAX and not self._runners[key].is_busy
+        is_retry = last.get("outcome") == FAILED and retries < RETRIES_MAX and not self._runners[key].is_busy
         if not is_asked and not is_retry:
             return
         if key not in self._settings:
@@ -94,7 +94,7 @@ class Desired:
             outcome, error = self._apply(key, entry["value"])
         attempt = max(entry["attempts"], last["attempt"]) + 1
         report = {"change": entry["change"], "key": key, "outcome": outcome, "error": error, "attempt": attempt}
-        self._last[key], self.unsent[key] = (report, tries + 1), report
+        self._last[key], self.unsent[key] = (report, retries if is_asked else retries + 1), report
         self._log(key, error)
 
     def _log(self, key: str, error: str) -> None:
