@@ -54,7 +54,7 @@ class Publisher:
         self._pusher: Pusher | None = None
         self._session: Session | None = None
         self._sweep_at = 0.0
-        self._certs_changed_at = transport.certs_changed_at()
+        self._certs_changed_at: dict[str, int] | None = transport.certs_changed_at()
 
         # Guards the following. Its lock is reentrant, so a signal handler may call `stop` or `status`.
         self._changed = threading.Condition()
@@ -227,12 +227,14 @@ class Publisher:
         changed_at = transport.certs_changed_at()
         if changed_at == self._certs_changed_at:
             return
-        self._certs_changed_at = changed_at
         try:
             transport.load_certs()
         except Error as error:
+            # The next push tries again, because a file that was being written can keep its change time.
+            self._certs_changed_at = None
             self._problems.begin(CERTIFICATES, describe(error))
         else:
+            self._certs_changed_at = changed_at
             self._problems.end(CERTIFICATES)
 
     def _remove_abandoned(self) -> None:
