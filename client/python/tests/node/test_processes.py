@@ -4,7 +4,7 @@ import os
 from contextlib import ExitStack
 
 import pytest
-from support import FULL, assert_nobody_is_paged, python, select, statuses, until
+from support import FULL, assert_nobody_is_paged, logged, python, select, statuses, until
 
 WORKER = """
 node = new_node(workers=True).start()
@@ -121,10 +121,11 @@ def test_nodes_in_one_process_get_different_numbers(new_node):
     assert [node.status().id for node in nodes] == ["a-0", "a-1"]
 
 
-def test_directory_that_others_can_write_is_not_used(new_node, tmp_path):
-    with new_node(workers=True).start(wait=30):
-        [directory] = tmp_path.iterdir()
+def test_directory_that_others_can_write_is_not_used(new_node, name, tmp_path, caplog):
+    new_node(workers=True, interval=0.1).start(wait=30)
+    [directory] = tmp_path.iterdir()
     directory.chmod(0o777)
+    until(lambda: any("not a private directory" in line for line in logged(caplog, name)))
     error = new_node(workers=True).start(wait=30).status().error
     assert "not a private directory" in error and "TMPDIR" in error
 

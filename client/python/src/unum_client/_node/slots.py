@@ -53,7 +53,7 @@ class Slot:
 
     def touch(self) -> None:
         """Keeps cleaners of temporary files away."""
-        os.utime(self._path)
+        os.utime(self._path, follow_symlinks=False)
 
     def close(self, *, is_removed: bool) -> None:
         with _held_lock:
@@ -75,9 +75,7 @@ class Slots:
     def take(self) -> Slot:
         """Locks the first free slot."""
         self.directory.mkdir(mode=0o700, exist_ok=True)
-        found = self.directory.lstat()
-        if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid() or found.st_mode & 0o077:
-            raise PermissionError(f"{self.directory} is not a private directory of this user")
+        self._check_private()
         for number in range(SLOTS_MAX):
             if slot := _try_lock(self.directory / str(number)):
                 return slot
@@ -85,6 +83,7 @@ class Slots:
 
     def abandoned(self) -> Iterator[Slot]:
         """Locks each slot whose worker ended without removing its node. The caller closes it."""
+        self._check_private()
         for path in self.directory.iterdir():
             if path.name.isdecimal() and path.stat().st_size and (slot := _try_lock(path)):
                 # Its worker may have ended cleanly just now.
@@ -93,12 +92,18 @@ class Slots:
                 else:
                     slot.close(is_removed=True)
 
+    def _check_private(self) -> None:
+        """Another user can create the directory, also after it was deleted under a running worker."""
+        found = self.directory.lstat()
+        if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid() or found.st_mode & 0o077:
+            raise PermissionError(f"{self.directory} is not a private directory of this user")
+
 
 def _try_lock(path: Path) -> Slot | None:
     with _held_lock:
         if path in _held:
             return None
-        descriptor = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
+        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
         try:
             fcntl.lockf(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as error:
