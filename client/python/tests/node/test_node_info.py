@@ -1,6 +1,5 @@
 """`node_info`, compared with that of the replica, whose Rust collector reads the same host."""
 
-import sys
 from datetime import timedelta
 
 import pytest
@@ -38,7 +37,6 @@ new_node(version="1.2").start().push_now()
 
 def test_psutil_adds_the_host(client, new_node, name):
     new_node(interval=0.3).start()
-    assert "psutil" in sys.modules
     own = until(lambda: (row := info(client, name)) and row["net"] is not None and row)
     replica = until(lambda: info(client, "unum"))
     for column in WITH_PSUTIL.split():

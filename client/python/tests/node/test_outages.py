@@ -105,7 +105,8 @@ def test_outage_logs_one_line_at_its_start_and_one_at_its_end(replicas, client, 
         worker.stdin.close()
         assert worker.wait(30) == 0
     late = new_node("late", interval=0.2).start(wait=30)
-    until(lambda: not node.status().is_publishing)
+    # A push that was under way retries for several seconds before it reports the outage.
+    until(lambda: all(one.status().error for one in (node, late, sibling)))
     with pytest.raises(OperationalError, match="was not committed within .*: cannot connect"):
         node.push_now(timeout=60 if FULL else 1)
     missed = next(counter)

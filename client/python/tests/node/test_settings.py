@@ -139,9 +139,11 @@ def test_restarted_and_new_nodes_start_with_the_current_value(new_node, change):
 
 def test_removal_on_stop_keeps_the_values(new_node, change):
     level = Setting("info")
+    before = set(threading.enumerate())
     with new_node(remove_on_stop=True).setting("level", level) as node:
         node.push_now()
         change("level", "debug")
+    until(lambda: set(threading.enumerate()) <= before)
     assert level.get() == "debug"
 
 
