@@ -106,7 +106,7 @@ class Lease:
 
     def acquire(self) -> None:
         for _ in range(REGISTER_ATTEMPTS_MAX):
-            request = {"node": self.key, "instance": self._instance, "after": self._after}
+            request = {"node": self.key, "instance": self._instance | {"ip": self._api.ip}, "after": self._after}
             reply = self._api.call("/v1/ingest/register", to_json(request))
             if "held" in reply:
                 raise HeldError(reply["held"])
