@@ -70,7 +70,7 @@ def test_callback_follows_a_change_a_rollback_and_a_reset(client, new_node, name
         lambda: not select(client, "SELECT 1 FROM config_change_nodes WHERE node_type = ? AND state = 'pending'", name)
     )
     assert published(client, name, "pool.size")[0] == "2"
-    client.query(f"RESET CONFIG {name} pool.size")
+    assert not client.query(f"RESET CONFIG {name} pool.size").warnings
     until(lambda: published(client, name, "pool.size")[0] == "1")
     assert seen == [(2, 2), (3, 3), (2, 2), (1, 1)]
 

@@ -14,6 +14,9 @@ RETRY_PAUSE_MAX_S = 1.0
 # After a rejection, which is unlikely to end soon.
 SLOW_RETRY_PAUSE_MAX_S = 5.0
 
+# Tells the cluster that RESET CONFIG returns the node's settings to their defaults.
+IN_MEMORY_LABEL = "unum.settings_in_memory"
+
 
 @dataclass(frozen=True, kw_only=True)
 class Options:

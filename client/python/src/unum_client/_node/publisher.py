@@ -14,7 +14,7 @@ from .desired import config_table
 from .lease import Api, HeldError, Lease, is_outage
 from .membership import Membership
 from .node_info import COLUMNS, NodeInfo
-from .options import Options
+from .options import IN_MEMORY_LABEL, Options
 from .problems import CERTIFICATES, PUSH, WORKERS, Problems, describe
 from .pushes import Pusher
 from .setting import Setting
@@ -38,6 +38,7 @@ class Publisher:
         self._stopped = threading.Event()
         self._release_error: str | None = "no answer within the stop timeout"
         self._options, self._id = options, options.id
+        self._labels = {**options.labels, **({IN_MEMORY_LABEL: "true"} if settings else {})}
         self._stopping, self._stop_deadline = threading.Event(), 0.0
         self._problems = Problems(f"{options.node_type}/{options.id}", self._stopping)
         self._api = Api(transport, self._stopping)
@@ -187,7 +188,7 @@ class Publisher:
 
     def _push(self, lease: Lease, collected: Collected, ticket: int) -> None:
         options = self._options
-        node = {"ip": self._api.ip, "version": options.version, "labels": options.labels, "ttl_ms": options.ttl_ms}
+        node = {"ip": self._api.ip, "version": options.version, "labels": self._labels, "ttl_ms": options.ttl_ms}
         self._pusher = self._pusher or Pusher(lease)
         pushed = self._pusher.push(to_json({"key": lease.key, **node}), collected.snapshots, collected.stale)
         self._problems.end(PUSH)
