@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use unum_proto::model::Push;
 use unum_proto::model::config::IN_MEMORY_LABEL;
+use unum_proto::model::{ALL_TABLES_LABEL, Push};
 use unum_sdk::{Certificates, Client, Error, Invalid, NodeDescription, NodeKey};
 
 use crate::runner::{self, Options};
@@ -125,7 +125,7 @@ impl NodeBuilder {
         Self { interval, ..self }
     }
 
-    /// Adds a label, which `nodes.labels` shows.
+    /// Adds a label, which `nodes.labels` shows. You can add 62, because up to two of a node's 64 labels are internal.
     pub fn label(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.labels.insert(name.into(), value.into());
         self
@@ -175,6 +175,7 @@ impl NodeBuilder {
             let remedy = format!("use at most {STOP_TIMEOUT_MAX:?}");
             return Err(Invalid::new(format!("the stop timeout {stop_timeout:?} is out of range"), remedy).into());
         }
+        labels.insert(ALL_TABLES_LABEL.to_owned(), "true".to_owned());
         if !settings.is_empty() {
             labels.insert(IN_MEMORY_LABEL.to_owned(), "true".to_owned());
         }

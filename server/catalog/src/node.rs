@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{NodeDescription, TableName, TableRefusal};
 
+use crate::refusal::is_mark;
+
 /// A node's liveness. It is replicated, never computed by a reader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeStatus {
@@ -50,8 +52,8 @@ pub struct Node {
     pub revision: u64,
     /// The leader's wall clock at the last status change.
     pub status_since_us: i64,
-    /// The tables refused in the last push with a reason stored as text. [`crate::State::refusals_of`] also returns the
-    /// refusals stored as codes.
+    /// The tables refused in the last push with a reason stored as text, and the marks of outdated tables.
+    /// [`crate::State::refusals_of`] also returns the refusals stored as codes.
     pub refused: Vec<TableRefusal>,
     /// The tables last declared unchanged, sorted by name. Omitted when empty, to keep the older encoding.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -61,10 +63,11 @@ pub struct Node {
 impl Node {
     /// The status that queries show for the node's rows of a table, or for the node itself.
     pub fn status_of(&self, table: Option<&str>) -> NodeStatus {
+        let is_marked = self.refused.iter().any(|refusal| is_mark(refusal) && Some(refusal.table.as_str()) == table);
         // `node_info` describes the node itself.
         let table = table.filter(|table| *table != "node_info").unwrap_or_default();
         match self.status {
-            NodeStatus::Up if self.stale_tables().any(|stale| stale == table) => NodeStatus::Stale,
+            NodeStatus::Up if is_marked || self.stale_tables().any(|stale| stale == table) => NodeStatus::Stale,
             status => status,
         }
     }

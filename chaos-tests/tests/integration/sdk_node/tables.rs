@@ -195,3 +195,32 @@ async fn table_that_the_cluster_rejects_is_in_the_status() -> Result<()> {
     assert!(later.status().revision.is_some());
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn table_that_is_rejected_or_no_longer_registered_is_stale() -> Result<()> {
+    const STATUS: &str = "SELECT status FROM cluster_pages";
+    const PROBLEMS: &str = "SELECT message FROM cluster_agents WHERE table_name = 'pages'";
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let is_large = Arc::new(AtomicBool::new(false));
+    let grows = Arc::clone(&is_large);
+    let pages = move || [Page { body: "x".repeat(if grows.load(Ordering::SeqCst) { 70_000 } else { 1 }) }];
+    let node = builder(&cluster, "a").table("pages", pages).start()?;
+    push_all(&node).await?;
+
+    is_large.store(true, Ordering::SeqCst);
+    reaches(&client, STATUS, &["stale"]).await?;
+    // `push_rejected` ignores messages that start with "stale: ".
+    let causes = "SELECT table_name FROM cluster_agents WHERE node_id = 'a' AND message NOT LIKE 'stale: %'";
+    reaches(&client, causes, &["pages"]).await?;
+    assert_eq!(texts(&client, PROBLEMS).await?.len(), 1);
+    is_large.store(false, Ordering::SeqCst);
+    reaches(&client, STATUS, &["up"]).await?;
+
+    drop(node);
+    let successor = builder(&cluster, "a").start()?;
+    push_all(&successor).await?;
+    assert_eq!(texts(&client, STATUS).await?, ["stale"]);
+    assert_eq!(texts(&client, PROBLEMS).await?, ["stale: the node's last push did not update this table"]);
+    Ok(())
+}

@@ -57,7 +57,7 @@ def test_invalid_table_or_setting_is_rejected(register, message):
         ({"interval": "5s"}, "invalid interval"),
         ({"stop_timeout": float("nan")}, "invalid stop_timeout"),
         ({"labels": {"shard": 1}}, "invalid label"),
-        ({"labels": dict.fromkeys(map(str, range(64)), "")}, "64 labels; the limit is 63"),
+        ({"labels": dict.fromkeys(map(str, range(63)), "")}, "63 labels; the limit is 62"),
         ({"endpoints": "a:b"}, "HOST:PORT"),
         ({"certs": "/absent"}, "cannot load certificates"),
     ],

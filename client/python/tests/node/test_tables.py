@@ -102,7 +102,7 @@ def test_node_is_described_and_pushes_on_its_interval(client, new_node, name):
         with pytest.raises(ProgrammingError, match=r"before start\(\)"):
             node.table("late", list)
     [(labels, version)] = select(client, "SELECT labels, version FROM nodes WHERE node_type = ?", name)
-    assert (json.loads(labels), version) == ({"zone": "a"}, "1.2")
+    assert (json.loads(labels), version) == ({"zone": "a", "unum.pushes_all_tables": "true"}, "1.2")
     assert random.getstate() == state
 
 
@@ -197,13 +197,21 @@ def test_hanging_provider_is_not_called_again_until_it_returns(client, new_node,
 
 
 @pytest.mark.parametrize("rows", [1, 10], ids=["whole", "parts"])
-def test_rejected_table_is_logged_once(client, new_node, name, caplog, rows):
-    node = new_node().table(name, lambda: [{"note": "x" * 70_000}] * rows).table(f"{name}_2", lambda: [Job(1)]).start()
+def test_rejected_table_is_stale_and_logged_once(client, new_node, name, caplog, rows):
+    notes = [[{"note": "old"}]]
+    node = new_node().table(name, lambda: notes[-1]).table(f"{name}_2", lambda: [Job(1)]).start()
+    node.push_now()
+    notes.append([{"note": "x" * 70_000}] * rows)
     node.push_now()
     node.push_now()
-    assert select(client, f"SELECT n FROM cluster_{name}_2") == [(1,)]
-    assert problems_in_sql(client, name).keys() == {name}
-    assert logged(caplog, name) == [f"node {name}/a: cannot publish table {name}: {node.status().table_errors[name]}"]
+    assert select(client, f"SELECT note, status FROM cluster_{name}") == [("old", "stale")]
+    assert select(client, f"SELECT n, status FROM cluster_{name}_2") == [(1, "up")]
+    cause = node.status().table_errors[name]
+    assert problems_in_sql(client, name) == {name: cause}
+    assert logged(caplog, name) == [f"node {name}/a: cannot publish table {name}: {cause}"]
+    notes.pop()
+    node.push_now()
+    assert select(client, f"SELECT status FROM cluster_{name}") == [("up",)]
 
 
 def test_denied_privilege_is_logged_once_and_a_grant_ends_it(client, new_node, name, caplog):

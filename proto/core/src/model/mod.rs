@@ -60,6 +60,8 @@ pub use name::{
 };
 pub use packed::{PackedRows, PackedRowsBuilder, RowRef, Values};
 pub use placement::{Kept, Part, Placement};
+#[doc(hidden)]
+pub use push::ALL_TABLES_LABEL;
 pub use push::{
     NodeDescription, Push, PushOutcome, PushRetry, RetryReason, TableRefusal, TableSnapshot, UnchangedTable,
 };

@@ -17,6 +17,10 @@ use super::{
     CLUSTER_PREFIX, Invalid, Kept, NodeKey, PROVENANCE_COLUMNS, Placement, Row, TableName, TableSchema, Value,
 };
 
+/// The label of a node that pushes all of its tables each time. From feature level 4, a table is stale if it was
+/// rejected, or has rows from an earlier publisher. The label's value is ignored.
+pub const ALL_TABLES_LABEL: &str = "unum.pushes_all_tables";
+
 /// The metadata that a node sends with each push.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeDescription {

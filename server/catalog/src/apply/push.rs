@@ -12,7 +12,7 @@ use unum_proto::stored::{Refusal, RefusalCode};
 
 use super::Transition;
 use super::rows::Placed;
-use crate::refusal::{as_text, refusal};
+use crate::refusal::{as_text, is_mark, refusal};
 use crate::state::{NODES_MAX, TABLES_MAX, TABLES_PER_NODE_MAX};
 use crate::{Deltas, Hashed, KnownSchema, Node, NodeStatus, StampedPush, State, StoredRows, Table, invariants};
 
@@ -65,6 +65,7 @@ impl Transition<'_> {
         }
         let visible = taken.iter().map(|(table, _)| table).filter(|table| table.placement.is_visible());
         let visible = visible.map(|table| &table.schema.name).chain(patched.iter().map(|(name, _)| name));
+        let updated = visible.clone().chain(push.unchanged.iter().map(|unchanged| &unchanged.table));
         let mut node = Node {
             description: push.node,
             status: NodeStatus::Up,
@@ -80,6 +81,8 @@ impl Transition<'_> {
             refused: push.refused,
             repeated: self.state.repeated_with(previous, &push.unchanged, visible, self.at_us),
         };
+        let marks = self.state.marks_after(&node, previous, &refused, updated);
+        node.refused.extend(marks);
         if !planted(Bug::DropDedup) && !planted(Bug::AcceptOldEpoch) {
             invariants::sequence_advances(known.as_ref(), &node);
         }
@@ -214,7 +217,8 @@ impl State {
                 ),
             });
         }
-        let refused = self.refusals_of(node);
+        let mut refused = self.refusals_of(node);
+        refused.retain(|refusal| !is_mark(refusal));
         Some(PushOutcome::Accepted { revision: node.revision, duplicate: true, refused, notes: Vec::new() })
     }
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
-use unum_proto::model::{CONFIG_TABLE, Kept, NodeKey, Part, Placement, TableName, TableSnapshot};
+use unum_proto::model::{CONFIG_TABLE, FeatureLevel, Kept, NodeKey, Part, Placement, TableName, TableSnapshot};
 use unum_proto::stored::{Refusal, RefusalCode};
 
 use super::Transition;
-use crate::refusal::refusal;
+use crate::refusal::{is_mark, refusal};
 use crate::segments::{Piece, Pieces, Provenance, Unfinished, UploadProgress};
 use crate::state::{PIECES_MAX, UNFINISHED_MAX};
 use crate::{Abandoned, Hashed, Node, Snapshot, State, StoredRows, Table, columnar};
@@ -152,7 +152,8 @@ impl Transition<'_> {
             let Some(known) = self.state.nodes.get(&node) else { continue };
             let mut known = Node::clone(known);
             let mut coded = self.state.coded_refusals(&node).to_vec();
-            known.refused.retain(|refusal| refusal.table != table.as_str());
+            let has_marks = self.state.level() >= FeatureLevel::V4;
+            known.refused.retain(|refusal| refusal.table != table.as_str() || (has_marks && is_mark(refusal)));
             coded.retain(|refusal| refusal.table != table.as_str());
             coded.push(refusal(&table, RefusalCode::UploadAbandoned, &[begun.parts.into()]));
             self.state.store_refusals(&mut known, coded);

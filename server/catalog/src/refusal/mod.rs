@@ -3,6 +3,7 @@
 //! At feature level 1, `apply` adds the reason's text to the node's record. From level 2 on it stores a code in a
 //! separate record. Reasons that arrive inside a command are opaque text at every level.
 
+mod marks;
 mod wording;
 
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::{FeatureLevel, NodeKey, Push, TableName, TableRefusal};
 use unum_proto::stored::{Refusal, RefusalCode, Refusals};
 
+pub(crate) use self::marks::is_mark;
 pub use self::wording::reworded;
 use crate::{Hashed, Node, StampedPush, State};
 

@@ -27,8 +27,8 @@ _LOG = logging.getLogger("unum_client")
 
 NAME_CHARS_MAX = 64
 KEY_BYTES_MAX = 256
-# A node has up to 64 labels, including an internal one.
-LABELS_MAX = 63
+# A node has up to 64 labels, including two internal ones.
+LABELS_MAX = 62
 LABEL_CHARS_MAX = 256
 # A push holds 64 tables, including node_info and config.
 TABLES_MAX = 62

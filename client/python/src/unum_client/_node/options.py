@@ -14,6 +14,8 @@ RETRY_PAUSE_MAX_S = 1.0
 # After a rejection, which is unlikely to end soon.
 SLOW_RETRY_PAUSE_MAX_S = 5.0
 
+# Makes the cluster mark a table as stale if it is rejected, or has the rows of an earlier process.
+ALL_TABLES_LABEL = "unum.pushes_all_tables"
 # Tells the cluster that RESET CONFIG returns the node's settings to their defaults.
 IN_MEMORY_LABEL = "unum.settings_in_memory"
 

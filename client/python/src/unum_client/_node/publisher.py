@@ -14,7 +14,7 @@ from .desired import config_table
 from .lease import Api, HeldError, Lease, is_outage
 from .membership import Membership
 from .node_info import COLUMNS, NodeInfo
-from .options import IN_MEMORY_LABEL, Options
+from .options import ALL_TABLES_LABEL, IN_MEMORY_LABEL, Options
 from .problems import CERTIFICATES, PUSH, WORKERS, Problems, describe
 from .pushes import Pusher
 from .setting import Setting
@@ -38,7 +38,7 @@ class Publisher:
         self._stopped = threading.Event()
         self._release_error: str | None = "no answer within the stop timeout"
         self._options, self._id = options, options.id
-        self._labels = {**options.labels, **({IN_MEMORY_LABEL: "true"} if settings else {})}
+        self._labels = {**options.labels, ALL_TABLES_LABEL: "true"} | ({IN_MEMORY_LABEL: "true"} if settings else {})
         self._stopping, self._stop_deadline = threading.Event(), 0.0
         self._problems = Problems(f"{options.node_type}/{options.id}", self._stopping)
         self._api = Api(transport, self._stopping)

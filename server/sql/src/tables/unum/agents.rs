@@ -59,7 +59,7 @@ fn refused_tables(state: &State, node: &Node) -> Vec<Row> {
         };
         row(&node.description.key, &problem)
     };
-    state.refusals_of(node).iter().map(problem).collect()
+    state.problems_of(node).iter().map(problem).collect()
 }
 
 /// Whether the lease holder and a contender are both still running. The catalog keeps a contender until the lease ends,
