@@ -84,12 +84,17 @@ def test_dicts_give_their_columns_and_can_be_emptied(client, new_node, name):
     assert node.status().table_errors == {}
 
 
-def test_rows_of_a_predecessor_are_stale_while_the_columns_are_unknown(client, new_node, name):
-    with new_node().table(name, lambda: [{"n": 1}]) as node:
+def test_table_that_starts_empty_is_quiet_and_its_predecessors_rows_are_stale(client, new_node, name, caplog):
+    rows = []
+    with new_node().table(name, lambda: rows) as node:
         node.push_now()
-    new_node().table(name, list).start().push_now()
+        assert node.status().table_errors == problems_in_sql(client, name) == {}
+        rows.append({"n": 1})
+        node.push_now()
+    successor = new_node().table(name, list).start()
+    successor.push_now()
     assert select(client, f"SELECT n, status FROM cluster_{name}") == [(1, "stale")]
-    assert "row=" in problems_in_sql(client, name)[name]
+    assert not successor.status().table_errors and not logged(caplog, name)
 
 
 def test_node_is_described_and_pushes_on_its_interval(client, new_node, name):

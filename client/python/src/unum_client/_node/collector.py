@@ -43,8 +43,8 @@ class Collector:
                 continue
             if error:
                 self._stale(collected, name, describe(error), None if isinstance(error, Error) else error)
-            else:
-                collected.snapshots[name] = call.result()
+            elif snapshot := call.result():
+                collected.snapshots[name] = snapshot
         return collected
 
     def _stale(self, collected: Collected, table: str, cause: str, error: BaseException | None) -> None:

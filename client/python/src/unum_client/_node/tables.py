@@ -75,7 +75,8 @@ class Table:
         # The types in the last snapshot, for columns that have no value to show theirs.
         self._last: dict[str, str] = {}
 
-    def collect(self) -> Snapshot:
+    def collect(self) -> Snapshot | None:
+        """Returns None while the table is empty and its columns are unknown."""
         collected_at_us = time.time_ns() // 1000
         rows = self._rows()
         types, columns = {}, []
@@ -86,8 +87,10 @@ class Table:
                 columns.append(values)
         if not types and self._last:
             types, columns = self._last, [[None] * len(rows)] * len(self._last)
+        if not types and not rows:
+            # The cluster marks the rows of the node's previous process as stale.
+            return None
         if not types:
-            # Leaving the table out would show the rows of the node's previous process as current.
             raise DataError("the columns are unknown until a row has a value; declare them with row=")
         self._last = types
         described = [{"name": name, "data_type": f"DATA_TYPE_{kind}", "nullable": True} for name, kind in types.items()]
