@@ -1,9 +1,11 @@
 //! `unum-test-node ENDPOINTS FILE`: a program without an async runtime that runs the node `test/program` until FILE
-//! exists. It logs to standard error. The provider of its table `hung` never returns.
+//! exists. It logs to standard error. The provider of its table `hung` never returns. While `FILE.no_threads` exists,
+//! the OS refuses it new threads, unless it runs as root.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use unum_client::{Node, Setting};
 
 const POLL: Duration = Duration::from_millis(20);
@@ -35,7 +37,10 @@ fn main() -> anyhow::Result<()> {
         .table("hung", hang)
         .setting("level", Setting::new(1_u8))
         .start()?;
+    let usual = getrlimit(Resource::Nproc);
     while !Path::new(file).exists() {
+        let current = if Path::new(file).with_extension("no_threads").exists() { Some(0) } else { usual.current };
+        setrlimit(Resource::Nproc, Rlimit { current, maximum: usual.maximum })?;
         std::thread::sleep(POLL);
     }
     let started = Instant::now();

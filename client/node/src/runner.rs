@@ -1,7 +1,7 @@
 //! The node's thread: it holds the lease, pushes on schedule, and releases the lease when it is asked to stop.
 //!
-//! It runs none of the program's providers and callbacks, so it can always stop. They run on its runtime's blocking
-//! threads, which it abandons.
+//! It runs none of the program's providers and callbacks, so it can always stop. Each call has a thread of its
+//! own, which nothing waits for at the stop. Avoid Tokio's blocking threads: it panics if the OS refuses one.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};
@@ -55,8 +55,7 @@ pub(crate) fn spawn(options: Options, tables: Vec<Table>, settings: Settings) ->
     // The runtime is created on its own thread, because dropping one in the caller's async context would panic.
     // Sending cannot fail, because the caller waits.
     let run = move || {
-        let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().thread_name(THREAD_NAME).build()
-        {
+        let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => runtime,
             Err(error) => {
                 let _ = started.send(Err(cannot_start(error.to_string())));
@@ -211,6 +210,7 @@ impl Runner {
             return Err(Error::NameHeld("the node was removed, or another publisher has taken its lease".into()));
         }
         let ack = pushed?;
+        self.settings.resume(&self.shared);
         if self.shared.take_resubscription() || subscription.is_none() {
             *subscription = self.settings.subscribe(publisher, &self.shared);
         }

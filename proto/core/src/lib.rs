@@ -19,6 +19,8 @@ pub mod schemas;
 #[cfg(feature = "full")]
 #[doc(hidden)]
 pub mod stored;
+#[doc(hidden)]
+pub mod thread;
 pub mod wire;
 
 // Re-exports that keep the import paths of earlier releases working.

@@ -89,3 +89,33 @@ async fn outage_logs_one_line_when_it_starts_and_one_when_it_ends() -> Result<()
     assert!(["unum_sdk", "--endpoints", "--timeout"].iter().all(|text| !log.contains(text)), "{log}");
     Ok(())
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn refused_threads_make_tables_stale_and_changes_fail_until_threads_are_available() -> Result<()> {
+    const CHANGE: &str = "SELECT state FROM config_change_nodes WHERE node_id = 'program'";
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let exit = cluster.dir().join("exit");
+    let mut command = Vec::new();
+    if unum_chaos_tests::harness::host::is_root() {
+        // The limit does not apply to root. The effective user stays, so the files remain accessible.
+        command.extend(["setpriv", "--ruid=65534", "--bounding-set=-all"].map(String::from));
+    }
+    command.push(binary("unum-test-node")?.display().to_string());
+    command.extend([cluster.endpoints().join(","), exit.display().to_string()]);
+    let program = Process::spawn(std::path::Path::new(&command[0]), &command[1..], &cluster.dir().join("program.log"))?;
+    reaches(&client, "SELECT status FROM cluster_readings", &["up"]).await?;
+
+    std::fs::write(exit.with_extension("no_threads"), "")?;
+    let refused = "SELECT table_name FROM cluster_agents WHERE message LIKE 'stale: cannot start a thread%' ORDER BY 1";
+    reaches(&client, refused, &["node_info", "readings"]).await?;
+    client.query("SET CONFIG test level = '2'").await?;
+    reaches(&client, CHANGE, &["failed"]).await?;
+
+    std::fs::remove_file(exit.with_extension("no_threads"))?;
+    reaches(&client, "SELECT status FROM cluster_readings", &["up"]).await?;
+    reaches(&client, CHANGE, &["applied"]).await?;
+    assert!(!program.log().contains("panicked"), "{}", program.log());
+    Ok(())
+}

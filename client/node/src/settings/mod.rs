@@ -5,16 +5,17 @@
 mod setting;
 mod value;
 
+use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use tokio::sync::oneshot;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use unum_proto::model::ConfigValue;
 use unum_proto::model::config::{check_key, check_value};
 use unum_proto::model::secrets::{is_secret_value, redacted};
+use unum_proto::thread;
 use unum_sdk::config::{ConfigOutcome, ConfigRequest, ConfigType, Subscription, config_table};
 use unum_sdk::{Invalid, Publisher, TableSnapshot};
 
@@ -76,6 +77,16 @@ impl Settings {
         (!self.is_empty()).then(|| publisher.on_config_in_memory(changed, apply, reset))
     }
 
+    /// Starts the changes for which the OS has refused a thread. Their outcomes count as late.
+    pub(crate) fn resume(&self, shared: &Arc<Shared>) {
+        for slot in &self.0 {
+            // The change has already been reported as failed.
+            if let Err(error) = slot.start(shared) {
+                tracing::debug!(key = %slot.key, %error, "still cannot change a setting");
+            }
+        }
+    }
+
     async fn change(self, changes: Vec<Change>, shared: Arc<Shared>) -> Vec<ConfigOutcome> {
         let mut outcomes = Vec::with_capacity(changes.len());
         for (key, value) in changes {
@@ -133,23 +144,25 @@ impl Slot {
     }
 
     fn may_be_changed(&self) -> bool {
-        let is_running = lock(&self.mailbox).is_running;
+        let is_changing = {
+            let mailbox = lock(&self.mailbox);
+            mailbox.is_running || mailbox.next.is_some()
+        };
         let entry = self.control.entry(&self.key);
-        is_running || entry.value != entry.default
+        is_changing || entry.value != entry.default
     }
 
     async fn set(self: Arc<Self>, value: Option<String>, shared: Arc<Shared>) -> ConfigOutcome {
         let (reply, mut outcome) = oneshot::channel();
-        let was_running = {
+        {
             let mut mailbox = lock(&self.mailbox);
             if let Some((_, late)) = mailbox.late.take().filter(|(late_value, _)| *late_value == value) {
                 return late;
             }
             mailbox.next = Some((value, reply));
-            std::mem::replace(&mut mailbox.is_running, true)
-        };
-        if !was_running {
-            spawn_blocking(move || self.work(&shared));
+        }
+        if let Err(error) = self.start(&shared) {
+            return ConfigOutcome::Failed(error.to_string());
         }
         let returned = timeout(CALLBACK_TIMEOUT, &mut outcome).await;
         // After this, an outcome has either arrived or counts as late.
@@ -157,6 +170,17 @@ impl Slot {
         returned.map_or_else(|_| outcome.try_recv().ok(), Result::ok).unwrap_or_else(|| {
             ConfigOutcome::Failed(format!("the validator or callback has not returned within {CALLBACK_TIMEOUT:?}"))
         })
+    }
+
+    /// Starts a thread if a change is waiting for one.
+    fn start(self: &Arc<Self>, shared: &Arc<Shared>) -> io::Result<()> {
+        let mut mailbox = lock(&self.mailbox);
+        if mailbox.next.is_some() && !mailbox.is_running {
+            let (slot, shared) = (Arc::clone(self), Arc::clone(shared));
+            drop(thread::spawn("unum-setting", move || slot.work(&shared))?);
+            mailbox.is_running = true;
+        }
+        Ok(())
     }
 
     fn work(&self, shared: &Shared) {

@@ -14,11 +14,13 @@ use std::time::Duration;
 
 use futures::future::maybe_done;
 use serde::{Deserialize, Serialize};
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::sync::oneshot::Receiver;
+use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
 use unum_host::EmbeddedCollector;
 use unum_proto::model::limits::{PUSH_TABLES_MAX, REFUSAL_BYTES_MAX};
 use unum_proto::schemas::is_built_in;
+use unum_proto::thread;
 use unum_sdk::{Invalid, NodeDescription, TableSnapshot};
 
 use crate::panics::{catch, lock};
@@ -31,7 +33,7 @@ const TABLES_MAX: usize = PUSH_TABLES_MAX - 2;
 const PROVIDER_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 const PROVIDER_TIMEOUT_MAX: Duration = Duration::from_secs(10);
 
-/// How long a provider runs before the next one starts beside it. Quick providers thus share a thread.
+/// How long a provider runs before the next one starts beside it. Quick providers thus need one thread at a time.
 const HEAD_START: Duration = Duration::from_millis(20);
 
 /// A snapshot, or why there is none.
@@ -43,7 +45,7 @@ pub(crate) struct Table {
     name: String,
     provider: Arc<Mutex<Provider>>,
     /// A call that has outlasted its push.
-    late_call: Option<JoinHandle<Reading>>,
+    late_call: Option<Receiver<Reading>>,
 }
 
 impl Table {
@@ -76,15 +78,16 @@ impl Table {
     /// Calls the provider, unless it is still running. The rows of a late call are outdated, and are discarded.
     async fn read(&mut self, limit: Duration) -> Reading {
         let late = || format!("the provider has not returned within {limit:?}");
-        self.late_call.take_if(|call| call.is_finished());
+        self.late_call.take_if(|call| !matches!(call.try_recv(), Err(TryRecvError::Empty)));
         if self.late_call.is_some() {
             return Err(late());
         }
         let provider = Arc::clone(&self.provider);
-        let mut call = spawn_blocking(move || {
+        let call = thread::spawn("unum-provider", move || {
             let mut provider = lock(&provider);
             catch(&mut *provider).unwrap_or_else(|panic| Err(format!("the provider panicked: {panic}")))
         });
+        let mut call = call.map_err(|error| error.to_string())?;
         let returned = timeout(limit, &mut call).await;
         let Ok(reading) = returned else {
             self.late_call = Some(call);

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 use std::io::{Error, ErrorKind, Result};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::pin::Pin;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use hyper_util::client::legacy::connect::dns::Name;
 use tower::Service;
+
+use crate::thread;
 
 /// How long to wait for DNS before falling back to a host's last known addresses.
 const DNS_TIMEOUT: Duration = Duration::from_millis(250);
@@ -63,7 +65,9 @@ impl Host {
         // Spawn the lookup so that it still updates the cache after the caller stops waiting.
         let asked = tokio::spawn(async move {
             let unresolved = |error: Error| Error::new(error.kind(), format!("{error}; check the host name"));
-            let found: Vec<_> = tokio::net::lookup_host((name.as_str(), 0)).await.map_err(unresolved)?.collect();
+            let address = (name.clone(), 0_u16);
+            let found = thread::run("unum-dns", move || address.to_socket_addrs()).await?;
+            let found: Vec<_> = found.map_err(unresolved)?.collect();
             if found.is_empty() {
                 return Err(not_found(&name));
             }

@@ -41,6 +41,9 @@ use self::verifier::{ServerVerifier, TrustStore};
 use crate::model::{Identity, Invalid, ReplicaId, Who};
 pub use crate::pki::issuer::BACKDATE;
 use crate::pki::sealed_secret::OpeningKey;
+use crate::thread;
+
+const THREAD_NAME: &str = "unum-certs";
 
 /// How often the certificate files are polled for changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(30);
@@ -128,8 +131,11 @@ impl Certificates {
             return Err(Invalid::new("no certificate directory to store the sealing key in", "enroll first"));
         }
         let dir = self.dir.clone();
-        let read = tokio::task::spawn_blocking(move || OpeningKey::in_dir(&dir)).await;
-        read.unwrap_or_else(|e| Err(Invalid::new(e.to_string(), "check the files in the certificate directory")))
+        let Ok(read) = thread::spawn(THREAD_NAME, move || OpeningKey::in_dir(&dir)) else {
+            // After an error, the caller would use a temporary key, which cannot decrypt the stored secrets.
+            return OpeningKey::in_dir(&self.dir);
+        };
+        read.await.unwrap_or_else(|e| Err(Invalid::new(e.to_string(), "check the files in the certificate directory")))
     }
 
     /// Creates a configuration for enrollment, which has no client certificate and trusts the replica CA with this
@@ -205,10 +211,10 @@ impl Certificates {
             tokio::time::sleep(POLL_INTERVAL).await;
             // File system calls can hang, so keep them off the async runtime's threads.
             let dir = self.dir.clone();
-            let now = tokio::task::spawn_blocking(move || changed_at(&dir)).await.unwrap_or(seen);
+            let now = thread::run(THREAD_NAME, move || changed_at(&dir)).await.unwrap_or(seen);
             if now != std::mem::replace(&mut seen, now) {
                 let this = self.clone();
-                let read = tokio::task::spawn_blocking(move || this.read_again()).await;
+                let read = thread::run(THREAD_NAME, move || this.read_again()).await;
                 return read.unwrap_or_else(|e| {
                     Err(Invalid::new(e.to_string(), "check the files in the certificate directory"))
                 });
