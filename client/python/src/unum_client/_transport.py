@@ -141,7 +141,10 @@ def _rejection(error: Exception) -> str | None:
 
 
 class Transport:
-    """The replicas of one cluster, its ID, and the highest revision that any of them has returned."""
+    """The replicas of one cluster, its ID, and the highest revision that any of them has returned.
+
+    With `defers_certs`, a certificate directory is not read, and no replica is trusted until `load_certs` succeeds.
+    """
 
     def __init__(
         self,
@@ -149,6 +152,8 @@ class Transport:
         certs: str | os.PathLike[str] | ssl.SSLContext | None,
         user: str | None,
         password: str,
+        *,
+        defers_certs: bool = False,
     ) -> None:
         endpoints = endpoints.split(",") if isinstance(endpoints, str) else list(endpoints or ())
         if not endpoints:
@@ -167,7 +172,11 @@ class Transport:
         self._cluster: str | None = None
         self._lock = threading.Lock()
         self._certs, self._has_identity = certs, user is None
-        self.load_certs()
+        self.has_certs = False
+        if defers_certs and not isinstance(certs, ssl.SSLContext | None):
+            self._tls: ssl.SSLContext | None = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        else:
+            self.load_certs()
         credentials = base64.b64encode(f"{user}:{password}".encode()).decode()
         self._headers = {} if user is None else {"Authorization": f"Basic {credentials}"}
 
@@ -178,6 +187,7 @@ class Transport:
         """Reads the certificate directory. After an error, the previous certificates remain in use."""
         certs = self._certs
         self._tls = certs if isinstance(certs, ssl.SSLContext | None) else _tls_context(Path(certs), self._has_identity)
+        self.has_certs = True
 
     def certs_changed_at(self) -> dict[str, int]:
         """The change time of each certificate file that exists."""

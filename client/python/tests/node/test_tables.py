@@ -244,6 +244,18 @@ def test_replaced_certificate_is_used_without_a_restart(new_node, certs, tmp_pat
     node.push_now()
 
 
+@pytest.mark.parametrize("workers", [True, False])
+def test_start_during_a_rotation_waits_for_the_certificates(new_node, name, certs, tmp_path, caplog, workers):
+    directory = shutil.copytree(certs, tmp_path / "certs")
+    early = new_node(certs=directory)
+    shutil.copy(Path(os.environ["TEST_NODE_CERTS"], "key.pem"), directory)
+    node = new_node(certs=directory, workers=True) if workers else early
+    assert "cannot load certificates" in node.start(wait=30).status().error
+    shutil.copy(Path(certs, "key.pem"), directory)
+    node.push_now()
+    assert len(logged(caplog, name)) == 2
+
+
 def test_stop_releases_the_lease_and_can_remove_the_node(client, new_node, name):
     with new_node() as node:
         node.push_now()

@@ -79,8 +79,9 @@ class Node:
             # The files are read again later, when the working directory may have changed.
             certs = Path(certs).expanduser().absolute()
         self._connect = functools.partial(Transport, endpoints, certs, user, password)
-        # Reports invalid endpoints and certificates where they were passed.
-        self._connect()
+        # Reports invalid endpoints and certificates where they were passed. A worker can boot while its certificates
+        # are being replaced, and an exception would then stop gunicorn.
+        self._connect(defers_certs=workers)
         self._options = Options(
             node_type=node_type,
             id=id,
@@ -139,7 +140,8 @@ class Node:
 
     def _start(self) -> Publisher:
         # A new transport, because a parent's thread may have held the old one's locks at a fork.
-        publisher = Publisher(self._connect(), self._options, list(self._tables.values()), dict(self._settings))
+        transport = self._connect(defers_certs=True)
+        publisher = Publisher(transport, self._options, list(self._tables.values()), dict(self._settings))
         publisher.start()
         _RUNNING.add(publisher)
         # The latest handler runs first, so providers stop before the program's earlier handlers close their state.

@@ -55,7 +55,7 @@ class Publisher:
         self._pusher: Pusher | None = None
         self._session: Session | None = None
         self._sweep_at = 0.0
-        self._certs_changed_at: dict[str, int] | None = transport.certs_changed_at()
+        self._certs_changed_at: dict[str, int] | None = None
 
         # Guards the following. Its lock is reentrant, so a signal handler may call `stop` or `status`.
         self._changed = threading.Condition()
@@ -231,6 +231,8 @@ class Publisher:
         try:
             transport.load_certs()
         except Error as error:
+            if not transport.has_certs:
+                raise
             # The next push tries again, because a file that was being written can keep its change time.
             self._certs_changed_at = None
             self._problems.begin(CERTIFICATES, describe(error))
