@@ -6,12 +6,16 @@ import threading
 from contextlib import suppress
 from datetime import timedelta
 from enum import Enum
+from unittest.mock import patch
 
 import pytest
 from support import logged, select, until
 
-from unum_client import DatabaseError, Setting
+from unum_client import DatabaseError, OperationalError, Setting
 from unum_client._node import desired, stream
+from unum_client._node.lease import Lease
+from unum_client._node.options import RETRY_PAUSE_MAX_S
+from unum_client._node.problems import Problems
 
 
 class Mode(Enum):
@@ -181,3 +185,32 @@ def test_lasting_failure_of_the_stream_is_logged_once(new_node, name, caplog, mo
     monkeypatch.setattr(stream, "LINE_BYTES_MAX", 1000)
     until(lambda: len(logged(caplog, name)) > 1)
     assert ["cannot receive settings" in line for line in logged(caplog, name)] == [True, False]
+
+
+def test_value_is_applied_after_a_hung_callback_despite_many_reconnects():
+    gate = threading.Event()
+    size = Setting(0, on_change=lambda _: gate.wait())
+    wanted = desired.Desired({"size": size}, Problems("web/a", threading.Event()))
+
+    def deliver(kind, change, attempts):
+        entry = {"change": change, "key": "size", "value": str(change), "attempts": attempts}
+        wanted.follow({"complete": True, "values": [], "settled": [], kind: [entry]})
+        return wanted.unsent["size"]["outcome"]
+
+    with patch.object(desired, "APPLY_TIMEOUT_S", 0.01):
+        assert deliver("values", 1, 0) == desired.FAILED
+    # Each new stream asks for the failed value again.
+    for attempts in range(2 * desired.RETRIES_MAX):
+        assert deliver("values", 2, attempts) == desired.FAILED
+    gate.set()
+    until(lambda: deliver("settled", 2, 2 * desired.RETRIES_MAX) == desired.APPLIED)
+    assert size.get() == 2
+    wanted.close()
+
+
+def test_stream_backs_off_while_the_push_before_a_report_is_rejected(client, new_node, name):
+    node = new_node().setting("level", Setting("info")).start(wait=30)
+    with patch.object(Lease, "push", side_effect=OperationalError("over the quota")):
+        client.query(f"SET CONFIG {name} level = 'debug'")
+        until(lambda: node._publisher._stream._backoff_s == RETRY_PAUSE_MAX_S)
+    until(lambda: published(client, name, "level")[0] == "debug")

@@ -5,6 +5,7 @@ import json
 import os
 import random
 import shutil
+import ssl
 import sys
 import threading
 from dataclasses import dataclass, replace
@@ -13,6 +14,7 @@ from decimal import Decimal
 from enum import Enum
 from pathlib import Path
 from typing import NamedTuple
+from unittest.mock import patch
 from uuid import UUID
 
 import pytest
@@ -242,6 +244,17 @@ def test_replaced_certificate_is_used_without_a_restart(new_node, certs, tmp_pat
     (directory / "key.pem").write_text("")
     until(lambda: node.status().certificate_error)
     node.push_now()
+
+
+def test_failed_certificate_reload_is_retried_without_another_change(new_node, certs, tmp_path):
+    directory = shutil.copytree(certs, tmp_path / "certs")
+    node = new_node(certs=directory).start(wait=30)
+    with patch.object(ssl.SSLContext, "load_cert_chain", side_effect=OSError("too many open files")):
+        (directory / "key.pem").touch()
+        node.push_now()
+        assert "too many open files" in node.status().certificate_error
+    node.push_now()
+    assert node.status().certificate_error is None
 
 
 @pytest.mark.parametrize("workers", [True, False])
