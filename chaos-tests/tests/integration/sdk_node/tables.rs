@@ -200,11 +200,15 @@ async fn table_that_the_cluster_rejects_is_in_the_status() -> Result<()> {
 async fn table_that_is_rejected_or_no_longer_registered_is_stale() -> Result<()> {
     const STATUS: &str = "SELECT status FROM cluster_pages";
     const PROBLEMS: &str = "SELECT message FROM cluster_agents WHERE table_name = 'pages'";
-    let cluster = Cluster::start(1).await?;
+    let cluster = Cluster::start_with(1, "[limits]\nnode_bytes_max = 1048576\n").await?;
     let client = cluster.client(1)?;
     let is_large = Arc::new(AtomicBool::new(false));
     let grows = Arc::clone(&is_large);
-    let pages = move || [Page { body: "x".repeat(if grows.load(Ordering::SeqCst) { 70_000 } else { 1 }) }];
+    // The SDK does not know the quota, so it is the cluster that rejects the large table.
+    let pages = move || {
+        let count = if grows.load(Ordering::SeqCst) { 25 } else { 1 };
+        (0..count).map(|number| Page { body: format!("{number:50000}") })
+    };
     let node = builder(&cluster, "a").table("pages", pages).start()?;
     push_all(&node).await?;
 
