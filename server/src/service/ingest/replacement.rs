@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use unum_catalog::State;
-use unum_proto::model::{DataType, Push, TableSnapshot};
+use unum_proto::model::{ALL_TABLES_LABEL, DataType, Push, TableSnapshot};
 
 /// A shorter TTL indicates a continuous publisher, which its lease protects.
 const ONE_OFF_TTL_MS_MIN: u32 = 300_000;
@@ -18,7 +18,8 @@ const LOOP_WINDOW_US: u64 = 1_000_000;
 /// address, because the publisher may lack permission to read them.
 pub(super) fn note(state: &State, push: &Push, now_us: i64) -> Option<String> {
     let [pushed] = push.tables.as_slice() else { return None };
-    if push.node.ttl_ms < ONE_OFF_TTL_MS_MIN || pushed.placement.added.is_some() || pushed.rows.is_empty() {
+    let is_one_off = push.node.ttl_ms >= ONE_OFF_TTL_MS_MIN && !push.node.labels.contains_key(ALL_TABLES_LABEL);
+    if !is_one_off || pushed.placement.added.is_some() || pushed.rows.is_empty() {
         return None;
     }
     let (node, name) = (&push.node.key, &pushed.schema.name);
