@@ -24,9 +24,15 @@ fn publisher(client: &Client, id: &str) -> Result<Publisher> {
     Ok(client.publisher(node))
 }
 
-fn node_info() -> Result<TableSnapshot> {
-    let columns = [("process_cpu", DataType::Float64, ""), ("process_memory", DataType::UInt64, "")];
-    Ok(Table::new("node_info", &columns)?.row([Value::Float64(2.5), Value::UInt64(64 << 20)]).snapshot())
+fn node_info(id: &str) -> Result<TableSnapshot> {
+    let columns = [
+        ("node_type", DataType::Text, ""),
+        ("id", DataType::Text, ""),
+        ("process_cpu", DataType::Float64, ""),
+        ("process_memory", DataType::UInt64, ""),
+    ];
+    let row = [Value::from("web"), Value::from(id), Value::Float64(2.5), Value::UInt64(64 << 20)];
+    Ok(Table::new("node_info", &columns)?.row(row).snapshot())
 }
 
 fn queues(rows: u32) -> Result<TableSnapshot> {
@@ -63,13 +69,13 @@ pub(super) async fn push(client: &Client) -> Result<()> {
     let jobs = Table::new("jobs", &columns)?.row([Value::from("up"), Value::Int64(7)]).snapshot();
     let idle = Table::new("idle", &columns)?.snapshot();
     let mut first = publisher(client, "web_1")?;
-    first.push_whole(vec![node_info()?, queues(250)?, jobs, idle, wide()?]).await?;
-    publisher(client, "web_2")?.push_whole(vec![node_info()?, queues(1)?]).await?;
+    first.push_whole(vec![node_info("web_1")?, queues(250)?, jobs, idle, wide()?]).await?;
+    publisher(client, "web_2")?.push_whole(vec![node_info("web_2")?, queues(1)?]).await?;
     client.query("CREATE SAMPLE").await?;
     client.query("CREATE SAMPLE").await?;
 
     first.leave_out(vec![TableRefusal::stale("jobs", HOSTILE), TableRefusal::stale("broken", "the provider panicked")]);
-    first.push(vec![node_info()?]).await?;
+    first.push(vec![node_info("web_1")?]).await?;
     client.query("CREATE SAMPLE").await?;
     Ok(())
 }
