@@ -90,6 +90,6 @@ fn columns_of(view: &Arc<ReadContext>, schema: &str, name: &ObjectName) -> Optio
     let schema = ALL_SCHEMAS.into_iter().find(|known| *known == schema)?;
     let (view, table) = view.locate(schema, table);
     let columns = ViewTable::of(view, schema, table)?.schema();
-    let is_provenance = |name: &str| view.is_provenance(schema, table, name);
+    let is_provenance = view.provenance_test(schema, table);
     Some(columns.fields().iter().map(|field| (field.name().clone(), is_provenance(field.name()))).collect())
 }

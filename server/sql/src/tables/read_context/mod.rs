@@ -224,9 +224,11 @@ impl ReadContext {
             .then(|| self.list().into_iter().filter(|t| t.schema == schema).map(|t| t.name).collect())
     }
 
-    /// Whether a column of a table is one that the catalog adds to every table.
-    pub(crate) fn is_provenance(&self, schema: &str, table: &str, column: &str) -> bool {
-        match self.source(schema, table) {
+    /// Returns a test of whether a column of a table is one that the catalog adds to every table.
+    pub(crate) fn provenance_test<'a>(&'a self, schema: &str, table: &str) -> impl Fn(&str) -> bool + use<'a> {
+        // Looking up a history table merges the columns of all its versions.
+        let source = self.source(schema, table);
+        move |column: &str| match &source {
             Some(Source::Cluster(table)) => columnar::is_provenance(table, column),
             Some(Source::History(table)) => table.is_provenance(column),
             _ => false,
