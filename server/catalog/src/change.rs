@@ -270,7 +270,7 @@ mod tests {
     use unum_proto::model::{DataType, NodeDescription, NodeKey, Push, TableSchema, TableSnapshot};
 
     use super::*;
-    use crate::{Command, Outcome, StampedPush, State};
+    use crate::{Affected, Command, Outcome, StampedPush, State};
 
     fn pushed(table: &str) -> State {
         let schema = TableSchema::of(table, &[("value", DataType::Int64, "")]).expect("a schema");
@@ -342,7 +342,8 @@ mod tests {
         let mut state = State::default();
         for number in 0..=CHANGE_KEYS_MAX {
             state.skip(number as u64 + 1);
-            let mut transition = Transition { state: &mut state, at_us: 0, by: None, wanted_changed: false };
+            let affected = &mut Affected::default();
+            let mut transition = Transition { state: &mut state, at_us: 0, by: None, affected };
             transition.remember_change(format!("k{number}"));
         }
         assert_eq!(state.change_keys.revision_of("k0"), None);

@@ -119,11 +119,12 @@ impl Transition<'_> {
     }
 
     fn put_kill(&mut self, id: u64, kill: Kill) {
+        let name = kill.target.as_ref().and_then(|target| target.node.split_once('/'));
+        self.affected.kills.extend(name.and_then(|(node_type, node_id)| NodeKey::parse(node_type, node_id).ok()));
         let kill = Hashed::kill(id, kill);
         let added = kill.part();
         let before = self.state.kills.insert(id, Arc::new(kill));
         self.state.replaced(before.map(|before| before.part()), Some(added));
-        self.wanted_changed = true;
     }
 }
 

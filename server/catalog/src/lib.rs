@@ -50,6 +50,8 @@ pub mod views;
 mod widening;
 
 pub use addresses::Addresses;
+#[doc(hidden)]
+pub use apply::Affected;
 pub use apply::Applied;
 pub use command::{Command, DecodeError, LivenessChange, Outcome, StampedPush, TooLarge};
 pub use delta::Deltas;

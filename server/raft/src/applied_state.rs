@@ -1,13 +1,15 @@
 //! This replica's latest applied state, shared with the tasks that read it or wait for it.
 
+use std::io;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
-use unum_catalog::State;
+use unum_catalog::{Affected, State};
 use unum_common::background::{Background, Priority};
 
 use crate::health::progress::ProgressTable;
+use crate::node_streams::NodeStreams;
 use crate::pending_samples::PendingSamples;
 use crate::types::StoredMembership;
 
@@ -21,6 +23,7 @@ pub(crate) struct AppliedState {
     state: ArcSwap<State>,
     applied: watch::Sender<u64>,
     config: watch::Sender<()>,
+    streams: NodeStreams,
     membership: ArcSwap<StoredMembership>,
     progress: ProgressTable,
     samples: PendingSamples,
@@ -37,6 +40,7 @@ impl AppliedState {
             state: ArcSwap::from_pointee(state),
             applied,
             config,
+            streams: NodeStreams::default(),
             membership: ArcSwap::from_pointee(membership),
             progress,
             samples: PendingSamples::default(),
@@ -82,19 +86,33 @@ impl AppliedState {
         self.config.subscribe()
     }
 
+    /// The streams that send settings and kill requests to this replica's nodes.
+    pub(crate) fn streams(&self) -> &NodeStreams {
+        &self.streams
+    }
+
     /// Records a committed membership. Called before the state of its entry is published.
     pub(super) fn decided(&self, membership: StoredMembership) {
         self.membership.store(Arc::new(membership));
     }
 
-    /// Makes `state` visible to readers. `wanted_changed` tells whether any node's desired configuration changed.
-    pub(super) fn publish(&self, state: State, wanted_changed: bool) {
+    /// Makes `state` visible to readers.
+    pub(super) fn publish(&self, state: State) {
         let revision = state.revision;
         self.progress.remember(revision, state.hash());
         self.state.store(Arc::new(state));
         self.applied.send_replace(revision);
-        if wanted_changed {
-            self.config.send_replace(());
-        }
+    }
+
+    /// Notifies the affected nodes of a published state.
+    pub(super) async fn notify(&self, affected: Affected) -> io::Result<()> {
+        self.config.send_replace(());
+        self.streams.wake(affected).await
+    }
+
+    /// Notifies all nodes of a published state.
+    pub(super) async fn notify_all(&self) -> io::Result<()> {
+        self.config.send_replace(());
+        self.streams.wake_all().await
     }
 }

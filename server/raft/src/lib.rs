@@ -7,7 +7,7 @@
 //! - [`Group`] is the handle with which the server proposes commands, takes read barriers and finds the leader.
 //! - `propose` submits commands locally or forwards them to the leader.
 //! - `log` stores the log and the vote, and schedules compaction.
-//! - `state_machine` applies committed entries.
+//! - `state_machine` applies committed entries, and `node_streams` wakes the streams of the nodes that they affect.
 //! - [`PendingSamples`] hands the state at each sample marker to the history writer.
 //! - `snapshot` serializes the state and persists the latest snapshot for the next start.
 //! - `membership` adds, promotes and removes members, and transfers leadership.
@@ -54,6 +54,7 @@ mod group;
 mod health;
 mod log;
 mod membership;
+mod node_streams;
 mod pending_samples;
 mod propose;
 mod read;
@@ -78,6 +79,8 @@ pub use log::compaction::Bounds as CompactionBounds;
 pub use log::fingerprint::Fingerprint;
 pub use membership::eviction::{Stop, StopReason};
 pub use membership::{Member, Members, Role, listed};
+#[doc(hidden)]
+pub use node_streams::NodeUpdates;
 pub use pending_samples::PendingSamples;
 pub use read::barrier::{ReadBarrier, RoundError, RoundSource};
 pub use read::read_index::{Leader, Route};

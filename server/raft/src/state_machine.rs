@@ -10,7 +10,7 @@ use std::sync::Arc;
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
-use unum_catalog::{Outcome, State};
+use unum_catalog::{Affected, Command, Outcome, State};
 use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::{NodeKey, ReplicaId};
 use unum_storage::{Batch, Store, Tree, keys};
@@ -31,8 +31,8 @@ pub(crate) struct StateMachine {
     store: Store,
     /// This replica's node. Its desired settings are stored separately, because startup needs them before replay.
     own_node: NodeKey,
-    /// The revision of the stored settings, which keeps log replay from overwriting them with older ones.
-    wanted_at: u64,
+    /// The stored settings. Their revision keeps log replay from overwriting them with older ones.
+    wanted: DesiredSettings,
     state: State,
     applied: Option<LogId>,
     membership: StoredMembership,
@@ -58,8 +58,8 @@ impl StateMachine {
         };
         let newest = Arc::new(AppliedState::new(state.clone(), membership.clone()));
         let own_node = NodeKey::of_replica(me);
-        let wanted_at = read_wanted(&store)?.revision;
-        Ok(Self { store, own_node, wanted_at, state, applied, membership, newest, saved, scratch })
+        let wanted = read_wanted(&store)?;
+        Ok(Self { store, own_node, wanted, state, applied, membership, newest, saved, scratch })
     }
 
     pub(crate) fn saved(&self) -> SavedSnapshot {
@@ -75,12 +75,13 @@ impl StateMachine {
         Arc::clone(&self.newest)
     }
 
-    /// Applies one entry. Returns its outcome, and whether any node's desired configuration changed.
+    /// Applies one entry. Returns its outcome, and adds the nodes to notify to `affected`.
     fn apply_payload(
         &mut self,
         log_id: LogId,
         payload: EntryPayload<crate::types::CommandBytes, ReplicaId, openraft::BasicNode>,
-    ) -> io::Result<(Reply, bool)> {
+        affected: &mut Affected,
+    ) -> io::Result<Reply> {
         self.applied = Some(log_id);
         match payload {
             EntryPayload::Blank => self.state.skip(log_id.index),
@@ -90,31 +91,38 @@ impl StateMachine {
                 self.state.skip(log_id.index);
             }
             EntryPayload::Normal(command) => {
-                let applied = self.state.apply_entry(log_id.index, &command.0).map_err(|e| {
-                    io::Error::new(io::ErrorKind::InvalidData, format!("log entry {}: {e}", log_id.index))
-                })?;
-                if let Outcome::Illegal(why) = &applied.outcome {
+                let outcome = self.apply_command(log_id.index, &command.0, affected)?;
+                if let Outcome::Illegal(why) = &outcome {
                     metrics::counter!("unum_illegal_entries_total").increment(1);
                     tracing::error!(index = log_id.index, why, "ignoring a log entry with an invalid command");
                 }
                 if self.state.history().latest().is_some_and(|sample| sample.revision == log_id.index) {
                     self.newest.samples().push(self.state.clone());
                 }
-                return Ok((Reply(Some(applied.outcome)), applied.wanted_changed));
+                return Ok(Reply(Some(outcome)));
             }
         }
         Ok(Default::default())
     }
 
-    /// Queues a write of this replica's desired settings. It becomes durable with the next sync.
+    fn apply_command(&mut self, index: u64, entry: &[u8], affected: &mut Affected) -> io::Result<Outcome> {
+        let Ok(command) = Command::decode(entry) else {
+            // The catalog decides whether the entry is skipped or stops the replica.
+            let invalid = |e| io::Error::new(io::ErrorKind::InvalidData, format!("log entry {index}: {e}"));
+            return Ok(self.state.apply_entry(index, entry).map_err(invalid)?.outcome);
+        };
+        Ok(self.state.apply_tracked(index, command, affected))
+    }
+
+    /// Queues a write of this replica's desired settings, if they changed. It becomes durable with the next sync.
     async fn write_wanted(&mut self) -> io::Result<()> {
-        let revision = self.state.revision;
-        if revision <= self.wanted_at {
+        let wanted = DesiredSettings::of(&self.state, &self.own_node);
+        if wanted.revision <= self.wanted.revision || wanted.settings == self.wanted.settings {
             return Ok(());
         }
-        self.wanted_at = revision;
+        self.wanted = wanted;
         let mut batch = Batch::default();
-        batch.put(keys::WANTED.to_vec(), codec::encode_desired(&DesiredSettings::of(&self.state, &self.own_node)));
+        batch.put(keys::WANTED.to_vec(), codec::encode_desired(&self.wanted));
         self.store.write(Tree::Catalog, batch).await.map_err(io::Error::other)
     }
 }
@@ -145,16 +153,16 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         while let Some(run) = runs.next().await {
             let is_full = run.len() == ENTRIES_PER_RUN_MAX;
             let mut replies = Vec::with_capacity(run.len());
-            let mut wanted_changed = false;
+            let mut affected = Affected::default();
             for item in run {
                 let (entry, responder) = item?;
-                let (reply, changes_wanted) = self.apply_payload(entry.log_id, entry.payload)?;
-                wanted_changed |= changes_wanted;
+                let reply = self.apply_payload(entry.log_id, entry.payload, &mut affected)?;
                 replies.extend(responder.map(|responder| (responder, reply)));
             }
-            self.newest.publish(self.state.clone(), wanted_changed);
-            if wanted_changed {
+            self.newest.publish(self.state.clone());
+            if !affected.is_empty() {
                 self.write_wanted().await?;
+                self.newest.notify(affected).await?;
             }
             for (responder, reply) in replies {
                 responder.send(reply);
@@ -194,9 +202,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let installed = RaftSnapshot { meta: meta.clone(), content: snapshot.content };
         self.saved.keep(installed).await.map_err(io::Error::other)?;
         metrics::counter!("unum_raft_snapshots_installed_total").increment(1);
-        // Any configuration may have changed, so notify the watchers.
-        self.newest.publish(self.state.clone(), true);
-        Ok(())
+        self.newest.publish(self.state.clone());
+        self.newest.notify_all().await
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Shipped>> {
@@ -205,12 +212,15 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 }
 
 #[cfg(test)]
+mod wake_tests;
+
+#[cfg(test)]
 mod tests {
     use std::ops::RangeInclusive;
 
     use futures::stream;
     use openraft::storage::RaftSnapshotBuilder;
-    use unum_catalog::{Command, StampedPush};
+    use unum_catalog::StampedPush;
     use unum_proto::model::{DataType, NodeDescription, Push, TableSchema, TableSnapshot};
     use unum_storage::MemoryEngine;
 

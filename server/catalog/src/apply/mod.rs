@@ -10,6 +10,7 @@
 //! - `departure`: marks nodes as down, removes them and garbage-collects them.
 //! - `registration`: grants and releases a publisher's lease on a node name.
 //! - `audit`: appends a change's audit log entry.
+//! - `affected`: collects the nodes to notify.
 //! - `level`: raises the feature level.
 //! - `sweep`: garbage-collects unused tables and columns.
 //! - `crate::change`: applies a statement's change once per change key, including `drop_table` and `alter_table`.
@@ -19,6 +20,7 @@
 //! - `crate::history`: records samples and expires them.
 //! - `crate::rules`: applies rule definitions and evaluations.
 
+mod affected;
 mod alter_table;
 mod audit;
 mod delta;
@@ -37,6 +39,7 @@ use std::sync::Arc;
 
 use unum_proto::model::{NodeKey, TableName};
 
+pub use self::affected::Affected;
 pub(super) use self::alter_table::ResendScope;
 pub(super) use self::transition::Transition;
 use crate::encoding::state_hash::Part;
@@ -71,9 +74,17 @@ impl State {
 
     /// Applies the command of log entry `revision`.
     pub fn apply(&mut self, revision: u64, command: Command) -> Applied {
+        let mut affected = Affected::default();
+        let outcome = self.apply_tracked(revision, command, &mut affected);
+        Applied { outcome, wanted_changed: !affected.is_empty() }
+    }
+
+    /// Like [`State::apply`], and adds the nodes to notify to `affected`.
+    #[doc(hidden)]
+    pub fn apply_tracked(&mut self, revision: u64, command: Command, affected: &mut Affected) -> Outcome {
         self.skip(revision);
         if let Err(invalid) = command.check().and_then(|()| command.check_level(self.level())) {
-            return Applied { outcome: Outcome::Illegal(invalid.to_string()), wanted_changed: false };
+            return Outcome::Illegal(invalid.to_string());
         }
         let (entry, command) = match command {
             Command::Audited { entry, command } => ((!self.was_applied(&command)).then_some(entry), *command),
@@ -84,11 +95,11 @@ impl State {
             Command::By { command, .. } if self.was_applied(&command) => (None, *command),
             Command::By { user, roles, command } => match self.permit(&user, &roles, &command) {
                 Ok(()) => (Some(user), *command),
-                Err(denied) => return Applied { outcome: Outcome::Denied(denied.to_string()), wanted_changed: false },
+                Err(denied) => return Outcome::Denied(denied.to_string()),
             },
             command => (None, command),
         };
-        let mut transition = Transition { state: self, at_us: command.at_us(), by, wanted_changed: false };
+        let mut transition = Transition { state: self, at_us: command.at_us(), by, affected };
         let outcome = match command {
             Command::Pushes { pushes, .. } => {
                 Outcome::Pushes(pushes.into_iter().map(|push| transition.push(push, Deltas::default())).collect())
@@ -129,8 +140,7 @@ impl State {
         if let Some(entry) = entry {
             transition.audit(entry, &outcome);
         }
-        let wanted_changed = transition.wanted_changed;
-        Applied { outcome, wanted_changed }
+        outcome
     }
 
     /// Whether the command's change key shows that it was already applied.

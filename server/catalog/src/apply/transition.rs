@@ -2,7 +2,7 @@
 
 use unum_proto::model::UserName;
 
-use crate::State;
+use crate::{Affected, State};
 
 /// The context in which one command is applied.
 pub(crate) struct Transition<'a> {
@@ -11,5 +11,5 @@ pub(crate) struct Transition<'a> {
     pub(crate) at_us: i64,
     /// The requesting user, if authentication is enabled.
     pub(crate) by: Option<UserName>,
-    pub(crate) wanted_changed: bool,
+    pub(crate) affected: &'a mut Affected,
 }

@@ -135,9 +135,8 @@ impl Transition<'_> {
         }
         // Work on a copy, so that a rejection midway leaves the state unchanged.
         let mut drafted = self.state.clone();
-        let mut draft = Transition { state: &mut drafted, at_us: self.at_us, by: None, wanted_changed: false };
+        let mut draft = Transition { state: &mut drafted, at_us: self.at_us, by: None, affected: &mut *self.affected };
         let done = draft.begin(proposal)?;
-        self.wanted_changed |= draft.wanted_changed;
         *self.state = drafted;
         Ok(done)
     }
@@ -402,8 +401,6 @@ impl Transition<'_> {
                 }
                 let change = ConfigChange { phase: Phase::Running, ..change };
                 self.put_config(ConfigRecordKey::Change(id), Some(ConfigRecord::Change(change)));
-                // Nodes that are no targets may now inherit the change.
-                self.wanted_changed = true;
                 for (setting, target) in self.targets_in(id, |state| *state == TargetState::Waiting) {
                     self.set_desired(id, &setting, target.value.clone());
                     let target = Target { state: TargetState::Pending, ..target };

@@ -128,13 +128,15 @@ impl Transition<'_> {
         }
         let rows = before.map(|before| parse(&table.schema, before.rows.refs())).unwrap_or_default();
         let now = parse(&table.schema, after.rows.refs());
-        // A node inherits only the settings that it publishes.
-        self.wanted_changed |= now
-            .keys()
-            .any(|key| !rows.contains_key(key) && self.state.type_values_of(&node.node_type, key).next().is_some());
         let value = |row: Option<&ConfigRow<'_>>| row.and_then(|row| row.value).map(str::to_owned);
         let keys: BTreeSet<&str> = rows.keys().chain(now.keys()).copied().collect();
         for key in keys {
+            // A node inherits only the settings that it publishes.
+            if rows.contains_key(key) != now.contains_key(key)
+                && self.state.type_values_of(&node.node_type, key).next().is_some()
+            {
+                self.affected.add_settings_of(node);
+            }
             let (was, is) = (value(rows.get(key)), value(now.get(key)));
             // Values in a node's first push have no predecessor to record.
             if was != is && (before.is_some() || self.state.config.last_span(node, key).is_some()) {

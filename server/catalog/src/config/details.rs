@@ -28,6 +28,10 @@ impl State {
 impl Transition<'_> {
     /// Replaces the details of a target. Default details have no record.
     pub(super) fn put_details(&mut self, change: ChangeId, setting: &Setting, details: TargetDetails) {
+        let type_value = self.state.target_details(change, setting).and_then(|before| before.type_value.as_ref());
+        if type_value != details.type_value.as_ref() {
+            self.affected.types.insert(setting.node.node_type.clone());
+        }
         self.state.index_type_value(change, setting, &details);
         let key = (change, setting.clone());
         let removed = self.state.target_details.remove(&key).map(|record| record.part());

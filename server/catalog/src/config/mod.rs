@@ -235,10 +235,16 @@ pub(super) fn part_of(key: &ConfigRecordKey, record: &ConfigRecord) -> Part {
 impl Transition<'_> {
     /// Stores a record, or deletes it if `None`, and updates the state hash.
     fn put_config(&mut self, key: ConfigRecordKey, record: Option<ConfigRecord>) {
+        match &key {
+            ConfigRecordKey::Target(_, setting) | ConfigRecordKey::Desired(setting) => {
+                self.affected.add_settings_of(&setting.node);
+            }
+            ConfigRecordKey::Change(id) => self.notify_inheritors(*id),
+            _ => {}
+        }
         let config = &mut self.state.config;
         let removed = config.get(&key).map(|before| part_of(&key, &before));
         let added = record.as_ref().map(|record| part_of(&key, record));
-        self.wanted_changed |= key.tells_what_is_wanted();
         config.set(&key, record);
         self.state.replaced(removed, added);
     }

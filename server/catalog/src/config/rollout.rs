@@ -139,8 +139,6 @@ impl Transition<'_> {
         rollout.stages[rollout.stage as usize].ended_at_us = Some(self.at_us);
         let next = rollout.stage + 1;
         if next as usize == rollout.stages.len() {
-            // Nodes that are no targets may now inherit the change.
-            self.wanted_changed = true;
             return rollout.set_state(RolloutState::Completed);
         }
         self.start_stage(id, rollout, next);
@@ -217,6 +215,10 @@ impl Transition<'_> {
 
     /// Stores a new version of a rollout, or deletes it.
     pub(super) fn put_rollout(&mut self, id: u64, rollout: Option<Rollout>) {
+        let progress = |rollout: &Rollout| (rollout.stage, is_active(rollout));
+        if self.state.rollout(id.into()).map(progress) != rollout.as_ref().map(progress) {
+            self.notify_inheritors(id.into());
+        }
         let (version, updated_at_us) = (self.state.revision, self.at_us);
         let record = rollout.map(|rollout| Hashed::rollout(id, Rollout { version, updated_at_us, ..rollout }));
         let removed = self.state.rollouts.remove(&id).map(|record| record.part());

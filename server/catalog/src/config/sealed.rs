@@ -77,7 +77,7 @@ impl Transition<'_> {
         if self.state.config.sealing_keys.contains_key(node) {
             self.put_config(ConfigRecordKey::SealingKey(node.clone()), None);
             // Wake the node's watcher, so that it registers its key again if the node returns.
-            self.wanted_changed = true;
+            self.affected.add_settings_of(node);
         }
     }
 

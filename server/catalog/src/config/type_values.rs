@@ -101,6 +101,12 @@ impl State {
 }
 
 impl Transition<'_> {
+    /// Notifies the types that have a value of a change. Its phase and stage decide which of their nodes inherit it.
+    pub(super) fn notify_inheritors(&mut self, id: ChangeId) {
+        let own = self.state.type_values.keys().filter(|(_, _, change)| *change == id);
+        self.affected.types.extend(own.map(|(node_type, _, _)| node_type.clone()));
+    }
+
     /// Records the type values of a new change, and removes those of the change that it rolls back.
     pub(super) fn record_type_values(&mut self, id: ChangeId, kind: Kind, mut is_for_types: bool) {
         if self.state.level() < FeatureLevel::V4 {
@@ -156,7 +162,6 @@ impl Transition<'_> {
         for (change, holder) in values {
             let details = self.state.target_details(change, &holder).cloned().unwrap_or_default();
             self.put_details(change, &holder, TargetDetails { type_value: None, ..details });
-            self.wanted_changed = true;
         }
     }
 }

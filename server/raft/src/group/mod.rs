@@ -265,7 +265,7 @@ impl Group {
         }
     }
 
-    /// Signals changes to any node's desired configuration.
+    /// Signals changes to any node's desired configuration or kill requests. A node's stream must not wait for this.
     pub fn config_updates(&self) -> watch::Receiver<()> {
         self.newest.config_updates()
     }

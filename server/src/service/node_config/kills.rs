@@ -29,15 +29,14 @@ impl KillService {
         speaks_for(&self.group, who, node).await
     }
 
-    /// Waits for an unclaimed request that is newer than request `after`. Returns `None` if the replica stops.
+    /// Waits for an unclaimed request that is newer than request `after`. The result is always `Some`.
     pub async fn next(&self, node: &NodeKey, after: u64) -> Option<SessionKill> {
-        let mut updates = self.group.config_updates();
+        let mut updates = self.group.kill_updates(node);
         loop {
-            updates.mark_unchanged();
             if let Some(pending) = self.group.state_reader().newest().pending_kill(node, after) {
                 return Some(pending.into());
             }
-            updates.changed().await.ok()?;
+            updates.changed().await;
         }
     }
 

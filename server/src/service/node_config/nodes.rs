@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use tokio::sync::watch;
 use unum_catalog::change::CatalogChange;
 use unum_catalog::config::Setting;
 use unum_catalog::{Proposal, State};
 use unum_common::clock;
 use unum_proto::model::{ConfigReports, DesiredValue, FeatureLevel, NodeKey, Principal, ReportDetails};
 use unum_proto::pki::sealed_secret::SealingKey;
-use unum_raft::{Group, ProposeError};
+use unum_raft::{Group, NodeUpdates, ProposeError};
 
 use crate::service::auth::principal::speaks_for;
 
@@ -43,10 +42,8 @@ impl ConfigService {
     /// be delayed but are never lost, because pending values are sent again.
     pub async fn next(&self, node: &NodeKey, cursor: &mut WatchCursor) -> (u64, Vec<DesiredValue>) {
         let first = cursor.updates.is_none();
-        let updates = cursor.updates.get_or_insert_with(|| self.group.config_updates());
+        let updates = cursor.updates.get_or_insert_with(|| self.group.setting_updates(node));
         loop {
-            // Mark before reading the state, so that no later update is missed.
-            updates.mark_unchanged();
             // Drop the state before the unbounded wait, or it would keep replaced data in memory.
             let (revision, mut values, mut settled, sealing) = {
                 let state = self.group.state_reader().newest();
@@ -73,10 +70,7 @@ impl ConfigService {
             }
             let is_settled = matches!(sealing, None | Some(KeyStatus::Known));
             tokio::select! {
-                changed = updates.changed() => if changed.is_err() {
-                    // The replica stops, and this stream with it.
-                    std::future::pending::<()>().await;
-                },
+                () = updates.changed() => {}
                 () = tokio::time::sleep(KEY_PAUSE.mul_f64(rand::random_range(1.0..2.0))), if !is_settled => {}
             }
         }
@@ -131,10 +125,10 @@ impl ConfigService {
     }
 }
 
-/// The desired values last sent to a node.
+/// The desired values last sent to a node. A cursor serves one node.
 #[derive(Debug, Default)]
 pub struct WatchCursor {
-    updates: Option<watch::Receiver<()>>,
+    updates: Option<NodeUpdates>,
     values: Vec<DesiredValue>,
     /// The current values of the other keys, if the node keeps its settings in memory.
     settled: Option<Vec<DesiredValue>>,
