@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, TableName, UserName, Who, limits};
 use unum_proto::stored::{Kill, Level, PublisherIdentity, Refusals, Rollout, TargetDetails, View};
@@ -16,7 +16,7 @@ use crate::columnar::chunks::Chunks;
 use crate::config::{Config, Setting, TypeValues};
 use crate::encoding::state_hash::{Hashed, Part};
 use crate::history::History;
-use crate::node::Node;
+use crate::node::{Node, NodeStatus};
 use crate::publisher::Publisher;
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
 use crate::rules::Rules;
@@ -34,6 +34,8 @@ pub struct State {
     pub(super) whole: Part,
     /// All nodes by name. Removed ones stay as tombstones, so that their old epochs are rejected.
     pub nodes: OrdMap<NodeKey, Arc<Hashed<Node>>>,
+    /// The removed nodes by the time of their removal. Derived from `nodes`.
+    pub(super) tombstones: OrdSet<(i64, NodeKey)>,
     /// Node counts by address.
     pub addresses: Addresses,
     /// The lease on each registered node name.
@@ -170,13 +172,20 @@ impl State {
         self.whole.bytes
     }
 
-    /// Inserts or deletes a node and updates the address index. Returns the previous record.
+    /// Inserts or deletes a node and updates the derived indexes. Returns the previous record.
     pub(super) fn set_node(&mut self, key: &NodeKey, node: Option<Arc<Hashed<Node>>>) -> Option<Arc<Hashed<Node>>> {
         let before = match &node {
             Some(node) => self.nodes.insert(key.clone(), Arc::clone(node)),
             None => self.nodes.remove(key),
         };
         self.addresses.replaced(before.as_ref().map(|node| node.value()), node.as_ref().map(|node| node.value()));
+        let tombstone = |node: &Arc<Hashed<Node>>| {
+            (node.status == NodeStatus::Removed).then(|| (node.status_since_us, key.clone()))
+        };
+        if let Some(replaced) = before.as_ref().and_then(tombstone) {
+            self.tombstones.remove(&replaced);
+        }
+        self.tombstones.extend(node.as_ref().and_then(tombstone));
         before
     }
 

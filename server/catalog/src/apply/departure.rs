@@ -140,7 +140,6 @@ impl State {
 
     /// The node with the oldest tombstone, if there is one.
     pub(super) fn oldest_removed(&self) -> Option<NodeKey> {
-        let removed = self.nodes.iter().filter(|(_, node)| node.status == NodeStatus::Removed);
-        removed.min_by_key(|(_, node)| node.status_since_us).map(|(key, _)| key.clone())
+        self.tombstones.get_min().map(|(_, key)| key.clone())
     }
 }

@@ -192,14 +192,8 @@ impl Transition<'_> {
 
     /// Cancels a removed node's open targets, and deletes its desired values, history and sealing key.
     pub(crate) fn config_node_removed(&mut self, node: &NodeKey) {
-        let open: Vec<(Setting, ChangeId)> = self
-            .state
-            .config
-            .open
-            .iter()
-            .filter(|(setting, _)| setting.node == *node)
-            .map(|(s, id)| (s.clone(), *id))
-            .collect();
+        let own = self.state.config.open.range(Setting::new(node, "")..).take_while(|(own, _)| own.node == *node);
+        let open: Vec<(Setting, ChangeId)> = own.map(|(setting, id)| (setting.clone(), *id)).collect();
         for (setting, id) in open {
             let target = self.state.config.targets.get(&id).and_then(|targets| targets.get(&setting)).cloned();
             if let Some(target) = target {

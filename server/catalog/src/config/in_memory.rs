@@ -14,6 +14,10 @@ use super::rows::{config_row, config_rows};
 use crate::State;
 use crate::apply::Transition;
 
+/// The number of removed nodes' targets that are deleted at once. Finding them scans the change, so that happens only
+/// once in this many new targets.
+const PRUNED_TARGETS: usize = 1_000;
+
 impl State {
     /// Every value that a node should be running with, including those that it has reported, ordered by change and key.
     pub fn current_values(&self, node: &NodeKey) -> Vec<DesiredValue> {
@@ -105,16 +109,20 @@ impl Transition<'_> {
         self.put_config(ConfigRecordKey::Target(change, setting.clone()), Some(ConfigRecord::Target(target)));
     }
 
-    /// At the limit, deletes the target of a removed node. Workers with unique IDs would add targets without end.
+    /// Deletes targets of removed nodes from a large change. Workers with unique IDs would add targets without end.
     fn make_room_for_target(&mut self, change: ChangeId, new: &Setting) {
-        let targets = self.state.config.targets.get(&change);
-        let Some(full) = targets.filter(|targets| targets.len() >= TARGETS_MAX && !targets.contains_key(new)) else {
+        let Some(targets) = self.state.config.targets.get(&change) else { return };
+        let is_due = targets.len() >= TARGETS_MAX && targets.len().is_multiple_of(PRUNED_TARGETS);
+        if !is_due || targets.contains_key(new) {
             return;
-        };
+        }
         let is_spare = |setting: &&Setting| {
             !self.state.is_there(&setting.node) && self.state.target_details(change, setting).is_none()
         };
-        let Some(spare) = full.keys().find(is_spare).cloned() else { return };
-        self.put_config(ConfigRecordKey::Target(change, spare), None);
+        let spare: Vec<Setting> = targets.keys().filter(is_spare).take(PRUNED_TARGETS).cloned().collect();
+        // After deleting fewer, the next search would come sooner.
+        if spare.len() == PRUNED_TARGETS {
+            spare.into_iter().for_each(|setting| self.put_config(ConfigRecordKey::Target(change, setting), None));
+        }
     }
 }

@@ -5,12 +5,13 @@
 //! see `in_memory`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use imbl::OrdMap;
 use unum_proto::model::{ChangeId, ConfigOutcome, ConfigValue, FeatureLevel, NodeName};
 use unum_proto::stored::{RolloutState, TargetDetails};
 
-use super::records::{Kind, Phase, Setting, TargetState};
+use super::records::{Kind, Phase, Setting, Target, TargetState};
 use crate::State;
 use crate::apply::Transition;
 use crate::change::Nodes;
@@ -141,21 +142,26 @@ impl Transition<'_> {
     }
 
     /// Removes the type value of a change once all its nodes have rejected it.
-    pub(super) fn remove_type_value_if_rejected(&mut self, id: ChangeId, Setting { node, key }: &Setting) {
-        let Some(TypeValue { holder, .. }) = self.state.type_values.get(&(node.node_type.clone(), key.clone(), id))
-        else {
-            return;
+    pub(super) fn remove_type_value_if_rejected(&mut self, id: ChangeId, rejected: &Setting) {
+        let Setting { node, key } = rejected;
+        let of_type = self.state.type_values.get(&(node.node_type.clone(), key.clone(), id));
+        let Some((TypeValue { holder, .. }, targets)) = of_type.zip(self.state.config.targets.get(&id)) else { return };
+        let keeps_value = |(other, target): (&Setting, &Arc<Target>)| {
+            other.node.node_type == node.node_type
+                && other.key == *key
+                && !matches!(target.state, TargetState::Decided(ConfigOutcome::Rejected(_)) | TargetState::Cancelled(_))
         };
-        let targets = self.state.config.targets.get(&id).into_iter().flatten();
-        let is_rejected = targets.filter(|(other, _)| other.node.node_type == node.node_type && other.key == *key).all(
-            |(_, target)| {
-                matches!(target.state, TargetState::Decided(ConfigOutcome::Rejected(_)) | TargetState::Cancelled(_))
-            },
-        );
-        if is_rejected {
-            let rejected = vec![(id, holder.clone())];
-            self.remove_type_values(rejected);
+        // Search outward. From one end, the search would be quadratic if the nodes reject in the order of their names.
+        let (mut before, mut after) = (targets.range(..rejected.clone()), targets.range(rejected.clone()..));
+        loop {
+            match [before.next_back(), after.next()] {
+                [None, None] => break,
+                next if next.into_iter().flatten().any(keeps_value) => return,
+                _ => {}
+            }
         }
+        let values = vec![(id, holder.clone())];
+        self.remove_type_values(values);
     }
 
     pub(super) fn remove_type_values(&mut self, values: Vec<(ChangeId, Setting)>) {

@@ -116,7 +116,8 @@ async fn attempts(
 
 /// Waits until the change has an outcome or `until` passes, updating `made` to the latest state.
 pub async fn wait_for_nodes(author: &Author<'_>, made: &mut CommittedChange, until: Instant) {
-    while config_outcome::is_awaited(&made.state, made.change) {
+    let mut pending = None;
+    while config_outcome::is_awaited(&made.state, made.change, &mut pending) {
         match author.group.wait_for_revision(made.state.revision + 1, until).await {
             Ok(newer) => made.state = newer,
             Err(_) => break,

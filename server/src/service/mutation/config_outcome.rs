@@ -29,12 +29,27 @@ fn targets(state: &State, change: ChangeId) -> impl Iterator<Item = (&Setting, &
 
 /// Whether `WAIT` should keep waiting for the change. It keeps waiting while a rollout's monitoring data is missing or
 /// stale, because the data may still arrive.
-pub(super) fn is_awaited(state: &State, change: ChangeId) -> bool {
+///
+/// `pending` is the setting that the previous call found pending. The search resumes there, so that all calls together
+/// take linear time.
+pub(super) fn is_awaited(state: &State, change: ChangeId, pending: &mut Option<Setting>) -> bool {
     if let Some(rollout) = state.active_rollout(change) {
         return !rollout.is_paused && rollout.state() != RolloutState::Untested;
     }
     let change = state.rollout(change).and_then(|rollout| rollout.rollback).map_or(change, ChangeId::from);
-    targets(state, change).any(|(_, target)| target.state == TargetState::Pending)
+    let Some(targets) = state.config.targets.get(&change) else { return false };
+    let rest = pending.take().into_iter().flat_map(|setting| targets.range(setting..));
+    // Finish with all targets, because an earlier one can become pending again.
+    let found = rest.chain(targets.iter()).find(|(_, target)| target.state == TargetState::Pending);
+    *pending = found.map(|(setting, _)| setting.clone());
+    pending.is_some()
+}
+
+/// A state for reading the statement's result. It lacks the targets of other changes, which the query would scan.
+pub(super) fn state_for_result(state: &State, change: ChangeId) -> Arc<State> {
+    let mut narrowed = state.clone();
+    narrowed.config.targets = state.config.targets.get(&change).map(|own| (change, own.clone())).into_iter().collect();
+    Arc::new(narrowed)
 }
 
 fn failure(state: &State, change: ChangeId) -> Option<String> {
@@ -164,4 +179,41 @@ pub struct CommittedChange {
     pub change: ChangeId,
     /// Warnings for the client.
     pub warnings: Vec<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::NodeKey;
+
+    use super::*;
+
+    fn setting(id: &str) -> Setting {
+        Setting::new(&NodeKey::parse("web", id).unwrap(), "k")
+    }
+
+    #[test]
+    fn wait_resumes_at_the_pending_target_and_ends_only_when_none_is_left() {
+        let (change, mut position) = (ChangeId::from(1), None);
+        for (pending, expected) in
+            [("abc", Some("a")), ("bc", Some("b")), ("ac", Some("c")), ("a", Some("a")), ("", None)]
+        {
+            let mut state = State::default();
+            for id in ["a", "b", "c"] {
+                let applied = TargetState::Decided(ConfigOutcome::Applied);
+                let target = Target {
+                    old: None,
+                    value: "2".into(),
+                    state: if pending.contains(id) { TargetState::Pending } else { applied },
+                    attempts: 0,
+                    reported_at_us: None,
+                    reported_at: None,
+                    before: None,
+                    secret: false,
+                };
+                state.config.targets.entry(change).or_default().insert(setting(id), Arc::new(target));
+            }
+            assert_eq!(is_awaited(&state, change, &mut position), expected.is_some(), "{pending}");
+            assert_eq!(position, expected.map(setting), "{pending}");
+        }
+    }
 }

@@ -200,6 +200,7 @@ impl<T: StatementTask> Mutation<'_, T> {
         }
         made.warnings.extend(config_outcome::warnings(&made.state, made.change, configure));
         let read = Read::from(outcome_read(made.change, configure.options.dry_run)?);
-        Ok(Reply { revision: made.revision, warnings: made.warnings, rows: Some((made.state, read)) })
+        let state = config_outcome::state_for_result(&made.state, made.change);
+        Ok(Reply { revision: made.revision, warnings: made.warnings, rows: Some((state, read)) })
     }
 }

@@ -1,11 +1,12 @@
 //! The nodes of a rollout as of its current stage.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 use unum_catalog::config::{Setting, Target, TargetState, config_row};
 use unum_catalog::{NodeStatus, State};
 use unum_common::clock;
-use unum_proto::model::{ChangeId, ConfigOutcome, NodeKey, ValueRef};
+use unum_proto::model::{ChangeId, ConfigOutcome, NodeKey, NodeName, ValueRef};
 use unum_proto::stored::{Rollout, RolloutStage};
 
 use super::observation::{Effect, Observation};
@@ -24,6 +25,8 @@ pub(super) struct Stage<'a> {
     pub(super) rollout: &'a Rollout,
     /// The stage index of each node that still exists.
     indexes: BTreeMap<&'a NodeKey, u32>,
+    /// The comparison nodes by type. Choosing them scans all nodes.
+    controls: OnceLock<BTreeMap<NodeName, Vec<NodeKey>>>,
 }
 
 impl<'a> Stage<'a> {
@@ -37,7 +40,7 @@ impl<'a> Stage<'a> {
         for (stage, index) in rollout.stages.iter().zip(0..) {
             indexes.extend(stage.nodes.iter().filter_map(|name| Some((find(name)?, index))));
         }
-        Self { state, id, rollout, indexes }
+        Self { state, id, rollout, indexes, controls: OnceLock::new() }
     }
 
     pub(super) fn current(&self) -> &'a RolloutStage {
@@ -89,14 +92,23 @@ impl<'a> Stage<'a> {
 
     /// Nodes of the same type to compare with: those of later stages, else of earlier ones, else those outside the rollout.
     pub(super) fn controls(&self, like: &NodeKey) -> Vec<&'a NodeKey> {
+        let chosen = self.controls.get_or_init(|| self.choose_controls()).get(&like.node_type);
+        let nodes = chosen.into_iter().flatten().filter_map(|key| self.state.nodes.get(key));
+        nodes.map(|node| &node.description.key).collect()
+    }
+
+    fn choose_controls(&self) -> BTreeMap<NodeName, Vec<NodeKey>> {
         let subjects: BTreeSet<_> = self.subjects().into_iter().collect();
-        let peers = self.state.nodes.iter().filter(|(key, node)| {
-            key.node_type == like.node_type && node.status == NodeStatus::Up && !subjects.contains(key)
-        });
-        let peers: Vec<_> = peers.map(|(key, _)| key).collect();
+        let peers =
+            self.state.nodes.iter().filter(|(key, node)| node.status == NodeStatus::Up && !subjects.contains(key));
+        let peers: Vec<&NodeKey> = peers.map(|(key, _)| key).collect();
         let rank = |node: &NodeKey| self.indexes.get(node).map(|index| *index > self.rollout.stage);
-        let best = peers.iter().map(|node| rank(node)).max();
-        peers.into_iter().filter(|node| Some(rank(node)) == best).take(CONTROLS_MAX).collect()
+        let choose = |of_type: &[&NodeKey]| {
+            let best = of_type.iter().map(|node| rank(node)).max();
+            let chosen = of_type.iter().copied().filter(|node| Some(rank(node)) == best).take(CONTROLS_MAX);
+            (of_type[0].node_type.clone(), chosen.cloned().collect::<Vec<_>>())
+        };
+        peers.chunk_by(|a, b| a.node_type == b.node_type).map(choose).collect()
     }
 
     /// Checks that the changed nodes have the new values and are up.
