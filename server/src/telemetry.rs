@@ -88,6 +88,12 @@ const METRICS: &[(&str, &str)] = &[
     ("unum_leader_changes_total", "Leader changes observed by this replica"),
     ("unum_log_bytes", "Size of the retained Raft log entries, in bytes"),
     ("unum_log_lines_lost_total", "Log lines dropped because the log output was blocked"),
+    ("unum_node_write_entries_total", "Raft log entries that this replica proposed or forwarded for node writes"),
+    ("unum_node_writes_refused_total", "Node writes rejected because their queue was full or they timed out in it"),
+    (
+        "unum_node_writes_total",
+        "Registrations, releases, reports and sealing keys proposed or forwarded by this replica",
+    ),
     ("unum_nodes", "Number of nodes in the catalog"),
     ("unum_notifications_total", "Requests to alert destinations, by outcome"),
     ("unum_plans_total", "Statements, by whether the plan was newly built (now) or cached (before)"),

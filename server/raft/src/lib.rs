@@ -5,7 +5,7 @@
 //! No other server crate uses openraft's API.
 //!
 //! - [`Group`] is the handle with which the server proposes commands, takes read barriers and finds the leader.
-//! - `propose` submits commands locally or forwards them to the leader.
+//! - `propose` submits commands locally or forwards them to the leader. `node_writes` batches those of nodes.
 //! - `log` stores the log and the vote, and schedules compaction.
 //! - `state_machine` applies committed entries, and `node_streams` wakes the streams of the nodes that they affect.
 //! - [`PendingSamples`] hands the state at each sample marker to the history writer.
@@ -55,6 +55,7 @@ mod health;
 mod log;
 mod membership;
 mod node_streams;
+mod node_writes;
 mod pending_samples;
 mod propose;
 mod read;

@@ -14,37 +14,39 @@ use crate::types::{CommandBytes, TypeConfig};
 impl Group {
     /// On the leader: writes the command to the log; returns when it is applied here.
     pub async fn propose<O>(&self, proposal: &Proposal<O>) -> Result<O, ProposeError> {
-        read(proposal, self.commit(proposal.command()).await?)
+        read(proposal, only(self.commit(proposal.command()).await?)?)
     }
 
-    async fn commit(&self, command: &Command) -> Result<Outcome, ProposeError> {
+    async fn commit(&self, command: &Command) -> Result<Vec<Outcome>, ProposeError> {
         command.check_level(self.newest.state().level()).map_err(|gated| ProposeError::Refused(gated.to_string()))?;
         let bytes = command.encode().map_err(|too_large| ProposeError::Refused(too_large.to_string()))?;
         let bytes = CommandBytes(bytes.into());
         let written = cancel_safe::call(&self.raft, |raft| async move { raft.client_write(bytes).await }).await;
-        let written = written.map_err(|error| self.propose_error(error))?;
-        written.data.0.ok_or_else(|| ProposeError::OutcomeUnknown("the command has no outcome".into()))
+        Ok(written.map_err(|error| self.propose_error(error))?.data.0)
     }
 
     /// Proposes the command on the leader, forwarding it at most once. Returns when the leader has applied it.
     pub async fn propose_anywhere<O>(&self, proposal: &Proposal<O>) -> Result<O, ProposeError> {
+        read(proposal, only(self.commit_anywhere(proposal.command()).await?)?)
+    }
+
+    pub(super) async fn commit_anywhere(&self, command: &Command) -> Result<Vec<Outcome>, ProposeError> {
         match self.route() {
-            Route::Here => self.propose(proposal).await,
+            Route::Here => self.commit(command).await,
             Route::Nowhere => Err(self.not_leader()),
             Route::To(leader) => {
-                let bytes =
-                    proposal.command().encode().map_err(|too_large| ProposeError::Refused(too_large.to_string()))?;
-                let outcome = self.peer_client.propose(leader.to(), bytes).await?;
-                read(proposal, Outcome::decode(&outcome).map_err(|e| ProposeError::OutcomeUnknown(e.to_string()))?)
+                let bytes = command.encode().map_err(|too_large| ProposeError::Refused(too_large.to_string()))?;
+                let outcomes = self.peer_client.propose(leader.to(), bytes).await?;
+                Outcome::decode_all(&outcomes).map_err(|e| ProposeError::OutcomeUnknown(e.to_string()))
             }
         }
     }
 
-    /// On the leader: stamps a forwarded command with the local time, commits it and returns the encoded outcome.
+    /// On the leader: stamps a forwarded command with the local time, commits it and returns the encoded outcomes.
     pub async fn propose_encoded(&self, command: &[u8]) -> Result<Vec<u8>, ProposeError> {
         self.require_leader()?;
         let command = Command::decode(command).map_err(|e| ProposeError::Refused(e.to_string()))?;
-        Ok(self.commit(&command.stamped(clock::now_us())).await?.encode())
+        Ok(Outcome::encode_all(&self.commit(&command.stamped(clock::now_us())).await?))
     }
 
     pub(super) fn propose_error(&self, error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ProposeError {
@@ -64,7 +66,11 @@ impl Group {
     }
 }
 
-fn read<O>(proposal: &Proposal<O>, outcome: Outcome) -> Result<O, ProposeError> {
+fn only(mut outcomes: Vec<Outcome>) -> Result<Outcome, ProposeError> {
+    outcomes.pop().ok_or_else(|| ProposeError::OutcomeUnknown("the command has no outcome".into()))
+}
+
+pub(super) fn read<O>(proposal: &Proposal<O>, outcome: Outcome) -> Result<O, ProposeError> {
     match outcome {
         Outcome::Illegal(why) => Err(ProposeError::Refused(why)),
         Outcome::Denied(why) => Err(Denied(why).into()),

@@ -75,7 +75,7 @@ impl StateMachine {
         Arc::clone(&self.newest)
     }
 
-    /// Applies one entry. Returns its outcome, and adds the nodes to notify to `affected`.
+    /// Applies one entry. Returns its outcomes, and adds the nodes to notify to `affected`.
     fn apply_payload(
         &mut self,
         log_id: LogId,
@@ -91,25 +91,25 @@ impl StateMachine {
                 self.state.skip(log_id.index);
             }
             EntryPayload::Normal(command) => {
-                let outcome = self.apply_command(log_id.index, &command.0, affected)?;
-                if let Outcome::Illegal(why) = &outcome {
+                let outcomes = self.apply_command(log_id.index, &command.0, affected)?;
+                if let [Outcome::Illegal(why)] = outcomes.as_slice() {
                     metrics::counter!("unum_illegal_entries_total").increment(1);
                     tracing::error!(index = log_id.index, why, "ignoring a log entry with an invalid command");
                 }
                 if self.state.history().latest().is_some_and(|sample| sample.revision == log_id.index) {
                     self.newest.samples().push(self.state.clone());
                 }
-                return Ok(Reply(Some(outcome)));
+                return Ok(Reply(outcomes));
             }
         }
         Ok(Default::default())
     }
 
-    fn apply_command(&mut self, index: u64, entry: &[u8], affected: &mut Affected) -> io::Result<Outcome> {
+    fn apply_command(&mut self, index: u64, entry: &[u8], affected: &mut Affected) -> io::Result<Vec<Outcome>> {
         let Ok(command) = Command::decode(entry) else {
             // The catalog decides whether the entry is skipped or stops the replica.
             let invalid = |e| io::Error::new(io::ErrorKind::InvalidData, format!("log entry {index}: {e}"));
-            return Ok(self.state.apply_entry(index, entry).map_err(invalid)?.outcome);
+            return Ok(vec![self.state.apply_entry(index, entry).map_err(invalid)?.outcome]);
         };
         Ok(self.state.apply_tracked(index, command, affected))
     }

@@ -11,7 +11,7 @@ use unum_storage::{Identity, MemoryEngine, Store, StoreId};
 use crate::group::{Group, Options, Timing};
 use crate::log::compaction::Bounds;
 
-/// Starts a single-replica group without its background tasks, such as progress reports and compaction.
+/// Starts a single-replica group that runs no background task except the one for node writes.
 pub async fn group_of_one() -> Group {
     let bounds = Bounds { snapshot_entries: 100, snapshot_bytes: 1 << 20, kept_entries: 100, kept_bytes: 1 << 20 };
     let options = Options {
@@ -30,5 +30,7 @@ pub async fn group_of_one() -> Group {
     };
     let store = Store::start(Arc::new(MemoryEngine::default())).unwrap();
     let (cluster_id, store_id) = (ClusterId::from_u64(1).unwrap(), StoreId::from_u64(1).unwrap());
-    Group::start(&options, Identity { cluster_id, replica: 1.into(), store_id }, store).await.unwrap().0
+    let group = Group::start(&options, Identity { cluster_id, replica: 1.into(), store_id }, store).await.unwrap().0;
+    tokio::spawn(group.clone().write_for_nodes());
+    group
 }

@@ -56,9 +56,9 @@ impl<'de> Deserialize<'de> for CommandBytes {
     }
 }
 
-/// The outcome returned to an entry's proposer; `None` for entries without a command.
+/// The outcomes returned to an entry's proposer, one for each of its commands.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reply(pub Option<Outcome>);
+pub struct Reply(pub Vec<Outcome>);
 
 pub(crate) type Entry = openraft::alias::EntryOf<TypeConfig>;
 pub(crate) type LogId = openraft::alias::LogIdOf<TypeConfig>;

@@ -48,7 +48,7 @@ use crate::{Command, DecodeError, Deltas, Hashed, Node, Outcome, State, Table};
 /// The result of applying one command.
 #[derive(Debug)]
 pub struct Applied {
-    /// The reply to the proposer.
+    /// The reply to the proposer. For a [`Command::Batch`], that of its last command.
     pub outcome: Outcome,
     /// Whether some node's desired configuration or a kill request may have changed.
     pub wanted_changed: bool,
@@ -75,17 +75,27 @@ impl State {
     /// Applies the command of log entry `revision`.
     pub fn apply(&mut self, revision: u64, command: Command) -> Applied {
         let mut affected = Affected::default();
-        let outcome = self.apply_tracked(revision, command, &mut affected);
+        let outcome = self.apply_tracked(revision, command, &mut affected).pop().expect("an empty batch is illegal");
         Applied { outcome, wanted_changed: !affected.is_empty() }
     }
 
-    /// Like [`State::apply`], and adds the nodes to notify to `affected`.
+    /// Like [`State::apply`], and adds the nodes to notify to `affected`. Returns one outcome, or one for each command
+    /// of a valid batch.
     #[doc(hidden)]
-    pub fn apply_tracked(&mut self, revision: u64, command: Command, affected: &mut Affected) -> Outcome {
+    pub fn apply_tracked(&mut self, revision: u64, command: Command, affected: &mut Affected) -> Vec<Outcome> {
         self.skip(revision);
         if let Err(invalid) = command.check().and_then(|()| command.check_level(self.level())) {
-            return Outcome::Illegal(invalid.to_string());
+            return vec![Outcome::Illegal(invalid.to_string())];
         }
+        match command {
+            Command::Batch { at_us, commands } => {
+                commands.into_iter().map(|command| self.execute(command.stamped(at_us), affected)).collect()
+            }
+            command => vec![self.execute(command, affected)],
+        }
+    }
+
+    fn execute(&mut self, command: Command, affected: &mut Affected) -> Outcome {
         let (entry, command) = match command {
             Command::Audited { entry, command } => ((!self.was_applied(&command)).then_some(entry), *command),
             command => (None, command),
@@ -135,7 +145,9 @@ impl State {
             Command::StepKill { step, .. } => Outcome::Changed(Ok(transition.step_kill(step))),
             Command::StepHistory { step, .. } => Outcome::Changed(Ok(transition.step_history(step))),
             Command::StepRules { step, .. } => Outcome::Changed(transition.step_rules(step)),
-            Command::By { .. } | Command::Audited { .. } => unreachable!("wrappers cannot be nested"),
+            Command::By { .. } | Command::Audited { .. } | Command::Batch { .. } => {
+                unreachable!("wrappers cannot be nested")
+            }
         };
         if let Some(entry) = entry {
             transition.audit(entry, &outcome);

@@ -10,7 +10,7 @@ use prost::bytes::Bytes;
 use unum_proto::model::{FeatureLevel, Invalid, NodeKey, Push, UserName, limits};
 use unum_proto::stored;
 
-use super::{Command, Outcome, StampedPush};
+use super::{Command, Outcome, StampedPush, batch};
 use crate::Deltas;
 use crate::encoding::push_encoding::{AllUnchanged, Packed, PackedPush, PackedPushV2, Placements};
 use crate::encoding::{compression, push_encoding};
@@ -55,6 +55,24 @@ const PLAIN_BYTES_MAX: usize = 2 * limits::PUSH_BYTES_MAX;
 /// The largest command that every release can read.
 const DECOMPRESSED_BYTES_MAX: usize = 2 * PLAIN_BYTES_MAX;
 
+/// Where an encoded command is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Nesting {
+    /// It is the log entry.
+    Outermost,
+    /// Inside another command.
+    Wrapped,
+    /// Inside a batch, at any depth. Only the whole batch is compressed, which bounds its decoded size.
+    Batched,
+}
+
+impl Nesting {
+    /// The nesting of a command inside this one.
+    fn inner(self) -> Self {
+        if self == Self::Batched { self } else { Self::Wrapped }
+    }
+}
+
 /// A command exceeds the size limit of a log entry.
 #[derive(Debug, thiserror::Error)]
 #[error("the command has {0} bytes; the limit is {1}")]
@@ -85,11 +103,43 @@ impl Outcome {
             [] => Err(DecodeError::Malformed("it is empty".into())),
         }
     }
+
+    /// Encodes the outcomes of one entry. A single one has the bytes of [`Outcome::encode`].
+    #[doc(hidden)]
+    pub fn encode_all(outcomes: &[Self]) -> Vec<u8> {
+        let append = |bytes: Vec<u8>, one: &Self| postcard::to_extend(one, bytes).expect("model types always encode");
+        outcomes.iter().fold(vec![VERSION], append)
+    }
+
+    /// Reads what [`Outcome::encode_all`] wrote.
+    #[doc(hidden)]
+    pub fn decode_all(bytes: &[u8]) -> Result<Vec<Self>, DecodeError> {
+        // `decode` reports an invalid header.
+        let Some(mut rest) = bytes.strip_prefix(&[VERSION]) else { return Self::decode(bytes).map(|one| vec![one]) };
+        let mut outcomes = Vec::new();
+        while !rest.is_empty() {
+            let (outcome, after) =
+                postcard::take_from_bytes(rest).map_err(|e| DecodeError::Malformed(e.to_string()))?;
+            outcomes.push(outcome);
+            rest = after;
+        }
+        Ok(outcomes)
+    }
 }
 
 impl Command {
     /// Encodes the command as a log entry payload, unless it exceeds the size limit.
     pub fn encode(&self) -> Result<Vec<u8>, TooLarge> {
+        self.encode_at(Nesting::Outermost)
+    }
+
+    /// The uncompressed size of the command in a batch.
+    #[doc(hidden)]
+    pub fn batched_bytes(&self) -> usize {
+        self.encode_at(Nesting::Batched).map_or_else(|TooLarge(bytes, _)| bytes, |bytes| bytes.len())
+    }
+
+    fn encode_at(&self, nesting: Nesting) -> Result<Vec<u8>, TooLarge> {
         let (version, body) = match self {
             Self::Pushes { received_at_us, pushes } => {
                 let placements = push_encoding::placements(pushes.iter().map(|stamped| &stamped.push));
@@ -102,7 +152,7 @@ impl Command {
                     (_, false) => (VERSION_UNCHANGED, postcard::to_stdvec(&(packed, placements, unchanged))),
                 }
             }
-            Self::By { user, roles, command } => match command.to_protobuf()? {
+            Self::By { user, roles, command } => match command.to_protobuf(nesting)? {
                 Some((version, message)) => (
                     version,
                     Ok(stored::Command { by: Some(user_to_protobuf(user, roles)), ..message }.encode_to_vec()),
@@ -112,7 +162,7 @@ impl Command {
             Self::Change { change, .. } if change.is_access_control() => {
                 (VERSION_WITH_USER, postcard::to_stdvec(&(None::<(UserName, ActiveRoles)>, self)))
             }
-            other => match other.to_protobuf()? {
+            other => match other.to_protobuf(nesting)? {
                 Some((version, message)) => (version, Ok(message.encode_to_vec())),
                 None => (VERSION, postcard::to_stdvec(other)),
             },
@@ -124,9 +174,9 @@ impl Command {
         if body.len() > limit {
             return Err(TooLarge(body.len(), limit));
         }
-        let (compression, body) = match body.len() {
-            0..COMPRESS_FROM_BYTES => (PLAIN, body),
-            _ => (ZSTD, compression::compress(&body)),
+        let (compression, body) = match body.len() < COMPRESS_FROM_BYTES || nesting == Nesting::Batched {
+            true => (PLAIN, body),
+            false => (ZSTD, compression::compress(&body)),
         };
         let mut bytes = Vec::with_capacity(body.len() + 2);
         bytes.extend([version, compression]);
@@ -135,7 +185,7 @@ impl Command {
     }
 
     /// The version byte and the message of a command of feature level 2 or later.
-    fn to_protobuf(&self) -> Result<Option<(u8, stored::Command)>, TooLarge> {
+    fn to_protobuf(&self, nesting: Nesting) -> Result<Option<(u8, stored::Command)>, TooLarge> {
         use stored::command::Kind;
         let (version, kind) = match self {
             Self::SetLevel { level, .. } => (version_of(*level), Kind::SetLevel(level.get())),
@@ -149,7 +199,8 @@ impl Command {
                 (version, Kind::Change(change))
             }
             Self::DetailedReports { node, reports, details, .. } => {
-                let command = Self::ReportConfig { at_us: 0, node: node.clone(), reports: reports.clone() }.encode()?;
+                let command = Self::ReportConfig { at_us: 0, node: node.clone(), reports: reports.clone() };
+                let command = command.encode_at(nesting.inner())?;
                 let reports = stored::DetailedReports { command, details: details.clone() };
                 (VERSION_PROTOBUF, Kind::DetailedReports(reports))
             }
@@ -175,14 +226,20 @@ impl Command {
                 let removal = stored::RemoveOwnNode { node_type, node_id, epoch: *epoch };
                 (version_of(FeatureLevel::V4), Kind::RemoveOwnNode(removal))
             }
+            Self::Batch { commands, .. } => {
+                let commands = commands.iter().map(|command| command.encode_at(Nesting::Batched));
+                let commands = commands.collect::<Result<_, _>>()?;
+                (version_of(FeatureLevel::V4), Kind::Batch(stored::Batch { commands }))
+            }
             _ => return Ok(None),
         };
         Ok(Some((version, stored::Command { at_us: self.at_us(), kind: Some(kind), by: None })))
     }
 
-    fn from_protobuf(message: stored::Command, level: FeatureLevel, is_nested: bool) -> Result<Self, DecodeError> {
+    fn from_protobuf(message: stored::Command, level: FeatureLevel, nesting: Nesting) -> Result<Self, DecodeError> {
         use stored::command::Kind;
         let stored::Command { at_us, kind, by } = message;
+        let (is_nested, inner) = (nesting != Nesting::Outermost, nesting.inner());
         Ok(match (kind, by) {
             (Some(Kind::SetLevel(number)), None) if number == level.get() && !is_nested => {
                 Self::SetLevel { at_us, level }
@@ -192,7 +249,7 @@ impl Command {
             (Some(Kind::Audited(stored::Audited { entry: Some(entry), command })), None)
                 if !is_nested && Self::level_of(&command) <= level =>
             {
-                Self::Audited { entry, command: Box::new(Self::decode_at(&command, true)?) }
+                Self::Audited { entry, command: Box::new(Self::decode_at(&command, inner)?) }
             }
             (Some(Kind::Change(stored::Change { change_key, kind: Some(change) })), by)
                 if crate::change::level_of(&change) <= level =>
@@ -206,7 +263,7 @@ impl Command {
             (Some(Kind::DetailedReports(stored::DetailedReports { command, details })), None)
                 if Self::level_of(&command) == FeatureLevel::V1 =>
             {
-                match Self::decode_at(&command, true)? {
+                match Self::decode_at(&command, inner)? {
                     Self::ReportConfig { node, reports, .. } if reports.len() == details.len() => {
                         Self::DetailedReports { at_us, node, reports, details }
                     }
@@ -217,7 +274,7 @@ impl Command {
                 if Self::level_of(&command) == FeatureLevel::V1 =>
             {
                 let deltas = deltas.into_iter().map(Deltas::from_stored).collect::<Result<Vec<_>, _>>();
-                match (Self::decode_at(&command, true)?, deltas.map_err(DecodeError::Malformed)?) {
+                match (Self::decode_at(&command, inner)?, deltas.map_err(DecodeError::Malformed)?) {
                     (Self::Pushes { pushes, .. }, deltas) if pushes.len() == deltas.len() => {
                         Self::DeltaPushes { received_at_us: at_us, pushes: pushes.into_iter().zip(deltas).collect() }
                     }
@@ -231,6 +288,14 @@ impl Command {
                 let node = NodeKey::parse(&removal.node_type, &removal.node_id);
                 let node = node.map_err(|invalid| DecodeError::Malformed(invalid.to_string()))?;
                 Self::RemoveOwnNode { at_us, node, epoch: removal.epoch }
+            }
+            (Some(Kind::Batch(stored::Batch { commands })), None)
+                if !is_nested && level >= FeatureLevel::V4 && commands.len() <= Self::BATCHED_MAX =>
+            {
+                let commands = commands.iter().map(|command| Self::decode_at(command, Nesting::Batched));
+                let commands = commands.collect::<Result<Vec<_>, _>>()?;
+                batch::check(&commands).map_err(|invalid| DecodeError::Malformed(invalid.to_string()))?;
+                Self::Batch { at_us, commands }
             }
             (Some(Kind::KillStep(step)), None) => Self::StepKill { at_us, step },
             (Some(Kind::HistoryStep(stored::HistoryStep { kind: Some(step) })), None)
@@ -272,17 +337,17 @@ impl Command {
 
     /// Reads what [`Command::encode`] wrote.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        Self::decode_at(bytes, false)
+        Self::decode_at(bytes, Nesting::Outermost)
     }
 
-    /// `is_nested` is true inside [`Command::Audited`].
-    fn decode_at(bytes: &[u8], is_nested: bool) -> Result<Self, DecodeError> {
+    fn decode_at(bytes: &[u8], nesting: Nesting) -> Result<Self, DecodeError> {
         let malformed = |why: &dyn std::fmt::Display| DecodeError::Malformed(why.to_string());
         let [version, compression, body @ ..] = bytes else {
             return Err(malformed(&format!("truncated at {} bytes", bytes.len())));
         };
         let plain = match *compression {
             PLAIN => Cow::Borrowed(body),
+            ZSTD if nesting == Nesting::Batched => return Err(malformed(&"a command in a batch is compressed")),
             ZSTD => compression::decompress(body, DECOMPRESSED_BYTES_MAX).map_err(|e| malformed(&e))?.into(),
             other => return Err(malformed(&format!("unknown compression {other}"))),
         };
@@ -323,8 +388,10 @@ impl Command {
             VERSION_PROTOBUF..=VERSION_MAX => {
                 // From a slice, prost would copy each bytes field twice.
                 let message = Message::decode(Bytes::from(plain.into_owned())).map_err(|e| malformed(&e))?;
-                Self::from_protobuf(message, Self::level_of(bytes), is_nested)?
+                Self::from_protobuf(message, Self::level_of(bytes), nesting)?
             }
+            // An unknown version would stop the replica, and the outer command's version was known.
+            unknown if nesting == Nesting::Batched => return Err(malformed(&format!("version {unknown} in a batch"))),
             unknown => return Err(DecodeError::UnknownVersion(unknown)),
         })
     }

@@ -1,5 +1,6 @@
 //! Commands, the payload of Raft log entries, and their outcomes.
 
+mod batch;
 mod encoding;
 mod stamped_push;
 
@@ -211,6 +212,14 @@ pub enum Command {
         /// The publisher's epoch.
         epoch: u64,
     },
+    /// Commands that nodes cause, in one log entry. Each is applied or refused independently.
+    #[serde(skip)]
+    Batch {
+        /// The leader's wall clock, microseconds since the epoch. It replaces the times of the commands.
+        at_us: i64,
+        /// The commands, in order of arrival.
+        commands: Vec<Command>,
+    },
 }
 
 impl Command {
@@ -228,6 +237,7 @@ impl Command {
             | Self::Register { at_us, .. }
             | Self::IdentifyPublisher { at_us, .. }
             | Self::RemoveOwnNode { at_us, .. }
+            | Self::Batch { at_us, .. }
             | Self::Sweep { at_us, .. }
             | Self::Reap { at_us, .. }
             | Self::Abandon { at_us, .. }
@@ -311,6 +321,7 @@ impl Command {
             | Self::Register { at_us: at, .. }
             | Self::IdentifyPublisher { at_us: at, .. }
             | Self::RemoveOwnNode { at_us: at, .. }
+            | Self::Batch { at_us: at, .. }
             | Self::Sweep { at_us: at, .. }
             | Self::Reap { at_us: at, .. }
             | Self::Abandon { at_us: at, .. }
@@ -360,6 +371,10 @@ impl Command {
             Self::DeltaPushes { .. } => current.require(FeatureLevel::V2, "delta pushes"),
             Self::IdentifyPublisher { .. } => current.require(FeatureLevel::V4, "recording a publisher's identity"),
             Self::RemoveOwnNode { .. } => current.require(FeatureLevel::V4, "removing a node as its publisher"),
+            Self::Batch { commands, .. } => {
+                current.require(FeatureLevel::V4, "a batch of commands")?;
+                commands.iter().try_for_each(|command| command.check_level(current))
+            }
             // Levels are raised one at a time.
             Self::SetLevel { level, .. } => {
                 current.require(FeatureLevel::new(level.get() - 1), "finalizing this upgrade")
@@ -380,13 +395,14 @@ impl Command {
         }
     }
 
-    /// Validates the change key's length, which its type does not enforce. Pushes are validated individually later.
+    /// Validates a change key or a batch, which their types do not. Pushes are validated individually later.
     pub(super) fn check(&self) -> Result<(), Invalid> {
         let change_key = match self {
             Self::By { command, .. } | Self::Audited { command, .. } => return command.check(),
             Self::Change { change_key, .. }
             | Self::StoredChange { change_key, .. }
             | Self::ProposeConfig { proposal: ConfigProposal { change_key, .. }, .. } => change_key,
+            Self::Batch { commands, .. } => return batch::check(commands),
             _ => return Ok(()),
         };
         if change_key.is_empty() || change_key.chars().count() > limits::CHANGE_KEY_CHARS_MAX {

@@ -12,7 +12,7 @@ use crate::{Abandoned, Command, LivenessChange, NodeStatus, SchemaObject, Stampe
 
 pub(super) const WORKLOADS: &[Workload] =
     &[sequences, invalid_input, widening, parts, table_limits, publishers, departures, alterations];
-pub(super) const PROTOBUF_WORKLOADS: &[Workload] = &[publisher_identities, own_removals];
+pub(super) const PROTOBUF_WORKLOADS: &[Workload] = &[publisher_identities, own_removals, batches];
 pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_rows, too_many_nodes];
 
 pub(super) fn one(name: &str, value: impl Into<Value>) -> TableSnapshot {
@@ -207,6 +207,23 @@ fn own_removals(log: &mut Recorder) {
         }
         log.send(Push { epoch: given, ..log.next_push("a", vec![one("t", 2)]) });
     }
+}
+
+/// Commands of different nodes at one revision, and a batch that is not valid.
+fn batches(log: &mut Recorder) {
+    register(log, "a", "x", false, None);
+    let given = log.state.publishers[&node("a")].epoch;
+    let instance = log.state.publishers[&node("a")].instance.clone();
+    let registration = Registration { node: node("b"), instance, take_over: false, after: None };
+    let commands = vec![
+        Command::Register { at_us: 0, registration },
+        log.keyed(CatalogChange::SetSealingKey { node: node("b"), key: [9; 32][..].try_into().unwrap() }),
+        Command::Release { at_us: 0, node: node("a"), epoch: given },
+        Command::RemoveOwnNode { at_us: 0, node: node("a"), epoch: given },
+    ];
+    log.apply(Command::Batch { at_us: 0, commands });
+    log.apply(Command::Batch { at_us: 0, commands: vec![Command::RemoveNode { at_us: 0, node: node("b") }] });
+    assert!(log.state.publishers.keys().eq([&node("b")]) && log.state.config.sealing_keys.len() == 1);
 }
 
 fn departures(log: &mut Recorder) {

@@ -61,6 +61,7 @@ impl State {
             | Command::Release { .. }
             | Command::IdentifyPublisher { .. }
             | Command::RemoveOwnNode { .. }
+            | Command::Batch { .. }
             | Command::Sweep { .. }
             | Command::Abandon { .. }
             | Command::SetLevel { .. }

@@ -25,6 +25,7 @@ use crate::health::capacity::Capacity;
 use crate::health::progress::Progress;
 use crate::log::store::LogUsage;
 use crate::membership::{Members, Voters};
+use crate::node_writes::NodeWrites;
 use crate::pending_samples::PendingSamples;
 use crate::read::barrier::ReadBarrier;
 use crate::read::read_index;
@@ -73,6 +74,7 @@ pub struct Group {
     pub(super) advertise: Arc<Mutex<Option<Address>>>,
     pub(super) alarms: Alarms,
     pub(super) room: Capacity,
+    pub(super) node_writes: NodeWrites,
     /// Allows one automatic address update at a time.
     pub(super) moves: Arc<Semaphore>,
     inbound: Inbound,

@@ -191,12 +191,14 @@ impl Group {
             advertise: Arc::new(Mutex::new(options.advertise.clone())),
             alarms: Alarms::default(),
             room: Capacity::default(),
+            node_writes: Default::default(),
             moves: Arc::new(Semaphore::new(1)),
             inbound,
         };
         let tasks: Tasks = vec![
             ("read barrier", Box::pin(run_barrier)),
             ("compaction", Box::pin(compaction)),
+            ("node writes", Box::pin(group.clone().write_for_nodes())),
             ("rejoin", Box::pin(group.clone().run_rejoin(options.copied_to))),
             ("progress reports", Box::pin(group.clone().report_progress())),
             ("membership changes", Box::pin(group.clone().finish_changes())),

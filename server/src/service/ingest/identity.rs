@@ -44,7 +44,7 @@ pub(super) async fn record(group: &Group, who: &Principal, push: &Push) -> Resul
         return Ok(());
     }
     let proposal = Proposal::identify_publisher(clock::now_us(), node, push.epoch, who);
-    match tokio::time::timeout_at(deadline, group.propose_anywhere(&proposal)).await {
+    match tokio::time::timeout_at(deadline, group.propose_for_node(&proposal)).await {
         Ok(Ok(applied)) => applied.map(drop).map_err(failed),
         Ok(Err(error)) => Err(failed(error.to_string())),
         Err(_) => Err(failed(format!("not committed within {} ms", RECORD_TIMEOUT.as_millis()))),

@@ -109,7 +109,7 @@ impl PublisherService {
     }
 
     async fn decided<O>(&self, proposal: Proposal<O>) -> Result<O, ProposeError> {
-        let proposed = tokio::time::timeout(REGISTER_TIMEOUT, self.group.propose_anywhere(&proposal)).await;
+        let proposed = tokio::time::timeout(REGISTER_TIMEOUT, self.group.propose_for_node(&proposal)).await;
         proposed.unwrap_or_else(|_| {
             Err(ProposeError::OutcomeUnknown(format!("not committed within {} ms", REGISTER_TIMEOUT.as_millis())))
         })

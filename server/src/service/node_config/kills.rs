@@ -46,6 +46,6 @@ impl KillService {
     /// If it was not committed, or may not have been.
     pub async fn report(&self, report: KillReport) -> Result<bool, ProposeError> {
         let proposal = Proposal::step_kill(clock::now_us(), report.into());
-        Ok(self.group.propose_anywhere(&proposal).await?.map_err(ProposeError::Refused)? != Changed::Nothing)
+        Ok(self.group.propose_for_node(&proposal).await?.map_err(ProposeError::Refused)? != Changed::Nothing)
     }
 }

@@ -85,7 +85,7 @@ impl ConfigService {
         }
         let change = CatalogChange::SetSealingKey { node: node.clone(), key };
         let proposal = Proposal::change(clock::now_us(), format!("seal {:032x}", rand::random::<u128>()), change);
-        let why = match tokio::time::timeout(SEAL_TIMEOUT, self.group.propose_anywhere(&proposal)).await {
+        let why = match tokio::time::timeout(SEAL_TIMEOUT, self.group.propose_for_node(&proposal)).await {
             Ok(Ok(Ok(_))) => return true,
             Ok(Ok(Err(why))) => why,
             Ok(Err(error)) => error.to_string(),
@@ -99,7 +99,7 @@ impl ConfigService {
     pub async fn report(&self, reports: ConfigReports) -> Result<(), ProposeError> {
         let ConfigReports { node, reports } = reports;
         let proposal = Proposal::report_config(clock::now_us(), node, reports);
-        self.group.propose_anywhere(&proposal).await.map(drop)
+        self.group.propose_for_node(&proposal).await.map(drop)
     }
 
     /// Like [`ConfigService::report`], with the details of each report. They are dropped below feature level 2.
@@ -114,7 +114,7 @@ impl ConfigService {
         }
         let ConfigReports { node, reports } = reports;
         let proposal = Proposal::detailed_reports(clock::now_us(), node, reports.into_iter().zip(details).collect());
-        self.group.propose_anywhere(&proposal).await.map(drop)
+        self.group.propose_for_node(&proposal).await.map(drop)
     }
 
     /// Whether a value from [`ConfigService::next`] rolls back a change that added an override.
