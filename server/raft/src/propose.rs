@@ -4,6 +4,7 @@ use openraft::errors::{ClientWriteError, ForwardReason, RaftError};
 use unum_catalog::rbac::Denied;
 use unum_catalog::{Command, Outcome, Proposal};
 use unum_common::clock;
+use unum_proto::model::Invalid;
 
 use crate::cancel_safe;
 use crate::error::ProposeError;
@@ -18,8 +19,13 @@ impl Group {
     }
 
     async fn commit(&self, command: &Command) -> Result<Vec<Outcome>, ProposeError> {
-        command.check_level(self.newest.state().level()).map_err(|gated| ProposeError::Refused(gated.to_string()))?;
+        let (level, refused) = (self.newest.state().level(), |gated: Invalid| ProposeError::Refused(gated.to_string()));
+        command.check_level(level).map_err(refused)?;
         let bytes = command.encode().map_err(|too_large| ProposeError::Refused(too_large.to_string()))?;
+        // Only the encoding shows that a command needs a later level for its size.
+        if !matches!(command, Command::SetLevel { .. }) {
+            level.require(Command::level_of(&bytes), "a change of more than 1 MiB").map_err(refused)?;
+        }
         let bytes = CommandBytes(bytes.into());
         let written = cancel_safe::call(&self.raft, |raft| async move { raft.client_write(bytes).await }).await;
         Ok(written.map_err(|error| self.propose_error(error))?.data.0)

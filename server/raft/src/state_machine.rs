@@ -46,6 +46,23 @@ pub(crate) struct StateMachine {
 /// first entry of a batch.
 const ENTRIES_PER_RUN_MAX: usize = 64;
 
+/// The number of nodes from which a command's work can outlast a heartbeat interval.
+const LARGE_FLEET_NODES: usize = 1_000;
+
+/// The number of commands from which a batch is worth a switch of threads.
+const LARGE_BATCH_COMMANDS: usize = 128;
+
+/// Whether to apply a command on a blocking thread, where it cannot delay Raft's heartbeats. The size of an entry does
+/// not tell: `ROLLBACK CHANGE` has a few bytes, and can touch every node.
+fn may_take_long(command: &Command, state: &State) -> bool {
+    state.nodes.len() >= LARGE_FLEET_NODES
+        && match command {
+            Command::Pushes { .. } | Command::DeltaPushes { .. } => false,
+            Command::Batch { commands, .. } => commands.len() >= LARGE_BATCH_COMMANDS,
+            other => !other.is_batchable(),
+        }
+}
+
 impl StateMachine {
     /// Restores the state from the stored Raft snapshot, if any. Temporary snapshot files go in `scratch`.
     pub(crate) fn open(me: ReplicaId, store: Store, scratch: PathBuf) -> Result<Self, unum_storage::Error> {
@@ -76,7 +93,7 @@ impl StateMachine {
     }
 
     /// Applies one entry. Returns its outcomes, and adds the nodes to notify to `affected`.
-    fn apply_payload(
+    async fn apply_payload(
         &mut self,
         log_id: LogId,
         payload: EntryPayload<crate::types::CommandBytes, ReplicaId, openraft::BasicNode>,
@@ -91,7 +108,7 @@ impl StateMachine {
                 self.state.skip(log_id.index);
             }
             EntryPayload::Normal(command) => {
-                let outcomes = self.apply_command(log_id.index, &command.0, affected)?;
+                let outcomes = self.apply_command(log_id.index, &command.0, affected).await?;
                 if let [Outcome::Illegal(why)] = outcomes.as_slice() {
                     metrics::counter!("unum_illegal_entries_total").increment(1);
                     tracing::error!(index = log_id.index, why, "ignoring a log entry with an invalid command");
@@ -105,13 +122,23 @@ impl StateMachine {
         Ok(Default::default())
     }
 
-    fn apply_command(&mut self, index: u64, entry: &[u8], affected: &mut Affected) -> io::Result<Vec<Outcome>> {
+    async fn apply_command(&mut self, index: u64, entry: &[u8], affected: &mut Affected) -> io::Result<Vec<Outcome>> {
         let Ok(command) = Command::decode(entry) else {
             // The catalog decides whether the entry is skipped or stops the replica.
             let invalid = |e| io::Error::new(io::ErrorKind::InvalidData, format!("log entry {index}: {e}"));
             return Ok(vec![self.state.apply_entry(index, entry).map_err(invalid)?.outcome]);
         };
-        Ok(self.state.apply_tracked(index, command, affected))
+        if !may_take_long(&command, &self.state) {
+            return Ok(self.state.apply_tracked(index, command, affected));
+        }
+        let (mut state, mut so_far) = (self.state.clone(), std::mem::take(affected));
+        let apply = move || {
+            let outcomes = state.apply_tracked(index, command, &mut so_far);
+            (state, so_far, outcomes)
+        };
+        let (state, so_far, outcomes) = tokio::task::spawn_blocking(apply).await.map_err(io::Error::other)?;
+        (self.state, *affected) = (state, so_far);
+        Ok(outcomes)
     }
 
     /// Queues a write of this replica's desired settings, if they changed. It becomes durable with the next sync.
@@ -156,7 +183,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let mut affected = Affected::default();
             for item in run {
                 let (entry, responder) = item?;
-                let reply = self.apply_payload(entry.log_id, entry.payload, &mut affected)?;
+                let reply = self.apply_payload(entry.log_id, entry.payload, &mut affected).await?;
                 replies.extend(responder.map(|responder| (responder, reply)));
             }
             self.newest.publish(self.state.clone());

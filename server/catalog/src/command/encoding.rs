@@ -10,6 +10,7 @@ use prost::bytes::Bytes;
 use unum_proto::model::{FeatureLevel, Invalid, NodeKey, Push, UserName, limits};
 use unum_proto::stored;
 
+use super::large::{self, ENTRY_BYTES_MAX, LARGE_BYTES_MAX};
 use super::{Command, Outcome, StampedPush, batch};
 use crate::Deltas;
 use crate::encoding::push_encoding::{AllUnchanged, Packed, PackedPush, PackedPushV2, Placements};
@@ -37,6 +38,7 @@ const VERSION_WITH_USER: u8 = 6;
 /// rejects a newer command before it enters the log.
 const LEVEL_OFFSET: u8 = 5;
 const VERSION_PROTOBUF: u8 = version_of(FeatureLevel::V2);
+const VERSION_LARGE: u8 = version_of(FeatureLevel::V4);
 const VERSION_MAX: u8 = version_of(FeatureLevel::NEWEST);
 
 const fn version_of(level: FeatureLevel) -> u8 {
@@ -168,9 +170,15 @@ impl Command {
             },
         };
         let body = body.expect("model types always encode");
+        let is_large = body.len() > PLAIN_BYTES_MAX && self.may_be_large();
+        let (version, body) = match is_large && version < VERSION_LARGE {
+            true => (VERSION_LARGE, large::wrap([&[version, PLAIN][..], &body[..]].concat())),
+            false => (version, body),
+        };
         // Padding a built-in table with NULLs can triple a push. Such a push is alone in its batch, and compresses well.
         let is_single_push = matches!(self, Self::Pushes { pushes, .. } if pushes.len() == 1);
         let limit = if is_single_push { DECOMPRESSED_BYTES_MAX } else { PLAIN_BYTES_MAX };
+        let limit = if is_large { LARGE_BYTES_MAX } else { limit };
         if body.len() > limit {
             return Err(TooLarge(body.len(), limit));
         }
@@ -178,6 +186,9 @@ impl Command {
             true => (PLAIN, body),
             false => (ZSTD, compression::compress(&body)),
         };
+        if body.len() > ENTRY_BYTES_MAX {
+            return Err(TooLarge(body.len(), ENTRY_BYTES_MAX));
+        }
         let mut bytes = Vec::with_capacity(body.len() + 2);
         bytes.extend([version, compression]);
         bytes.extend(body);
@@ -297,6 +308,14 @@ impl Command {
                 batch::check(&commands).map_err(|invalid| DecodeError::Malformed(invalid.to_string()))?;
                 Self::Batch { at_us, commands }
             }
+            (Some(Kind::Large(command)), None)
+                if level >= FeatureLevel::V4 && Self::level_of(&command) < FeatureLevel::V4 =>
+            {
+                match Self::decode_at(&command, nesting)? {
+                    command if command.may_be_large() => command,
+                    _ => return Err(DecodeError::Malformed("only a configuration change can be large".into())),
+                }
+            }
             (Some(Kind::KillStep(step)), None) => Self::StepKill { at_us, step },
             (Some(Kind::HistoryStep(stored::HistoryStep { kind: Some(step) })), None)
                 if crate::history::level_of(&step) <= level =>
@@ -345,10 +364,11 @@ impl Command {
         let [version, compression, body @ ..] = bytes else {
             return Err(malformed(&format!("truncated at {} bytes", bytes.len())));
         };
+        let bytes_max = if *version >= VERSION_LARGE { LARGE_BYTES_MAX } else { DECOMPRESSED_BYTES_MAX };
         let plain = match *compression {
             PLAIN => Cow::Borrowed(body),
             ZSTD if nesting == Nesting::Batched => return Err(malformed(&"a command in a batch is compressed")),
-            ZSTD => compression::decompress(body, DECOMPRESSED_BYTES_MAX).map_err(|e| malformed(&e))?.into(),
+            ZSTD => compression::decompress(body, bytes_max).map_err(|e| malformed(&e))?.into(),
             other => return Err(malformed(&format!("unknown compression {other}"))),
         };
         let body = &plain[..];

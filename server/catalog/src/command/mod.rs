@@ -2,6 +2,7 @@
 
 mod batch;
 mod encoding;
+mod large;
 mod stamped_push;
 
 use serde::{Deserialize, Serialize};

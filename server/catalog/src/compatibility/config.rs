@@ -6,10 +6,11 @@ use unum_proto::stored::{ReportDetails, history_change};
 use super::recorder::{Recorder, Workload, node, table};
 use crate::Command;
 use crate::change::{CatalogChange, Nodes};
-use crate::config::{Assignment, ConfigIntent, ConfigProposal, ConfigStep};
+use crate::config::{Assignment, ConfigIntent, ConfigProposal, ConfigStep, LEVEL_4_TARGETS_MAX};
 
 pub(super) const WORKLOADS: &[Workload] = &[rollouts, value_types, secrets, change_limit];
-pub(super) const PROTOBUF_WORKLOADS: &[Workload] = &[database_settings, inherited_settings, purged_settings];
+pub(super) const PROTOBUF_WORKLOADS: &[Workload] =
+    &[database_settings, inherited_settings, purged_settings, large_change, concurrent_settings];
 
 /// Pushes settings as key, value and type.
 pub(super) fn publish(log: &mut Recorder, id: &str, settings: &[[&str; 3]]) {
@@ -52,7 +53,8 @@ fn rollouts(log: &mut Recorder) {
     let outdated = proposal(log, wish(log, &["a"], "k", "2", None));
     ["a", "b", "c"].into_iter().for_each(|id| publish(log, id, &[["k", "1", "integer"]]));
     log.apply(outdated);
-    for ids in [&[][..], &["x"], &["a"; 20_001]] {
+    let too_many = vec!["a"; LEVEL_4_TARGETS_MAX + 1];
+    for ids in [&[][..], &["x"][..], &too_many[..]] {
         set(log, ids, "k", "2");
     }
     let command = proposal(log, wish(log, &["a", "b", "c"], "k", "2", None));
@@ -190,6 +192,32 @@ fn inherited_settings(log: &mut Recorder) {
     let change = log.state.revision.into();
     join(log, 3);
     roll_back(log, change);
+}
+
+/// A change that is larger than a command of level 3.
+fn large_change(log: &mut Recorder) {
+    let keys: Vec<_> = (0..300).map(|at| at.to_string()).collect();
+    publish(log, "a", &keys.iter().map(|key| [key.as_str(), "1", "text"]).collect::<Vec<_>>());
+    let value = "v ".repeat(2_000);
+    let assign = |key: String| Assignment { key, value: value.as_str().into(), nodes: vec![node("a")] };
+    let (assignments, seen) = (keys.into_iter().map(assign).collect(), log.state.config.version);
+    let wish = ConfigIntent::Set { assignments, seen, canaries: None, if_revision: None, enforce: false };
+    log.apply(proposal(log, wish));
+    assert_eq!(log.state.config.open.len(), 300);
+}
+
+/// Changes whose nodes were selected before other settings changed.
+fn concurrent_settings(log: &mut Recorder) {
+    ["a", "b", "c"].into_iter().for_each(|id| publish(log, id, &[["k", "1", "integer"]]));
+    let of = |ids: &[&str]| wish(log, ids, "k", "2", None);
+    let rejected = [of(&["a"]), of(&["b"]).for_types(), of(&["a", "c"]).for_types()];
+    let accepted = of(&["a", "b"]).for_types();
+    log.apply(Command::RemoveNode { at_us: 0, node: node("b") });
+    publish(log, "c", &[["k", MASK, "integer"]]);
+    rejected.into_iter().for_each(|wish| log.apply(proposal(log, wish)));
+    assert!(log.state.config.changes.is_empty(), "not by type, without a remaining node, and with a new secret");
+    log.apply(proposal(log, accepted));
+    assert!(log.state.config.open.keys().map(|setting| &setting.node).eq([&node("a")]));
 }
 
 /// A purge after finished, failed and open changes.

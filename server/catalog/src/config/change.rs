@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::secrets::is_secret_value_in_apply;
-use unum_proto::model::{ChangeId, ConfigOutcome, ConfigType, ConfigValue, MASK, NodeKey};
+use unum_proto::model::{ChangeId, ConfigOutcome, ConfigType, ConfigValue, FeatureLevel, MASK, NodeKey};
 use unum_proto::stored::{RolloutState, TargetDetails};
 
 use super::database::Database;
 use super::records::{ConfigChange, ConfigRecord, ConfigRecordKey, Desired, Kind, Phase, Setting, Target, TargetState};
 use super::rows::{ConfigRow, config_row};
-use super::{CHANGES_MAX, TARGETS_MAX};
+use super::{CHANGES_MAX, LEVEL_4_TARGETS_MAX, TARGETS_MAX};
 use crate::apply::Transition;
 use crate::{NodeStatus, State};
 
@@ -149,10 +149,13 @@ impl Transition<'_> {
         self.make_room().or_else(|full| if ends_rollout { Ok(()) } else { Err(full) })?;
         let (kind, canaries, enforce, mut targets) = match wish {
             ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce } => {
-                if self.state.config.version != seen {
+                // In a large fleet, some node's settings are always changing. A selection by type does not depend on
+                // their values.
+                let has_moved = self.state.config.version != seen;
+                if has_moved && !(is_for_types && self.state.level() >= FeatureLevel::V4) {
                     return Err(ConfigRefusal::Moved);
                 }
-                (Kind::Set, canaries, enforce, self.targets_of(assignments, if_revision)?)
+                (Kind::Set, canaries, enforce, self.targets_of(assignments, if_revision, has_moved)?)
             }
             ConfigIntent::Rollback { of } if ends_rollout => {
                 let values = self.values_to_restore(of);
@@ -218,24 +221,35 @@ impl Transition<'_> {
         Ok(())
     }
 
+    /// `has_moved` tells that some node's settings changed after the nodes were resolved.
     fn targets_of(
         &self,
         assignments: Vec<Assignment>,
         if_revision: Option<u64>,
+        has_moved: bool,
     ) -> Result<BTreeMap<Setting, Target>, ConfigRefusal> {
         let count: usize = assignments.iter().map(|assignment| assignment.nodes.len()).sum();
         if count == 0 {
             return refused("no node matches; see SELECT node_type, node_id, key FROM cluster_config".into());
         }
-        if count > TARGETS_MAX {
+        let limit = if self.state.level() >= FeatureLevel::V4 { LEVEL_4_TARGETS_MAX } else { TARGETS_MAX };
+        if count > limit {
             return refused(format!(
-                "the change targets {count} settings, but the limit is {TARGETS_MAX}; split it into smaller changes"
+                "the change targets {count} settings, but the limit is {limit}; split it into smaller changes"
             ));
         }
         let mut targets = BTreeMap::new();
         for Assignment { key, value, nodes } in assignments {
             for node in nodes {
-                let Some(row) = config_row(self.state, &node, &key) else { return Err(ConfigRefusal::Moved) };
+                let row = match config_row(self.state, &node, &key) {
+                    None if has_moved => continue,
+                    None => return Err(ConfigRefusal::Moved),
+                    Some(row) => row,
+                };
+                // The proposer checked the replicas' other settings, and sealed only the values that were secret then.
+                if has_moved && (self.state.manages(&node) || (row.secret && value.plain().is_some())) {
+                    return Err(ConfigRefusal::Moved);
+                }
                 let setting = Setting::new(&node, &key);
                 if let (Some(expected), Some(changed)) = (if_revision, self.changed_at(&setting))
                     && changed > expected
@@ -251,7 +265,7 @@ impl Transition<'_> {
                 targets.insert(setting, target);
             }
         }
-        Ok(targets)
+        if targets.is_empty() { Err(ConfigRefusal::Moved) } else { Ok(targets) }
     }
 
     pub(super) fn new_target(&self, setting: &Setting, row: &ConfigRow<'_>, value: ConfigValue) -> Target {

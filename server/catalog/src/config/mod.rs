@@ -59,8 +59,11 @@ use crate::encoding::state_hash::Part;
 /// The maximum number of retained changes, including finished ones.
 pub const CHANGES_MAX: usize = 1_000;
 
-/// The maximum number of targets in one change.
+/// The maximum number of targets in one change, below feature level 4.
 pub const TARGETS_MAX: usize = 20_000;
+
+/// The maximum number of targets in one change from feature level 4 on: two settings of every node.
+pub(crate) const LEVEL_4_TARGETS_MAX: usize = 200_000;
 
 /// The maximum number of past values kept per node and key.
 pub const SPANS_PER_KEY_MAX: usize = 32;

@@ -486,3 +486,16 @@ fn purge_erases_past_values_from_feature_level_3_on() {
     cluster.propose("r2", ConfigIntent::Rollback { of: open }).unwrap();
     assert_eq!(cluster.wanted(2), [pair("log.level", "warn")]);
 }
+
+#[test]
+fn more_than_20_000_targets_need_level_4() {
+    let mut cluster = Cluster::new();
+    for level in 2..=3 {
+        cluster.apply(Command::SetLevel { at_us: 0, level: FeatureLevel::new(level) });
+    }
+    let nodes = vec![1; 20_001];
+    assert!(refusal(cluster.set("log.level", "info", &nodes)).contains("the limit is 20000;"));
+    cluster.apply(Command::SetLevel { at_us: 0, level: FeatureLevel::V4 });
+    assert!(refusal(cluster.set("log.level", "info", &vec![1; 200_001])).contains("the limit is 200000;"));
+    cluster.set("log.level", "info", &nodes).unwrap();
+}

@@ -1,8 +1,9 @@
 //! Translation of a statement that changes node configuration into one command.
 //!
 //! Target nodes are resolved at one revision. The command lists them with the configuration version at that revision;
-//! if the version has changed at commit, they are resolved again. Before anything is written, the change is validated
-//! on a draft of the state, which is also what `DRY RUN` shows.
+//! if the version has changed at commit, they are resolved again, unless they were selected by type at feature level 4
+//! or later. Before anything is written, the change is validated on a draft of the state, which is also what `DRY RUN`
+//! shows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
