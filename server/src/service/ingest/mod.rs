@@ -2,7 +2,7 @@
 //!
 //! Concurrent pushes share a batch, which becomes one Raft entry on the leader or one request relayed to the leader. A
 //! batch closes when it is full, or when the queue is empty and an in-flight slot is free. Batching thus adds no delay
-//! under light load. Under heavy load, a batch fills up behind the previous one; see `gather`. In between, the delta
+//! under light load. Under heavy load, a batch fills up behind the previous one; see `gather`. In between, the
 //! pushes of a large fleet wait briefly for each other; see `linger`. Under overload, `queue` rejects pushes that have
 //! waited too long.
 //!

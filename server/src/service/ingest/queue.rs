@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until};
 use unum_proto::model::{DeltaPush, Push, ReplicaId, TableDelta, TableSchema, TableSnapshot, Value, limits};
 
 use super::gather::Gather;
-use super::linger::{ENOUGH_PUSHES, Linger};
+use super::linger::Linger;
 use super::outcome::{Outcome, exhausted, unknown};
 use super::overload::ShedPushes;
 use crate::service::builtin_tables;
@@ -128,21 +128,24 @@ impl Queue {
     /// Waits for a push, then returns up to one batch, or `None` once the queue is closed. A push that does not fit
     /// starts the next batch. `linger` and `gather` decide how long a batch waits to fill up.
     pub(super) async fn batch(&mut self, mut linger: Option<&mut Linger>, gather: &Gather) -> Option<Vec<Waiting>> {
-        let mut wait_limit = |Waiting { push, since, .. }: &Waiting| {
-            linger.as_mut().filter(|_| !push.deltas.is_empty())?.record(&push.push.node.key, *since)
-        };
         let first = loop {
             let next = self.next().await?;
             if let Some(wanted) = self.unless_expired(next) {
                 break wanted;
             }
         };
+        let enough = linger.as_ref().map_or(0, |linger| linger.enough(first.since));
+        // A lease's first push may be the only one of a script, which waits for it.
+        let mut wait_limit = |Waiting { push, since, .. }: &Waiting| {
+            let linger = linger.as_mut().filter(|_| push.push.sequence > 1)?;
+            linger.record(&push.push.node.key, !push.deltas.is_empty(), *since)
+        };
         let mut schemas = Vec::new();
         let mut bytes = grows_by(&first, &mut schemas);
         let mut wait_until = wait_limit(&first);
         let mut batch = vec![first];
         while batch.len() < BATCH_PUSHES {
-            let linger_until = wait_until.filter(|_| batch.len() < ENOUGH_PUSHES);
+            let linger_until = wait_until.filter(|_| batch.len() < enough);
             let pushes = batch.len();
             let waited = async {
                 if let Some(until) = linger_until {
@@ -168,6 +171,9 @@ impl Queue {
             }
             wait_until = wait_limit(&next).and(wait_until);
             batch.push(next);
+        }
+        if let Some(linger) = linger.filter(|_| wait_until.is_some() && self.held_back.is_none()) {
+            linger.waited(batch.len(), batch[0].since, batch[batch.len() - 1].since);
         }
         Some(batch)
     }
@@ -310,6 +316,33 @@ mod tests {
         assert_eq!(queue.batch(None, &gather).now_or_never().unwrap().unwrap().len(), 40);
         enqueue();
         assert_eq!(queue.batch(None, &gather).await.unwrap().len(), 1);
+    }
+
+    #[tokio::test]
+    async fn fleet_batch_waits_for_32_pushes_unless_it_has_a_first_push() {
+        for (others, last_sequence) in [(30, 2), (5, 1)] {
+            let [(queue_sender, mut queue), _] = two(1.into(), &ShedPushes::default());
+            let enqueue = |number: usize, sequence: u64| {
+                let mut message = push(number, 0);
+                message.push.sequence = sequence;
+                queue_sender.enqueue(message, 0)
+            };
+            // The fleet and the batch's first push are in the future, so the wait cannot end by itself.
+            let (mut linger, start) = (Linger::default(), Instant::now() + Duration::from_secs(3_600));
+            for number in 100..200 {
+                linger.record(&push(number, 0).push.node.key, true, start);
+            }
+            let _tickets: Vec<_> = (0..=others).map(|number| enqueue(number, 2)).collect();
+            let mut first = queue.pushes.try_recv().unwrap();
+            first.since = start + Duration::from_secs(1);
+            queue.held_back = Some(first);
+
+            let gather = Gather::default();
+            let mut batch = Box::pin(queue.batch(Some(&mut linger), &gather));
+            assert!(batch.as_mut().now_or_never().is_none());
+            let _last = enqueue(99, last_sequence);
+            assert_eq!(batch.await.unwrap().len(), others + 2);
+        }
     }
 
     #[tokio::test]
