@@ -4,7 +4,7 @@ use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
 use unum_client::Change;
-use unum_client::config::ConfigOutcome;
+use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType, config_table};
 
 use super::count;
 
@@ -21,6 +21,29 @@ async fn one_client_carries_2000_publishers_with_subscriptions() -> anyhow::Resu
             .extend(batch.iter_mut().map(|publisher| publisher.on_config(|_| async { ConfigOutcome::Applied })));
     }
     assert_eq!(count(&client, "SELECT 1 FROM nodes WHERE node_type = 'test'").await, Some(subscriptions.len()));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn follower_forwards_registrations_and_reports_in_batches() -> anyhow::Result<()> {
+    const NODES: usize = 100;
+    let cluster = Cluster::start(2).await?;
+    cluster.client_of_all()?.finalize_upgrade().await?;
+    let follower = 3 - cluster.leader(1).await?;
+    let client = cluster.client(follower)?.with_timeout(WAIT_TIMEOUT);
+    let mut publishers: Vec<_> = (0..NODES).map(|number| publisher(&client, &format!("n{number}"))).collect();
+    let settings = config_table([ConfigEntry::new("level", "info", ConfigType::Text)])?;
+    futures::future::try_join_all(publishers.iter_mut().map(|publisher| publisher.push(vec![settings.clone()])))
+        .await?;
+    let _subscriptions: Vec<_> =
+        publishers.iter().map(|publisher| publisher.on_config(|_| async { ConfigOutcome::Applied })).collect();
+
+    let result = client.query("SET CONFIG test level = 'debug' WAIT 30s").await?;
+    let states = result.rows().map(|row| row.get::<String>("state")).collect::<Result<Vec<_>, _>>()?;
+    assert_eq!(states, ["applied"; NODES]);
+    let metric = |name: &str| cluster.metric(follower, name).expect("the follower has forwarded writes");
+    let (entries, writes) = (metric("unum_node_write_entries_total"), metric("unum_node_writes_total"));
+    assert!(writes >= 2.0 * NODES as f64 && entries < writes, "{writes} writes took {entries} entries");
     Ok(())
 }
 
