@@ -142,8 +142,8 @@ fn exit_code(error: &anyhow::Error, serves: bool) -> u8 {
     error.chain().find_map(of).unwrap_or(1)
 }
 
-/// The runtime for requests and Raft uses half the cores. Queries and the store have their own threads, and a
-/// cross-thread wakeup costs more than most of these tasks.
+/// The runtime for requests uses half the cores. Raft, queries and the store have their own threads, and a cross-thread
+/// wakeup costs more than most of these tasks.
 fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     tokio::runtime::Builder::new_multi_thread().worker_threads(cores.div_ceil(2)).enable_all().build()

@@ -7,6 +7,7 @@ use anyhow::Context;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 use unum_common::disk::DiskSpace;
+use unum_common::runtime::{DedicatedRuntime, run_on};
 use unum_common::tasks::TaskGroup;
 use unum_host::Program;
 use unum_proto::model::NodeKey;
@@ -121,6 +122,8 @@ pub struct Replica {
     certificates: Option<Certificates>,
     alert_settings: watch::Sender<alerts::Settings>,
     _query_threads: QueryThreads,
+    /// Runs Raft, the peer port and the batching of writes, so that clients' tasks cannot delay them.
+    _raft_thread: DedicatedRuntime,
 }
 
 /// Owns the query threads. Shutdown does not wait for them, since their queries no longer have clients.
@@ -193,7 +196,10 @@ impl Replica {
         let options = with_wanted(options, &data_dir).await?;
         let (founders, copied_to) = (data_dir.founders()?, data_dir.copied_to()?);
         let consensus = unum_raft::Options { told_of, founders, copied_to, ..options.consensus.clone() };
-        let (group, group_tasks) = Group::start(&consensus, identity, data_dir.store.clone()).await?;
+        let raft_thread = DedicatedRuntime::start("unum-raft").context("cannot start the Raft thread")?;
+        let peers = peers.moved_to(&raft_thread.handle()).context("cannot move the peer port to the Raft thread")?;
+        let (group, group_tasks) =
+            Group::start_on(raft_thread.handle(), consensus.clone(), identity, data_dir.store.clone()).await?;
         let mut served = [client_addr, peer_addr, http_addr].into_iter().chain(mysql_addr);
         if options.is_insecure && !served.all(|addr| addr.ip().is_loopback()) {
             tracing::warn!("started with --insecure: authentication is disabled and every client has full access");
@@ -226,7 +232,8 @@ impl Replica {
         tasks.spawn("narrowing", narrowing::run(group.clone(), disk.clone()));
         history.start(&tasks);
         let (ingest, run_ingest) = IngestService::new(group.clone(), disk.clone(), options.tunables.limits.clone());
-        tasks.spawn("ingest", run_ingest);
+        // Few batches are in flight, so the write rate would fall with the time that they wait behind clients' tasks.
+        tasks.spawn("ingest", run_on(raft_thread.handle(), run_ingest));
         let queries = QueryRegistry::new(identity.replica, options.tunables.query_log.clone());
         let own = LocalReplica { node: options.own_node(), would_take, go_together };
         let threads = query_threads.0.clone();
@@ -242,7 +249,8 @@ impl Replica {
 
         let admin = AdminService::new(group.clone(), audit.clone());
         let (heartbeat, certificates) = (consensus.timing.heartbeat_interval, options.certificates.clone());
-        tasks.spawn("peer monitor", admin.peers.clone().run(group.clone(), client_addr, heartbeat, certificates));
+        let peer_monitor = admin.peers.clone().run(group.clone(), client_addr, heartbeat, certificates);
+        tasks.spawn("peer monitor", run_on(raft_thread.handle(), peer_monitor));
         let console = Some(alerts::Console { listen: http_addr, has_tls: options.certificates.is_some() });
         let alerts = alerts::run(group.clone(), admin.peers.clone(), console, alert_settings.subscribe());
         let upgrades = UpgradeService::new(group.clone(), audit.clone(), data_dir.initial_level()?);
@@ -281,11 +289,12 @@ impl Replica {
             revocations,
         };
         let (of_peers, stop) = (services.clone(), tasks.stopping());
-        tasks.spawn_graceful("peers", async move {
+        let peer_server = async move {
             if let Err(error) = grpc::serve_peers(peers, of_peers, stop).await {
                 tracing::error!(%error, "the peer server failed");
             }
-        });
+        };
+        tasks.spawn_graceful("peers", run_on(raft_thread.handle(), peer_server));
         group.check_fence().await.map_err(unum_raft::Failure::Stopped)?;
         tasks.spawn("alerts", alerts);
         for (name, task) in group_tasks {
@@ -339,6 +348,7 @@ impl Replica {
             certificates,
             alert_settings,
             _query_threads: query_threads,
+            _raft_thread: raft_thread,
         };
         if let Entry::Joiner { endpoint, advertise } = &options.entry {
             join::join(&replica.group, join::SeedMember::new(endpoint, &options), advertise).await?;

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::os::fd::AsFd;
 
 use tokio::net::{TcpListener, TcpSocket};
+use tokio::runtime::Handle;
 use unum_proto::pki::tls::Certificates;
 
 use super::connections::{Bounds, Connections, MemberAddresses, SharedSlots};
@@ -89,6 +90,13 @@ impl Listener {
             certificates: self.certificates.clone(),
             slots: SharedSlots::default(),
         })
+    }
+
+    /// Lets another runtime wait for connections. Otherwise they would be noticed only when this one polls its sockets.
+    pub(crate) fn moved_to(self, runtime: &Handle) -> std::io::Result<Self> {
+        let socket = self.socket.into_std()?;
+        let _entered = runtime.enter();
+        Ok(Self { socket: TcpListener::from_std(socket)?, ..self })
     }
 
     /// The bound local address.

@@ -254,7 +254,7 @@ impl Group {
 
     /// The last known leader and its address.
     pub fn leader(&self) -> Option<Leader> {
-        read_index::leader(&self.raft.metrics().borrow_watched())
+        read_index::leader(&self.raft.server_metrics().borrow_watched())
     }
 
     /// Where to send a leader-only request. Call it once per request: the leader can change between calls, and a

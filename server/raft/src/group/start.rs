@@ -9,7 +9,9 @@ use futures::future::BoxFuture;
 use openraft::errors::RaftError;
 use openraft::{BasicNode, SnapshotPolicy};
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
+use unum_common::runtime::run_on;
 use unum_common::tunable::Tunable;
 use unum_proto::model::{Address, ClusterId, ReplicaId};
 use unum_proto::pki::tls::Certificates;
@@ -100,26 +102,36 @@ impl Options {
 pub type Tasks = Vec<(&'static str, BoxFuture<'static, ()>)>;
 
 impl Group {
-    /// Starts the replica from what its store holds.
+    /// Starts the replica from what its store holds, on the current runtime.
     pub async fn start(options: &Options, identity: Identity, store: Store) -> Result<(Self, Tasks), StartError> {
-        Self::start_boxed(options, identity, store).await
+        Self::start_on(Handle::current(), options.clone(), identity, store).await
     }
 
-    /// An `async fn` is compiled in each crate that polls it. This function keeps openraft's core in this one.
-    fn start_boxed(
-        options: &Options,
+    /// Like [`Group::start`], but Raft, its connections and the returned tasks run on `runtime`. Only the read barrier
+    /// and its connection stay on the current runtime, with the queries.
+    // An `async fn` is compiled in each crate that polls it. The box keeps openraft's core in this one.
+    #[doc(hidden)]
+    pub fn start_on(
+        runtime: Handle,
+        options: Options,
         identity: Identity,
         store: Store,
-    ) -> BoxFuture<'_, Result<(Self, Tasks), StartError>> {
-        Box::pin(Self::start_unboxed(options, identity, store))
+    ) -> BoxFuture<'static, Result<(Self, Tasks), StartError>> {
+        Box::pin(run_on(runtime, Box::pin(Self::start_here(options, identity, store, Handle::current()))))
     }
 
-    async fn start_unboxed(options: &Options, identity: Identity, store: Store) -> Result<(Self, Tasks), StartError> {
+    /// openraft spawns its tasks on the runtime that polls this future.
+    async fn start_here(
+        options: Options,
+        identity: Identity,
+        store: Store,
+        readers: Handle,
+    ) -> Result<(Self, Tasks), StartError> {
         let Identity { cluster_id, replica, store_id } = identity;
         let (log_store, state_machine, peers) = open(replica, store_id, store.clone(), options.scratch.clone()).await?;
         let (newest, saved) = (state_machine.newest(), state_machine.saved());
         let (usage, stored_vote, logged_terms) = (log_store.usage(), log_store.stored_vote(), log_store.logged_terms());
-        let channels = Channels::on(tokio::runtime::Handle::current(), options.certificates.clone());
+        let channels = Channels::on(Handle::current(), options.certificates.clone()).reading_on(readers);
         for member in &options.told_of {
             channels.hinted(member.to());
         }
@@ -196,7 +208,6 @@ impl Group {
             inbound,
         };
         let tasks: Tasks = vec![
-            ("read barrier", Box::pin(run_barrier)),
             ("compaction", Box::pin(compaction)),
             ("node writes", Box::pin(group.clone().write_for_nodes())),
             ("rejoin", Box::pin(group.clone().run_rejoin(options.copied_to))),
@@ -206,7 +217,11 @@ impl Group {
             ("observer", Box::pin(group.clone().observe())),
             ("peer stop notices", Box::pin(group.clone().act_on_eviction_notices())),
         ];
-        Ok((group, tasks))
+        let mut placed: Tasks = vec![("read barrier", Box::pin(run_barrier))];
+        for (name, task) in tasks {
+            placed.push((name, Box::pin(run_on(Handle::current(), task))));
+        }
+        Ok((group, placed))
     }
 }
 
@@ -241,5 +256,54 @@ async fn initialize(raft: &Raft, members: &BTreeMap<ReplicaId, String>) -> Resul
         // Another replica's vote or log entry arrived first, so the group is already initialized.
         Err(RaftError::APIError(openraft::errors::InitializeError::NotAllowed(_))) => Ok(()),
         Err(error) => Err(StartError::Raft(error.to_string())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_catalog::Proposal;
+    use unum_common::runtime::DedicatedRuntime;
+    use unum_storage::MemoryEngine;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn raft_elects_and_commits_while_the_callers_runtime_is_blocked() {
+        let ms = Duration::from_millis;
+        let bounds = compaction::Bounds {
+            snapshot_entries: 100,
+            snapshot_bytes: 1 << 20,
+            kept_entries: 100,
+            kept_bytes: 1 << 20,
+        };
+        let options = Options {
+            founders: BTreeMap::from([(1.into(), "127.0.0.1:1".to_owned())]),
+            timing: Timing {
+                heartbeat_interval: ms(100),
+                election_timeout_min: ms(300),
+                election_timeout_max: ms(600),
+            },
+            compaction: Tunable::new(bounds),
+            scratch: std::env::temp_dir(),
+            advertise: None,
+            copied_to: None,
+            certificates: None,
+            told_of: Vec::new(),
+        };
+        let (cluster_id, store_id) = (ClusterId::from_u64(1).unwrap(), StoreId::from_u64(1).unwrap());
+        let identity = Identity { cluster_id, replica: 1.into(), store_id };
+        let store = Store::start(Arc::new(MemoryEngine::default())).unwrap();
+        let thread = DedicatedRuntime::start("test").unwrap();
+        let (group, _tasks) = Group::start_on(thread.handle(), options, identity, store).await.unwrap();
+
+        let (committed, has_committed) = std::sync::mpsc::channel();
+        thread.handle().spawn(async move {
+            let proposal = Proposal::silences(0, Vec::new());
+            while group.propose(&proposal).await.is_err() {
+                tokio::time::sleep(ms(10)).await;
+            }
+            committed.send(()).unwrap();
+        });
+        has_committed.recv_timeout(Duration::from_secs(60)).unwrap();
     }
 }

@@ -17,7 +17,7 @@ use crate::membership::listed;
 use crate::recovery::vote_guard::VoteGuard;
 use crate::state_machine::Raft;
 use crate::transport::{Destination, PeerClient};
-use crate::types::{Metrics, ReadIndex, TypeConfig};
+use crate::types::{ReadIndex, ServerMetrics, TypeConfig};
 
 /// The leader's id and address.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub enum Route {
 }
 
 /// The last known leader, if the membership has its address.
-pub(crate) fn leader(metrics: &Metrics) -> Option<Leader> {
+pub(crate) fn leader(metrics: &ServerMetrics) -> Option<Leader> {
     let replica = metrics.current_leader?;
     let node = metrics.membership_config.membership().get_node(&replica)?;
     Some(Leader { replica, addr: node.addr.clone() })
@@ -82,7 +82,8 @@ pub(crate) struct Rounds {
 
 impl RoundSource for Rounds {
     async fn round(&mut self, id: u64) -> Result<u64, RoundError> {
-        let mut metrics = self.raft.metrics();
+        // The full metrics change with every message, and each change would wake this thread from Raft's.
+        let mut metrics = self.raft.server_metrics();
         let before = view(&metrics.borrow_and_update());
         let changed = async {
             while metrics.changed().await.is_ok() {
@@ -147,6 +148,10 @@ struct LeadershipState {
     leader: Option<Leader>,
 }
 
-fn view(metrics: &Metrics) -> LeadershipState {
-    LeadershipState { term: metrics.current_term, leads: metrics.state == ServerState::Leader, leader: leader(metrics) }
+fn view(metrics: &ServerMetrics) -> LeadershipState {
+    LeadershipState {
+        term: metrics.vote.leader_id.term,
+        leads: metrics.state == ServerState::Leader,
+        leader: leader(metrics),
+    }
 }

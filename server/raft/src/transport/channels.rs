@@ -31,7 +31,11 @@ pub enum Purpose {
     Log,
     /// Raft snapshots and history files.
     Snapshot,
-    /// All other RPCs: ReadIndex, forwarded pushes and proposals, progress reports and `KILL`.
+    /// ReadIndex requests.
+    Read,
+    /// Forwarded pushes and proposals, which can use all streams of a connection.
+    Forward,
+    /// All other RPCs, such as confirmations of an election, progress reports and `KILL`.
     Leader,
 }
 
@@ -39,7 +43,7 @@ impl Purpose {
     /// How long to wait for a ping reply. Pings queue behind data, so bulk transfers need longer.
     fn keepalive_timeout(self) -> Duration {
         match self {
-            Self::Heartbeat | Self::Log | Self::Leader => Duration::from_secs(2),
+            Self::Heartbeat | Self::Log | Self::Read | Self::Forward | Self::Leader => Duration::from_secs(2),
             Self::Snapshot => Duration::from_secs(60),
         }
     }
@@ -59,9 +63,11 @@ pub struct Destination<'a> {
 pub struct Channels {
     shared: Arc<Mutex<Shared>>,
     dialer: Dialer,
-    /// The runtime for all connections. The first caller may be a query, whose runtime has no I/O driver and can be
+    /// The runtime for connections. The first caller may be a query, whose runtime has no I/O driver and can be
     /// stalled by expensive queries. A channel created there would never work.
     runtime: Handle,
+    /// The runtime for [`Purpose::Read`]: that of the read barrier, so that a follower's read stays on one thread.
+    readers: Handle,
 }
 
 #[derive(Debug, Default)]
@@ -127,7 +133,12 @@ impl Channels {
 
     /// Creates an empty pool whose connections run on `runtime`, with mutual TLS if `certificates` is set.
     pub fn on(runtime: Handle, certificates: Option<Certificates>) -> Self {
-        Self { shared: Arc::default(), dialer: Dialer { certificates }, runtime }
+        Self { shared: Arc::default(), dialer: Dialer { certificates }, readers: runtime.clone(), runtime }
+    }
+
+    /// Runs the connections for ReadIndex requests on another runtime.
+    pub(crate) fn reading_on(self, readers: Handle) -> Self {
+        Self { readers, ..self }
     }
 
     /// Returns a client for `purpose` and its target address. Connects lazily.
@@ -153,7 +164,8 @@ impl Channels {
         if let Some((_, channel)) = channels.get(&(to.replica, purpose)).filter(|(made_for, _)| made_for == addr) {
             return Ok((channel.clone(), addr.to_owned()));
         }
-        let _on_our_runtime = self.runtime.enter();
+        let runtime = if purpose == Purpose::Read { &self.readers } else { &self.runtime };
+        let _on_our_runtime = runtime.enter();
         let (known, replica) = (self.clone(), to.replica);
         let elsewhere =
             move |addr: &str| known.shared().places.get(&replica).map_or_else(Vec::new, |places| places.others(addr));

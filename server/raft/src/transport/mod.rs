@@ -1,8 +1,8 @@
 //! The peer transport: openraft's messages and Unum's own RPCs over gRPC.
 //!
 //! - `dialer` opens connections, and `channels` keeps them and follows replicas that move. To avoid head-of-line
-//!   blocking, each peer has one each for heartbeats, log entries, snapshots, and other RPCs such as ReadIndex and
-//!   forwarded pushes.
+//!   blocking, each peer has one each for heartbeats, log entries, snapshots, ReadIndex, forwarded writes and the
+//!   remaining RPCs.
 //! - `network` is the client for openraft's messages, and [`PeerClient`] for Unum's own.
 //! - `inbound` and `snapshot_transfer` are the receiving side, which the server's `frontend` module calls.
 //! - [`BootstrapClient`] is the client for cluster bootstrap.

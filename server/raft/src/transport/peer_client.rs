@@ -102,7 +102,11 @@ impl PeerClient {
     }
 
     fn client(&self, to: Destination<'_>) -> Result<(ReplicaClient<Channel>, String), PeerError> {
-        self.channels.client(to, Purpose::Leader).map_err(|e| PeerError::NotReached(format!("{}: {e}", to.addr)))
+        self.client_for(to, Purpose::Leader)
+    }
+
+    fn client_for(&self, to: Destination<'_>, purpose: Purpose) -> Result<(ReplicaClient<Channel>, String), PeerError> {
+        self.channels.client(to, purpose).map_err(|e| PeerError::NotReached(format!("{}: {e}", to.addr)))
     }
 
     /// Requests a read index from the leader. `term` enables the fast path. It must be read from the stored vote after
@@ -114,7 +118,7 @@ impl PeerClient {
         term: Option<u64>,
     ) -> Result<(ReadIndex, Option<Fingerprint>), PeerError> {
         let request = wire::ReadIndexRequest { cluster_id: self.cluster_id.get(), from: self.me.into(), round, term };
-        let (mut client, addr) = self.client(to)?;
+        let (mut client, addr) = self.client_for(to, Purpose::Read)?;
         let reply = client.read_index(request).await.map_err(|e| from_status(&addr, &e))?.into_inner();
         if reply.round != round {
             return Err(PeerError::NoAnswer(format!("{addr} answered round {} instead of {round}", reply.round)));
@@ -193,7 +197,7 @@ impl PeerClient {
     /// Forwards an encoded command to the leader and returns the encoded outcome.
     pub async fn propose(&self, to: Destination<'_>, command: Vec<u8>) -> Result<Vec<u8>, PeerError> {
         let request = wire::ProposeRequest { cluster_id: self.cluster_id.get(), command };
-        let (mut client, addr) = self.client(to)?;
+        let (mut client, addr) = self.client_for(to, Purpose::Forward)?;
         let reply = client.propose(request).await;
         Ok(reply.map_err(|e| from_status(&addr, &e))?.into_inner().outcome)
     }
@@ -283,7 +287,7 @@ impl PeerClient {
     ) -> Result<Vec<Result<PushOutcome, PushRetry>>, PeerError> {
         let pushes_sent = pushes.len();
         let request = wire::RelayRequest { cluster_id: self.cluster_id.get(), from: self.me.into(), pushes };
-        let (mut client, addr) = self.client(to)?;
+        let (mut client, addr) = self.client_for(to, Purpose::Forward)?;
         let replies = with_timeout(&addr, timeout, client.relay(request)).await?.replies;
         if replies.len() != pushes_sent {
             return Err(PeerError::NoAnswer(format!("{addr} answered {} of {pushes_sent} pushes", replies.len())));

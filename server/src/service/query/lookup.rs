@@ -1,7 +1,7 @@
 //! Fast path for lookups, which run on the thread that received the request.
 //!
 //! Handing a query to the thread pool and back takes longer than a lookup and, on a busy replica, more CPU. A lookup
-//! reads too little to delay Raft (see `unum_sql::tables::lookup`).
+//! reads too little to delay other requests (see `unum_sql::tables::lookup`).
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -181,7 +181,7 @@ impl Watch {
     }
 }
 
-/// Keeps work on megabytes of input away from the threads that run Raft.
+/// Keeps work on megabytes of input away from the threads that serve requests.
 async fn off_runtime<T: Send + 'static>(work: impl FnOnce() -> Result<T, Error> + Send + 'static) -> Result<T, Error> {
     tokio::task::spawn_blocking(work).await.map_err(|error| unum_sql::Error::Internal(error.to_string()))?
 }
