@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::io::{Error, ErrorKind, Result};
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -80,6 +80,9 @@ const ACTIVITY_BYTES_MIN: usize = 32;
 /// The overhead that TLS adds to a keepalive.
 const RECORD_BYTES: usize = 22;
 
+/// The open connections of the ports that share a limit. Like the file limit, the count is per process.
+static SHARED_CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
+
 /// Connection state shared with the acceptor.
 #[derive(Debug)]
 struct Activity {
@@ -108,12 +111,19 @@ pub struct Bounds {
     pub of_address: usize,
     /// Minimum bytes that count as activity rather than a keepalive.
     says_something: usize,
+    /// The limit on [`SHARED_CONNECTIONS`], if the port counts toward them.
+    shared: Option<usize>,
 }
 
 impl Bounds {
     /// Allows `all` connections, at most three quarters of them from one address.
     pub const fn of(all: usize) -> Self {
-        Self { all, of_address: share(all), says_something: ACTIVITY_BYTES_MIN }
+        Self { all, of_address: share(all), says_something: ACTIVITY_BYTES_MIN, shared: None }
+    }
+
+    /// Also limits the connections of all ports with such a limit together.
+    pub(super) const fn sharing(self, together: usize) -> Self {
+        Self { shared: Some(together), ..self }
     }
 
     /// Adjusts the activity threshold for TLS overhead.
@@ -139,6 +149,8 @@ struct OccupiedSlots {
     all: HashMap<u64, Arc<Activity>>,
     next: u64,
     looked: Option<Instant>,
+    /// When the connections were last counted by address, and the highest count.
+    busiest: Option<(Instant, usize)>,
 }
 
 impl OccupiedSlots {
@@ -166,6 +178,10 @@ impl OccupiedSlots {
     /// than `own + 1`. Used when no connection is idle. Cluster members are exempt, and concurrent evictions are
     /// limited.
     fn share(&mut self, own: usize, members: &MemberAddresses) -> bool {
+        // Without this, every rejection would scan all connections.
+        if self.busiest.is_some_and(|(at, most)| at.elapsed() < SCAN_PAUSE && most <= own + 1) {
+            return false;
+        }
         let (mut staying, mut leaving) = (HashMap::<IpAddr, usize>::new(), 0);
         for one in self.all.values() {
             match one.must_go.load(Ordering::Relaxed) {
@@ -174,7 +190,9 @@ impl OccupiedSlots {
             }
         }
         staying.retain(|address, _| !members.has(*address));
-        let Some((address, most)) = staying.into_iter().max_by_key(|(_, count)| *count) else { return false };
+        let busiest = staying.into_iter().max_by_key(|(_, count)| *count);
+        self.busiest = Some((Instant::now(), busiest.map_or(0, |(_, most)| most)));
+        let Some((address, most)) = busiest else { return false };
         let of_him = |one: &&Arc<Activity>| one.address == address && !one.must_go.load(Ordering::Relaxed);
         let longest = self.all.values().filter(of_him).min_by_key(|one| one.last_ms.load(Ordering::Relaxed));
         let Some(longest) = longest.filter(|_| most > own + 1 && leaving < EVICTED_MAX) else { return false };
@@ -200,7 +218,12 @@ impl Slots {
         let more = if self.members.has(address) { MEMBER_SLOTS } else { 0 };
         let (all_max, of_address) = (self.bounds.all + more, self.bounds.of_address + more);
         let now_ms = self.now_ms();
-        if all >= all_max && !taken.make_room(None, now_ms) && !taken.share(own, &self.members) {
+        let shared_excess =
+            self.bounds.shared.and_then(|together| SHARED_CONNECTIONS.load(Ordering::Relaxed).checked_sub(together));
+        // Any excess consists of evicted connections that have not closed yet.
+        if let Some(excess) = all.checked_sub(all_max).max(shared_excess)
+            && (excess >= EVICTED_MAX || !(taken.make_room(None, now_ms) || taken.share(own, &self.members)))
+        {
             return Err(format!(
                 "{all} connections are open, the maximum under the open file limit (ulimit -n); close unused ones, or \
                  raise the replica's limit"
@@ -213,6 +236,9 @@ impl Slots {
             ));
         }
         taken.by_address.insert(address, own + 1);
+        if self.bounds.shared.is_some() {
+            SHARED_CONNECTIONS.fetch_add(1, Ordering::Relaxed);
+        }
         let activity = Activity {
             address,
             last_ms: AtomicU64::new(now_ms),
@@ -230,6 +256,9 @@ impl Slots {
     fn release(&self, number: u64) {
         let mut taken = self.lock();
         let Some(activity) = taken.all.remove(&number) else { return };
+        if self.bounds.shared.is_some() {
+            SHARED_CONNECTIONS.fetch_sub(1, Ordering::Relaxed);
+        }
         if let Some(own) = taken.by_address.get_mut(&activity.address) {
             *own -= 1;
             if *own == 0 {
@@ -527,3 +556,27 @@ pub fn taken(connections: Connections, turned: impl Fn(TcpStream, String)) -> im
 // Aliases for the names that earlier releases used.
 #[doc(hidden)]
 pub use self::{Accepted as Came, CloseHandle as Ender, MEMBER_SLOTS as OF_MEMBERS};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn slots(bounds: Bounds) -> Arc<Slots> {
+        Arc::new(Slots { bounds, members: MemberAddresses::default(), began: Instant::now(), taken: Mutex::default() })
+    }
+
+    /// Connects from a new address each time, until a connection is rejected.
+    fn fill(slots: &Arc<Slots>) -> Vec<Slot> {
+        (1..=u8::MAX).map_while(|host| slots.take([10, 0, 0, host].into()).ok()).collect()
+    }
+
+    #[test]
+    fn port_can_use_the_shared_slots_that_another_leaves_free() {
+        let (grpc, mysql) = (slots(Bounds::of(9).sharing(10)), slots(Bounds::of(4).sharing(10)));
+        let (of_grpc, of_mysql) = (fill(&grpc), fill(&mysql));
+        assert_eq!((of_grpc.len(), of_mysql.len()), (9, 1));
+        drop((of_grpc, of_mysql));
+        let (of_mysql, of_grpc) = (fill(&mysql), fill(&grpc));
+        assert_eq!((of_grpc.len(), of_mysql.len()), (6, 4));
+    }
+}

@@ -48,6 +48,7 @@ use self::auth::{Caller, SEND_CREDENTIALS, untrusted_host};
 pub use self::probes::Probes;
 use self::problem::Problem;
 use self::push::memory::Pool;
+use super::connection_limits::HTTP_CONNECTIONS_MAX;
 use super::connections::{Accepted, Bounds, Connection, MemberAddresses, SharedSlots};
 use super::listener::Listener;
 use super::publishing::Publishing;
@@ -56,9 +57,6 @@ use super::tls::secure;
 use super::wrong_protocol::{self, Opening, Protocol};
 use crate::service::cluster::init::InitialMember;
 use crate::service::ingest::upload::UploadService;
-
-/// The limit on open connections, except streams of settings.
-const CONNECTIONS: Bounds = Bounds::of(256);
 
 /// The time allowed for a request's headers, including the idle time before them.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -134,7 +132,7 @@ async fn serve_routes(listener: Listener, mut server: Server, stop: Cancellation
         .method_not_allowed_fallback(no_route(StatusCode::METHOD_NOT_ALLOWED))
         .layer(middleware::map_response(add_security_headers));
     let (certificates, server) = (listener.certificates(), Arc::new(server));
-    let connections = listener.connections(CONNECTIONS, MemberAddresses::default());
+    let connections = listener.connections(Bounds::of(HTTP_CONNECTIONS_MAX), MemberAddresses::default());
     let mut served = JoinSet::new();
     loop {
         tokio::select! {
