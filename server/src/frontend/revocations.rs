@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use unum_proto::model::Who;
 use unum_proto::pki::tls::Validity;
-use unum_raft::Group;
+use unum_raft::{Group, StateReader};
 
 use super::connections::CloseHandle;
 
@@ -16,8 +16,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Tracks the certificates of open connections to enforce revocation. Clones share the list.
 #[derive(Debug, Clone, Default)]
 pub struct Revocations {
-    /// `None` before bootstrap, when nothing can be revoked.
-    group: Option<Group>,
+    /// `None` before bootstrap, when nothing can be revoked. Each connection and request has a clone of this.
+    state: Option<StateReader>,
     shown: Arc<Mutex<Vec<TrackedCertificate>>>,
 }
 
@@ -33,7 +33,7 @@ struct TrackedCertificate {
 impl Revocations {
     /// Enforces the revocations in the cluster's catalog.
     pub fn of(group: Group) -> Self {
-        Self { group: Some(group), shown: Arc::default() }
+        Self { state: Some(group.state_reader()), shown: Arc::default() }
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<TrackedCertificate>> {
@@ -48,8 +48,8 @@ impl Revocations {
         validity: Option<Validity>,
         connection: CloseHandle,
     ) -> bool {
-        let Some(group) = &self.group else { return true };
-        if group.state_reader().newest().is_revoked(who, made_at_us) {
+        let Some(state) = &self.state else { return true };
+        if state.newest().is_revoked(who, made_at_us) {
             return false;
         }
         self.lock().push(TrackedCertificate { who: who.clone(), made_at_us, validity, connection });
@@ -58,10 +58,10 @@ impl Revocations {
 
     /// Ends connections whose certificates are revoked, for as long as it is polled.
     pub async fn run(self) {
-        let Some(group) = &self.group else { return };
+        let Some(reader) = &self.state else { return };
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let state = group.state_reader().newest();
+            let state = reader.newest();
             self.lock().retain(|shown| {
                 let is_revoked = state.is_revoked(&shown.who, shown.made_at_us);
                 if is_revoked || shown.validity.is_some_and(Validity::has_expired) {

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::future::{Ready, ready};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::future::Either;
@@ -100,12 +101,13 @@ fn may_call(who: &Who, path: &str) -> bool {
 #[derive(Debug, Clone)]
 pub(super) struct Authorization<S> {
     service: S,
-    log_ins: LogInService,
+    /// Shared, because the middleware is cloned for each connection and request.
+    log_ins: Arc<LogInService>,
 }
 
 impl<S> Authorization<S> {
     /// Wraps `service`. `log_ins` verifies the tokens of clients without a certificate.
-    pub(super) fn new(service: S, log_ins: LogInService) -> Self {
+    pub(super) fn new(service: S, log_ins: Arc<LogInService>) -> Self {
         Self { service, log_ins }
     }
 

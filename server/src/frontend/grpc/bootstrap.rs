@@ -134,7 +134,7 @@ pub async fn serve_founder(
         true => Status::unavailable(waits.waiting_message()).into_http(),
         false => response,
     };
-    limited()
+    limited(asks)
         .layer(MapResponseLayer::new(long_errors::shortened))
         .layer(MapResponseLayer::new(not_yet))
         .layer(MapRequestLayer::new(Caller::attach_caller))

@@ -16,7 +16,8 @@ use crate::frontend::publishing::Publishing;
 
 #[derive(Debug)]
 pub(super) struct IngestApi {
-    pub publishing: Publishing,
+    /// Shared, because each stream keeps it.
+    pub publishing: Arc<Publishing>,
     /// Ends the streams on shutdown. They otherwise last as long as their clients.
     pub stop: CancellationToken,
 }
@@ -35,7 +36,7 @@ impl IngestApi {
         request: Request<Streaming<wire::Push>>,
     ) -> Result<Response<ResponseStream<wire::PushReply>>, Status> {
         let address = request.remote_addr().map_or_else(String::new, |addr| addr.ip().to_string());
-        let caller = Arc::new((self.publishing.clone(), principal(&request)?, address));
+        let caller = Arc::new((Arc::clone(&self.publishing), principal(&request)?, address));
         let (mut schemas, received_bytes) =
             (SchemasSeen::default(), metrics::counter!("unum_push_received_bytes_total"));
         let pushes = request.into_inner().map(move |message| {

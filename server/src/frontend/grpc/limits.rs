@@ -32,9 +32,12 @@ const STREAMS_PER_CONNECTION_MAX: u32 = 256;
 /// Maximum streams that a peer may reset before it is disconnected. Bulk resets are cheap for it and costly for us.
 const PENDING_RESETS_MAX: usize = 256;
 
-/// The interval between HTTP/2 keepalive pings. A dead peer is detected after this interval plus `KEEPALIVE_TIMEOUT`.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The silence before an HTTP/2 keepalive ping, and the time for its reply. A dead peer is detected after both.
+const PEER_KEEPALIVE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(5));
+
+/// The same for clients. The interval exceeds common push intervals, but not a proxy's usual idle timeout of a minute.
+/// The timeout outlasts a backlog on either side, which reconnecting would only increase.
+const CLIENT_KEEPALIVE: (Duration, Duration) = (Duration::from_secs(45), Duration::from_secs(20));
 
 /// Returns the stream of accepted connections, with the port's connection limits and TLS settings applied.
 pub(super) fn connections(
@@ -76,10 +79,14 @@ pub(super) fn connections(
 }
 
 /// A server builder with these limits applied.
-pub(super) fn limited() -> Server {
+pub(super) fn limited(role: PortRole) -> Server {
+    let (keepalive_interval, keepalive_timeout) = match role {
+        PortRole::Peers => PEER_KEEPALIVE,
+        PortRole::Clients => CLIENT_KEEPALIVE,
+    };
     Server::builder()
         .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
         .http2_max_pending_accept_reset_streams(Some(PENDING_RESETS_MAX))
-        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .http2_keepalive_interval(Some(keepalive_interval))
+        .http2_keepalive_timeout(Some(keepalive_timeout))
 }

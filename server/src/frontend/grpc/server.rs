@@ -115,7 +115,7 @@ pub async fn serve_peers(
     let admin = AdminApi { asks: PortRole::Peers, admin, backups };
     let admin = AdminServer::new(admin).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let uploads = Uploads::default();
-    let served = limited()
+    let served = limited(PortRole::Peers)
         .max_frame_size(PEER_FRAME_BYTES_MAX)
         .layer(MapResponseLayer::new(long_errors::shortened))
         .layer(MapResponseLayer::new(move |answer| cluster.named(status::of_malformed(answer))))
@@ -157,7 +157,7 @@ pub async fn serve(
             .filter(|name| name.starts_with("unum."))
             .fold(all, |of, name| of.with_service_name(name))
     };
-    let ingest = IngestServer::new(IngestApi { publishing: publishing.clone(), stop: stop.clone() })
+    let ingest = IngestServer::new(IngestApi { publishing: Arc::new(publishing.clone()), stop: stop.clone() })
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let flight = flight::service(Arc::clone(&query), log_ins.clone());
@@ -180,12 +180,12 @@ pub async fn serve(
     let access = AccessApi { log_ins: log_ins.clone(), enrolments };
     // Callers may be unauthenticated.
     let access = AccessServer::new(access).max_decoding_message_size(ACCESS_MESSAGE_BYTES_MAX);
-    let (of_cluster, permitted) = (cluster.clone(), log_ins.clone());
-    limited()
+    let (of_cluster, permitted) = (cluster.clone(), Arc::new(log_ins.clone()));
+    limited(PortRole::Clients)
         .layer(MapResponseLayer::new(long_errors::shortened))
         .layer(MapResponseLayer::new(move |answer| of_cluster.named(status::of_malformed(zero_copy::filled(answer)))))
         .layer(MapRequestLayer::new(move |request| uploads.watched(Caller::attach_caller(request))))
-        .layer(layer_fn(move |service| Authorization::new(service, permitted.clone())))
+        .layer(layer_fn(move |service| Authorization::new(service, Arc::clone(&permitted))))
         .add_service(cluster.only(ingest))
         .add_service(cluster.only(query))
         .add_service(cluster.only(watch))
