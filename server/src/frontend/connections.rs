@@ -15,10 +15,10 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures::Stream;
 use futures::task::AtomicWaker;
+use futures::{FutureExt, Stream};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, Sleep};
 use tonic::transport::server::{Connected, TcpConnectInfo};
@@ -432,6 +432,12 @@ impl Connection {
             peeked => peeked,
         });
         tokio::time::timeout(FIRST_BYTES_TIMEOUT, peek).await?
+    }
+
+    /// Whether the client is known to have closed the connection, even if its data is still unread.
+    pub(super) fn is_abandoned(&self) -> bool {
+        let ready = self.stream.ready(Interest::READABLE).now_or_never();
+        ready.is_some_and(|ready| ready.is_ok_and(Ready::is_read_closed))
     }
 
     /// Returns a handle that can close this connection.

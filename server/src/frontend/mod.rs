@@ -6,6 +6,7 @@
 //! - `publishing`: the publisher protocol, which gRPC and HTTP share.
 //! - [`listener`]: listening sockets.
 //! - [`connections`], `connection_limits`: connection admission control.
+//! - `overload`: load shedding, and the pacing of retries.
 //! - [`tls`], [`revocations`], `credentials`: TLS and client credentials.
 //! - `wrong_protocol`: errors for clients on the wrong port.
 
@@ -18,6 +19,7 @@ pub mod grpc;
 pub mod http;
 pub mod listener;
 pub mod mysql;
+mod overload;
 pub(crate) mod publishing;
 pub mod revocations;
 pub mod tls;

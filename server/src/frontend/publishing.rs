@@ -1,11 +1,12 @@
 //! The publisher protocol on wire messages. The gRPC and HTTP frontends add only their framing and error codes.
 
 use futures::stream::{self, BoxStream};
-use unum_proto::model::{ConfigReports, DeltaPush, Invalid, NodeKey, Principal, Registration};
+use unum_proto::model::{ConfigReports, DeltaPush, Invalid, NodeKey, Principal, PushRetry, Registration, RetryReason};
 use unum_proto::pki::sealed_secret::SealingKey;
 use unum_proto::wire;
 use unum_raft::{Group, ProposeError};
 
+use super::overload;
 use crate::service::ingest::IngestService;
 use crate::service::ingest::registration::PublisherService;
 use crate::service::node_config::{ConfigService, WatchCursor};
@@ -53,6 +54,17 @@ impl Publishing {
             refusal.lease_lost = Box::pin(self.publishers.is_lost(&node, epoch)).await;
         }
         Ok(reply)
+    }
+
+    /// The reply to a push that was shed.
+    pub(super) fn overloaded(&self, sequence: u64, retry_after_ms: u32) -> wire::PushReply {
+        metrics::counter!("unum_pushes_refused_total", "reason" => "ResourceExhausted").increment(1);
+        let retry =
+            PushRetry { message: overload::MESSAGE.to_owned(), retry_after_ms, reason: RetryReason::ResourceExhausted };
+        wire::PushReply {
+            feature_level: self.ingest.feature_level().get(),
+            ..wire::PushReply::new(sequence, Err(retry))
+        }
     }
 
     pub(super) async fn release(

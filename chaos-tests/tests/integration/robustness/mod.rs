@@ -6,6 +6,7 @@
 
 mod catalog;
 mod connections;
+mod overload;
 mod queries;
 mod regressions;
 mod replicas;

@@ -4,11 +4,13 @@ use std::io::Result;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
+use tokio::task::coop::unconstrained;
 use tonic::transport::Server;
 use unum_proto::model::ReplicaId;
 use unum_proto::net::write_coalescing::CoalescingStream;
 use unum_proto::pki::tls::Callers;
 
+use super::handshakes::Handshakes;
 use super::reject::Rejections;
 use crate::frontend::connection_limits;
 use crate::frontend::connections::{self, Connection, MemberAddresses};
@@ -58,23 +60,31 @@ pub(super) fn connections(
     let accepted = connections::taken(listener.connections(bounds, members), move |stream, why| {
         without_place.reject_over_limit(stream, &why);
     });
+    let handshakes = (asks == PortRole::Clients && certificates.is_some()).then(Handshakes::new);
     let secured = move |connection: Result<Connection>| {
         let (certificates, turned, revocations) = (certificates.clone(), turned.clone(), revocations.clone());
-        async move {
+        let handshakes = handshakes.clone();
+        // During a flood, accepting uses up the task's whole budget, and no accepted connection would get any further.
+        unconstrained(async move {
             let connection = connection.ok()?;
             match Opening::of(&connection).await.ok()? {
                 Opening::Plain(protocol) => protocol.reject(connection, "gRPC").await,
                 Opening::Silent => Protocol::MySql.reject(connection, "gRPC").await,
                 Opening::Other if certificates.is_some() => turned.reject_unauthenticated(connection.into_stream()),
                 Opening::Other | Opening::Tls => {
+                    if let Some(handshakes) = &handshakes
+                        && !handshakes.admit(&connection).await
+                    {
+                        return None;
+                    }
                     let secured = Secured::new(connection, certificates.as_ref(), callers, &revocations);
                     return Some(Ok(CoalescingStream::new(secured)));
                 }
             }
             None
-        }
+        })
     };
-    // Only the connection limit bounds handshakes, so a stalled one blocks no others.
+    // Only the connection limit bounds the connections that are opening, so a stalled one blocks no others.
     accepted.map(secured).buffer_unordered(usize::MAX).filter_map(std::future::ready)
 }
 

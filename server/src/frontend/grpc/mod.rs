@@ -4,12 +4,14 @@
 
 mod access;
 mod admin;
+mod admission;
 mod arrow_stream;
 pub(super) mod authorization;
 mod bootstrap;
 mod cluster;
 mod config;
 mod export;
+mod handshakes;
 mod history;
 mod ingest;
 mod limits;

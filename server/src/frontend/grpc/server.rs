@@ -25,6 +25,7 @@ use unum_raft::transport::REPLICA_MESSAGE_BYTES_MAX;
 
 use super::access::AccessApi;
 use super::admin::AdminApi;
+use super::admission::Admission;
 use super::authorization::Authorization;
 use super::bootstrap::{BootstrapApi, Bootstrapped};
 use super::cluster::ClusterHeader;
@@ -43,6 +44,7 @@ use super::{authorization, long_errors, status, zero_copy};
 use crate::frontend::connections::MemberAddresses;
 use crate::frontend::flight;
 use crate::frontend::listener::Listener;
+use crate::frontend::overload::Overload;
 use crate::frontend::publishing::Publishing;
 use crate::frontend::revocations::Revocations;
 use crate::frontend::tls::Caller;
@@ -157,7 +159,9 @@ pub async fn serve(
             .filter(|name| name.starts_with("unum."))
             .fold(all, |of, name| of.with_service_name(name))
     };
-    let ingest = IngestServer::new(IngestApi { publishing: Arc::new(publishing.clone()), stop: stop.clone() })
+    let overload = Overload::new();
+    let ingest = IngestApi { publishing: Arc::new(publishing.clone()), overload: overload.clone(), stop: stop.clone() };
+    let ingest = IngestServer::new(ingest)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let flight = flight::service(Arc::clone(&query), log_ins.clone());
@@ -185,6 +189,7 @@ pub async fn serve(
         .layer(MapResponseLayer::new(long_errors::shortened))
         .layer(MapResponseLayer::new(move |answer| of_cluster.named(status::of_malformed(zero_copy::filled(answer)))))
         .layer(MapRequestLayer::new(move |request| uploads.watched(Caller::attach_caller(request))))
+        .layer(layer_fn(move |service| Admission { service, overload: overload.clone() }))
         .layer(layer_fn(move |service| Authorization::new(service, Arc::clone(&permitted))))
         .add_service(cluster.only(ingest))
         .add_service(cluster.only(query))

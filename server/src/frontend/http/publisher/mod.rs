@@ -8,7 +8,7 @@ mod settings;
 use std::sync::Arc;
 
 use axum::extract::{Extension, Request, State};
-use axum::http::header::{CACHE_CONTROL, CONNECTION, CONTENT_TYPE};
+use axum::http::header::{CACHE_CONTROL, CONNECTION, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
@@ -30,6 +30,7 @@ use super::push::memory::Pool;
 use super::query::REVISION;
 use super::request::{drain, whole};
 use crate::frontend::connections::SharedSlots;
+use crate::frontend::overload::{self, Overload};
 use crate::frontend::publishing::Publishing;
 
 #[derive(Debug)]
@@ -37,6 +38,7 @@ struct PublisherApi {
     api: QueryApi,
     publishing: Publishing,
     pool: Arc<Pool>,
+    overload: Overload,
     /// The gRPC port's connection slots, which streams of settings use.
     client_slots: SharedSlots,
     /// Ends those streams on shutdown.
@@ -56,7 +58,7 @@ pub(super) fn routes(
         .route("/v1/ingest/release", post(release))
         .route("/v1/config/watch", post(settings::watch))
         .route("/v1/config/report", post(report))
-        .with_state(Arc::new(PublisherApi { api, publishing, pool, client_slots, stop }))
+        .with_state(Arc::new(PublisherApi { api, publishing, pool, overload: Overload::new(), client_slots, stop }))
         .layer(middleware::map_response(without_keep_alive))
 }
 
@@ -74,6 +76,16 @@ struct Call<'a> {
 }
 
 impl PublisherApi {
+    /// Like [`Self::receive`], for a write that may be shed. The refusal is not held, because the port has few slots.
+    async fn receive_write(&self, call: &'static str, caller: &Caller, request: Request) -> Result<Call<'_>, Problem> {
+        if !self.overload.sheds(call) {
+            return self.receive(caller, request).await;
+        }
+        drain(request.into_body()).await;
+        let problem = Problem::wrong(overload::MESSAGE).with_status(StatusCode::SERVICE_UNAVAILABLE);
+        Err(problem.with_header(RETRY_AFTER, overload::RETRY_AFTER_MS.end().div_ceil(1000).into()))
+    }
+
     async fn receive(&self, caller: &Caller, request: Request) -> Result<Call<'_>, Problem> {
         let (head, body) = request.into_parts();
         let who = self.api.admit_publisher(caller, &head).await;
@@ -95,7 +107,7 @@ async fn register(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let call = api.receive(&caller, request).await?;
+    let call = api.receive_write("register", &caller, request).await?;
     let request: requests::Register = parse(&call.body)?;
     let reply = api.publishing.register(&call.who, request.into()).await?;
     Ok(respond(&replies::register(reply)))
@@ -106,7 +118,7 @@ async fn publish(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let mut call = api.receive(&caller, request).await?;
+    let mut call = api.receive_write("push", &caller, request).await?;
     let (body, reservation) = (std::mem::take(&mut call.body), api.pool.reserve_small().await?);
     // The task owns the reservation, because parsing continues if the client disconnects.
     let (decoded, mut reservation) = blocking(move || (decode_push(&body), reservation)).await?;
@@ -147,7 +159,7 @@ async fn report(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let call = api.receive(&caller, request).await?;
+    let call = api.receive_write("report", &caller, request).await?;
     let request: requests::Reports = parse(&call.body)?;
     api.publishing.report(&call.who, request.into()).await?;
     Ok(respond(&json!({})))
