@@ -73,6 +73,8 @@ pub use tables::information_schema::pushed::instance;
 #[doc(hidden)]
 pub use tables::information_schema::pushed_audit_log::writes_audit_entries;
 pub use tables::lookup::SmallRows;
+#[doc(hidden)]
+pub use tables::overdue::OverdueNodes;
 pub use tables::read_context::{AlarmRow, Coverage, Live, ReadContext, ReplicaRow};
 pub use tables::reader::Reader;
 pub use tables::registry::SYSTEM_TABLES;

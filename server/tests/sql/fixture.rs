@@ -16,8 +16,8 @@ use unum_proto::model::{
 };
 use unum_server::service::builtin_tables::conformed;
 use unum_sql::{
-    Action, AlarmRow, Command as SqlCommand, Digest, Engine, Error, Limits, Live, QueryMemory, Read, ReadContext,
-    Reader, ReplicaRow, Request, RowStream, Rows, SYSTEM_TABLES, with_values,
+    Action, AlarmRow, Command as SqlCommand, Digest, Engine, Error, Limits, Live, OverdueNodes, QueryMemory, Read,
+    ReadContext, Reader, ReplicaRow, Request, RowStream, Rows, SYSTEM_TABLES, with_values,
 };
 
 use super::harness;
@@ -26,7 +26,11 @@ use super::harness;
 pub(crate) const LIMITS: Limits = Limits { memory_bytes: 256 << 20, rows: 1_000_000, bytes: 256 << 20 };
 
 #[derive(Debug)]
-struct OneReplica(Option<unum_history::Store>);
+struct OneReplica {
+    store: Option<unum_history::Store>,
+    now_us: Option<i64>,
+    overdue: Arc<OverdueNodes>,
+}
 
 impl Live for OneReplica {
     fn built_in_comment(&self, table: &str, column: &str) -> Option<&'static str> {
@@ -52,7 +56,11 @@ impl Live for OneReplica {
     }
 
     fn history(&self) -> Option<unum_history::Store> {
-        self.0.clone()
+        self.store.clone()
+    }
+
+    fn overdue_nodes(&self) -> Option<(&OverdueNodes, i64)> {
+        self.now_us.map(|now_us| (self.overdue.as_ref(), now_us))
     }
 
     fn alarms(&self) -> Vec<AlarmRow> {
@@ -73,6 +81,9 @@ pub(crate) struct Fixture {
     pub state: Arc<State>,
     /// The history files of the replica.
     pub store: Option<unum_history::Store>,
+    /// The replica's clock. Without it, no node is overdue.
+    pub now_us: Option<i64>,
+    overdue: Arc<OverdueNodes>,
     engine: Engine,
     session: SqlSession,
     /// The current user, whose permissions are in `rights`.
@@ -106,6 +117,8 @@ impl Fixture {
         Self {
             state: Arc::new(state),
             store: None,
+            now_us: None,
+            overdue: Arc::default(),
             engine,
             session: SqlSession::default(),
             user: "tester".into(),
@@ -204,7 +217,11 @@ impl Fixture {
             system_tables: SYSTEM_TABLES,
             state: Arc::clone(&self.state),
             own: NodeKey::parse("unum", "unum_1").unwrap(),
-            live: Arc::new(OneReplica(self.store.clone())),
+            live: Arc::new(OneReplica {
+                store: self.store.clone(),
+                now_us: self.now_us,
+                overdue: Arc::clone(&self.overdue),
+            }),
             session: self.session.clone(),
             user: self.user.clone(),
             query_id: 7.into(),

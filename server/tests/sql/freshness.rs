@@ -1,4 +1,4 @@
-//! Tests of `information_schema.pushed_tables` and `node_tables`.
+//! Tests of `information_schema.pushed_tables` and `node_tables`, and of the warnings about overdue nodes.
 
 use std::sync::Arc;
 
@@ -93,4 +93,48 @@ async fn freshness_tables_list_only_what_the_user_may_read() {
     fixture.ask_as("ann", &ActiveRoles::All);
     check(&mut fixture, TABLES, &["queues,custom,1,0,1,4,4"]).await;
     check(&mut fixture, NODES, &["queues,a,up,1,4"]).await;
+}
+
+/// Applies a push of a node with the default TTL of 15 s.
+fn push_at(fixture: &mut Fixture, ms: i64, push: Push) {
+    let state = Arc::make_mut(&mut fixture.state);
+    let (received_at_us, pushes) = (START_US + ms * 1000, vec![StampedPush::new(push)]);
+    state.apply(state.revision + 1, Command::Pushes { received_at_us, pushes });
+}
+
+async fn warnings_at(fixture: &mut Fixture, ms: i64, sql: &str) -> Vec<String> {
+    fixture.now_us = Some(START_US + ms * 1000);
+    fixture.answer(sql).await.unwrap();
+    fixture.warnings().to_vec()
+}
+
+#[tokio::test]
+async fn rows_older_than_their_ttl_have_a_warning_until_the_node_pushes() {
+    const LOOKUP: &str = "SELECT status FROM cluster_jobs WHERE node_id = 'a'";
+    const OLD: &str =
+        "node web/a has not pushed within its TTL; its rows may be out of date (last push at 2026-01-01 00:00:00 UTC)";
+    let mut fixture = Fixture::of(State::default(), LIMITS);
+    push_at(&mut fixture, 0, push("a", 1, vec![table("jobs", 1)]));
+    push_at(&mut fixture, 0, push("b", 1, vec![table("jobs", 1), table("queues", 1)]));
+    // An empty push keeps a node's rows current.
+    push_at(&mut fixture, 15_400, push("b", 2, Vec::new()));
+    assert_eq!(warnings_at(&mut fixture, 15_500, LOOKUP).await, [""; 0], "the leader may yet mark it stale");
+    for sql in [LOOKUP, "SELECT status FROM nodes", "SELECT COUNT(*) FROM cluster_jobs, cluster_queues"] {
+        assert_eq!(warnings_at(&mut fixture, 16_100, sql).await, [OLD], "{sql}");
+    }
+    assert_eq!(warnings_at(&mut fixture, 16_100, "SELECT * FROM cluster_queues").await, [""; 0]);
+    push_at(&mut fixture, 16_200, push("a", 2, Vec::new()));
+    assert_eq!(warnings_at(&mut fixture, 16_300, LOOKUP).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn replica_that_catches_up_warns_about_the_old_pushes_that_it_applies() {
+    const COUNT: &str = "SELECT COUNT(*) FROM nodes";
+    let mut fixture = Fixture::of(State::default(), LIMITS);
+    assert_eq!(warnings_at(&mut fixture, 60_000, COUNT).await, [""; 0]);
+    for id in ["a", "b", "c", "d", "e"] {
+        push_at(&mut fixture, 0, push(id, 1, Vec::new()));
+    }
+    let warnings = warnings_at(&mut fixture, 60_001, COUNT).await;
+    assert_eq!(warnings[3..], ["more nodes have not pushed within their TTL"], "{warnings:?}");
 }

@@ -18,6 +18,7 @@ mod input_hash;
 pub(crate) mod inspection;
 pub mod lookup;
 pub mod mysql_user;
+pub(crate) mod overdue;
 pub mod parameter;
 pub(crate) mod past;
 mod predicate;

@@ -19,8 +19,14 @@ use crate::syntax::names::cluster_table;
 /// status.
 const LOCAL_TABLE_WARNINGS_MAX: usize = SESSION_WARNINGS_MAX / 2;
 
-/// The maximum number of nodes listed in one warning about a column that was widened to TEXT.
-const NAMED_NODES_MAX: usize = 3;
+/// The maximum number of nodes that are named as overdue, or as the cause of a column's widening to TEXT.
+pub(super) const NAMED_NODES_MAX: usize = 3;
+
+/// The time of a node's last push, as the end of a warning.
+pub(super) fn last_push(node: &Node) -> String {
+    chrono::DateTime::from_timestamp_micros(node.received_at_us)
+        .map_or_else(String::new, |at| at.format(" (last push at %Y-%m-%d %H:%M:%S UTC)").to_string())
+}
 
 /// Whether a plan reads the column at `position` of a table.
 pub(super) fn reads(plan: &Arc<dyn ExecutionPlan>, table: &str, position: usize) -> bool {
@@ -134,8 +140,7 @@ impl ReadContext {
                     causes()
                 );
             }
-            let since = chrono::DateTime::from_timestamp_micros(node.received_at_us)
-                .map_or_else(String::new, |at| at.format(" (last push at %Y-%m-%d %H:%M:%S UTC)").to_string());
+            let since = last_push(node);
             format!("node {} is {}; its rows may be out of date{since}", node.description.key, node.status.as_str())
         };
         let mut warnings: Vec<String> = silent.iter().take(max.saturating_sub(1)).map(warning).collect();

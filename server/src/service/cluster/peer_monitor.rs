@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use unum_common::ticker;
+use unum_common::{clock, ticker};
 use unum_proto::model::ReplicaId;
 use unum_proto::pki::tls::Certificates;
 use unum_raft::transport::Destination;
@@ -24,6 +25,15 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Latency is the minimum of this many probes, which filters out connection setup and scheduling delays.
 const SAMPLES: usize = 5;
+
+/// How far this host's clock is ahead of the slowest member's. Like the clock, it belongs to the process.
+static CLOCK_LEAD_US: AtomicI64 = AtomicI64::new(0);
+
+/// The time on the slowest member's clock. Any member may have been the leader that stamped a push, so only this clock
+/// never overstates the push's age.
+pub(crate) fn slowest_clock_us() -> i64 {
+    clock::now_us() - CLOCK_LEAD_US.load(Ordering::Relaxed)
+}
 
 /// What a replica adds to its status replies.
 #[derive(Debug, Clone, Default)]
@@ -97,6 +107,9 @@ impl PeerMonitor {
             let probes: Vec<_> = probes.collect();
             peers = join_all(probes).await.into_iter().collect();
             self.0.lock().others = peers.clone();
+            let now_us = clock::now_us();
+            let lead_us = peers.values().filter_map(|peer| peer.clock).map(|clock| clock.lag_us(now_us)).max();
+            CLOCK_LEAD_US.store(lead_us.unwrap_or(0), Ordering::Relaxed);
             peers.insert(group.replica(), Peer { listen: Some(listen), cannot_sign, ..Peer::default() });
 
             let latency = peers.values().filter_map(|peer| peer.round_trips.iter().min()).max();

@@ -24,6 +24,11 @@ impl RemoteClock {
         self.read_us.saturating_add(self.received_at.elapsed().as_micros() as i64)
     }
 
+    /// How far it is certainly behind the local time, or 0.
+    pub(super) fn lag_us(&self, local_us: i64) -> i64 {
+        local_us.saturating_sub(self.now_us()).saturating_sub(self.uncertainty.as_micros() as i64).max(0)
+    }
+
     /// The part of the difference from the local time that measurement errors cannot explain.
     pub(crate) fn offset(&self, local_us: i64) -> Duration {
         let earliest_us = self.now_us();

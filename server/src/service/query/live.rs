@@ -9,10 +9,11 @@ use tokio::time::Instant;
 use unum_proto::model::{ReplicaId, Row};
 use unum_raft::{Alarm, Group, Member};
 use unum_sql::analysis::Analyzer;
-use unum_sql::{AlarmRow, Live, ReplicaRow};
+use unum_sql::{AlarmRow, Live, OverdueNodes, ReplicaRow};
 
 use crate::service::analysis::ReportAnalyzer;
 use crate::service::builtin_tables;
+use crate::service::cluster::peer_monitor;
 use crate::service::history::HistoryService;
 use crate::service::query_registry::QueryRegistry;
 
@@ -26,6 +27,7 @@ pub(super) struct LiveReplica {
     pub(super) log: QueryRegistry,
     pub(super) history: Arc<HistoryService>,
     pub(super) analyzer: ReportAnalyzer,
+    pub(super) overdue: Arc<OverdueNodes>,
 }
 
 impl fmt::Debug for LiveReplica {
@@ -74,6 +76,10 @@ impl Live for LiveReplica {
 
     fn analyzer(&self) -> Option<&dyn Analyzer> {
         Some(&self.analyzer)
+    }
+
+    fn overdue_nodes(&self) -> Option<(&OverdueNodes, i64)> {
+        Some((self.overdue.as_ref(), peer_monitor::slowest_clock_us()))
     }
 
     fn wait_for_history(&self, revision: u64) -> BoxFuture<'_, ()> {

@@ -53,8 +53,13 @@ impl Replica {
         let history = Arc::new(history);
         let engine = Arc::new(unum_sql::Engine::new(limits));
         let analyzer = ReportAnalyzer(Arc::clone(&engine));
-        let live =
-            Arc::new(LiveReplica { group: group.clone(), log: log.clone(), history: Arc::clone(&history), analyzer });
+        let live = Arc::new(LiveReplica {
+            group: group.clone(),
+            log: log.clone(),
+            history: Arc::clone(&history),
+            analyzer,
+            overdue: Arc::default(),
+        });
         Self { group, own, engine, log, audit, history, live, barrier_seconds: OnceLock::new() }
     }
 

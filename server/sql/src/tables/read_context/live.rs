@@ -5,6 +5,7 @@ use futures::future::BoxFuture;
 use unum_proto::model::{ReplicaId, Row};
 
 use crate::analysis::Analyzer;
+use crate::tables::overdue::OverdueNodes;
 
 /// A replica's current view of itself and the cluster, which is not part of any revision.
 pub trait Live: std::fmt::Debug + Send + Sync {
@@ -32,6 +33,12 @@ pub trait Live: std::fmt::Debug + Send + Sync {
     /// The implementation of the analysis functions.
     #[doc(hidden)]
     fn analyzer(&self) -> Option<&dyn Analyzer> {
+        None
+    }
+    /// The replica's scan for overdue nodes, and a time in microseconds that the leader's clock has reached. Without
+    /// them, results have no warnings about such nodes.
+    #[doc(hidden)]
+    fn overdue_nodes(&self) -> Option<(&OverdueNodes, i64)> {
         None
     }
     /// Waits, for a limited time, until the replica has written the samples up to a revision.

@@ -317,6 +317,7 @@ impl ReadContext {
         let (nodes_up, nodes_total) = self.nodes_read(tables);
         let mut warnings = self.local_table_warnings(tables);
         warnings.extend(self.finding_warnings(tables));
+        warnings.extend(self.overdue_warnings(tables));
         if nodes_up != nodes_total {
             warnings.extend(self.warnings(tables.iter().copied(), SESSION_WARNINGS_MAX - warnings.len()));
         }
