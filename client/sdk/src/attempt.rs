@@ -23,8 +23,10 @@ pub(crate) enum Attempt {
     OtherCluster(String),
     /// The replica runs a version without this request, and did nothing.
     Unsupported(String),
-    /// The replica is busy and the request had no effect; retry after the given delay.
+    /// The replica cannot write now and the request had no effect; try the others, and it again after the delay.
     Busy { why: String, retry_after: Duration },
+    /// The replica is at a limit and the request had no effect; retry after the delay.
+    Overloaded { why: String, retry_after: Duration },
     /// A non-retryable error which proves that earlier attempts had no effect either.
     Certain(Error),
     /// The request may have taken effect.
@@ -46,6 +48,7 @@ impl Attempt {
             | Self::OtherCluster(why)
             | Self::Unsupported(why)
             | Self::Busy { why, .. }
+            | Self::Overloaded { why, .. }
             | Self::Unknown(why)
             | Self::Ended(why)
             | Self::Died(why) => why,

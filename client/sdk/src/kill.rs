@@ -12,20 +12,18 @@ pub use unum_proto::model::kill::{KillOutcome, SessionKill};
 
 use crate::Error;
 use crate::attempt::{Attempt, Time};
+use crate::backoff::Backoff;
+use crate::reconnect::Reconnector;
 use crate::retry::{self, Repeat};
 use crate::transport::{self, Endpoint, Endpoints, KillWatch};
 
 /// The maximum number of kill requests that one node handles concurrently.
 const CONCURRENT_MAX: usize = 4;
 
-/// The pause before a broken stream is reopened.
-const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
-
 /// The pause after a replica has rejected the stream, as version 0.1.0 does.
 const REJECTED_PAUSE: Duration = Duration::from_secs(10);
 
-/// How often an idle stream checks whether the publisher has failed over to another replica.
-pub(crate) const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
+type Watching = (Reconnector, Option<KillWatch>);
 
 pub(crate) struct KillServer {
     pub(crate) endpoints: Endpoints,
@@ -34,37 +32,48 @@ pub(crate) struct KillServer {
 }
 
 impl KillServer {
-    pub(crate) async fn run<Fut: Future<Output = KillOutcome>>(self, kill: impl Fn(SessionKill, Instant) -> Fut) {
-        let requests = stream::unfold(None, |watch| self.next(watch));
+    pub(crate) async fn run<Fut: Future<Output = KillOutcome>>(
+        self,
+        backoff: Backoff,
+        kill: impl Fn(SessionKill, Instant) -> Fut,
+    ) {
+        let reconnector = Reconnector::new(self.endpoints.clone(), backoff);
+        let requests = stream::unfold((reconnector, None), |state| self.next(state));
         requests.for_each_concurrent(CONCURRENT_MAX, |request| self.handle(request, &kill)).await;
     }
 
     /// Waits for the next request, reconnecting as needed.
-    async fn next(&self, mut watch: Option<KillWatch>) -> Option<(SessionKill, Option<KillWatch>)> {
+    async fn next(&self, (mut reconnector, mut watch): Watching) -> Option<(SessionKill, Watching)> {
         loop {
-            let endpoint = self.endpoints.current();
-            let opened = match watch.take().filter(|watch| watch.endpoint.addr == endpoint.addr) {
-                Some(watch) => Ok(watch),
-                None => KillWatch::open(&endpoint, &self.node, self.timeout).await,
+            let (endpoint, opened) = match watch.take() {
+                Some(open) => (open.endpoint.clone(), Ok(open)),
+                None => {
+                    let endpoint = self.endpoints.current();
+                    let opened = KillWatch::open(&endpoint, &self.node, self.timeout).await;
+                    (endpoint, opened.inspect(|_| reconnector.opened()))
+                }
             };
             let failure = match opened {
-                Ok(mut open) => match tokio::time::timeout(FOLLOW_INTERVAL, open.next()).await {
-                    Ok(Ok(request)) => return Some((request, Some(open))),
-                    Ok(Err(failure)) => failure,
-                    Err(_) => {
-                        watch = Some(open);
-                        continue;
+                Ok(mut open) => {
+                    let received = tokio::select! {
+                        received = open.next() => received,
+                        left = reconnector.until_left(&endpoint) => Err(left),
+                    };
+                    match received {
+                        Ok(request) => return Some((request, (reconnector, Some(open)))),
+                        Err(failure) => failure,
                     }
-                },
+                }
                 Err(failure) => failure,
             };
-            let is_rejected = matches!(failure, Attempt::Final(_));
-            tracing::debug!(why = failure.into_message(), "kill request stream disconnected");
-            // Do not fail over after a rejection: a replica without the kill service still accepts pushes.
-            if !is_rejected {
-                self.endpoints.advance_from(&endpoint);
+            tracing::debug!(?failure, "kill request stream disconnected");
+            if matches!(failure, Attempt::Final(_)) {
+                // Do not fail over: a replica without the kill service still accepts pushes.
+                drop(endpoint);
+                reconnector.pause(REJECTED_PAUSE).await;
+            } else {
+                reconnector.fail_over(endpoint, &failure).await;
             }
-            tokio::time::sleep(if is_rejected { REJECTED_PAUSE } else { RECONNECT_PAUSE }).await;
         }
     }
 

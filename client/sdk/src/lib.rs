@@ -17,6 +17,7 @@
 #![warn(missing_docs)]
 
 mod attempt;
+mod backoff;
 #[cfg(feature = "full")]
 pub mod backup;
 mod builder;
@@ -36,6 +37,7 @@ pub mod kill;
 #[doc(hidden)]
 pub mod multiset;
 mod publisher;
+mod reconnect;
 #[cfg(feature = "full")]
 #[doc(hidden)]
 pub mod result;

@@ -7,18 +7,13 @@
 use std::future::Future;
 use std::time::Duration;
 
-use rand::Rng;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 use unum_proto::pki::tls::Certificates;
 
 use crate::Error;
 use crate::attempt::{Attempt, NO_TIME, Time};
+use crate::backoff::Backoff;
 use crate::transport::{Endpoint, Endpoints, explain_wrong_port};
-
-/// The initial backoff after all endpoints have failed. It doubles after each round.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
-/// The maximum backoff: about the duration of a leader election.
-const PAUSE_MAX: Duration = Duration::from_millis(320);
 
 /// With several endpoints, an attempt gets the remaining time divided by this, which leaves time for failover.
 const ATTEMPT_TIME_DIVISOR: u32 = 3;
@@ -29,6 +24,9 @@ const ATTEMPT_MIN: Duration = Duration::from_millis(400);
 /// A request that cannot be repeated is not retried with less time than this. The attempt would time out, and replace
 /// a known failure with an unknown outcome.
 const RETRY_ONCE_MIN: Duration = Duration::from_millis(100);
+
+/// The call in which failures begin makes a round this long before its deadline, even if its pause would last longer.
+const LAST_ROUND_MARGIN: Duration = Duration::from_secs(1);
 
 /// Whether a request can be retried after an unknown outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,29 +49,54 @@ pub(crate) async fn over_endpoints<T, F>(
 where
     F: Future<Output = Result<T, Attempt>>,
 {
-    let mut error = match until_deadline(endpoints, timeout, repeat, attempt).await {
-        Ok(value) => return Ok(value),
-        Err(error) => error,
-    };
-    if let Error::Unreachable { last, .. } | Error::Deadline { last, .. } | Error::OutcomeUnknown { last, .. } =
-        &mut error
-    {
-        *last = Box::pin(explain_wrong_port(&endpoints.all(), std::mem::take(last))).await;
+    with_backoff(endpoints, timeout, repeat, &mut Backoff::interactive(), attempt).await
+}
+
+/// Like [`over_endpoints`], and continues the `backoff` of earlier calls.
+pub(crate) async fn with_backoff<T, F>(
+    endpoints: &Endpoints,
+    timeout: Duration,
+    repeat: Repeat,
+    backoff: &mut Backoff,
+    attempt: impl FnMut(Endpoint, Time) -> F,
+) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Attempt>>,
+{
+    let mut result = until_deadline(endpoints, timeout, repeat, backoff, attempt).await;
+    match &mut result {
+        Err(Error::Unreachable { last, .. } | Error::Deadline { last, .. } | Error::OutcomeUnknown { last, .. }) => {
+            let explained = explain_wrong_port(&endpoints.all(), std::mem::take(last));
+            *last = explained.await;
+        }
+        _ => backoff.reset(),
     }
-    Err(error)
+    result
 }
 
 async fn until_deadline<T, F>(
     endpoints: &Endpoints,
     timeout: Duration,
     repeat: Repeat,
+    backoff: &mut Backoff,
     mut attempt: impl FnMut(Endpoint, Time) -> F,
 ) -> Result<T, Error>
 where
     F: Future<Output = Result<T, Attempt>>,
 {
-    let deadline = Instant::now() + timeout;
-    let (mut pause, mut has_tried) = (PAUSE_MIN, false);
+    let started = Instant::now();
+    let deadline = started + timeout;
+    let last_round = match backoff.retry_at(started) {
+        None => deadline.checked_sub(LAST_ROUND_MARGIN),
+        Some(retry_at) => {
+            // Leave time for a round, so that no call fails without trying.
+            sleep_until(retry_at.min(started + timeout / 2)).await;
+            None
+        }
+    };
+    // The connections that failed promptly, as during an election. Later rounds reuse them, and they close at the end.
+    let mut kept: Vec<Endpoint> = Vec::new();
+    let mut has_tried = false;
     let mut so_far = AttemptHistory { reached: 0, unknown: false, died: false, last: NO_TIME.to_owned() };
     loop {
         // Check the certificate's validity period locally. A replica rejects an invalid certificate by closing the
@@ -85,12 +108,17 @@ where
             Some(Err(invalid)) => return Err(Error::NotPermitted(invalid.to_string())),
             _ => {}
         }
-        let (mut busy_for, mut unsuitable) = (Duration::ZERO, None);
+        let (began, mut busy_for, mut unsuitable) = (Instant::now(), Duration::ZERO, None);
         let reached_before = so_far.reached;
-        for _ in 0..endpoints.len() {
-            let rest = deadline.saturating_duration_since(Instant::now());
+        for number in 0..endpoints.len() {
+            let attempted_at = Instant::now();
+            let rest = deadline.saturating_duration_since(attempted_at);
             let is_retry = std::mem::replace(&mut has_tried, true);
             if rest.is_zero() || (is_retry && repeat == Repeat::Once && rest < RETRY_ONCE_MIN) {
+                // Slow attempts can use up the time before a round is complete.
+                if number > 0 {
+                    backoff.fail(began, attempted_at, busy_for);
+                }
                 return Err(so_far.give_up(endpoints, timeout));
             }
             let share =
@@ -98,7 +126,7 @@ where
             let endpoint = endpoints.current();
             match attempt(endpoint.clone(), Time { share, rest, after_death: so_far.died }).await {
                 Ok(value) => {
-                    endpoint.channel.pin_cluster();
+                    endpoints.confirm(&endpoint);
                     return Ok(value);
                 }
                 // An earlier attempt may have taken effect, and may even have caused this error.
@@ -127,7 +155,17 @@ where
                     unsuitable = Some(Error::OtherCluster(why));
                 }
                 Err(Attempt::Unsupported(why)) => unsuitable = Some(Error::Refused(why)),
-                Err(Attempt::Busy { why, retry_after }) => {
+                Err(Attempt::Overloaded { why, retry_after }) if backoff.pauses_on_overload() => {
+                    so_far.reached += 1;
+                    so_far.last = why;
+                    busy_for = busy_for.max(retry_after);
+                    if backoff.leaves_overloaded_replica() {
+                        endpoints.advance_from(&endpoint);
+                    }
+                    kept.clear();
+                    break;
+                }
+                Err(Attempt::Busy { why, retry_after } | Attempt::Overloaded { why, retry_after }) => {
                     so_far.reached += 1;
                     so_far.last = why;
                     busy_for = busy_for.max(retry_after);
@@ -152,14 +190,17 @@ where
                 }
             }
             endpoints.advance_from(&endpoint);
+            kept.retain(|other| other.addr != endpoint.addr);
+            kept.extend((attempted_at.elapsed() < ATTEMPT_MIN).then_some(endpoint));
         }
         // Retrying cannot help when only replicas of another cluster or version respond.
         if let Some(error) = unsuitable.filter(|_| so_far.reached == reached_before) {
             return Err(if so_far.unknown { so_far.give_up(endpoints, timeout) } else { error });
         }
-        let jitter = rand::rng().random_range(0.5..1.0);
-        tokio::time::sleep_until(deadline.min(Instant::now() + busy_for.max(pause.mul_f64(jitter)))).await;
-        pause = PAUSE_MAX.min(pause * 2);
+        let now = Instant::now();
+        let retry_at = backoff.fail(began, now, busy_for);
+        let last_round = last_round.filter(|at| at.saturating_duration_since(now) > busy_for);
+        sleep_until(retry_at.min(last_round.unwrap_or(deadline))).await;
     }
 }
 
@@ -231,7 +272,7 @@ mod tests {
                 Err(Attempt::Unknown("no answer".into()))
             }
         };
-        until_deadline(&endpoints, timeout, repeat, attempt).await.unwrap_err()
+        until_deadline(&endpoints, timeout, repeat, &mut Backoff::interactive(), attempt).await.unwrap_err()
     }
 
     #[tokio::test]

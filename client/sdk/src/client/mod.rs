@@ -5,16 +5,20 @@ mod maintenance;
 #[cfg(feature = "full")]
 mod query;
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use unum_proto::model::{Change, ChangeRequest, Consistency, NodeDescription, Principal, ReplicaStatus, SqlSession};
 
 use crate::attempt::{Attempt, Time};
+use crate::backoff::Backoff;
 use crate::retry::Repeat;
 use crate::session::Session;
 use crate::transport::{self, Dialer, Endpoint, Endpoints};
 use crate::{Error, Publisher, retry};
+
+/// The longest pause between attempts to discover endpoints.
+const DISCOVERY_PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// A cluster client that fails over between replicas. Clones share the connections and the SQL session (`USE` and
 /// `SET`).
@@ -27,11 +31,14 @@ pub struct Client {
     user: String,
     pub(crate) session: Session,
     sql_session: Arc<Mutex<SqlSession>>,
+    discovery_backoff: Arc<Mutex<Backoff>>,
 }
 
 impl Client {
     pub(crate) fn new(endpoints: Endpoints, timeout: Duration, consistency: Consistency, user: String) -> Self {
-        Self { endpoints, timeout, consistency, user, session: Session::default(), sql_session: Arc::default() }
+        let (session, sql_session) = (Session::default(), Arc::default());
+        let discovery_backoff = Arc::new(Mutex::new(Backoff::up_to(DISCOVERY_PAUSE_MAX)));
+        Self { endpoints, timeout, consistency, user, session, sql_session, discovery_backoff }
     }
 
     /// Advances to the first endpoint that accepts a TCP connection.
@@ -88,13 +95,18 @@ impl Client {
 
     /// Adds the cluster's current members to the endpoints of this client, its clones and its publishers, and returns
     /// all endpoints. Call it periodically in a program that must outlive the replicas that it was configured with.
+    /// Like a [`Publisher`], it backs off during an outage.
     ///
     /// # Errors
     /// [`Error::Unreachable`] when no replica responds. The endpoints are unchanged then.
     pub async fn discover_endpoints(&self) -> Result<Vec<String>, Error> {
         let attempt =
             |endpoint: Endpoint, time: Time| async move { transport::member_endpoints(&endpoint, time.share).await };
-        let discovered = retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await?;
+        let endpoints = self.endpoints.beside_publishers();
+        let mut backoff = self.discovery_backoff.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let discovered = retry::with_backoff(&endpoints, self.timeout, Repeat::Read, &mut backoff, attempt).await;
+        *self.discovery_backoff.lock().unwrap_or_else(PoisonError::into_inner) = backoff;
+        let discovered = discovered?;
         // Replicas of version 0.1.0 report no member endpoints.
         if !discovered.is_empty() {
             self.endpoints.set_discovered(&discovered)?;
@@ -130,6 +142,6 @@ impl Client {
 
     /// Creates a publisher for `node`. Its first push acquires the lease on the node's name.
     pub fn publisher(&self, node: NodeDescription) -> Publisher {
-        Publisher::new(self.endpoints.spread(&node.key), self.session.clone(), node, self.timeout)
+        Publisher::new(self.endpoints.for_publisher(&node), self.session.clone(), node, self.timeout)
     }
 }

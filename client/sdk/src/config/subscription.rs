@@ -19,7 +19,8 @@ use unum_proto::pki::sealed_secret::OpeningKey;
 
 use super::InMemory;
 use crate::attempt::{Attempt, Time};
-use crate::kill::FOLLOW_INTERVAL;
+use crate::backoff::Backoff;
+use crate::reconnect::Reconnector;
 use crate::retry::Repeat;
 use crate::transport::{self, ConfigWatch, Endpoint, Endpoints};
 use crate::{Error, retry};
@@ -30,9 +31,6 @@ const ATTEMPTS_MAX: u32 = 3;
 
 /// The initial delay between attempts, which doubles after each one.
 const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
-
-/// The delay before reopening a broken stream on another endpoint.
-const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 
 /// The maximum number of reports per request. This many fit into one log entry, even with values and messages of the
 /// maximum size.
@@ -81,6 +79,7 @@ impl Subscription {
         endpoints: Endpoints,
         node: NodeKey,
         timeout: Duration,
+        backoff: &Backoff,
         apply: F,
         in_memory: Option<InMemory>,
     ) -> Self
@@ -90,6 +89,8 @@ impl Subscription {
     {
         let apply: Apply = Arc::new(move |requests| Box::pin(apply(requests)));
         let subscriber = Subscriber {
+            reconnector: Reconnector::new(endpoints.clone(), backoff.fresh()),
+            report_backoff: backoff.fresh(),
             endpoints,
             node,
             timeout,
@@ -108,6 +109,8 @@ impl Subscription {
 
 struct Subscriber {
     endpoints: Endpoints,
+    reconnector: Reconnector,
+    report_backoff: Backoff,
     node: NodeKey,
     timeout: Duration,
     apply: Apply,
@@ -138,15 +141,15 @@ impl Subscriber {
         }
         loop {
             let endpoint = self.endpoints.current();
-            match self.watch(&endpoint).await {
+            let failure = self.watch(&endpoint).await;
+            match &failure {
                 Attempt::Final(error) | Attempt::Certain(error) if !self.has_warned => {
                     self.has_warned = true;
                     tracing::warn!(%error, "configuration subscription failed");
                 }
-                broken => tracing::debug!(why = broken.into_message(), "configuration subscription disconnected"),
+                _ => tracing::debug!(?failure, "configuration subscription disconnected"),
             }
-            self.endpoints.advance_from(&endpoint);
-            tokio::time::sleep(RECONNECT_PAUSE).await;
+            self.reconnector.fail_over(endpoint, &failure).await;
         }
     }
 
@@ -164,13 +167,15 @@ impl Subscriber {
             Ok(watch) => watch,
             Err(attempt) => return attempt,
         };
+        self.reconnector.opened();
         loop {
-            let mut values = match tokio::time::timeout(FOLLOW_INTERVAL, watch.next()).await {
-                Ok(Ok(values)) => values,
-                Ok(Err(attempt)) => return attempt,
-                Err(_) if self.endpoints.current().addr == endpoint.addr => continue,
-                // A replica that is cut off from its cluster keeps the stream open, and only the pushes notice.
-                Err(_) => return Attempt::Retry(format!("the publisher has left {}", endpoint.addr)),
+            let received = tokio::select! {
+                received = watch.next() => received,
+                left = self.reconnector.until_left(endpoint) => Err(left),
+            };
+            let mut values = match received {
+                Ok(values) => values,
+                Err(attempt) => return attempt,
             };
             self.has_warned = false;
             self.removals = std::mem::take(&mut watch.removals);
@@ -300,14 +305,15 @@ impl Subscriber {
         }
     }
 
-    async fn report(&self, reports: Vec<Report>) -> Result<(), Error> {
+    async fn report(&mut self, reports: Vec<Report>) -> Result<(), Error> {
         for batch in reports.chunks(REPORTS_PER_REQUEST) {
             let (reports, details): (Vec<_>, Vec<_>) = batch.iter().cloned().unzip();
             let (reports, details) = (&ConfigReports { node: self.node.clone(), reports }, &details);
             let attempt = |endpoint: Endpoint, time: Time| async move {
                 transport::report_config(&endpoint, reports, details, time.share).await
             };
-            retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Idempotent, attempt).await?;
+            retry::with_backoff(&self.endpoints, self.timeout, Repeat::Idempotent, &mut self.report_backoff, attempt)
+                .await?;
         }
         Ok(())
     }

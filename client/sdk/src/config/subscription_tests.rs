@@ -15,6 +15,7 @@ use unum_proto::wire::config_server::{Config, ConfigServer};
 use unum_proto::wire::{ConfigDesired, ConfigDesiredValue, ConfigReportReply, ConfigReportRequest, ConfigWatchRequest};
 
 use super::{ConfigOutcome, ConfigUpdate, InMemory, ReportDetails, Reset, Subscription};
+use crate::backoff::Backoff;
 use crate::transport::{Dialer, Endpoints};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -75,7 +76,8 @@ impl Program {
         });
         let in_memory = in_memory.map(|revision| InMemory { reset, changed: ["old".to_owned()].into(), revision });
         let node = NodeKey::parse("test", "a").unwrap();
-        let subscription = Subscription::start(endpoints.clone(), node, TIMEOUT, apply, in_memory);
+        let subscription =
+            Subscription::start(endpoints.clone(), node, TIMEOUT, &Backoff::up_to(TIMEOUT), apply, in_memory);
         Self { endpoints, calls, _subscription: subscription }
     }
 
@@ -91,6 +93,7 @@ async fn subscription_leaves_a_silent_replica_when_its_publisher_fails_over() {
     let mut program = Program::start(vec![vec![pending(1)], vec![pending(2)]], None).await;
     program.expect(&["1"]).await;
     program.endpoints.advance_from(&program.endpoints.current());
+    program.endpoints.confirm(&program.endpoints.current());
     program.expect(&["2"]).await;
 }
 

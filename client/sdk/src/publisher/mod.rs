@@ -9,6 +9,8 @@
 //! push supersedes it, except for rows of append-only tables.
 
 mod bases;
+#[cfg(test)]
+mod failover_tests;
 mod instance;
 mod parts;
 mod precomputed;
@@ -24,11 +26,12 @@ pub use instance::{OwnInstance, state_directory};
 pub use parts::{split_rows, split_table};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
-use unum_proto::model::{FeatureLevel, Instance, NodeDescription, TableRefusal, TableSnapshot};
+use unum_proto::model::{FeatureLevel, Instance, NodeDescription, Registration, TableRefusal, TableSnapshot};
 
 use self::bases::Bases;
 use self::send::Prepared;
 use crate::attempt::Time;
+use crate::backoff::Backoff;
 use crate::kill::{KillOutcome, KillServer, SessionKill};
 use crate::retry::Repeat;
 use crate::session::Session;
@@ -37,6 +40,9 @@ use crate::{Error, retry};
 
 const LEASE_REMEDY: &str = "To replace a live publisher, call `Publisher::taking_over`. To resume at once after a \
     crash, pass `OwnInstance::kept_in` to `Publisher::with_instance`";
+
+/// The usual number of pushes per TTL, from which a publisher infers its program's interval.
+const PUSHES_PER_TTL: u32 = 3;
 
 /// An acknowledged push.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,6 +61,9 @@ pub struct Ack {
 ///
 /// A live publisher holds an exclusive lease on the node's name. By default, publishers in one process share an
 /// [`OwnInstance`], so a newer one acquires the lease from an older one immediately.
+///
+/// After a second of failures, the pauses between attempts grow to a third of the node's TTL, or at most a minute. They
+/// continue across calls: a call first waits for the previous call's pause to end, for up to half of its timeout.
 #[derive(Debug)]
 pub struct Publisher {
     endpoints: Endpoints,
@@ -77,12 +86,15 @@ pub struct Publisher {
     noted: Vec<String>,
     feature_level: FeatureLevel,
     timeout: Duration,
+    /// Shared by registrations and pushes.
+    backoff: Backoff,
     stream: Mutex<Option<PublishStream>>,
 }
 
 impl Publisher {
     pub(crate) fn new(endpoints: Endpoints, session: Session, node: NodeDescription, timeout: Duration) -> Self {
         Self {
+            backoff: Backoff::up_to(Duration::from_millis(node.ttl_ms.into()) / PUSHES_PER_TTL),
             endpoints,
             session,
             node,
@@ -119,6 +131,19 @@ impl Publisher {
     #[must_use]
     pub fn with_lease_remedy(self, remedy: String) -> Self {
         Self { lease_remedy: remedy.into(), ..self }
+    }
+
+    /// Sets the longest pause between attempts, for a program that does not push three times per TTL.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_backoff_limit(self, limit: Duration) -> Self {
+        Self { backoff: Backoff::up_to(limit), ..self }
+    }
+
+    /// When the pause after a failed call ends, for a program that collects its rows only then.
+    #[doc(hidden)]
+    pub fn retry_at(&self) -> Option<Instant> {
+        self.backoff.retry_at(Instant::now())
     }
 
     /// Returns the node's description.
@@ -162,7 +187,9 @@ impl Publisher {
         F: Fn(SessionKill, Instant) -> Fut + Send + Sync,
         Fut: Future<Output = KillOutcome> + Send,
     {
-        KillServer { endpoints: self.endpoints.clone(), node: self.node.key.clone(), timeout: self.timeout }.run(kill)
+        let server =
+            KillServer { endpoints: self.endpoints.clone(), node: self.node.key.clone(), timeout: self.timeout };
+        server.run(self.backoff.fresh(), kill)
     }
 
     /// Sets the tables that this publisher cannot provide, with the reasons. Each later [`Publisher::push`] reports
@@ -258,9 +285,9 @@ impl Publisher {
         let mut evidence = self.instance.instance.evidence().clone();
         evidence.ip.clone_from(&self.node.ip);
         let instance = Instance::new(self.instance.instance.id(), evidence)?;
-        let (node, take_over) = (self.node.key.clone(), self.take_over);
+        let wanted = Registration { node: self.node.key.clone(), instance, take_over: self.take_over, after: None };
         let epoch =
-            registration::register(&self.endpoints, node, instance, take_over, &self.lease_remedy, deadline).await?;
+            registration::register(&self.endpoints, &mut self.backoff, &wanted, &self.lease_remedy, deadline).await?;
         (self.epoch, self.sequence, self.has_lost_lease) = (Some(epoch), 0, false);
         self.bases = Bases::default();
         Ok(epoch)

@@ -7,9 +7,10 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::time::Instant;
-use unum_proto::model::{Instance, NodeKey, NotRegistered, Registration};
+use unum_proto::model::{NotRegistered, Registration};
 
 use crate::attempt::{Attempt, Time};
+use crate::backoff::Backoff;
 use crate::retry::Repeat;
 use crate::transport::{self, Endpoint, Endpoints};
 use crate::{Error, retry};
@@ -18,20 +19,18 @@ use crate::{Error, retry};
 /// because the first request only fetches the latest epoch.
 const REQUESTS_PER_ENDPOINT: usize = 2;
 
-/// Acquires the lease on `node` and returns the new epoch.
+/// Acquires the lease on the node and returns the new epoch.
 ///
 /// # Errors
 /// [`Error::NameHeld`] if another publisher holds the lease. The message ends with `remedy`.
 pub(super) async fn register(
     endpoints: &Endpoints,
-    node: NodeKey,
-    instance: Instance,
-    take_over: bool,
+    backoff: &mut Backoff,
+    wanted: &Registration,
     remedy: &str,
     deadline: Instant,
 ) -> Result<u64, Error> {
-    let last = AtomicU64::new(0);
-    let (last, wanted) = (&last, &Registration { node, instance, take_over, after: None });
+    let last = &AtomicU64::new(0);
     let attempt = |endpoint: Endpoint, time: Time| async move {
         let until = Instant::now() + time.share;
         for _ in 0..REQUESTS_PER_ENDPOINT {
@@ -46,7 +45,7 @@ pub(super) async fn register(
     };
     // Retrying is safe: if a successful reply is lost, the next attempt learns that epoch and registers after it.
     let time = deadline.saturating_duration_since(Instant::now());
-    match retry::over_endpoints(endpoints, time, Repeat::Read, attempt).await? {
+    match retry::with_backoff(endpoints, time, Repeat::Read, backoff, attempt).await? {
         Ok(epoch) => Ok(epoch),
         Err(NotRegistered::Held(held)) => Err(Error::NameHeld(format!("{held}. {remedy}"))),
         Err(NotRegistered::Late(_)) => unreachable!("it is asked again"),

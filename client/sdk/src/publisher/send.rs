@@ -143,7 +143,7 @@ impl Publisher {
             }
         };
         let time = deadline.saturating_duration_since(Instant::now());
-        let sent = retry::over_endpoints(&self.endpoints, time, Repeat::Idempotent, attempt).await;
+        let sent = retry::with_backoff(&self.endpoints, time, Repeat::Idempotent, &mut self.backoff, attempt).await;
         if let Some(stream) = self.stream.get_mut() {
             self.feature_level = stream.feature_level;
             self.has_lost_lease |= std::mem::take(&mut stream.has_lost_lease);

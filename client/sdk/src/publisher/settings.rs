@@ -52,7 +52,7 @@ impl Publisher {
         F: Fn(Vec<ConfigUpdate>) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Vec<(ConfigOutcome, ReportDetails)>> + Send + 'static,
     {
-        Subscription::start(self.endpoints.clone(), self.node.key.clone(), self.timeout, apply, None)
+        Subscription::start(self.endpoints.clone(), self.node.key.clone(), self.timeout, &self.backoff, apply, None)
     }
 
     /// Like [`Publisher::on_config_changes`], for settings that start at their defaults whenever the program starts.
@@ -83,6 +83,7 @@ impl Publisher {
             self.endpoints.clone(),
             self.node.key.clone(),
             self.timeout,
+            &self.backoff,
             without_details(apply),
             Some(in_memory),
         )

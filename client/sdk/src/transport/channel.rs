@@ -53,21 +53,28 @@ impl PinnedCluster {
     }
 }
 
+/// The cluster ID of an address's latest response before pinning. It outlives the connections to that address.
+pub(super) type SeenCluster = Arc<Mutex<Option<HeaderValue>>>;
+
 /// A connection that is used for one cluster only.
 #[derive(Debug, Clone)]
 pub(crate) struct Channel {
     channel: tonic::transport::Channel,
     /// The pinned cluster, or `None` if this channel accepts any cluster.
     known: Option<PinnedCluster>,
-    /// The cluster ID of the latest response before pinning.
-    seen: Arc<Mutex<Option<HeaderValue>>>,
+    seen: SeenCluster,
     /// The credentials for password authentication, if it is used.
     log_in: Option<LogIn>,
 }
 
 impl Channel {
-    pub(super) fn new(channel: tonic::transport::Channel, known: PinnedCluster, log_in: Option<LogIn>) -> Self {
-        Self { channel, known: Some(known), seen: Arc::default(), log_in }
+    pub(super) fn new(
+        channel: tonic::transport::Channel,
+        known: PinnedCluster,
+        seen: SeenCluster,
+        log_in: Option<LogIn>,
+    ) -> Self {
+        Self { channel, known: Some(known), seen, log_in }
     }
 
     /// Pins the client to this replica's cluster. Call it only after a successful request, because an error may come
@@ -82,7 +89,7 @@ impl Channel {
         }
     }
 
-    /// Whether a replica of a bootstrapped cluster has responded on this channel.
+    /// Whether a replica of a bootstrapped cluster has responded at this address.
     pub(super) fn has_answered(&self) -> bool {
         lock(&self.seen).is_some()
     }

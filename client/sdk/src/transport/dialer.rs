@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use tonic::transport::Channel;
-use unum_proto::model::{Address, ClusterId};
+use tonic::transport::{Channel, Uri};
+use unum_proto::model::ClusterId;
 use unum_proto::net::connector;
 use unum_proto::net::connector::Secured;
 use unum_proto::pki::tls::Certificates;
@@ -13,17 +13,39 @@ use unum_proto::pki::tls::Certificates;
 use super::login::LogIn;
 use super::option_names::OptionNames;
 use super::status::connect_failure;
-use crate::Error;
 
 /// The default connection timeout. It keeps an unreachable address from consuming the whole timeout of a call.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The interval between keepalive pings. Without them, a half-open connection hangs until TCP gives up, minutes later.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The bounds of the silence before a keepalive ping.
+const KEEPALIVE_INTERVAL_MIN: Duration = Duration::from_secs(5);
+const KEEPALIVE_INTERVAL_MAX: Duration = Duration::from_secs(60);
+
+const QUERY_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Longer than for queries, because a fleet that reconnects makes a slow replica slower.
+const PUBLISHER_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum HTTP/2 frame size. A result chunk fits in one frame, instead of sixteen at the default size.
 const FRAME_BYTES_MAX: u32 = 512 * 1024;
+
+/// When a connection with open streams is pinged. Without pings, a half-open one hangs for minutes.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Keepalive {
+    /// The silence before a ping.
+    interval: Duration,
+    timeout: Duration,
+}
+
+impl Keepalive {
+    pub(super) const OF_QUERIES: Self = Self { interval: KEEPALIVE_INTERVAL_MIN, timeout: QUERY_KEEPALIVE_TIMEOUT };
+
+    /// A publisher that pushes three times per TTL gets replies often enough to need no pings.
+    pub(super) fn of_publisher(ttl: Duration) -> Self {
+        let interval = (ttl / 2).clamp(KEEPALIVE_INTERVAL_MIN, KEEPALIVE_INTERVAL_MAX);
+        Self { interval, timeout: PUBLISHER_KEEPALIVE_TIMEOUT }
+    }
+}
 
 /// The settings with which a client opens connections.
 #[derive(Debug, Clone)]
@@ -52,15 +74,14 @@ impl Default for Dialer {
 
 impl Dialer {
     /// Creates a channel that connects on first use and reconnects after a failure.
-    pub(crate) fn channel(&self, addr: &Address) -> Result<Channel, Error> {
-        let endpoint = tonic::transport::Endpoint::from_shared(format!("http://{addr}"))
-            .map_err(|e| Error::Refused(format!("invalid endpoint {addr}: {e}")))?
+    pub(super) fn channel(&self, uri: Uri, keepalive: Keepalive) -> Channel {
+        let endpoint = tonic::transport::Endpoint::from(uri)
             .max_frame_size(FRAME_BYTES_MAX)
-            .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
-            .keep_alive_timeout(KEEPALIVE_TIMEOUT)
-            .keep_alive_while_idle(true);
+            .http2_keep_alive_interval(keepalive.interval)
+            .keep_alive_timeout(keepalive.timeout)
+            .keep_alive_while_idle(false);
         let secured = self.certificates.clone().map(|certificates| Secured { certificates, to: None });
-        Ok(connector::connect_lazy(&endpoint, self.connect_timeout, secured))
+        connector::connect_lazy(&endpoint, self.connect_timeout, secured)
     }
 
     /// Checks that `addr` (`host:port`) accepts a TCP connection.

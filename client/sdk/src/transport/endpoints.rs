@@ -1,27 +1,36 @@
-//! A client's endpoint list, connection pool and current endpoint.
+//! A client's endpoint list, connections and current endpoint.
 //!
-//! A replica allows 256 concurrent HTTP/2 streams per connection, and a publisher keeps two open. Publishers are
-//! therefore spread over several sets of connections.
+//! A connection stays open only while it is the current one, or a call or stream uses it. A client's queries have one
+//! current endpoint, and its publishers share another. A replica allows 256 concurrent HTTP/2 streams per connection,
+//! so many publishers are divided into groups, each with its own.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 
 use tokio::runtime::Handle;
-use unum_proto::model::Address;
+use tokio::sync::watch;
+use tonic::transport::Uri;
 use unum_proto::model::limits::MEMBERS_MAX;
+use unum_proto::model::{Address, NodeDescription};
 use unum_proto::pki::tls::Certificates;
 
-use super::channel::{Channel, PinnedCluster, lock};
-use super::dialer::Dialer;
+use super::channel::{Channel, PinnedCluster, SeenCluster, lock};
+use super::dialer::{Dialer, Keepalive};
 use super::option_names::OptionNames;
 use super::shared_pushes::SharedPushes;
 use crate::Error;
 
+/// The maximum number of publishers that share a connection. This allows four HTTP/2 streams per publisher (pushes,
+/// configuration, kill requests, and registration or reports), and leaves 64 streams for queries.
+const PUBLISHERS_PER_CONNECTION: usize = 48;
+
+/// Keeps a connection open.
+pub(crate) type Endpoint = Arc<Connection>;
+
 /// One replica's address, and a connection that is made when it is first used.
-#[derive(Debug, Clone)]
-pub(crate) struct Endpoint {
-    position: usize,
+#[derive(Debug)]
+pub(crate) struct Connection {
     pub(crate) addr: String,
     pub(crate) channel: Channel,
     #[cfg(feature = "full")]
@@ -32,15 +41,23 @@ pub(crate) struct Endpoint {
     pub(super) option_names: &'static OptionNames,
 }
 
-/// The maximum number of publishers that share a connection. This allows four HTTP/2 streams per publisher (pushes,
-/// configuration, kill requests, and registration or reports), and leaves 64 streams for queries.
-const PUBLISHERS_PER_CONNECTION: usize = 48;
-
-/// One connection to each endpoint.
-#[derive(Debug, Clone, Default)]
-struct Connections {
-    endpoints: Arc<Mutex<Vec<Endpoint>>>,
+#[derive(Debug, Clone)]
+struct Replica {
+    addr: String,
+    uri: Uri,
+    seen: SeenCluster,
 }
+
+impl Replica {
+    fn at(address: &Address) -> Result<Self, Error> {
+        let uri = format!("http://{address}").parse::<Uri>();
+        let uri = uri.map_err(|error| Error::Refused(format!("invalid endpoint {address}: {error}")))?;
+        Ok(Self { addr: address.to_string(), uri, seen: SeenCluster::default() })
+    }
+}
+
+/// The connections that are in use, at most one for each address.
+type Connections = Arc<Mutex<Vec<Weak<Connection>>>>;
 
 /// The state that a client shares with its publishers.
 #[derive(Debug)]
@@ -51,66 +68,59 @@ struct Pool {
     runtime: Handle,
     /// The addresses that the caller specified. They are never removed.
     configured: Vec<Address>,
-    /// The connection sets, each with an `Arc` whose reference count tracks how many publishers use the set.
-    sets: Mutex<Vec<(Connections, Arc<()>)>>,
+    /// The configured replicas in order, followed by the discovered ones.
+    replicas: Mutex<Vec<Replica>>,
+    groups: Mutex<Vec<Group>>,
 }
 
-impl Pool {
-    /// Points a set at `addresses`, and keeps the connections that it already has.
-    fn connect(&self, set: &Connections, addresses: &[Address]) -> Result<(), Error> {
-        let _runtime = self.runtime.enter();
-        let mut endpoints = lock(&set.endpoints);
-        let endpoint = |(position, address): (usize, &Address)| -> Result<Endpoint, Error> {
-            let addr = address.to_string();
-            if let Some(existing) = endpoints.iter().find(|existing| existing.addr == addr) {
-                return Ok(Endpoint { position, ..existing.clone() });
-            }
-            let channel = Channel::new(self.dialer.channel(address)?, self.known.clone(), self.dialer.log_in.clone());
-            let pushes = SharedPushes::on(self.runtime.clone());
-            Ok(Endpoint {
-                position,
-                addr,
-                channel,
-                #[cfg(feature = "full")]
-                schemas: Default::default(),
-                #[cfg(feature = "full")]
-                lookups: Default::default(),
-                pushes,
-                option_names: self.dialer.option_names,
-            })
-        };
-        *endpoints = addresses.iter().enumerate().map(endpoint).collect::<Result<_, _>>()?;
-        Ok(())
-    }
-
-    /// A set with room for one more publisher, and that publisher's token.
-    fn reserve(&self) -> (Connections, Arc<()>) {
-        let mut sets = lock(&self.sets);
-        if let Some(free) = sets.iter().find(|(_, token)| Arc::strong_count(token) <= PUBLISHERS_PER_CONNECTION) {
-            return free.clone();
-        }
-        let addresses: Vec<_> = lock(&sets[0].0.endpoints).iter().flat_map(|one| Address::parse(&one.addr)).collect();
-        let new = (Connections::default(), Arc::new(()));
-        self.connect(&new.0, &addresses).expect("the first set accepted these addresses");
-        sets.push(new.clone());
-        new
-    }
+/// Publishers that share a connection, and so fail over together.
+#[derive(Debug)]
+struct Group {
+    cursor: Arc<Cursor>,
+    /// The configured endpoint at which the cursor started.
+    first: usize,
+    /// A token for each publisher, which lives until the publisher and its subscriptions are dropped.
+    publishers: Vec<Weak<()>>,
 }
 
-/// Which endpoint a client or publisher tries first.
-#[derive(Debug, Default)]
+/// Which endpoint a client or a group tries first.
+#[derive(Debug)]
 struct Cursor {
-    position: AtomicUsize,
-    /// Holds a publisher's slot in its connection set until the publisher and its subscription are dropped.
-    _token: Option<Arc<()>>,
+    position: Mutex<Position>,
+    connections: Connections,
+    keepalive: Keepalive,
+    recoveries: watch::Sender<()>,
+}
+
+#[derive(Debug)]
+struct Position {
+    index: usize,
+    /// `None` from a failover until the next attempt.
+    endpoint: Option<Endpoint>,
+    /// Whether a call has succeeded at `endpoint` since it became the current one.
+    is_confirmed: bool,
+}
+
+impl Position {
+    fn is_at(&self, endpoint: &Endpoint) -> bool {
+        self.endpoint.as_ref().is_some_and(|current| Arc::ptr_eq(current, endpoint))
+    }
+}
+
+impl Cursor {
+    fn new(index: usize, connections: Connections, keepalive: Keepalive) -> Arc<Self> {
+        let position = Mutex::new(Position { index, endpoint: None, is_confirmed: false });
+        Arc::new(Self { position, connections, keepalive, recoveries: watch::Sender::new(()) })
+    }
 }
 
 /// A client's endpoints. Clones share the current endpoint, so one call's failover benefits later calls.
 #[derive(Debug, Clone)]
 pub(crate) struct Endpoints {
     pool: Arc<Pool>,
-    set: Connections,
     cursor: Arc<Cursor>,
+    /// Holds a publisher's slot in its group.
+    _token: Option<Arc<()>>,
 }
 
 impl Endpoints {
@@ -120,22 +130,42 @@ impl Endpoints {
         if configured.is_empty() {
             return Err(Error::Refused("no endpoints specified; use host:port, for example 127.0.0.1:7400".into()));
         }
-        let (set, known) = (Connections::default(), PinnedCluster::new(dialer.cluster_id));
-        let sets = Mutex::new(vec![(set.clone(), Arc::new(()))]);
-        let pool = Pool { dialer: dialer.clone(), known, runtime: Handle::current(), configured, sets };
-        pool.connect(&set, &pool.configured)?;
-        Ok(Self { pool: Arc::new(pool), set, cursor: Arc::default() })
+        let replicas = Mutex::new(configured.iter().map(Replica::at).collect::<Result<Vec<_>, _>>()?);
+        let (known, runtime) = (PinnedCluster::new(dialer.cluster_id), Handle::current());
+        let pool = Pool { dialer: dialer.clone(), known, runtime, configured, replicas, groups: Mutex::default() };
+        let cursor = Cursor::new(0, Connections::default(), Keepalive::OF_QUERIES);
+        Ok(Self { pool: Arc::new(pool), cursor, _token: None })
     }
 
-    /// Creates the endpoints for one publisher. A hash of `name` selects which configured endpoint to try first, which
-    /// spreads publishers across the replicas.
-    pub(crate) fn spread(&self, name: &impl Hash) -> Self {
-        let mut hasher = DefaultHasher::new();
-        name.hash(&mut hasher);
-        let first = (hasher.finish() % self.pool.configured.len() as u64) as usize;
-        let (set, token) = self.pool.reserve();
-        let cursor = Arc::new(Cursor { position: first.into(), _token: Some(token) });
-        Self { pool: Arc::clone(&self.pool), set, cursor }
+    /// Creates the endpoints for one publisher. A hash of the first publisher's name selects the first group's
+    /// endpoint, which spreads a fleet across the replicas. Further groups take the following ones.
+    pub(crate) fn for_publisher(&self, node: &NodeDescription) -> Self {
+        let mut groups = lock(&self.pool.groups);
+        groups.iter_mut().for_each(|group| group.publishers.retain(|token| token.strong_count() > 0));
+        let free = groups.iter().position(|group| group.publishers.len() < PUBLISHERS_PER_CONNECTION);
+        let number = free.unwrap_or(groups.len());
+        if free.is_none() {
+            let (first, connections) = match groups.last() {
+                Some(last) => (last.first + 1, Connections::default()),
+                None => {
+                    let mut hasher = DefaultHasher::new();
+                    node.key.hash(&mut hasher);
+                    (hasher.finish() as usize, Arc::clone(&self.cursor.connections))
+                }
+            };
+            let first = first % self.pool.configured.len();
+            let keepalive = Keepalive::of_publisher(Duration::from_millis(node.ttl_ms.into()));
+            groups.push(Group { cursor: Cursor::new(first, connections, keepalive), first, publishers: Vec::new() });
+        }
+        let (group, token) = (&mut groups[number], Arc::new(()));
+        group.publishers.push(Arc::downgrade(&token));
+        Self { pool: Arc::clone(&self.pool), cursor: Arc::clone(&group.cursor), _token: Some(token) }
+    }
+
+    /// The endpoints for a call that any replica can answer. It uses the publishers' connection, if there is one.
+    pub(crate) fn beside_publishers(&self) -> Self {
+        let cursor = Arc::clone(lock(&self.pool.groups).first().map_or(&self.cursor, |group| &group.cursor));
+        Self { pool: Arc::clone(&self.pool), cursor, _token: None }
     }
 
     /// Uses these addresses after the configured ones, in place of those discovered earlier.
@@ -147,7 +177,12 @@ impl Endpoints {
                 addresses.push(address);
             }
         }
-        lock(&self.pool.sets).iter().try_for_each(|(set, _)| self.pool.connect(set, &addresses))
+        let listed = addresses.iter().map(Replica::at).collect::<Result<Vec<_>, _>>()?;
+        let mut replicas = lock(&self.pool.replicas);
+        let keep_known = |new: Replica| replicas.iter().find(|known| known.addr == new.addr).cloned().unwrap_or(new);
+        let listed: Vec<_> = listed.into_iter().map(keep_known).collect();
+        *replicas = listed;
+        Ok(())
     }
 
     /// Returns the client's TLS credentials, if any.
@@ -156,31 +191,78 @@ impl Endpoints {
     }
 
     pub(crate) fn len(&self) -> usize {
-        lock(&self.set.endpoints).len()
+        lock(&self.pool.replicas).len()
     }
 
     /// Returns the endpoint for the next attempt.
     pub(crate) fn current(&self) -> Endpoint {
-        let endpoints = lock(&self.set.endpoints);
-        // Discovery can shorten the list.
-        let last = endpoints.len() - 1;
-        endpoints[self.cursor.position.fetch_min(last, Ordering::Relaxed).min(last)].clone()
+        let mut position = lock(&self.cursor.position);
+        let replicas = lock(&self.pool.replicas);
+        // Discovery can change the list.
+        position.index = position.index.min(replicas.len() - 1);
+        let replica = &replicas[position.index];
+        if let Some(endpoint) = position.endpoint.as_ref().filter(|endpoint| endpoint.addr == replica.addr) {
+            return Arc::clone(endpoint);
+        }
+        position.is_confirmed = false;
+        Arc::clone(position.endpoint.insert(self.connect(replica)))
     }
 
     /// Returns the configured endpoints in order, followed by the discovered ones.
     pub(crate) fn all(&self) -> Vec<Endpoint> {
-        lock(&self.set.endpoints).clone()
+        lock(&self.pool.replicas).iter().map(|replica| self.connect(replica)).collect()
+    }
+
+    /// Returns the connection to `replica` that is in use, or else a new one.
+    fn connect(&self, replica: &Replica) -> Endpoint {
+        let mut connections = lock(&self.cursor.connections);
+        connections.retain(|connection| connection.strong_count() > 0);
+        if let Some(used) = connections.iter().filter_map(Weak::upgrade).find(|used| used.addr == replica.addr) {
+            return used;
+        }
+        let Pool { dialer, known, runtime, .. } = &*self.pool;
+        let _runtime = runtime.enter();
+        let channel = dialer.channel(replica.uri.clone(), self.cursor.keepalive);
+        let endpoint = Arc::new(Connection {
+            addr: replica.addr.clone(),
+            channel: Channel::new(channel, known.clone(), Arc::clone(&replica.seen), dialer.log_in.clone()),
+            #[cfg(feature = "full")]
+            schemas: Default::default(),
+            #[cfg(feature = "full")]
+            lookups: Default::default(),
+            pushes: SharedPushes::on(runtime.clone()),
+            option_names: dialer.option_names,
+        });
+        connections.push(Arc::downgrade(&endpoint));
+        endpoint
     }
 
     /// Fails over to the endpoint after `failed`, unless another call has already done so.
     pub(crate) fn advance_from(&self, failed: &Endpoint) {
-        let next = (failed.position + 1) % self.len();
-        // A failed exchange means that another call has already advanced the cursor.
-        let _ = self.cursor.position.compare_exchange(failed.position, next, Ordering::Relaxed, Ordering::Relaxed);
+        let mut position = lock(&self.cursor.position);
+        if position.is_at(failed) {
+            position.index = (position.index + 1) % self.len();
+            position.endpoint = None;
+        }
+    }
+
+    /// Records that a call has succeeded at `endpoint`.
+    pub(crate) fn confirm(&self, endpoint: &Endpoint) {
+        endpoint.channel.pin_cluster();
+        let mut position = lock(&self.cursor.position);
+        if position.is_at(endpoint) && !position.is_confirmed {
+            position.is_confirmed = true;
+            self.cursor.recoveries.send_replace(());
+        }
+    }
+
+    /// Changes with the first successful call after each failover.
+    pub(crate) fn recoveries(&self) -> watch::Receiver<()> {
+        self.cursor.recoveries.subscribe()
     }
 
     pub(crate) fn addresses(&self) -> Vec<String> {
-        lock(&self.set.endpoints).iter().map(|endpoint| endpoint.addr.clone()).collect()
+        lock(&self.pool.replicas).iter().map(|replica| replica.addr.clone()).collect()
     }
 }
 

@@ -135,11 +135,11 @@ impl PublishStream {
             Ok(outcome) => Ok(outcome),
             Err(retry) => {
                 let why = format!("{addr}: {}", retry.message);
+                let retry_after = Duration::from_millis(retry.retry_after_ms.into());
                 Err(match retry.reason {
                     RetryReason::OutcomeUnknown => Attempt::Unknown(why),
-                    RetryReason::NotWritten | RetryReason::ResourceExhausted => {
-                        Attempt::Busy { why, retry_after: Duration::from_millis(retry.retry_after_ms.into()) }
-                    }
+                    RetryReason::NotWritten => Attempt::Busy { why, retry_after },
+                    RetryReason::ResourceExhausted => Attempt::Overloaded { why, retry_after },
                 })
             }
         }

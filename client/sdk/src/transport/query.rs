@@ -91,7 +91,7 @@ pub(super) async fn is_dead(addr: &str) -> bool {
 }
 
 async fn run(endpoint: &Endpoint, query: &Query, time: Time, number: &AtomicU32) -> Result<RawResult, Attempt> {
-    let Endpoint { channel, schemas, lookups, .. } = endpoint;
+    let (channel, schemas, lookups) = (&endpoint.channel, &endpoint.schemas, &endpoint.lookups);
     let started = Instant::now();
     let answer = match time.after_death {
         // A replica died during an earlier attempt, so skip the lookup and use `Execute` with a lower memory limit.

@@ -14,6 +14,9 @@ use crate::attempt::Attempt;
 
 const ALERT: &str = "received fatal alert: ";
 
+/// The metadata in which an overloaded replica states when to retry.
+const PUSHBACK_MS: &str = "grpc-retry-pushback-ms";
+
 /// Classifies a failed call for the retry loop.
 pub(super) fn to_attempt(endpoint: &Endpoint, status: &Status) -> Attempt {
     let (addr, message) = (&endpoint.addr, status.message());
@@ -51,10 +54,18 @@ pub(super) fn to_attempt(endpoint: &Endpoint, status: &Status) -> Attempt {
         Code::Internal | Code::DataLoss => Attempt::Final(Error::Protocol(format!("{addr}: {message}"))),
         // These codes guarantee that the request had no effect. A replica returns UNKNOWN if it may have had one.
         Code::Unavailable | Code::FailedPrecondition | Code::DeadlineExceeded => {
-            Attempt::Retry(format!("{addr}: {message}"))
+            let why = format!("{addr}: {message}");
+            match pushback(status) {
+                Some(retry_after) => Attempt::Overloaded { why, retry_after },
+                None => Attempt::Retry(why),
+            }
         }
         _ => Attempt::Unknown(format!("{addr}: {message}")),
     }
+}
+
+fn pushback(status: &Status) -> Option<Duration> {
+    status.metadata().get(PUSHBACK_MS)?.to_str().ok()?.parse().ok().map(Duration::from_millis)
 }
 
 /// Like [`to_attempt`], for a SQL statement. Every replica rejects an invalid or oversized statement, so earlier

@@ -1,0 +1,68 @@
+//! When and where a node's stream of settings or kill requests is reopened.
+
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::attempt::Attempt;
+use crate::backoff::Backoff;
+use crate::transport::{Endpoint, Endpoints};
+
+/// The shortest pause. A replica that fails ends all its streams at once.
+const PAUSE_MIN: Duration = Duration::from_millis(200);
+
+/// A stream that stayed open for this long counts as a success. It may never have had a message.
+const STABLE_AFTER: Duration = Duration::from_secs(1);
+
+/// Keeps a stream on the connection of its publisher's pushes.
+pub(crate) struct Reconnector {
+    endpoints: Endpoints,
+    backoff: Backoff,
+    recoveries: watch::Receiver<()>,
+    opened_at: Option<Instant>,
+}
+
+impl Reconnector {
+    pub(crate) fn new(endpoints: Endpoints, backoff: Backoff) -> Self {
+        Self { recoveries: endpoints.recoveries(), endpoints, backoff, opened_at: None }
+    }
+
+    pub(crate) fn opened(&mut self) {
+        self.opened_at = Some(Instant::now());
+    }
+
+    /// Waits until pushes succeed on another replica. One that is cut off from its cluster keeps its streams open, and
+    /// only the pushes notice. Cancel-safe.
+    pub(crate) async fn until_left(&mut self, endpoint: &Endpoint) -> Attempt {
+        while self.recoveries.changed().await.is_ok() && self.endpoints.current().addr == endpoint.addr {}
+        self.backoff.reset();
+        Attempt::Retry(format!("the publisher has left {}", endpoint.addr))
+    }
+
+    /// Fails over after a stream has ended or could not be opened, and waits until the next attempt is due.
+    pub(crate) async fn fail_over(&mut self, endpoint: Endpoint, failure: &Attempt) {
+        let delay = match failure {
+            Attempt::Overloaded { retry_after, .. } => Some(*retry_after),
+            _ => None,
+        };
+        if delay.is_none() || self.backoff.leaves_overloaded_replica() {
+            self.endpoints.advance_from(&endpoint);
+        }
+        drop(endpoint);
+        self.pause(delay.unwrap_or_default()).await;
+    }
+
+    /// Waits for at least `delay`, and then until the backoff ends or pushes succeed again.
+    pub(crate) async fn pause(&mut self, delay: Duration) {
+        if self.opened_at.take().is_some_and(|at| at.elapsed() >= STABLE_AFTER) {
+            self.backoff.reset();
+        }
+        let (now, delay) = (Instant::now(), delay.max(PAUSE_MIN));
+        let retry_at = self.backoff.fail(now, now, delay);
+        self.recoveries.mark_unchanged();
+        sleep(delay.min(retry_at - now)).await;
+        // Both outcomes end the pause.
+        let _ = timeout_at(retry_at, self.recoveries.changed()).await;
+    }
+}
