@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use unum_sdk::config::Subscription;
+use unum_sdk::schedule::{Offset, Schedule};
 use unum_sdk::{
     Certificates, Client, ClientBuilder, Error, FeatureLevel, NodeDescription, NodeKey, OwnInstance, Publisher,
     TableRefusal,
@@ -25,7 +26,7 @@ const THREAD_NAME: &str = "unum-node";
 
 const LEASE_REMEDY: &str = "This `Node` keeps trying, and resumes when the lease ends";
 
-/// The longest time between attempts during an outage, or while another publisher holds the lease.
+/// The time between attempts while another publisher holds the lease. The publisher's backoff can extend it.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The longest time between attempts that the cluster rejects.
@@ -37,6 +38,7 @@ const LAST_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 /// The share of the stop timeout in which the lease must be released. The rest is for logging a failure.
 const RELEASE_SHARE: f64 = 0.9;
 
+/// The average time between discoveries. It varies, so that nodes that start together drift apart.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) struct Options {
@@ -99,7 +101,7 @@ impl Connection {
     fn new(options: &Options, instance_id: &str) -> Result<Self, Error> {
         let client = options.client.clone().build()?;
         let publisher = client.publisher(options.node.clone()).with_instance(OwnInstance::of_id(instance_id)?);
-        let publisher = publisher.with_lease_remedy(LEASE_REMEDY.to_owned());
+        let publisher = publisher.with_lease_remedy(LEASE_REMEDY.to_owned()).with_backoff_limit(options.interval);
         let mut discovery = JoinSet::new();
         discovery.spawn(discover_endpoints(client));
         Ok(Self { publisher, lease: Lease::Missing, subscription: None, _discovery: discovery })
@@ -153,8 +155,11 @@ impl Runner {
     }
 
     async fn push_forever(&mut self) {
+        let interval = self.options.interval;
+        let mut schedule = Schedule::new(interval, Offset::random(), Instant::now());
         loop {
             let (started, request) = (Instant::now(), self.shared.take_request());
+            schedule.advance(started);
             let pushed = self.push().await;
             let result = pushed.as_ref().map(|(revision, _)| *revision).map_err(Error::clone);
             report(&self.shared, &self.options.node.key, |status| match pushed {
@@ -163,17 +168,18 @@ impl Runner {
                 }
                 Err(error) => status.error = Some(error),
             });
-            let pause = match &result {
-                Ok(_) => self.options.interval,
-                Err(Error::NotPermitted(_) | Error::Refused(_) | Error::Protocol(_)) => REJECTION_PAUSE,
-                Err(_) => RETRY_PAUSE,
+            let after = |pause: Duration| started + pause.min(interval);
+            let next_at = match &result {
+                Ok(_) => schedule.due(),
+                Err(Error::NotPermitted(_) | Error::Refused(_) | Error::Protocol(_)) => after(REJECTION_PAUSE),
+                Err(_) => after(RETRY_PAUSE).max(self.connection.publisher.retry_at().unwrap_or(started)),
             };
             if let Some(request) = request {
                 // The caller need not wait for the result.
                 let _ = request.send(result);
             }
             tokio::select! {
-                () = sleep_until(started + pause.min(self.options.interval)) => {}
+                () = sleep_until(next_at) => {}
                 () = self.shared.until_push_requested() => {}
             }
         }
@@ -266,7 +272,7 @@ async fn reload_certificates(certificates: Option<Certificates>, shared: &Shared
 /// Lets the node outlive the replicas that it was configured with.
 async fn discover_endpoints(client: Client) {
     loop {
-        sleep(DISCOVERY_INTERVAL).await;
+        sleep(DISCOVERY_INTERVAL.mul_f64(rand::random_range(0.75..1.25))).await;
         // Failed pushes already report an outage.
         if let Err(error) = client.discover_endpoints().await {
             tracing::debug!(%error, "endpoint discovery failed");

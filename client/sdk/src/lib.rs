@@ -42,6 +42,8 @@ mod reconnect;
 #[doc(hidden)]
 pub mod result;
 mod retry;
+#[doc(hidden)]
+pub mod schedule;
 mod session;
 mod table;
 mod transport;

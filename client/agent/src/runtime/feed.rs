@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Interval, MissedTickBehavior};
+use unum_sdk::schedule::{self, Offset};
 
 use super::merge::{Deliveries, Delivery, Due, Schedule};
 use super::update::FeedUpdate;
@@ -25,6 +25,8 @@ const QUEUED_MAX: usize = 64;
 pub struct Feeder {
     deliveries: mpsc::Sender<Delivery>,
     schedule: Schedule,
+    /// The same for all feeds of a node, so that they keep sharing pushes.
+    offset: Offset,
     again: watch::Receiver<u64>,
 }
 
@@ -35,7 +37,9 @@ pub struct RefreshTrigger(watch::Sender<u64>);
 /// Creates the channel from the feeds to their node.
 pub(super) fn feeds(again: &RefreshTrigger) -> (Feeder, Deliveries) {
     let ((deliveries, queue), schedule) = (mpsc::channel(QUEUED_MAX), Schedule::default());
-    (Feeder { deliveries, schedule: schedule.clone(), again: again.0.subscribe() }, Deliveries::new(queue, schedule))
+    let feeder =
+        Feeder { deliveries, schedule: schedule.clone(), offset: Offset::random(), again: again.0.subscribe() };
+    (feeder, Deliveries::new(queue, schedule))
 }
 
 impl Default for RefreshTrigger {
@@ -65,20 +69,22 @@ impl Feeder {
 
     /// A schedule that fires immediately, then every interval and on request.
     pub fn rounds(&self, every: Duration) -> Rounds {
-        let mut interval = tokio::time::interval(every.max(INTERVAL_MIN));
-        interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let interval = every.max(INTERVAL_MIN);
         let mut feeder = self.clone();
         feeder.again.mark_unchanged();
-        Rounds { interval, next_at: Some(Instant::now()), due: self.schedule.add(), feeder }
+        Rounds { interval, times: self.times_from_now(interval), due: self.schedule.add(), feeder }
+    }
+
+    fn times_from_now(&self, interval: Duration) -> schedule::Schedule {
+        schedule::Schedule::new(interval, self.offset, tokio::time::Instant::now())
     }
 }
 
 /// See [`Feeder::rounds`].
 #[derive(Debug)]
 pub struct Rounds {
-    interval: Interval,
-    /// The next tick of `interval`.
-    next_at: Option<Instant>,
+    interval: Duration,
+    times: schedule::Schedule,
     due: Due,
     feeder: Feeder,
 }
@@ -90,27 +96,24 @@ impl Rounds {
             () = tokio::time::sleep(pause) => {}
             Ok(()) = self.feeder.again.changed() => {}
         }
-        self.interval.reset_immediately();
+        self.times = self.feeder.times_from_now(self.interval);
     }
 
     /// Waits until the next collection is due.
     pub async fn next(&mut self) {
-        self.due.set(self.next_at);
-        let started = tokio::select! {
-            tick = self.interval.tick() => tick.into_std(),
+        self.due.set(Some(self.times.due().into_std()));
+        tokio::select! {
+            () = tokio::time::sleep_until(self.times.due()) => {}
             // An error means that the node is stopping, which also aborts this feed.
-            Ok(()) = self.feeder.again.changed() => {
-                self.interval.reset();
-                Instant::now()
-            }
-        };
-        self.next_at = started.checked_add(self.interval.period());
+            Ok(()) = self.feeder.again.changed() => self.times = self.feeder.times_from_now(self.interval),
+        }
+        self.times.advance(tokio::time::Instant::now());
         self.due.set(Some(Instant::now()));
     }
 
     /// Like [`Feeder::push`], but shares the push with the feeds that collect at about the same time.
     pub async fn push(&self, news: FeedUpdate) -> bool {
-        let hold = HOLD_MAX.min(self.interval.period() / HOLDS_PER_INTERVAL);
+        let hold = HOLD_MAX.min(self.interval / HOLDS_PER_INTERVAL);
         self.feeder.deliver(news, Some(self.due.clone()), hold).await
     }
 }

@@ -6,6 +6,8 @@ use std::time::Duration;
 use unum_host::{Program, SharedFile};
 use unum_sdk::{Client, Error, NodeDescription, OwnInstance, Publisher, state_directory};
 
+use super::push_loop::TTL_INTERVALS;
+
 /// The minimum default TTL of a continuously published node, long enough to survive a failover.
 pub const LIVE_TTL_MIN: Duration = Duration::from_secs(10);
 
@@ -42,7 +44,8 @@ pub fn publisher(
     kind: Kind,
     state_dir: Option<&Path>,
 ) -> Result<Publisher, Error> {
-    let publisher = client.publisher(node);
+    let default_interval = Duration::from_millis(node.ttl_ms.into()) / TTL_INTERVALS;
+    let publisher = client.publisher(node).with_backoff_limit(default_interval);
     let key = &publisher.node().key;
     let kind = match kind {
         Kind::Agent => "agent",

@@ -22,7 +22,7 @@ use crate::runtime::lease::{LIVE_TTL_MIN, release};
 const NAME_PAUSE: Duration = Duration::from_secs(1);
 
 /// The default TTL in push intervals, long enough to survive a failover or a busy host.
-const TTL_INTERVALS: u32 = 10;
+pub(super) const TTL_INTERVALS: u32 = 10;
 
 /// Maximum number of host read errors that are reported individually.
 const UNREAD_MAX: usize = 20;
