@@ -15,8 +15,9 @@ from types import FrameType
 from typing import Self, TypeVar
 from urllib.parse import urlencode
 
+from ._attempts import Attempts
 from ._records import decode_records
-from ._transport import Attempts, Transport, read_json
+from ._transport import Transport, read_json
 from ._usage import USE_A_THREAD, AttributeHint, example
 from ._values import Column, Row, check_local_times, decode_columns, decode_rows, encode, encode_option, encode_rows
 from ._watch import Batch, Follower, Watch

@@ -1,14 +1,12 @@
-"""HTTP requests with TLS, authentication and failover. Each attempt has its own connection."""
+"""HTTP requests with TLS and authentication. Each attempt has its own connection."""
 
 import base64
 import json
 import os
-import random
 import re
 import socket
 import ssl
 import threading
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from http.client import BadStatusLine, HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
@@ -22,18 +20,12 @@ DEFAULT_PORT = 7401
 CONNECT_TIMEOUT_S = 3.0
 # Lets the replica time out first, because its error names the cause.
 GRACE_S = 1.0
-BACKOFF_MIN_S, BACKOFF_MAX_S = 0.02, 1.0
 PROBLEM_BYTES_MAX = 1 << 20
 REASON_BYTES_MAX = 500
-# Out of memory, and timeout. The statement may be at fault, so each replica gets one attempt.
-COSTLY_CODES = (1041, 3024)
 UNSUPPORTED_STATEMENT = 1290
 CLUSTER_HEADER = "Unum-Cluster"
 # Follows the low byte of the packet length: its high bytes, sequence number 0 and protocol version 10.
 MYSQL_GREETING = "\0\0\0\n"
-
-# A background thread must not draw from the generator that its program may have seeded.
-JITTER = random.SystemRandom()
 
 _ERRORS = {400: errors.ProgrammingError, 413: errors.DataError, 500: errors.InternalError}
 
@@ -138,6 +130,14 @@ def _rejection(error: Exception) -> str | None:
     if isinstance(error, ssl.SSLError) and re.search(r"ALERT_\w*(CERTIFICATE|UNKNOWN_CA)", str(error)):
         return f"the client certificate was rejected ({error.reason}); use valid certs of this cluster, and {port}"
     return None
+
+
+def _delay_s(response: HTTPResponse) -> float:
+    """The delay of `Retry-After`. A proxy's date is ignored."""
+    text = response.headers.get("Retry-After", "").strip()
+    # Every 503 has at least this value, even during an election, which is over sooner.
+    is_default = response.status == 503 and text == "1"
+    return float(text) if text.isdecimal() and not is_default else 0.0
 
 
 class Transport:
@@ -267,7 +267,9 @@ class Transport:
         if response.status == 200:
             return
         if response.headers.get_content_type() == "application/problem+json":
-            raise error_of(json.loads(response.read(PROBLEM_BYTES_MAX)))
+            error = error_of(json.loads(response.read(PROBLEM_BYTES_MAX)))
+            error._delay_s = _delay_s(response)
+            raise error
         detail = f"HTTP status {response.status} {response.reason}"
         if response.status == 400 and response.headers.get_content_type() == "text/plain":
             # A replica's other ports name the right one.
@@ -280,47 +282,3 @@ class Transport:
             detail += f"; check that the endpoint leads to a replica's HTTP port ({DEFAULT_PORT} by default)"
         # A proxy may have forwarded the request before it failed.
         raise NoResponseError(detail) if response.status >= 500 else errors.InterfaceError(detail)
-
-
-class Attempts:
-    """The retry state of one call."""
-
-    def __init__(self, transport: Transport, retry_for: float, *, writes: bool) -> None:
-        self.replica = transport.preferred
-        self.may_have_written = False
-        self._transport, self._writes = transport, writes
-        self._deadline = time.monotonic() + retry_for
-        self._backoff_s = BACKOFF_MIN_S
-        self._count = self._not_connected = self._costly = 0
-        # The errors since the last attempt that may have reached the pinned cluster.
-        self._missed: list[errors.Error] = []
-
-    def failed(self, error: errors.Error) -> None:
-        """Prepares the next attempt, or raises the call's error."""
-        replicas = len(self._transport.addresses)
-        is_ambiguous = isinstance(error, NoResponseError) or error.status == 504
-        self.may_have_written |= self._writes and is_ambiguous
-        self._count += 1
-        self._not_connected += isinstance(error, NotConnectedError)
-        self._costly += error.code in COSTLY_CODES
-        # After 412, a push retries with a newer revision, which is safe only if no attempt can have been applied.
-        should_retry = error.status == 412 and not self.may_have_written
-        has_missed = isinstance(error, NotConnectedError | errors.OtherClusterError)
-        self._missed = [*self._missed, error][-replicas:] if has_missed else []
-        if is_ambiguous or has_missed or error.status in (408, 429, 503):
-            self.replica = self._transport.preferred = (self.replica + 1) % replicas
-            is_unreachable = self._not_connected == self._count == replicas
-            should_retry = not is_unreachable and self._costly < replicas and time.monotonic() < self._deadline
-            # Retrying cannot help when only replicas of another cluster respond.
-            others = [missed for missed in self._missed if isinstance(missed, errors.OtherClusterError)]
-            if others and len(self._missed) == replicas:
-                error, should_retry = others[-1], False
-        elif self._count > 1:
-            should_retry &= time.monotonic() < self._deadline
-        if not should_retry:
-            if self.may_have_written:
-                why = f"the request may have been applied, so query its effect before repeating it; last error: {error}"
-                raise errors.OutcomeUnknownError(why) from error
-            raise error
-        time.sleep(self._backoff_s * JITTER.uniform(0.5, 1))
-        self._backoff_s = min(2 * self._backoff_s, BACKOFF_MAX_S)

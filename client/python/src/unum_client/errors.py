@@ -11,6 +11,8 @@ class Error(Exception):
     status: int | None = None
     code: int | None = None
     sqlstate: str | None = None
+    # How long the replica wants to be left alone.
+    _delay_s = 0.0
 
 
 class InterfaceError(Error):

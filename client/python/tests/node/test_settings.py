@@ -14,7 +14,6 @@ from support import logged, select, until
 from unum_client import DatabaseError, OperationalError, Setting
 from unum_client._node import desired, stream
 from unum_client._node.lease import Lease
-from unum_client._node.options import RETRY_PAUSE_MAX_S
 from unum_client._node.problems import Problems
 
 
@@ -212,5 +211,5 @@ def test_stream_backs_off_while_the_push_before_a_report_is_rejected(client, new
     node = new_node().setting("level", Setting("info")).start(wait=30)
     with patch.object(Lease, "push", side_effect=OperationalError("over the quota")):
         client.query(f"SET CONFIG {name} level = 'debug'")
-        until(lambda: node._publisher._stream._backoff_s == RETRY_PAUSE_MAX_S)
+        until(lambda: node._publisher._stream._backoff.rounds >= 5)
     until(lambda: published(client, name, "level")[0] == "debug")

@@ -6,7 +6,9 @@ import threading
 import time
 from typing import Any
 
-from .._transport import Attempts, NoResponseError, NotConnectedError, Transport, read_json
+from .._attempts import Attempts
+from .._backoff import Backoff
+from .._transport import NoResponseError, NotConnectedError, Transport, read_json
 from ..errors import Error, OperationalError, OtherClusterError
 from .system import read_text
 from .tables import to_json
@@ -14,9 +16,8 @@ from .tables import to_json
 ATTEMPT_TIMEOUT_S = 3.0
 # An attempt gets one more second for this much input.
 BODY_BYTES_PER_S = 256 << 10
-# A call tries each replica once, and goes on for this long, so that an election is not reported as an outage.
+# The call in which failures begin goes on for up to this long, so that an election is not reported as an outage.
 RETRY_FOR_S = 5.0
-RETRY_AFTER_MAX_S = 5.0
 # Others can register between two attempts, each of which learns the latest epoch.
 REGISTER_ATTEMPTS_MAX = 5
 
@@ -43,28 +44,36 @@ def is_outage(error: BaseException) -> bool:
 
 
 class Api:
-    def __init__(self, transport: Transport, stopping: threading.Event) -> None:
+    def __init__(self, transport: Transport, stopping: threading.Event, interval_s: float) -> None:
         self.transport = transport
+        # Shared by registrations and pushes, which one thread makes.
+        self.backoff = Backoff(interval_s)
         # This host's address, as used to reach a replica.
         self.ip = ""
         self._stopping = stopping
 
-    def call(self, path: str, body: bytes) -> dict[str, Any]:
-        """Repeats the same request on one replica after another. Raises the last error if all of them fail."""
-        attempts = Attempts(self.transport, float("inf"), writes=False)
-        untried, deadline = len(self.transport.addresses), time.monotonic() + RETRY_FOR_S
+    def call(self, path: str, body: bytes, backoff: Backoff | None = None) -> dict[str, Any]:
+        """Repeats the same request on one replica after another. Raises the last error if all of them fail.
+
+        The caller must then wait until `retry_at` of the backoff. Another thread passes its own.
+        """
+        backoff = backoff or self.backoff
+        attempts = Attempts(self.transport, float("inf"), writes=False, backoff=backoff)
+        deadline = time.monotonic() + (0 if backoff.rounds else RETRY_FOR_S)
         timeout = ATTEMPT_TIMEOUT_S + len(body) / BODY_BYTES_PER_S
         while not self._stopping.is_set():
             try:
                 reply = self.attempt(attempts.replica, path, body, timeout)
                 if unavailable := reply.get("unavailable"):
                     raise self._unavailable(unavailable)
-                return reply
             except Error as error:
-                attempts.failed(error)
-                untried -= 1
-                if untried <= 0 and time.monotonic() >= deadline:
+                pause_s = attempts.record(error)
+                if pause_s and time.monotonic() + pause_s > deadline:
                     raise
+                self._stopping.wait(pause_s)
+            else:
+                backoff.reset()
+                return reply
         raise StoppedError("the node has stopped")
 
     def attempt(self, replica: int, path: str, body: bytes, timeout: float) -> dict[str, Any]:
@@ -84,9 +93,9 @@ class Api:
     def _unavailable(self, unavailable: dict[str, Any]) -> Error:
         if unavailable["reason"] == "PUSH_UNAVAILABLE_REASON_ROWS_NEEDED":
             return RowsNeededError(unavailable["message"])
-        self._stopping.wait(min(unavailable["retry_after_ms"] / 1000, RETRY_AFTER_MAX_S))
         error = OperationalError(unavailable["message"])
-        error.status = 503
+        error.status = 429 if unavailable["reason"] == "PUSH_UNAVAILABLE_REASON_RESOURCE_EXHAUSTED" else 503
+        error._delay_s = unavailable["retry_after_ms"] / 1000
         return error
 
 

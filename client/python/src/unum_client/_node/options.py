@@ -10,6 +10,7 @@ INTERVALS_PER_TTL = 3
 TTL_MIN_S = 3.0
 # Otherwise half the interval. The upper bound is below the 15 seconds in which a new lease needs its first push.
 PROVIDER_TIMEOUT_MIN_S, PROVIDER_TIMEOUT_MAX_S = 1.0, 10.0
+# While another publisher has the lease, or the program waits in `push_now`.
 RETRY_PAUSE_MAX_S = 1.0
 # After a rejection, which is unlikely to end soon.
 SLOW_RETRY_PAUSE_MAX_S = 5.0

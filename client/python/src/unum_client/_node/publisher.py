@@ -7,7 +7,8 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from .._transport import JITTER, Transport
+from .._backoff import JITTER
+from .._transport import Transport
 from ..errors import Error, OperationalError, OtherClusterError
 from .collector import Collected, Collector
 from .desired import config_table
@@ -17,6 +18,7 @@ from .node_info import COLUMNS, NodeInfo
 from .options import ALL_TABLES_LABEL, IN_MEMORY_LABEL, Options
 from .problems import CERTIFICATES, PUSH, WORKERS, Problems, describe
 from .pushes import Pusher
+from .schedule import Schedule
 from .setting import Setting
 from .status import NodeStatus
 from .stream import Session, Stream
@@ -41,7 +43,7 @@ class Publisher:
         self._labels = {**options.labels, ALL_TABLES_LABEL: "true"} | ({IN_MEMORY_LABEL: "true"} if settings else {})
         self._stopping, self._stop_deadline = threading.Event(), 0.0
         self._problems = Problems(f"{options.node_type}/{options.id}", self._stopping)
-        self._api = Api(transport, self._stopping)
+        self._api = Api(transport, self._stopping, options.interval_s)
         self._membership = Membership(self._api, options)
         info = NodeInfo()
         built_in = [Table("node_info", lambda: [info.read() | self._identity()], columns=COLUMNS)]
@@ -63,6 +65,8 @@ class Publisher:
         self._revision: int | None = None
         # Each `push_now` takes the next ticket. A push serves the tickets taken before its rows were collected.
         self._tickets = self._served = self._denied = 0
+        # Until when the program may be waiting in `push_now`.
+        self._awaited_until = 0.0
 
     def start(self) -> None:
         try:
@@ -90,6 +94,11 @@ class Publisher:
             )
 
     def push_now(self, timeout_s: float) -> int:
+        with self._changed:
+            self._awaited_until = max(self._awaited_until, time.monotonic() + timeout_s)
+        return self._await_push(timeout_s)
+
+    def _await_push(self, timeout_s: float) -> int:
         with self._changed:
             self._tickets = ticket = self._tickets + 1
             self._changed.notify_all()
@@ -141,7 +150,7 @@ class Publisher:
             self._changed.notify_all()
 
     def _push_config(self) -> None:
-        self.push_now(CONFIG_PUSH_TIMEOUT_S)
+        self._await_push(CONFIG_PUSH_TIMEOUT_S)
 
     def _identity(self) -> dict[str, object]:
         options = self._options
@@ -149,7 +158,7 @@ class Publisher:
 
     def _run(self) -> None:
         collected: Collected | None = None
-        ticket, wake_at = 0, 0.0
+        ticket, wake_at, schedule = 0, 0.0, Schedule(self._options.interval_s, time.monotonic())
         while (latest := self._wait(ticket, wake_at)) is not None:
             started_at = time.monotonic()
             # Quick retries reuse the rows, so that an outage does not make the providers work harder.
@@ -165,7 +174,8 @@ class Publisher:
                 if not self._stopping.is_set():
                     wake_at = time.monotonic() + self._failed(error, ticket)
             else:
-                wake_at, collected = collected.at + self._options.interval_s, None
+                schedule.advance(collected.at)
+                wake_at, collected = schedule.due, None
                 self._remove_abandoned()
         self._collector.close()
 
@@ -198,6 +208,8 @@ class Publisher:
             self._stream.pushed(self._session)
         with self._changed:
             self._revision, self._served = pushed.revision, ticket
+            if ticket == self._tickets:
+                self._awaited_until = 0.0
             self._is_ready |= not self._stream
             self._changed.notify_all()
 
@@ -221,7 +233,13 @@ class Publisher:
             self._denied = self._denied if is_transient else ticket
             self._changed.notify_all()
         pause_s = self._options.retry_pause_s if is_transient else self._options.slow_retry_pause_s
-        return pause_s * JITTER.uniform(0.5, 1)
+        pause_s *= JITTER.uniform(0.5, 1)
+        if not is_outage(error):
+            return pause_s
+        backoff, now = self._api.backoff, time.monotonic()
+        if now < self._awaited_until:
+            return max(backoff.allowed_at - now, min(backoff.retry_at - now, pause_s))
+        return backoff.retry_at - now
 
     def _reload_certs(self) -> None:
         transport = self._api.transport

@@ -3,6 +3,7 @@
 import json
 import socket
 import threading
+import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -10,7 +11,9 @@ from http.client import HTTPResponse
 from pathlib import Path
 from typing import Any
 
-from .._transport import BACKOFF_MIN_S, JITTER, NoResponseError, error_of
+from .._attempts import is_overload
+from .._backoff import Backoff
+from .._transport import NoResponseError, error_of
 from ..errors import Error
 from .desired import Desired
 from .lease import Api
@@ -22,6 +25,8 @@ from .tables import to_json
 
 # Three heartbeats.
 SILENCE_TIMEOUT_S = 30.0
+# A replica that fails ends all its streams at once.
+PAUSE_MIN_S = 0.2
 LINE_BYTES_MAX = 16 << 20
 REPORTS_MAX = 256
 # A failing stream is a problem of its own only if this many pushes succeed meanwhile. Otherwise it is the outage.
@@ -51,18 +56,20 @@ class Stream:
         self._desired = Desired(settings, problems)
         self._changed = threading.Condition()
         self._session: Session | None = None
-        self._is_closed = self._is_interrupted = False
+        self._is_closed = self._is_interrupted = self._has_pushed = False
         self._replica = 0
         # A second descriptor of the open stream, with which another thread ends the read.
         self._socket: socket.socket | None = None
         self._revision = self._failures = self._pushes_while_failing = 0
-        self._backoff_s = BACKOFF_MIN_S
+        self._backoff, self._report_backoff = Backoff(options.interval_s), Backoff(options.interval_s)
         self._published = self._desired.values()
 
     def pushed(self, session: Session) -> None:
         """Follows the pushes to their replica, because one that is cut off keeps its stream open."""
         with self._changed:
             self._pushes_while_failing += self._failures > 0
+            self._has_pushed = True
+            self._changed.notify_all()
             replica = self._api.transport.preferred
             if session is not self._session or replica != self._replica:
                 self._session, self._replica = session, replica
@@ -94,22 +101,28 @@ class Stream:
             if session is not known:
                 known, self._revision = session, session.revision
                 self._desired.forget()
-            replica = self._replica
+            replica, delay_s = self._replica, 0.0
             try:
                 self._follow(session, replica)
             except Exception as error:  # noqa: BLE001 - this thread must outlive any failure
                 self._failed(replica, error)
-            with self._changed:
-                self._disconnect()
-                if not self._is_closed:
-                    self._changed.wait(self._backoff_s * JITTER.uniform(0.5, 1))
-            self._backoff_s = min(2 * self._backoff_s, self._options.retry_pause_s)
+                delay_s = error._delay_s if isinstance(error, Error) else 0.0
+            self._pause(delay_s)
         self._desired.close()
+
+    def _pause(self, delay_s: float) -> None:
+        """Waits for at least `delay_s`, and then until the backoff ends or a push has succeeded."""
+        backoff, now = self._backoff, time.monotonic()
+        backoff.fail(now, now, max(delay_s, PAUSE_MIN_S))
+        with self._changed:
+            self._disconnect()
+            self._changed.wait_for(lambda: self._is_closed, backoff.allowed_at - time.monotonic())
+            self._changed.wait_for(lambda: self._is_closed or self._has_pushed, backoff.retry_at - time.monotonic())
 
     def _next_session(self) -> Session | None:
         with self._changed:
             self._changed.wait_for(lambda: self._session or self._is_closed)
-            self._is_interrupted = False
+            self._is_interrupted = self._has_pushed = False
             return self._session
 
     def _failed(self, replica: int, error: Exception) -> None:
@@ -119,7 +132,8 @@ class Stream:
                 return
             self._failures += 1
             is_lasting = self._failures > replicas and self._pushes_while_failing >= PUSHES_WHILE_FAILING
-            self._replica = (replica + 1) % replicas
+            if not (isinstance(error, Error) and is_overload(error)) or self._backoff.leaves_overloaded_replica():
+                self._replica = (replica + 1) % replicas
         if is_lasting:
             self._problems.begin(SETTINGS, describe(error))
 
@@ -165,7 +179,7 @@ class Stream:
                     self._report(session)
                 with self._changed:
                     self._failures = self._pushes_while_failing = 0
-                self._backoff_s = BACKOFF_MIN_S
+                self._backoff.reset()
                 self._problems.end(SETTINGS)
 
     def _read(self, response: HTTPResponse) -> dict[str, Any] | None:
@@ -190,6 +204,7 @@ class Stream:
             self._published = values
         unsent = self._desired.unsent
         while reports := list(unsent.values())[:REPORTS_MAX]:
-            self._api.call("/v1/config/report", to_json({"node": session.key, "reports": reports}))
+            body = to_json({"node": session.key, "reports": reports})
+            self._api.call("/v1/config/report", body, self._report_backoff)
             for report in reports:
                 del unsent[report["key"]]
