@@ -11,6 +11,7 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"math/rand/v2"
 	"os"
 	"os/signal"
 	"strings"
@@ -39,12 +40,13 @@ func main() {
 	}
 	key := &pb.NodeKey{NodeType: "web", Id: *id}
 	node := &pb.NodeDescription{Key: key, TtlMs: uint32(max(15*time.Second, 3**interval).Milliseconds())}
-	publisher := must(newPublisher(strings.Split(*endpoints, ","), tlsConfig, node))
+	publisher := must(newPublisher(strings.Split(*endpoints, ","), tlsConfig, node, *interval))
 	defer publisher.release()
 	databases := must(openDatabases(strings.Split(*sqlAddrs, ","), tlsConfig, *user))
 
 	var usage processUsage
-	ticker := time.Tick(*interval)
+	// A random first gap keeps nodes that start together from pushing together.
+	ticker := time.NewTicker(*interval - rand.N(*interval))
 	for tick := int64(1); ctx.Err() == nil; tick++ {
 		if err := publisher.push(ctx, usage.nodeInfo(key), queues(), ticks(tick)); err != nil {
 			log.Printf("push %d: %v", tick, err)
@@ -52,7 +54,10 @@ func main() {
 			printTicks(ctx, databases, key)
 		}
 		select {
-		case <-ticker:
+		case <-ticker.C:
+			if tick == 1 {
+				ticker.Reset(*interval)
+			}
 		case <-ctx.Done():
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log"
 	"slices"
+	"strconv"
 	"time"
 
 	"google.golang.org/grpc"
@@ -24,6 +25,7 @@ import (
 const (
 	releaseTimeout = time.Second
 	clusterHeader  = "unum-cluster"
+	pushbackHeader = "grpc-retry-pushback-ms"
 )
 
 // publisher implements docs/PROTOCOL.md for one node. It is not safe for concurrent use.
@@ -35,7 +37,7 @@ type publisher struct {
 	epoch, sequence uint64   // epoch is 0 without a lease
 }
 
-func newPublisher(addrs []string, tlsConfig *tls.Config, node *pb.NodeDescription) (*publisher, error) {
+func newPublisher(addrs []string, tlsConfig *tls.Config, node *pb.NodeDescription, interval time.Duration) (*publisher, error) {
 	transport := insecure.NewCredentials()
 	if tlsConfig != nil {
 		transport = credentials.NewTLS(tlsConfig)
@@ -44,12 +46,15 @@ func newPublisher(addrs []string, tlsConfig *tls.Config, node *pb.NodeDescriptio
 	reconnect := grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: attemptTimeout}
 	reconnect.Backoff.MaxDelay = attemptTimeout
 	p := &publisher{node: node, instance: &pb.Instance{Id: rand.Text()}}
+	p.pauseLimit = interval
 	p.isRetryable = func(err error) bool {
 		permanent := []codes.Code{codes.InvalidArgument, codes.OutOfRange, codes.Unauthenticated, codes.PermissionDenied}
 		return !slices.Contains(permanent, status.Code(err))
 	}
+	// Close the connection to a replica that the pushes have left.
+	idle := grpc.WithIdleTimeout(2*interval + attemptTimeout)
 	for _, addr := range addrs {
-		conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(transport), grpc.WithConnectParams(reconnect))
+		conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(transport), grpc.WithConnectParams(reconnect), idle)
 		if err != nil {
 			return nil, err
 		}
@@ -62,9 +67,10 @@ func (p *publisher) register(ctx context.Context) error {
 	request := &pb.RegisterRequest{Node: p.node.Key, Instance: p.instance, After: new(uint64)}
 	for {
 		var reply *pb.RegisterReply
-		var header metadata.MD
+		var header, trailer metadata.MD
 		err := p.try(ctx, func(ctx context.Context, client pb.IngestClient) (err error) {
-			reply, err = client.Register(ctx, request, grpc.Header(&header))
+			reply, err = client.Register(ctx, request, grpc.Header(&header), grpc.Trailer(&trailer))
+			p.delay = pushback(trailer)
 			return err
 		})
 		if err != nil {
@@ -107,8 +113,11 @@ func (p *publisher) push(ctx context.Context, tables ...*pb.TableSnapshot) error
 		}
 		reply, err = stream.Recv()
 		if unavailable := reply.GetUnavailable(); unavailable != nil {
-			pause := time.Duration(unavailable.RetryAfterMs) * time.Millisecond
-			return errors.Join(errors.New(unavailable.Message), sleep(ctx, pause))
+			p.delay = time.Duration(unavailable.RetryAfterMs) * time.Millisecond
+			return errors.New(unavailable.Message)
+		}
+		if err != nil {
+			p.delay = pushback(stream.Trailer())
 		}
 		return err
 	})
@@ -122,6 +131,16 @@ func (p *publisher) push(ctx context.Context, tables ...*pb.TableSnapshot) error
 		log.Print(note)
 	}
 	return err
+}
+
+// pushback returns the delay that an overloaded replica asks for, or 0.
+func pushback(trailer metadata.MD) time.Duration {
+	for _, value := range trailer[pushbackHeader] {
+		if ms, err := strconv.ParseUint(value, 10, 32); err == nil {
+			return time.Duration(ms) * time.Millisecond
+		}
+	}
+	return 0
 }
 
 // release lets a successor register at once. If it fails, the lease expires after one TTL.

@@ -18,7 +18,7 @@ const queryTimeout = 5 * time.Second
 
 // openDatabases opens a pool for each replica. A single pool would keep using a replica that has lost its quorum.
 func openDatabases(addrs []string, tlsConfig *tls.Config, user string) (*replicas[*sql.DB], error) {
-	databases := &replicas[*sql.DB]{isRetryable: func(err error) bool {
+	databases := &replicas[*sql.DB]{pauseLimit: quickPauseMax, isRetryable: func(err error) bool {
 		// A replica returns 1053 while it shuts down, and 1105 without a quorum.
 		var fromServer *mysql.MySQLError
 		return !errors.As(err, &fromServer) || fromServer.Number == 1053 || fromServer.Number == 1105
