@@ -197,7 +197,7 @@ impl RowWriter {
         }
         let is_special = match is_tsv {
             true => text.starts_with('"') || text == "NULL",
-            false => text.bytes().any(|byte| matches!(byte, b',' | b'"' | b'\n' | b'\r')),
+            false => find(text.as_bytes(), needs_csv_quotes).is_some(),
         };
         // Quote fields that would mislead delimiter detection or look like psql's `(3 rows)` footer.
         let is_split_by = |delimiter: char| text.split(delimiter).filter(|piece| !piece.is_empty()).count() > 1;
@@ -223,7 +223,8 @@ const FORMULA_STARTS: [char; 11] = ['=', '+', '-', '@', '\t', '\r', '\n', '＝',
 
 /// Replaces control characters with backslash escapes. CSV keeps its tabs, line breaks and ordinary backslashes.
 fn escaped(text: &str, syntax: Syntax) -> Cow<'_, str> {
-    if !text.contains(|c| c == '\\' || is_command(c)) {
+    let unusual = find(text.as_bytes(), |byte| (byte < 0x20) | (byte == b'\\') | (byte > 0x7e));
+    if !unusual.is_some_and(|at| text[at..].contains(|c| c == '\\' || is_command(c))) {
         return Cow::Borrowed(text);
     }
     let is_tsv = matches!(syntax, Syntax::Tsv | Syntax::TsvRaw);
@@ -247,11 +248,18 @@ fn escaped(text: &str, syntax: Syntax) -> Cow<'_, str> {
 /// The offset of the first byte that may need an escape in a JSON string.
 fn find_json_escape(bytes: &[u8], escapes_controls: bool) -> Option<usize> {
     let plain_max = if escapes_controls { 0x7e } else { u8::MAX };
-    let may_need_escape = |&byte: &u8| (byte < 0x20) | (byte == b'"') | (byte == b'\\') | (byte > plain_max);
-    // Whole blocks are checked without branches, which the compiler vectorizes.
-    let is_plain = |block: &&[u8; 16]| !block.iter().fold(false, |found, byte| found | may_need_escape(byte));
-    let skipped = 16 * bytes.as_chunks().0.iter().take_while(is_plain).count();
-    Some(skipped + bytes[skipped..].iter().position(may_need_escape)?)
+    find(bytes, |byte| (byte < 0x20) | (byte == b'"') | (byte == b'\\') | (byte > plain_max))
+}
+
+fn needs_csv_quotes(byte: u8) -> bool {
+    (byte == b',') | (byte == b'"') | (byte == b'\n') | (byte == b'\r')
+}
+
+/// The offset of the first matching byte. If `is_match` has no branches, the compiler checks 16 bytes at once.
+fn find(bytes: &[u8], is_match: impl Fn(u8) -> bool) -> Option<usize> {
+    let has_no_match = |block: &&[u8; 16]| !block.iter().fold(false, |found, byte| found | is_match(*byte));
+    let skipped = 16 * bytes.as_chunks().0.iter().take_while(has_no_match).count();
+    Some(skipped + bytes[skipped..].iter().position(|byte| is_match(*byte))?)
 }
 
 fn json_string(out: &mut Vec<u8>, text: &str, escapes_controls: bool) {
@@ -275,4 +283,36 @@ fn json_string(out: &mut Vec<u8>, text: &str, escapes_controls: bool) {
     }
     out.extend_from_slice(&bytes[written..]);
     out.push(b'"');
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn written(syntax: Syntax, text: &str) -> String {
+        let (writer, mut out) = (RowWriter::begin(syntax, Destination::Http, &["a", "b"], &mut Vec::new()), Vec::new());
+        writer.field(&mut out, 0, Field::Text(text));
+        String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn special_characters_are_found_at_every_offset() {
+        for (syntax, special, expected, quote) in [
+            (Syntax::Csv, ",", ",", "\""),
+            (Syntax::Csv, "\"", "\"\"", "\""),
+            (Syntax::Csv, "\n", "\n", "\""),
+            (Syntax::Csv, "\r", "\r", "\""),
+            (Syntax::Csv, "\u{1}ä", "\u{1}ä", ""),
+            (Syntax::CsvSafe, "\u{1f}", "\\u{1f}", ""),
+            (Syntax::CsvSafe, "\u{7f}", "\\u{7f}", ""),
+            (Syntax::CsvSafe, "ä\u{202e}", "ä\\u{202e}", ""),
+            (Syntax::Tsv, "\\", "\\\\", ""),
+        ] {
+            for offset in 1..40 {
+                let (before, after) = ("x".repeat(offset), "x".repeat(40 - offset));
+                let field = written(syntax, &format!("{before}{special}{after}"));
+                assert_eq!(field, format!("{quote}{before}{expected}{after}{quote}"), "{syntax:?}");
+            }
+        }
+    }
 }
