@@ -1,11 +1,25 @@
 //! MySQL-compatible text formatting of values, shared by the catalog and the SQL layer.
 
+use std::io::Write;
+use std::ops::Range;
+
 use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, Timelike};
+
+/// The magnitudes at which MySQL formats a double as Rust does.
+const WITHOUT_EXPONENT: Range<f64> = 1e-15..1e15;
 
 /// Formats bytes as lowercase hexadecimal.
 pub fn hex(bytes: impl AsRef<[u8]>) -> String {
-    let digit = |four: u8| char::from(b"0123456789abcdef"[usize::from(four & 15)]);
-    bytes.as_ref().iter().flat_map(|byte| [digit(byte >> 4), digit(*byte)]).collect()
+    hex_digits(bytes.as_ref()).map(char::from).collect()
+}
+
+/// Appends [`hex`].
+pub fn put_hex(out: &mut Vec<u8>, bytes: &[u8]) {
+    out.extend(hex_digits(bytes));
+}
+
+fn hex_digits(bytes: &[u8]) -> impl Iterator<Item = u8> {
+    bytes.iter().flat_map(|&byte| [byte >> 4, byte & 15].map(|four| b"0123456789abcdef"[usize::from(four)]))
 }
 
 /// Formats a double like MySQL: the shortest digits that round-trip. Uses an exponent for magnitudes below 10^-15 and
@@ -13,7 +27,7 @@ pub fn hex(bytes: impl AsRef<[u8]>) -> String {
 pub fn double_text(value: f64) -> String {
     const POINT_MAX: i32 = 15;
     // The common case, which avoids formatting twice.
-    if (1e-15..1e15).contains(&value.abs()) {
+    if WITHOUT_EXPONENT.contains(&value.abs()) {
         return value.to_string();
     }
     if value == 0.0 {
@@ -53,7 +67,7 @@ pub fn put_double(out: &mut Vec<u8>, value: f64) {
     } else if magnitude < 1e15 && magnitude as u64 as f64 == magnitude {
         (magnitude as u64, 0)
     } else {
-        return out.extend_from_slice(double_text(value).as_bytes());
+        return put_long_double(out, value);
     };
     if value < 0.0 {
         out.push(b'-');
@@ -63,6 +77,28 @@ pub fn put_double(out: &mut Vec<u8>, value: f64) {
         out.push(b'.');
         let digits = eight_digits(100 * fraction as u32);
         put_digits(out, digits, 8 - digits.leading_zeros() / 8);
+    }
+}
+
+/// Uses the standard formatter. Faster ones such as Ryu choose another last digit when two are equally close.
+fn put_long_double(out: &mut Vec<u8>, value: f64) {
+    match WITHOUT_EXPONENT.contains(&value.abs()) {
+        true => write!(out, "{value}").expect("a Vec accepts every write"),
+        false => out.extend_from_slice(double_text(value).as_bytes()),
+    }
+}
+
+/// Appends `unscaled` divided by 10 to the power of `scale`, with `scale` fractional digits.
+pub fn put_decimal(out: &mut Vec<u8>, unscaled: i64, scale: u8) {
+    let (magnitude, scale) = (unscaled.unsigned_abs(), usize::from(scale));
+    if unscaled < 0 {
+        out.push(b'-');
+    }
+    let digits = magnitude.checked_ilog10().map_or(1, |log| log as usize + 1);
+    out.resize(out.len() + (scale + 1).saturating_sub(digits), b'0');
+    put_unsigned(out, magnitude);
+    if scale > 0 {
+        out.insert(out.len() - scale, b'.');
     }
 }
 
@@ -141,8 +177,8 @@ pub fn put_datetime(out: &mut Vec<u8>, time: NaiveDateTime, digits: u8) {
     }
 }
 
-/// Writes the digits directly: chrono parses its format string for each value, which slows large results.
-fn put_date(out: &mut Vec<u8>, date: NaiveDate) {
+/// Appends [`date_text`]. Writes the digits directly, because chrono parses its format string for each value.
+pub fn put_date(out: &mut Vec<u8>, date: NaiveDate) {
     let Ok(year @ 0..=9999) = u32::try_from(date.year()) else {
         // Years outside 0 to 9999 need a sign in ISO 8601.
         return out.extend_from_slice(date.format("%Y-%m-%d").to_string().as_bytes());
@@ -206,6 +242,23 @@ mod tests {
             for double in [decimal.next_down(), decimal, decimal.next_up()] {
                 assert_eq!(written(put_double, double), double_text(double));
             }
+        }
+    }
+
+    #[test]
+    fn decimals_keep_their_scale_and_have_a_leading_digit() {
+        for (unscaled, scale, text) in [
+            (0, 0, "0"),
+            (0, 2, "0.00"),
+            (-5, 3, "-0.005"),
+            (100, 2, "1.00"),
+            (99, 2, "0.99"),
+            (i64::MIN, 4, "-922337203685477.5808"),
+            (i64::MAX, 21, "0.009223372036854775807"),
+        ] {
+            let mut out = b"x".to_vec();
+            put_decimal(&mut out, unscaled, scale);
+            assert_eq!(out[1..], *text.as_bytes(), "{text}");
         }
     }
 
