@@ -3,6 +3,7 @@
 //! - [`grpc`]: clients and peer replicas. `flight` serves Arrow Flight SQL on the client port.
 //! - [`mysql`]: MySQL clients.
 //! - [`http`]: health checks, metrics and queries.
+//! - `cells`: the conversion of Arrow batches to rows, which MySQL and HTTP share.
 //! - `publishing`: the publisher protocol, which gRPC and HTTP share.
 //! - [`listener`]: listening sockets.
 //! - [`connections`], `connection_limits`: connection admission control.

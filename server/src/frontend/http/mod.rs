@@ -8,6 +8,7 @@ mod assets;
 mod auth;
 mod cluster;
 mod cookie;
+mod fields;
 mod json_fields;
 mod origin;
 mod probes;

@@ -1,26 +1,21 @@
 //! Incremental encoding of query results as text or Arrow.
 
-use std::ops::Range;
-
 use arrow::array::RecordBatch;
 use arrow::ipc::writer::StreamWriter;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use unum_common::text::{hex, put_datetime, put_double, put_signed, put_unsigned};
 use unum_proto::model::ResultFooter;
-use unum_repl::output::{Destination, Field, RowWriter, Syntax, unique_names};
-use unum_sql::values::{Type, Value};
+use unum_repl::output::{Destination, RowWriter, Syntax, unique_names};
+use unum_sql::values::Type;
 
+use super::fields::Fields;
 use super::problem::Problem;
-use crate::frontend::cells::{BatchCells, Cell, CellReader, TIMESTAMP_DIGITS};
+use crate::frontend::cells::{EncodedRows, FIELD_BYTES};
 use crate::frontend::utc::in_utc;
 use crate::service::query::Head;
 
 /// Size of each chunk of a streamed response.
 pub(super) const PIECE_BYTES: usize = 64 * 1024;
-
-/// The estimated size of an encoded field, including its JSON key.
-const FIELD_BYTES: usize = 32;
 
 /// The response format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -99,8 +94,7 @@ pub(super) enum BigInt {
 /// Encodes a result into a buffer.
 pub(super) struct ResultEncoder {
     format: Format,
-    bigint: BigInt,
-    rows: RowWriter,
+    fields: Fields,
     is_first: bool,
     out: Vec<u8>,
     arrow: Option<StreamWriter<Vec<u8>>>,
@@ -116,12 +110,10 @@ fn of_arrow(error: arrow::error::ArrowError) -> unum_sql::Error {
     unum_sql::Error::Internal(format!("cannot encode the rows: {error}"))
 }
 
-/// A batch with the range of rows that remain to be encoded.
+/// A batch, and its rows that remain to be written as text.
 pub(super) struct Rows {
-    cells: BatchCells,
-    /// For each column, whether none of its strings needs escaping. Computed on first use.
-    plain: Option<Vec<bool>>,
-    left: Range<usize>,
+    batch: RecordBatch,
+    encoded: EncodedRows,
 }
 
 impl Rows {
@@ -130,7 +122,7 @@ impl Rows {
     /// # Errors
     /// If a column has an unsupported type.
     pub(super) fn of(batch: RecordBatch) -> Result<Self, unum_sql::Error> {
-        Ok(Self { left: 0..batch.num_rows(), plain: None, cells: BatchCells::new(batch)? })
+        Ok(Self { encoded: EncodedRows::new(&batch)?, batch })
     }
 }
 
@@ -148,8 +140,12 @@ impl ResultEncoder {
             Format::Json | Format::Ndjson | Format::Arrow => Syntax::Json,
         };
         let mut out = Vec::new();
-        let rows = RowWriter::begin(syntax, Destination::Http, &names, &mut out);
-        let mut this = Self { format, bigint, rows, is_first: true, out, arrow: None };
+        let fields = Fields {
+            writer: RowWriter::begin(syntax, Destination::Http, &names, &mut out),
+            quotes_exact_numbers: bigint == BigInt::String,
+            name_bytes: if syntax == Syntax::Json { names.iter().map(|name| name.len()).sum() } else { 0 },
+        };
+        let mut this = Self { format, fields, is_first: true, out, arrow: None };
         if format == Format::Arrow {
             this.arrow = Some(StreamWriter::try_new(Vec::new(), &in_utc(&head.schema)).map_err(of_arrow)?);
         }
@@ -172,7 +168,7 @@ impl ResultEncoder {
     /// Allocates for the remaining rows, up to a buffer of `bytes_max`. Growing step by step would copy the output.
     pub(super) fn reserve(&mut self, rows: &Rows, bytes_max: usize) {
         let out = self.arrow.as_mut().map_or(&mut self.out, StreamWriter::get_mut);
-        let estimate = rows.left.len() * rows.cells.batch.num_columns() * FIELD_BYTES;
+        let estimate = rows.encoded.remaining() * rows.batch.num_columns() * FIELD_BYTES;
         out.reserve(estimate.min(bytes_max.saturating_sub(out.len())));
     }
 
@@ -183,22 +179,17 @@ impl ResultEncoder {
     pub(super) fn some(&mut self, rows: &mut Rows) -> Result<bool, unum_sql::Error> {
         if let Some(arrow) = &mut self.arrow {
             // Arrow only copies buffers, so write the whole batch.
-            rows.left = 0..0;
-            return arrow.write(&rows.cells.batch).map_err(of_arrow).map(|()| false);
+            return arrow.write(&rows.batch).map_err(of_arrow).map(|()| false);
         }
         // Reserve extra space, because the last row of a chunk runs past `PIECE_BYTES`.
         self.reserve(rows, PIECE_BYTES + PIECE_BYTES / 4);
-        let columns = rows.cells.columns()?;
-        let plain = rows
-            .plain
-            .get_or_insert_with(|| columns.iter().map(|column| self.rows.is_plain(column.text_bytes())).collect());
         let enough = self.out.len() + PIECE_BYTES;
         while self.out.len() < enough
-            && let Some(row) = rows.left.next()
+            && let Some(fields) = rows.encoded.next_row(&self.fields)?
         {
-            self.row(&columns, plain, row);
+            self.put_row(fields);
         }
-        Ok(!rows.left.is_empty())
+        Ok(rows.encoded.remaining() > 0)
     }
 
     /// Writes the footer.
@@ -245,99 +236,15 @@ impl ResultEncoder {
         self.arrow.as_ref().map_or(self.out.len(), |arrow| arrow.get_ref().len())
     }
 
-    fn row(&mut self, columns: &[CellReader<'_>], plain: &[bool], row: usize) {
+    fn put_row(&mut self, fields: &[u8]) {
         if self.format == Format::Json {
             self.out.extend_from_slice(if self.is_first { b"\n" } else { b",\n" });
         }
         self.is_first = false;
-        let quotes_integers = self.bigint == BigInt::String;
-        for (at, (column, is_plain)) in columns.iter().zip(plain).enumerate() {
-            let (rows, out) = (&self.rows, &mut self.out);
-            match column.cell(row) {
-                Cell::Int(number) => rows.plain_field(out, at, quotes_integers, |out| put_signed(out, number)),
-                Cell::UInt(number) => rows.plain_field(out, at, quotes_integers, |out| put_unsigned(out, number)),
-                Cell::Double(number) if number.is_finite() => {
-                    rows.plain_field(out, at, false, |out| put_double(out, number))
-                }
-                Cell::Null | Cell::Double(_) => rows.field(out, at, Field::Null),
-                Cell::Text(text) if *is_plain => {
-                    rows.plain_field(out, at, true, |out| out.extend_from_slice(text.as_bytes()))
-                }
-                Cell::Text(text) => rows.field(out, at, Field::Text(text)),
-                Cell::Timestamp(time) => {
-                    rows.plain_field(out, at, true, |out| put_datetime(out, time, TIMESTAMP_DIGITS))
-                }
-                Cell::Other => self.value(at, &column.value(row), column.sql_type),
-            }
-        }
-        self.rows.end_row(&mut self.out);
+        self.out.extend_from_slice(fields);
+        self.fields.writer.end_row(&mut self.out);
         if self.format == Format::Ndjson {
             self.out.push(b'\n');
-        }
-    }
-
-    /// Writes a field of any type.
-    fn value(&mut self, column: usize, value: &Value<'_>, of: Type) {
-        let text = match value {
-            Value::Int(truth) if of == Type::Bool => Some(if *truth != 0 { "true" } else { "false" }.into()),
-            Value::Bytes(bytes) => Some(hex(bytes).into()),
-            value => value.to_text(),
-        };
-        let field = match (value, text.as_deref()) {
-            (_, None) => Field::Null,
-            // JSON has no NaN or infinity.
-            (Value::Double(number), _) if !number.is_finite() => Field::Null,
-            (Value::Double(_), Some(text)) => Field::Literal(text),
-            (Value::Int(_) | Value::UInt(_) | Value::Decimal(_), Some(text))
-                if of == Type::Bool || self.bigint == BigInt::Number =>
-            {
-                Field::Literal(text)
-            }
-            (Value::Text(_) | Value::Json(_), Some(text)) => Field::Text(text),
-            (_, Some(text)) => Field::Formatted(text),
-        };
-        self.rows.field(&mut self.out, column, field);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use unum_proto::model::ResultHeader;
-
-    use super::*;
-    use crate::frontend::cells::test_batches;
-
-    fn begin(format: Format, bigint: BigInt, batch: &RecordBatch) -> ResultEncoder {
-        let header = ResultHeader { revision: 1, replica: 1.into(), nodes_up: 1, nodes_total: 1 };
-        ResultEncoder::begin(format, bigint, &Head { header, schema: batch.schema(), origins: Default::default() })
-            .unwrap()
-    }
-
-    fn assert_encodings_agree(format: Format, bigint: BigInt, batch: &RecordBatch) {
-        let (mut direct, mut rows) = (begin(format, bigint, batch), Rows::of(batch.clone()).unwrap());
-        while direct.some(&mut rows).unwrap() {}
-        let mut general = begin(format, bigint, batch);
-        for row in 0..batch.num_rows() {
-            for (at, column) in rows.cells.columns().unwrap().iter().enumerate() {
-                general.value(at, &column.value(row), column.sql_type);
-            }
-            general.rows.end_row(&mut general.out);
-            general.out.extend((format == Format::Ndjson).then_some(b'\n'));
-        }
-        let text = String::from_utf8(direct.take()).unwrap();
-        assert_eq!(text, String::from_utf8(general.take()).unwrap(), "{format:?}, {bigint:?}");
-        for line in text.lines().filter(|_| format == Format::Ndjson) {
-            assert_eq!(serde_json::from_str::<serde_json::Map<_, _>>(line).unwrap().len(), batch.num_columns());
-        }
-    }
-
-    #[test]
-    fn fast_cell_encoding_matches_the_generic_value_encoding() {
-        for batch in test_batches() {
-            for format in [Format::Ndjson, Format::Csv, Format::CsvSafe] {
-                assert_encodings_agree(format, BigInt::Number, &batch);
-                assert_encodings_agree(format, BigInt::String, &batch);
-            }
         }
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! A connection authenticates (`handshake`), then runs one command at a time (`session`). Values assigned with `SET`
 //! are local to the connection. Statements run through [`crate::service::query`]; this module handles only framing
-//! (`wire`, `compression`), result sets (`results`), errors (`error`) and prepared statements (`prepared`, `cursor`).
+//! (`wire`, `compression`), result sets (`results`, `rows`), errors (`error`) and prepared statements (`prepared`,
+//! `cursor`).
 
 mod compression;
 mod cursor;
@@ -11,6 +12,7 @@ mod handshake;
 mod packet;
 mod prepared;
 mod results;
+mod rows;
 mod session;
 mod wire;
 

@@ -1,21 +1,15 @@
-//! MySQL result set encoding: column definitions, text or binary rows, and terminating packets.
-
-use std::ops::Range;
+//! MySQL result set encoding: column definitions and terminating packets.
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Field, Schema};
 use bytes::BufMut;
-use chrono::{Datelike, NaiveDateTime, Timelike};
 use mysql_common::constants::{ColumnFlags, ColumnType, StatusFlags};
 use mysql_common::io::BufMutExt;
-use mysql_common::proto::MySerialize;
-use mysql_common::value::Value as Binary;
-use unum_common::text::{put_datetime, put_double, put_signed, put_unsigned};
 use unum_sql::Origin;
-use unum_sql::values::{Type, Value};
+use unum_sql::values::{BatchValues, Column, Type};
 
+use super::rows::put_string;
 use super::wire::Wire;
-use crate::frontend::cells::{BatchCells, Cell, CellReader, TIMESTAMP_DIGITS};
 
 /// `utf8mb4_bin`: strings are compared bytewise.
 const TEXT: u16 = 46;
@@ -28,20 +22,8 @@ const NOT_FIXED: u8 = 31;
 /// The length reported for text columns, in characters.
 const TEXT_CHARS: u32 = 65_535;
 
-/// NULL in a text row. Smaller bytes are the lengths of short strings.
-const NULL: u8 = 0xfb;
-
-/// The initial capacity of a packet buffer, enough for most column definitions and rows.
+/// The initial capacity of a packet buffer, enough for most column definitions.
 const PACKET_BYTES: usize = 512;
-
-/// How values are sent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
-    /// The text protocol, for unprepared statements.
-    Text,
-    /// The binary protocol, for prepared statements.
-    Binary,
-}
 
 /// The contents of an OK or EOF packet.
 #[derive(Debug, Clone, Copy)]
@@ -187,147 +169,12 @@ pub(super) fn put_prepared(wire: &mut Wire, id: u32, described: [Vec<Vec<u8>>; 2
     }
 }
 
-/// A batch with the range of rows that remain to be encoded.
-#[derive(Debug)]
-pub(super) struct Rows {
-    cells: BatchCells,
-    left: Range<usize>,
-}
-
-impl Rows {
-    /// Prepares a batch for encoding.
-    ///
-    /// # Errors
-    /// If a column has an unsupported type.
-    pub(super) fn new(batch: RecordBatch) -> Result<Self, unum_sql::Error> {
-        Ok(Self { left: 0..batch.num_rows(), cells: BatchCells::new(batch)? })
-    }
-
-    /// Whether any rows remain to be encoded.
-    pub(super) fn has_remaining(&self) -> bool {
-        !self.left.is_empty()
-    }
-
-    /// Passes the packets of the next rows to `sink`, until it returns `false`.
-    ///
-    /// # Errors
-    /// See [`Rows::new`].
-    pub(super) fn encode(&mut self, form: Form, mut sink: impl FnMut(&[u8]) -> bool) -> Result<(), unum_sql::Error> {
-        let (columns, mut packet) = (self.cells.columns()?, Vec::with_capacity(PACKET_BYTES));
-        for row in self.left.by_ref() {
-            packet.clear();
-            match form {
-                Form::Text => put_text_row(&mut packet, &columns, row),
-                Form::Binary => put_binary_row(&mut packet, &columns, row),
-            }
-            if !sink(&packet) {
-                break;
-            }
-        }
-        Ok(())
-    }
-}
-
-#[inline]
-fn put_string(packet: &mut Vec<u8>, bytes: &[u8]) {
-    match u8::try_from(bytes.len()) {
-        Ok(length @ ..NULL) => packet.push(length),
-        _ => packet.put_lenenc_int(bytes.len() as u64),
-    }
-    packet.extend_from_slice(bytes);
-}
-
-/// Formats a number or a time in place. Its length always fits in one byte.
-#[inline]
-fn put_short(packet: &mut Vec<u8>, put: impl FnOnce(&mut Vec<u8>)) {
-    packet.push(0);
-    let start = packet.len();
-    put(packet);
-    packet[start - 1] = (packet.len() - start) as u8;
-}
-
-fn put_text_row(packet: &mut Vec<u8>, columns: &[CellReader<'_>], row: usize) {
-    for column in columns {
-        match column.cell(row) {
-            Cell::Null => packet.push(NULL),
-            Cell::Int(number) => put_short(packet, |out| put_signed(out, number)),
-            Cell::UInt(number) => put_short(packet, |out| put_unsigned(out, number)),
-            Cell::Double(number) => put_short(packet, |out| put_double(out, number)),
-            Cell::Text(text) => put_string(packet, text.as_bytes()),
-            Cell::Timestamp(time) => put_short(packet, |out| put_datetime(out, time, TIMESTAMP_DIGITS)),
-            Cell::Other => match column.value(row).to_bytes() {
-                None => packet.push(NULL),
-                Some(text) => put_string(packet, &text),
-            },
-        }
-    }
-}
-
-fn put_binary_row(packet: &mut Vec<u8>, columns: &[CellReader<'_>], row: usize) {
-    /// Reserved bits at the start of the NULL bitmap.
-    const UNUSED: usize = 2;
-    packet.push(0);
-    let nulls = packet.len();
-    packet.resize(nulls + (columns.len() + UNUSED).div_ceil(8), 0);
-    for (column, bit) in columns.iter().zip(UNUSED..) {
-        let set_null = |packet: &mut Vec<u8>| packet[nulls + bit / 8] |= 1 << (bit % 8);
-        match column.cell(row) {
-            Cell::Null => set_null(packet),
-            Cell::Int(number) => packet.extend_from_slice(&number.to_le_bytes()),
-            Cell::UInt(number) => packet.extend_from_slice(&number.to_le_bytes()),
-            Cell::Double(number) => packet.extend_from_slice(&number.to_le_bytes()),
-            Cell::Text(text) => put_string(packet, text.as_bytes()),
-            Cell::Timestamp(time) => moment(time).serialize(packet),
-            Cell::Other => match column.value(row) {
-                Value::Null => set_null(packet),
-                // A TINYINT has one byte.
-                Value::Int(truth) if column.sql_type == Type::Bool => packet.push(u8::from(truth != 0)),
-                value => binary(&value).serialize(packet),
-            },
-        }
-    }
-}
-
-fn binary(value: &Value<'_>) -> Binary {
-    match value {
-        Value::Null => Binary::NULL,
-        Value::Int(value) => Binary::Int(*value),
-        Value::UInt(value) => Binary::UInt(*value),
-        Value::Double(value) => Binary::Double(*value),
-        Value::Date(date) => date.and_hms_opt(0, 0, 0).map_or(Binary::NULL, moment),
-        Value::DateTime(time, _) => moment(*time),
-        Value::Time(clock, _) => {
-            let (hours, minutes, seconds, micros) = clock.parts();
-            // No TIME has more than 838 hours.
-            let part = |part: i64| u8::try_from(part).unwrap_or(u8::MAX);
-            let (days, micros) = (u32::from(part(hours / 24)), u32::try_from(micros).unwrap_or(0));
-            Binary::Time(clock.micros() < 0, days, part(hours % 24), part(minutes), part(seconds), micros)
-        }
-        Value::Decimal(_) | Value::Text(_) | Value::Bytes(_) | Value::Json(_) => {
-            value.to_bytes().map_or(Binary::NULL, |bytes| Binary::Bytes(bytes.into_owned()))
-        }
-    }
-}
-
-fn moment(time: NaiveDateTime) -> Binary {
-    let part = |part: u32| u8::try_from(part).unwrap_or(0);
-    Binary::Date(
-        u16::try_from(time.year()).unwrap_or(0),
-        part(time.month()),
-        part(time.day()),
-        part(time.hour()),
-        part(time.minute()),
-        part(time.second()),
-        time.nanosecond() / 1_000 % 1_000_000,
-    )
-}
-
 /// Converts a two-column batch to pairs of strings. Returns no pairs for any other column count.
 pub(super) fn pairs(batch: &RecordBatch) -> Result<Vec<(String, String)>, unum_sql::Error> {
-    let cells = BatchCells::new(batch.clone())?;
-    let columns = cells.columns()?;
+    let values = BatchValues::of(batch)?;
+    let columns = values.columns()?;
     let [first, second] = columns.as_slice() else { return Ok(Vec::new()) };
-    let text = |column: &CellReader<'_>, row| column.value(row).to_text().unwrap_or_default().into_owned();
+    let text = |column: &Column<'_>, row| column.get(row).to_text().unwrap_or_default().into_owned();
     Ok((0..batch.num_rows()).map(|row| (text(first, row), text(second, row))).collect())
 }
 
@@ -338,41 +185,6 @@ mod tests {
     use mysql_common::packets::Column as Definition;
 
     use super::*;
-    use crate::frontend::cells::test_batches;
-
-    /// A row with each value serialized by a MySQL client library.
-    fn reference_row(columns: &[CellReader<'_>], row: usize, form: Form) -> Vec<u8> {
-        let mut packet = vec![0; if form == Form::Binary { 1 + (columns.len() + 9) / 8 } else { 0 }];
-        for (at, column) in columns.iter().enumerate() {
-            match (form, column.value(row)) {
-                (Form::Text, Value::Null) => packet.push(0xfb),
-                (Form::Text, value) => packet.put_lenenc_str(&value.to_bytes().unwrap()),
-                (Form::Binary, Value::Null) => packet[1 + (at + 2) / 8] |= 1 << ((at + 2) % 8),
-                (Form::Binary, Value::Int(truth)) if column.sql_type == Type::Bool => packet.push(truth as u8),
-                (Form::Binary, value) => binary(&value).serialize(&mut packet),
-            }
-        }
-        packet
-    }
-
-    #[test]
-    fn rows_match_the_encoding_of_the_mysql_client_library() {
-        for batch in test_batches() {
-            for form in [Form::Text, Form::Binary] {
-                let (mut rows, mut packets) = (Rows::new(batch.clone()).unwrap(), Vec::new());
-                while rows.has_remaining() {
-                    let sink = |packet: &[u8]| {
-                        packets.push(packet.to_vec());
-                        packets.len() % 3 > 0
-                    };
-                    rows.encode(form, sink).unwrap();
-                }
-                let columns = rows.cells.columns().unwrap();
-                let expected: Vec<_> = (0..batch.num_rows()).map(|row| reference_row(&columns, row, form)).collect();
-                assert_eq!(packets, expected, "{form:?}");
-            }
-        }
-    }
 
     /// Decodes the definitions with a MySQL client library.
     #[test]
