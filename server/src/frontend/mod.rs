@@ -4,6 +4,7 @@
 //! - [`mysql`]: MySQL clients.
 //! - [`http`]: health checks, metrics and queries.
 //! - `cells`: the conversion of Arrow batches to rows, which MySQL and HTTP share.
+//! - `reply_buffers`: the output buffers that gRPC and HTTP reuse.
 //! - `publishing`: the publisher protocol, which gRPC and HTTP share.
 //! - [`listener`]: listening sockets.
 //! - [`connections`], `connection_limits`: connection admission control.
@@ -22,6 +23,7 @@ pub mod listener;
 pub mod mysql;
 mod overload;
 pub(crate) mod publishing;
+mod reply_buffers;
 pub mod revocations;
 pub mod tls;
 mod utc;

@@ -17,7 +17,7 @@ use lru::LruCache;
 use parking_lot::Mutex;
 use tonic::Status;
 
-use super::reply_buffers::REPLY_BUFFERS;
+use crate::frontend::reply_buffers::REPLY_BUFFERS;
 use crate::frontend::utc::in_utc;
 
 /// The smallest buffer alignment that Arrow allows. A larger one would make a wide row mostly padding.

@@ -22,7 +22,6 @@ mod query;
 mod reject;
 mod replica;
 pub(super) mod replies;
-mod reply_buffers;
 mod request;
 mod server;
 pub(super) mod service;

@@ -13,9 +13,9 @@ use unum_proto::wire::{self, LookUpReply, LookUpRequest, QueryReply};
 use super::arrow_stream::{ArrowStream, EncodedSchemas};
 use super::authorization::requester;
 use super::replies::{Outbox, replies};
-use super::reply_buffers::REPLY_BUFFERS;
 use super::service::{ResponseStream, service};
 use super::{lookups, request, status, zero_copy};
+use crate::frontend::reply_buffers::REPLY_BUFFERS;
 use crate::service::query::{Head, Part, Parts, QueryService, ResultStream, ResultTime};
 
 /// Maximum rows per batch. Clients enforce this because NULL columns encode any row count in zero bytes.

@@ -4,6 +4,8 @@
 //! with the final metadata in trailers. A stream that fails is left unterminated, so that it cannot be mistaken for a
 //! complete result.
 
+use std::time::{Duration, Instant};
+
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Extension, Request, State};
@@ -23,15 +25,16 @@ use super::api::QueryApi;
 use super::auth::Caller;
 use super::problem::Problem;
 use super::request::{ParsedRequest, drain, garbled_body_remedy, literal_plus_warning};
-use super::response::{PIECE_BYTES, ResultEncoder, Rows};
+use super::response::{PIECE_BYTES, ResultEncoder, Rows, WHOLE_BYTES_MAX};
 use crate::service::auth::principal::Requester;
 use crate::service::query::{Head, Part, Parts};
 
 /// The OpenAPI description of this port.
 const OPENAPI: &str = include_str!("openapi.json");
 
-/// Approximate size limit of a response that is buffered instead of streamed.
-const WHOLE_BYTES_MAX: usize = 1024 * 1024;
+/// How long a buffered response is encoded before other tasks get a turn. Yielding more often would interleave
+/// concurrent responses, which then hold their buffers at the same time.
+const ENCODING_TURN: Duration = Duration::from_millis(1);
 
 /// Size limit of the warnings header. Proxies accept only a few KiB of headers.
 const WARNINGS_BYTES_MAX: usize = 1024;
@@ -84,6 +87,7 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(format.media()));
     // Before HTTP/1.1, clients cannot detect a truncated streaming response.
     let (goes_in_pieces, mut has_rows) = (version >= Version::HTTP_11, false);
+    let mut turn_start = Instant::now();
     while written.len() < WHOLE_BYTES_MAX {
         let part = match parts.ready() {
             Some(part) => part,
@@ -97,10 +101,12 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
                 let mut rows = Rows::of(batch)?;
                 written.reserve(&rows, WHOLE_BYTES_MAX);
                 while written.some(&mut rows)? {
-                    tokio::select! {
-                        biased;
-                        error = parts.cut_short() => return Err(error.into()),
-                        () = tokio::task::yield_now() => {}
+                    if turn_start.elapsed() >= ENCODING_TURN {
+                        tokio::select! {
+                            biased;
+                            error = parts.cut_short() => return Err(error.into()),
+                            () = tokio::task::yield_now() => turn_start = Instant::now(),
+                        }
                     }
                 }
             }
@@ -186,7 +192,7 @@ async fn send(mut parts: Parts, mut written: ResultEncoder, sender: Sender, url_
     if let Err(problem) = sent {
         written.append_error(&problem);
         // Sending fails only if the client has disconnected.
-        let _ = sender.send(Ok(Frame::data(written.take().into()))).await;
+        let _ = sender.send(Ok(Frame::data(written.take()))).await;
         let _ = sender.send(Err(ResponseAborted)).await;
     }
 }
@@ -236,7 +242,7 @@ async fn put(parts: &Parts, written: &mut ResultEncoder, sender: &Sender) -> Res
     tokio::select! {
         biased;
         // `send` detects a disconnected client.
-        _ = sender.send(Ok(Frame::data(piece.into()))) => Ok(()),
+        _ = sender.send(Ok(Frame::data(piece))) => Ok(()),
         error = parts.cut_short() => Err(error.into()),
     }
 }

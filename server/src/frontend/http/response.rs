@@ -2,6 +2,7 @@
 
 use arrow::array::RecordBatch;
 use arrow::ipc::writer::StreamWriter;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use unum_proto::model::ResultFooter;
@@ -11,11 +12,15 @@ use unum_sql::values::Type;
 use super::fields::Fields;
 use super::problem::Problem;
 use crate::frontend::cells::{EncodedRows, FIELD_BYTES};
+use crate::frontend::reply_buffers::REPLY_BUFFERS;
 use crate::frontend::utc::in_utc;
 use crate::service::query::Head;
 
 /// Size of each chunk of a streamed response.
 pub(super) const PIECE_BYTES: usize = 64 * 1024;
+
+/// Approximate size limit of a response that is buffered instead of streamed.
+pub(super) const WHOLE_BYTES_MAX: usize = 1024 * 1024;
 
 /// The response format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -165,11 +170,14 @@ impl ResultEncoder {
         Ok(this)
     }
 
-    /// Allocates for the remaining rows, up to a buffer of `bytes_max`. Growing step by step would copy the output.
+    /// Allocates for the remaining rows, because growing step by step would copy the output. A buffer of a chunk or
+    /// more gets the size `bytes_max`, so that later responses can reuse it.
     pub(super) fn reserve(&mut self, rows: &Rows, bytes_max: usize) {
         let out = self.arrow.as_mut().map_or(&mut self.out, StreamWriter::get_mut);
         let estimate = rows.encoded.remaining() * rows.batch.num_columns() * FIELD_BYTES;
-        out.reserve(estimate.min(bytes_max.saturating_sub(out.len())));
+        let additional =
+            if out.len() + estimate < PIECE_BYTES { estimate } else { bytes_max.saturating_sub(out.len()) };
+        REPLY_BUFFERS.reserve(out, additional);
     }
 
     /// Encodes up to one chunk of rows and returns whether more remain. On a shared thread, yield between calls.
@@ -177,12 +185,11 @@ impl ResultEncoder {
     /// # Errors
     /// If a column has an unsupported type.
     pub(super) fn some(&mut self, rows: &mut Rows) -> Result<bool, unum_sql::Error> {
+        // The last row of a chunk runs past `PIECE_BYTES`. Arrow only copies buffers, so it writes the whole batch.
+        self.reserve(rows, if self.arrow.is_some() { WHOLE_BYTES_MAX } else { PIECE_BYTES + PIECE_BYTES / 4 });
         if let Some(arrow) = &mut self.arrow {
-            // Arrow only copies buffers, so write the whole batch.
             return arrow.write(&rows.batch).map_err(of_arrow).map(|()| false);
         }
-        // Reserve extra space, because the last row of a chunk runs past `PIECE_BYTES`.
-        self.reserve(rows, PIECE_BYTES + PIECE_BYTES / 4);
         let enough = self.out.len() + PIECE_BYTES;
         while self.out.len() < enough
             && let Some(fields) = rows.encoded.next_row(&self.fields)?
@@ -224,11 +231,9 @@ impl ResultEncoder {
     }
 
     /// Takes the buffered output.
-    pub(super) fn take(&mut self) -> Vec<u8> {
-        match &mut self.arrow {
-            Some(arrow) => std::mem::take(arrow.get_mut()),
-            None => std::mem::take(&mut self.out),
-        }
+    pub(super) fn take(&mut self) -> Bytes {
+        let out = self.arrow.as_mut().map_or(&mut self.out, StreamWriter::get_mut);
+        REPLY_BUFFERS.freeze(std::mem::take(out))
     }
 
     /// The number of buffered bytes.
