@@ -28,6 +28,7 @@ mod history;
 mod history_retention;
 mod hosts;
 mod input_output;
+mod large_results;
 mod large_tables;
 mod manual;
 mod membership;

@@ -87,7 +87,7 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(format.media()));
     // Before HTTP/1.1, clients cannot detect a truncated streaming response.
     let (goes_in_pieces, mut has_rows) = (version >= Version::HTTP_11, false);
-    let mut turn_start = Instant::now();
+    let (mut turn_start, mut unsent) = (Instant::now(), None);
     while written.len() < WHOLE_BYTES_MAX {
         let part = match parts.ready() {
             Some(part) => part,
@@ -101,6 +101,10 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
                 let mut rows = Rows::of(batch)?;
                 written.reserve(&rows, WHOLE_BYTES_MAX);
                 while written.some(&mut rows)? {
+                    if written.len() >= WHOLE_BYTES_MAX {
+                        unsent = Some(rows);
+                        break;
+                    }
                     if turn_start.elapsed() >= ENCODING_TURN {
                         tokio::select! {
                             biased;
@@ -125,7 +129,7 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
     }
     headers.insert(TRAILER, HeaderValue::from_static("unum-rows, unum-warnings"));
     let (sender, pieces) = mpsc::channel(1);
-    tokio::spawn(send(parts, written, sender, url_warning));
+    tokio::spawn(send(parts, unsent, written, sender, url_warning));
     Ok((headers, Body::new(StreamBody::new(ReceiverStream::new(pieces)))).into_response())
 }
 
@@ -180,10 +184,16 @@ fn with_http_warnings(mut footer: ResultFooter, url_warning: Option<&str>) -> Re
 
 type Sender = mpsc::Sender<Result<Frame<Bytes>, ResponseAborted>>;
 
-/// Streams a result until it ends, times out or the client disconnects.
-async fn send(mut parts: Parts, mut written: ResultEncoder, sender: Sender, url_warning: Option<&'static str>) {
+/// Streams a result until it ends, times out or the client disconnects. `unsent` is the rest of the current batch.
+async fn send(
+    mut parts: Parts,
+    unsent: Option<Rows>,
+    mut written: ResultEncoder,
+    sender: Sender,
+    url_warning: Option<&'static str>,
+) {
     let sent = tokio::select! {
-        sent = rest(&mut parts, &mut written, &sender, url_warning) => sent,
+        sent = rest(&mut parts, unsent, &mut written, &sender, url_warning) => sent,
         // Dropping the result cancels the query.
         () = sender.closed() => return,
     };
@@ -199,11 +209,20 @@ async fn send(mut parts: Parts, mut written: ResultEncoder, sender: Sender, url_
 
 async fn rest(
     parts: &mut Parts,
+    mut unsent: Option<Rows>,
     written: &mut ResultEncoder,
     sender: &Sender,
     url_warning: Option<&str>,
 ) -> Result<(), Problem> {
     loop {
+        if let Some(mut rows) = unsent.take() {
+            while written.some(&mut rows)? {
+                put(parts, written, sender).await?;
+            }
+        }
+        if written.len() >= PIECE_BYTES {
+            put(parts, written, sender).await?;
+        }
         let part = match parts.ready() {
             Some(part) => part,
             None => {
@@ -213,12 +232,7 @@ async fn rest(
             }
         };
         match part {
-            Part::Rows(batch) => {
-                let mut rows = Rows::of(batch)?;
-                while written.some(&mut rows)? {
-                    put(parts, written, sender).await?;
-                }
-            }
+            Part::Rows(batch) => unsent = Some(Rows::of(batch)?),
             Part::End(footer) => {
                 let footer = with_http_warnings(footer, url_warning);
                 written.end(&footer)?;
@@ -227,9 +241,6 @@ async fn rest(
                 let _ = sender.send(Ok(Frame::trailers(known_last(&footer)))).await;
                 return Ok(());
             }
-        }
-        if written.len() >= PIECE_BYTES {
-            put(parts, written, sender).await?;
         }
     }
 }
