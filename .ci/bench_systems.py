@@ -117,11 +117,13 @@ class System:
 
 
 class Unum(System):
-    """Three replicas."""
+    """Three replicas. `server` is the directory of their unumd, if that is not the one in `binaries`."""
 
-    def __init__(self, binaries: str, port: int, config: str = "", tls: bool = False, encrypted: bool = False) -> None:
+    def __init__(
+        self, binaries: str, port: int, config: str = "", tls: bool = False, encrypted: bool = False, server: str = ""
+    ) -> None:
         super().__init__(binaries, port)
-        self.config, self.tls, self.encrypted = config, tls, encrypted
+        self.config, self.tls, self.encrypted, self.server = config, tls, encrypted, server or binaries
 
     def create(self) -> None:
         (self.directory / "unum.toml").write_text(self.config)
@@ -152,7 +154,7 @@ class Unum(System):
         key = [f"--key-file={self.directory}/key"] if self.encrypted else []
         grpc, http = self.addresses(0)[number - 1], self.addresses(1)[number - 1]
         self.spawn(
-            f"{self.binaries}/unumd", "serve", f"--id={number}", f"--data-dir={self.directory}/{number}",
+            f"{self.server}/unumd", "serve", f"--id={number}", f"--data-dir={self.directory}/{number}",
             f"--listen={grpc}", f"--http-listen={http}", f"--initial-cluster={members}",
             f"--config={self.directory}/unum.toml", *self.certs(str(number)), *key,
         )

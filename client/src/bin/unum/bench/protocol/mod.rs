@@ -1,6 +1,7 @@
-//! Benchmark clients for each query protocol: the SDK for gRPC, and third-party libraries for the others.
+//! Benchmark clients for each query protocol.
 //!
-//! Each decodes the complete result, as an application would. This module adds no retries.
+//! Each receives the complete result and checks its encoding, without creating an object per row or value. This module
+//! adds no retries.
 
 mod http;
 mod mysql;
@@ -36,7 +37,7 @@ pub(super) enum Protocol {
 /// A value for the one `?` of a statement.
 #[derive(Debug)]
 pub(super) struct Bound {
-    /// The column that the gRPC client decodes. The other clients decode the whole result on receipt.
+    /// The column that the gRPC client decodes. The other clients parse every value on receipt.
     pub column: &'static str,
     pub value: String,
 }
