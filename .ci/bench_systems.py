@@ -5,6 +5,7 @@ import glob
 import json
 import os
 import re
+import resource
 import shutil
 import signal
 import subprocess
@@ -22,6 +23,8 @@ Run = dict[str, Any]
 
 WARM_UP_SECONDS = 2
 START_SECONDS_MAX = 120
+OPEN_FILES_MAX = 1 << 20
+ETCD_VERSION_MIN = (3, 5)
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -30,6 +33,12 @@ def output(*command: str, cwd: str | None = None) -> str:
     if done.returncode != 0:
         sys.exit(f"{' '.join(command)}: {done.stdout}{done.stderr}")
     return done.stdout
+
+
+def raise_open_files() -> None:
+    """Raises the soft limit of this process and its children, which is usually 1,024, to the hard limit."""
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, OPEN_FILES_MAX) if hard > 0 else OPEN_FILES_MAX, hard))
 
 
 def bench_command(binaries: str, args: str, *more: str) -> list[str]:
@@ -205,7 +214,12 @@ class Etcd(System):
 
     @staticmethod
     def program() -> str:
-        return shutil.which("etcd") or sys.exit("etcd is not on PATH; install etcd-server, or omit it from --systems")
+        remedy = "install a current one as docs/PERFORMANCE.md describes, or omit etcd from --systems"
+        found = shutil.which("etcd") or sys.exit(f"etcd is not on PATH; {remedy}")
+        major, minor = map(int, re.findall(r"\d+", output(found, "--version"))[:2])
+        if (major, minor) < ETCD_VERSION_MIN:
+            sys.exit(f"{found} is version {major}.{minor}, which is too old to be the baseline; {remedy}")
+        return found
 
     def create(self) -> None:
         members = ",".join(f"m{number}=http://{address}" for number, address in enumerate(self.addresses(2)))

@@ -25,6 +25,7 @@ async fn every_workload_runs_and_reports_results() -> anyhow::Result<()> {
         ("group-by", &[]),
         ("join", &[]),
         ("push", &["--row-bytes", "1024"]),
+        ("push", &["--nodes-per-client", "1"]),
         ("mixed", &["--rate", "50", "--select-rate", "50"]),
         ("point-select", &["--protocol", "mysql"]),
         ("scan", &["--protocol", "mysql", "--consistency", "bounded:5s"]),

@@ -35,6 +35,9 @@ pub(crate) struct BenchArgs {
     /// Number of query clients that share a connection (gRPC, Flight SQL, etcd).
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=4096))]
     pub(super) clients_per_connection: u32,
+    /// Number of nodes that share an SDK or etcd client and its connections. The default is 256.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=4096))]
+    pub(super) nodes_per_client: Option<u32>,
     /// Number of tables per node, in the order node_info, processlist, bench_labels. The key-value workload adds
     /// bench_values.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3))]

@@ -1,13 +1,10 @@
-//! Connections to the system under test. Unum and etcd get the same number, shared in the same way.
+//! Clients of the system under test. Unum and etcd get the same number, shared in the same way.
 
 use std::time::Duration;
 
 use unum_sdk::{Certificates, Client, ClusterId, Consistency, Error};
 
 use super::etcd::Etcd;
-
-/// The number of publishers that share a connection, each on its own stream.
-pub(super) const PUBLISHERS_PER_CONNECTION: usize = 256;
 
 /// Creates connections to the system under test.
 #[derive(Clone)]
@@ -17,6 +14,8 @@ pub(super) struct Clients {
     pub(super) etcd: Option<String>,
     /// Query clients that share a connection, if their protocol allows it.
     pub(super) per_connection: usize,
+    /// Nodes that push through one client. The SDK opens further connections for a client with many publishers.
+    pub(super) nodes_per_client: usize,
     pub(super) timeout: Duration,
     pub(super) consistency: Consistency,
     pub(super) certificates: Option<Certificates>,

@@ -33,6 +33,9 @@ use self::work::QueryClients;
 /// Each node's push interval in the mixed workload.
 const PUSH_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The default of `--nodes-per-client`.
+const NODES_PER_CLIENT: u32 = 256;
+
 pub(crate) async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
     if args.protocol != Protocol::Grpc {
         if matches!(args.work, Work::Push | Work::Fanout | Work::Record | Work::Fleet) {
@@ -102,6 +105,7 @@ async fn clients(args: &BenchArgs) -> Result<Clients, Error> {
         endpoints: chosen(args).await?,
         etcd: args.etcd.clone(),
         per_connection: args.clients_per_connection as usize,
+        nodes_per_client: args.nodes_per_client.unwrap_or(NODES_PER_CLIENT) as usize,
         timeout: args.connection.timeout,
         consistency: args.consistency,
         certificates: args.connection.certificates()?,

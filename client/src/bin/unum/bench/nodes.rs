@@ -7,7 +7,7 @@ use unum_host::collect::HostTables;
 use unum_proto::model::limits::TTL_MS_MAX;
 use unum_sdk::{Client, DataType, Error, NodeDescription, NodeKey, Publisher, Table, TableSnapshot, Value};
 
-use super::clients::{Clients, PUBLISHERS_PER_CONNECTION};
+use super::clients::Clients;
 use super::etcd::Etcd;
 use super::load;
 
@@ -171,14 +171,14 @@ impl Nodes {
     /// Pushes each node once; returns their writers in order.
     pub(super) async fn push_all(&self, clients: &Clients) -> Result<Vec<Writer>, Error> {
         let count = self.count as usize;
-        let writers: Vec<Writer> = match clients.shared_etcd(count, PUBLISHERS_PER_CONNECTION)? {
+        let writers: Vec<Writer> = match clients.shared_etcd(count, clients.nodes_per_client)? {
             Some(connections) => connections.into_iter().map(Box::new).map(Writer::Etcd).collect(),
             None => {
                 // Take over from earlier runs, whose leases last a day.
                 let writer = |(client, number): (&Client, u32)| {
                     Ok(Writer::Unum(Box::new(client.publisher(description(number)?).taking_over())))
                 };
-                let connections = clients.shared(count, PUBLISHERS_PER_CONNECTION)?;
+                let connections = clients.shared(count, clients.nodes_per_client)?;
                 connections.iter().zip(0..).map(writer).collect::<Result<_, Error>>()?
             }
         };

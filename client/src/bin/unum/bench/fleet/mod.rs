@@ -23,7 +23,7 @@ use self::queries::{QUERIES, Queries};
 use self::recording::Recording;
 use self::replay::Replay;
 use super::args::BenchArgs;
-use super::clients::{Clients, PUBLISHERS_PER_CONNECTION};
+use super::clients::Clients;
 use super::load::{self, Measured, Period, Recorder};
 use super::nodes::{Nodes, ip};
 use super::report::Report;
@@ -83,7 +83,7 @@ pub(super) async fn run(args: &BenchArgs, clients: Clients) -> Result<Vec<Report
         None => {
             let templates = replays.iter().map(|replay| agent::templates(replay).map(Arc::new));
             let templates = templates.collect::<Result<Vec<_>, _>>()?;
-            let connections = clients.shared(args.nodes as usize, PUBLISHERS_PER_CONNECTION)?;
+            let connections = clients.shared(args.nodes as usize, clients.nodes_per_client)?;
             let writer = |number: u32, recording: usize| {
                 let publisher = connections[number as usize].publisher(description(number, args.interval)?);
                 Ok(Writer::Unum(Box::new(Agent::new(publisher.taking_over())), Arc::clone(&templates[recording])))
