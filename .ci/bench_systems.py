@@ -2,16 +2,19 @@
 
 import base64
 import glob
+import http.client
 import json
 import os
 import re
 import resource
 import shutil
 import signal
+import ssl
 import subprocess
 import sys
 import tempfile
 import time
+import urllib.error
 import urllib.request
 from collections import defaultdict
 from collections.abc import Callable
@@ -55,14 +58,24 @@ def bench(binaries: str, args: str, seconds: int, *more: str) -> list[Run]:
     return [json.loads(line) for line in output(*command, f"--seconds={seconds}").splitlines()]
 
 
-def metrics(address: str) -> dict[str, float]:
+def metrics(address: str, timeout_s: int = 60) -> dict[str, float]:
     """A server's metrics, by name with labels, and summed by name alone."""
     sums: dict[str, float] = defaultdict(float)
-    text = HTTP.open(f"http://{address}/metrics", timeout=60).read().decode()
+    text = HTTP.open(f"http://{address}/metrics", timeout=timeout_s).read().decode()
     for name, labels, value in re.findall(r"^(\w+)(\{.*\})? (\S+)$", text, re.MULTILINE):
         for key in {name, name + labels}:
             sums[key] += float(value)
     return sums
+
+
+def cpu_seconds(pid: int) -> float:
+    # The ID that clock_getcpuclockid(3) returns. The times in /proc are too coarse.
+    return time.clock_gettime(~pid << 3 | 2)
+
+
+def megabytes(pid: int, name: str) -> float:
+    """A size in /proc/PID/status."""
+    return int(re.findall(rf"{name}:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[0]) * 1024 / 1e6
 
 
 def responds(url: str) -> bool:
@@ -196,6 +209,25 @@ class Unum(System):
 
     def rows(self, query: str) -> list[dict[str, Any]]:
         return [json.loads(line) for line in self.sql(query, "--format=ndjson").splitlines()]
+
+    def post(self, number: int, path: str, body: object, timeout_s: int) -> dict[str, Any]:
+        """Sends JSON to one replica, and returns its result. Raises OSError if there is none."""
+        scheme, opener = "http", HTTP
+        if self.tls:
+            certs = self.directory / "root.certs"
+            context = ssl.create_default_context(cafile=certs / "replicas-authority.pem")
+            context.load_cert_chain(certs / "certificate.pem", certs / "key.pem")
+            handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context)
+            scheme, opener = "https", urllib.request.build_opener(*handlers)
+        url = f"{scheme}://{self.addresses(1)[number - 1]}{path}"
+        request = urllib.request.Request(url, json.dumps(body).encode(), {"Content-Type": "application/json"})
+        try:
+            with opener.open(request, timeout=timeout_s) as response:
+                return dict(json.load(response))
+        except urllib.error.HTTPError as error:
+            raise OSError(f"{error}: {error.read().decode().strip()}") from error
+        except (http.client.HTTPException, json.JSONDecodeError) as error:
+            raise OSError(f"incomplete response: {error!r}") from error
 
     def counters(self) -> list[dict[str, float]]:
         """Each replica's metrics, with the numbers in its /proc/PID/io and /proc/PID/status."""

@@ -45,6 +45,10 @@ async fn every_workload_runs_and_reports_results() -> anyhow::Result<()> {
             assert!(0.0 < number("p50_us") && number("p50_us") <= number("p99_us"), "{report}");
         }
     }
+    let swarm = bench("swarm", &[&cluster_args[..], &["--interval", "200ms", "--nodes-per-client", "4"]].concat())?;
+    let (report, progress) = swarm.split_last().expect("a report");
+    assert_eq!(report["work"], "swarm");
+    assert!(progress.iter().any(|second| second["acknowledged"].as_u64() > Some(0)), "{swarm:?}");
     let table = run(&binary("unum")?, &[&["bench", "scan", "--nodes", NODES], &cluster_args[..]].concat(), "")?;
     assert!(table.stdout.contains("| scan "), "{}", table.stdout);
     // An unreachable endpoint gives an error and no measurements.

@@ -15,7 +15,7 @@ use crate::Connection;
 ///
 /// The benchmark first pushes node_info (and processlist, for join) for --nodes synthetic nodes of the types bench_pd,
 /// bench_tidb, bench_tiflash and bench_tikv. These nodes remain in the catalog, so use a dedicated cluster.
-/// The fleet workload pushes nodes of the type bench_fleet instead, and record only reads.
+/// The fleet and swarm workloads push nodes of the types bench_fleet and bench_swarm instead, and record only reads.
 #[derive(Debug, Args)]
 pub(crate) struct BenchArgs {
     /// Workload to run.
@@ -35,9 +35,13 @@ pub(crate) struct BenchArgs {
     /// Number of query clients that share a connection (gRPC, Flight SQL, etcd).
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=4096))]
     pub(super) clients_per_connection: u32,
-    /// Number of nodes that share an SDK or etcd client and its connections. The default is 256.
+    /// Number of nodes that share an SDK or etcd client and its connections. The default is 1 for swarm, and 256 for
+    /// the other workloads.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=4096))]
     pub(super) nodes_per_client: Option<u32>,
+    /// Number of the first node, so that several processes can run one swarm (swarm).
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..100_000))]
+    pub(super) first_node: u32,
     /// Number of tables per node, in the order node_info, processlist, bench_labels. The key-value workload adds
     /// bench_values.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3))]
@@ -73,7 +77,8 @@ pub(crate) struct BenchArgs {
     /// Node to record (record).
     #[arg(long, value_name = "TYPE/ID", value_parser = node_key)]
     pub(super) of_node: Option<NodeKey>,
-    /// Time between two readings of a node (fleet). With 0s, --clients readings are in flight at all times.
+    /// Time between two readings of a node (fleet, swarm). With 0s, fleet has --clients readings in flight at all
+    /// times.
     #[arg(long, default_value = "5s", value_parser = duration)]
     pub(super) interval: Duration,
     /// Run the baseline against this PostgreSQL server instead of Unum (fleet). Drops and recreates the schema
@@ -137,6 +142,9 @@ pub(super) enum Work {
     Record,
     /// Replay recordings as --nodes nodes, while typical queries run.
     Fleet,
+    /// Run --nodes small programs, each with ten rows and the setting log.level. With --format json, also print the
+    /// pushes of each second.
+    Swarm,
 }
 
 /// How results are shown.
@@ -173,6 +181,7 @@ impl Work {
             Self::Fanout => "fanout",
             Self::Record => "record",
             Self::Fleet => "fleet",
+            Self::Swarm => "swarm",
         }
     }
 }

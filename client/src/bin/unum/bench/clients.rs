@@ -6,6 +6,20 @@ use unum_sdk::{Certificates, Client, ClusterId, Consistency, Error};
 
 use super::etcd::Etcd;
 
+/// The open files that a benchmark needs besides its sockets.
+const OTHER_FILES: u64 = 128;
+
+/// Fails if this process cannot open that many sockets. `users` names what needs them, in the plural.
+pub(super) fn check_open_files(users: &str, sockets: u64) -> Result<(), Error> {
+    let needed = sockets + OTHER_FILES;
+    match rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
+        Some(limit) if limit < needed => Err(Error::Refused(format!(
+            "{users} need {needed} open files and the limit is {limit}; raise it (ulimit -n) or reduce --nodes"
+        ))),
+        _ => Ok(()),
+    }
+}
+
 /// Creates connections to the system under test.
 #[derive(Clone)]
 pub(super) struct Clients {

@@ -15,13 +15,11 @@ use unum_client::serve_stub;
 use unum_sdk::{Client, Error, TableSnapshot, Value};
 
 use super::args::BenchArgs;
+use super::clients::check_open_files;
 use super::load::{Measured, Recorder};
 
 /// How long a fan-out waits for each node.
 const TIMEOUT: Duration = Duration::from_secs(1);
-
-/// File descriptors needed in addition to one per listener and two per connection.
-const EXTRA_DESCRIPTORS: u64 = 128;
 
 /// Runs fan-outs repeatedly, counting each as one operation. `hanging` endpoints accept calls but never respond. Their
 /// absence from a result is not an error, because a fan-out cannot do better.
@@ -29,7 +27,8 @@ pub(super) async fn run(args: &BenchArgs, row: &TableSnapshot) -> Result<Measure
     let BenchArgs { nodes, hanging, clients, .. } = *args;
     let local =
         |e: std::io::Error| Error::Refused(format!("cannot open {nodes} loopback endpoints: {e}; reduce --nodes"));
-    check_descriptors(nodes)?;
+    // A listener and both ends of a connection.
+    check_open_files(&format!("{nodes} endpoints"), 3 * u64::from(nodes))?;
     let rows = to_batch(row);
     let mut endpoints = JoinSet::new();
     let mut connections = Vec::new();
@@ -80,14 +79,4 @@ fn to_batch(table: &TableSnapshot) -> RecordBatch {
 async fn fan_out(connections: &[Client]) -> u32 {
     let answers = join_all(connections.iter().map(|client| client.query("SELECT * FROM node_info"))).await;
     answers.into_iter().filter(Result::is_ok).count() as u32
-}
-
-fn check_descriptors(nodes: u32) -> Result<(), Error> {
-    let needed = 3 * u64::from(nodes) + EXTRA_DESCRIPTORS;
-    match rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
-        Some(limit) if limit < needed => Err(Error::Refused(format!(
-            "{nodes} endpoints need {needed} open files and the limit is {limit}; raise it (ulimit -n) or reduce --nodes"
-        ))),
-        _ => Ok(()),
-    }
 }

@@ -13,6 +13,7 @@ mod nodes;
 mod protocol;
 mod report;
 mod server_metrics;
+mod swarm;
 mod work;
 
 use std::sync::Arc;
@@ -33,12 +34,12 @@ use self::work::QueryClients;
 /// Each node's push interval in the mixed workload.
 const PUSH_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The default of `--nodes-per-client`.
+/// The default of `--nodes-per-client`, except for the swarm.
 const NODES_PER_CLIENT: u32 = 256;
 
 pub(crate) async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
     if args.protocol != Protocol::Grpc {
-        if matches!(args.work, Work::Push | Work::Fanout | Work::Record | Work::Fleet) {
+        if matches!(args.work, Work::Push | Work::Fanout | Work::Record | Work::Fleet | Work::Swarm) {
             return Err(Error::Refused(format!(
                 "--protocol does not apply to the {} workload; omit it",
                 args.work.name()
@@ -61,6 +62,7 @@ pub(crate) async fn run(args: BenchArgs, program: &Program) -> Result<(), Error>
             vec![Report::new("fanout", &args, fanout::run(&args, &row).await?, None)]
         }
         Work::Fleet => fleet::run(&args, clients(&args).await?).await?,
+        Work::Swarm => vec![swarm::run(&args, &clients(&args).await?).await?],
         _ => run_synthetic(&args, program).await?,
     };
     crate::print(&args.format.render(&reports))?;
@@ -101,11 +103,12 @@ async fn run_synthetic(args: &BenchArgs, program: &Program) -> Result<Vec<Report
 }
 
 async fn clients(args: &BenchArgs) -> Result<Clients, Error> {
+    let nodes_per_client = if args.work == Work::Swarm { 1 } else { NODES_PER_CLIENT };
     Ok(Clients {
         endpoints: chosen(args).await?,
         etcd: args.etcd.clone(),
         per_connection: args.clients_per_connection as usize,
-        nodes_per_client: args.nodes_per_client.unwrap_or(NODES_PER_CLIENT) as usize,
+        nodes_per_client: args.nodes_per_client.unwrap_or(nodes_per_client) as usize,
         timeout: args.connection.timeout,
         consistency: args.consistency,
         certificates: args.connection.certificates()?,

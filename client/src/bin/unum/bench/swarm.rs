@@ -1,0 +1,144 @@
+//! `unum bench swarm`: many small programs, each with its own SDK client, one table and one setting.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde::Serialize;
+use tokio::time::{Instant, MissedTickBehavior};
+use unum_proto::model::limits::{TTL_MS_MAX, TTL_MS_MIN};
+use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, config_table};
+use unum_sdk::{DataType, Error, NodeDescription, NodeKey, Publisher, Table, Value};
+
+use super::args::{BenchArgs, ReportFormat};
+use super::clients::{Clients, check_open_files};
+use super::load::Recorder;
+use super::nodes::{Nodes, ip};
+use super::report::Report;
+use super::server_metrics::Usage;
+
+const NODE_TYPE: &str = "bench_swarm";
+
+/// Rows in each node's table.
+const QUEUES: u32 = 10;
+
+/// The number of push intervals after which a node is stale.
+const INTERVALS_PER_TTL: u128 = 3;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The pushes that ended since the last line of progress. `.ci/bench` reads these lines while it injects faults.
+#[derive(Debug, Default, Serialize)]
+struct Progress {
+    acknowledged: u64,
+    failed: u64,
+    longest_us: u64,
+    first_error: Option<String>,
+}
+
+impl Progress {
+    fn add(&mut self, took: Duration, result: &Result<(), Error>) {
+        self.longest_us = self.longest_us.max(took.as_micros() as u64);
+        match result {
+            Ok(()) => self.acknowledged += 1,
+            Err(error) => {
+                self.failed += 1;
+                self.first_error.get_or_insert_with(|| error.to_string());
+            }
+        }
+    }
+}
+
+struct Node {
+    number: u32,
+    publisher: Publisher,
+    recorder: Recorder,
+    progress: Arc<Mutex<Progress>>,
+}
+
+/// Runs the nodes until the end of the measurement. They start evenly during the warm-up, or one interval if longer.
+pub(super) async fn run(args: &BenchArgs, clients: &Clients) -> Result<Report, Error> {
+    if args.interval.is_zero() {
+        return Err(Error::Refused("swarm needs an --interval above 0s; use the push workload instead".to_owned()));
+    }
+    let (count, interval) = (args.nodes as usize, args.interval);
+    // A client may connect to every replica.
+    let connections = count.div_ceil(clients.nodes_per_client) * clients.endpoints.len();
+    check_open_files(&format!("{count} nodes"), connections as u64)?;
+    let shared = clients.shared(count, clients.nodes_per_client)?;
+
+    let period = args.period();
+    let (recorder, progress) = (Recorder::new(period), Arc::new(Mutex::new(Progress::default())));
+    let mut tasks = Vec::with_capacity(count);
+    for (index, client) in (0..args.nodes).zip(&shared) {
+        let number = args.first_node + index;
+        let publisher = client.publisher(description(number, interval)?).taking_over();
+        let node = Node { number, publisher, recorder: recorder.clone(), progress: Arc::clone(&progress) };
+        let start = period.start + args.warm_up.max(interval) * index / args.nodes;
+        tasks.push(tokio::spawn(async move {
+            tokio::select! {
+                () = node.run(start, interval) => {}
+                () = tokio::time::sleep_until(period.end) => {}
+            }
+        }));
+    }
+    let printing = async {
+        match args.format {
+            ReportFormat::Json => print_progress(&progress, period.end).await,
+            ReportFormat::Table => Ok(()),
+        }
+    };
+    let work = async { tokio::join!(recorder.sum(tasks), printing) };
+    let ((measured, printed), used) = Usage::during(&args.metrics, period, work).await?;
+    printed.map(|()| Report::new(args.work.name(), args, measured, used))
+}
+
+fn description(number: u32, interval: Duration) -> Result<NodeDescription, Error> {
+    let mut description = NodeDescription::new(NodeKey::parse(NODE_TYPE, &Nodes::id(number))?);
+    description.ip = ip(number);
+    let ttl_ms = u32::try_from(INTERVALS_PER_TTL * interval.as_millis()).unwrap_or(TTL_MS_MAX);
+    description.ttl_ms = ttl_ms.clamp(TTL_MS_MIN, TTL_MS_MAX);
+    Ok(description)
+}
+
+async fn print_progress(progress: &Mutex<Progress>, end: Instant) -> Result<(), Error> {
+    while Instant::now() < end {
+        tokio::time::sleep_until(end.min(Instant::now() + PROGRESS_INTERVAL)).await;
+        let latest = std::mem::take(&mut *progress.lock());
+        crate::print(&serde_json::to_string(&latest).expect("numbers and text encode"))?;
+    }
+    Ok(())
+}
+
+impl Node {
+    /// Pushes once per interval and applies settings. Like a real program, it skips the pushes that it is late for.
+    async fn run(mut self, start: Instant, interval: Duration) {
+        tokio::time::sleep_until(start).await;
+        let level = Arc::new(Mutex::new("info".to_owned()));
+        let changed = Arc::clone(&level);
+        let _subscription = self.publisher.on_config(move |request: ConfigRequest| {
+            *changed.lock() = request.value;
+            std::future::ready(ConfigOutcome::Applied)
+        });
+        let mut ticks = tokio::time::interval_at(start, interval);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        for turn in u64::from(self.number).. {
+            ticks.tick().await;
+            let (started, current) = (Instant::now(), level.lock().clone());
+            let result = self.push(turn, current).await;
+            self.progress.lock().add(started.elapsed(), &result);
+            self.recorder.add(started, result);
+        }
+    }
+
+    /// Pushes the setting and the table, in which all rows but the first change with `turn`.
+    async fn push(&mut self, turn: u64, level: String) -> Result<(), Error> {
+        let mut queues = Table::new("bench_queues", &[("name", DataType::Text, ""), ("depth", DataType::Int64, "")])?;
+        for queue in 0..QUEUES {
+            let depth = (turn * u64::from(queue) % 1000) as i64;
+            queues = queues.row([Value::from(format!("queue_{queue}")), Value::from(depth)]);
+        }
+        let config = config_table([ConfigEntry::new("log.level", level, ConfigType::Text)])?;
+        self.publisher.push_whole(vec![queues.snapshot(), config]).await.map(drop)
+    }
+}
