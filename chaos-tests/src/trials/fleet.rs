@@ -136,22 +136,22 @@ async fn cost_per_reading(_: u64) -> anyhow::Result<()> {
 }
 
 async fn throughput(_: u64) -> anyhow::Result<()> {
-    bench_script("fleet-throughput").await
+    bench_script(&["fleet-throughput"]).await
 }
 
 async fn queries(_: u64) -> anyhow::Result<()> {
-    bench_script("fleet-queries").await
+    bench_script(&["fleet-queries"]).await
 }
 
 async fn sustained(_: u64) -> anyhow::Result<()> {
-    bench_script("fleet").await
+    bench_script(&["fleet"]).await
 }
 
 /// Runs a benchmark of `.ci/bench` with the binaries of this build.
-async fn bench_script(name: &str) -> anyhow::Result<()> {
+pub(super) async fn bench_script(args: &[&str]) -> anyhow::Result<()> {
     let mut command = std::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci/bench"));
-    command.args([name, "--binaries"]).arg(binary("unum")?.with_file_name(""));
+    command.args(args).arg("--binaries").arg(binary("unum")?.with_file_name(""));
     let status = tokio::task::spawn_blocking(move || command.status()).await??;
-    ensure!(status.success(), ".ci/bench {name}: {status}");
+    ensure!(status.success(), ".ci/bench {}: {status}", args.join(" "));
     Ok(())
 }

@@ -27,6 +27,7 @@ mod sandbox;
 mod sources;
 mod split_brain;
 mod starvation;
+mod swarm;
 mod trial;
 mod upgrade;
 mod wan;
@@ -40,6 +41,7 @@ pub const ALL: &[Trial] = &[
     failover::TRIAL,
     identities::TRIAL,
     load::TRIAL,
+    swarm::TRIAL,
     disk::TRIAL,
     sandbox::TRIAL,
     power_cut::TRIAL,
