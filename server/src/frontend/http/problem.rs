@@ -6,8 +6,14 @@ use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
 use crate::frontend::mysql::error::Failure;
+use crate::frontend::overload;
 use crate::service::auth::login::LogInError;
 use crate::service::query;
+
+/// The `Retry-After` of an overloaded replica. Clients ignore the usual value of 1 on a 503, which an election has too.
+pub(super) fn overload_delay() -> HeaderValue {
+    HeaderValue::from(overload::RETRY_AFTER_MS.end().div_ceil(1000))
+}
 
 /// An HTTP error, rendered as problem details.
 #[derive(Debug)]
@@ -31,6 +37,11 @@ impl Problem {
     /// An invalid request.
     pub(super) fn wrong(why: impl Into<String>) -> Self {
         query::Error::from(unum_sql::Error::Invalid(why.into())).into()
+    }
+
+    /// A request that was not processed, and must not be repeated at once.
+    pub(super) fn overloaded(why: impl Into<String>) -> Self {
+        Self::wrong(why).with_status(StatusCode::SERVICE_UNAVAILABLE).with_header(RETRY_AFTER, overload_delay())
     }
 
     /// Overrides the status, for example for an oversized or slow request.

@@ -24,7 +24,7 @@ use unum_raft::ProposeError;
 
 use super::api::QueryApi;
 use super::auth::Caller;
-use super::problem::Problem;
+use super::problem::{Problem, overload_delay};
 use super::push::blocking;
 use super::push::memory::Pool;
 use super::query::REVISION;
@@ -52,14 +52,24 @@ pub(super) fn routes(
     client_slots: SharedSlots,
     stop: CancellationToken,
 ) -> Router {
+    let overload = Overload::new();
     Router::new()
         .route("/v1/ingest/register", post(register))
         .route("/v1/ingest/publish", post(publish))
         .route("/v1/ingest/release", post(release))
         .route("/v1/config/watch", post(settings::watch))
         .route("/v1/config/report", post(report))
-        .with_state(Arc::new(PublisherApi { api, publishing, pool, overload: Overload::new(), client_slots, stop }))
+        .with_state(Arc::new(PublisherApi { api, publishing, pool, overload: overload.clone(), client_slots, stop }))
+        .layer(middleware::map_response_with_state(overload, slow_down_retries))
         .layer(middleware::map_response(without_keep_alive))
+}
+
+/// States a delay in the refusals of a retry storm, whatever their cause.
+async fn slow_down_retries(State(overload): State<Overload>, mut response: Response) -> Response {
+    if response.status() == StatusCode::SERVICE_UNAVAILABLE && overload.is_retry_storm() {
+        response.headers_mut().insert(RETRY_AFTER, overload_delay());
+    }
+    response
 }
 
 /// A publisher calls too often to count as idle, so a fleet's open connections would leave none for health checks.
@@ -82,8 +92,7 @@ impl PublisherApi {
             return self.receive(caller, request).await;
         }
         drain(request.into_body()).await;
-        let problem = Problem::wrong(overload::MESSAGE).with_status(StatusCode::SERVICE_UNAVAILABLE);
-        Err(problem.with_header(RETRY_AFTER, overload::RETRY_AFTER_MS.end().div_ceil(1000).into()))
+        Err(Problem::overloaded(overload::MESSAGE))
     }
 
     async fn receive(&self, caller: &Caller, request: Request) -> Result<Call<'_>, Problem> {
@@ -183,5 +192,23 @@ impl From<ProposeError> for Problem {
             ProposeError::OutcomeUnknown(_) => StatusCode::GATEWAY_TIMEOUT,
         };
         Self::wrong(error.to_string()).with_status(status)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn refused_write_states_a_delay_only_in_a_retry_storm() {
+        let overload = Overload::new();
+        let mut delays: Vec<HeaderValue> = Vec::new();
+        while delays.len() < 100_000 && delays.last().is_none_or(|delay| *delay == "1") {
+            let refusal = Problem::from(ProposeError::Unavailable("the queue is full".into())).into_response();
+            let response = slow_down_retries(State(overload.clone()), refusal).await;
+            delays.push(response.headers()[RETRY_AFTER].clone());
+        }
+        assert_eq!(delays[0], "1");
+        assert_eq!(delays[delays.len() - 1], "2");
     }
 }

@@ -244,6 +244,7 @@ impl From<UploadError> for Problem {
                 problem.with_status(StatusCode::PRECONDITION_FAILED).with_header(REVISION, revision.into())
             }
             UploadError::Unavailable(_) => problem.with_status(StatusCode::SERVICE_UNAVAILABLE),
+            UploadError::Overloaded(_) => Self::overloaded(error.to_string()),
             UploadError::OutcomeUnknown(_) => problem.with_status(StatusCode::GATEWAY_TIMEOUT),
         }
     }

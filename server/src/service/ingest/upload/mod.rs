@@ -111,6 +111,8 @@ pub(crate) enum UploadError {
     KeysForgotten { revision: u64 },
     #[error("{0}; retry the request")]
     Unavailable(String),
+    #[error("{0}; retry the request")]
+    Overloaded(String),
     #[error("the push may have been applied: {0}; retry with the same Idempotency-Key")]
     OutcomeUnknown(String),
 }
@@ -246,7 +248,10 @@ impl UploadService {
             }
             let next = Instant::now() + Duration::from_millis(retry.retry_after_ms.into());
             if next > deadline {
-                return Err(UploadError::Unavailable(retry.message));
+                return Err(match retry.reason {
+                    RetryReason::ResourceExhausted => UploadError::Overloaded(retry.message),
+                    _ => UploadError::Unavailable(retry.message),
+                });
             }
             tokio::time::sleep_until(next).await;
         }
