@@ -42,15 +42,21 @@ impl Reconnector {
 
     /// Fails over after a stream has ended or could not be opened, and waits until the next attempt is due.
     pub(crate) async fn fail_over(&mut self, endpoint: Endpoint, failure: &Attempt) {
-        let delay = match failure {
-            Attempt::Overloaded { retry_after, .. } => Some(*retry_after),
-            _ => None,
+        let stays = match failure {
+            Attempt::Overloaded { .. } => !self.backoff.leaves_overloaded_replica(),
+            // The other replicas would reject it too, and the pushes would reconnect each time.
+            Attempt::Final(_) | Attempt::Certain(_) => self.endpoints.is_confirmed(&endpoint),
+            _ => false,
         };
-        if delay.is_none() || self.backoff.leaves_overloaded_replica() {
+        if !stays {
             self.endpoints.advance_from(&endpoint);
         }
         drop(endpoint);
-        self.pause(delay.unwrap_or_default()).await;
+        let delay = match failure {
+            Attempt::Overloaded { retry_after, .. } => *retry_after,
+            _ => Duration::ZERO,
+        };
+        self.pause(delay).await;
     }
 
     /// Waits for at least `delay`, and then until the backoff ends or pushes succeed again.

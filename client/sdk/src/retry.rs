@@ -124,6 +124,9 @@ where
             let share =
                 if endpoints.len() == 1 { rest } else { rest.min((rest / ATTEMPT_TIME_DIVISOR).max(ATTEMPT_MIN)) };
             let endpoint = endpoints.current();
+            // A call that is about to fail tries the other replicas, in case the overload is local.
+            let can_wait =
+                |delay: Duration| last_round.is_none_or(|at| at.saturating_duration_since(Instant::now()) > delay);
             match attempt(endpoint.clone(), Time { share, rest, after_death: so_far.died }).await {
                 Ok(value) => {
                     endpoints.confirm(&endpoint);
@@ -155,7 +158,9 @@ where
                     unsuitable = Some(Error::OtherCluster(why));
                 }
                 Err(Attempt::Unsupported(why)) => unsuitable = Some(Error::Refused(why)),
-                Err(Attempt::Overloaded { why, retry_after }) if backoff.pauses_on_overload() => {
+                Err(Attempt::Overloaded { why, retry_after })
+                    if backoff.pauses_on_overload() && can_wait(retry_after) =>
+                {
                     so_far.reached += 1;
                     so_far.last = why;
                     busy_for = busy_for.max(retry_after);

@@ -28,6 +28,7 @@ enum Mode {
     Healthy,
     Leaderless,
     Overloaded,
+    DeniesSettings,
     Frozen,
 }
 
@@ -68,7 +69,7 @@ impl Replica {
         let mode = *self.mode.lock().unwrap();
         let mut refusal = Status::unavailable("not now");
         match mode {
-            Mode::Healthy => return Ok(()),
+            Mode::Healthy | Mode::DeniesSettings => return Ok(()),
             Mode::Leaderless => {}
             Mode::Overloaded => {
                 let delay = PUSHBACK.as_millis().to_string().parse().unwrap();
@@ -135,6 +136,10 @@ impl Config for Replica {
 
     async fn watch(&self, _: Request<wire::ConfigWatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
         self.watches.fetch_add(1, Ordering::SeqCst);
+        let mode = *self.mode.lock().unwrap();
+        if matches!(mode, Mode::DeniesSettings) {
+            return Err(Status::permission_denied("no privilege"));
+        }
         self.admit().await?;
         Ok(Response::new(stream::pending().boxed()))
     }
@@ -211,6 +216,29 @@ async fn overloaded_replica_gets_its_delay_and_is_left_at_the_third_refusal() {
     attempts.extend(replicas[1 - first].take_attempts());
     assert!(attempts.windows(2).all(|pair| pair[1] - pair[0] >= PUSHBACK), "{attempts:?}");
     assert_eq!(replicas[first].accepted.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test]
+async fn push_without_time_for_the_delay_leaves_an_overloaded_replica_at_once() {
+    let (replicas, client) = cluster(2, TIMEOUT).await;
+    publisher(&client, "a").push(Vec::new()).await.unwrap();
+    let first = replicas.iter().position(|replica| !replica.take_attempts().is_empty()).unwrap();
+    replicas[first].set(Mode::Overloaded);
+
+    publisher(&client.with_timeout(Duration::from_secs(1)), "b").register().await.unwrap();
+    assert_eq!(replicas[first].take_attempts().len(), 1);
+}
+
+#[tokio::test]
+async fn denied_subscription_does_not_move_the_pushes() {
+    let (replicas, client) = cluster(3, TIMEOUT).await;
+    replicas.iter().for_each(|replica| replica.set(Mode::DeniesSettings));
+    let mut publisher = publisher(&client, "a");
+    publisher.push(Vec::new()).await.unwrap();
+    let _subscription = publisher.on_config(|_| async { ConfigOutcome::Applied });
+    until(|| total(&replicas, |replica| &replica.watches) >= 3).await;
+    publisher.push(Vec::new()).await.unwrap();
+    assert_eq!(total(&replicas, |replica| &replica.accepted), 1);
 }
 
 #[tokio::test]

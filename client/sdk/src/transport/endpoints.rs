@@ -256,6 +256,12 @@ impl Endpoints {
         }
     }
 
+    /// Whether `endpoint` is the current one, and a call has succeeded there.
+    pub(crate) fn is_confirmed(&self, endpoint: &Endpoint) -> bool {
+        let position = lock(&self.cursor.position);
+        position.is_at(endpoint) && position.is_confirmed
+    }
+
     /// Changes with the first successful call after each failover.
     pub(crate) fn recoveries(&self) -> watch::Receiver<()> {
         self.cursor.recoveries.subscribe()

@@ -266,7 +266,8 @@ async fn run(channel: Channel, schemas: Schemas, requests: CoalescingStream, wai
     let mut end = End { waiting, why: stream_interrupted() };
     let over = replies(channel, &schemas, requests, &end.waiting).await.unwrap_or_else(|status| status);
     end.why = match over.code() {
-        Code::Unimplemented => over,
+        // UNAVAILABLE may state a retry delay.
+        Code::Unimplemented | Code::Unavailable => over,
         // A transport error, whose source tells how the connection ended.
         _ if std::error::Error::source(&over).is_some() => over,
         // The error concerns the stream, not the pending statements, so report it as retryable.
