@@ -79,8 +79,14 @@ struct Group {
     cursor: Arc<Cursor>,
     /// The configured endpoint at which the cursor started.
     first: usize,
-    /// A token for each publisher, which lives until the publisher and its subscriptions are dropped.
-    publishers: Vec<Weak<()>>,
+    /// Each [`Slot`] holds one further reference.
+    slots: Arc<()>,
+}
+
+/// A publisher's place in its group, which lasts until the publisher and its subscriptions are dropped.
+#[derive(Debug)]
+struct Slot {
+    _of_group: Arc<()>,
 }
 
 /// Which endpoint a client or a group tries first.
@@ -119,8 +125,7 @@ impl Cursor {
 pub(crate) struct Endpoints {
     pool: Arc<Pool>,
     cursor: Arc<Cursor>,
-    /// Holds a publisher's slot in its group.
-    _token: Option<Arc<()>>,
+    _slot: Option<Arc<Slot>>,
 }
 
 impl Endpoints {
@@ -134,15 +139,14 @@ impl Endpoints {
         let (known, runtime) = (PinnedCluster::new(dialer.cluster_id), Handle::current());
         let pool = Pool { dialer: dialer.clone(), known, runtime, configured, replicas, groups: Mutex::default() };
         let cursor = Cursor::new(0, Connections::default(), Keepalive::OF_QUERIES);
-        Ok(Self { pool: Arc::new(pool), cursor, _token: None })
+        Ok(Self { pool: Arc::new(pool), cursor, _slot: None })
     }
 
     /// Creates the endpoints for one publisher. A hash of the first publisher's name selects the first group's
     /// endpoint, which spreads a fleet across the replicas. Further groups take the following ones.
     pub(crate) fn for_publisher(&self, node: &NodeDescription) -> Self {
         let mut groups = lock(&self.pool.groups);
-        groups.iter_mut().for_each(|group| group.publishers.retain(|token| token.strong_count() > 0));
-        let free = groups.iter().position(|group| group.publishers.len() < PUBLISHERS_PER_CONNECTION);
+        let free = groups.iter().position(|group| Arc::strong_count(&group.slots) <= PUBLISHERS_PER_CONNECTION);
         let number = free.unwrap_or(groups.len());
         if free.is_none() {
             let (first, connections) = match groups.last() {
@@ -155,17 +159,17 @@ impl Endpoints {
             };
             let first = first % self.pool.configured.len();
             let keepalive = Keepalive::of_publisher(Duration::from_millis(node.ttl_ms.into()));
-            groups.push(Group { cursor: Cursor::new(first, connections, keepalive), first, publishers: Vec::new() });
+            groups.push(Group { cursor: Cursor::new(first, connections, keepalive), first, slots: Arc::default() });
         }
-        let (group, token) = (&mut groups[number], Arc::new(()));
-        group.publishers.push(Arc::downgrade(&token));
-        Self { pool: Arc::clone(&self.pool), cursor: Arc::clone(&group.cursor), _token: Some(token) }
+        let group = &groups[number];
+        let slot = Arc::new(Slot { _of_group: Arc::clone(&group.slots) });
+        Self { pool: Arc::clone(&self.pool), cursor: Arc::clone(&group.cursor), _slot: Some(slot) }
     }
 
     /// The endpoints for a call that any replica can answer. It uses the publishers' connection, if there is one.
     pub(crate) fn beside_publishers(&self) -> Self {
         let cursor = Arc::clone(lock(&self.pool.groups).first().map_or(&self.cursor, |group| &group.cursor));
-        Self { pool: Arc::clone(&self.pool), cursor, _token: None }
+        Self { pool: Arc::clone(&self.pool), cursor, _slot: None }
     }
 
     /// Uses these addresses after the configured ones, in place of those discovered earlier.
