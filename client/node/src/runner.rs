@@ -38,8 +38,10 @@ const LAST_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 /// The share of the stop timeout in which the lease must be released. The rest is for logging a failure.
 const RELEASE_SHARE: f64 = 0.9;
 
-/// The average time between discoveries. It varies, so that nodes that start together drift apart.
-const DISCOVERY_INTERVAL: Duration = Duration::from_secs(10);
+/// The average time between discoveries in push intervals, and its bounds. Each costs a replica a call.
+const INTERVALS_PER_DISCOVERY: u32 = 6;
+const DISCOVERY_INTERVAL_MIN: Duration = Duration::from_secs(10);
+const DISCOVERY_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
 pub(crate) struct Options {
     pub(crate) client: ClientBuilder,
@@ -103,7 +105,7 @@ impl Connection {
         let publisher = client.publisher(options.node.clone()).with_instance(OwnInstance::of_id(instance_id)?);
         let publisher = publisher.with_lease_remedy(LEASE_REMEDY.to_owned()).with_backoff_limit(options.interval);
         let mut discovery = JoinSet::new();
-        discovery.spawn(discover_endpoints(client));
+        discovery.spawn(discover_endpoints(client, options.interval));
         Ok(Self { publisher, lease: Lease::Missing, subscription: None, _discovery: discovery })
     }
 }
@@ -270,9 +272,14 @@ async fn reload_certificates(certificates: Option<Certificates>, shared: &Shared
 }
 
 /// Lets the node outlive the replicas that it was configured with.
-async fn discover_endpoints(client: Client) {
+async fn discover_endpoints(client: Client, push_interval: Duration) {
+    let interval = (push_interval * INTERVALS_PER_DISCOVERY).clamp(DISCOVERY_INTERVAL_MIN, DISCOVERY_INTERVAL_MAX);
+    // The first comes early, because the node may know only one replica.
+    let mut pause = DISCOVERY_INTERVAL_MIN;
     loop {
-        sleep(DISCOVERY_INTERVAL.mul_f64(rand::random_range(0.75..1.25))).await;
+        // It varies, so that nodes that start together drift apart.
+        sleep(pause.mul_f64(rand::random_range(0.75..1.25))).await;
+        pause = interval;
         // Failed pushes already report an outage.
         if let Err(error) = client.discover_endpoints().await {
             tracing::debug!(%error, "endpoint discovery failed");
