@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 use unum_client::Client;
 
 use crate::counter::{counter, counter_with, publisher, read_counter};
+use crate::harness::cluster::Cluster;
 use crate::violation::Violation;
 
 /// The results of one or more writers and readers.
@@ -74,11 +75,21 @@ impl Load {
 
     /// Like `start`, with `payload` extra bytes of text in each push.
     pub async fn start_with(client: &Client, writers: usize, readers: usize, payload: usize) -> anyhow::Result<Self> {
-        let acked: Arc<Vec<_>> = Arc::new((0..writers).map(|_| AtomicI64::new(0)).collect());
+        Self::start_on(vec![client.clone(); writers], client, readers, payload).await
+    }
+
+    /// Like `start`, with writers on all replicas. Each has its own client, because a client's publishers share a replica.
+    pub async fn start_spread(cluster: &Cluster, writers: usize, readers: usize) -> anyhow::Result<Self> {
+        let writers = (0..writers).map(|_| cluster.client_of_all()).collect::<anyhow::Result<Vec<_>>>()?;
+        Self::start_on(writers, &cluster.client_of_all()?, readers, 0).await
+    }
+
+    async fn start_on(writers: Vec<Client>, client: &Client, readers: usize, payload: usize) -> anyhow::Result<Self> {
+        let acked: Arc<Vec<_>> = Arc::new((0..writers.len()).map(|_| AtomicI64::new(0)).collect());
         let stop = Arc::new(AtomicBool::new(false));
         let mut tasks = Vec::new();
-        for writer in 0..writers {
-            let mut publisher = publisher(client, &node(writer));
+        for (writer, own) in writers.iter().enumerate() {
+            let mut publisher = publisher(own, &node(writer));
             publisher.push(counter(1)).await?;
             acked[writer].store(1, Ordering::SeqCst);
             tasks.push(tokio::spawn(write(publisher, writer, payload, Arc::clone(&acked), Arc::clone(&stop))));

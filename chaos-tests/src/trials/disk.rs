@@ -32,7 +32,7 @@ async fn replica_exits_on_sync_failure_without_data_loss(_: u64) -> anyhow::Resu
     assert_eq!(cluster.stop(victim)?, Some(0));
     cluster.spawn_under(victim, &traced("inject=fdatasync:error=EIO:when=60+"))?;
     cluster.wait_until_answers(victim).await?;
-    let load = Load::start(&cluster.client_of_all()?, 4, 2).await?;
+    let load = Load::start_spread(&cluster, 4, 2).await?;
     let (code, log) = cluster.wait_until_ended(victim).await?;
     assert_eq!(code, Some(1), "{log}");
     assert!(log.contains("storage has failed; rejecting all further writes"), "{log}");

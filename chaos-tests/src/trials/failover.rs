@@ -50,7 +50,7 @@ fn show(what: &str, mut times_ms: Vec<u128>) {
 /// push after each kill.
 async fn kill_leaders(kills: usize, clients: usize) -> anyhow::Result<(Vec<u128>, Vec<u128>)> {
     let mut cluster = Cluster::start(3).await?;
-    let load = Load::start(&cluster.client_of_all()?, clients, clients).await?;
+    let load = Load::start_spread(&cluster, clients, clients).await?;
     let (mut reads, mut pushes) = (Vec::new(), Vec::new());
     for kill in 0..kills {
         let leader = cluster.leader(1 + kill as u64 % 3).await?;
@@ -180,7 +180,7 @@ async fn leadership_transfers_do_not_stall_pushes(_: u64) -> anyhow::Result<()> 
 async fn a_rolling_restart_under_load_fails_no_read_and_loses_no_push(_: u64) -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     // Use enough writers that one name is a prefix of another: writer_1 and writer_10.
-    let load = Load::start(&cluster.client_of_all()?, 12, 4).await?;
+    let load = Load::start_spread(&cluster, 12, 4).await?;
     for id in 1..=3 {
         let before = load.acked();
         assert_eq!(cluster.stop(id)?, Some(0), "exit code of replica {id}");
@@ -203,7 +203,7 @@ async fn no_false_election_in_ten_minutes_of_full_load(_: u64) -> anyhow::Result
     const MINUTES: u64 = 10;
     let cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;
-    let load = Load::start(&client, 32, 32).await?;
+    let load = Load::start_spread(&cluster, 32, 32).await?;
     let before = term(&client).await?;
     tokio::time::sleep(Duration::from_secs(60 * MINUTES)).await;
     let after = term(&client).await?;

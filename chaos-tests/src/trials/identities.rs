@@ -54,7 +54,7 @@ async fn rotate_certificates(rounds: u64) -> anyhow::Result<()> {
     cluster.start_all().await?;
     let authority = cluster.authority.clone().context("the cluster has no CA")?;
     let root = cluster.client_of_all()?;
-    let load = Load::start(&root, 8, 8).await?;
+    let load = Load::start_spread(&cluster, 8, 8).await?;
     let mut longest = Duration::ZERO;
     for round in 0..rounds {
         let leader = cluster.leader(1 + round % 3).await?;
