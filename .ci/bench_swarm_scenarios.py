@@ -28,7 +28,7 @@ CHAOS_SHAPE = Shape(nodes=400, interval_s=2, ramp_s=4)
 FLOOD_SECONDS, FLOOD_SECONDS_MAX = 4, 60
 # Long enough for the SDK to give up on two replicas in a row.
 OUTAGE_SECONDS = 8
-# The TTL of a node that does not push after the outage.
+# The TTL of a node that does not push after the outage. Results warn about it from one second after that.
 SILENT_TTL_SECONDS = OUTAGE_SECONDS // 2
 CONNECTIONS_PER_CLIENT_MAX = 1.2
 
@@ -106,7 +106,8 @@ def outage(swarm: Swarm) -> None:
 
     def read_silent_node() -> bool:
         result = swarm.query("SELECT status FROM cluster_bench_silence")
-        looks_fresh.extend(row["status"] == "up" and not result["warnings"] for row in result["rows"])
+        is_warned = any(warning.startswith("node bench_silent/silent ") for warning in result.get("warnings", []))
+        looks_fresh.extend(row["status"] == "up" and not is_warned for row in result["rows"])
         return bool(result["rows"])
 
     leader = swarm.leader()
