@@ -28,7 +28,7 @@ async fn every_workload_runs_and_reports_results() -> anyhow::Result<()> {
         ("push", &["--nodes-per-client", "1"]),
         ("mixed", &["--rate", "50", "--select-rate", "50"]),
         ("point-select", &["--protocol", "mysql"]),
-        ("scan", &["--protocol", "mysql", "--consistency", "bounded:5s"]),
+        ("scan", &["--distinct", "--protocol", "mysql", "--consistency", "bounded:5s"]),
         ("point-select", &["--protocol", "flight"]),
         ("scan", &["--protocol", "flight", "--consistency", "stale"]),
         ("point-select", &["--protocol", "http"]),

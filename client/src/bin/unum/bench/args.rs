@@ -68,6 +68,9 @@ pub(crate) struct BenchArgs {
     /// Push identical rows every time, to simulate agents whose tables do not change (push, mixed).
     #[arg(long)]
     pub(super) unchanged: bool,
+    /// Give each node its own numbers and times in node_info. By default, most columns are the same for all nodes.
+    #[arg(long)]
+    pub(super) distinct: bool,
     /// Queries per second, on a fixed schedule. The default is 100 for mixed and 1 for fleet, where 0 means none.
     #[arg(long)]
     pub(super) select_rate: Option<f64>,

@@ -76,7 +76,8 @@ pub(crate) async fn run(args: BenchArgs, program: &Program) -> Result<(), Error>
 async fn run_synthetic(args: &BenchArgs, program: &Program) -> Result<Vec<Report>, Error> {
     let (clients, count) = (clients(args).await?, args.clients as usize);
     let tables = if args.work == Work::Join { args.tables.max(2) } else { args.tables };
-    let pushed = Pushed { tables, value: args.work == Work::KeyValue, unchanged: args.unchanged };
+    let pushed =
+        Pushed { tables, value: args.work == Work::KeyValue, unchanged: args.unchanged, distinct: args.distinct };
     let nodes = Arc::new(Nodes::new(program, args.nodes, args.row_bytes, pushed).await?);
     let writers = nodes.push_all(&clients).await?;
     let readers = if args.work == Work::Push { 0 } else { count };

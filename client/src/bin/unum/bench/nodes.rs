@@ -49,6 +49,8 @@ pub(super) struct Pushed {
     pub value: bool,
     /// Whether every push has identical contents.
     pub unchanged: bool,
+    /// Whether the nodes differ in all numbers and times.
+    pub distinct: bool,
 }
 
 /// 1 MiB of deterministic pseudo-random letters. Compressible data would skew comparisons with systems that do not
@@ -77,6 +79,17 @@ impl Texts {
     }
 }
 
+/// Makes a number or a time differ between nodes.
+fn shift(value: &mut Value, node: u32) {
+    match value {
+        Value::Int64(number) | Value::Timestamp(number) => *number = number.saturating_add(node.into()),
+        Value::UInt64(number) => *number = number.saturating_add(node.into()),
+        // Sums would have more digits than measured values.
+        Value::Float64(number) => *number = ((*number * 100.0).round() + f64::from(node)) / 100.0,
+        _ => {}
+    }
+}
+
 impl Nodes {
     /// Creates `count` nodes whose rows are padded to `row_bytes`.
     pub(super) async fn new(program: &Program, count: u32, row_bytes: u32, pushed: Pushed) -> Result<Self, Error> {
@@ -98,6 +111,9 @@ impl Nodes {
     /// The `node_info` of node `number`. `busy` varies the values between pushes.
     pub(super) fn node_info(&self, number: u32, busy: u64) -> TableSnapshot {
         let mut table = self.template.clone();
+        if self.pushed.distinct {
+            table.rows[0].iter_mut().for_each(|value| shift(value, number));
+        }
         let position = |name: &str| table.schema.position(name);
         let cells = [
             (position("node_type"), Value::from(node_type(number))),
