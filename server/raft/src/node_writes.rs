@@ -13,7 +13,7 @@ use unum_common::clock;
 use unum_proto::model::FeatureLevel;
 
 pub(crate) use self::queue::NodeWrites;
-use self::queue::Waiting;
+use self::queue::{CloseOnDrop, Waiting};
 use crate::error::ProposeError;
 use crate::group::Group;
 use crate::propose::read;
@@ -33,7 +33,7 @@ impl Group {
     /// is withdrawn if this future is dropped meanwhile.
     ///
     /// # Errors
-    /// Also [`ProposeError::Unavailable`], if the queue is full or the write has waited too long.
+    /// Also [`ProposeError::Unavailable`], if the queue is full, the write waited too long or the replica is stopping.
     #[doc(hidden)]
     pub async fn propose_for_node<O>(&self, proposal: &Proposal<O>) -> Result<O, ProposeError> {
         let outcome = self.node_writes.enqueue(proposal.command())?.await;
@@ -42,6 +42,7 @@ impl Group {
 
     /// Commits the queued writes until the replica stops.
     pub(crate) async fn write_for_nodes(self) {
+        let _queue = CloseOnDrop(&self.node_writes);
         loop {
             self.node_writes.arrival().await;
             let shares_entry = self.newest.state().level() >= FeatureLevel::V4;

@@ -45,6 +45,20 @@ struct Queue {
     /// Oldest first.
     waiting: VecDeque<Waiting>,
     bytes: usize,
+    is_closed: bool,
+}
+
+/// Closes the queue when the task that empties it ends, so that nodes turn to another replica at once.
+pub(super) struct CloseOnDrop<'a>(pub(super) &'a NodeWrites);
+
+impl Drop for CloseOnDrop<'_> {
+    fn drop(&mut self) {
+        let left = std::mem::replace(&mut *self.0.queue.lock(), Queue { is_closed: true, ..Queue::default() });
+        for write in left.waiting {
+            // The node may have disconnected.
+            let _ = write.answer.send(Err(stopping()));
+        }
+    }
 }
 
 impl NodeWrites {
@@ -55,6 +69,9 @@ impl NodeWrites {
         }
         let bytes = command.batched_bytes();
         let mut queue = self.queue.lock();
+        if queue.is_closed {
+            return Err(stopping());
+        }
         if queue.waiting.len() >= QUEUED_WRITES_MAX || queue.bytes + bytes > QUEUED_BYTES_MAX {
             return Err(overloaded("too many writes of nodes are queued"));
         }
@@ -127,6 +144,10 @@ impl NodeWrites {
     }
 }
 
+fn stopping() -> ProposeError {
+    ProposeError::Unavailable("the replica is stopping; try another replica".into())
+}
+
 fn overloaded(why: &str) -> ProposeError {
     metrics::counter!("unum_node_writes_refused_total").increment(1);
     ProposeError::Unavailable(format!("{why}: the cluster is overloaded or has no quorum; retry later"))
@@ -172,5 +193,14 @@ mod tests {
         drop(writes.enqueue(&reports(1)).unwrap());
         assert!(writes.take(10).is_empty());
         assert_eq!(writes.queue.lock().bytes, 0);
+    }
+
+    #[test]
+    fn closed_queue_refuses_waiting_and_later_writes() {
+        let writes = NodeWrites::default();
+        let mut waiting = writes.enqueue(&reports(1)).unwrap();
+        drop(CloseOnDrop(&writes));
+        assert!(matches!(waiting.try_recv(), Ok(Err(ProposeError::Unavailable(_)))));
+        assert!(matches!(writes.enqueue(&reports(1)), Err(ProposeError::Unavailable(_))));
     }
 }
