@@ -78,6 +78,10 @@ impl Group {
                 let why = format!("a batch of {} writes has the outcomes {outcomes:?}", answers.len());
                 vec![Err(ProposeError::OutcomeUnknown(why)); answers.len()]
             }
+            // The writes are valid. A leader refuses their batch if it applies the feature level after this replica.
+            Err(ProposeError::Refused(why)) if answers.len() > 1 => {
+                vec![Err(ProposeError::Unavailable(why)); answers.len()]
+            }
             Err(error) => vec![Err(error); answers.len()],
         };
         for (answer, outcome) in answers.into_iter().zip(outcomes) {
@@ -158,5 +162,16 @@ mod tests {
         let group = group_at(4).await;
         let first = group.newest.state().revision + 1;
         assert_eq!(register(&group, [1, 1, 2, 1].into_iter()).await, (vec![first, first + 1, first, first + 2], 3));
+    }
+
+    #[tokio::test]
+    async fn writes_can_be_retried_if_the_leader_refuses_their_batch() {
+        let (group, writes) = (group_at(3).await, NodeWrites::default());
+        let release = Command::Release { at_us: 0, node: NodeKey::parse("web", "a").unwrap(), epoch: 1 };
+        let answers = [(); 2].map(|()| writes.enqueue(&release).unwrap());
+        group.write_together(writes.take(2)).await;
+        for answer in answers {
+            assert!(matches!(answer.await, Ok(Err(ProposeError::Unavailable(_)))));
+        }
     }
 }
