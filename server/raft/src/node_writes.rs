@@ -58,6 +58,8 @@ impl Group {
                 () = written => {}
                 () = self.node_writes.refuse_late() => {}
             }
+            // Without a leader, a batch fails without waiting, and the election needs this thread.
+            tokio::task::yield_now().await;
         }
     }
 
