@@ -142,9 +142,12 @@ impl StateMachine {
     }
 
     /// Queues a write of this replica's desired settings, if they changed. It becomes durable with the next sync.
-    async fn write_wanted(&mut self) -> io::Result<()> {
+    ///
+    /// With `is_affected`, equal settings are written too. They may have changed and changed back, and only the later
+    /// revision keeps a replay from storing the ones in between.
+    async fn write_wanted(&mut self, is_affected: bool) -> io::Result<()> {
         let wanted = DesiredSettings::of(&self.state, &self.own_node);
-        if wanted.revision <= self.wanted.revision || wanted.settings == self.wanted.settings {
+        if wanted.revision <= self.wanted.revision || (!is_affected && wanted.settings == self.wanted.settings) {
             return Ok(());
         }
         self.wanted = wanted;
@@ -188,7 +191,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             }
             self.newest.publish(self.state.clone());
             if !affected.is_empty() {
-                self.write_wanted().await?;
+                self.write_wanted(affected.settings.contains(&self.own_node)).await?;
                 self.newest.notify(affected).await?;
             }
             for (responder, reply) in replies {
@@ -225,7 +228,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.newest.decided(self.membership.clone());
         self.state = state;
         // Queue the settings first, so that the snapshot's sync also makes them durable.
-        self.write_wanted().await?;
+        self.write_wanted(true).await?;
         let installed = RaftSnapshot { meta: meta.clone(), content: snapshot.content };
         self.saved.keep(installed).await.map_err(io::Error::other)?;
         metrics::counter!("unum_raft_snapshots_installed_total").increment(1);

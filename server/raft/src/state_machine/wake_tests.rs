@@ -1,4 +1,4 @@
-//! Tests that count the streams that each entry wakes.
+//! Tests of what each entry causes on a replica: the streams that it wakes, and the settings that it stores.
 
 use std::sync::Arc;
 
@@ -22,6 +22,10 @@ use crate::types::{CommandBytes, Entry};
 
 fn web(number: usize) -> NodeKey {
     NodeKey::parse("web", &format!("n{number:04}")).unwrap()
+}
+
+fn entry(index: u64, command: &Command) -> Entry {
+    Entry { log_id: log_id(1, index), payload: EntryPayload::Normal(CommandBytes(command.encode().unwrap().into())) }
 }
 
 /// A replica at level 4 whose nodes have the setting `k`, and a stream of each topic.
@@ -54,8 +58,7 @@ impl Fleet {
 
     /// Applies a command, and returns the streams that it woke.
     async fn apply(&mut self, command: Command) -> Vec<(Topic, NodeKey)> {
-        let payload = EntryPayload::Normal(CommandBytes(command.encode().unwrap().into()));
-        let entry = Entry { log_id: log_id(1, self.machine.state.revision + 1), payload };
+        let entry = entry(self.machine.state.revision + 1, &command);
         self.machine.apply(stream::iter([Ok((entry, None))])).await.unwrap();
         self.woken()
     }
@@ -76,11 +79,15 @@ impl Fleet {
         ConfigIntent::Set { assignments, seen, canaries, if_revision: None, enforce: false }
     }
 
-    async fn propose(&mut self, wish: ConfigIntent) -> (ChangeId, Vec<(Topic, NodeKey)>) {
+    fn proposal(&self, wish: ConfigIntent) -> Command {
         let change_key = self.machine.state.revision.to_string();
         let (who, host, statement) = (String::new(), String::new(), String::new());
-        let proposal = ConfigProposal { change_key, who, host, statement, wish };
-        let woken = self.apply(Command::ProposeConfig { at_us: 0, proposal }).await;
+        Command::ProposeConfig { at_us: 0, proposal: ConfigProposal { change_key, who, host, statement, wish } }
+    }
+
+    async fn propose(&mut self, wish: ConfigIntent) -> (ChangeId, Vec<(Topic, NodeKey)>) {
+        let command = self.proposal(wish);
+        let woken = self.apply(command).await;
         (self.machine.state.revision.into(), woken)
     }
 }
@@ -133,4 +140,19 @@ async fn installed_snapshot_wakes_every_stream() {
     let built = leader.machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     follower.machine.install_snapshot(&built.meta, built.snapshot).await.unwrap();
     assert_eq!(follower.woken().len(), 4);
+}
+
+#[tokio::test]
+async fn only_changes_of_the_replicas_own_settings_are_stored_even_if_they_cancel_out() {
+    let nodes = [NodeKey::of_replica(1.into()), web(0)];
+    let mut fleet = Fleet::of(&nodes).await;
+    fleet.propose(fleet.set(&nodes[1..], None)).await;
+    assert_eq!(fleet.machine.wanted.revision, 0);
+
+    let index = fleet.machine.state.revision + 1;
+    let set = entry(index, &fleet.proposal(fleet.set(&nodes[..1], None)));
+    let cancel = entry(index + 1, &Command::StepConfig { at_us: 0, change: index.into(), step: ConfigStep::Cancel });
+    fleet.machine.apply(stream::iter([Ok((set, None)), Ok((cancel, None))])).await.unwrap();
+    let stored = &fleet.machine.wanted;
+    assert_eq!((stored.revision, stored.settings.len()), (index + 1, 0));
 }
