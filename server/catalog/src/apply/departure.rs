@@ -143,3 +143,37 @@ impl State {
         self.tombstones.get_min().map(|(_, key)| key.clone())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::Push;
+
+    use super::*;
+    use crate::{Command, StampedPush};
+
+    #[test]
+    fn oldest_tombstone_is_first_by_time_and_then_by_name_also_after_a_restore() {
+        let node = |id: &str| NodeKey::parse("db", id).unwrap();
+        let push = |id: &str, epoch: u64| {
+            let push = Push::new(NodeDescription::new(node(id)), epoch, 1, Vec::new()).unwrap();
+            Command::Pushes { received_at_us: 1, pushes: vec![StampedPush::new(push)] }
+        };
+        let remove = |id: &str, at_us: i64| Command::RemoveNode { at_us, node: node(id) };
+        let mut state = State::default();
+        for (command, oldest) in [
+            (push("a", 1), None),
+            (push("b", 1), None),
+            (push("c", 1), None),
+            (remove("a", 7), Some("a")),
+            (remove("c", 5), Some("c")),
+            (remove("b", 5), Some("b")),
+            (push("b", 2), Some("c")),
+            (push("c", 2), Some("a")),
+        ] {
+            state.apply(state.revision + 1, command);
+            assert_eq!(state.oldest_removed(), oldest.map(node));
+            let records = state.records().map(|(key, record)| (key, record.to_owned()));
+            assert_eq!(State::restore(state.revision, records).unwrap().tombstones, state.tombstones);
+        }
+    }
+}

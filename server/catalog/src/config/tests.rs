@@ -3,6 +3,8 @@
 //! A rejected change has no effect, an accepted one is applied once, and a state restored from its records behaves like
 //! the original.
 
+mod inheritance;
+
 use unum_proto::model::{
     CONFIG_COLUMNS, CONFIG_TABLE, ChangeId, ConfigOutcome, ConfigReport, ConfigValue, DataType, FeatureLevel, MASK,
     NodeDescription, NodeKey, Push, Row, TableSchema, TableSnapshot, Value,
