@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
@@ -28,6 +29,7 @@ pub(crate) struct AppliedState {
     progress: ProgressTable,
     samples: PendingSamples,
     background: Background,
+    pushes: AtomicU64,
 }
 
 impl AppliedState {
@@ -45,6 +47,7 @@ impl AppliedState {
             progress,
             samples: PendingSamples::default(),
             background: Background::default(),
+            pushes: AtomicU64::default(),
         }
     }
 
@@ -72,6 +75,15 @@ impl AppliedState {
     pub(crate) fn background(&self) -> Background {
         let is_large = self.state().bytes() >= LOW_PRIORITY_BYTES_MIN;
         self.background.with_priority(if is_large { Priority::Low } else { Priority::Normal })
+    }
+
+    /// The number of pushes that this process has applied, including those that it replayed.
+    pub(crate) fn pushes(&self) -> u64 {
+        self.pushes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn count_pushes(&self, pushes: usize) {
+        self.pushes.fetch_add(pushes as u64, Ordering::Relaxed);
     }
 
     /// Returns once entry `index` is applied here.

@@ -113,6 +113,9 @@ impl StateMachine {
                     metrics::counter!("unum_illegal_entries_total").increment(1);
                     tracing::error!(index = log_id.index, why, "ignoring a log entry with an invalid command");
                 }
+                if let [Outcome::Pushes(pushes)] = outcomes.as_slice() {
+                    self.newest.count_pushes(pushes.len());
+                }
                 if self.state.history().latest().is_some_and(|sample| sample.revision == log_id.index) {
                     self.newest.samples().push(self.state.clone());
                 }

@@ -25,6 +25,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Startup replays that much log.
 const LOG_TO_SNAPSHOT_RATIO: u64 = 5;
 
+/// Replaying a push takes about as long as replaying this much log, however few bytes its delta has.
+const BYTES_PER_PUSH: u64 = 512;
+
+/// The pushes per node from which their number alone makes a snapshot due. A snapshot costs about one push per node.
+const PUSHES_PER_NODE_MIN: u64 = 4;
+
 /// The range of the random percentage of the thresholds at which a snapshot is due. All replicas have the same log, so
 /// without this jitter they would build snapshots at the same time. The percentage never exceeds 100, because the
 /// thresholds bound the time until purged data is erased.
@@ -68,8 +74,16 @@ impl Bounds {
     /// The log's growth since the last snapshot, as a percentage of the entry or byte threshold, whichever is closer.
     /// `encoded_bytes` is that snapshot's size.
     fn percent_reached(&self, entries: u64, bytes: u64, encoded_bytes: u64) -> u64 {
-        let bytes_max = self.snapshot_bytes.max(LOG_TO_SNAPSHOT_RATIO * encoded_bytes);
-        (100 * entries / self.snapshot_entries.max(1)).max(100 * bytes / bytes_max.max(1))
+        (100 * entries / self.snapshot_entries.max(1)).max(100 * bytes / self.bytes_max(encoded_bytes))
+    }
+
+    /// Like [`Bounds::percent_reached`], for the time that it takes to replay many small pushes.
+    fn percent_of_pushes(&self, pushes: u64, nodes: u64, encoded_bytes: u64) -> u64 {
+        100 * pushes / (self.bytes_max(encoded_bytes) / BYTES_PER_PUSH).max(PUSHES_PER_NODE_MIN * nodes).max(1)
+    }
+
+    fn bytes_max(&self, encoded_bytes: u64) -> u64 {
+        self.snapshot_bytes.max(LOG_TO_SNAPSHOT_RATIO * encoded_bytes).max(1)
     }
 }
 
@@ -120,6 +134,7 @@ pub(crate) async fn run(
     let mut purges_on = false;
     // The applied index at the last trigger, and its time.
     let mut asked: Option<(u64, Instant)> = None;
+    let mut pushes_at_trigger = 0;
     let mut cooled = Instant::now();
     let mut due_percent = rand::random_range(STAGGER_PERCENT);
     let (started, mut seen_sample) = (Instant::now(), newest.state().history().latest_id());
@@ -147,8 +162,10 @@ pub(crate) async fn run(
         let growth = {
             let state = newest.state();
             let (policy, sample) = (state.history().policy(), state.history().latest_id());
+            let (pushes, nodes) = (newest.pushes() - pushes_at_trigger, state.nodes.len() as u64);
+            let percent_of_pushes = bounds.percent_of_pushes(pushes, nodes, encoded);
             Growth {
-                percent: bounds.percent_reached(entries, bytes, encoded),
+                percent: bounds.percent_reached(entries, bytes, encoded).max(percent_of_pushes),
                 age: asked.map_or(started, |(_, at)| at).elapsed(),
                 catalog_bytes: state.bytes(),
                 catalog_bytes_at_snapshot,
@@ -163,7 +180,7 @@ pub(crate) async fn run(
         let sent = sending.oldest();
         let is_building = asked.is_some_and(|(index, at)| Some(index) > snapshot && at.elapsed() < TRIGGER_RETRY);
         if growth.needs_snapshot(due_percent) && !is_building && sent.is_none() {
-            asked = Some((applied, Instant::now()));
+            (asked, pushes_at_trigger) = (Some((applied, Instant::now())), newest.pushes());
             due_percent = rand::random_range(STAGGER_PERCENT);
             metrics::counter!("unum_raft_snapshots_asked_total").increment(1);
             if raft.trigger().snapshot().await.is_err() {
@@ -223,6 +240,15 @@ mod tests {
         ] {
             let [age, interval] = [age_s, interval_s].map(Duration::from_secs);
             assert_eq!(fills_within(percent, age, interval), expected, "{percent}% in {age_s} s");
+        }
+    }
+
+    #[test]
+    fn many_small_pushes_make_a_snapshot_due_unless_it_would_cost_more_than_their_replay() {
+        let bounds = Bounds { snapshot_entries: 20_000, snapshot_bytes: 32 << 20, kept_entries: 0, kept_bytes: 0 };
+        for (nodes, snapshot_mib, pushes) in [(10_000, 1, 65_536), (60_000, 5, 240_000), (2_000, 100, 1_024_000)] {
+            let percent = |pushes: u64| bounds.percent_of_pushes(pushes, nodes, snapshot_mib << 20);
+            assert_eq!((percent(pushes - 1), percent(pushes)), (99, 100), "{nodes} nodes");
         }
     }
 
