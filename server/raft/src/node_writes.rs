@@ -28,6 +28,11 @@ const BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a batch waits for its outcome after the leader changes. A partitioned leader never responds.
 const LEADER_CHANGE_GRACE: Duration = Duration::from_millis(200);
 
+/// The pause after a batch of several writes, for each node in the catalog. It keeps a large fleet's registrations and
+/// reports from making as many entries as Raft can commit, which would take the CPU time of the pushes.
+const PAUSE_PER_NODE: Duration = Duration::from_micros(5);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+
 impl Group {
     /// Like [`Group::propose_anywhere`], for a command that [`Command::is_batchable`]. It waits in a bounded queue, and
     /// is withdrawn if this future is dropped meanwhile.
@@ -47,8 +52,9 @@ impl Group {
             self.node_writes.arrival().await;
             let shares_entry = self.newest.state().level() >= FeatureLevel::V4;
             let batch = self.node_writes.take(if shares_entry { Command::BATCHED_MAX } else { SEPARATE_WRITES_MAX });
+            let is_burst = shares_entry && batch.len() > 1;
             let written = async {
-                if shares_entry && batch.len() > 1 {
+                if is_burst {
                     self.write_together(batch).await;
                 } else {
                     join_all(batch.into_iter().map(|write| self.write_together(vec![write]))).await;
@@ -60,6 +66,10 @@ impl Group {
             }
             // Without a leader, a batch fails without waiting, and the election needs this thread.
             tokio::task::yield_now().await;
+            if is_burst {
+                let nodes = self.newest.state().publishers.len();
+                tokio::time::sleep(PAUSE_PER_NODE.mul_f64(nodes as f64).min(PAUSE_MAX)).await;
+            }
         }
     }
 

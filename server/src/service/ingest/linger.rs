@@ -10,22 +10,21 @@ use std::time::Duration;
 use tokio::time::Instant;
 use unum_proto::model::NodeKey;
 
-/// How long after its arrival the first push of a batch may still wait.
-const LINGER: Duration = Duration::from_millis(30);
+use super::queue::BATCH_PUSHES;
 
-/// The number of pushes at which a batch stops waiting. The entry's fixed cost is then about that of its pushes.
-const ENOUGH_PUSHES: usize = 32;
-
-/// A wait was futile if no push arrived in this last part of it.
-const SILENCE: Duration = Duration::from_millis(15);
+/// How long after its arrival the first push of a batch may still wait. The time grows with the agents that push per
+/// `WINDOW`, because only a busy cluster needs to trade latency for CPU time.
+const LINGER_PER_AGENT: Duration = Duration::from_micros(150);
+const LINGER_MIN: Duration = Duration::from_millis(30);
+const LINGER_MAX: Duration = Duration::from_millis(120);
 
 /// The number of delta pushes at which a batch stops waiting after a futile wait. Other pushes then do not wait.
 const CAUTIOUS_PUSHES: usize = 4;
 
 /// How long a futile wait makes batches cautious. The time doubles with each consecutive one, so a client in a loop
-/// loses one `LINGER` per `CAUTION_MAX`.
-const CAUTION_MIN: Duration = Duration::from_millis(100);
-const CAUTION_MAX: Duration = Duration::from_secs(4);
+/// loses one wait per `CAUTION_MAX`.
+const CAUTION_MIN: Duration = Duration::from_millis(400);
+const CAUTION_MAX: Duration = Duration::from_secs(10);
 
 /// The period over which the load is measured.
 const WINDOW: Duration = Duration::from_secs(1);
@@ -43,8 +42,8 @@ const PUSHES_PER_NODE_MAX: usize = 2;
 pub(super) struct Linger {
     window_start: Option<Instant>,
     pushes: HashMap<NodeKey, usize>,
-    /// Whether at least `NODES_MIN` agents pushed in the previous window.
-    is_fleet: bool,
+    /// The agents that pushed in the previous window.
+    agents: usize,
     /// The length of the latest caution; zero after a useful wait.
     caution: Duration,
     cautious_until: Option<Instant>,
@@ -57,17 +56,17 @@ impl Linger {
         if age >= WINDOW {
             let pushes = std::mem::take(&mut self.pushes);
             let agents = pushes.values().filter(|pushes| **pushes <= PUSHES_PER_NODE_MAX).count();
-            (self.window_start, self.is_fleet) = (Some(arrived), age < 2 * WINDOW && agents >= NODES_MIN);
+            (self.window_start, self.agents) = (Some(arrived), if age < 2 * WINDOW { agents } else { 0 });
         }
-        let may_wait = self.is_fleet && (has_deltas || !self.is_cautious(arrived));
+        let may_wait = self.agents >= NODES_MIN && (has_deltas || !self.is_cautious(arrived));
         let pushes = self.pushes.entry(node.clone()).or_default();
         *pushes += 1;
-        (may_wait && *pushes <= PUSHES_PER_NODE_MAX).then_some(arrived + LINGER)
+        (may_wait && *pushes <= PUSHES_PER_NODE_MAX).then_some(arrived + self.time())
     }
 
     /// The number of pushes at which a batch stops waiting, given the arrival of its first.
     pub(super) fn enough(&self, first: Instant) -> usize {
-        if self.is_cautious(first) { CAUTIOUS_PUSHES } else { ENOUGH_PUSHES }
+        if self.is_cautious(first) { CAUTIOUS_PUSHES } else { BATCH_PUSHES }
     }
 
     /// Records the end of a batch that was free to wait, with the arrivals of its first and last push.
@@ -75,12 +74,17 @@ impl Linger {
         if self.is_cautious(first) {
             return;
         }
-        if pushes >= ENOUGH_PUSHES || last + SILENCE > first + LINGER {
+        // A wait was futile if no push arrived in its second half.
+        if pushes >= BATCH_PUSHES || last > first + self.time() / 2 {
             self.caution = Duration::ZERO;
         } else {
             self.caution = (2 * self.caution).clamp(CAUTION_MIN, CAUTION_MAX);
-            self.cautious_until = Some(first + LINGER + self.caution);
+            self.cautious_until = Some(first + self.time() + self.caution);
         }
+    }
+
+    fn time(&self) -> Duration {
+        LINGER_PER_AGENT.mul_f64(self.agents as f64).clamp(LINGER_MIN, LINGER_MAX)
     }
 
     fn is_cautious(&self, at: Instant) -> bool {
@@ -149,10 +153,12 @@ mod tests {
     }
 
     #[test]
-    fn fleet_of_1_200_pushes_per_second_needs_under_40_entries_per_second() {
-        for has_deltas in [true, false] {
-            let sizes = simulate((0..30_000).map(|push: u32| WINDOW * push / 1_200), has_deltas, None);
-            assert!((700..800).contains(&sizes.len()), "{} entries in 20 s", sizes.len());
+    fn busier_fleet_needs_fewer_entries() {
+        for (per_second, entries_per_second) in [(150, 30), (400, 16), (1_200, 8)] {
+            for has_deltas in [true, false] {
+                let arrivals = (0..25 * per_second).map(|push: u32| WINDOW * push / per_second);
+                assert_eq!(simulate(arrivals, has_deltas, None).len() / 20, entries_per_second, "{per_second}/s");
+            }
         }
     }
 
