@@ -36,6 +36,8 @@ struct Failures {
     since: Instant,
     rounds: u32,
     retry_at: Instant,
+    /// Whether the latest round of background work reached no replica.
+    is_outage: bool,
 }
 
 impl Backoff {
@@ -54,6 +56,11 @@ impl Backoff {
         Self { failures: None, ..*self }
     }
 
+    /// Like [`Backoff::fresh`], with `factor` times the limit.
+    pub(crate) fn slower(&self, factor: u32) -> Self {
+        Self::up_to(self.limit * factor)
+    }
+
     pub(crate) fn reset(&mut self) {
         self.failures = None;
     }
@@ -67,9 +74,26 @@ impl Backoff {
         self.failures.filter(|failures| now <= failures.retry_at + self.limit * MEMORY_LIMITS)
     }
 
-    /// Whether an overloaded replica ends the round, instead of causing an attempt at the next one.
-    pub(crate) fn pauses_on_overload(&self) -> bool {
+    /// Whether a whole fleet does this work. It then stays with an overloaded or slow replica, because a new connection
+    /// costs the cluster more than the request.
+    pub(crate) fn is_background(&self) -> bool {
         !self.is_interactive
+    }
+
+    /// Whether a round may end after one attempt, because the last reached no replica and another follows within
+    /// `timeout`.
+    pub(crate) fn tries_one_replica(&self, now: Instant, timeout: Duration) -> bool {
+        self.recent_failures(now).is_some_and(|failures| failures.is_outage) && self.limit < timeout
+    }
+
+    /// Like [`Backoff::fail`], for a round that reached no replica. Short pauses serve an election, not a restart.
+    pub(crate) fn fail_unreached(&mut self, began: Instant, now: Instant, delay: Duration) -> Instant {
+        if self.is_interactive {
+            return self.fail(began, now, Duration::ZERO);
+        }
+        let retry_at = self.fail(began, now, delay.min(QUICK_PERIOD).min(self.limit));
+        self.failures.iter_mut().for_each(|failures| failures.is_outage = true);
+        retry_at
     }
 
     /// Whether the round after the current one should avoid an overloaded replica.
@@ -89,7 +113,7 @@ impl Backoff {
         // Clients that were refused together must not return together.
         let delay = delay.min(PAUSE_MAX).mul_f64(rand::random_range(1.0..1.5));
         let retry_at = now + pause.max(delay);
-        self.failures = Some(Failures { since, rounds: rounds + 1, retry_at });
+        self.failures = Some(Failures { since, rounds: rounds + 1, retry_at, is_outage: false });
         retry_at
     }
 }

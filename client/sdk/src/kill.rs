@@ -37,7 +37,7 @@ impl KillServer {
         backoff: Backoff,
         kill: impl Fn(SessionKill, Instant) -> Fut,
     ) {
-        let reconnector = Reconnector::new(self.endpoints.clone(), backoff);
+        let reconnector = Reconnector::new(self.endpoints.clone(), &backoff);
         let requests = stream::unfold((reconnector, None), |state| self.next(state));
         requests.for_each_concurrent(CONCURRENT_MAX, |request| self.handle(request, &kill)).await;
     }

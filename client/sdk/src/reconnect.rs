@@ -12,8 +12,17 @@ use crate::transport::{Endpoint, Endpoints};
 /// The shortest pause. A replica that fails ends all its streams at once.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
 
+/// The shortest pause after a second failure in a row, which suggests an outage instead of a failover.
+const REPEATED_PAUSE_MIN: Duration = Duration::from_secs(1);
+
+/// A stream's pauses grow to this multiple of its publisher's. The first successful push ends them.
+const LIMIT_FACTOR: u32 = 4;
+
 /// A stream that stayed open for this long counts as a success. It may never have had a message.
 const STABLE_AFTER: Duration = Duration::from_secs(1);
+
+/// A stream that failed to open after this long has timed out.
+const SLOW_AFTER: Duration = Duration::from_secs(3);
 
 /// Keeps a stream on the connection of its publisher's pushes.
 pub(crate) struct Reconnector {
@@ -21,11 +30,14 @@ pub(crate) struct Reconnector {
     backoff: Backoff,
     recoveries: watch::Receiver<()>,
     opened_at: Option<Instant>,
+    /// When the latest pause ended.
+    attempted_at: Instant,
 }
 
 impl Reconnector {
-    pub(crate) fn new(endpoints: Endpoints, backoff: Backoff) -> Self {
-        Self { recoveries: endpoints.recoveries(), endpoints, backoff, opened_at: None }
+    pub(crate) fn new(endpoints: Endpoints, of_publisher: &Backoff) -> Self {
+        let (backoff, attempted_at) = (of_publisher.slower(LIMIT_FACTOR), Instant::now());
+        Self { recoveries: endpoints.recoveries(), endpoints, backoff, opened_at: None, attempted_at }
     }
 
     pub(crate) fn opened(&mut self) {
@@ -46,6 +58,10 @@ impl Reconnector {
             Attempt::Overloaded { .. } => !self.backoff.leaves_overloaded_replica(),
             // The other replicas would reject it too, and the pushes would reconnect each time.
             Attempt::Final(_) | Attempt::Certain(_) => self.endpoints.is_confirmed(&endpoint),
+            Attempt::NotReached(_) => false,
+            _ if self.opened_at.is_none() && self.attempted_at.elapsed() >= SLOW_AFTER => {
+                !self.endpoints.timed_out(&endpoint, self.attempted_at)
+            }
             _ => false,
         };
         if !stays {
@@ -65,10 +81,12 @@ impl Reconnector {
             self.backoff.reset();
         }
         let (now, delay) = (Instant::now(), delay.max(PAUSE_MIN));
-        let retry_at = self.backoff.fail(now, now, delay);
+        let is_repeated = self.backoff.retry_at(now).is_some();
+        let retry_at = self.backoff.fail(now, now, if is_repeated { delay.max(REPEATED_PAUSE_MIN) } else { delay });
         self.recoveries.mark_unchanged();
         sleep(delay.min(retry_at - now)).await;
         // Both outcomes end the pause.
         let _ = timeout_at(retry_at, self.recoveries.changed()).await;
+        self.attempted_at = Instant::now();
     }
 }

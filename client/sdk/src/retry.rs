@@ -28,6 +28,9 @@ const RETRY_ONCE_MIN: Duration = Duration::from_millis(100);
 /// The call in which failures begin makes a round this long before its deadline, even if its pause would last longer.
 const LAST_ROUND_MARGIN: Duration = Duration::from_secs(1);
 
+/// A call has time for about this many pauses after rounds that reach no replica.
+const UNREACHED_PAUSES_MIN: u32 = 10;
+
 /// Whether a request can be retried after an unknown outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Repeat {
@@ -63,11 +66,15 @@ pub(crate) async fn with_backoff<T, F>(
 where
     F: Future<Output = Result<T, Attempt>>,
 {
+    let is_first_failure = backoff.retry_at(Instant::now()).is_none();
     let mut result = until_deadline(endpoints, timeout, repeat, backoff, attempt).await;
     match &mut result {
         Err(Error::Unreachable { last, .. } | Error::Deadline { last, .. } | Error::OutcomeUnknown { last, .. }) => {
-            let explained = explain_wrong_port(&endpoints.all(), std::mem::take(last));
-            *last = explained.await;
+            // A fleet must not probe a slow cluster, nor after each push of an outage. A wrong port fails at once.
+            if is_first_failure && !endpoints.has_timed_out() {
+                let explained = explain_wrong_port(&endpoints.all(), std::mem::take(last));
+                *last = explained.await;
+            }
         }
         _ => backoff.reset(),
     }
@@ -109,7 +116,7 @@ where
             _ => {}
         }
         let (began, mut busy_for, mut unsuitable) = (Instant::now(), Duration::ZERO, None);
-        let reached_before = so_far.reached;
+        let (reached_before, tries_one) = (so_far.reached, backoff.tries_one_replica(began, timeout));
         for number in 0..endpoints.len() {
             let attempted_at = Instant::now();
             let rest = deadline.saturating_duration_since(attempted_at);
@@ -121,15 +128,30 @@ where
                 }
                 return Err(so_far.give_up(endpoints, timeout));
             }
-            let share =
-                if endpoints.len() == 1 { rest } else { rest.min((rest / ATTEMPT_TIME_DIVISOR).max(ATTEMPT_MIN)) };
+            let patience = patience(timeout, endpoints.len());
+            let share = match backoff.is_background() {
+                _ if endpoints.len() == 1 => rest,
+                true if endpoints.may_leave_silent_replica() => rest.min(patience),
+                true => rest,
+                false => rest.min((rest / ATTEMPT_TIME_DIVISOR).max(ATTEMPT_MIN)),
+            };
             let endpoint = endpoints.current();
             // A call that is about to fail tries the other replicas, in case the overload is local.
             let can_wait =
                 |delay: Duration| last_round.is_none_or(|at| at.saturating_duration_since(Instant::now()) > delay);
-            match attempt(endpoint.clone(), Time { share, rest, after_death: so_far.died }).await {
+            let result = attempt(endpoint.clone(), Time { share, rest, after_death: so_far.died }).await;
+            let took = attempted_at.elapsed();
+            let stays = match result {
+                Err(Attempt::Unknown(_) | Attempt::Retry(_)) if backoff.is_background() && took >= patience / 3 => {
+                    !endpoints.timed_out(&endpoint, attempted_at)
+                }
+                // The deadline left too little time to judge the replica.
+                Err(Attempt::Unknown(_) | Attempt::Retry(_)) => backoff.is_background() && took >= rest,
+                _ => false,
+            };
+            match result {
                 Ok(value) => {
-                    endpoints.confirm(&endpoint);
+                    endpoints.confirm(&endpoint, took);
                     return Ok(value);
                 }
                 // An earlier attempt may have taken effect, and may even have caused this error.
@@ -158,9 +180,7 @@ where
                     unsuitable = Some(Error::OtherCluster(why));
                 }
                 Err(Attempt::Unsupported(why)) => unsuitable = Some(Error::Refused(why)),
-                Err(Attempt::Overloaded { why, retry_after })
-                    if backoff.pauses_on_overload() && can_wait(retry_after) =>
-                {
+                Err(Attempt::Overloaded { why, retry_after }) if backoff.is_background() && can_wait(retry_after) => {
                     so_far.reached += 1;
                     so_far.last = why;
                     busy_for = busy_for.max(retry_after);
@@ -194,19 +214,37 @@ where
                     }
                 }
             }
+            if stays {
+                break;
+            }
             endpoints.advance_from(&endpoint);
             kept.retain(|other| other.addr != endpoint.addr);
-            kept.extend((attempted_at.elapsed() < ATTEMPT_MIN).then_some(endpoint));
+            kept.extend((took < ATTEMPT_MIN).then_some(endpoint));
+            if tries_one && so_far.reached == reached_before && unsuitable.is_none() {
+                break;
+            }
         }
         // Retrying cannot help when only replicas of another cluster or version respond.
         if let Some(error) = unsuitable.filter(|_| so_far.reached == reached_before) {
             return Err(if so_far.unknown { so_far.give_up(endpoints, timeout) } else { error });
         }
         let now = Instant::now();
-        let retry_at = backoff.fail(began, now, busy_for);
+        let retry_at = match so_far.reached == reached_before {
+            true => {
+                endpoints.expect_slow_replies();
+                backoff.fail_unreached(began, now, timeout / UNREACHED_PAUSES_MIN)
+            }
+            false => backoff.fail(began, now, busy_for),
+        };
         let last_round = last_round.filter(|at| at.saturating_duration_since(now) > busy_for);
         sleep_until(retry_at.min(last_round.unwrap_or(deadline))).await;
     }
+}
+
+/// How long background work waits before it leaves a slow replica. The call has time to leave half of them.
+fn patience(timeout: Duration, replicas: usize) -> Duration {
+    let attempts = u32::try_from(replicas / 2 + 1).unwrap_or(u32::MAX).min(ATTEMPT_TIME_DIVISOR);
+    (timeout / attempts).max(ATTEMPT_MIN)
 }
 
 /// The accumulated results of a call's attempts.

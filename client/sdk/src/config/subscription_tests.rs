@@ -93,7 +93,7 @@ async fn subscription_leaves_a_silent_replica_when_its_publisher_fails_over() {
     let mut program = Program::start(vec![vec![pending(1)], vec![pending(2)]], None).await;
     program.expect(&["1"]).await;
     program.endpoints.advance_from(&program.endpoints.current());
-    program.endpoints.confirm(&program.endpoints.current());
+    program.endpoints.confirm(&program.endpoints.current(), Duration::ZERO);
     program.expect(&["2"]).await;
 }
 

@@ -187,19 +187,31 @@ async fn publishers_and_subscriptions_of_a_client_share_one_connection() {
 
 #[tokio::test]
 async fn slow_replicas_keep_no_connection_after_the_failover() {
-    let (replicas, client) = cluster(3, Duration::from_secs(6)).await;
+    let (replicas, client) = cluster(5, Duration::from_secs(6)).await;
     let mut publisher = publisher(&client, "a");
     let _subscription = publisher.on_config(|_| async { ConfigOutcome::Applied });
     publisher.push(Vec::new()).await.unwrap();
     until(|| total(&replicas, |replica| &replica.watches) == 1).await;
     let first = replicas.iter().position(|replica| !replica.take_attempts().is_empty()).unwrap();
     replicas[first].set(Mode::Frozen);
-    replicas[(first + 1) % 3].set(Mode::Frozen);
+    replicas[(first + 1) % 5].set(Mode::Frozen);
 
     publisher.push(Vec::new()).await.unwrap();
-    let healthy = &replicas[(first + 2) % 3];
+    let healthy = &replicas[(first + 2) % 5];
     until(|| healthy.watches.load(Ordering::SeqCst) == 1 && total(&replicas, |replica| &replica.open) == 1).await;
     assert_eq!(total(&replicas, |replica| &replica.accepted), 3);
+}
+
+#[tokio::test]
+async fn publisher_stops_reconnecting_when_all_replicas_are_slow() {
+    let (replicas, client) = cluster(3, Duration::from_secs(2)).await;
+    let mut publisher = publisher(&client, "a");
+    publisher.push(Vec::new()).await.unwrap();
+    replicas.iter().for_each(|replica| replica.set(Mode::Frozen));
+    for _ in 0..2 {
+        publisher.push(Vec::new()).await.unwrap_err();
+    }
+    assert_eq!(total(&replicas, |replica| &replica.accepted), 2);
 }
 
 #[tokio::test]

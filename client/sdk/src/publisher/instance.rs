@@ -27,9 +27,9 @@ pub struct OwnInstance {
 impl OwnInstance {
     /// Returns the process-wide instance. Its ID is random and changes on restart.
     pub fn of_process() -> Self {
-        static ID: OnceLock<String> = OnceLock::new();
-        let instance = Instance::new(ID.get_or_init(new_id), evidence()).expect("a legal id and short evidence");
-        Self { instance, _file: None }
+        static INSTANCE: OnceLock<Instance> = OnceLock::new();
+        let new = || Instance::new(new_id(), evidence()).expect("a legal id and short evidence");
+        Self { instance: INSTANCE.get_or_init(new).clone(), _file: None }
     }
 
     /// Creates an instance from an ID that the caller persists across restarts.

@@ -24,7 +24,7 @@ const KEEPALIVE_INTERVAL_MAX: Duration = Duration::from_secs(60);
 const QUERY_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Longer than for queries, because a fleet that reconnects makes a slow replica slower.
-const PUBLISHER_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
+const PUBLISHER_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum HTTP/2 frame size. A result chunk fits in one frame, instead of sixteen at the default size.
 const FRAME_BYTES_MAX: u32 = 512 * 1024;

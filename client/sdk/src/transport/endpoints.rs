@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tonic::transport::Uri;
 use unum_proto::model::limits::MEMBERS_MAX;
 use unum_proto::model::{Address, NodeDescription};
@@ -19,6 +20,7 @@ use super::channel::{Channel, PinnedCluster, SeenCluster, lock};
 use super::dialer::{Dialer, Keepalive};
 use super::option_names::OptionNames;
 use super::shared_pushes::SharedPushes;
+use super::silence::Silence;
 use crate::Error;
 
 /// The maximum number of publishers that share a connection. This allows four HTTP/2 streams per publisher (pushes,
@@ -105,6 +107,7 @@ struct Position {
     endpoint: Option<Endpoint>,
     /// Whether a call has succeeded at `endpoint` since it became the current one.
     is_confirmed: bool,
+    silence: Silence,
 }
 
 impl Position {
@@ -115,7 +118,7 @@ impl Position {
 
 impl Cursor {
     fn new(index: usize, connections: Connections, keepalive: Keepalive) -> Arc<Self> {
-        let position = Mutex::new(Position { index, endpoint: None, is_confirmed: false });
+        let position = Mutex::new(Position { index, endpoint: None, is_confirmed: false, silence: Silence::default() });
         Arc::new(Self { position, connections, keepalive, recoveries: watch::Sender::new(()) })
     }
 }
@@ -247,15 +250,40 @@ impl Endpoints {
         if position.is_at(failed) {
             position.index = (position.index + 1) % self.len();
             position.endpoint = None;
+            position.silence.moved();
         }
     }
 
-    /// Records that a call has succeeded at `endpoint`.
-    pub(crate) fn confirm(&self, endpoint: &Endpoint) {
+    /// Whether background work would leave the current replica if it did not reply in time.
+    pub(crate) fn may_leave_silent_replica(&self) -> bool {
+        lock(&self.cursor.position).silence.may_leave(self.len(), Instant::now())
+    }
+
+    /// Records that `endpoint` has not answered a request that was `sent` then, and returns whether to leave it.
+    pub(crate) fn timed_out(&self, endpoint: &Endpoint, sent: Instant) -> bool {
+        let mut position = lock(&self.cursor.position);
+        !position.is_at(endpoint) || position.silence.timed_out(self.len(), sent, Instant::now())
+    }
+
+    /// Whether background work has timed out since the last success.
+    pub(crate) fn has_timed_out(&self) -> bool {
+        lock(&self.cursor.position).silence.has_timed_out
+    }
+
+    /// Records an outage. A cluster that has restarted is slow, because all its nodes reconnect.
+    pub(crate) fn expect_slow_replies(&self) {
+        lock(&self.cursor.position).silence.blame_cluster();
+    }
+
+    /// Records that a call has succeeded at `endpoint`, in an attempt that `took` this long.
+    pub(crate) fn confirm(&self, endpoint: &Endpoint, took: Duration) {
         endpoint.channel.pin_cluster();
         let mut position = lock(&self.cursor.position);
-        if position.is_at(endpoint) && !position.is_confirmed {
-            position.is_confirmed = true;
+        if !position.is_at(endpoint) {
+            return;
+        }
+        position.silence.answered(took, Instant::now());
+        if !std::mem::replace(&mut position.is_confirmed, true) {
             self.cursor.recoveries.send_replace(());
         }
     }

@@ -32,6 +32,7 @@ mod raw_result;
 #[cfg(feature = "full")]
 mod replies;
 mod shared_pushes;
+mod silence;
 mod status;
 #[cfg(feature = "full")]
 mod unplanned;
