@@ -319,8 +319,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn fleet_batch_waits_for_32_pushes_unless_it_has_a_first_push() {
-        for (others, last_sequence) in [(30, 2), (5, 1)] {
+    async fn fleet_batch_waits_until_it_is_full_unless_it_has_a_first_push() {
+        for (others, last_sequence) in [(BATCH_PUSHES - 2, 2), (5, 1)] {
             let [(queue_sender, mut queue), _] = two(1.into(), &ShedPushes::default());
             let enqueue = |number: usize, sequence: u64| {
                 let mut message = push(number, 0);
@@ -329,7 +329,7 @@ mod tests {
             };
             // The fleet and the batch's first push are in the future, so the wait cannot end by itself.
             let (mut linger, start) = (Linger::default(), Instant::now() + Duration::from_secs(3_600));
-            for number in 100..200 {
+            for number in 1_000..1_100 {
                 linger.record(&push(number, 0).push.node.key, true, start);
             }
             let _tickets: Vec<_> = (0..=others).map(|number| enqueue(number, 2)).collect();
@@ -340,7 +340,7 @@ mod tests {
             let gather = Gather::default();
             let mut batch = Box::pin(queue.batch(Some(&mut linger), &gather));
             assert!(batch.as_mut().now_or_never().is_none());
-            let _last = enqueue(99, last_sequence);
+            let _last = enqueue(999, last_sequence);
             assert_eq!(batch.await.unwrap().len(), others + 2);
         }
     }
