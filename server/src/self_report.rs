@@ -20,9 +20,6 @@ use crate::service::query_registry::{HistoryMark, QueryRegistry};
 /// How long one push may take.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The longest pause between attempts. They reach only this replica, and its tables must be fresh soon after an outage.
-const RETRY_PAUSE_MAX: Duration = Duration::from_millis(320);
-
 /// Push interval for the tables that change with every query.
 const HISTORY_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -68,7 +65,8 @@ pub(crate) async fn run(options: Options, addr: SocketAddr, own: OwnTables, prog
         Ok(instance) => instance,
         Err(error) => return tracing::error!(%error, "cannot publish this replica's tables"),
     };
-    let mut publisher = client.publisher(node).with_instance(instance).with_backoff_limit(RETRY_PAUSE_MAX);
+    // The attempts reach only this replica, and its tables must be fresh soon after an outage.
+    let mut publisher = client.publisher(node).with_instance(instance).without_backoff();
     let (requester, mut push_requests) = push_requests();
     let settings = own.settings.clone();
     let _subscription = publisher.on_config(move |request| {

@@ -56,9 +56,9 @@ impl Backoff {
         Self { failures: None, ..*self }
     }
 
-    /// Like [`Backoff::fresh`], with `factor` times the limit.
-    pub(crate) fn slower(&self, factor: u32) -> Self {
-        Self::up_to(self.limit * factor)
+    /// The longest pause.
+    pub(crate) fn limit(&self) -> Duration {
+        self.limit
     }
 
     pub(crate) fn reset(&mut self) {
@@ -80,9 +80,8 @@ impl Backoff {
         !self.is_interactive
     }
 
-    /// Whether a round may end after one attempt, because the last reached no replica and another follows within
-    /// `timeout`.
-    pub(crate) fn tries_one_replica(&self, now: Instant, timeout: Duration) -> bool {
+    /// Whether the latest round reached no replica, and a call with this `timeout` has time for several more.
+    pub(crate) fn is_in_outage(&self, now: Instant, timeout: Duration) -> bool {
         self.recent_failures(now).is_some_and(|failures| failures.is_outage) && self.limit < timeout
     }
 

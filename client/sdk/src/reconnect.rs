@@ -15,7 +15,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(200);
 /// The shortest pause after a second failure in a row, which suggests an outage instead of a failover.
 const REPEATED_PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// A stream's pauses grow to this multiple of its publisher's. The first successful push ends them.
+/// While the pushes fail too, a stream's pauses grow to this multiple of theirs. The first successful push ends them.
 const LIMIT_FACTOR: u32 = 4;
 
 /// A stream that stayed open for this long counts as a success. It may never have had a message.
@@ -36,7 +36,7 @@ pub(crate) struct Reconnector {
 
 impl Reconnector {
     pub(crate) fn new(endpoints: Endpoints, of_publisher: &Backoff) -> Self {
-        let (backoff, attempted_at) = (of_publisher.slower(LIMIT_FACTOR), Instant::now());
+        let (backoff, attempted_at) = (Backoff::up_to(of_publisher.limit() * LIMIT_FACTOR), Instant::now());
         Self { recoveries: endpoints.recoveries(), endpoints, backoff, opened_at: None, attempted_at }
     }
 
@@ -84,6 +84,8 @@ impl Reconnector {
         let is_repeated = self.backoff.retry_at(now).is_some();
         let retry_at = self.backoff.fail(now, now, if is_repeated { delay.max(REPEATED_PAUSE_MIN) } else { delay });
         self.recoveries.mark_unchanged();
+        let soon = now + delay.max(self.backoff.limit() / LIMIT_FACTOR);
+        let retry_at = if self.endpoints.has_confirmed() { retry_at.min(soon) } else { retry_at };
         sleep(delay.min(retry_at - now)).await;
         // Both outcomes end the pause.
         let _ = timeout_at(retry_at, self.recoveries.changed()).await;

@@ -116,7 +116,7 @@ where
             _ => {}
         }
         let (began, mut busy_for, mut unsuitable) = (Instant::now(), Duration::ZERO, None);
-        let (reached_before, tries_one) = (so_far.reached, backoff.tries_one_replica(began, timeout));
+        let (reached_before, tries_majority) = (so_far.reached, backoff.is_in_outage(began, timeout));
         for number in 0..endpoints.len() {
             let attempted_at = Instant::now();
             let rest = deadline.saturating_duration_since(attempted_at);
@@ -142,11 +142,10 @@ where
             let result = attempt(endpoint.clone(), Time { share, rest, after_death: so_far.died }).await;
             let took = attempted_at.elapsed();
             let stays = match result {
-                Err(Attempt::Unknown(_) | Attempt::Retry(_)) if backoff.is_background() && took >= patience / 3 => {
-                    !endpoints.timed_out(&endpoint, attempted_at)
+                Err(Attempt::Unknown(_) | Attempt::Retry(_)) if backoff.is_background() && took >= share => {
+                    // The deadline may have left too little time to judge the replica.
+                    share < patience.min(timeout) / 3 || !endpoints.timed_out(&endpoint, attempted_at)
                 }
-                // The deadline left too little time to judge the replica.
-                Err(Attempt::Unknown(_) | Attempt::Retry(_)) => backoff.is_background() && took >= rest,
                 _ => false,
             };
             match result {
@@ -220,7 +219,9 @@ where
             endpoints.advance_from(&endpoint);
             kept.retain(|other| other.addr != endpoint.addr);
             kept.extend((took < ATTEMPT_MIN).then_some(endpoint));
-            if tries_one && so_far.reached == reached_before && unsuitable.is_none() {
+            // Without a majority, the outage continues.
+            let is_unreached = so_far.reached == reached_before && unsuitable.is_none();
+            if tries_majority && is_unreached && number >= endpoints.len() / 2 {
                 break;
             }
         }

@@ -140,6 +140,13 @@ impl Publisher {
         Self { backoff: Backoff::up_to(limit), ..self }
     }
 
+    /// Retries like a query, for a push that somebody waits for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_backoff(self) -> Self {
+        Self { backoff: Backoff::interactive(), ..self }
+    }
+
     /// When the pause after a failed call ends, for a program that collects its rows only then.
     #[doc(hidden)]
     pub fn retry_at(&self) -> Option<Instant> {

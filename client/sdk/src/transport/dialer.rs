@@ -45,6 +45,11 @@ impl Keepalive {
         let interval = (ttl / 2).clamp(KEEPALIVE_INTERVAL_MIN, KEEPALIVE_INTERVAL_MAX);
         Self { interval, timeout: PUBLISHER_KEEPALIVE_TIMEOUT }
     }
+
+    /// The TTL for which the interval was chosen, within the interval's bounds.
+    pub(super) fn ttl(self) -> Duration {
+        2 * self.interval
+    }
 }
 
 /// The settings with which a client opens connections.

@@ -118,7 +118,8 @@ impl Position {
 
 impl Cursor {
     fn new(index: usize, connections: Connections, keepalive: Keepalive) -> Arc<Self> {
-        let position = Mutex::new(Position { index, endpoint: None, is_confirmed: false, silence: Silence::default() });
+        let position =
+            Mutex::new(Position { index, endpoint: None, is_confirmed: false, silence: Silence::new(keepalive.ttl()) });
         Arc::new(Self { position, connections, keepalive, recoveries: watch::Sender::new(()) })
     }
 }
@@ -292,6 +293,12 @@ impl Endpoints {
     pub(crate) fn is_confirmed(&self, endpoint: &Endpoint) -> bool {
         let position = lock(&self.cursor.position);
         position.is_at(endpoint) && position.is_confirmed
+    }
+
+    /// Whether a call has succeeded since the last failover.
+    pub(crate) fn has_confirmed(&self) -> bool {
+        let position = lock(&self.cursor.position);
+        position.endpoint.is_some() && position.is_confirmed
     }
 
     /// Changes with the first successful call after each failover.

@@ -11,12 +11,11 @@ use tokio::time::Instant;
 /// A reply within this time shows that the cluster is not slow.
 const PROMPT: Duration = Duration::from_secs(1);
 
-/// The silence after which a replica is left in any case. Keepalive pings usually end the connection earlier.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
-
 /// The recent timeouts of the calls and streams that share a connection.
 #[derive(Debug, Default)]
 pub(super) struct Silence {
+    /// The time after the first timeout at which a replica is left in any case.
+    limit: Duration,
     /// The replicas that were left for a timeout since the last prompt reply.
     left: usize,
     /// The first timeout at the current replica since its last reply.
@@ -27,8 +26,13 @@ pub(super) struct Silence {
 }
 
 impl Silence {
+    pub(super) fn new(limit: Duration) -> Self {
+        Self { limit, ..Self::default() }
+    }
+
     pub(super) fn may_leave(&self, replicas: usize, now: Instant) -> bool {
-        self.left < replicas / 2 || self.since.is_some_and(|since| now - since >= SILENCE_MAX)
+        // A single address can lead to several replicas.
+        self.left < (replicas / 2).max(1) || self.since.is_some_and(|since| now - since >= self.limit)
     }
 
     /// Records the timeout of a request that was `sent` then, and returns whether to leave the replica.
@@ -45,7 +49,7 @@ impl Silence {
 
     pub(super) fn answered(&mut self, took: Duration, now: Instant) {
         let left = if took < PROMPT { 0 } else { self.left };
-        *self = Self { left, since: None, answered_at: Some(now), has_timed_out: false };
+        *self = Self { left, answered_at: Some(now), ..Self::new(self.limit) };
     }
 
     /// Expects slow replies from all replicas, until one is prompt.
@@ -79,15 +83,16 @@ mod tests {
     }
 
     #[test]
-    fn half_of_the_replicas_are_left_at_once_and_others_after_a_minute() {
-        assert_eq!(departures(&mut Silence::default(), 3, Instant::now()), [10, 80]);
-        assert_eq!(departures(&mut Silence::default(), 5, Instant::now()), [10, 20, 90]);
+    fn half_of_the_replicas_are_left_at_once_and_others_at_the_limit() {
+        assert_eq!(departures(&mut Silence::new(60 * SECOND), 1, Instant::now()), [10, 80]);
+        assert_eq!(departures(&mut Silence::new(60 * SECOND), 3, Instant::now()), [10, 80]);
+        assert_eq!(departures(&mut Silence::new(60 * SECOND), 5, Instant::now()), [10, 20, 90]);
     }
 
     #[test]
     fn only_a_prompt_reply_ends_the_patience_after_an_outage() {
         for (took, expected) in [(2 * SECOND, [70].as_slice()), (SECOND / 10, &[10, 80])] {
-            let (mut silence, start) = (Silence::default(), Instant::now());
+            let (mut silence, start) = (Silence::new(60 * SECOND), Instant::now());
             silence.blame_cluster();
             silence.answered(took, start);
             assert_eq!(departures(&mut silence, 3, start), expected);
@@ -96,7 +101,7 @@ mod tests {
 
     #[test]
     fn replica_that_has_just_answered_another_request_is_not_left() {
-        let (mut silence, start) = (Silence::default(), Instant::now());
+        let (mut silence, start) = (Silence::new(60 * SECOND), Instant::now());
         silence.answered(SECOND / 10, start + 4 * SECOND);
         assert!(!silence.timed_out(3, start, start + 5 * SECOND));
         assert!(silence.timed_out(3, start + 3 * SECOND, start + 8 * SECOND));

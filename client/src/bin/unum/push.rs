@@ -74,9 +74,6 @@ const HEARTBEATS_PER_TTL: u32 = 3;
 /// The longest time between two pushes, also after a failed one.
 const HEARTBEAT_MAX: Duration = Duration::from_secs(60);
 
-/// The longest pause between the attempts of a single push, for which the user waits.
-const SINGLE_PUSH_PAUSE_MAX: Duration = Duration::from_millis(320);
-
 pub(crate) async fn run(args: PushArgs, program: &Program) -> Result<(), Error> {
     let PushArgs { connection, identity, table, file, input, dry_run, ttl, watch, append } = args;
     let is_stdin = file.as_os_str() == "-";
@@ -102,7 +99,7 @@ pub(crate) async fn run(args: PushArgs, program: &Program) -> Result<(), Error> 
     }
     let mut publisher = identity.publisher(&client, Kind::Push, host_ip(), ttl)?;
     if !watch {
-        publisher = publisher.with_backoff_limit(SINGLE_PUSH_PAUSE_MAX);
+        publisher = publisher.without_backoff();
         let count = row_count(&rows);
         let pushed = publisher.push_whole(rows).await;
         release(&mut publisher).await;
