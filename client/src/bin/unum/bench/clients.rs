@@ -1,4 +1,4 @@
-//! Clients of the system under test. Unum and etcd get the same number, shared in the same way.
+//! Creates the clients of a benchmark. Unum and etcd get equally many, and the nodes share them in the same way.
 
 use std::time::Duration;
 
