@@ -1,4 +1,4 @@
-//! Connection admission control: total and per-address limits, and timeouts for clients that do not send or read.
+//! Connection admission control: total and per-address limits.
 //!
 //! Each connection uses a file descriptor, so without limits one client could exhaust them with idle connections. When
 //! no slot is free, the longest-idle connection is evicted. If none is idle, a connection from the client that holds
@@ -6,33 +6,25 @@
 //!
 //! Cluster members have reserved slots, so a leader can be elected even when clients hold all the others.
 
+mod socket;
+
 use std::collections::{BTreeSet, HashMap};
-use std::io::{Error, ErrorKind, Result};
+use std::io::{ErrorKind, Result};
 use std::net::{IpAddr, SocketAddr};
-use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures::Stream;
 use futures::task::AtomicWaker;
-use futures::{FutureExt, Stream};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, Sleep};
-use tonic::transport::server::{Connected, TcpConnectInfo};
+use tokio::time::Instant;
 use unum_common::fair_share::share;
 use unum_common::log_throttle::LogThrottle;
 
-/// Timeout for a new connection's first bytes.
-const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Bytes required within that timeout: the HTTP/2 preface and the first frame header.
-const FIRST_BYTES: usize = 24 + 9;
-
-/// How long a client may leave pending output unread.
-const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(30);
+pub use self::socket::Connection;
 
 /// Delay after `accept` fails for lack of system resources.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -409,141 +401,6 @@ impl CloseHandle {
     /// Whether the connection has closed.
     pub fn has_ended(&self) -> bool {
         self.0.strong_count() == 0
-    }
-}
-
-/// A connection that times out if the peer sends nothing initially or stops reading.
-#[derive(Debug)]
-pub struct Connection {
-    stream: TcpStream,
-    /// Bytes received toward `FIRST_BYTES`.
-    first: usize,
-    until: Pin<Box<Sleep>>,
-    /// Whether a write is blocked.
-    is_full: bool,
-    slot: Slot,
-}
-
-impl Connection {
-    /// Peeks at the first bytes. Fails if the connection times out or is evicted first.
-    pub(super) async fn peek(&self, first: &mut [u8]) -> Result<usize> {
-        let peek = std::future::poll_fn(|context| match self.stream.poll_peek(context, &mut ReadBuf::new(first)) {
-            Poll::Pending if self.slot.poll_evicted(context) => Poll::Ready(Err(ErrorKind::ConnectionAborted.into())),
-            peeked => peeked,
-        });
-        tokio::time::timeout(FIRST_BYTES_TIMEOUT, peek).await?
-    }
-
-    /// Whether the client is known to have closed the connection, even if its data is still unread.
-    pub(super) fn is_abandoned(&self) -> bool {
-        let ready = self.stream.ready(Interest::READABLE).now_or_never();
-        ready.is_some_and(|ready| ready.is_ok_and(Ready::is_read_closed))
-    }
-
-    /// Returns a handle that can close this connection.
-    pub(super) fn close_handle(&self) -> CloseHandle {
-        CloseHandle(Arc::downgrade(&self.slot.activity))
-    }
-
-    /// Returns a handle that can exchange this connection's slot.
-    pub(super) fn slot_handle(&self) -> SlotHandle {
-        let Slot { slots, number, activity } = &self.slot;
-        SlotHandle {
-            slots: Arc::clone(slots),
-            number: *number,
-            address: activity.address,
-            activity: Arc::downgrade(activity),
-        }
-    }
-
-    /// Releases the slot and returns the socket.
-    pub(super) fn into_stream(self) -> TcpStream {
-        self.stream
-    }
-
-    fn new(stream: TcpStream, slot: Slot) -> Self {
-        let until = Box::pin(tokio::time::sleep(FIRST_BYTES_TIMEOUT));
-        Self { stream, first: 0, until, is_full: false, slot }
-    }
-
-    /// Applies the timeout for blocked writes.
-    fn takes<T>(&mut self, written: Poll<Result<T>>, context: &mut Context<'_>) -> Poll<Result<T>> {
-        if written.is_ready() {
-            self.is_full = false;
-            return written;
-        }
-        if !self.is_full {
-            self.is_full = true;
-            self.until.as_mut().reset(Instant::now() + WRITE_STALL_TIMEOUT);
-        }
-        match self.until.as_mut().poll(context) {
-            Poll::Ready(()) => {
-                Poll::Ready(Err(Error::new(ErrorKind::TimedOut, "timed out waiting for the peer to read data")))
-            }
-            Poll::Pending => Poll::Pending,
-        }
-    }
-}
-
-impl AsyncRead for Connection {
-    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
-        let before = buffer.filled().len();
-        let read = Pin::new(&mut self.stream).poll_read(context, buffer);
-        self.slot.record_activity(buffer.filled().len() - before);
-        if read.is_pending() && self.slot.poll_evicted(context) {
-            return Poll::Ready(Err(Error::new(
-                ErrorKind::TimedOut,
-                "connection closed to free its slot, or because its credentials are no longer valid",
-            )));
-        }
-        if self.first < FIRST_BYTES {
-            self.first += buffer.filled().len() - before;
-            if read.is_pending() && !self.is_full && self.until.as_mut().poll(context).is_ready() {
-                return Poll::Ready(Err(Error::new(
-                    ErrorKind::TimedOut,
-                    "timed out waiting for the peer to send data",
-                )));
-            }
-        }
-        read
-    }
-}
-
-impl AsyncWrite for Connection {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.slot.record_activity(bytes.len());
-        self.takes(written, context)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        slices: &[std::io::IoSlice<'_>],
-    ) -> Poll<Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
-        self.slot.record_activity(slices.iter().map(|slice| slice.len()).sum());
-        self.takes(written, context)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
-    }
-}
-
-impl Connected for Connection {
-    type ConnectInfo = TcpConnectInfo;
-
-    fn connect_info(&self) -> TcpConnectInfo {
-        self.stream.connect_info()
     }
 }
 
