@@ -12,7 +12,6 @@ pub use unum_proto::model::kill::{KillOutcome, SessionKill};
 
 use crate::Error;
 use crate::attempt::{Attempt, Time};
-use crate::backoff::Backoff;
 use crate::reconnect::Reconnector;
 use crate::retry::{self, Repeat};
 use crate::transport::{self, Endpoint, Endpoints, KillWatch};
@@ -34,10 +33,10 @@ pub(crate) struct KillServer {
 impl KillServer {
     pub(crate) async fn run<Fut: Future<Output = KillOutcome>>(
         self,
-        backoff: Backoff,
+        pause_of_pushes: Duration,
         kill: impl Fn(SessionKill, Instant) -> Fut,
     ) {
-        let reconnector = Reconnector::new(self.endpoints.clone(), &backoff);
+        let reconnector = Reconnector::new(self.endpoints.clone(), pause_of_pushes);
         let requests = stream::unfold((reconnector, None), |state| self.next(state));
         requests.for_each_concurrent(CONCURRENT_MAX, |request| self.handle(request, &kill)).await;
     }

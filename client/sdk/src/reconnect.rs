@@ -35,8 +35,9 @@ pub(crate) struct Reconnector {
 }
 
 impl Reconnector {
-    pub(crate) fn new(endpoints: Endpoints, of_publisher: &Backoff) -> Self {
-        let (backoff, attempted_at) = (Backoff::up_to(of_publisher.limit() * LIMIT_FACTOR), Instant::now());
+    /// `pause_of_pushes` is the limit of the publisher's backoff.
+    pub(crate) fn new(endpoints: Endpoints, pause_of_pushes: Duration) -> Self {
+        let (backoff, attempted_at) = (Backoff::up_to(pause_of_pushes * LIMIT_FACTOR), Instant::now());
         Self { recoveries: endpoints.recoveries(), endpoints, backoff, opened_at: None, attempted_at }
     }
 

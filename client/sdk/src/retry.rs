@@ -92,178 +92,209 @@ where
     F: Future<Output = Result<T, Attempt>>,
 {
     let started = Instant::now();
-    let deadline = started + timeout;
     let last_round = match backoff.retry_at(started) {
-        None => deadline.checked_sub(LAST_ROUND_MARGIN),
+        None => (started + timeout).checked_sub(LAST_ROUND_MARGIN),
         Some(retry_at) => {
             // Leave time for a round, so that no call fails without trying.
             sleep_until(retry_at.min(started + timeout / 2)).await;
             None
         }
     };
+    let mut call = Call::new(endpoints, started, timeout, repeat);
     // The connections that failed promptly, as during an election. Later rounds reuse them, and they close at the end.
     let mut kept: Vec<Endpoint> = Vec::new();
     let mut has_tried = false;
-    let mut so_far = AttemptHistory { reached: 0, unknown: false, died: false, last: NO_TIME.to_owned() };
     loop {
-        // Check the certificate's validity period locally. A replica rejects an invalid certificate by closing the
-        // connection, often before its TLS alert can be read.
-        match endpoints.certificates().map(Certificates::check_validity) {
-            Some(Err(invalid)) if so_far.unknown => {
-                return Err(Error::OutcomeUnknown { timeout, last: invalid.to_string() });
-            }
-            Some(Err(invalid)) => return Err(Error::NotPermitted(invalid.to_string())),
-            _ => {}
-        }
-        let (began, mut busy_for, mut unsuitable) = (Instant::now(), Duration::ZERO, None);
-        let (reached_before, tries_majority) = (so_far.reached, backoff.is_in_outage(began, timeout));
+        call.check_certificates()?;
+        let mut round = Round::default();
+        let began = Instant::now();
+        let tries_majority = backoff.is_in_outage(began, timeout);
         for number in 0..endpoints.len() {
             let attempted_at = Instant::now();
-            let rest = deadline.saturating_duration_since(attempted_at);
+            let rest = call.deadline.saturating_duration_since(attempted_at);
             let is_retry = std::mem::replace(&mut has_tried, true);
             if rest.is_zero() || (is_retry && repeat == Repeat::Once && rest < RETRY_ONCE_MIN) {
                 // Slow attempts can use up the time before a round is complete.
                 if number > 0 {
-                    backoff.fail(began, attempted_at, busy_for);
+                    backoff.fail(began, attempted_at, round.busy_for);
                 }
-                return Err(so_far.give_up(endpoints, timeout));
+                return Err(call.give_up());
             }
-            let patience = patience(timeout, endpoints.len());
-            let share = match backoff.is_background() {
-                _ if endpoints.len() == 1 => rest,
-                true if endpoints.may_leave_silent_replica() => rest.min(patience),
-                true => rest,
-                false => rest.min((rest / ATTEMPT_TIME_DIVISOR).max(ATTEMPT_MIN)),
+            let (time, endpoint) = (call.time_of_attempt(rest, backoff), endpoints.current());
+            let failure = match attempt(endpoint.clone(), time).await {
+                Ok(value) => {
+                    endpoints.confirm(&endpoint, attempted_at.elapsed());
+                    return Ok(value);
+                }
+                Err(failure) => failure,
             };
-            let endpoint = endpoints.current();
+            let took = attempted_at.elapsed();
             // A call that is about to fail tries the other replicas, in case the overload is local.
             let can_wait =
                 |delay: Duration| last_round.is_none_or(|at| at.saturating_duration_since(Instant::now()) > delay);
-            let result = attempt(endpoint.clone(), Time { share, rest, after_death: so_far.died }).await;
-            let took = attempted_at.elapsed();
-            let stays = match result {
-                Err(Attempt::Unknown(_) | Attempt::Retry(_)) if backoff.is_background() && took >= share => {
-                    // The deadline may have left too little time to judge the replica.
-                    share < patience.min(timeout) / 3 || !endpoints.timed_out(&endpoint, attempted_at)
+            let (ends_round, leaves) = match &failure {
+                _ if !backoff.is_background() => (false, true),
+                Attempt::Unknown(_) | Attempt::Retry(_) if took >= time.share => {
+                    let leaves = call.can_judge(time) && endpoints.timed_out(&endpoint, attempted_at);
+                    (!leaves, leaves)
                 }
-                _ => false,
-            };
-            match result {
-                Ok(value) => {
-                    endpoints.confirm(&endpoint, took);
-                    return Ok(value);
-                }
-                // An earlier attempt may have taken effect, and may even have caused this error.
-                Err(Attempt::Final(error)) if so_far.unknown => {
-                    let last = format!("an earlier attempt got no response, and the retry failed: {error}");
-                    return Err(Error::OutcomeUnknown { timeout, last });
-                }
-                Err(Attempt::Final(error) | Attempt::Certain(error)) => return Err(error),
-                Err(Attempt::Ended(last)) => return Err(Error::OutcomeUnknown { timeout, last }),
-                Err(Attempt::Died(last)) if so_far.died => {
-                    let last = format!(
-                        "two replicas went down while running this statement, so it was not retried on a third ({last})"
-                    );
-                    return Err(Error::OutcomeUnknown { timeout, last });
-                }
-                Err(Attempt::TooLate) => return Err(so_far.give_up(endpoints, timeout)),
-                // Keep the earlier error from a replica, which is more informative than a connection failure.
-                Err(Attempt::NotReached(_)) if so_far.reached > 0 => {}
-                Err(Attempt::NotReached(why)) => so_far.last = why,
-                Err(Attempt::Retry(why)) => {
-                    so_far.reached += 1;
-                    so_far.last = why;
-                }
-                Err(Attempt::OtherCluster(why)) => {
-                    so_far.last.clone_from(&why);
-                    unsuitable = Some(Error::OtherCluster(why));
-                }
-                Err(Attempt::Unsupported(why)) => unsuitable = Some(Error::Refused(why)),
-                Err(Attempt::Overloaded { why, retry_after }) if backoff.is_background() && can_wait(retry_after) => {
-                    so_far.reached += 1;
-                    so_far.last = why;
-                    busy_for = busy_for.max(retry_after);
-                    if backoff.leaves_overloaded_replica() {
-                        endpoints.advance_from(&endpoint);
-                    }
+                Attempt::Overloaded { retry_after, .. } if can_wait(*retry_after) => {
                     kept.clear();
-                    break;
+                    (true, backoff.leaves_overloaded_replica())
                 }
-                Err(Attempt::Busy { why, retry_after } | Attempt::Overloaded { why, retry_after }) => {
-                    so_far.reached += 1;
-                    so_far.last = why;
-                    busy_for = busy_for.max(retry_after);
-                }
-                // The deadline cut this attempt short, so the reason that a replica gave before is more informative.
-                Err(Attempt::Unknown(_))
-                    if repeat == Repeat::Read && so_far.reached > 0 && Instant::now() >= deadline => {}
-                Err(attempt @ (Attempt::Unknown(_) | Attempt::Died(_))) => {
-                    so_far.reached += 1;
-                    so_far.unknown |= repeat != Repeat::Read;
-                    so_far.died |= matches!(attempt, Attempt::Died(_));
-                    let earlier = std::mem::replace(&mut so_far.last, attempt.into_message());
-                    // Such a short attempt says little about the cause.
-                    if earlier != NO_TIME && rest < ATTEMPT_MIN && Instant::now() >= deadline {
-                        so_far.last = format!("{earlier}; the last attempt reached the deadline");
-                    }
-                    if repeat == Repeat::Once {
-                        // The next request must not wait for the same unresponsive replica.
-                        endpoints.advance_from(&endpoint);
-                        return Err(so_far.give_up(endpoints, timeout));
-                    }
-                }
+                _ => (false, true),
+            };
+            call.record(failure, &endpoint, rest, &mut round)?;
+            if leaves {
+                endpoints.advance_from(&endpoint);
             }
-            if stays {
+            if ends_round {
                 break;
             }
-            endpoints.advance_from(&endpoint);
             kept.retain(|other| other.addr != endpoint.addr);
             kept.extend((took < ATTEMPT_MIN).then_some(endpoint));
             // Without a majority, the outage continues.
-            let is_unreached = so_far.reached == reached_before && unsuitable.is_none();
-            if tries_majority && is_unreached && number >= endpoints.len() / 2 {
+            if tries_majority && !round.has_reached && round.unsuitable.is_none() && number >= endpoints.len() / 2 {
                 break;
             }
         }
-        // Retrying cannot help when only replicas of another cluster or version respond.
-        if let Some(error) = unsuitable.filter(|_| so_far.reached == reached_before) {
-            return Err(if so_far.unknown { so_far.give_up(endpoints, timeout) } else { error });
-        }
         let now = Instant::now();
-        let retry_at = match so_far.reached == reached_before {
-            true => {
+        let retry_at = match round.unsuitable {
+            _ if round.has_reached => backoff.fail(began, now, round.busy_for),
+            // Retrying cannot help when only replicas of another cluster or version respond.
+            Some(error) => return Err(if call.unknown { call.give_up() } else { error }),
+            None => {
                 endpoints.expect_slow_replies();
                 backoff.fail_unreached(began, now, timeout / UNREACHED_PAUSES_MIN)
             }
-            false => backoff.fail(began, now, busy_for),
         };
-        let last_round = last_round.filter(|at| at.saturating_duration_since(now) > busy_for);
-        sleep_until(retry_at.min(last_round.unwrap_or(deadline))).await;
+        let last_round = last_round.filter(|at| at.saturating_duration_since(now) > round.busy_for);
+        sleep_until(retry_at.min(last_round.unwrap_or(call.deadline))).await;
     }
 }
 
-/// How long background work waits before it leaves a slow replica. The call has time to leave half of them.
-fn patience(timeout: Duration, replicas: usize) -> Duration {
-    let attempts = u32::try_from(replicas / 2 + 1).unwrap_or(u32::MAX).min(ATTEMPT_TIME_DIVISOR);
-    (timeout / attempts).max(ATTEMPT_MIN)
+/// The results of one attempt at each endpoint.
+#[derive(Default)]
+struct Round {
+    /// Whether an attempt reached a replica of the client's cluster.
+    has_reached: bool,
+    /// The longest delay that a replica asked for.
+    busy_for: Duration,
+    /// The reply of a replica of another cluster or version.
+    unsuitable: Option<Error>,
 }
 
-/// The accumulated results of a call's attempts.
-struct AttemptHistory {
-    /// The number of attempts that reached a replica of the client's cluster.
-    reached: usize,
+/// A call's limits, and the accumulated results of its attempts.
+struct Call<'a> {
+    endpoints: &'a Endpoints,
+    timeout: Duration,
+    deadline: Instant,
+    repeat: Repeat,
+    has_reached: bool,
     unknown: bool,
     died: bool,
     last: String,
 }
 
-impl AttemptHistory {
-    fn give_up(self, endpoints: &Endpoints, timeout: Duration) -> Error {
-        let Self { reached, unknown, last, .. } = self;
-        match (unknown, reached > 0) {
-            (true, _) => Error::OutcomeUnknown { timeout, last },
-            (false, true) => Error::Deadline { timeout, last },
-            (false, false) => Error::Unreachable { endpoints: endpoints.addresses(), last },
+impl<'a> Call<'a> {
+    fn new(endpoints: &'a Endpoints, started: Instant, timeout: Duration, repeat: Repeat) -> Self {
+        let (deadline, last) = (started + timeout, NO_TIME.to_owned());
+        Self { endpoints, timeout, deadline, repeat, has_reached: false, unknown: false, died: false, last }
+    }
+
+    /// Checks the validity period locally. A replica rejects an invalid certificate by closing the connection, often
+    /// before its TLS alert can be read.
+    fn check_certificates(&self) -> Result<(), Error> {
+        match self.endpoints.certificates().map(Certificates::check_validity) {
+            Some(Err(invalid)) if self.unknown => Err(self.outcome_unknown(invalid.to_string())),
+            Some(Err(invalid)) => Err(Error::NotPermitted(invalid.to_string())),
+            _ => Ok(()),
+        }
+    }
+
+    /// How long background work waits before it leaves a slow replica. The call has time to leave half of them.
+    fn patience(&self) -> Duration {
+        let attempts = u32::try_from(self.endpoints.len() / 2 + 1).unwrap_or(u32::MAX).min(ATTEMPT_TIME_DIVISOR);
+        (self.timeout / attempts).max(ATTEMPT_MIN)
+    }
+
+    fn time_of_attempt(&self, rest: Duration, backoff: &Backoff) -> Time {
+        let share = match backoff.is_background() {
+            _ if self.endpoints.len() == 1 => rest,
+            true if self.endpoints.may_leave_silent_replica() => rest.min(self.patience()),
+            true => rest,
+            false => rest.min((rest / ATTEMPT_TIME_DIVISOR).max(ATTEMPT_MIN)),
+        };
+        Time { share, rest, after_death: self.died }
+    }
+
+    /// Whether the deadline left an attempt enough time for its timeout to count against the replica.
+    fn can_judge(&self, time: Time) -> bool {
+        time.share >= self.patience().min(self.timeout) / 3
+    }
+
+    /// Records an attempt that began `rest` before the deadline. Fails if the call must end.
+    fn record(&mut self, failure: Attempt, at: &Endpoint, rest: Duration, round: &mut Round) -> Result<(), Error> {
+        let is_over = Instant::now() >= self.deadline;
+        match failure {
+            // An earlier attempt may have taken effect, and may even have caused this error.
+            Attempt::Final(error) if self.unknown => {
+                let last = format!("an earlier attempt got no response, and the retry failed: {error}");
+                return Err(self.outcome_unknown(last));
+            }
+            Attempt::Final(error) | Attempt::Certain(error) => return Err(error),
+            Attempt::Ended(last) => return Err(self.outcome_unknown(last)),
+            Attempt::Died(last) if self.died => {
+                return Err(self.outcome_unknown(format!(
+                    "two replicas went down while running this statement, so it was not retried on a third ({last})"
+                )));
+            }
+            Attempt::TooLate => return Err(self.give_up()),
+            // Keep the earlier error from a replica, which is more informative than a connection failure.
+            Attempt::NotReached(_) if self.has_reached => {}
+            Attempt::NotReached(why) => self.last = why,
+            Attempt::OtherCluster(why) => {
+                self.last.clone_from(&why);
+                round.unsuitable = Some(Error::OtherCluster(why));
+            }
+            Attempt::Unsupported(why) => round.unsuitable = Some(Error::Refused(why)),
+            Attempt::Retry(why) => (self.last, round.has_reached) = (why, true),
+            Attempt::Busy { why, retry_after } | Attempt::Overloaded { why, retry_after } => {
+                (self.last, round.has_reached) = (why, true);
+                round.busy_for = round.busy_for.max(retry_after);
+            }
+            // The deadline cut this attempt short, so the reason that a replica gave before is more informative.
+            Attempt::Unknown(_) if self.repeat == Repeat::Read && self.has_reached && is_over => {}
+            Attempt::Unknown(_) | Attempt::Died(_) => {
+                (self.has_reached, round.has_reached) = (true, true);
+                self.unknown |= self.repeat != Repeat::Read;
+                self.died |= matches!(failure, Attempt::Died(_));
+                let earlier = std::mem::replace(&mut self.last, failure.into_message());
+                // Such a short attempt says little about the cause.
+                if earlier != NO_TIME && rest < ATTEMPT_MIN && is_over {
+                    self.last = format!("{earlier}; the last attempt reached the deadline");
+                }
+                if self.repeat == Repeat::Once {
+                    // The next request must not wait for the same unresponsive replica.
+                    self.endpoints.advance_from(at);
+                    return Err(self.give_up());
+                }
+            }
+        }
+        self.has_reached |= round.has_reached;
+        Ok(())
+    }
+
+    fn outcome_unknown(&self, last: String) -> Error {
+        Error::OutcomeUnknown { timeout: self.timeout, last }
+    }
+
+    fn give_up(&self) -> Error {
+        let last = self.last.clone();
+        match (self.unknown, self.has_reached) {
+            (true, _) => self.outcome_unknown(last),
+            (false, true) => Error::Deadline { timeout: self.timeout, last },
+            (false, false) => Error::Unreachable { endpoints: self.endpoints.addresses(), last },
         }
     }
 }

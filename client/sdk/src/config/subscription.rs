@@ -89,7 +89,7 @@ impl Subscription {
     {
         let apply: Apply = Arc::new(move |requests| Box::pin(apply(requests)));
         let subscriber = Subscriber {
-            reconnector: Reconnector::new(endpoints.clone(), backoff),
+            reconnector: Reconnector::new(endpoints.clone(), backoff.limit()),
             report_backoff: backoff.fresh(),
             endpoints,
             node,

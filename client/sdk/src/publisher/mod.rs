@@ -196,7 +196,7 @@ impl Publisher {
     {
         let server =
             KillServer { endpoints: self.endpoints.clone(), node: self.node.key.clone(), timeout: self.timeout };
-        server.run(self.backoff.fresh(), kill)
+        server.run(self.backoff.limit(), kill)
     }
 
     /// Sets the tables that this publisher cannot provide, with the reasons. Each later [`Publisher::push`] reports
