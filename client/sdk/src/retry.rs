@@ -139,6 +139,7 @@ where
                     (!leaves, leaves)
                 }
                 Attempt::Overloaded { retry_after, .. } if can_wait(*retry_after) => {
+                    endpoints.overloaded();
                     kept.clear();
                     (true, backoff.leaves_overloaded_replica())
                 }

@@ -255,9 +255,9 @@ impl Endpoints {
         }
     }
 
-    /// Whether background work would leave the current replica if it did not reply in time.
+    /// Whether background work should keep part of a call's time for another replica.
     pub(crate) fn may_leave_silent_replica(&self) -> bool {
-        lock(&self.cursor.position).silence.may_leave(self.len(), Instant::now())
+        lock(&self.cursor.position).silence.may_leave_early(self.len(), Instant::now())
     }
 
     /// Records that `endpoint` has not answered a request that was `sent` then, and returns whether to leave it.
@@ -269,6 +269,11 @@ impl Endpoints {
     /// Whether background work has timed out since the last success.
     pub(crate) fn has_timed_out(&self) -> bool {
         lock(&self.cursor.position).silence.has_timed_out
+    }
+
+    /// Records that the current replica has refused a request because of overload.
+    pub(crate) fn overloaded(&self) {
+        lock(&self.cursor.position).silence.overloaded();
     }
 
     /// Records an outage. A cluster that has restarted is slow, because all its nodes reconnect.

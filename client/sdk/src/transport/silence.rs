@@ -21,6 +21,8 @@ pub(super) struct Silence {
     /// The first timeout at the current replica since its last reply.
     since: Option<Instant>,
     answered_at: Option<Instant>,
+    /// Whether the current replica's last reply was slow, or reported overload.
+    is_slow: bool,
     /// Whether any replica has timed out since the last reply.
     pub(super) has_timed_out: bool,
 }
@@ -30,7 +32,13 @@ impl Silence {
         Self { limit, ..Self::default() }
     }
 
-    pub(super) fn may_leave(&self, replicas: usize, now: Instant) -> bool {
+    /// Whether an attempt should end early, so that its call has time for another replica. A slow replica gets the
+    /// whole time, because the abandoned attempt would only add to its work.
+    pub(super) fn may_leave_early(&self, replicas: usize, now: Instant) -> bool {
+        !self.is_slow && self.may_leave(replicas, now)
+    }
+
+    fn may_leave(&self, replicas: usize, now: Instant) -> bool {
         // A single address can lead to several replicas.
         self.left < (replicas / 2).max(1) || self.since.is_some_and(|since| now - since >= self.limit)
     }
@@ -48,8 +56,13 @@ impl Silence {
     }
 
     pub(super) fn answered(&mut self, took: Duration, now: Instant) {
-        let left = if took < PROMPT { 0 } else { self.left };
-        *self = Self { left, answered_at: Some(now), ..Self::new(self.limit) };
+        let is_slow = took >= PROMPT;
+        let left = if is_slow { self.left } else { 0 };
+        *self = Self { left, is_slow, answered_at: Some(now), ..Self::new(self.limit) };
+    }
+
+    pub(super) fn overloaded(&mut self) {
+        self.is_slow = true;
     }
 
     /// Expects slow replies from all replicas, until one is prompt.
@@ -59,7 +72,7 @@ impl Silence {
 
     /// Records a failover, whatever its cause.
     pub(super) fn moved(&mut self) {
-        (self.since, self.answered_at) = (None, None);
+        (self.since, self.answered_at, self.is_slow) = (None, None, false);
     }
 }
 
@@ -97,6 +110,18 @@ mod tests {
             silence.answered(took, start);
             assert_eq!(departures(&mut silence, 3, start), expected);
         }
+    }
+
+    #[test]
+    fn slow_replica_is_left_only_after_a_whole_call() {
+        let (mut silence, start) = (Silence::new(60 * SECOND), Instant::now());
+        silence.answered(2 * SECOND, start);
+        assert!(!silence.may_leave_early(3, start));
+        assert_eq!(departures(&mut silence, 3, start), [10, 80]);
+        silence.answered(SECOND / 10, start);
+        assert!(silence.may_leave_early(3, start));
+        silence.overloaded();
+        assert!(!silence.may_leave_early(3, start));
     }
 
     #[test]
