@@ -49,7 +49,7 @@ const ENTRIES_PER_RUN_MAX: usize = 64;
 /// The number of nodes from which a command's work can outlast a heartbeat interval.
 const LARGE_FLEET_NODES: usize = 1_000;
 
-/// The number of commands from which a batch is worth a switch of threads.
+/// The number of commands or pushes from which a batch is worth a switch of threads.
 const LARGE_BATCH_COMMANDS: usize = 128;
 
 /// Whether to apply a command on a blocking thread, where it cannot delay Raft's heartbeats. The size of an entry does
@@ -57,7 +57,8 @@ const LARGE_BATCH_COMMANDS: usize = 128;
 fn may_take_long(command: &Command, state: &State) -> bool {
     state.nodes.len() >= LARGE_FLEET_NODES
         && match command {
-            Command::Pushes { .. } | Command::DeltaPushes { .. } => false,
+            Command::Pushes { pushes, .. } => pushes.len() >= LARGE_BATCH_COMMANDS,
+            Command::DeltaPushes { pushes, .. } => pushes.len() >= LARGE_BATCH_COMMANDS,
             Command::Batch { commands, .. } => commands.len() >= LARGE_BATCH_COMMANDS,
             other => !other.is_batchable(),
         }
