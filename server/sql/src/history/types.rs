@@ -1,5 +1,6 @@
 //! The columns of a sampled table, and the types in which a query reads them.
 
+use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
 use unum_catalog::history::{History, Sample};
@@ -29,9 +30,11 @@ pub(super) struct Stored {
 /// holds its values in the samples `ids`.
 pub(super) fn columns(history: &History, table: &TableName, ids: &Ids) -> Vec<Stored> {
     let mut columns: Vec<Stored> = Vec::new();
-    for version in history.versions(table) {
+    let versions = history.versions(table);
+    let mut positions: HashMap<&str, usize> = HashMap::new();
+    for version in &versions {
         for (column, facts) in version.schema.columns_and_facts() {
-            let position = columns.iter().position(|known| known.name == column.name.as_str()).unwrap_or_else(|| {
+            let position = *positions.entry(column.name.as_str()).or_insert_with(|| {
                 columns.push(Stored::new(column.name.as_str(), column.data_type, &column.comment));
                 columns.len() - 1
             });
