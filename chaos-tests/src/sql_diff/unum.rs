@@ -135,7 +135,7 @@ fn is_broken(why: &str) -> bool {
 }
 
 /// One node's share of a table's rows, assigned round-robin.
-fn share(table: &Table, node: usize, nodes: usize) -> anyhow::Result<TableSnapshot> {
+pub fn share(table: &Table, node: usize, nodes: usize) -> anyhow::Result<TableSnapshot> {
     let columns: Vec<_> = table.columns.iter().map(|column| (column.name, column.data_type, "")).collect();
     let rows = table.rows.iter().skip(node).step_by(nodes);
     let empty = unum_client::Table::new(table.name, &columns)?;

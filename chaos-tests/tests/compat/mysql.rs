@@ -13,6 +13,9 @@ use unum_chaos_tests::harness::databases::{self, Database, Kind};
 use unum_chaos_tests::harness::host::{skip, skip_unless};
 use unum_chaos_tests::harness::terminal::Terminal;
 use unum_chaos_tests::harness::third_party;
+use unum_chaos_tests::sql_diff::tree::Dialect;
+use unum_chaos_tests::sql_diff::{generate, tables, unum};
+use unum_client::{NodeDescription, NodeKey};
 
 /// Statements that thirty clients sent to MariaDB, with its response: `rows`, `done` or an error number. Those taken
 /// only from a client's source code are marked `answered`.
@@ -375,6 +378,44 @@ async fn mycli_runs_a_query_in_a_terminal() -> anyhow::Result<()> {
     typing.shows("42 │", 1).await
 }
 
+/// The last statement's warnings, except those about converted values, ignored transactions and nodes that are late on
+/// a busy host.
+async fn advice(client: &mut Conn) -> anyhow::Result<Vec<String>> {
+    if client.get_warnings() == 0 {
+        return Ok(Vec::new());
+    }
+    let warnings: Vec<(String, u16, String)> = client.query("SHOW WARNINGS").await?;
+    let is_fact = |code: u16, text: &str| {
+        matches!(code, 1292 | 1365) || text.starts_with("transactions are not supported") || text.starts_with("node ")
+    };
+    Ok(warnings.into_iter().filter(|(_, code, text)| !is_fact(*code, text)).map(|(.., text)| text).collect())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn differential_test_statements_get_no_advice() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut node = NodeDescription::new(NodeKey::parse("db", "n1")?);
+    node.ttl_ms = 3_600_000;
+    let snapshots = tables::all().iter().map(|table| unum::share(table, 0, 1)).collect::<anyhow::Result<_>>()?;
+    cluster.client(1)?.publisher(node).push(snapshots).await?;
+    let mut client = Conn::new(at(&cluster.member(1).mysql_addr)?).await?;
+    for (kind, count) in [(generate::Kind::Expression, 300), (generate::Kind::Select, 100)] {
+        let mut valid = 0;
+        for case in (0..count).flat_map(|number| generate::cases(kind, 1, number)) {
+            let sql = case.statement(Dialect::Unum);
+            match client.query_drop(&sql).await {
+                Ok(()) => valid += 1,
+                // The generator also makes invalid statements.
+                Err(Error::Server(_)) => continue,
+                Err(error) => return Err(error.into()),
+            }
+            assert_eq!(advice(&mut client).await?, [""; 0], "{sql}");
+        }
+        assert!(valid > count / 2, "{kind:?}: only {valid} valid statements");
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn recorded_client_statements_get_mysql_compatible_responses() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -394,6 +435,9 @@ async fn recorded_client_statements_get_mysql_compatible_responses() -> anyhow::
                 Err(error) => Err(error),
             },
         };
+        if answer.is_ok() {
+            assert_eq!(advice(&mut client).await?, [""; 0], "{statement}");
+        }
         if statement.to_lowercase().contains("sql_mode") {
             // Reset the mode, because the next statement may come from another client.
             client.query_drop("SET sql_mode = DEFAULT").await?;

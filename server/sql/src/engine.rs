@@ -16,8 +16,6 @@ use unum_proto::stored::change::Kind;
 
 use crate::exec::execution::{Execution, ResultHead};
 use crate::exec::memory::QueryMemory;
-use crate::hints::result::ResultHints;
-use crate::hints::text::TextHint;
 use crate::plan::text_cache::TextCache;
 use crate::plan::{Found, Plan, PlanCache, Planner, plan, text_cache, view_changes};
 use crate::prepared::{CachedRead, Prepared, Read};
@@ -133,12 +131,8 @@ impl Engine {
         }
         metrics::counter!("unum_plans_total", "planned" => "now").increment(1);
         let limits = self.limits.get();
-        let mut statement =
-            statement::parse(&tokens, fingerprint, &Context::new(session, &limits, own, user, query_id))
-                .map_err(|error| crate::hints::statement::explain(error, tokens.all()))?;
-        if let Statement::Select(select) = &mut statement {
-            select.hint = TextHint::find(tokens.all(), session);
-        }
+        let statement = statement::parse(&tokens, fingerprint, &Context::new(session, &limits, own, user, query_id))
+            .map_err(|error| crate::hints::statement::explain(error, tokens.all()))?;
         Ok(Prepared::new(sql, &tokens, statement))
     }
 
@@ -211,9 +205,7 @@ impl Engine {
         match read {
             Read::New(select) => self.plan_and_run(view, select, memory).await,
             Read::Kept(CachedRead { plan, values, .. }) if plan.serves(&view) => {
-                let runnable = plan.bound(&view, values)?;
-                let hints = ResultHints::new(None, &runnable);
-                Ok(self.run(&view, plan, runnable, self.planner.tasks(memory, plan))?.with_hints(hints))
+                self.run(&view, plan, plan.bound(&view, values)?, self.planner.tasks(memory, plan))
             }
             Read::Kept(CachedRead { sql, parameters, .. }) => {
                 let select = self.again(&Tokens::parse(sql)?.bind(parameters)?, &view)?;
@@ -276,12 +268,10 @@ impl Engine {
             Some(kept_under) => plan.bound(&view, &plan.values(&kept_under.fingerprint).unwrap_or_default())?,
             None => plan::bound_once(Arc::clone(&plan.physical), &view)?,
         };
-        let hints = ResultHints::new(Some(select), &runnable);
-        // A cached plan would not repeat the warning.
-        if let Some(kept_under) = kept.filter(|_| !hints.always_warns()) {
+        if let Some(kept_under) = kept {
             self.plans.put(kept_under, Arc::clone(&plan));
         }
-        Ok(self.start(&view, &session, &plan, runnable)?.with_hints(hints))
+        self.start(&view, &session, &plan, runnable)
     }
 
     /// Runs a plan in the session that made it.

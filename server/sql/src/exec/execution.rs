@@ -8,7 +8,6 @@ use datafusion::execution::SendableRecordBatchStream;
 use futures::StreamExt;
 
 use super::batches::result_bytes;
-use crate::hints::result::ResultHints;
 use crate::plan::Plan;
 use crate::plan::origins::Origins;
 use crate::tables::lookup::Columns;
@@ -50,7 +49,6 @@ pub struct RowStream {
     pub is_cooperative: bool,
     stream: SendableRecordBatchStream,
     tally: Tally,
-    hints: Box<ResultHints>,
 }
 
 /// Tracks the size of a result against its limits.
@@ -66,16 +64,8 @@ impl Execution {
     /// Creates a streaming result.
     pub(crate) fn stream(plan: &Plan, view: &ReadContext, limits: Limits, stream: SendableRecordBatchStream) -> Self {
         let tally = Tally::new(&plan.schema, limits);
-        let rows =
-            Rows::Stream(RowStream { is_cooperative: plan.is_cooperative, stream, tally, hints: Box::default() });
+        let rows = Rows::Stream(RowStream { is_cooperative: plan.is_cooperative, stream, tally });
         Self { head: ResultHead::new(plan, view), rows }
-    }
-
-    pub(crate) fn with_hints(mut self, hints: ResultHints) -> Self {
-        if let Rows::Stream(stream) = &mut self.rows {
-            *stream.hints = hints;
-        }
-        self
     }
 
     /// Creates a result from computed rows. Fails if they exceed `limits`.
@@ -97,14 +87,13 @@ impl RowStream {
     pub async fn next(&mut self) -> Result<Option<RecordBatch>, Error> {
         let Some(batch) = self.stream.next().await.transpose()? else { return Ok(None) };
         let rows = batch.num_rows();
-        self.hints.observe(&batch);
         self.tally.take(Columns { columns: batch.into_parts().1, rows }).map(Some)
     }
 
-    /// Explains a surprising result. Call it after the last batch.
     #[doc(hidden)]
+    #[deprecated(note = "results have no hints, so this returns `None`")]
     pub fn into_hint(self) -> Option<String> {
-        self.hints.into_warning()
+        None
     }
 
     /// The number of bytes produced so far.

@@ -1,7 +1,6 @@
 //! Remedies for syntax errors in a SELECT.
 
 use super::names::pasted_character;
-use super::text::BOUND_NAME;
 use super::words::{Words, is_typo};
 
 /// Patterns at the position of an error, and their remedies. The first match applies.
@@ -109,9 +108,6 @@ pub(super) fn remedy(words: &Words<'_>) -> String {
     let at = words.failed_at;
     if let Some(remedy) = rule_clause(words) {
         return remedy.to_owned();
-    }
-    if words.is_bound_string(at) && !words.failed_in("IN|INTERVAL|IS|NOT") && words.has_passed("ORDER BY") {
-        return BOUND_NAME.to_owned();
     }
     // The quotes of ''a'' make an empty string, and those of '%'a'%' end the pattern early.
     let closes_early =

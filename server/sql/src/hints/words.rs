@@ -60,52 +60,11 @@ impl<'a> Words<'a> {
         }
     }
 
-    pub(super) fn integer(&self, index: usize) -> Option<u64> {
-        match &self.tokens.get(index)?.token {
-            Token::Number(digits, _) => digits.parse().ok(),
-            _ => None,
-        }
-    }
-
     pub(super) fn number(&self, index: usize) -> Option<f64> {
         match &self.tokens.get(index)?.token {
             Token::Number(digits, _) => digits.parse().ok(),
             _ => None,
         }
-    }
-
-    pub(super) fn is_double_quoted(&self, index: usize) -> bool {
-        matches!(self.tokens.get(index).map(|word| &word.token), Some(Token::DoubleQuotedString(_)))
-    }
-
-    /// Whether the word at `index` is a number with a fraction other than zero.
-    pub(super) fn has_fraction(&self, index: usize) -> bool {
-        self.number(index).is_some_and(|number| number.fract() > 0.0)
-    }
-
-    /// The number of characters that were typed for the word at `index`, if it is on one line.
-    fn typed_chars(&self, index: usize) -> Option<u64> {
-        let span = self.tokens.get(index)?.span;
-        span.end.column.checked_sub(span.start.column).filter(|_| span.start.line == span.end.line)
-    }
-
-    /// Whether the word at `index` is a string that was bound to a `?`.
-    pub(super) fn is_bound_string(&self, index: usize) -> bool {
-        self.string(index).is_some() && self.typed_chars(index) == Some(1)
-    }
-
-    /// Whether the string at `index` was typed with a backslash that escapes nothing, as in `'\d'`.
-    pub(super) fn lost_backslash(&self, index: usize) -> bool {
-        self.string(index).zip(self.typed_chars(index)).is_some_and(|(text, typed)| {
-            let may_be_escaped = |c: char| c.is_control() || matches!(c, '\\' | '\'' | '"');
-            typed > 2 + text.chars().map(|c| 1 + u64::from(may_be_escaped(c))).sum::<u64>()
-        })
-    }
-
-    /// Whether the statement reads metadata, as the generated queries of drivers and tools do.
-    pub(super) fn reads_metadata(&self) -> bool {
-        let is_schema = |at| self.name(at).is_some_and(|name| name.eq_ignore_ascii_case("information_schema"));
-        self.get(0) == "SHOW" || (0..self.all.len()).any(is_schema)
     }
 
     /// Whether the word at `index` follows the previous one without whitespace.

@@ -10,7 +10,7 @@ use super::counters::{Counters, Grain, is_counter};
 use super::increases::buckets::{Buckets, Step};
 use super::increases::totals::Summing;
 use super::origin::Origin;
-use super::samples::{Point, Selected};
+use super::samples::Selected;
 use super::signatures::{SIGNATURES, usage};
 use super::table::{self, Function, HistoryTable};
 use super::types::{ALL_IDS, Ids, Stored};
@@ -78,9 +78,6 @@ pub(crate) fn unknown_table(view: &ReadContext, name: &str) -> Error {
     suggest::unknown(Named::Table, &format!("history.{name}"), near, list)
 }
 
-/// The minimum step, in samples, that triggers a warning that the user may have meant seconds.
-const SECONDS_LIKE_MIN: u64 = 30;
-
 /// The result of a call with these argument values.
 pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) -> Result<HistoryTable, Error> {
     if !SIGNATURES.iter().any(|(name, counts, ..)| *name == function && counts.contains(&arguments.len())) {
@@ -110,13 +107,6 @@ pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) 
             let is_dense = function != "totals";
             let step =
                 arguments.get(3).map_or(Ok(if is_dense { Step::Samples(1) } else { Step::Whole }), Step::parse)?;
-            if let (Step::Samples(count @ SECONDS_LIKE_MIN..), Point::Time(_)) = (step, from)
-                && count >= samples.len() as u64
-            {
-                warnings::add(format!(
-                    "a step of {count} samples covers the whole range; for seconds, write '{count}s'"
-                ));
-            }
             let grain = if function == "node_totals" { Grain::Node } else { Grain::Key };
             summing = Some(Arc::new(Summing { grain, buckets: Buckets::new(&samples, step, is_dense)?, is_dense }));
             let counter = if function == "rates" { Origin::Rate } else { Origin::Increase };

@@ -20,11 +20,6 @@ const DIVISION_BY_ZERO: &str = "Division by 0";
 /// Maximum number of characters of a value quoted in a warning.
 const SHOWN_MAX: usize = 64;
 
-const UNITS: [&str; 13] = ["kb", "mb", "gb", "tb", "kib", "mib", "gib", "k", "m", "g", "ms", "s", "min"];
-
-const UNIT_IGNORED: &str = "a string is read as a number without its unit; convert each unit, as in CASE WHEN value \
-                            LIKE '%GB' THEN REPLACE(value, 'GB', '') * 1024 … END";
-
 /// Removes and returns the current statement's warnings.
 pub fn taken() -> Vec<String> {
     let take = |running: &Running| std::mem::take(&mut *running.told.lock());
@@ -60,18 +55,9 @@ fn shown(text: &str) -> String {
     text.chars().take(SHOWN_MAX).collect()
 }
 
-/// Whether `text` is a size or a duration, such as `4MB`.
-pub(super) fn has_unit(text: &str) -> bool {
-    let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
-    unit.len() < text.len() && UNITS.iter().any(|known| known.eq_ignore_ascii_case(unit.trim()))
-}
-
 /// Warns that converting `text` to the numeric type `of` ignored part of it.
 pub fn truncated(of: &str, text: &str) {
     add_warning(|| format!("{TRUNCATED}{of} value: '{}'", shown(text)));
-    if has_unit(text) {
-        add_warning(|| UNIT_IGNORED.to_owned());
-    }
 }
 
 /// Warns that `text` is not a valid value of the temporal type `of`.

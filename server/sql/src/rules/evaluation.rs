@@ -73,8 +73,7 @@ impl Engine {
                     || view.state.tables.keys().any(|t| t.as_str() == table)
             };
             let missing = inputs.missing(&view);
-            let mut warnings =
-                super::warnings::of(&definition.hint, &statement::tree(&Tokens::parse(&definition.select)?)?.0);
+            let mut warnings = Vec::new();
             // Run the query to check its columns. Do so even if an unexpected table is missing, so that planning
             // reports the misspelled name.
             if missing.is_empty() || missing.iter().any(|missing| !is_expected(missing.table)) {
@@ -87,10 +86,6 @@ impl Engine {
                 && (inputs.reads_history() || view.state.level() < FeatureLevel::V3)
             {
                 warnings.push("this rule needs history samples, which are off; run ALTER HISTORY ON".to_owned());
-            }
-            if let Some(table) = inputs.local.first() {
-                warnings
-                    .push(format!("{table} has only one replica's own rows; to check all nodes, read cluster_{table}"));
             }
             definition.reads = inputs.reads.iter().cloned().collect();
             Ok((Change::Create(CreateRule { definition: Some(definition), or_replace }), warnings))

@@ -29,7 +29,7 @@ pub(crate) struct Inputs {
     /// The pushed tables whose current rows the rule reads.
     current: BTreeSet<String>,
     /// The tables that the rule names without the `cluster_` prefix. A dropped view is among them.
-    pub(super) local: BTreeSet<String>,
+    local: BTreeSet<String>,
     /// The pushed tables whose history the rule reads.
     sampled: BTreeSet<String>,
     /// The pushed tables that the rule reads indirectly, through system tables. These pushed tables need not exist.

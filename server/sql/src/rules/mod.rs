@@ -6,14 +6,12 @@
 //! - `evaluation`: validating a new rule, and running a rule on a sample.
 //! - `collected`: converting a rule's result to rows, within limits.
 //! - `last_results`: skipping a rule whose inputs are unchanged.
-//! - `warnings`: probable mistakes in a new rule.
 
 mod collected;
 mod dependents;
 mod evaluation;
 mod inputs;
 mod last_results;
-mod warnings;
 
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::RuleDefinition;

@@ -138,7 +138,7 @@ fn parse_as_of(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Erro
 }
 
 /// The AST of a statement in standard syntax, with its `AS OF` clauses, and the names of its result columns.
-pub(crate) fn tree(tokens: &Tokens) -> Result<(Ast, ColumnNames), Error> {
+fn tree(tokens: &Tokens) -> Result<(Ast, ColumnNames), Error> {
     let split = as_of::split(tokens)?;
     let tokens = split.as_ref().map_or(tokens, |split| &split.tokens);
     let typed = tokens.tree()?;

@@ -6,7 +6,6 @@ use sqlparser::ast::Statement as Ast;
 
 use super::column_names::ColumnNames;
 use crate::Error;
-use crate::hints::text::TextHint;
 use crate::mysql::rewrite;
 use crate::opaque::Opaque;
 use crate::syntax::{Digest, Fingerprint};
@@ -26,7 +25,6 @@ pub struct Select {
     /// An object name, and the statement to run instead if that object is a view. `SHOW CREATE` returns different
     /// columns for views and tables.
     pub(crate) if_view: Option<(String, Box<Select>)>,
-    pub(crate) hint: Option<TextHint>,
 }
 
 /// A plan cache key, with the digest of the statements that share it.
@@ -63,7 +61,6 @@ impl Select {
             is_status: false,
             kept_under: None,
             if_view: None,
-            hint: None,
         }
     }
 

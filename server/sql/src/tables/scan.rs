@@ -20,9 +20,7 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_expr::expressions::{Column, Literal};
-use datafusion::physical_expr::{
-    AcrossPartitions, ConstExpr, EquivalenceProperties, Partitioning, PhysicalExpr, split_conjunction,
-};
+use datafusion::physical_expr::{AcrossPartitions, ConstExpr, EquivalenceProperties, Partitioning, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::{
     Boundedness, EmissionType, ReplaceChildrenOptions, apply_expression_roots,
 };
@@ -33,7 +31,7 @@ use futures::{Stream, TryStreamExt, stream};
 use unum_catalog::columnar::chunks;
 use unum_catalog::{State, Table, columnar};
 
-use super::predicate::{alternatives, equalities, exclusions, like_pattern, string_literal};
+use super::predicate::{equalities, string_literal};
 use super::read_context::{ReadContext, SHOWN_AS, Source, select_columns};
 use super::system_scan::SystemScan;
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT, compact, result_bytes, rows_per_batch};
@@ -272,42 +270,9 @@ impl TableScan {
         Ok(RecordBatch::try_new_with_options(schema, columns, &options)?)
     }
 
-    /// Whether the table has a column `name` that the reader may see, even if the scan does not read it.
-    pub(crate) fn table_has_column(&self, name: &str) -> bool {
-        let table = self.bound_source().and_then(|(view, _)| ViewTable::of(view, self.name.schema, &self.name.table));
-        table.is_some_and(|table| table.columns.fields().iter().any(|field| field.name().eq_ignore_ascii_case(name)))
-    }
-
-    /// Returns the read context that the scan is bound to, and the scanned table in it. Returns `None` for an `AS OF`
-    /// scan, whose context has only part of the catalog.
-    pub(crate) fn bound_source(&self) -> Option<(&ReadContext, Source<'_>)> {
-        let view = self.view.as_deref().filter(|view| view.reader.past.as_of.is_none())?;
-        Some((view, view.source(self.name.schema, &self.name.table)?))
-    }
-
     /// The predicate's `column = 'string'` conjuncts.
     fn string_conditions(&self) -> impl Iterator<Item = (&Column, &str)> {
         equalities(self.predicate.as_ref()).filter_map(|(column, value)| Some((column, string_literal(value)?)))
-    }
-
-    /// The predicate's conjuncts that restrict one column to a list of strings, with `=`, `OR` or `IN`.
-    pub(crate) fn string_alternatives(&self) -> impl Iterator<Item = (&Column, Vec<&str>)> {
-        self.predicate.iter().flat_map(split_conjunction).filter_map(alternatives)
-    }
-
-    /// The predicate's conjuncts that exclude strings from one column, with `<>` or `NOT IN`.
-    pub(crate) fn string_exclusions(&self) -> impl Iterator<Item = (&Column, Vec<&str>)> {
-        self.predicate.iter().flat_map(split_conjunction).filter_map(exclusions)
-    }
-
-    /// The predicate's `column LIKE 'pattern'` conjuncts.
-    pub(crate) fn like_patterns(&self) -> impl Iterator<Item = (&Column, &str)> {
-        self.predicate.iter().flat_map(split_conjunction).filter_map(like_pattern)
-    }
-
-    /// The scanned table's name, without its schema.
-    pub(crate) fn table_name(&self) -> &str {
-        &self.name.table
     }
 
     /// The string conditions by column position, for pruning.

@@ -116,10 +116,7 @@ impl<T: StatementTask> Mutation<'_, T> {
 
     pub(in crate::service) async fn change_rules(&self, change: rule_change::Kind) -> Result<Reply, Error> {
         let check = |view| async move {
-            let (change, mut warnings) = self.engine.check_rule_change(change, view, &self.handle().memory).await?;
-            if matches!(change, rule_change::Kind::Acknowledge(_)) {
-                warnings.push(unaffected::ACKNOWLEDGED.to_owned());
-            }
+            let (change, warnings) = self.engine.check_rule_change(change, view, &self.handle().memory).await?;
             Ok((change::Kind::Rules(RuleChange { kind: Some(change) }), warnings))
         };
         self.change_checked(rules::FEATURE, rules::permit, check).await

@@ -6,9 +6,6 @@ use unum_catalog::rbac::{AccountChange, ActiveRoles};
 use unum_proto::model::config::IN_MEMORY_LABEL;
 use unum_proto::model::{Principal, UserName, Who};
 
-pub(super) const ACKNOWLEDGED: &str = "acknowledging neither resolves a finding nor silences its alert; to silence \
-    it, use Alertmanager (see docs/ALERTS.md)";
-
 const RESET: &str = "RESET CONFIG only stops managing the setting, so nodes keep their current value (Unum's replicas \
     until they restart); to restore an earlier value, use SET CONFIG, or ROLLBACK CHANGE id with an ID from \
     config_changes";

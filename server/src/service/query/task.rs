@@ -267,19 +267,14 @@ impl QueryTask {
     pub(super) async fn send_rows(&self, execution: Execution, revision: u64) -> Result<(), Error> {
         self.handle.set_stage(SENDS_ROWS);
         let head = Head::new(self.replica.header(revision, &execution.head.coverage), &execution.head);
-        let mut warnings = execution.head.coverage.warnings;
-        let footer = move |rows: usize, stream: Option<RowStream>| {
-            // Omit the hint for a watch, which often waits for rows that do not exist yet.
-            let stream = stream.filter(|_| self.result_mode != ResultMode::WatchedRows);
-            warnings.extend(stream.and_then(RowStream::into_hint));
-            self.footer(rows as u64, warnings, None)
-        };
+        let warnings = execution.head.coverage.warnings;
+        let footer = move |rows: usize| self.footer(rows as u64, warnings, None);
         let mut stream = match execution.rows {
             Rows::Stream(stream) => stream,
             Rows::Ready(batches) => {
                 let rows = batches.iter().map(RecordBatch::num_rows).sum();
                 self.handle.add_rows(rows);
-                return self.whole(head, batches.into_iter().map(Part::Rows).collect(), footer(rows, None)).await;
+                return self.whole(head, batches.into_iter().map(Part::Rows).collect(), footer(rows)).await;
             }
         };
         let mut ready = VecDeque::new();
@@ -288,7 +283,7 @@ impl QueryTask {
             false => Ok(false),
         };
         if is_whole? {
-            return self.whole(head, ready, footer(stream.rows(), Some(stream))).await;
+            return self.whole(head, ready, footer(stream.rows())).await;
         }
         self.send(Event::Head(head)).await?;
         for part in ready {
@@ -298,7 +293,7 @@ impl QueryTask {
             self.handle.add_rows(batch.num_rows());
             self.send(Event::Part(Part::Rows(batch))).await?;
         }
-        let footer = footer(stream.rows(), Some(stream));
+        let footer = footer(stream.rows());
         self.send_last(Event::Part(Part::End(footer))).await
     }
 

@@ -5,12 +5,12 @@ use datafusion::common::{DFSchemaRef, Result, ScalarValue, plan_err};
 use datafusion::logical_expr::expr::{Case, Cast};
 use datafusion::logical_expr::{Expr, Operator as Native, binary_expr};
 
+use super::Lowering;
 use super::compare::{alike, balanced, compare, in_list, is_number, of_one_kind, side};
 use super::convert::{convert, literal_value, plain, truth};
 use super::hexadecimal::{self, is_number_of};
 use super::json::{holds_json, is_value, json_condition};
 use super::types::{literal, null_of, type_of};
-use super::{Lowering, pitfalls};
 use crate::mysql::arithmetic::Arithmetic;
 use crate::mysql::columns;
 use crate::mysql::comparison::{GREATEST, LEAST};
@@ -63,16 +63,14 @@ impl Lowering {
             .iter()
             .map(|arg| Ok(Argument { data_type: type_of(arg, schema)?, constant: literal_value(arg)? }))
             .collect::<Result<Vec<_>>>()?;
-        pitfalls::check_call(callee.name(), &known);
         let returns = callee.returns(&known);
         let operator = match callee {
             Callee::Function(definition) => return Evaluated::call(definition, returns, args),
             Callee::Operator(operator) => operator,
         };
-        pitfalls::check_conditions(operator, &known);
         let conditions = |args: Vec<Expr>| args.into_iter().map(|arg| truth(arg, schema)).collect::<Result<Vec<_>>>();
         match operator {
-            Operator::Chain => chain(args, &known, schema),
+            Operator::Chain => chain(args, schema),
             Operator::Truth => truth(args.remove(0), schema),
             Operator::And => Ok(balanced(conditions(args)?, Native::And)),
             Operator::Or => Ok(balanced(conditions(args)?, Native::Or)),
@@ -83,7 +81,6 @@ impl Lowering {
             }
             Operator::Not => Ok(Expr::Not(Box::new(truth(args.remove(0), schema)?))),
             Operator::Between => {
-                pitfalls::check_operator(known[0].data_type, Binary::GreaterOrEqual, &known[1]);
                 let mut args = alike(args, schema)?;
                 let (high, low, value) = (args.remove(2), args.remove(1), args.remove(0));
                 let from = compare(value.clone(), Binary::GreaterOrEqual, low, schema)?;
@@ -219,7 +216,7 @@ impl Lowering {
 const COMPARISONS_MAX: usize = 4;
 
 /// Lowers a left-associative operator chain. Consecutive arithmetic operators become one function call.
-fn chain(mut args: Vec<Expr>, known: &[Argument], schema: &DFSchemaRef) -> Result<Expr> {
+fn chain(mut args: Vec<Expr>, schema: &DFSchemaRef) -> Result<Expr> {
     let ops = literal_value(&args.remove(0))?.and_then(|ops| ops.to_text().map(|ops| ops.into_owned()));
     let ops: Vec<Binary> = ops.unwrap_or_default().chars().map(Binary::of_sign).collect();
     let mut args = args.into_iter();
@@ -228,14 +225,7 @@ fn chain(mut args: Vec<Expr>, known: &[Argument], schema: &DFSchemaRef) -> Resul
     let as_values = ops.iter().filter(|op| op.is_comparison()).count() > COMPARISONS_MAX;
     let (mut steps, mut rest) = (Vec::new(), Vec::new());
     let mut left_type = type_of(&left, schema)?;
-    let mut follows_comparison = false;
-    // Skip the first two entries of `known`, which describe the operator list and the first operand.
-    for ((op, right), operand) in ops.into_iter().zip(args).zip(&known[2..]) {
-        // In `a = b = c`, the mistake is the chain and not the type of `c`.
-        if !follows_comparison {
-            pitfalls::check_operator(left_type, op, operand);
-        }
-        follows_comparison = op.is_comparison();
+    for (op, right) in ops.into_iter().zip(args) {
         if op.is_comparison() && !as_values {
             if !steps.is_empty() {
                 left = Arithmetic::call(left, std::mem::take(&mut steps), std::mem::take(&mut rest))?;

@@ -9,7 +9,6 @@ mod convert;
 mod hexadecimal;
 mod instants;
 mod json;
-mod pitfalls;
 mod types;
 mod window;
 

@@ -16,9 +16,6 @@ pub(crate) struct Show {
     pub(super) kind: ResultKind,
     /// Whether this reports the status of the local replica.
     pub(super) is_status: bool,
-    /// A warning that explains an empty result, which users could otherwise mistake for the state of the monitored
-    /// databases.
-    pub(super) warning: Option<&'static str>,
 }
 
 /// The argument that a SHOW statement accepts before LIKE or WHERE.
@@ -44,7 +41,6 @@ const METADATA: Show = Show {
     takes: ShowArgument::Nothing,
     kind: ResultKind::Metadata,
     is_status: false,
-    warning: None,
 };
 
 pub(crate) static DATABASES: Show = Show {
@@ -186,17 +182,10 @@ pub(crate) static WARNINGS: Show = Show {
     takes: ShowArgument::Nothing,
     kind: ResultKind::Warnings,
     is_status: true,
-    warning: None,
 };
 
-const PROCESSLIST_BASE: Show = Show {
-    from: "information_schema.processlist",
-    order: "id",
-    like: "Id",
-    is_status: true,
-    warning: Some("these are this replica's own queries; for the sessions of databases, read cluster_processlist"),
-    ..METADATA
-};
+const PROCESSLIST_BASE: Show =
+    Show { from: "information_schema.processlist", order: "id", like: "Id", is_status: true, ..METADATA };
 
 pub(crate) static PROCESSLIST: Show = Show {
     columns: &[
@@ -285,7 +274,6 @@ const REPLICATION_BASE: Show = Show {
     order: "trigger_name",
     like: "Source_Host",
     is_status: true,
-    warning: Some("Unum itself has no MySQL replication; for the monitored databases, query cluster_replication"),
     ..METADATA
 };
 
@@ -455,5 +443,4 @@ pub(crate) static CONFIG: Show = Show {
     takes: ShowArgument::Nothing,
     kind: ResultKind::NodeRows,
     is_status: false,
-    warning: None,
 };

@@ -18,7 +18,7 @@ use super::account;
 use super::column_names::ColumnNames;
 use super::select::Select;
 use crate::Error;
-use crate::mysql::{expr, rewrite, warnings};
+use crate::mysql::{expr, rewrite};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::dialect::UnumDialect;
 use crate::syntax::names::{
@@ -90,9 +90,6 @@ pub(super) fn parse(
         (choice.filter, choice.is_condition) = (Some(condition), true);
     }
     cursor.end("end of statement, LIKE 'pattern' or WHERE condition")?;
-    if let Some(warning) = show.warning {
-        warnings::add(warning.to_owned());
-    }
     let if_view = match (show.takes, &choice.table) {
         (ShowArgument::Table, Some(name)) if schema_of(name, context.session()) == DEFAULT_SCHEMA => {
             let name = last_part(name)?;
