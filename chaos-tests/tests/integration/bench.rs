@@ -8,6 +8,7 @@ fn bench(work: &str, args: &[&str]) -> anyhow::Result<Vec<serde_json::Value>> {
     let all: Vec<&str> = [&["bench", work, "--nodes", NODES, "--clients", "4", "--format", "json"], args].concat();
     let ended = run(&binary("unum")?, &all, "")?;
     assert_eq!(ended.code, Some(0), "{work}: {}", ended.stderr);
+    assert!(work != "push" || !ended.stderr.contains("WARN"), "{}", ended.stderr);
     ended.stdout.lines().map(|line| Ok(serde_json::from_str(line)?)).collect()
 }
 

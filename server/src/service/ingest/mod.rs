@@ -25,7 +25,6 @@ mod overload;
 mod queue;
 pub mod quota;
 pub mod registration;
-mod replacement;
 pub mod timestamps;
 mod unchanged;
 pub(crate) mod upload;
@@ -194,7 +193,6 @@ impl IngestService {
             let state = self.group.state_reader().newest();
             notes.extend(widening::notes(&state, push));
             notes.extend(namesake::notes(&state, push));
-            notes.extend(replacement::note(&state, push, clock::now_us()));
         }
         let node = push.node.key.clone();
         // Enqueue the deferred push first, or the newer one would make it obsolete.
