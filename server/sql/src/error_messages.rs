@@ -68,66 +68,6 @@ const INTERNAL_FRAGMENTS: [&str; 27] = [
     "type_coercion",
 ];
 
-/// Fragments of DataFusion's and MySQL's messages that give only a cause, and their remedies.
-const REMEDIES: &[(&str, &str)] = &[
-    ("have different number of columns", "select the same number of columns on both sides"),
-    ("subquery should only return one column", "select one column, or use a join"),
-    ("column out of bounds", "use a column name, or a position in the select list"),
-    ("duplicate qualified field name", "give each use of the table its own alias"),
-    ("with no tables specified", "add FROM and a table"),
-    ("Invalid JSON path expression", "write a path such as '$.name', or '$.\"my-key\"' for a key with punctuation"),
-    ("Incorrect parameter count", "pass a value after each key or path"),
-    ("value is out of range in '", "CAST the operands to SIGNED or DOUBLE"),
-    ("LIMIT must be", "omit LIMIT to get all rows"),
-    ("Cannot access field", "read a JSON member with column ->> '$.name'"),
-    ("not supported for Null", "pass a column, because only COUNT accepts *"),
-    ("Percentile value must be", "write the 95th percentile as 0.95"),
-    ("Cannot infer common argument type", "use IN to compare with a list, or CAST one side"),
-    ("find column with position", "use a column name, or a position in the select list"),
-    ("FETCH clause", "use LIMIT n OFFSET m"),
-    (" is not bound", "use ? with a list of parameters, or write the value"),
-    ("look-around, including", "exclude matches with NOT REGEXP, and combine patterns with AND"),
-    ("backreferences are not", "extract the parts with REGEXP_SUBSTR, and compare them"),
-    ("not a valid regular expression", "write .* for any text, and escape special characters with two backslashes"),
-    ("Invalid JSON text", "pass a JSON document, or filter with JSON_VALID()"),
-    ("is not valid JSON: ", "filter with JSON_VALID(), or make a JSON string with JSON_QUOTE()"),
-    ("not a path to a cell", "end the path with an index, as in '$[0]'"),
-    ("path expression '$' is not allowed", "name a member, as in '$.name'"),
-    ("path expressions may not contain", "name one member or element, as in '$.name[0]'"),
-    ("capture group has an invalid name", "refer to a group as $1, and escape a literal $ with two backslashes"),
-    ("date_trunc granularity", "for other steps, use DATE_BIN(INTERVAL 5 MINUTE, time)"),
-    ("Invalid qualifier", "use a table name or alias from the FROM clause"),
-    ("index starts at 1", "write ORDER BY 1 for the first column"),
-    ("must have the same number of columns", "add or remove columns on one side"),
-    ("Inconsistent data length", "give each row the same number of values"),
-    ("names given as column alias", "list one name per column"),
-    ("specified more than once", "give each one its own name"),
-    ("is defined multiple times", "give each one its own name"),
-    ("require unique expression names", "give each column its own alias"),
-    ("is not defined!", "write OVER (ORDER BY …), or add WINDOW w AS (ORDER BY …)"),
-    ("RANGE requires", "write OVER (ORDER BY column RANGE …), or use ROWS"),
-    ("Invalid window frame", "write a frame such as ROWS BETWEEN 5 PRECEDING AND CURRENT ROW"),
-    ("NTILE requires", "pass the number of groups, as in NTILE(4)"),
-    ("DISTINCT ON expressions must match", "start ORDER BY with the same expressions"),
-    ("WITHIN GROUP", "write PERCENTILE_CONT(0.95) WITHIN GROUP (ORDER BY value), with GROUP BY instead of OVER"),
-    ("named arguments", "pass the arguments by position"),
-    ("Date part", "use a unit such as 'hour', 'day' or 'epoch'"),
-    ("for type interval", "write INTERVAL 5 MINUTE"),
-    ("DATE_BIN expect", "write DATE_BIN(INTERVAL 5 MINUTE, time)"),
-    ("must be non-null scalar", "pass the unit first, as a string such as 'hour'"),
-    ("Error parsing timestamp", "pass a time column, or a string such as '2026-03-01 12:00:00'"),
-    ("Invalid timezone", "use an offset such as '+02:00', or a name such as 'Europe/Berlin'"),
-    ("join condition should not be empty", "add ON a.x = b.y after the joined table"),
-    ("Incorrect arguments to regexp", "use only the flags c, i, m, n and u; all matches are replaced by default"),
-    ("out of bounds in regular expression", "pass a position from 1 to the text's length, and put flags last"),
-    ("Unsupported JOIN", "use JOIN … ON or LEFT JOIN … ON"),
-    ("unnest()", "Unum has no arrays: read a JSON element with column ->> '$[0]'"),
-    ("table function '", "remove the parentheses after the table, and filter with WHERE"),
-    ("compound identifier", "write table.column, or column ->> '$.name' for a JSON member"),
-    ("Incompatible inputs", "CAST the columns to the same type"),
-    ("coerce", "CAST the values to the same type"),
-];
-
 /// Fragments of DataFusion's messages that show its internals, and the messages that replace them.
 #[rustfmt::skip]
 const REPLACEMENTS: &[(&str, &str)] = &[
@@ -157,12 +97,9 @@ pub(crate) fn in_sql(message: &str) -> Option<String> {
         return Some(format!("{} is not supported; {USE_MYSQL_SYNTAX}", spaced(&name)));
     }
     let plain = with_plain_literals(plain);
-    let plain = match REMEDIES.iter().find(|(cause, _)| plain.contains(cause)) {
-        Some((_, remedy)) => format!("{plain}; {remedy}"),
-        None if message.starts_with(NOT_IMPLEMENTED) && !plain.contains("; ") => {
-            format!("unsupported SQL ({plain}); {USE_MYSQL_SYNTAX}")
-        }
-        None => plain,
+    let plain = match message.starts_with(NOT_IMPLEMENTED) && !plain.contains("; ") {
+        true => format!("unsupported SQL ({plain}); {USE_MYSQL_SYNTAX}"),
+        false => plain,
     };
     (!INTERNAL_FRAGMENTS.iter().any(|word| plain.contains(word))).then_some(plain)
 }

@@ -52,7 +52,6 @@ pub use error::{Error, ErrorKind, Named};
 pub use exec::execution::{Execution, ResultHead, RowStream, Rows};
 pub use exec::memory::QueryMemory;
 pub use exec::shared_memory::SharedMemory;
-pub use hints::objects::wrong_object_kind;
 pub use limits::Limits;
 pub use mysql::{running, warnings};
 #[doc(hidden)]
@@ -89,3 +88,9 @@ pub use self::{
     CachedLookup as KeptLookup, ErrorKind as Mistake, LookupEligibility as Asked, LookupOutcome as LookedUp,
     ReadContext as View,
 };
+
+#[doc(hidden)]
+#[deprecated(note = "errors are no longer rewritten, so this returns `None`")]
+pub fn wrong_object_kind(_: &ReadContext, _: &str) -> Option<String> {
+    None
+}

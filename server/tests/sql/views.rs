@@ -219,39 +219,12 @@ async fn any_string_literal_round_trips_through_a_view_definition() {
 }
 
 #[tokio::test]
-async fn hints_name_only_visible_objects_and_columns() {
+async fn unknown_column_error_lists_only_the_columns_of_the_view() {
     let mut fixture = Fixture::new(LIMITS);
     push(&mut fixture, "pay", &["id", "salary"]);
-    for sql in ["CREATE USER ann", "GRANT SELECT (id) ON cluster_pay TO ann", "CREATE USER bob", "CREATE ROLE ops"] {
-        fixture.change(sql);
-    }
-    check(
-        &mut fixture,
-        &[
-            ("CREATE VIEW ids AS SELECT id FROM cluster_pay", ""),
-            ("SELECT salary FROM ids", "!view ids does not select it"),
-            ("SELECT salary FROM nodes", "!salary is in cluster_pay"),
-        ],
-    )
-    .await;
-    let hint = |fixture: &Fixture, sql| unum_sql::wrong_object_kind(&fixture.view(), sql);
-    let mistakes = [
-        ("DROP TABLE IF EXISTS unum.ids", "ids is a view, not a table; to drop it, use DROP VIEW ids"),
-        ("ALTER TABLE ids DROP COLUMN id", "CREATE OR REPLACE VIEW ids"),
-        ("PURGE HISTORY OF ids", "SHOW CREATE VIEW ids"),
-        ("DROP RULE cluster_pay", "DROP TABLE cluster_pay"),
-        ("DROP USER ops", "DROP ROLE 'ops'"),
-        ("GRANT ann TO ops", "GRANT role TO 'ann'"),
-        ("SHOW CREATE TABLE a", "a is a node"),
+    let cases = [
+        ("CREATE VIEW ids AS SELECT id FROM cluster_pay", ""),
+        ("SELECT salary FROM ids", "!column 8; use one of the columns id"),
     ];
-    for (sql, remedy) in mistakes {
-        assert!(hint(&fixture, sql).is_some_and(|hint| hint.contains(remedy)), "{sql}");
-    }
-    assert_eq!(hint(&fixture, "DROP VIEW ids"), None);
-    fixture.ask_as("ann", &ActiveRoles::All);
-    check(&mut fixture, &[("SELECT salary FROM ids", "!column 8; use one of the columns id")]).await;
-    fixture.ask_as("bob", &ActiveRoles::All);
-    for (sql, _) in mistakes {
-        assert_eq!(hint(&fixture, sql), None, "{sql}");
-    }
+    check(&mut fixture, &cases).await;
 }

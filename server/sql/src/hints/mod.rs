@@ -2,14 +2,10 @@
 //!
 //! Hints never change an error's code. They do not quote string literals, which can be secrets.
 
-pub(crate) mod columns;
 mod equivalents;
-mod grammar;
 pub(crate) mod names;
-pub(crate) mod objects;
 mod query;
 pub(crate) mod statement;
-mod subjects;
 mod words;
 
 /// The remedy for a statement that Unum has too, but that may have been meant for another server.

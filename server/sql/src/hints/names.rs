@@ -1,13 +1,10 @@
 //! Remedies for unknown schemas, tables, columns and functions.
 
-use std::collections::BTreeSet;
-
 use datafusion::common::Column;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_proto::model::CLUSTER_PREFIX;
 use unum_proto::schemas;
 
-use super::columns::{LISTED_COLUMNS_MAX, available_columns};
 use super::equivalents::{self, COLUMNS, FUNCTIONS, TABLES};
 use crate::error_messages::RENAMED;
 use crate::history::signatures;
@@ -17,6 +14,8 @@ use crate::{Error, Named, ReadContext, SYSTEM_TABLES, suggest};
 
 /// The maximum number of characters of a name to compare. Truncating longer names bounds the cost of a comparison.
 const NAME_CHARS_MAX: usize = 64;
+
+const LISTED_COLUMNS_MAX: usize = 16;
 
 /// The built-in table that a user probably means by `name`. Tables of the default schema are unqualified.
 pub(crate) fn built_in_table(name: &str) -> Option<String> {
@@ -48,21 +47,10 @@ pub(super) fn pasted_character(word: &str) -> Option<String> {
     })
 }
 
-/// The remedy for a table or column whose name includes characters that were meant as syntax.
-fn malformed_name(name: &str, is_qualifier: impl Fn(&str) -> bool) -> Option<String> {
-    let is_qualified = name.split_once('.').is_some_and(|(first, _)| is_qualifier(first));
-    pasted_character(name).or_else(|| {
-        is_qualified.then(|| "a dot inside backticks is part of the name: to qualify a name, write `a`.`b`".to_owned())
-    })
-}
-
 /// Suggests only tables that are built in or that the reader may see.
 pub(crate) fn unknown_table(view: &ReadContext, schema: &str, name: &str) -> Error {
     let shown = format!("{schema}.{name}");
-    let prefix_only =
-        "write the whole name as one word, as in cluster_processlist, or read replicas for Unum's members";
-    let malformed = malformed_name(name, |first| ALL_SCHEMAS.contains(&first));
-    if let Some(remedy) = malformed.as_deref().or((name == "cluster").then_some(prefix_only)) {
+    if let Some(remedy) = pasted_character(name) {
         return Error::Unknown(Named::Table, format!("unknown table {shown}; {remedy}"));
     }
     let bare = cluster_table(name).unwrap_or(name);
@@ -80,21 +68,13 @@ pub(crate) fn unknown_table(view: &ReadContext, schema: &str, name: &str) -> Err
             |own| suggest::unknown(Named::Schema, schema, None, &format!("SHOW DATABASES, or use the table {own}")),
         );
     }
-    let past = bare.strip_suffix("_history").or_else(|| bare.strip_prefix("history_"));
-    let past = past.filter(|table| view.has_table(HISTORY, table)).map(|table| format!("{HISTORY}.{table}"));
-    let near = exact.or(past).or_else(|| similar_table(view, schema, name));
+    let near = exact.or_else(|| similar_table(view, schema, name));
     if let Some(equivalent) = equivalents::find(FUNCTIONS, name).next().filter(|_| near.is_none()) {
         return Error::Unknown(Named::Table, format!("unknown table {shown}; use {equivalent}"));
     }
     let list = "SHOW TABLES, or run the query on the database itself (Unum has statistics about monitored databases, \
                 not their own tables)";
-    let error = suggest::unknown(Named::Table, &shown, near.as_deref(), list);
-    match super::objects::instead_of_table(view, name)
-        .or_else(|| super::subjects::instead_of_table(name).map(String::from))
-    {
-        Some(remedy) => Error::Unknown(Named::Table, format!("{error} ({remedy})")),
-        None => error,
-    }
+    suggest::unknown(Named::Table, &shown, near.as_deref(), list)
 }
 
 /// A message suffix that explains how to populate a built-in table.
@@ -135,114 +115,42 @@ fn similar_table(view: &ReadContext, schema: &str, name: &str) -> Option<String>
     candidates.iter().find(|(name, _)| name == near).map(|(_, shown)| shown.clone())
 }
 
-/// The remedy for an unknown column. `may_be_string` means that it stands where a value usually does.
-pub(crate) fn column(view: &ReadContext, field: &Column, valid: &[Column], may_be_string: bool) -> String {
+/// The remedy for an unknown column: another qualifier, a synonym, a likely misspelling, or else the `valid` columns.
+pub(crate) fn column(field: &Column, valid: &[Column]) -> String {
     let name = field.name.as_str();
-    let find = |name: &str| valid.iter().find(|column| column.name == name);
-    if let Some(column) = find(name) {
+    if let Some(column) = valid.iter().find(|column| column.name == name) {
         return format!("did you mean {}?", column.flat_name().replace(RENAMED, ""));
     }
-    let is_table = |first: &str| valid.iter().any(|column| super::columns::table_of(column).as_deref() == Some(first));
-    if let Some(remedy) = malformed_name(name, is_table) {
+    if let Some(remedy) = pasted_character(name) {
         return remedy;
     }
-    let remedy = match name.chars().next() {
-        Some('$') => "use ? for a parameter, and replace template variables with their values",
-        Some('0'..='9') if name.ends_with(['s', 'm', 'h', 'd']) && find("sampled_at").is_some() => {
-            "write a bucket as DATE_BIN(INTERVAL 5 MINUTE, sampled_at), a time as NOW() - INTERVAL 5 MINUTE, a duration \
-             as a plain number in the column's unit, and a string in single quotes"
-        }
-        Some('0'..='9') => {
-            "write a plain number in the column's unit, such as seconds or bytes, a time as NOW() - INTERVAL 5 MINUTE, \
-             a bucket as DATE_BIN(INTERVAL 5 MINUTE, time), and a string in single quotes"
-        }
-        _ if ["second", "minute", "hour", "day"].contains(&name) => {
-            "for a time unit, write TIMESTAMPDIFF(DAY, from, to), DATE_TRUNC('day', time), EXTRACT(DAY FROM time) or \
-             INTERVAL 1 DAY"
-        }
-        _ if name == "sampled_at" && find("bucket").is_none() => {
-            "for past rows, read the table in the schema history, as in history.status"
-        }
-        _ if matches!(name, "node_id" | "node_type")
-            && let Some(table) = local_table(valid) =>
-        {
-            return format!("{table} has only this replica's own rows; for those of all nodes, read cluster_{table}");
-        }
-        _ if name == "all" && may_be_string => {
-            "to match every value, omit the condition (in Grafana, clear the variable's custom all value); write a \
-             string in single quotes"
-        }
-        _ if name == "count" => "count rows with COUNT(*)",
-        _ if name == "distinct" || name == "unique" => "write DISTINCT once, directly after SELECT",
-        _ if name == "rownum" => "use LIMIT n, or ROW_NUMBER() OVER (ORDER BY …)",
-        _ if ["now", "sysdate", "systimestamp", "today", "yesterday"].contains(&name) => {
-            "write a time as NOW() or NOW() - INTERVAL 1 DAY"
-        }
-        _ if valid.is_empty() => "no table is in scope here: write a number or a string in single quotes, or add FROM",
-        _ => "",
-    };
-    if !remedy.is_empty() {
-        return remedy.to_owned();
+    if valid.is_empty() {
+        return "no table is in scope here: write a number or a string in single quotes, or add FROM".to_owned();
     }
-    let mut columns = match (similar_column(name, valid), may_be_string) {
-        (Some(similar), false) => return similar,
-        (Some(similar), true) => return format!("{similar} (if it is a string, put it in single quotes)"),
-        (None, true) => return format!("write a string in single quotes, or {}", available_columns(valid)),
-        (None, false) => available_columns(valid),
-    };
-    if find("node_id").or_else(|| find("node_type")).is_some()
-        && let Some(elsewhere) = super::columns::in_other_tables(view, name)
-    {
-        columns = format!("{elsewhere}; otherwise {columns}");
-    }
-    if let Some(key) = find("key").or_else(|| find("name")).filter(|_| find("value").is_some()) {
-        columns.push_str(&format!("; if it is a setting or counter, select it with WHERE `{}` = '…'", key.name));
-    }
-    if find("labels").is_some() {
-        columns.push_str("; read a label with labels ->> '$.name'");
-    } else if find("node_id").is_some() && is_label(view, name) {
-        columns.push_str("; if it is a node's label, join nodes and read labels ->> '$.name'");
-    }
-    columns
-}
-
-/// Whether the reader can see a node with this label.
-fn is_label(view: &ReadContext, name: &str) -> bool {
-    view.may_read(DEFAULT_SCHEMA, "nodes").is_ok()
-        && view
-            .state
-            .nodes
-            .values()
-            .any(|node| node.description.labels.keys().any(|key| key.eq_ignore_ascii_case(name)))
-}
-
-/// Suggests a synonym, a likely misspelling, or the columns that add one word to `name`.
-fn similar_column(name: &str, valid: &[Column]) -> Option<String> {
     let names = || valid.iter().map(|column| column.name.as_str());
     if let Some(own) = equivalents::find(COLUMNS, name).find(|own| names().any(|name| name == *own)) {
-        return Some(format!("did you mean {own}? SHOW FULL COLUMNS gives its type and unit"));
+        return format!("did you mean {own}? SHOW FULL COLUMNS gives its type and unit");
     }
-    if let Some(near) = suggest::nearest(name, names()) {
-        return Some(format!("did you mean {near}?"));
-    }
-    // Nearly every table has node_id and node_type, so they say nothing about the intent.
-    let extends = |own: &&str| own.split_once('_').is_some_and(|(first, rest)| first != "node" && rest == name);
-    let longer: BTreeSet<&str> = names().filter(extends).take(LISTED_COLUMNS_MAX).collect();
-    (!longer.is_empty()).then(|| format!("did you mean {}?", Vec::from_iter(longer).join(" or ")))
+    suggest::nearest(name, names()).map_or_else(|| available_columns(valid), |near| format!("did you mean {near}?"))
 }
 
-/// The built-in table that the columns belong to, if the query names it without the `cluster_` prefix.
-fn local_table(columns: &[Column]) -> Option<&str> {
-    Some(columns.first()?.relation.as_ref()?.table()).filter(|table| pushed::is_documented(table))
+fn available_columns(valid: &[Column]) -> String {
+    let mut names: Vec<&str> = Vec::new();
+    for column in valid {
+        if names.len() == LISTED_COLUMNS_MAX {
+            names.push("… (DESCRIBE lists all)");
+            break;
+        }
+        if !names.contains(&column.name.as_str()) {
+            names.push(&column.name);
+        }
+    }
+    format!("use one of the columns {}", names.join(", "))
 }
 
 /// What to use instead of another database's function, or of a table function in an expression.
 pub(crate) fn function(name: &str) -> Option<String> {
-    if name.starts_with("$__") {
-        return Some("this macro only in Grafana, and elsewhere a time such as NOW() - INTERVAL 1 HOUR".to_owned());
-    }
     let table_function = signatures::usages().find(|(known, _)| *known == name);
     let table_function = table_function.map(|(_, usage)| format!("SELECT * FROM {usage}"));
-    let postgres = name.starts_with("pg_").then_some("it on PostgreSQL itself, or find the data with SHOW TABLES");
-    table_function.or_else(|| equivalents::find(FUNCTIONS, name).next().or(postgres).map(str::to_owned))
+    table_function.or_else(|| equivalents::find(FUNCTIONS, name).next().map(str::to_owned))
 }

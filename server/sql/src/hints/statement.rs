@@ -2,9 +2,8 @@
 
 use sqlparser::tokenizer::TokenWithSpan;
 
-use super::subjects::{self, FINDINGS, SILENCE};
 use super::words::{Words, is_typo};
-use super::{IF_FOR_DATABASE, grammar, names, query};
+use super::{IF_FOR_DATABASE, names, query};
 use crate::statement::heads::{self, HEADS};
 use crate::{Error, Named};
 
@@ -13,7 +12,10 @@ const ON_DATABASE: &str = "Unum does not forward statements, so run it on the da
 const ACCOUNTS: &str =
     "set a password with CREATE USER or ALTER USER u IDENTIFIED BY 'password', and privileges with GRANT or REVOKE";
 const SHELL: &str = "`unum sql` has commands such as \\format, \\o FILE, \\pager, \\timing and \\s; \\? lists them";
-const RETENTION: &str = "samples expire by age: ALTER HISTORY RETENTION n DAY deletes those that are older";
+const FINDINGS: &str = "a finding resolves when its condition ends: list them with SELECT * FROM \
+    inspection.findings, explain one with SELECT * FROM diagnose(id), and mark it with ACKNOWLEDGE FINDING id";
+const SILENCE: &str = "silence alerts in Alertmanager (see docs/ALERTS.md), or stop a rule on all nodes with ALTER \
+    RULE r DISABLE until you ENABLE it";
 
 /// How statements of other systems start, and what to do instead. The first match applies.
 #[rustfmt::skip]
@@ -79,62 +81,6 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("UNUM|UNUMD|PSQL|MYSQL|SUDO|CURL|LS", "run this command in the operating system's shell"),
 ];
 
-const BY_CONDITION: &str =
-    "choose nodes by a condition with UPDATE cluster_config SET value = 'x' WHERE `key` = 'k' AND …";
-
-const NO_SEPARATORS: &str = "a comma starts the next setting: write a number without thousands separators and with . \
-                             before its fraction, and put a list in quotes";
-
-const QUOTE_VALUE: &str = "write each setting as key = 'value', with the whole value in quotes and no arithmetic";
-
-/// How a statement starts, a pattern at the position of its syntax error, and the remedy. The first match applies.
-#[rustfmt::skip]
-const CLAUSES: &[(&str, &str, &str)] = &[
-    ("SET CONFIG", "- - DRY|WAIT|CANARY|ROLLOUT|ENFORCE", "write an option as words without dashes, as in DRY RUN or WAIT 30s"),
-    ("SET CONFIG", "CANARY _ BAKE|GUARD", "BAKE and GUARD belong to ROLLOUT: replace CANARY with ROLLOUT 1, 100% BAKE 10m"),
-    ("SET CONFIG", "AND", "separate settings with commas"),
-    ("SET CONFIG", "WHERE", BY_CONDITION),
-    ("SET CONFIG", "= NULL", "write '' for an empty value, or restore the previous one with ROLLBACK CHANGE id"),
-    ("SET CONFIG", "TO _", "write = instead of TO"),
-    ("SET CONFIG", "= <number> , <number>", NO_SEPARATORS),
-    ("SET CONFIG", "= _ ,|*|+|/|-|.|:|% _", QUOTE_VALUE),
-    ("SET CONFIG", "= <number> KB|MB|GB|MS|S|MIN|SECONDS|MINUTES", QUOTE_VALUE),
-    ("RESET CONFIG _ /|-", "_", "put the node in single quotes, as in RESET CONFIG 'postgres/db-1' work_mem"),
-    ("RESET CONFIG", "=|TO", "RESET CONFIG takes no value: set one with SET CONFIG, or restore the previous one with ROLLBACK CHANGE id"),
-    ("CREATE RULE IF", "NOT EXISTS", "omit IF NOT EXISTS; to overwrite a rule, use CREATE OR REPLACE RULE"),
-    ("ALTER RULE ENABLE|DISABLE", "_", "put the name first, as in ALTER RULE r DISABLE"),
-    ("ALTER RULE", "DISABLE FOR|ON|UNTIL|WHERE", SILENCE),
-    ("PURGE HISTORY", "BEFORE|OLDER|WHERE|UNTIL", RETENTION),
-    ("CREATE|ALTER USER|ROLE", "LOGIN|NOLOGIN|SUPERUSER|ACCOUNT", ACCOUNTS),
-    ("CREATE|ALTER USER|ROLE", "WITH LOGIN|NOLOGIN|SUPERUSER", ACCOUNTS),
-    ("GRANT", "IDENTIFIED", ACCOUNTS),
-    ("GRANT|REVOKE", "ON SCHEMA|DATABASE", "schemas need no privilege: write SELECT ON cluster_t"),
-    ("GRANT|REVOKE", "CONFIG|PUSH ON|AS|TO _", "write CONFIG ON or PUSH AS, and then TYPE postgres or NODE 'postgres/db-1'"),
-    ("KILL", ",", "send one KILL for each session"),
-    ("ALTER TABLE", "ADD|RENAME", "push rows that have the new column or table name with `unum push`"),
-    ("GRANT|REVOKE", "ALL TABLES", "write ON * for all tables"),
-    ("GRANT|REVOKE", "ON _ . *", "grants cover Unum's tables, not monitored databases or schemas: write ON cluster_t, which includes history.t, or ON * for all"),
-    ("GRANT", "WITH GRANT|ADMIN", "omit the clause, and grant USER_ADMIN to users who manage accounts"),
-    ("ROLLBACK|CANCEL|PAUSE|RESUME CHANGE", "CHANGE", "write the change's ID directly after CHANGE, as in CHANGE 42; SELECT * FROM config_changes lists them"),
-    ("ACKNOWLEDGE FINDING", "FINDING", "add one finding's ID; SELECT * FROM inspection.findings lists them"),
-    ("SHOW CONFIG|VARIABLES|GLOBAL|STATUS|PROCESSLIST|FULL", "ON|FOR", "for one database, read cluster_config, cluster_status or cluster_processlist with WHERE node_id = '…'"),
-    ("SHOW", "LIMIT|ORDER", "SHOW cannot sort or limit: use SELECT on a table such as cluster_config, cluster_processlist or information_schema.tables"),
-];
-
-/// How inputs that are not SQL start, and their remedies.
-#[rustfmt::skip]
-const NOT_SQL: &[(&str, &str)] = &[
-    ("SQL|QUERY|Q =", "this looks like a form field: send only the statement, as in curl -d 'SELECT 1'"),
-    ("AND|OR|WHERE|HAVING|ORDER|GROUP|LIMIT|UNION", "this continues a query: remove the semicolon before it, and send the whole query"),
-    ("<string>|<name> <end>", "remove the quotes around the statement"),
-    ("RATE|IRATE|INCREASE|SUM|AVG|TOPK (|BY", PROMQL),
-    ("\\", "backslash commands work only in a shell such as `unum sql`; use SHOW TABLES or DESCRIBE t"),
-    ("[", "send one statement at a time, not a list"),
-    ("_ {|==|[", PROMQL),
-];
-
-const PROMQL: &str = "use SQL instead of PromQL, as in SELECT * FROM rates('status', NOW() - INTERVAL 1 HOUR, NOW())";
-
 /// Adds a remedy to a syntax error, or replaces the general remedy for an unsupported statement with a specific one.
 pub(crate) fn explain(error: Error, tokens: &[TokenWithSpan]) -> Error {
     match error {
@@ -149,41 +95,20 @@ pub(crate) fn explain(error: Error, tokens: &[TokenWithSpan]) -> Error {
 
 fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
     let words = Words::new(tokens, message);
-    if words.failed_at == 0 && ["_ >|=> SELECT|SHOW|SET", "_ = <end>"].iter().any(|prompt| words.matches(0, prompt)) {
-        return Some(format!("{message}; remove the prompt before the statement"));
-    }
-    // A file name, such as backup.sql, is not a statement.
-    if !words.matches(1, ". SQL|JSON|TXT")
-        && let Some((pattern, remedy)) = UNSUPPORTED.iter().find(|(pattern, _)| words.matches(0, pattern))
-    {
+    if let Some((pattern, remedy)) = UNSUPPORTED.iter().find(|(pattern, _)| words.matches(0, pattern)) {
         let typed: Vec<&str> = (0..pattern.split(' ').count()).map(|index| words.get(index)).collect();
-        let is_foreign = *remedy == ON_DATABASE;
-        let depends_on_subject = is_foreign || words.matches(0, "DISABLE|ENABLE|CLOSE");
-        let own = depends_on_subject.then(|| subjects::remedy(&words, is_foreign)).flatten();
-        let remedy = own.as_deref().unwrap_or(remedy);
         return Some(format!("{} is not supported; {remedy}", typed.join(" ")));
     }
-    let subject = || may_be_invented(&words, tokens).then(|| subjects::remedy(&words, false)).flatten();
     if !message.starts_with("syntax error") {
         let (cause, _) = message.split_once(" is not supported; ")?;
-        let remedy = misspelled(&words).or_else(|| listing(&words)).or_else(subject);
+        let remedy = misspelled(&words).or_else(|| listing(&words));
         let remedy = remedy.or_else(|| words.matches(0, "DROP|RESET").then(|| related(&words)).flatten())?;
         return Some(format!("{cause} is not supported; {remedy}"));
     }
     let remedy = match heads::find(tokens) {
-        _ if words.matches(0, "WITH") && !words.matches(words.failed_at, "-|.") => query::remedy(&words),
-        _ if words.all.iter().take(words.failed_at + 1).any(|word| word == "SELECT") && has_query(&words) => {
-            query::remedy(&words)
-        }
-        _ if words.get(words.failed_at) == "|" && words.matches(0, "SHOW|DESC|DESCRIBE") => query::PIPE.to_owned(),
         _ if let Some(remedy) = words.all.iter().find_map(|word| names::pasted_character(word)) => remedy,
-        _ if let Some(remedy) = clause_remedy(&words) => remedy.to_owned(),
-        _ if words.matches(0, "SET CONFIG _ ,") => BY_CONDITION.to_owned(),
-        Some((_, count)) => misspelled(&words).unwrap_or_else(|| {
-            let usage = usage(&words.all[..count].join(" "));
-            let cause = subject().or_else(|| grammar::diagnose(&words, count, &usage));
-            cause.map(|cause| format!("{cause}; {usage}")).unwrap_or(usage)
-        }),
+        _ if failed_in_query(&words) => query::remedy(&words),
+        Some((_, count)) => misspelled(&words).unwrap_or_else(|| usage(&words.all[..count].join(" "))),
         None => return Some(unknown_statement(message, &words)),
     };
     let is_administration = ["GRANT|REVOKE", "CREATE|ALTER USER|ROLE"].iter().any(|start| words.matches(0, start));
@@ -194,24 +119,10 @@ fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
     })
 }
 
-/// Whether the statement shares at most its verb with a supported one, as `SET LABEL` does.
-fn may_be_invented(words: &Words<'_>, tokens: &[TokenWithSpan]) -> bool {
-    heads::find(tokens).is_none_or(|(_, count)| {
-        count == 1
-            && words.matches(0, "SET|UPDATE|ROLLBACK|COMMIT|KILL|EXPLAIN|DESC|DESCRIBE")
-            && !words.matches(1, "SESSION|CLUSTER_CONFIG")
-            && !(words.matches(0, "DESC|DESCRIBE") && words.get(1).starts_with("CLUSTER_"))
-    })
-}
-
-fn clause_remedy(words: &Words<'_>) -> Option<&'static str> {
-    let found = CLAUSES.iter().find(|(start, clause, _)| words.matches(0, start) && words.failed_in(clause));
-    found.map(|(.., remedy)| *remedy)
-}
-
-/// Whether a SELECT in the statement is a query in its proper place, unlike the privilege in a GRANT.
-fn has_query(words: &Words<'_>) -> bool {
-    words.matches(0, "SELECT|WITH|(") || (words.matches(0, "CREATE|EXPLAIN") && words.get(words.failed_at) != "SELECT")
+/// Whether parsing failed in a query. The SELECT in a GRANT is a privilege instead.
+fn failed_in_query(words: &Words) -> bool {
+    let has_select = words.all.iter().take(words.failed_at).any(|word| word == "SELECT");
+    words.matches(0, "SELECT|WITH") || (has_select && words.matches(0, "(|CREATE|EXPLAIN"))
 }
 
 fn usage(name: &str) -> String {
@@ -229,7 +140,7 @@ fn usage(name: &str) -> String {
 }
 
 /// Suggests the supported statements that start with the same verb, unless this is one of them.
-fn related(words: &Words<'_>) -> Option<String> {
+fn related(words: &Words) -> Option<String> {
     let names = heads::topics().map(|topic| topic.name);
     let names: Vec<&str> = names.filter(|name| name.split(' ').next() == Some(words.get(0))).collect();
     match names[..] {
@@ -241,17 +152,10 @@ fn related(words: &Words<'_>) -> Option<String> {
     }
 }
 
-fn unknown_statement(message: &str, words: &Words<'_>) -> String {
+fn unknown_statement(message: &str, words: &Words) -> String {
     let verb = words.get(0);
     let related = related(words);
     let remedy = misspelled(words).or_else(|| listing(words)).unwrap_or_else(|| match verb {
-        _ if let Some((_, remedy)) = NOT_SQL.iter().find(|(pattern, _)| words.matches(0, pattern)) => {
-            (*remedy).to_owned()
-        }
-        _ if words.matches(words.all.len().saturating_sub(2), ". SQL|JSON|TXT") => {
-            "this looks like a file name: use `unum sql -f FILE`, or curl --data-binary @FILE".to_owned()
-        }
-        _ if let Some(remedy) = subjects::remedy(words, false) => remedy,
         "INSERT" | "DELETE" | "LOAD" => {
             "rows change only when nodes push them, for example with `unum push`".to_owned()
         }
@@ -269,7 +173,7 @@ fn unknown_statement(message: &str, words: &Words<'_>) -> String {
 
 /// Suggests the longest statement name that the first words match with typos. Returns `None` if they exactly match a
 /// name at least as long.
-fn misspelled(words: &Words<'_>) -> Option<String> {
+fn misspelled(words: &Words) -> Option<String> {
     // These are not typos of SET and USE.
     if words.matches(0, "GET|USER") {
         return None;
@@ -283,7 +187,7 @@ fn misspelled(words: &Words<'_>) -> Option<String> {
 }
 
 /// The query for `SHOW things`, or for PostgreSQL's `SHOW setting`.
-fn listing(words: &Words<'_>) -> Option<String> {
+fn listing(words: &Words) -> Option<String> {
     if !words.matches(0, "SHOW|LIST|GET") {
         return None;
     }

@@ -32,7 +32,7 @@ pub(crate) fn usages() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 /// A function's usage and purpose, and the meaning of its arguments.
-pub(crate) fn help(function: &str) -> Option<String> {
+fn help(function: &str) -> Option<String> {
     let (.., usage, purpose) = SIGNATURES.iter().find(|(known, ..)| *known == function)?;
     let range = if usage.contains("from, to") { RANGE } else { "" };
     let filter = if usage.contains("'nodes'") { "; nodes is one string, as in 'mysql/a,mysql/b'" } else { FILTER };

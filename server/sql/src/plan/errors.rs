@@ -8,23 +8,21 @@ use std::ops::ControlFlow;
 use datafusion::common::{Column, SchemaError};
 use datafusion::error::DataFusionError;
 use datafusion::execution::SessionState;
-use sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Statement as Ast, Visitor};
+use sqlparser::ast::{Expr, Statement as Ast, Visitor};
 
 use super::positions::{place_of_call, place_of_column};
 use crate::error_messages::{RENAMED, SORT_KEY_NOT_SELECTED, ungrouped};
-use crate::hints::columns::{self, SORTED_UNION};
 use crate::mysql::call_rewrites;
-use crate::mysql::operator::Operator;
 use crate::syntax::dialect::INTERVAL;
-use crate::syntax::visit::{Visit, visit_expressions};
-use crate::{Error, ErrorKind, Named, ReadContext, hints, suggest};
+use crate::syntax::visit::Visit;
+use crate::{Error, ErrorKind, Named, hints, suggest};
 
 /// Converts a DataFusion planning error into a user-facing error.
-pub(crate) fn explain(error: DataFusionError, statement: &Ast, view: &ReadContext, session: &SessionState) -> Error {
+pub(crate) fn explain(error: DataFusionError, statement: &Ast, session: &SessionState) -> Error {
     if let DataFusionError::SchemaError(schema, _) = error.find_root() {
         match schema.as_ref() {
             SchemaError::FieldNotFound { field, valid_fields } => {
-                return no_column(field, valid_fields, statement, view);
+                return no_column(field, valid_fields, statement);
             }
             SchemaError::AmbiguousReference { field } => {
                 let (name, place) = (&field.name, place_of_column(statement, field, &[]));
@@ -42,27 +40,10 @@ pub(crate) fn explain(error: DataFusionError, statement: &Ast, view: &ReadContex
         return wrong_arguments(signature, &message, statement, session);
     }
     if let Some(column) = between(&message, "column \"", "\" must appear in the GROUP BY clause") {
-        if column.rsplit('.').next().is_some_and(|name| columns::groups_by_shadowed_alias(view, statement, name)) {
-            let why = format!(
-                "column {column} is neither in GROUP BY nor in an aggregate; GROUP BY prefers a table's column to an \
-                 alias of the same name: rename the alias, or group by its position, as in GROUP BY 1"
-            );
-            return Error::Wrong(ErrorKind::Ungrouped, why);
-        }
-        if columns::groups_by_conjunction(statement) {
-            let why = format!(
-                "column {column} is neither in GROUP BY nor in an aggregate; GROUP BY a AND b has a single key: list \
-                 each column, with commas, and put conditions in WHERE or HAVING"
-            );
-            return Error::Wrong(ErrorKind::Ungrouped, why);
-        }
         return Error::Wrong(ErrorKind::Ungrouped, ungrouped(column));
     }
     if message.contains("For SELECT DISTINCT, ORDER BY expressions") {
-        let key = between(&message, "ORDER BY expressions ", " must").and_then(|key| key.rsplit(['.', ' ']).next());
-        let is_union = key.is_some_and(|key| columns::sorts_union(statement, key));
-        let why = if is_union { SORTED_UNION } else { SORT_KEY_NOT_SELECTED };
-        return Error::Wrong(ErrorKind::Undistinct, why.to_owned());
+        return Error::Wrong(ErrorKind::Undistinct, SORT_KEY_NOT_SELECTED.to_owned());
     }
     error.into()
 }
@@ -72,63 +53,11 @@ fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
     Some(&text[start..start + text[start..].find(after)?])
 }
 
-/// Whether `name` follows another operand, like the unquoted strings in `state = idle` and `id = db-1`.
-fn is_later_operand(statement: &Ast, name: &str) -> bool {
-    let is_name = |expr: &Expr| match expr {
-        Expr::Identifier(ident) => ident.value.eq_ignore_ascii_case(name),
-        Expr::CompoundIdentifier(parts) => parts.last().is_some_and(|ident| ident.value.eq_ignore_ascii_case(name)),
-        _ => false,
-    };
-    let is_chain =
-        |expr: &Expr| matches!(expr, Expr::Function(call) if call.name.to_string().contains(Operator::Chain.name()));
-    let found = visit_expressions(statement, |expr| {
-        match operands(expr).skip(1).any(|later| is_name(later) || (is_chain(expr) && operands(later).any(is_name))) {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
-        }
-    });
-    found.is_break()
-}
-
-/// The arguments of a call, except literals. Operators have been rewritten to calls.
-fn operands(expr: &Expr) -> impl Iterator<Item = &Expr> {
-    let arguments = match expr {
-        Expr::Function(call) if let FunctionArguments::List(list) = &call.args => list.args.as_slice(),
-        _ => &[],
-    };
-    arguments.iter().filter_map(|argument| match argument {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) if !matches!(expr, Expr::Value(_)) => Some(expr),
-        _ => None,
-    })
-}
-
-fn no_column(field: &Column, valid: &[Column], statement: &Ast, view: &ReadContext) -> Error {
-    if columns::is_outside_join(statement, field, valid) {
-        let name = field.flat_name().replace(RENAMED, "");
-        let remedy = "a JOIN cannot see the tables before a comma: replace the comma with CROSS JOIN";
-        return Error::Unknown(Named::Column, format!("unknown column {name} in ON; {remedy}"));
-    }
+fn no_column(field: &Column, valid: &[Column], statement: &Ast) -> Error {
     let place = place_of_column(statement, field, valid);
     let is_generated = |column: &Column| column.name.starts_with('#') || column.name.contains(RENAMED);
     let valid: Vec<Column> = valid.iter().filter(|column| !is_generated(column)).cloned().collect();
-    let remedy = match columns::unselected(view, statement, field, &valid) {
-        Some(remedy) => remedy,
-        // The columns of a set operation belong to no table.
-        None if valid.iter().all(|column| column.relation.is_none())
-            && columns::sorts_union(statement, &field.name) =>
-        {
-            SORTED_UNION.to_owned()
-        }
-        None if field.relation.is_none() && columns::is_alias(statement, &field.name) => {
-            "an alias is not visible here: repeat its expression, or filter with HAVING".to_owned()
-        }
-        None if valid.iter().all(|column| column.name != field.name)
-            && let Some(remedy) = columns::json_member(view, statement, &field.name) =>
-        {
-            remedy
-        }
-        None => hints::names::column(view, field, &valid, is_later_operand(statement, &field.name)),
-    };
+    let remedy = hints::names::column(field, &valid);
     let what = format!("unknown column {}{place}; {remedy}", field.flat_name().replace(RENAMED, ""));
     Error::Unknown(Named::Column, what)
 }

@@ -133,7 +133,7 @@ impl Planner {
         let origins = logical.as_ref().map(origins::of).unwrap_or_default();
         let columns = logical.as_ref().ok().map(|logical| Arc::clone(logical.schema()));
         let local_times = logical.as_ref().map(local_times::of).unwrap_or_default();
-        let explained = |error| errors::explain(error, &select.statement, view, session);
+        let explained = |error| errors::explain(error, &select.statement, session);
         let zone = variables::time_zone(&view.session);
         let mut lowering = lowering(session, zone);
         let logical = logical.and_then(|logical| lowered(&mut lowering, logical)).map_err(explained)?;

@@ -9,7 +9,7 @@ use datafusion::common::Column;
 use sqlparser::ast::{Expr, Ident, Query, Select, Statement as Ast, TableFactor, Visitor};
 use sqlparser::tokenizer::Location;
 
-use crate::hints::columns;
+use crate::error_messages::RENAMED;
 use crate::syntax::visit::{Visit, visit_expressions};
 
 /// A position as ` at line 1, column 8`, or an empty string.
@@ -20,6 +20,11 @@ fn place(at: Option<Location>) -> String {
 /// The position of `ident`, if it is `name` and not generated.
 fn position(ident: &Ident, name: &str) -> Option<Location> {
     Some(ident.span.start).filter(|at| at.line > 0 && ident.value.eq_ignore_ascii_case(name))
+}
+
+/// The name or alias of a column's table, as the statement has it.
+fn table_of(column: &Column) -> Option<String> {
+    Some(column.relation.as_ref()?.table().replace(RENAMED, ""))
 }
 
 pub(super) fn place_of_call(statement: &Ast, name: &str) -> String {
@@ -74,14 +79,14 @@ pub(super) fn place_of_column(statement: &Ast, field: &Column, valid: &[Column])
                 _ => return ControlFlow::Continue(()),
             };
             if let Some(at) = position(name, &self.field.name) {
-                let has_qualifier = table.map(|table| table.value.to_lowercase()) == columns::table_of(self.field);
+                let has_qualifier = table.map(|table| table.value.to_lowercase()) == table_of(self.field);
                 self.found.push((has_qualifier, self.in_scope.last() == Some(&true), Reverse(at)));
             }
             ControlFlow::Continue(())
         }
     }
 
-    let tables = valid.iter().filter_map(columns::table_of).collect();
+    let tables = valid.iter().filter_map(table_of).collect();
     let mut references = References { field, tables, in_scope: Vec::new(), found: Vec::new() };
     let ControlFlow::Continue(()) = statement.visit(&mut references);
     place(references.found.into_iter().max().map(|(.., Reverse(at))| at))

@@ -162,7 +162,7 @@ impl Expansion {
         group_keys::mark(&mut statement);
         let statement = DfStatement::Statement(Box::new(statement));
         let plan = session.statement_to_plan(statement).await.and_then(group_keys::unmark);
-        let plan = plan.map_err(|error| errors::explain(error, &select.statement, view, session))?;
+        let plan = plan.map_err(|error| errors::explain(error, &select.statement, session))?;
         let result = named(plan.schema().as_arrow(), &select.column_names, &[]);
         Ok((Arc::new(project(plan, &result, &definition.columns)?), reads))
     }

@@ -114,11 +114,6 @@ static RULES: SystemTable = SystemTable {
     rows: |view| rule_rows(view).collect(),
 };
 
-/// The names of the rules that the reader may see.
-pub(crate) fn rule_names(view: &ReadContext) -> Vec<&str> {
-    visible_rules(view).map(|(_, definition)| definition.name.as_str()).collect()
-}
-
 pub(super) fn rule_rows(view: &ReadContext) -> RowIter<'_> {
     Box::new(visible_rules(view).map(move |(rule, definition)| rule_row(view, rule, definition)))
 }

@@ -13,7 +13,7 @@ use unum_common::thread_pool::Ended;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
 use unum_proto::model::{Query, ResultFooter, SqlSession};
-use unum_sql::{Action, Coverage, ErrorKind, Execution, Origins, Prepared, Read, RowStream, Rows};
+use unum_sql::{Action, Coverage, Execution, Origins, Prepared, Read, RowStream, Rows};
 
 use super::lifecycle::{ResultMode, fail};
 use super::lookup::QueryStage;
@@ -141,26 +141,7 @@ impl QueryTask {
         self.replica.record(&self.query, &self.handle, outcome);
     }
 
-    /// Names the real cause if the statement failed on the wrong kind of object. Neither the parser nor the state
-    /// machine can: one has no catalog, and the other's messages are stored.
-    fn explain_object_kind(&self, error: &mut Error) {
-        use unum_sql::Error::{Invalid, Syntax, Unknown, Wrong};
-        if let Error::ChangeRefused(message)
-        | Error::Sql(
-            Invalid(message)
-            | Syntax(message)
-            | Unknown(_, message)
-            | Wrong(ErrorKind::UnknownView | ErrorKind::NotAView, message),
-        ) = error
-            && let Ok(view) = self.view(self.replica.group.state_reader().newest())
-            && let Some(explanation) = unum_sql::wrong_object_kind(&view, &self.query.sql)
-        {
-            *message = explanation;
-        }
-    }
-
-    async fn send_error(self, mut error: Error) {
-        self.explain_object_kind(&mut error);
+    async fn send_error(self, error: Error) {
         // The client may have disconnected.
         let _ = self.sender.send(Err(error)).await;
     }

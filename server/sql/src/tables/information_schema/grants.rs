@@ -33,7 +33,7 @@ pub static TABLE: SystemTable = SystemTable {
 };
 
 /// The accounts that the reader sees.
-pub(crate) fn shown(view: &ReadContext) -> impl Iterator<Item = (&UserName, &Account)> {
+pub(super) fn shown(view: &ReadContext) -> impl Iterator<Item = (&UserName, &Account)> {
     let all = view.rights().has(&Privilege::UserAdmin);
     let own = view.state.accounts.iter().find(|(name, _)| name.as_str() == view.user);
     let roles = own.map(|(_, account)| &account.roles);
