@@ -118,10 +118,6 @@ impl std::fmt::Display for Named {
 impl From<ParserError> for Error {
     fn from(error: ParserError) -> Self {
         let what = match error {
-            ParserError::TokenizerError(what) if what.starts_with("Unterminated") || what.contains("close delim") => {
-                format!("{what}; add the closing quote, and double a quote or backslash that is part of the text")
-            }
-            ParserError::TokenizerError(what) if what.contains("multi-line comment") => format!("{what}; add */"),
             ParserError::TokenizerError(what) | ParserError::ParserError(what) => what,
             ParserError::RecursionLimitExceeded => {
                 "the statement is nested too deeply; move inner parts into WITH clauses".to_owned()

@@ -156,13 +156,6 @@ def test_null_params_are_no_params(http):
     assert http.post("/query", json={"sql": "SELECT 1 AS n", "params": None}).json()["rows"] == [{"n": 1}]
 
 
-def test_literal_plus_in_a_url_is_reported(http):
-    assert "%2B" in http.get("/query?sql=SELECT%201+1").json()["detail"]
-    assert "%2B" in http.get("/watch?sql=SELECT%201+1").json()["detail"]
-    assert "%2B" in http.get("/query?sql=SELECT%201+a").json()["warnings"][0]
-    assert http.get("/query?sql=SELECT+1%2B1").json()["warnings"] == []
-
-
 def test_numbers_after_numeric_strings_get_a_statement_that_converts_the_column(push, http, sql):
     push("quoted", '[{"n": "9"}, {"n": "100"}]')
     [warning] = push("quoted", '[{"n": 9}, {"n": 100}]').json()["warnings"]

@@ -12,7 +12,7 @@ use unum_catalog::history::Sample;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Provenance, Record, RecordKey, Snapshot, State};
 use unum_history::{Reservation, ScanRequest, Store};
-use unum_proto::model::{CLUSTER_PREFIX, TableName};
+use unum_proto::model::TableName;
 
 use super::files;
 use super::samples::{self, Point};
@@ -67,21 +67,9 @@ impl Needed {
 }
 
 fn not_sampled(schema: &str, name: &str) -> Error {
-    let bare = cluster_table(name).unwrap_or(name);
-    let why = if schema == HISTORY {
-        let prefix = if bare == nodes::TABLE.name { "" } else { CLUSTER_PREFIX };
-        format!(
-            "it has the rows of all samples; for one time, use {DEFAULT_SCHEMA}.{prefix}{bare} AS OF …, and for a \
-             period, replace the clause with a condition on sampled_at"
-        )
-    } else {
-        let remedy = match bare {
-            "findings" => "replace the clause with a condition on started_at and resolved_at",
-            AUDIT_TABLE => "replace the clause with a condition on time",
-            "config_drift" | "config_history" => "for past settings, use cluster_config AS OF …",
-            _ => "remove the clause to read its current rows",
-        };
-        format!("it is not sampled; {remedy}")
+    let why = match schema {
+        HISTORY => "it has the rows of all samples; replace the clause with a condition on sampled_at",
+        _ => "it is not sampled; remove the clause to read its current rows",
     };
     Error::Invalid(format!("table {schema}.{name} does not support AS OF, because {why}"))
 }

@@ -62,10 +62,6 @@ pub(crate) fn unknown_table(view: &ReadContext, name: &str) -> Error {
         let why = format!("unknown table history.{name}: the cluster has no samples; run CREATE SAMPLE");
         return Error::Unknown(Named::Table, why);
     }
-    if name.contains('.') {
-        let why = format!("unknown table {name}; pass the table without its schema, as in 'status'");
-        return Error::Unknown(Named::Table, why);
-    }
     let meant = crate::hints::names::built_in_table(name);
     let near = match meant.as_deref() {
         // Tables of other schemas have no history, so suggest the current table instead.

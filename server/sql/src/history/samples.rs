@@ -12,10 +12,6 @@ const INTERVALS_MAX: i64 = 2;
 /// The maximum number of gaps that one scan's warnings list individually.
 const GAP_WARNINGS_MAX: usize = 8;
 
-/// The smallest unknown sample ID that is assumed to be a Unix timestamp passed by mistake. The error then explains how
-/// to specify a time.
-const EPOCH_LIKE_MIN: u64 = 1_000_000_000;
-
 /// A position in history, as the user specified it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Point {
@@ -140,10 +136,6 @@ pub(crate) fn at(history: &History, point: Point) -> Result<Sample, Error> {
     match point {
         Point::Sample(id) => match history.sample(id) {
             Some(sample) if !sample.is_lost => Ok(*sample),
-            None if id >= EPOCH_LIKE_MIN => Err(Error::Invalid(format!(
-                "sample {id} does not exist, and a number is read as a sample ID; for a time, use \
-                 FROM_UNIXTIME(seconds) or NOW() - INTERVAL 1 HOUR"
-            ))),
             found => {
                 let cause = cause(found, format!("sample {id} does not exist or has expired"));
                 Err(no_sample(history, cause, |sample| sample.id > id))
@@ -159,13 +151,7 @@ pub(crate) fn at(history: &History, point: Point) -> Result<Sample, Error> {
         Point::Time(at_us) => match history.sample_at(at_us) {
             Some(sample) if covers(sample, at_us) => Ok(*sample),
             found => {
-                let future = match at_us > unum_common::clock::now_us() {
-                    true => {
-                        " (in the future: for a local time, add its offset, as in '… 12:00:00+09:00', or SET time_zone)"
-                    }
-                    false => "",
-                };
-                let cause = cause(found, format!("there is no sample at or shortly before {}{future}", time(at_us)));
+                let cause = cause(found, format!("there is no sample at or shortly before {}", time(at_us)));
                 Err(no_sample(history, cause, |sample| sample.at_us > at_us))
             }
         },

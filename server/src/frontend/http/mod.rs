@@ -213,35 +213,9 @@ async fn add_security_headers(mut response: Response) -> Response {
 fn no_route(status: StatusCode) -> impl Fn(Method, Uri) -> Ready<Problem> + Clone + Send + Sync + 'static {
     move |method, uri| {
         let remedy = match status {
-            _ if method == Method::DELETE && uri.path() == "/v1/push" => {
-                "to delete a node's rows, POST [] as its table"
-            }
-            _ if matches!(uri.path(), "/mcp" | "/sse") => {
-                "MCP is not served over HTTP: let the assistant start `unum mcp`"
-            }
             _ if uri.path().ends_with("/login") => SEND_CREDENTIALS,
             StatusCode::METHOD_NOT_ALLOWED => {
                 "use a method from the Allow header, such as POST for /v1/query, /v1/push and /v1/report"
-            }
-            _ if uri.path().ends_with("/reload") => {
-                "to reload the configuration, send SIGHUP to unumd, as `systemctl reload unumd` does"
-            }
-            _ if uri.path().starts_with("/api/v1/query") => {
-                "PromQL is not supported: use POST /v1/query with SQL as the body, or see docs/GRAFANA.md"
-            }
-            _ if uri.path().starts_with("//") => {
-                "the path starts with two slashes: remove the base URL's final slash, or in nginx, end both location \
-                 and proxy_pass with one"
-            }
-            _ if uri.path().starts_with("/metrics/job/") => {
-                "Unum is not a Pushgateway: POST rows as JSON or CSV to /v1/push?node_type=app&id=ID&table=NAME"
-            }
-            _ if method == Method::POST && (uri.path().ends_with("/write") || uri.path() == "/v1/metrics") => {
-                "remote write, InfluxDB's protocol and OTLP are not supported: let an agent read the exporter with a \
-                 prometheus source (docs/SOURCES.md)"
-            }
-            _ if ["/nodes", "/replicas", "/tables"].iter().any(|name| uri.path().ends_with(name)) => {
-                "there are no REST resources: POST a statement such as SELECT * FROM nodes to /v1/query"
             }
             _ => {
                 "use POST /v1/query or /v1/watch with SQL as the body, POST /v1/push?node_type=app&id=ID&table=NAME \

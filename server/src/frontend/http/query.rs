@@ -24,7 +24,7 @@ use unum_proto::model::ResultFooter;
 use super::api::QueryApi;
 use super::auth::Caller;
 use super::problem::Problem;
-use super::request::{ParsedRequest, drain, garbled_body_remedy, literal_plus_warning};
+use super::request::{ParsedRequest, drain};
 use super::response::{PIECE_BYTES, ResultEncoder, Rows, WHOLE_BYTES_MAX};
 use crate::service::auth::principal::Requester;
 use crate::service::query::{Head, Part, Parts};
@@ -78,10 +78,7 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
         return Err(Problem::wrong("interval_ms applies only to /v1/watch; omit it"));
     }
     let requester = Requester { who, host: caller.host(), connection: None };
-    let url_warning = literal_plus_warning(&head.uri);
-    let remedy = url_warning.or_else(|| garbled_body_remedy(&head.headers, &query.sql));
-    let started = async { Ok(api.queries.execute(query, requester).await?.head().await?) };
-    let (head, mut parts) = started.await.map_err(|problem: Problem| problem.with_remedy(remedy))?;
+    let (head, mut parts) = api.queries.execute(query, requester).await?.head().await?;
     let mut written = ResultEncoder::begin(format, bigint, &head)?;
     let mut headers = known_first(&head);
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(format.media()));
@@ -115,7 +112,7 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
                 }
             }
             Part::End(footer) => {
-                let footer = with_http_warnings(footer, url_warning);
+                let footer = with_http_warnings(footer);
                 written.end(&footer)?;
                 headers.extend(known_last(&footer));
                 return Ok((headers, written.take()).into_response());
@@ -129,7 +126,7 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
     }
     headers.insert(TRAILER, HeaderValue::from_static("unum-rows, unum-warnings"));
     let (sender, pieces) = mpsc::channel(1);
-    tokio::spawn(send(parts, unsent, written, sender, url_warning));
+    tokio::spawn(send(parts, unsent, written, sender));
     Ok((headers, Body::new(StreamBody::new(ReceiverStream::new(pieces)))).into_response())
 }
 
@@ -171,9 +168,8 @@ fn known_last(footer: &ResultFooter) -> HeaderMap {
     headers
 }
 
-/// Adds the warnings about the URL and about session changes, which do not persist between requests.
-fn with_http_warnings(mut footer: ResultFooter, url_warning: Option<&str>) -> ResultFooter {
-    footer.warnings.extend(url_warning.map(str::to_owned));
+/// Adds the warning about session changes, which do not persist between requests.
+fn with_http_warnings(mut footer: ResultFooter) -> ResultFooter {
     if footer.session.is_some() {
         let why =
             "SET does not persist between HTTP requests; pass schema, consistency and timeout_ms with each request";
@@ -185,15 +181,9 @@ fn with_http_warnings(mut footer: ResultFooter, url_warning: Option<&str>) -> Re
 type Sender = mpsc::Sender<Result<Frame<Bytes>, ResponseAborted>>;
 
 /// Streams a result until it ends, times out or the client disconnects. `unsent` is the rest of the current batch.
-async fn send(
-    mut parts: Parts,
-    unsent: Option<Rows>,
-    mut written: ResultEncoder,
-    sender: Sender,
-    url_warning: Option<&'static str>,
-) {
+async fn send(mut parts: Parts, unsent: Option<Rows>, mut written: ResultEncoder, sender: Sender) {
     let sent = tokio::select! {
-        sent = rest(&mut parts, unsent, &mut written, &sender, url_warning) => sent,
+        sent = rest(&mut parts, unsent, &mut written, &sender) => sent,
         // Dropping the result cancels the query.
         () = sender.closed() => return,
     };
@@ -212,7 +202,6 @@ async fn rest(
     mut unsent: Option<Rows>,
     written: &mut ResultEncoder,
     sender: &Sender,
-    url_warning: Option<&str>,
 ) -> Result<(), Problem> {
     loop {
         if let Some(mut rows) = unsent.take() {
@@ -234,7 +223,7 @@ async fn rest(
         match part {
             Part::Rows(batch) => unsent = Some(Rows::of(batch)?),
             Part::End(footer) => {
-                let footer = with_http_warnings(footer, url_warning);
+                let footer = with_http_warnings(footer);
                 written.end(&footer)?;
                 put(parts, written, sender).await?;
                 // Sending fails only if the client has disconnected.

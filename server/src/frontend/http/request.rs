@@ -5,16 +5,15 @@
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::header::{ACCEPT, CONTENT_ENCODING, USER_AGENT};
+use axum::http::header::{ACCEPT, CONTENT_ENCODING};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use http_body_util::BodyExt;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, MapAccess, Visitor};
 use serde_json::{Map, Value as Json};
 use sha2::{Digest, Sha256};
 use unum_common::text::hex;
-use unum_parsers::json_syntax;
 use unum_proto::model::limits::{MESSAGE_BYTES_MAX, PARAMETERS_MAX};
 use unum_proto::model::{Query, SqlSession, Value};
 
@@ -80,28 +79,19 @@ impl ParsedRequest {
         let body = body.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(body);
         let reads_only = head.method != Method::POST;
         let mut said = in_query(head.uri.query().unwrap_or_default())?;
-        let has_sql_in_url = said.contains_key("sql");
         // No SQL statement starts with a brace.
         if body.trim_start().starts_with('{') {
             let Members(more) = read_json(&body).map_err(|why| {
                 Problem::wrong(format!("the body is not a valid JSON object: {why}; or send plain SQL as the body"))
             })?;
             more.into_iter().try_for_each(|(name, value)| add(&mut said, name, value))?;
-        } else if body.starts_with("--") && body.lines().nth(1).is_some_and(is_form_part) {
-            return Err(Problem::wrong("the body is a multipart form; send only the statement (curl -d, not -F)"));
         } else if !body.is_empty() {
             add(&mut said, "sql".to_owned(), Json::String(body))?;
         }
         let options = Json::Object(said);
         let said = Said::deserialize(&options).map_err(|error| {
             let why = mistyped::<Said>(&options).unwrap_or_else(|| error.to_string());
-            let is_paged = ["limit", "offset", "page"].iter().any(|name| options.get(name).is_some());
-            let paging = if is_paged { ", with LIMIT and OFFSET in the statement" } else { "" };
-            let encoding = match has_sql_in_url && !is_paged && why.starts_with("unknown field") {
-                true => "; in a URL, & ends the statement, so write one that belongs to it as %26 (curl -G --data-urlencode)",
-                false => "",
-            };
-            Problem::wrong(format!("invalid request option: {why}; follow the form {EXAMPLE}{paging}{encoding}"))
+            Problem::wrong(format!("invalid request option: {why}; follow the form {EXAMPLE}"))
         })?;
         let wrong = |invalid: unum_proto::model::Invalid| Problem::wrong(invalid.to_string());
         let sql = said
@@ -137,35 +127,6 @@ impl ParsedRequest {
     }
 }
 
-/// The remedy for a statement that the client seems to have quoted, encoded, or joined from several lines.
-pub(super) fn garbled_body_remedy(headers: &HeaderMap, sql: &str) -> Option<&'static str> {
-    if sql.starts_with("\"{") {
-        return Some("the body is JSON encoded twice, so pass the object itself to your HTTP library");
-    }
-    if sql.starts_with("'{") {
-        return Some("cmd.exe does not treat single quotes as quotes, so send plain SQL, as in -d \"SELECT 1\"");
-    }
-    if sql.contains("%20") && !sql.contains([' ', '=']) {
-        return Some("the body is URL-encoded, so send it unencoded, as with curl --data-binary");
-    }
-    let is_curl = headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"curl/"));
-    let sql = (is_curl && !sql.contains('\n')).then(|| sql.to_ascii_lowercase())?;
-    let is_joined = |clause: &str| sql.match_indices(clause).any(|(at, _)| sql[..at].ends_with(char::is_alphanumeric));
-    let has_joined = ["from ", "where ", "join ", "group by ", "order by ", "limit "].into_iter().any(is_joined);
-    has_joined.then_some("curl -d removes a file's line breaks, so send a file with --data-binary @FILE")
-}
-
-/// A warning for a URL parameter with a `+` that is probably not a space. An encoder that writes spaces as `+` leaves
-/// no `%20`, backslash or `(?`.
-pub(super) fn literal_plus_warning(uri: &Uri) -> Option<&'static str> {
-    let is_literal = |pair: &str| pair.contains('+') && ["%20", "\\", "(?"].iter().any(|sign| pair.contains(sign));
-    uri.query()?.split('&').any(is_literal).then_some("a + in the URL was read as a space, so write a plus sign as %2B")
-}
-
-fn is_form_part(line: &str) -> bool {
-    line.starts_with("Content-Disposition: form-data")
-}
-
 /// Returns the value of the `Idempotency-Key` header, if present.
 pub(super) fn change_key(headers: &HeaderMap) -> Result<Option<&[u8]>, Problem> {
     let mut keys = headers.get_all(CHANGE_KEY).iter().map(HeaderValue::as_bytes);
@@ -190,13 +151,9 @@ pub(super) async fn json_body<T: DeserializeOwned>(
 ) -> Result<T, Problem> {
     let body = whole(head, body, bytes_max, "send a smaller one").await?;
     serde_json::from_slice(&body).map_err(|error| {
-        let remedy = match error.is_syntax() {
-            true => json_syntax::remedy(&String::from_utf8_lossy(&body), &error).to_owned(),
-            false => format!("follow the form {example} (see /v1/openapi.json)"),
-        };
         let field = serde_json::from_slice(&body).ok().and_then(|object| mistyped::<T>(&object));
         let why = field.unwrap_or_else(|| error.to_string());
-        Problem::wrong(format!("invalid JSON body: {why}; {remedy}"))
+        Problem::wrong(format!("invalid JSON body: {why}; follow the form {example} (see /v1/openapi.json)"))
     })
 }
 
@@ -296,7 +253,7 @@ fn read_json<T: DeserializeOwned>(json: &str) -> Result<T, String> {
     if let Some(number) = numbers(json).find(|number| !is_kept(number)) {
         return Err(format!("{number} cannot be represented without losing digits; send it as a string"));
     }
-    serde_json::from_str(json).map_err(|error| format!("{error}; {}", json_syntax::remedy(json, &error)))
+    serde_json::from_str(json).map_err(|error| error.to_string())
 }
 
 /// The tokens outside strings that may be numbers.
@@ -372,14 +329,6 @@ fn value(json: Json) -> Result<Value, Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn quoted_and_encoded_bodies_get_a_remedy() {
-        for (sql, expected) in [(r#""{\"sql\":1}""#, "twice"), ("'{sql:1}'", "cmd.exe"), ("SELECT%201", "unencoded")] {
-            assert!(garbled_body_remedy(&HeaderMap::new(), sql).unwrap().contains(expected), "{sql}");
-        }
-        assert_eq!(garbled_body_remedy(&HeaderMap::new(), "SELECT a%20"), None);
-    }
 
     #[test]
     fn numbers_that_would_lose_precision_are_rejected() {

@@ -24,7 +24,7 @@ use unum_sql::values::Type;
 use super::api::QueryApi;
 use super::auth::Caller;
 use super::problem::Problem;
-use super::request::{ParsedRequest, drain, literal_plus_warning};
+use super::request::{ParsedRequest, drain};
 use super::response::{BigInt, Format, ResultEncoder, Rows};
 use crate::frontend::mysql::error::{Failure, TOO_MANY, number_and_state_of_watch};
 use crate::service::auth::principal::Requester;
@@ -77,11 +77,9 @@ async fn open(
         Problem::new(StatusCode::TOO_MANY_REQUESTS, Failure { code: TOO_MANY.0, state: TOO_MANY.1, message })
     })?;
     let requester = Requester { who, host: caller.host(), connection: None };
-    let remedy = literal_plus_warning(&head.uri);
-    let explained = |error: watch::Error| Problem::from(error).with_remedy(remedy);
-    let mut watch = Watch::open(Arc::clone(&api.queries), request, requester, stop).await.map_err(explained)?;
+    let mut watch = Watch::open(Arc::clone(&api.queries), request, requester, stop).await?;
     // A failure of the first run gets an HTTP status.
-    let first = watch.next().await.map_err(explained)?;
+    let first = watch.next().await?;
 
     let (sender, pieces) = mpsc::channel(1);
     let stream = EventStream { api, caller, head, bigint, sender };

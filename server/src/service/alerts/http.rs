@@ -64,21 +64,17 @@ pub(super) enum Credentials {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("status {status}{}{body}; {}", if .body.is_empty() { "" } else { ": " }, status_remedy(*.status, .body))]
+#[error("status {status}{}{body}; {}", if .body.is_empty() { "" } else { ": " }, status_remedy(*.status))]
 pub(super) struct Rejected {
     pub(super) status: StatusCode,
     body: String,
 }
 
-fn status_remedy(status: StatusCode, body: &str) -> &'static str {
+fn status_remedy(status: StatusCode) -> &'static str {
     match status.as_u16() {
         300..400 => "redirects are not followed, so use the final URL",
         401 | 403 => "check user and password_file, bearer_token_file (only the token), or the token in the URL",
         404 | 405 | 410 => "check the URL's path and port",
-        400 if body.contains("PostableAlerts") => {
-            "this is an Alertmanager: replace the [[webhook]] with [alertmanager], and list its URL in urls, without \
-             /api/v2/alerts"
-        }
         400 | 415 | 422 => {
             "check the URL's scheme and the format: Slack and Mattermost need format = \"slack\", and services with \
              their own format, such as PagerDuty, need an Alertmanager in between"

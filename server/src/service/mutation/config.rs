@@ -325,11 +325,6 @@ fn chosen_nodes<'a>((state, rights): (&'a State, &Rights), chosen: &NodeSelector
         _ if visible().any(|key| key.node_type.as_str() == name) => {
             format!("to select all nodes of a type, omit the quotes: SET CONFIG {name} …")
         }
-        _ if name.contains(['*', '%', '?', ',', '|']) => {
-            "patterns and lists are not supported here: use an unquoted node type, or UPDATE cluster_config SET value = 'x' \
-             WHERE `key` = 'k' AND node_id LIKE 'db%'"
-                .to_owned()
-        }
         Some(near) => format!("did you mean {near}?"),
         None if (1..=LISTED_NAMES_MAX).contains(&names.len()) => {
             format!("use one of: {}", names.iter().copied().collect::<Vec<_>>().join(", "))
@@ -359,9 +354,6 @@ fn no_key(state: &State, nodes: &[&NodeKey], chosen: &NodeSelector, key: &str) -
             .to_owned(),
         _ if nodes.iter().any(|node| super::shared_settings::is_on_cluster_node(state, node, key)) => {
             "it applies to the whole cluster, so set it on the node in the label cluster_node".to_owned()
-        }
-        _ if are_replicas && ["history", "retention", "sampl", "scrape"].iter().any(|word| key.contains(word)) => {
-            "set the history's interval, retention and size with ALTER HISTORY".to_owned()
         }
         (Some(near), false) => format!("did you mean {near}?"),
         (None, false) if are_replicas => OTHER_REPLICA_SETTINGS.to_owned(),

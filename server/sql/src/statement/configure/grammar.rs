@@ -70,13 +70,6 @@ impl<'a> ConfigureParser<'a> {
         {
             return self.cursor.expected("quotes around the node, as in 'postgres/db-1'");
         }
-        // GRANT and KILL put these keywords before a target. A node type of that name is followed by a key and `=`.
-        if matches!(&chosen, NodeSelector::Type(word) if ["node", "type"].contains(&word.to_lowercase().as_str()))
-            && matches!(&self.cursor.peek_ahead(1).token, Token::Word(word) if !word.value.eq_ignore_ascii_case("to"))
-            && !self.is_key_ahead(0)
-        {
-            return self.cursor.expected("the target without NODE or TYPE before it");
-        }
         let next = self.cursor.peek();
         let is_dotted =
             matches!(chosen, NodeSelector::Type(_)) && next.token == Token::Period && next.span.start == end;
