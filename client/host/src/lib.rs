@@ -12,8 +12,6 @@ pub mod collect;
 mod dispatch;
 #[cfg(feature = "full")]
 pub mod file_kind;
-#[cfg(feature = "full")]
-pub mod flag_search;
 mod identity;
 #[cfg(feature = "full")]
 pub mod log_filter;
@@ -34,8 +32,6 @@ pub mod signal;
 mod subprocess;
 #[cfg(feature = "full")]
 pub mod tail;
-#[cfg(feature = "full")]
-pub mod tasks;
 #[cfg(feature = "full")]
 pub mod terminal;
 #[cfg(feature = "full")]

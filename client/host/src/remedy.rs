@@ -1,7 +1,7 @@
 //! Remedies for the errors of third-party parsers, which have only a message to tell them apart.
 
 /// Fragments of messages, and the remedy for them. The first match applies.
-pub(crate) type Remedies = &'static [(&'static [&'static str], &'static str)];
+type Remedies = &'static [(&'static [&'static str], &'static str)];
 
 #[rustfmt::skip]
 const TOML: Remedies = &[
@@ -26,6 +26,6 @@ pub fn for_toml(message: &str) -> Option<&'static str> {
     first_match(TOML, message)
 }
 
-pub(crate) fn first_match(remedies: Remedies, message: &str) -> Option<&'static str> {
+fn first_match(remedies: Remedies, message: &str) -> Option<&'static str> {
     remedies.iter().find(|(causes, _)| causes.iter().any(|cause| message.contains(cause))).map(|(_, remedy)| *remedy)
 }

@@ -59,42 +59,17 @@ fn error_for_positional_sql_suggests_the_right_flags() {
 }
 
 #[test]
-fn usage_errors_suggest_the_intended_command_and_no_harmful_one() {
+fn usage_errors_suggest_only_a_corrected_spelling() {
     let (_listener, endpoint) = unused_endpoint();
     for (line, expected, misleading) in [
-        ("member remove pg1", "`unum database`", "plain number"),
-        ("rm pg1", "`unum database remove TYPE/ID`", "member remove"),
-        ("remove replica pg2", "`unum database remove TYPE/ID`", "member remove"),
-        ("snapshot restore file", "`unumd restore", "backup save"),
-        ("cert renew", "`unum cert issue", "revoke"),
-        ("get nodes", "`unum node list`", "cert"),
-        ("start agent", "`unum agent`", "unumd"),
-        ("move-leader 2", "`unum leader transfer", "commands are"),
-        ("agent status", "`unum node list`", "omit it"),
-        ("agent --profile a", "--enroll", "--config-file"),
-        ("agent --table disks=df -P", "in quotes", "--endpoints"),
-        ("sql -N", "tail -n +2", "FORMAT"),
-        ("sql --dry-run", "DRY RUN", "flags are"),
-        ("sql -e SELECT 1", "double quotes", "-f FILE"),
-        ("rollout undo", "ROLLBACK CHANGE", "plain number"),
-        ("rollout last", "The change ID", "ROLLBACK"),
-        ("leader transfer 2", "--to REPLICA_ID", "remove it"),
-        ("database add --url a", "without a flag", "--endpoints"),
-        ("database add", "postgres://HOST", "similar"),
-        ("node list -o wide", "--format json", "similar"),
-        ("push --header", "the default", "--no-header"),
-        ("push --key a", "updated by key", "--certs"),
-        ("push --check", "use --dry-run", "no preview"),
-        ("push --dry-run=true", "pass it alone", "omit it"),
-        ("database add --dry-run", "Without --admin", "omit it"),
-        ("database add --ca a", "--tls-ca", "--certs"),
-        ("database add --config-file a", "config_file in agent.toml", "similar"),
-        ("database list --daemon", "flags are", "systemd"),
-        ("node remove --dry-run", "no preview", "omit it"),
-        ("leader transfer --until 1h", "flags are", "--to TIME"),
-        ("sql --fromat csv", "'--format'", "flags are"),
+        ("member remove pg1", "`unum database`", "similar"),
+        ("cert renew", "'renew'", "revoke"),
+        ("push --header", "'--header'", "--no-header"),
+        ("sql --fromat csv", "'--format'", "'--file'"),
+        ("sql --password=hunter2", "'--password'", "hunter2"),
+        ("sql hunter2", "-e 'SQL'", "hunter2"),
         ("statsu", "'status'", "'setup'"),
-        ("doktor", "'doctor'", "run `"),
+        ("doktor", "'doctor'", "'report'"),
     ] {
         let output = Command::new(env!("CARGO_BIN_EXE_unum")).args(line.split(' ')).arg(&endpoint).output().unwrap();
         let stderr = String::from_utf8_lossy(&output.stderr);
@@ -109,14 +84,6 @@ fn sql_output_cannot_overwrite_its_script() {
     std::fs::write(dir.path().join("q.sql"), "SELECT 1;").unwrap();
     check(dir.path(), &["sql", "-f", "q.sql", "-o", "./q.sql"], 1, "would overwrite the script");
     assert_eq!(std::fs::read_to_string(dir.path().join("q.sql")).unwrap(), "SELECT 1;");
-}
-
-#[test]
-fn short_help_flag_with_a_host_adds_a_tip_and_exits_0() {
-    let dir = tempfile::tempdir().unwrap();
-    for args in [&["sql", "-h", "localhost"][..], &["sql", "-hlocalhost"], &["-h", "localhost"]] {
-        check(dir.path(), args, 0, "takes no host");
-    }
 }
 
 #[test]

@@ -8,10 +8,10 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::path::Path;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory, FromArgMatches};
-use unum_host::{flag_search, tasks, usage};
+use unum_host::usage;
 use unum_server::config::File;
 
 use super::{AUTO, Cli};
@@ -19,121 +19,28 @@ use super::{AUTO, Cli};
 const SERVE: &str = "serve";
 
 /// Flags that the client does not have, so that a `UNUM_` variable of that name must be meant for the server.
-const SERVER_ONLY: &str =
-    "DATA_DIR KEY_FILE LISTEN HTTP_LISTEN PEER_LISTEN MYSQL_LISTEN INITIAL_CLUSTER JOIN ADVERTISE";
-
-/// Example command lines for usage errors. There is none for `serve`, because copying `--single` would make a joining
-/// replica bootstrap its own cluster.
-const EXAMPLES: [&str; 6] = [
-    "check --data-dir DIR",
-    "restore FILE --id 1 --data-dir NEW_DIR --initial-cluster 1=HOST:7402",
-    "recover --data-dir DIR",
-    "recover --data-dir DIR --new-cluster --to NEW_DIR --id 1 --initial-cluster 1=HOST:7402",
-    "test-alert --config unumd.toml",
-    "demo --scenario incident",
+const SERVER_ONLY: [&str; 9] = [
+    "DATA_DIR",
+    "KEY_FILE",
+    "LISTEN",
+    "HTTP_LISTEN",
+    "PEER_LISTEN",
+    "MYSQL_LISTEN",
+    "INITIAL_CLUSTER",
+    "JOIN",
+    "ADVERTISE",
 ];
 
 /// Parses the arguments of this process. Prints the help or the error if there is nothing to run.
 pub(in super::super) fn parse() -> Result<Cli, clap::Error> {
     let mut sources = Vec::new();
-    parse_layers(&mut sources).map_err(with_tip).inspect_err(|error| {
+    parse_layers(&mut sources).map_err(usage::keep_corrections).inspect_err(|error| {
         // The output streams may be closed.
         let _ = error.print();
-        let is_unknown = matches!(
-            error.kind(),
-            ErrorKind::MissingSubcommand | ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument
-        );
-        if is_unknown && subcommand().is_none() {
-            let hint = "Start a replica with `unumd serve --single --data-dir DIR [--listen IP:PORT]`. \
-                        The SQL shell, the agent and administration are commands of `unum`.";
-            let _ = writeln!(std::io::stderr(), "{hint}");
-        }
         if error.use_stderr() && !sources.is_empty() {
             let _ = writeln!(std::io::stderr(), "Flags were also read from {}.", sources.join(", "));
         }
     })
-}
-
-fn subcommand() -> Option<Command> {
-    std::env::args_os().skip(1).find_map(|word| Cli::command().find_subcommand(word).cloned())
-}
-
-/// Adds a remedy and an example to the parser's error.
-fn with_tip(mut error: clap::Error) -> clap::Error {
-    if usage::explain_stray(&mut error) {
-        return error;
-    }
-    if error.kind() == ErrorKind::InvalidSubcommand {
-        return with_command_tips(error);
-    }
-    let Some(command) = subcommand().filter(|_| error.use_stderr()) else { return error };
-    // Choose the first example that has the most of the user's flags.
-    let arguments = usage::arguments();
-    let flags = arguments.iter().filter_map(|word| word.split('=').next()).filter(|word| word.starts_with("--"));
-    let examples = EXAMPLES.iter().filter(|example| example.starts_with(command.get_name()));
-    let example = examples.min_by_key(|example| flags.clone().filter(|flag| !usage::lists(example, flag)).count());
-    let example = example.map(|example| format!("for example, run `unumd {example}`"));
-    let (tips, example) = match error.kind() {
-        ErrorKind::UnknownArgument => (argument_tips(&mut error, &command), example),
-        ErrorKind::MissingRequiredArgument => (vec![missing_flags_tip(&error.to_string()).to_owned()], example),
-        _ => (Vec::from_iter(usage::remedy(&error.to_string()).map(str::to_owned)), None),
-    };
-    let tips: Vec<_> =
-        usage::list_tip(&error, command).into_iter().chain(tips).chain(example).map(Into::into).collect();
-    if !tips.is_empty() {
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
-    }
-    error
-}
-
-fn missing_flags_tip(message: &str) -> &'static str {
-    match message {
-        _ if !message.contains("\n  --id <ID|auto>") => "add them to the command",
-        _ if Path::new("unumd.toml").exists() => "unumd.toml is not read by default; pass --config unumd.toml",
-        _ if message.contains("--join") => "add --id with a number that the cluster has never used",
-        _ if message.contains("--initial-cluster") => "add --id with this replica's number in --initial-cluster",
-        _ => {
-            "for one replica, run `unumd serve --single --data-dir DIR`, which needs no --id; for a new cluster, start \
-              with `unum setup`; to restart a member, pass its --id"
-        }
-    }
-}
-
-/// Replaces the parser's guess at an unknown command, such as `restore` for `stop`, with the way to do the task.
-fn with_command_tips(mut error: clap::Error) -> clap::Error {
-    let typed = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).unwrap_or_default();
-    let next = usage::arguments().into_iter().skip_while(|word| *word != typed).nth(1).unwrap_or_default();
-    let (typed, root) = (typed.to_lowercase(), Cli::command());
-    let names: Vec<_> = root.get_subcommands().map(Command::get_name).collect();
-    let correction = names.iter().find(|name| usage::is_correction(&typed, name) && !tasks::is_dangerous(name));
-    let mut tips = Vec::from_iter(correction.map(|name| format!("did you mean `unumd {name}`?")));
-    match typed.rsplit('/').next() {
-        Some("unumd" | "unum" | "sh" | "bash") => tips.push(
-            "if unumd is a container's entry point, pass only its arguments, or override the entry point".to_owned(),
-        ),
-        _ => tips.extend(tasks::for_server(&typed, &next)),
-    }
-    tips.push(format!("the commands are: {}", names.join(", ")));
-    error.remove(ContextKind::SuggestedSubcommand);
-    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips.into_iter().map(Into::into).collect()));
-    error
-}
-
-fn argument_tips(error: &mut clap::Error, command: &Command) -> Vec<String> {
-    let typed = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
-    let flags: Vec<_> = command.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(Arg::get_long).collect();
-    // clap's suggested flag is often a poor match, so remove it and the usage line that repeats it.
-    error.remove(ContextKind::Usage);
-    let guess = error.remove(ContextKind::SuggestedArg).map(|guess| guess.to_string());
-    match (usage::equivalent(&typed, &flags), guess) {
-        (Some(tip), _) => vec![tip.to_owned()],
-        (None, Some(guess)) if usage::is_correction(&typed, &guess) => vec![format!("did you mean {guess}?")],
-        (None, _) => {
-            let mut tips = flag_search::related(&typed, command);
-            tips.push(usage::unexpected(&typed, &usage::arguments(), &flags));
-            tips
-        }
-    }
 }
 
 /// Parses the command line. Flags of `serve` fall back to the environment and then to the configuration file. Records
@@ -183,18 +90,9 @@ fn parse_layers(sources: &mut Vec<String>) -> Result<Cli, clap::Error> {
     for (key, value) in file {
         let is_it = |flag: &&Arg| flag.get_id() == key.as_str() && !flag.is_global_set();
         let Some(flag) = serve.get_arguments().find(is_it).filter(|_| key != "config" && key != "help") else {
-            let remedy = match (key.as_str(), File::section_of(&key)) {
-                ("log" | "log_level" | "log_format", _) => {
-                    "pass --log and --log-format, or set UNUMD_LOG and UNUMD_LOG_FORMAT"
-                }
-                ("host" | "port" | "bind" | "address", _) => "write listen = \"IP:PORT\"",
-                (_, Some(section)) => &format!("move it under {section}, or use a flag from `unumd serve --help`"),
-                _ => {
-                    let flags: Vec<_> = serve.get_arguments().filter_map(Arg::get_long).collect();
-                    let tip = usage::equivalent(&format!("--{}", key.replace('_', "-")), &flags);
-                    let tip = tip.map(|tip| format!("; {tip}")).unwrap_or_default();
-                    &format!("use a flag from `unumd serve --help` with _ for -, such as listen or data_dir{tip}")
-                }
+            let remedy = match File::section_of(&key) {
+                Some(section) => &format!("move it under {section}, or use a flag from `unumd serve --help`"),
+                None => "use a flag from `unumd serve --help` with _ for -, such as listen or data_dir",
             };
             let why = format!("unknown key {key:?} in [replica] of the config file; {remedy}");
             return Err(command.error(ErrorKind::UnknownArgument, why));
@@ -238,7 +136,7 @@ fn warn_of_unknown_variables(serve: &Command) {
     }
     let is_known = |name: &str| serve.get_arguments().any(|flag| variable(flag.get_id().as_str()) == name);
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    let has_client_prefix = |name: &str| name.strip_prefix("UNUM_").is_some_and(|flag| usage::lists(SERVER_ONLY, flag));
+    let has_client_prefix = |name: &str| name.strip_prefix("UNUM_").is_some_and(|flag| SERVER_ONLY.contains(&flag));
     for name in names.filter(|name| (name.starts_with(&variable("")) && !is_known(name)) || has_client_prefix(name)) {
         let remedy = "name it after a flag of `unumd serve --help`, as in UNUMD_LISTEN";
         // Standard error may be closed.

@@ -87,10 +87,10 @@ pub(super) struct ServeArgs {
     #[arg(long, value_name = "FILE")]
     pub(super) key_file: Option<PathBuf>,
     /// Listen address for clients and agents (gRPC and Flight SQL).
-    #[arg(long, default_value = "127.0.0.1:7400")]
+    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7400")]
     pub(super) listen: SocketAddr,
     /// Listen address for traffic between replicas. Default: the --listen address with its port plus 2 (7402).
-    #[arg(long)]
+    #[arg(long, value_name = "IP:PORT")]
     pub(super) peer_listen: Option<SocketAddr>,
     /// Listen address for MySQL and MariaDB clients, or "none" to disable. Default: the --listen address with its port
     /// plus 6 (7406).
@@ -98,7 +98,7 @@ pub(super) struct ServeArgs {
     pub(super) mysql_listen: Option<Served>,
     /// Listen address for HTTP: the web console, SQL (/v1/query), health checks (/healthz, /readyz) and /metrics. The
     /// default does not depend on --listen. SQL from other hosts requires --certs or --insecure.
-    #[arg(long, default_value = "127.0.0.1:7401")]
+    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7401")]
     pub(super) http_listen: SocketAddr,
     /// IDs and peer addresses of a new cluster's initial members: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT. Pass the same
     /// value to each member, then run `unum init` to bootstrap the cluster.

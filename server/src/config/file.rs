@@ -6,7 +6,6 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use unum_catalog::{NODES_MAX, TABLES_MAX};
 use unum_host::file_kind::FileKind;
-use unum_host::usage;
 use unum_proto::io_error;
 use unum_proto::model::Invalid;
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
@@ -209,7 +208,7 @@ impl File {
     /// The header of each section that has `key`, for an error message.
     #[doc(hidden)]
     pub fn section_of(key: &str) -> Option<String> {
-        if usage::lists(REPLICA_KEYS, key) {
+        if REPLICA_KEYS.split(' ').any(|known| known == key) {
             return Some("[replica]".to_owned());
         }
         let mut settings = SETTINGS.iter().filter_map(|setting| setting.key.split_once('.'));

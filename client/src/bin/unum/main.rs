@@ -29,11 +29,9 @@ mod push_log;
 mod report;
 mod rollout;
 mod setup;
-mod shell_quoting;
 mod sql;
 mod token;
 mod upgrade;
-mod usage;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -44,7 +42,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use unum_host::log_writer::LogLines;
-use unum_host::{Program, log_filter, terminal};
+use unum_host::{Program, log_filter, terminal, usage};
 
 use self::connection::Connection;
 use self::output::print;
@@ -190,7 +188,7 @@ fn configured_log_filter() -> Option<EnvFilter> {
 
 async fn start(program: Program) -> ExitCode {
     let done = |()| ExitCode::SUCCESS;
-    let command = Cli::try_parse().unwrap_or_else(|error| usage::exit(error, &Cli::command())).command;
+    let command = Cli::try_parse().unwrap_or_else(|error| usage::keep_corrections(error).exit()).command;
     let filter = configured_log_filter().unwrap_or_else(|| EnvFilter::new("info"));
     // An agent must not block on its log. For other commands, the log is part of the output and must not be dropped.
     let log = match command {
@@ -249,9 +247,7 @@ async fn start(program: Program) -> ExitCode {
             code
         }
         Err(error) => {
-            let mut message = error.to_string();
-            message.extend(usage::ignored_variable(&message));
-            let line = format!("error: {}", terminal::escape_message(&message));
+            let line = format!("error: {}", terminal::escape_message(&error.to_string()));
             match log {
                 Some(log) => log.last_line(&line, LOG_TIMEOUT),
                 // A failed write to stderr cannot be reported.

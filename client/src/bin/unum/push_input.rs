@@ -107,11 +107,7 @@ impl Input {
                 .map(Some)
                 .map_err(|e| Error::Refused(format!("standard input: {}", io_error::explain(&e))));
         };
-        let contents = file.read(self.known).await.map_err(|why| match push_advice::for_missing_file(file.path()) {
-            Some(advice) => Error::Refused(format!("{why}; {advice}")),
-            None => Error::Refused(why),
-        })?;
-        let Some(contents) = contents else { return Ok(None) };
+        let Some(contents) = file.read(self.known).await.map_err(Error::Refused)? else { return Ok(None) };
         self.known = Some(contents.stamp);
         Ok(Some(contents.bytes))
     }

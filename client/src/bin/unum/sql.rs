@@ -13,7 +13,6 @@ use unum_sdk::{Consistency, Error, Invalid};
 
 use crate::Connection;
 use crate::output::warn;
-use crate::shell_quoting;
 
 #[derive(Debug, Args)]
 pub(crate) struct SqlArgs {
@@ -55,14 +54,8 @@ pub(crate) fn parse_consistency(text: &str) -> Result<Consistency, Invalid> {
 pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
     if !args.positional.is_empty() {
         // The argument is not echoed: a statement can contain a password.
-        let remedy = if args.execute.is_empty() {
-            "use -e 'SQL' (in quotes) to run a statement, -f FILE to run a script, or --endpoints HOST:PORT,HOST:PORT \
-             (without spaces) to choose servers"
-        } else {
-            "the shell may have split the statement: put all of it in quotes, and in double quotes if it contains \
-             'strings'. Choose servers with --endpoints HOST:PORT,HOST:PORT, and a database with WHERE node_id = '…'"
-        };
-        let why = format!("unexpected positional argument; {remedy}\n");
+        let why = "unexpected positional argument; use -e 'SQL' (all of it in quotes) to run a statement, or -f FILE \
+                   to run a script\n";
         clap::Error::raw(ErrorKind::UnknownArgument, why).exit();
     }
     warn_of_output(&args);
@@ -95,12 +88,7 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
     let script = Script { bail: args.bail, output: args.output.as_deref(), file, ..Script::default() };
     Ok(match unum_repl::run_script_as(&client, &text, script, format, &mut std::io::stdout()).await? {
         Verdict::Done => ExitCode::SUCCESS,
-        Verdict::Failed { exit_code } => {
-            if let Some(advice) = args.execute.iter().find_map(|sql| shell_quoting::advice(sql)) {
-                warn(advice);
-            }
-            ExitCode::from(exit_code)
-        }
+        Verdict::Failed { exit_code } => ExitCode::from(exit_code),
     })
 }
 

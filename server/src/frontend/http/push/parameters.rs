@@ -64,8 +64,7 @@ impl Parameters {
             let cause = message.trim_start_matches("error: ").split("\n\n").next().unwrap_or_default();
             let cause = cause.split_whitespace().collect::<Vec<_>>().join(" ");
             if error.kind() != ErrorKind::MissingRequiredArgument {
-                let remedy = unum_host::usage::remedy(&cause).unwrap_or("correct this parameter");
-                return Invalid::new(cause, remedy);
+                return Invalid::new(cause, "correct this parameter");
             }
             if cause.contains("--append") {
                 return Invalid::new(cause, "keep applies only to appended rows, so add append=true");
