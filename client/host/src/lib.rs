@@ -22,8 +22,6 @@ mod loopback;
 pub mod memory;
 pub mod process;
 #[cfg(feature = "full")]
-pub mod remedy;
-#[cfg(feature = "full")]
 #[doc(hidden)]
 pub mod shared_file;
 #[cfg(feature = "full")]

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use unum_catalog::{NODES_MAX, TABLES_MAX};
-use unum_host::file_kind::FileKind;
 use unum_proto::io_error;
 use unum_proto::model::Invalid;
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
@@ -158,50 +157,13 @@ const REPLICA_KEYS: &str = "data_dir listen peer_listen mysql_listen http_listen
 
 /// The remedy for a TOML error.
 fn remedy(error: &str) -> String {
-    let is_section = error.contains("`replica`");
+    const SEE_MANUAL: &str = "see docs/SETTINGS.md or ALERTS.md for the valid keys";
     let unknown = error.strip_prefix("unknown field `").and_then(|rest| rest.split_once('`'));
     // A part of an expected key, such as `url` for `urls`, is misspelled rather than misplaced.
-    let home = unknown.filter(|(key, expected)| !expected.contains(key)).and_then(|(key, _)| File::section_of(key));
-    let remedy = match unknown.map(|(key, _)| key) {
-        Some("history" | "retention") => "set the history's policy in SQL with ALTER HISTORY",
-        Some("rule" | "rules" | "user" | "users") if is_section => "create rules and users in SQL",
-        Some("node" | "source" | "database" | "databases" | "endpoints") if is_section => {
-            "databases are configured in the agent: use `unum database add` or `unum agent --config`"
-        }
-        Some("webhooks" | "alerting" | "slack" | "email" | "smtp" | "pagerduty") => {
-            "use [[webhook]] or [alertmanager] (docs/ALERTS.md)"
-        }
-        Some("log" | "logging" | "log_level") => "pass --log LEVEL, or set UNUMD_LOG",
-        Some("tls" | "ssl" | "auth" | "security" | "admin" | "ldap" | "oauth" | "oidc") if is_section => {
-            "run `unum setup`, which sets certs in [replica], then `unum init --admin NAME` for a login (LDAP and SSO \
-             are unsupported)"
-        }
-        Some("root_url" | "external_url") => "for links in alerts, set console_url under [alerts]",
-        Some("send_resolved") => "remove it: resolutions are always sent, and only an Alertmanager can filter them",
-        Some("proxy" | "proxy_url") => "remove it, and set HTTPS_PROXY for unumd, which HTTPS webhooks use",
-        Some("insecure_skip_verify" | "tls_skip_verify" | "verify") => {
-            "certificates are always verified, so set ca_file"
-        }
-        Some(_) if is_section && home.is_none() => "put flags such as listen and data_dir under [replica]",
-        Some("password" | "token" | "bearer_token" | "headers") => "keep secrets in password_file or bearer_token_file",
-        Some("channel") => "remove it: a Slack webhook's URL selects the channel, so use one [[webhook]] per channel",
-        Some(
-            "route" | "match" | "matchers" | "template" | "message" | "text" | "title" | "body" | "payload"
-            | "repeat_interval" | "group_wait" | "group_by",
-        ) => "remove it: routing, grouping and templates need an Alertmanager, added with [alertmanager]",
-        Some(_) => match home {
-            Some(section) => return format!("that key is valid under {section}, so move it there"),
-            None => "use one of those keys (flags of `unumd serve` go under [replica])",
-        },
-        _ if error.starts_with("unknown variant") => "use one of those values, or [alertmanager] for other services",
-        _ if error.contains("invalid type: map") && !error.contains("a string") => {
-            "use double brackets for [[webhook]], and single ones for other sections"
-        }
-        _ if error.contains("expected a sequence") => "write a list in brackets",
-        _ if error.starts_with("missing field") => "add that key",
-        _ => unum_host::remedy::for_toml(error).unwrap_or("correct that entry"),
-    };
-    remedy.to_owned()
+    match unknown.filter(|(key, expected)| !expected.contains(key)).and_then(|(key, _)| File::section_of(key)) {
+        Some(section) => format!("that key is valid under {section}, so move it there, and {SEE_MANUAL}"),
+        None => SEE_MANUAL.to_owned(),
+    }
 }
 
 impl File {
@@ -230,17 +192,14 @@ impl File {
 
     /// Reads and parses the file, without validating its values.
     pub fn read(path: &Path) -> Result<Self, Invalid> {
-        let invalid = |cause: String, remedy: &str| {
-            let other = FileKind::at(path).filter(|kind| *kind != FileKind::ServerConfig);
-            let remedy = other.map_or_else(|| remedy.to_owned(), |kind| kind.advice().to_string());
-            Invalid::new(format!("the config file {} {cause}", path.display()), remedy)
-        };
+        let invalid =
+            |cause: String, remedy: &str| Invalid::new(format!("the config file {} {cause}", path.display()), remedy);
         let text = std::fs::read_to_string(path).map_err(|e| {
             let remedy = io_error::path_remedy(path, &e).unwrap_or("set --config to a TOML file in UTF-8");
             invalid(format!("cannot be read: {e}"), remedy)
         })?;
         toml::from_str(&text).map_err(|e| {
-            let remedy = format!("{}, and see docs/SETTINGS.md or ALERTS.md for the valid keys", remedy(e.message()));
+            let remedy = remedy(e.message());
             invalid(format!("is not valid: {}", without_secrets(e, &text)), &remedy)
         })
     }
@@ -312,11 +271,11 @@ mod tests {
             ("[storage]\ndata_dir = 'd'", "under [replica]"),
             ("console_url = 'u'", "under [alerts]"),
             ("[alerts]\nca_file = 'f'", "under [[webhook]] or [alertmanager]"),
-            ("[alertmanager]\nurl = 'u'", "one of those keys"),
-            ("[sql]\nother = 1", "one of those keys"),
+            ("[alertmanager]\nurl = 'u'", "see docs"),
+            ("[sql]\nother = 1", "see docs"),
         ] {
             let remedy = remedy(toml::from_str::<File>(text).unwrap_err().message());
-            assert!(remedy.contains(expected), "{text}: {remedy}");
+            assert!(remedy.split(", ").next().unwrap().contains(expected), "{text}: {remedy}");
         }
     }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer};
 use unum_host::collect::PUBLISHED_TABLES;
-use unum_host::file_kind::FileKind;
 use unum_host::{Program, SharedFile, Stamp};
 use unum_proto::model::secrets::{is_secret, is_secret_value};
 use unum_proto::schemas::evidence::{EVENTS, LOG, PLANS};
@@ -15,7 +14,7 @@ use unum_sdk::{Error, NodeKey};
 
 use super::poll::Numbered;
 use super::source_entry::SourceEntry;
-use crate::setup::{remedies, toml_remedies};
+use crate::setup::remedies;
 use crate::sources;
 use crate::sources::context::{Context, Scope};
 use crate::sources::{Kind, TableSelection, Tls};
@@ -164,10 +163,7 @@ impl File {
     }
 
     pub(crate) fn parse(text: &[u8]) -> Result<Self, String> {
-        let text = std::str::from_utf8(text).map_err(|e| match FileKind::of(text) {
-            Some(FileKind::AgentConfig) | None => format!("the file is not UTF-8: {e}; save it as UTF-8"),
-            Some(kind) => kind.advice().to_string(),
-        })?;
+        let text = std::str::from_utf8(text).map_err(|e| format!("the file is not UTF-8: {e}; save it as UTF-8"))?;
         let file: Self = toml::from_str(text).map_err(|e| describe_parse_error(text, &e))?;
         let mut keys = Vec::new();
         for node in &file.nodes {
@@ -185,25 +181,10 @@ impl File {
 
 /// Describes a parse error with its line number. Omits the line itself, which may contain a password.
 fn describe_parse_error(text: &str, error: &toml::de::Error) -> String {
-    if text.starts_with("#!") && !text.contains("[node") {
-        return "this is a script, not the agent's configuration; to publish its output, pass --table NAME=SCRIPT, or \
-                use a [[node.source]] of kind \"command\""
-            .to_owned();
-    }
-    if toml_remedies::is_database_config(text) {
-        return "this is a database's configuration, not the agent's; to monitor the database, run \
-                `unum database add URL` without --config; to publish only this file's settings, run \
-                `unum agent --node-type TYPE --id ID --config-file FILE`"
-            .to_owned();
-    }
+    const SEE_MANUAL: &str = "see docs/SOURCES.md for the valid keys";
     let at = error.span().map_or(0, |span| span.start.min(text.len()));
     let number = text.as_bytes()[..at].iter().filter(|byte| **byte == b'\n').count() + 1;
     let line = text.lines().nth(number - 1).unwrap_or_default();
-    if line.contains('\r') {
-        return format!(
-            "line {number}: a carriage return has no line feed; save the file with LF or CRLF line endings"
-        );
-    }
     let key = line.split('=').next().unwrap_or_default().trim();
     // On a line without `=`, `key` includes the value.
     let name = key.trim_start_matches(['"', '\'', '[']);
@@ -211,20 +192,18 @@ fn describe_parse_error(text: &str, error: &toml::de::Error) -> String {
     // In an inline table, `password` need not be the first key of the line.
     let assigned = text.get(..at).and_then(|before| before.trim_end().strip_suffix('='));
     let name = if assigned.is_some_and(|before| before.trim_end().ends_with("password")) { "password" } else { name };
-    let remedy = toml_remedies::for_file(line, name, error.message());
+    // Neither a syntax error nor the error for an unknown key quotes a value.
+    let omits_value =
+        toml::de::DeTable::parse(text).is_err() || error.message().starts_with(&format!("unknown field `{name}`"));
     match is_secret(key) || is_secret(name) || is_secret_value(line) || line.contains("://") {
         true if name == "password" => format!(
             "line {number}: password must be {{ file = \"PATH\" }}, {{ env = \"NAME\" }} or \
              {{ credential = \"NAME\" }}, set once in a [[node.source]] section"
         ),
-        true if !toml_remedies::is_unknown_key(name, error.message()) => format!(
-            "line {number}: invalid entry for {name}; {} (the value is hidden because it may contain a secret)",
-            remedy.as_deref().unwrap_or("check the key name and the quoting")
+        true if !omits_value => format!(
+            "line {number}: invalid entry for {name}; {SEE_MANUAL} (the value is hidden because it may contain a secret)"
         ),
-        _ => {
-            let remedy = remedy.map_or_else(String::new, |remedy| format!("; {remedy}"));
-            format!("line {number}: {}{remedy}", error.message().trim_end().replace('\n', ", "))
-        }
+        _ => format!("line {number}: {}; {SEE_MANUAL}", error.message().trim_end().replace('\n', ", ")),
     }
 }
 
@@ -410,28 +389,6 @@ mod tests {
     }
 
     #[test]
-    fn common_mistakes_get_a_remedy() {
-        let node = |rest: &str| format!("[[node]]\ntype = 'db'\nid = 'a'\n{rest}\n");
-        for (text, remedy) in [
-            ("[node]\ntype = 'db'\nid = 'a'".to_owned(), "write [[node]]"),
-            (node("").replace('\n', "\r"), "line endings"),
-            ("endpoints = 'a:1'".to_owned(), "write a list"),
-            (node("discover = true\nsource = [{ kind = 'postgres' }]"), "remove discover"),
-            (node("interval = 10"), "interval = \"10s\""),
-            (node("ttl = '10'"), "ttl = \"10s\""),
-            (node("[[source]]\nkind = 'mysql'"), "write [[node.source]]"),
-            (node("[node.source]\nkind = 'mysql'"), "write [[node.source]]"),
-            (node("url = 'mysql://a'"), "below a [[node.source]]"),
-            (node("endpoints = ['a:1']"), "above the first [[node]]"),
-            (node("[[node.source]]\nkind = 'mysql'\nport = 1"), "in the source's URL"),
-            (node("[[node.source]]\nkind = 'mariadb'"), "use mysql for MariaDB"),
-        ] {
-            let why = File::parse(text.as_bytes()).unwrap_err();
-            assert!(why.contains(remedy), "{why}");
-        }
-    }
-
-    #[test]
     fn example_agent_toml_parses_as_shipped_and_with_all_options_uncommented() {
         let sample = include_str!("../../../../deploy/agent.toml");
         let enabled =
@@ -447,10 +404,13 @@ mod tests {
             format!("[[node]]\ntype = \"mariadb\"\nid = \"a\"\n[[node.source]]\nkind = \"mysql\"\n{line}\n")
         };
         for (line, to_error) in [
-            ("url = \"mysql://root:hush@127.0.0.1", "line 6: invalid entry for url; close the quote"),
+            ("url = \"mysql://root:hush@127.0.0.1", "line 6: invalid basic string"),
+            ("url = mysql://root:hush@127.0.0.1", "line 6: "),
+            ("tables = \"mysql://root:hush@127.0.0.1\"", "line 6: invalid entry for tables"),
+            ("requirepass hush", "line 6: key with no value"),
             ("password = \"hush\"", "line 6: password must be { file = \"PATH\" }, { env = "),
             ("password: \"hush\"", "line 6: password must be"),
-            ("url \"mysql://root:hush@127.0.0.1\"", "line 6: invalid entry for url; write TOML"),
+            ("url \"mysql://root:hush@127.0.0.1\"", "line 6: key with no value"),
             ("urll = \"mysql://root:hush@127.0.0.1\"", "line 6: unknown field `urll`, expected one of"),
             ("intervall = \"5s\"", "line 6: unknown field `intervall`"),
         ] {

@@ -1,11 +1,10 @@
-//! Setting up database sources: `unum database`, and the remedies for mistakes in `agent.toml` and in connections.
+//! Setting up database sources: `unum database`, and the remedies for failed connections.
 
 mod add;
 mod detect;
 mod edit;
 pub(crate) mod remedies;
 mod target;
-pub(crate) mod toml_remedies;
 
 pub use self::add::{ADMIN_PASSWORD_VARIABLE, AddArgs, Administrator, Environment, add, parse_label};
 pub use self::edit::{AgentFile, Entry};

@@ -26,7 +26,7 @@ const PARTS: u64 = 3;
 /// How much of a response body is quoted in an error.
 const EXCERPT_CHARS_MAX: usize = 200;
 
-pub(crate) const CUSTOM_HEADERS: &str =
+const CUSTOM_HEADERS: &str =
     "to send headers, run curl -fsS -H @HEADER_FILE URL in a command source with format = \"prometheus\"";
 
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];

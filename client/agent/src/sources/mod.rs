@@ -44,7 +44,6 @@ pub use unum_proto::schemas as tables;
 
 use self::context::{Context, Options};
 use self::grants::Accounts;
-pub(crate) use self::http::CUSTOM_HEADERS;
 pub(crate) use self::metrics::matches as matches_pattern;
 pub(crate) use self::mysql::tidb::{MEMBERS_MAX, Member, members};
 pub(crate) use self::redis::is_read_at_startup_only as is_redis_startup_setting;

@@ -129,24 +129,9 @@ impl Profile {
             )
         })?;
         toml::from_str(&text).map_err(|e| {
-            format!("the profile {} is not valid: {}; {}", path.display(), e.message(), profile_remedy(e.message()))
+            let remedy = r#"write only endpoints = ["HOST:PORT"] and, for a password login, user = "NAME""#;
+            format!("the profile {} is not valid: {}; {remedy}", path.display(), e.message())
         })
-    }
-}
-
-/// The remedy for a TOML error in a profile.
-fn profile_remedy(message: &str) -> &'static str {
-    const SYNTAX: &str = r#"write only endpoints = ["HOST:PORT"] and, for a password login, user = "NAME""#;
-    let Some(key) = message.strip_prefix("unknown field `") else { return SYNTAX };
-    let starts = |starts: &[&str]| starts.iter().any(|start| key.starts_with(start));
-    if starts(&["pass", "pw", "secret"]) {
-        "remove it, and enter the password at the prompt or set UNUM_PASSWORD"
-    } else if starts(&["cert", "ca", "key", "tls", "ssl"]) {
-        "remove it, and keep the files from `unum cert issue` next to profile.toml, or pass --certs DIR"
-    } else if starts(&["timeout", "cluster_id", "format", "consistency"]) {
-        "remove it, and pass the flag of that name to each command"
-    } else {
-        SYNTAX
     }
 }
 
