@@ -14,8 +14,6 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
 
-use super::command_remedies;
-
 /// How much of the end of stderr is kept.
 const ERROR_BYTES_MAX: usize = 512;
 
@@ -56,10 +54,8 @@ impl Ended {
         if self.status.success() {
             return Ok(self.output);
         }
-        let remedy = command_remedies::find(self.status.code(), &self.error)
-            .unwrap_or("test the command in /bin/sh as the agent's user");
         let error = if self.error.is_empty() { "no error output" } else { &self.error };
-        Err(format!("command failed with {}: {error}; {remedy}", self.status))
+        Err(format!("command failed with {}: {error}; test the command in /bin/sh as the agent's user", self.status))
     }
 }
 

@@ -2,7 +2,6 @@
 
 pub(crate) mod allowlist;
 pub mod command;
-pub(crate) mod command_remedies;
 pub mod file;
 pub mod hook;
 

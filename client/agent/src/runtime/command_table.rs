@@ -54,9 +54,6 @@ pub fn start(args: TablesArgs, program: &Program, node: &mut Node) -> Result<(),
         if !names.insert(name.to_string()) {
             tracing::warn!("several commands overwrite the table {name}; give each --table its own name");
         }
-        if matches!(command.split_whitespace().next(), Some("SELECT" | "select" | "SHOW" | "WITH")) {
-            tracing::warn!("--table runs a shell command, not SQL; use a client, as in {name}='psql --csv -c QUERY'");
-        }
         let spec = SourceSpec {
             table: Some(name.to_string()),
             command: Some(command),

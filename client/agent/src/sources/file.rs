@@ -13,7 +13,6 @@ use unum_sdk::config::ConfigRequest;
 use super::source::{Reading, SetOutcome, Source, TableSelection};
 use super::spec::{Kind, SourceSpec};
 use crate::config::command::Commands;
-use crate::config::command_remedies;
 use crate::parsers::{Options, ParseError, Reading as TextReading};
 
 /// Input size limit, which keeps the agent's memory use low.
@@ -124,12 +123,15 @@ impl TextSource {
 
     /// A pipeline or script succeeds if its last command does, so only stderr shows an earlier failure.
     fn warn_of_stderr(&self, stderr: &str, has_rows: bool) {
-        if stderr.is_empty() || self.stderr_warning.is_completed() {
+        if stderr.is_empty() {
             return;
         }
-        let fallback = (!has_rows).then_some("fix any error, or append 2>&1 if these are the rows");
-        if let Some(remedy) = command_remedies::find(Some(0), stderr).or(fallback) {
-            let why = format!("the command exited with 0, but wrote to stderr: {}", redacted(stderr, []));
+        let why = format!("the command exited with 0, but wrote to stderr: {}", redacted(stderr, []));
+        // Many programs report their progress on stderr.
+        if has_rows {
+            tracing::debug!(table = self.table, "{why}");
+        } else {
+            let remedy = "fix any error, or append 2>&1 if these are the rows";
             self.stderr_warning.call_once(|| tracing::warn!(table = self.table, "{why}; {remedy}"));
         }
     }
