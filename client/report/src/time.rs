@@ -145,12 +145,6 @@ fn parse_offset(text: &str) -> Option<i32> {
 }
 
 impl When {
-    /// Whether the text could also mean a range, like `02:00-03:00`, which is read as a time with a UTC offset.
-    pub fn resembles_range(self) -> bool {
-        let Form::Clock(Day::Unspecified | Day::DaysAgo(_), time, Some(offset)) = self.0 else { return false };
-        i64::from(-offset) > (time - NaiveTime::MIN).num_seconds()
-    }
-
     /// The instant that this time means in `zone`.
     ///
     /// A time of day without a date is its first occurrence after `start` or, without one, its latest occurrence up
@@ -213,15 +207,6 @@ mod tests {
 
     fn resolve(text: &str, start: Option<&str>) -> Result<Timestamp, TimeError> {
         text.parse::<When>()?.resolve(at(NOW), start.map(at), &Berlin)
-    }
-
-    #[test]
-    fn only_a_later_time_after_a_hyphen_resembles_a_range() {
-        let resembles = |text: &str| text.parse::<When>().unwrap().resembles_range();
-        assert!(resembles("02:00-03:00") && resembles("yesterday 9:00-10:30"));
-        for text in ["02:00", "02:00+03:00", "15:00-03:00", "00:00Z", "2026-03-01T02:00-03:00", "-1h"] {
-            assert!(!resembles(text), "{text}");
-        }
     }
 
     #[test]

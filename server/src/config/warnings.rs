@@ -14,12 +14,6 @@ impl Options {
     /// Logs each probable mistake. Call it before the data directory is created.
     pub(crate) fn log_warnings(&self, join: &[Address]) {
         let dir = &self.data_dir;
-        if dir.starts_with("~") {
-            tracing::warn!("~ in --data-dir is not expanded, and names a directory here; use an absolute path");
-        }
-        if dir.to_string_lossy().starts_with(['$', '"', '\'']) {
-            tracing::warn!("a quote or variable in --data-dir is part of the directory's name; write the plain path");
-        }
         if let Some(defect) = self.certificates.as_ref().and_then(Certificates::defect) {
             tracing::warn!("{defect}");
         }
@@ -42,11 +36,7 @@ impl Options {
                 "the console is local, because it does not follow --listen; to share it, set --http-listen{safely}"
             );
         }
-        let (client, peer) = (self.listen.port(), self.peer_listen.port());
-        let advertised = self.consensus.advertise.as_ref().map(ToString::to_string);
-        if client != peer && advertised.is_some_and(|address| address.ends_with(&format!(":{client}"))) {
-            tracing::warn!("--advertise has the client port; unless ports are mapped, use the peer port, {peer}");
-        }
+        let client = self.listen.port();
         if let [endpoint] = join
             && (endpoint.to_string() == self.listen.to_string()
                 || (is_loopback(&endpoint.host()) && may_accept(self.listen, &endpoint.to_string()) && client != 0))

@@ -69,7 +69,7 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
                 for missing in source.context.unavailable_data() {
                     print(&format!("  unavailable {missing}"))?;
                 }
-                for warning in warnings::of_reading(&source.spec, source.context.options(), &reading) {
+                for warning in warnings::of_reading(&source.spec, &reading) {
                     print(&format!("  warning: {warning}"))?;
                 }
                 for pattern in source.mask_settings.unmatched(&reading) {

@@ -43,9 +43,6 @@ fn parse_table(text: &str) -> Result<(TableName, String), String> {
 
 /// Starts a separate feed for each table command, so that a hung command does not block the others.
 pub fn start(args: TablesArgs, program: &Program, node: &mut Node) -> Result<(), Error> {
-    if args.every.is_zero() {
-        tracing::warn!("--every 0s repeats the commands without a pause; raise it, or publish once with `unum push`");
-    }
     if args.tables.is_empty() && humantime::parse_duration(EVERY_DEFAULT) != Ok(args.every) {
         tracing::warn!("--every is ignored without --table; set the time between pushes with --interval");
     }

@@ -1,6 +1,4 @@
-//! Warnings about agent settings that are accepted, but are ignored or unlikely to be intended.
-
-use std::collections::BTreeMap;
+//! Warnings about agent settings that are accepted, but are ignored or cannot work.
 
 use unum_proto::model::limits::{TTL_MS_MAX, TTL_MS_MIN};
 
@@ -9,27 +7,15 @@ use super::push_loop::ttl_of;
 use super::source_entry::SourceEntry;
 use crate::setup::{identity_warnings, malformed_query};
 use crate::sources::Kind::{self, Command, File, Mysql, Pd, Postgres, Prometheus, Redis, Tidb, Tikv};
-use crate::sources::context::Options;
 use crate::sources::{Reading, SourceSpec};
 
 const SERVERS: &[Kind] = &[Mysql, Postgres, Redis, Tidb, Pd, Tikv, Prometheus];
 const METRICS: &[Kind] = &[Tidb, Pd, Tikv, Prometheus];
 const TEXT: &[Kind] = &[Command, File];
 
-/// Warnings about labels whose value looks like a list of labels.
-pub fn of_labels(labels: &BTreeMap<String, String>) -> impl Iterator<Item = String> {
-    labels.iter().filter(|(_, value)| value.contains(',') && value.contains('=')).map(|(name, _)| {
-        format!("the value of the label {name} includes the commas; repeat --label for several labels")
-    })
-}
-
 /// Warnings about a `[[node]]` section and its sources.
 pub(crate) fn of_node(node: &NodeSpec) -> Vec<String> {
     let ttl = node.ttl.unwrap_or_else(|| ttl_of(node.interval));
-    let named_kind = [Mysql, Postgres, Redis].into_iter().find(|kind| kind.to_string() == node.node_type);
-    let is_other_engine = |source: &SourceEntry| {
-        matches!(source.spec.kind, Mysql | Postgres | Redis) && named_kind.is_some_and(|kind| kind != source.spec.kind)
-    };
     let own = applicable([
         (node.sources.is_empty() && !node.host, "it monitors nothing; add a [[node.source]], or set host = true"),
         (node.command_lines && !node.host, "command_lines is ignored; set host = true, or remove it"),
@@ -37,10 +23,6 @@ pub(crate) fn of_node(node: &NodeSpec) -> Vec<String> {
         (
             !(u128::from(TTL_MS_MIN)..=u128::from(TTL_MS_MAX)).contains(&ttl.as_millis()),
             "the cluster will reject its TTL (ten intervals by default); set ttl between 500ms and 24h",
-        ),
-        (
-            node.sources.iter().any(is_other_engine),
-            "its type names another engine than its URL; correct the type, which is only a name",
         ),
     ]);
     let own = own.chain(identity_warnings(&node.node_type, node.ip.as_deref()).map(str::to_owned));
@@ -71,7 +53,6 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
         let kinds = kinds.iter().map(|kind| format!("\"{kind}\"")).collect::<Vec<_>>().join(" or ");
         format!("a {} source ignores {key}; remove it, or move it to a source of kind {kinds}", spec.kind)
     });
-    let mut patterns = spec.allow.iter().flatten().chain(&spec.deny).chain(&options.exclude_databases);
     let omits = |tables: &[&str]| {
         spec.tables.as_ref().is_some_and(|named| !named.iter().any(|name| tables.contains(&name.as_str())))
     };
@@ -92,22 +73,6 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
             "password overrides the one in the url; remove that one",
         ),
         (
-            options.error_log.as_ref().is_some_and(|log| {
-                ["journal", "journald", "syslog", "stderr"].iter().any(|name| log.as_os_str() == *name)
-            }),
-            "error_log is a path, and the journal and syslog cannot be read; let the database log to a file (docs/EVIDENCE.md)",
-        ),
-        (spec.rows_max == 0, "rows_max = 0 means no rows, not no limit; raise or omit it"),
-        (spec.tables.as_ref().is_some_and(Vec::is_empty), "tables = [] selects no table; omit it for all tables"),
-        (
-            patterns.clone().any(|pattern| pattern.contains(',')),
-            "in allow, deny and exclude_databases, a comma inside quotes is part of one name; quote each name, as in [\"a_*\", \"b\"]",
-        ),
-        (
-            patterns.any(|pattern| pattern.contains(['^', '|', '%']) || pattern.contains(".*")),
-            "allow, deny and exclude_databases have only the wildcard *; write a list, as in [\"a_*\", \"b\"]",
-        ),
-        (
             spec.tls.cert.is_some() != spec.tls.key.is_some(),
             "the client certificate is incomplete; set both tls.cert and tls.key, or only tls.ca for the server's CA",
         ),
@@ -117,8 +82,7 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
 }
 
 /// Warnings about settings that had no effect on a successful reading, if it does not say why.
-pub(super) fn of_reading(spec: &SourceSpec, options: &Options, reading: &Reading) -> Vec<String> {
-    let is_empty = |name| has_no_rows(reading, name);
+pub(super) fn of_reading(spec: &SourceSpec, reading: &Reading) -> Vec<String> {
     let url = spec.url.as_ref().and_then(|url| url::Url::parse(url).ok());
     let has_only_user = url.is_some_and(|url| !url.username().is_empty() && url.password().is_none());
     applicable([
@@ -127,16 +91,7 @@ pub(super) fn of_reading(spec: &SourceSpec, options: &Options, reading: &Reading
             "without a password, the url's user is ignored; set password = { file = \"PATH\" }, or remove the user",
         ),
         (
-            options.error_log.is_some() && is_empty("database_log"),
-            "error_log has no entries to publish; check that it is the file to which the server now logs errors",
-        ),
-        (
-            spec.slow_log.is_some() && is_empty("slow_query"),
-            "slow_log has no entries; if there were slow queries, check that it is the server's slow_query_log_file, \
-             and that slow_query_log is ON",
-        ),
-        (
-            (spec.allow.is_some() || !spec.deny.is_empty()) && is_empty("metrics"),
+            (spec.allow.is_some() || !spec.deny.is_empty()) && has_no_rows(reading, "metrics"),
             "allow and deny leave no metrics; a pattern must match a whole name, as in allow = [\"node_*\"]",
         ),
     ])
@@ -179,17 +134,13 @@ mod tests {
         for (keys, expected) in [
             ("host = true\nip = '1.2.3'", "not an IP address"),
             ("", "monitors nothing"),
-            ("source = [{ kind = 'redis', error_log = 'journald' }]", "log to a file"),
             ("source = [{ kind = 'redis', url = 'redis://db?a=1?b=2' }]", "second ?"),
             ("host = true\nttl = '1s'", "shorter than interval"),
             ("host = true\ninterval = '10h'", "reject its TTL"),
-            ("source = [{ kind = 'mysql' }]", "another engine"),
             ("source = [{ kind = 'redis', slow_log = 'a' }]", "ignores slow_log"),
             ("source = [{ kind = 'redis', error_log = 'a', tables = ['status'] }]", "add database_log"),
             ("source = [{ kind = 'redis', url = 'redis://:a@db', password = { env = 'A' } }]", "overrides"),
             ("source = [{ kind = 'file', config_file = 'a' }]", "ignores config_file"),
-            ("source = [{ kind = 'redis', rows_max = 0 }]", "no rows"),
-            ("source = [{ kind = 'prometheus', allow = ['go_.*'] }]", "wildcard"),
         ] {
             let found = warnings(&format!("[[node]]\ntype = 'redis'\nid = 'a'\n{keys}"));
             assert!(found.len() == 1 && found[0].contains(expected), "{keys}: {found:?}");

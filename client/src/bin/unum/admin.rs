@@ -8,7 +8,6 @@ use std::time::Duration;
 use clap::{Subcommand, ValueEnum};
 use unum_sdk::{Address, Change, Error, NodeKey, NodeName, ReplicaId};
 
-use crate::output::warn;
 use crate::{Connection, print};
 
 /// The remedy for endpoints that belong to different clusters.
@@ -276,12 +275,7 @@ pub(crate) async fn node(command: NodeCommand) -> Result<(), Error> {
                     "invalid node {node:?}; use NODE_TYPE/ID, for example tikv/tikv_1, from `unum node list`"
                 ))
             })?;
-            change(connection, Change::RemoveNode { node: NodeKey::parse(node_type, id)? }).await?;
-            warn(
-                "a running agent restarts the publishers of its agent.toml; to stop monitoring a database, first run \
-                 `unum database remove` on its host",
-            );
-            Ok(())
+            change(connection, Change::RemoveNode { node: NodeKey::parse(node_type, id)? }).await
         }
     }
 }

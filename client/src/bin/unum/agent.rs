@@ -211,9 +211,6 @@ async fn publish_host(
         let why = "the default TTL of ten intervals exceeds one day; lower --interval, or pass --ttl";
         return Err(Error::Refused(why.into()));
     }
-    if args.interval.is_zero() {
-        tracing::warn!("--interval 0s pushes without a pause; raise it, or publish once with `unum push`");
-    }
     if ttl < args.interval {
         tracing::warn!(
             "--ttl is shorter than --interval, so the node can turn stale between pushes; raise or omit --ttl"

@@ -93,14 +93,6 @@ async fn save(path: &Path, stale: bool, history: bool, connection: &Connection) 
         let why = format!("{} is not a regular file; specify a file, or - for standard output", path.display());
         return Err(Error::Refused(why));
     }
-    if let Some(extension @ ("sql" | "csv" | "json" | "gz" | "tgz" | "zst" | "zip" | "tar" | "gpg")) =
-        path.extension().and_then(|extension| extension.to_str())
-    {
-        warn(&format!(
-            "the extension .{extension} has no effect: a backup has Unum's own data, in a format for `unumd restore`; \
-             pipe `unum backup save -` to compress or encrypt it, or export rows with `unum sql --format csv`"
-        ));
-    }
     // Write to a temporary file, so that `path` never holds a partial backup.
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let file = tempfile::NamedTempFile::new_in(directory).map_err(failed(path))?;

@@ -159,10 +159,6 @@ impl WithProfile {
 impl From<Named> for Connection {
     fn from(Named { mut endpoints, timeout, certs, user, cluster_id }: Named) -> Self {
         if endpoints.is_empty() {
-            let guesses = ["UNUM_ENDPOINT", "UNUM_HOST", "UNUM_URL", "UNUM_SERVER", "UNUM_ADDR"];
-            if let Some(name) = guesses.into_iter().find(|name| std::env::var_os(name).is_some()) {
-                warn(&format!("{name} is ignored, so the endpoint is {ENDPOINT}; set UNUM_ENDPOINTS=HOST:PORT"));
-            }
             endpoints.push(ENDPOINT.to_owned());
         }
         Self { endpoints, timeout, certs, user, cluster_id }
@@ -311,7 +307,7 @@ async fn follow_members(client: Client) {
     }
 }
 
-/// Reads `UNUM_PASSWORD`, and warns of a placeholder or a final line break, which secrets made with `echo` have.
+/// Reads `UNUM_PASSWORD`, and warns of a final line break, which secrets made with `echo` have.
 pub(crate) fn password_from_environment() -> Option<String> {
     let password = std::env::var("UNUM_PASSWORD").ok()?;
     if password.ends_with(['\r', '\n']) {
@@ -319,8 +315,6 @@ pub(crate) fn password_from_environment() -> Option<String> {
             "UNUM_PASSWORD ends with a line break, which counts as part of the password; write the secret with printf \
              instead of echo, and correct a stored password with ALTER USER",
         );
-    } else if password.starts_with("${") && password.ends_with('}') {
-        warn("UNUM_PASSWORD holds a ${…} placeholder that was not expanded; set it to the password itself");
     }
     Some(password)
 }

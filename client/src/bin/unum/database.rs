@@ -3,7 +3,6 @@
 //! Standard output carries only the grant script or the list, so that it can be piped.
 
 use std::io::{IsTerminal, Write};
-use std::os::unix::fs::FileTypeExt;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -80,12 +79,6 @@ fn note(line: &str) -> Result<(), Error> {
 
 fn prompt(user: &str) -> Result<Option<String>, Error> {
     if !std::io::stdin().is_terminal() {
-        if std::fs::metadata("/dev/stdin").is_ok_and(|input| input.is_file() || input.file_type().is_fifo()) {
-            note(&format!(
-                "warning: the password of {user} is not read from standard input; if it has one, set \
-                 UNUM_DB_PASSWORD, or UNUM_ADMIN_PASSWORD for --admin"
-            ))?;
-        }
         return Ok(None);
     }
     let typed = rpassword::prompt_password(format!("Database password of {user} (empty for none): "));

@@ -8,8 +8,6 @@ use clap_complete::Shell;
 use unum_proto::io_error;
 use unum_sdk::Error;
 
-use crate::output::warn;
-
 pub(crate) fn completions(mut command: Command, shell: Shell) -> Result<(), Error> {
     // clap_complete panics if its writer fails, as a closed pipe does.
     let mut script = Vec::new();
@@ -18,11 +16,6 @@ pub(crate) fn completions(mut command: Command, shell: Shell) -> Result<(), Erro
 }
 
 pub(crate) fn man_pages(command: Command, dir: &Path) -> Result<(), Error> {
-    if let Some(name) = command.find_subcommand(dir).map(Command::get_name).filter(|name| *name != "man") {
-        warn(&format!(
-            "writing all man pages to the directory {name}; to read about the command, run `unum help {name}`"
-        ));
-    }
     let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command, dir));
     written.map_err(|e| {
         Error::Refused(format!("cannot write the man pages to {}: {}", dir.display(), io_error::explain_at(dir, &e)))

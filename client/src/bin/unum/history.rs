@@ -18,7 +18,6 @@ use unum_proto::io_error;
 use unum_sdk::Error;
 use unum_sdk::export::Export;
 
-use crate::output::warn;
 use crate::{Connection, print};
 
 /// Retries of one S3 request. The default of 10 takes minutes to report a wrong endpoint.
@@ -48,9 +47,6 @@ pub(crate) enum HistoryCommand {
 
 pub(crate) async fn run(command: HistoryCommand) -> Result<(), Error> {
     let HistoryCommand::Export { destination, connection } = command;
-    if [".csv", ".json", ".parquet"].iter().any(|extension| destination.ends_with(extension)) {
-        warn("the export is a directory of Parquet files; for one file, use `unum sql -e SQL --format csv -o FILE`");
-    }
     let client = connection.builder()?.connect().await?;
     let blocks = client.history_blocks().await?;
     let mut destination = Destination::open(destination)?;

@@ -7,7 +7,6 @@ use std::time::Duration;
 use clap::Args;
 use clap::error::ErrorKind;
 use unum_agent::runtime::lease::{Kind, publisher};
-use unum_agent::runtime::warnings;
 use unum_agent::setup::{identity_warnings, parse_label};
 use unum_proto::model::HostName;
 use unum_sdk::{Client, Error, NodeDescription, NodeKey, Publisher};
@@ -99,7 +98,6 @@ impl Identity {
         node.ip = self.ip.unwrap_or_else(|| found.to_string());
         node.version = self.version;
         node.labels = self.labels.into_iter().collect();
-        warnings::of_labels(&node.labels).for_each(|warning| tracing::warn!("{warning}"));
         node.ttl_ms = ttl.as_millis().try_into().unwrap_or(u32::MAX);
         Ok(node)
     }

@@ -94,9 +94,6 @@ pub(crate) async fn run(args: PushArgs, program: &Program) -> Result<(), Error> 
     let rows = input.load(&client).await?.unwrap_or_default();
     let default_ttl = if watch { LIVE_TTL_MIN } else { Duration::from_millis(TTL_MS_MAX.into()) };
     let ttl = ttl.unwrap_or(default_ttl);
-    if ttl.is_zero() || ttl.as_millis() > u128::from(TTL_MS_MAX) {
-        tracing::warn!("--ttl only marks the node stale; omit it, and set retention with --append --keep TIME");
-    }
     let mut publisher = identity.publisher(&client, Kind::Push, host_ip(), ttl)?;
     if !watch {
         publisher = publisher.without_backoff();

@@ -148,9 +148,6 @@ fn warn_of_layout(places: &[ReplicaAddress]) {
     if places.iter().any(is_local) && !places.iter().all(is_local) {
         warn(&format!("other hosts cannot reach a loopback address; to list this host's own address, {AGAIN}"));
     }
-    if places.iter().any(|place| matches!(place.port, 3306 | 5432 | 6379)) {
-        warn(&format!("--replicas has a database's port, but lists Unum's own servers; to omit the port, {AGAIN}"));
-    }
 }
 
 /// Checks that the replicas can form one cluster without conflicts.

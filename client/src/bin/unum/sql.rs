@@ -4,8 +4,8 @@ use std::io::{IsTerminal, Read};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use clap::Args;
 use clap::error::ErrorKind;
-use clap::{Args, ValueEnum};
 use unum_host::file_kind::FileKind;
 use unum_proto::io_error;
 use unum_repl::{OutputFormat, Script, Verdict};
@@ -58,7 +58,6 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
                    to run a script\n";
         clap::Error::raw(ErrorKind::UnknownArgument, why).exit();
     }
-    warn_of_output(&args);
     let file = args.file.as_deref().filter(|path| *path != Path::new("-"));
     let resolve = |path: &Path| path.canonicalize().ok().filter(|path| path.is_file());
     if file.and_then(resolve).is_some_and(|script| args.output.as_deref().and_then(resolve) == Some(script)) {
@@ -104,20 +103,4 @@ fn read_script(path: &Path, input: std::io::Result<impl Read>) -> Result<String,
         Some(kind) => warn(&kind.advice().to_string()),
     }
     text.map_err(explain)
-}
-
-/// Warns if -o was probably meant to choose the format.
-fn warn_of_output(args: &SqlArgs) {
-    let Some(name) = args.output.as_deref().and_then(Path::to_str) else { return };
-    let is_format = |name: &str| <OutputFormat as ValueEnum>::from_str(name, true).is_ok();
-    let is_table = matches!(args.format, OutputFormat::Table) && !args.csv_safe;
-    match name.rsplit_once('.') {
-        None if is_format(name) => {
-            warn(&format!("-o writes to a file named {name}; to choose the format, use --format {name}"));
-        }
-        Some((_, format)) if is_table && format != "table" && is_format(format) => {
-            warn(&format!("{name} gets an aligned table, whatever its extension; add --format {format}"));
-        }
-        _ => {}
-    }
 }

@@ -191,7 +191,7 @@ impl Addition<'_> {
         if let Some(why) = identity_warnings(&requested.node_type, None).next() {
             return Err(Error::Refused(why.into()));
         }
-        for warning in warnings::of_labels(&requested.labels).chain(warnings::of_node(&requested)) {
+        for warning in warnings::of_node(&requested) {
             note(&format!("warning: {warning}"))?;
         }
         if self.target.kind != Kind::Redis && self.target.user == self.usual_admin() {

@@ -93,19 +93,6 @@ impl ReportArgs {
         }
     }
 
-    /// Warns if the default format is redirected to a file that is named like another format. Needs Linux.
-    fn warn_of_redirection(&self) {
-        if self.format.is_none()
-            && self.output.is_none()
-            && let Ok(target) = std::fs::read_link("/proc/self/fd/1")
-            && target
-                .extension()
-                .is_some_and(|extension| extension == "html" || extension == "json" || extension == "pdf")
-        {
-            output::warn("standard output gets Markdown, whatever the file's name; use -o FILE.html, or --format");
-        }
-    }
-
     fn request(&self) -> Result<Request, TimeError> {
         let now = Timestamp(Utc::now().timestamp_micros());
         let resolve = |when: Option<When>, start| when.map(|when| when.resolve(now, start, &Local)).transpose();
@@ -141,20 +128,6 @@ fn print_status(text: &str) {
 
 pub(crate) async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
     let (format, request) = (args.format(), args.request().unwrap_or_else(|error| usage_error(error)));
-    for (start, flag, end) in [(args.from, "--from", "--to"), (args.compare_from, "--compare-from", "--compare-to")] {
-        if start.is_some_and(When::resembles_range) {
-            output::warn(&format!("the end of {flag} is read as a UTC offset; for a range, move it to {end}"));
-        }
-    }
-    let now = Local::now();
-    if request.from > Timestamp(now.timestamp_micros()) {
-        output::note(&format!(
-            "times without an offset are in this host's zone, where it is {}; set TZ, add your offset, or use a \
-             relative time such as --from -30m",
-            now.format("%H:%M%:z")
-        ));
-    }
-    args.warn_of_redirection();
     warn_of_unknown_zone();
     let consistency = if args.stale { Consistency::Stale } else { Consistency::Linearizable };
     let client = args.connection.open().await?.with_consistency(consistency);
