@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use rustix::fs::Mode;
 use unum_host::log_writer::LogLines;
-use unum_host::{Program, file_kind, terminal};
+use unum_host::{Program, terminal};
 use unum_proto::io_error;
 use unum_proto::model::ReplicaId;
 use unum_raft::{Failure, StopReason};
@@ -219,7 +219,7 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
                 key_file: args.key_file,
                 insecure: args.insecure,
                 // Parse errors do not echo the token.
-                token: args.token.map(|token| file_kind::reject_as_token(&token)?.parse()).transpose()?,
+                token: args.token.map(|token| token.parse()).transpose()?,
             };
             match id {
                 Id::Fixed(_) => serve::run(flags, args.config, telemetry, program).await,

@@ -107,9 +107,7 @@ impl Host {
         let add = format!("database add {node_type}://{address} --id admin --admin {admin}");
         assert_eq!(self.succeeds(&add, "hush'\\\"new")?, "");
         is_complete("admin").await?;
-        for target in ["admin", &format!("{node_type}://unum@{address}")] {
-            self.rejects(&format!("{target} --allow-kill"), "", "set allow_kill = true")?;
-        }
+        self.rejects(&format!("{node_type}://unum@{address} --allow-kill"), "", "set allow_kill = true")?;
         for entry in std::fs::read_dir(state)? {
             let path = entry?.path();
             let is_private = path.metadata()?.mode() & 0o077 == 0 && path.extension().unwrap() == "password";

@@ -36,8 +36,6 @@ pub enum FileKind {
     ServerConfig,
     /// The file of `unum agent --config`.
     AgentConfig,
-    /// Input for `unum push`, recognized only by its extension.
-    Rows,
 }
 
 impl FileKind {
@@ -87,7 +85,6 @@ impl FileKind {
         let mut start = Vec::new();
         path.is_file().then(|| File::open(path))?.ok()?.take(START_BYTES as u64).read_to_end(&mut start).ok()?;
         Self::of(&start)
-            .or_else(|| matches!(path.extension()?.to_str()?, "csv" | "tsv" | "ndjson" | "jsonl").then_some(Self::Rows))
     }
 
     /// Whether the contents must not be quoted in a message.
@@ -112,7 +109,6 @@ impl FileKind {
             Self::Sql => ("SQL", "run it with `unum sql -f FILE` or its database's own client"),
             Self::ServerConfig => ("a replica's configuration", "pass it to `unumd serve --config`"),
             Self::AgentConfig => ("an agent's configuration", "pass it to `unum agent --config`"),
-            Self::Rows => ("rows of a table", "publish them with `unum push --file`"),
         };
         Invalid::new(format!("the input looks like {name}"), format!("choose another file, or {usage}"))
     }
@@ -132,19 +128,6 @@ pub fn explain(path: &Path, expected: FileKind, error: &io::Error) -> String {
         (None, FileKind::Backup) => io_error::explain_at(path, error),
         (None, _) => io_error::explain_text_at(path, error),
     }
-}
-
-/// Rejects the name of a file where an enrollment token is expected.
-pub fn reject_as_token(value: &str) -> Result<&str, Invalid> {
-    let path = Path::new(value.trim_start_matches('@'));
-    let remedy = match FileKind::at(path) {
-        Some(FileKind::Token) => "pass its contents, as in \"$(cat FILE)\"",
-        _ if path.exists() => {
-            "pass the line that `unum token create` prints, or use existing certificates with --certs DIR"
-        }
-        _ => return Ok(value),
-    };
-    Err(Invalid::new("the enrollment token is a path, not the token itself", remedy))
 }
 
 #[cfg(test)]
@@ -167,13 +150,5 @@ mod tests {
         ] {
             assert_eq!(FileKind::of(text.as_bytes()), expected, "{text:?}");
         }
-    }
-
-    #[test]
-    fn token_is_accepted_but_its_file_is_not() {
-        let (file, token) = (tempfile::NamedTempFile::new().unwrap(), format!("unum_enroll_{}.a@b:1", "A".repeat(86)));
-        std::fs::write(&file, &token).unwrap();
-        assert_eq!(reject_as_token(&token), Ok(token.as_str()));
-        assert!(reject_as_token(file.path().to_str().unwrap()).unwrap_err().to_string().contains("$(cat FILE)"));
     }
 }

@@ -33,7 +33,7 @@ pub fn may_be_secret(path: &Path, error: &Error) -> bool {
         && !["/", "~", ".", "..", "$HOME"].iter().any(|start| path.starts_with(start))
 }
 
-/// Like [`remedy`], but recognizes values that are not meant as a literal path.
+/// Like [`remedy`], but also recognizes a directory that cannot be entered, and an unexpanded ~ or variable.
 pub fn path_remedy(path: &Path, error: &Error) -> Option<&'static str> {
     if error.kind() == ErrorKind::PermissionDenied && path.ancestors().any(is_unsearchable_directory) {
         return Some("a directory in the path lacks its x permission; run `chmod u+x` on that directory");
@@ -41,16 +41,9 @@ pub fn path_remedy(path: &Path, error: &Error) -> Option<&'static str> {
     let path = path.to_string_lossy();
     Some(match error.kind() {
         kind if kind != ErrorKind::NotFound => return remedy(error),
-        _ if path.starts_with('@') => "write the path without @",
-        _ if path.starts_with(['{', '[']) => {
-            "this is data, not a path: save it to a file, or pipe it to `unum push --file -`"
-        }
-        _ if path.contains("://") => "use a local path, not a URL, and download or upload the file separately",
         _ if path.starts_with('~') || path.contains('$') => {
             "~ and variables are not expanded here, so use an absolute path"
         }
-        _ if path.to_lowercase().starts_with("select ") => "specify a path here, or run a statement with `unum sql -e`",
-        _ if path.contains('*') => "wildcards are not expanded, so specify one file",
         _ => return remedy(error),
     })
 }

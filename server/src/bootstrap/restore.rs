@@ -106,10 +106,9 @@ pub(crate) async fn inspect(path: &Path, key_file: Option<&Path>) -> anyhow::Res
     if !path.is_dir()
         && let Err(error) = path.read_dir()
     {
-        let remedy = match FileKind::at(path) {
-            Some(kind) => &kind.advice().to_string(),
-            None if error.kind() == io::ErrorKind::PermissionDenied => "run the command as the replica's user",
-            None => "use the --data-dir of `unumd serve`, one directory per flag",
+        let remedy = match error.kind() {
+            io::ErrorKind::PermissionDenied => "run the command as the replica's user",
+            _ => "use the --data-dir of `unumd serve`, one directory per flag",
         };
         anyhow::bail!("cannot read the directory: {error}; {remedy}");
     }

@@ -26,4 +26,4 @@ mod source;
 mod source_entry;
 pub mod supervisor;
 mod update;
-pub mod warnings;
+pub(crate) mod warnings;

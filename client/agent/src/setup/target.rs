@@ -88,21 +88,6 @@ fn invalid_url(why: impl std::fmt::Display) -> Invalid {
     Invalid::new(format!("invalid database URL: {why}"), URL_FORMS)
 }
 
-/// Explains why `rest`, the part of a URL after its scheme, cannot be parsed.
-fn invalid_address(rest: &str, error: url::ParseError) -> Invalid {
-    let address = rest.split(['/', '?']).next().and_then(|start| start.rsplit('@').next()).unwrap_or_default();
-    let is_ipv6 = |text: &str| text.parse::<std::net::Ipv6Addr>().is_ok();
-    if is_ipv6(address) || address.rsplit_once(':').is_some_and(|(host, _)| is_ipv6(host)) {
-        Invalid::new("the IPv6 address has no brackets", "write [ADDRESS]:PORT, with the whole URL in quotes")
-    } else if address.contains(['$', '{', '<']) {
-        Invalid::new("the URL has a placeholder or an unexpanded variable", "replace it with its value")
-    } else if address.starts_with("tcp(") {
-        invalid_url("Go's tcp(…) syntax is not supported")
-    } else {
-        invalid_url(error)
-    }
-}
-
 fn inline_password() -> Invalid {
     Invalid::new(
         "the URL contains a password, which other users can see in the process list",
@@ -113,25 +98,17 @@ fn inline_password() -> Invalid {
 impl Target {
     /// Parses a URL. Without a scheme, probes the server for it.
     pub(super) async fn resolve(text: &str, creates_account: bool) -> Result<Self, Invalid> {
-        if text.trim().is_empty() {
-            return Err(Invalid::new("the database URL is empty", "check that its shell variable is set"));
-        }
-        if text.contains(":/") && !text.contains("://") {
-            return Err(invalid_url("the scheme must end with ://"));
-        }
         if has_inline_password(text) {
             return Err(inline_password());
         }
         if let Some((scheme, rest)) = text.split_once("://") {
             return Self::parse(scheme, rest, creates_account);
         }
-        if text.starts_with('/') {
-            return Err(Invalid::new("a path is not a database URL", SOCKET_FORMS));
-        }
+        // Its password would become part of the host name, which errors quote.
         if text.split(['?', '/']).next().is_some_and(|start| start.contains(['=', '('])) {
             return Err(invalid_url("a driver's connection string is not supported"));
         }
-        let url = Url::parse(&format!("tcp://{text}")).map_err(|error| invalid_address(text, error))?;
+        let url = Url::parse(&format!("tcp://{text}")).map_err(invalid_url)?;
         let (host, port) = url.host_str().zip(url.port()).ok_or_else(|| invalid_url("it has no scheme or port"))?;
         let address = format!("{host}:{port}");
         match detect::protocol(&address).await {
@@ -163,23 +140,8 @@ impl Target {
             "redis" | "valkey" => (Kind::Redis, "redis"),
             "rediss" | "valkeys" => (Kind::Redis, "rediss"),
             "redis+unix" => (Kind::Redis, "redis+unix"),
-            "unix" | "socket" => return Err(Invalid::new("the scheme names no database", SOCKET_FORMS)),
-            "http" | "https" => {
-                let remedy = format!("{URL_FORMS}, or add a prometheus source to agent.toml (docs/SOURCES.md)");
-                return Err(Invalid::new("an HTTP URL is not a database URL", remedy));
-            }
-            other if other.starts_with("postgresql+") || other.starts_with("mysql+") => {
-                return Err(invalid_url("the scheme includes a driver's name"));
-            }
-            other if other.starts_with(['"', '\'', '“', '‘']) => {
-                let remedy = "remove the quotes from the value, or from the file or variable that supplies it";
-                return Err(Invalid::new("the URL starts with a quote", remedy));
-            }
-            other if other.contains(['=', ' ']) => {
-                let remedy = "pass only the URL, without a variable's name, a command or spaces";
-                return Err(Invalid::new("there is text before the URL", remedy));
-            }
-            other => return Err(Invalid::new(format!("unsupported database {other:?}"), URL_FORMS)),
+            // The text before :// is omitted, because it can be a command with a password.
+            _ => return Err(Invalid::new("unsupported database", URL_FORMS)),
         };
         // libpq allows a user without a host, which `Url` does not.
         let (user, rest) = rest.rsplit_once('@').filter(|(user, _)| !user.contains(['/', '?'])).unwrap_or(("", rest));
@@ -194,10 +156,7 @@ impl Target {
         if let Some(invalid) = malformed_query(&text) {
             return Err(invalid);
         }
-        if rest.starts_with("http://") || rest.starts_with("https://") {
-            return Err(Invalid::new("the URL has two schemes", "remove http:// or https:// from the host"));
-        }
-        let mut url = Url::parse(&text).map_err(|error| invalid_address(rest, error))?;
+        let mut url = Url::parse(&text).map_err(invalid_url)?;
         if url.query_pairs().any(|(name, _)| name.to_lowercase().contains("pass")) {
             return Err(inline_password());
         }
@@ -258,12 +217,6 @@ impl Target {
         } else {
             self.url.as_str().replacen("://", &format!("://{login}@"), 1)
         }
-    }
-
-    /// The number in `HOST/NUMBER`, if it is probably meant as the port. Small numbers are Redis databases.
-    pub(super) fn port_in_path(&self) -> Option<u16> {
-        let number: u16 = self.url.path_segments()?.next()?.parse().ok()?;
-        (self.url.port().is_none() && number >= 1024).then_some(number)
     }
 
     /// The URL parameters that name a file relative to the working directory.
@@ -394,20 +347,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn malformed_addresses_get_their_own_remedy() {
-        for (text, remedy) in [
-            ("postgres://u@::1:15432", "brackets"),
-            ("::1:5432", "brackets"),
-            ("unix:///run/s", "redis+unix://"),
+    async fn malformed_urls_are_rejected_without_being_quoted() {
+        for (text, cause) in [
+            ("", "invalid database URL"),
+            ("/run/hush", "no scheme or port"),
+            ("mysql://db:${hush}", "invalid port"),
+            ("PGPASSWORD=hush psql postgres://db", "unsupported database"),
+            ("password=hush;host=db:1", "connection string"),
             ("redis:///run/s", "redis+unix://"),
-            ("mysql://db:${PORT}", "unexpanded"),
-            ("mysql://u@tcp(db:1)/", "Go's"),
-            ("mysql://u@http://db", "two schemes"),
             ("postgres://u\n@db", "newline"),
             ("postgres://db?sslmode = disable", "space before ="),
+            ("postgres://db?a=1;password=hush", "not separated by &"),
         ] {
             let why = Target::resolve(text, false).await.unwrap_err().to_string();
-            assert!(why.contains(remedy), "{why}");
+            assert!(why.contains(cause) && !why.contains("hush"), "{why}");
         }
     }
 

@@ -264,11 +264,6 @@ pub(crate) async fn node(command: NodeCommand) -> Result<(), Error> {
             let down_for = older_than.unwrap_or_default();
             change(connection, Change::ReapNodes { node_type, down_for }).await
         }
-        NodeCommand::Remove { node: Some(node), .. } if node.contains(['*', '%', '?']) => Err(Error::Refused(
-            "wildcards are not supported; remove each TYPE/ID that `unum node list` shows, or all nodes of a type that \
-             are down with --type TYPE --status down --older-than DURATION"
-                .into(),
-        )),
         NodeCommand::Remove { node: Some(node), connection, .. } => {
             let (node_type, id) = node.split_once('/').ok_or_else(|| {
                 Error::Refused(format!(

@@ -7,7 +7,6 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use unum_host::file_kind::FileKind;
 use unum_proto::model::{AuthorityId, HostName, Who};
 use unum_proto::pki::tls::{CERTIFICATE_FILE, REPLICAS_AUTHORITY_FILE, certificates_in, hosts_of};
 use unum_sdk::certs::authority;
@@ -112,11 +111,7 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
             authority::finish_rotation(&authority)
         }
         CertCommand::Show { dir } if dir.is_file() => {
-            let remedy = match FileKind::at(&dir) {
-                Some(FileKind::Pem) | None => "specify the directory that contains it".to_owned(),
-                Some(kind) => kind.advice().to_string(),
-            };
-            Err(format!("{} is a file, not a directory; {remedy}", dir.display()))
+            Err(format!("{} is a file, not a directory; specify the directory that contains it", dir.display()))
         }
         CertCommand::Show { dir } => show(&dir),
     };

@@ -8,7 +8,6 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, FromArgMatches};
 use serde::{Deserialize, Serialize};
-use unum_host::file_kind::FileKind;
 use unum_host::user_path;
 use unum_proto::io_error::explain_at;
 use unum_proto::pki::tls::{CERTIFICATE_FILE, REPLICAS_AUTHORITY_FILE};
@@ -251,29 +250,17 @@ impl Connection {
     /// Loads the TLS files. With password authentication, loads only the trusted CA.
     pub(crate) fn certificates(&self) -> Result<Option<Certificates>, Error> {
         if let Some(file) = self.certs.as_ref().filter(|certs| certs.is_file()) {
-            let is_identity = |dir: &Path| dir.join(CERTIFICATE_FILE).exists() && !has_signing_key(dir);
-            let remedy = match FileKind::at(file) {
-                Some(kind) if kind != FileKind::Pem => &kind.advice().to_string(),
-                _ if file.parent().is_some_and(is_identity) => "specify the directory that contains it",
-                _ => INSTEAD_OF_CA,
-            };
-            return Err(Error::Refused(format!("--certs {} is a file, not a directory; {remedy}", file.display())));
+            let why = format!("--certs {} is a file, not a directory; {INSTEAD_OF_CA}", file.display());
+            return Err(Error::Refused(why));
         }
         let lacks_ca = |dir: &&Path| matches!(dir.join(REPLICAS_AUTHORITY_FILE).try_exists(), Ok(false));
         if let Some(dir) = self.certs.as_deref().filter(lacks_ca) {
-            // MCP clients and service managers start commands without a shell.
-            if dir.to_string_lossy().starts_with(['~', '$']) {
-                let why = explain_at(dir, &std::io::ErrorKind::NotFound.into());
-                return Err(Error::Refused(format!("cannot read --certs {}: {why}", dir.display())));
-            }
-            let base = std::env::current_dir().ok().filter(|_| dir.is_relative() && !dir.exists());
-            let base =
-                base.map(|base| format!(" in the working directory {}, so use an absolute path", base.display()));
+            // The absolute path shows an unexpected working directory, and a ~ or variable that was not expanded.
+            let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
             return Err(Error::Refused(format!(
-                "{} does not exist{}; --certs takes the directory of one identity, from `unum cert issue --out DIR`. \
+                "{} does not exist; --certs takes the directory of one identity, from `unum cert issue --out DIR`. \
                  After `unum setup`, administrators use its --profile (named default) instead",
-                dir.join(REPLICAS_AUTHORITY_FILE).display(),
-                base.unwrap_or_default()
+                dir.join(REPLICAS_AUTHORITY_FILE).display()
             )));
         }
         if self.certs.as_deref().is_some_and(has_signing_key) {

@@ -113,13 +113,6 @@ async fn add(Add { database, location, enroll, connection }: Add, program: &Prog
             "--user is a Unum user and needs --certs; put the database user in the URL, as in postgres://USER@HOST";
         return Err(Error::Refused(why.into()));
     }
-    if let Some(path) = connection.certs.as_ref().filter(|certs| certs.is_file()) {
-        return Err(Error::Refused(format!(
-            "--certs {} is a file, not a directory; for the database's CA, use --tls-ca FILE instead; for Unum's own \
-             TLS, pass the whole directory from `unum cert issue`",
-            path.display()
-        )));
-    }
     let token: Option<Token> = enroll.map(|text| text.parse()).transpose()?;
     let mut start = "unum agent".to_owned();
     for (flag, path) in [("config", &location.config), ("state-dir", &location.state_dir), ("certs", &connection.certs)]

@@ -33,7 +33,6 @@ impl FromStr for Token {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        let text = unum_host::file_kind::reject_as_token(text)?;
         let Some((secret, suffix)) = text.trim().split_once('.') else {
             return Ok(Self { secret: text.trim().parse()?, host: None });
         };

@@ -111,11 +111,6 @@ struct Addition<'a> {
 
 /// Adds a database. For one that the file already has, repeats the checks and grants.
 pub async fn add(args: AddArgs, environment: &Environment<'_>) -> Result<(), Error> {
-    let file = environment.file;
-    if let Some(node) = file.read()?.nodes.iter().find(|node| node.id == args.url || name(node) == args.url) {
-        let advice = how_to_change(file, if args.allow_kill { ALLOW_KILL } else { "its options" });
-        return Err(Error::Refused(format!("{} is an existing node, not a database URL; {advice}", name(node))));
-    }
     let target = Target::resolve(&args.url, args.admin.is_some()).await?;
     let (has_created_account, configured_password, stray_characters) = Default::default();
     Addition { args, target, environment, has_created_account, configured_password, stray_characters }.run().await
@@ -408,9 +403,6 @@ impl Addition<'_> {
         if matches!(self.configured_password.get(), Some(Secret::Env(name)) if std::env::var_os(name).is_none()) {
             advice +=
                 "\nUnder root, this command drops the variable; run it as the agent's user with the variable set.";
-        }
-        if let Some(port) = target.port_in_path() {
-            advice += &format!("\nIn the URL, /{port} names a database. For a port, write HOST:{port}.");
         }
         let spec = SourceSpec { url: Some(target.url(&target.user, None)), ..spec.clone() };
         let why = remedies::after_probing(&spec, why).await;
