@@ -132,11 +132,8 @@ def test_mistakes_are_explained(client, call, message):
 @pytest.mark.parametrize(
     ("call", "message"),
     [
-        (lambda _: Client(host="a"), "HOST:7401"),
         (lambda client: client.execute("SELECT 1"), "use query"),
         (lambda client: client.query("SELECT 1").fetchall(), "rows attribute"),
-        (lambda client: client.push("a/b", "t", PACKAGE), "pass its contents"),
-        (lambda client: dbapi.Connection(client).cursor(dictionary=True), "rows as dicts"),
     ],
 )
 def test_calls_in_the_style_of_other_drivers_get_a_remedy(client, call, message):

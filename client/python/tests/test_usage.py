@@ -35,7 +35,7 @@ def test_iterating_over_a_batch_yields_its_rows(client):
 
 
 def test_insert_names_push(client):
-    with pytest.raises(unum_client.NotSupportedError, match="client.push"):
+    with pytest.raises(unum_client.NotSupportedError, match="push"):
         client.query("INSERT INTO jobs VALUES (1)")
 
 
@@ -201,10 +201,9 @@ def test_timeout_names_the_argument(endpoint, certs):
         (lambda client: client.query("SELECT 1 IN (?)", [{1, 2}]), "each item"),
         (lambda client: client.query("SELECT 1 LIMIT 0")[0], "has 0 rows"),
         (lambda client: client.watch("SELECT 1")[0], "for batch in"),
-        (lambda client: client.push("app/usage", [{"n": 1}], "t"), "example: client.push"),
+        (lambda client: client.push("app/usage", [{"n": 1}], "t"), "must be a str"),
         (lambda client: client.push("app/usage", "t", [], schema=["a TEXT", "b TEXT"]), "one string"),
         (lambda _: unum_client.Client(user="ann", password=None), "pass it as a str"),
-        (lambda _: unum_client.query("SELECT 1"), "use Client"),
         (pickle.dumps, "each process"),
         (lambda client: aiter(client.watch("SELECT 1")), "to_thread"),
     ],

@@ -4,8 +4,6 @@
 DB-API 2.0 interface.
 """
 
-from typing import TYPE_CHECKING
-
 from ._client import Ack, Client, Result
 from ._node import Node, NodeStatus, Setting
 from ._values import Column, Row
@@ -44,10 +42,3 @@ __all__ = [
     "Setting",
     "connect",
 ]
-
-# Type checkers would otherwise accept every attribute.
-if not TYPE_CHECKING:
-
-    def __getattr__(name: str) -> object:
-        remedy = 'use Client("HOST:7401") to query, push and watch, and catch unum_client.Error'
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}; {remedy}")

@@ -18,7 +18,7 @@ from urllib.parse import urlencode
 from ._attempts import Attempts
 from ._records import decode_records
 from ._transport import Transport, read_json
-from ._usage import USE_A_THREAD, AttributeHint, example
+from ._usage import USE_A_THREAD, AttributeHint
 from ._values import Column, Row, check_local_times, decode_columns, decode_rows, encode, encode_option, encode_rows
 from ._watch import Batch, Follower, Watch
 from .errors import Error, InterfaceError, ProgrammingError, Warning
@@ -53,7 +53,6 @@ class Result(AttributeHint):
     def __len__(self) -> int:
         return len(self.rows)
 
-    @example('result[0]["id"], or [row["id"] for row in result]')
     def __getitem__(self, index: int) -> Row:
         try:
             return self.rows[index]
@@ -87,7 +86,6 @@ class Client(AttributeHint):
 
     _hint = "use query, push or watch, or unum_client.connect for cursors and pandas.read_sql"
 
-    @example('Client("HOST:7401"), or with TLS Client("HOST:7401", certs="DIR", user="NAME", password="PASSWORD")')
     def __init__(
         self,
         endpoints: str | Sequence[str] = "127.0.0.1:7401",
@@ -115,7 +113,6 @@ class Client(AttributeHint):
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    @example('client.query("SELECT * FROM nodes WHERE id = ?", ["web_1"]); timeout and consistency go to Client()')
     def query(self, sql: str, parameters: Sequence[object] = ()) -> Result:
         """Runs one statement, binding `parameters` to its `?` placeholders. A change is applied once."""
         _check_statement(sql, parameters)
@@ -136,7 +133,6 @@ class Client(AttributeHint):
                 _warn(result["warnings"], may_raise=not writes)
                 return Result(columns, rows, result["revision"], result["replica"], result["warnings"])
 
-    @example('client.push("app/web_1", "jobs", [{"ok": 1}], labels={"zone": "a"}); for a file, pass its contents')
     def push(
         self,
         node: str,
@@ -182,7 +178,6 @@ class Client(AttributeHint):
                     _LOG.warning("%s", message)
                 return Ack(ack["revision"], ack["rows"], ack["duplicate"], ack["notes"], ack["warnings"])
 
-    @example('for batch in client.watch("SELECT * FROM nodes", interval=5): print(batch.rows)')
     def watch(
         self, sql: str, parameters: Sequence[object] = (), *, interval: float = 1
     ) -> Generator[Batch, None, None]:

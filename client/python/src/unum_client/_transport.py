@@ -34,10 +34,6 @@ _ARGUMENTS = {
     1045: 'to authenticate, pass certs="DIR" from `unum cert issue user/NAME --out DIR`, or certs, user and password',
     3024: "to wait longer, pass timeout=SECONDS to Client or connect",
 }
-_PUSH = (
-    'in Python, client.push("app/web_1", "jobs", [{"ok": 1}]) replaces that node\'s rows in cluster_jobs, '
-    "and append=True adds to an append-only table; with DB-API, use connection.client.push"
-)
 
 
 class NotConnectedError(errors.OperationalError):
@@ -54,8 +50,6 @@ def error_of(problem: Mapping[str, Any]) -> errors.Error:
     error.status, error.code, error.sqlstate = problem["status"], problem.get("code"), problem.get("sqlstate")
     if error.code in _ARGUMENTS:
         error.add_note(_ARGUMENTS[error.code])
-    if isinstance(error, errors.NotSupportedError) and "push" in str(error):
-        error.add_note(_PUSH)
     return error
 
 

@@ -1,30 +1,8 @@
-"""Adds examples to the errors that Python raises for calls in the style of other database drivers."""
+"""Explains unknown attributes, subscripts and `async with`."""
 
-import functools
-from collections.abc import Callable
-from typing import TYPE_CHECKING, ClassVar, NoReturn, ParamSpec, TypeVar
-
-_P = ParamSpec("_P")
-_T = TypeVar("_T")
+from typing import TYPE_CHECKING, ClassVar, NoReturn
 
 USE_A_THREAD = "run calls in a thread, as in await asyncio.to_thread(client.query, sql)"
-
-
-def example(call: str) -> Callable[[Callable[_P, _T]], Callable[_P, _T]]:
-    """Shows `call` below an error about the names or types of arguments."""
-
-    def decorate(function: Callable[_P, _T]) -> Callable[_P, _T]:
-        @functools.wraps(function)
-        def wrapper(*args: _P.args, **kwargs: _P.kwargs) -> _T:
-            try:
-                return function(*args, **kwargs)
-            except (TypeError, AttributeError) as error:
-                error.add_note(f"example: {call}")
-                raise
-
-        return wrapper
-
-    return decorate
 
 
 class AttributeHint:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NoReturn, Self
 
 from ._transport import NoResponseError, error_of
-from ._usage import AttributeHint, example
+from ._usage import AttributeHint
 from ._values import Column, Row, decode_columns, decode_rows
 
 SCHEMA_CHANGED = 1412
@@ -31,7 +31,6 @@ class Batch(AttributeHint):
     def __len__(self) -> int:
         return len(self.rows)
 
-    @example('a batch holds all rows: [row["id"] for row in batch]')
     def __getitem__(self, index: int) -> Row:
         return self.rows[index]
 

@@ -8,7 +8,7 @@ from typing import Any, Self
 
 from . import errors
 from ._client import Client
-from ._usage import AttributeHint, example
+from ._usage import AttributeHint
 from ._values import base_type
 
 apilevel = "2.0"
@@ -88,7 +88,6 @@ class Connection(_Closable, AttributeHint):
     def __init__(self, client: Client) -> None:
         self.client = client
 
-    @example("connection.cursor(), or connection.client.query(sql) for rows as dicts")
     def cursor(self) -> "Cursor":
         self._check_open()
         return Cursor(self)
@@ -113,7 +112,6 @@ class Cursor(_Closable, AttributeHint):
         self.description: list[tuple[str, str, None, None, None, None, None]] | None = None
         self._rows: Iterator[tuple[Any, ...]] = iter(())
 
-    @example('cursor.execute("SELECT * FROM nodes WHERE id = ?", ["web_1"])')
     def execute(self, operation: str, parameters: Sequence[object] | None = None) -> Self:
         self._check_open()
         self.description, self.rowcount = None, -1
