@@ -148,6 +148,7 @@ async fn no_statement_of_a_script_is_skipped_silently() -> anyhow::Result<()> {
     for done in [
         script("\u{feff}SELECT 1 AS a;\nSELECT 2 AS b;")?,
         script("-- c\rSELECT 1 AS a;\rSELECT 2 AS b;\r")?,
+        script("-------\nuse unum\n--first\nSELECT 1 AS a;\nDELIMITER //\nSELECT 2 AS b//\nexit\nSELECT 3//")?,
         unum(&cluster, &["sql", "--format", "csv", "-e", "SELECT 1 AS a -- first", "-e", "SELECT 2 AS b"], "")?,
     ] {
         assert_eq!((done.code, done.stdout.as_str()), (Some(0), "a\n1\nb\n2\n"), "{done:?}");

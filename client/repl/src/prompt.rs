@@ -68,10 +68,9 @@ pub async fn run_interactive_as(client: &Client, format: OutputFormat, rc: bool)
     }
 }
 
-/// The meta command for a bare `quit`, `exit` or `help [STATEMENT]`, which the mysql client also accepts.
+/// The meta command for a bare `help [STATEMENT]`, which the mysql client also accepts.
 fn bare_command(text: &str) -> Option<String> {
     match text.trim().trim_end_matches(';').to_lowercase().as_str() {
-        "quit" | "exit" => Some("\\q".into()),
         "help" => Some("\\?".into()),
         other => other.strip_prefix("help ").filter(|topic| !topic.contains('\n')).map(|topic| format!("\\h {topic}")),
     }

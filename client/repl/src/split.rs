@@ -1,6 +1,7 @@
 //! Splitting of input into statements and meta commands.
 //!
-//! It recognizes only MySQL's quotes and comments, so that a `;` inside them does not end a statement.
+//! It recognizes only MySQL's quotes and comments, so that a `;` inside them does not end a statement. Like the
+//! mysql client, it also recognizes that client's commands between statements.
 
 /// One unit of input: a statement or a meta command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,7 +30,7 @@ pub(crate) struct Split {
     pub parts: Vec<Part>,
     /// The 1-based starting line of each part.
     pub lines: Vec<usize>,
-    /// Whether the last statement was ended, and no quote or comment is open.
+    /// Whether the last statement was ended, no quote or comment is open, and the delimiter is `;`.
     pub complete: bool,
 }
 
@@ -43,6 +44,39 @@ enum LexerState {
     BlockComment(usize),
 }
 
+/// A command of the mysql client. It needs no delimiter.
+#[derive(Clone, Copy)]
+enum Command {
+    /// Another name for this meta command.
+    Meta(&'static str),
+    Delimiter,
+    /// A display setting that has no effect on results.
+    Ignored,
+    /// The replica runs or rejects the line.
+    Statement,
+}
+
+/// The command at the start of a text, the length of its name, and the rest of its line.
+fn command(text: &str) -> Option<(Command, usize, &str)> {
+    const NAME_BYTES_MAX: usize = 16;
+    let word =
+        text[..text.floor_char_boundary(NAME_BYTES_MAX)].split(|c: char| c.is_whitespace() || c == ';').next()?;
+    let rest = || text[word.len()..].split(['\n', '\r']).next().unwrap_or_default();
+    let has_argument = || rest().trim_start().starts_with(|c: char| !"#-/".contains(c));
+    let command = match word.to_ascii_lowercase().as_str() {
+        "exit" | "quit" => Command::Meta("\\q"),
+        "source" | "\\." => Command::Meta("\\i"),
+        "status" => Command::Meta("\\s"),
+        "delimiter" => Command::Delimiter,
+        "warnings" | "nowarning" | "\\w" | "nopager" | "notee" | "rehash" => Command::Ignored,
+        "use" if has_argument() => Command::Statement,
+        "charset" | "clear" | "connect" | "edit" | "ego" | "go" | "help" | "pager" | "print" | "prompt" | "system"
+        | "tee" => Command::Statement,
+        _ => return None,
+    };
+    Some((command, word.len(), rest()))
+}
+
 /// Splits a text, ignoring a byte order mark.
 pub(crate) fn split(text: &str) -> Split {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
@@ -53,6 +87,7 @@ pub(crate) fn split(text: &str) -> Split {
     let mut within = LexerState::Sql;
     // The current statement's offset, and whether it has more than whitespace and comments so far.
     let (mut start, mut begun) = (0, false);
+    let (mut delimiter, mut ends_with_line) = (";", false);
     let mut rest = text.char_indices().peekable();
     while let Some((at, c)) = rest.next() {
         let next = rest.peek().map(|(_, c)| *c);
@@ -60,7 +95,29 @@ pub(crate) fn split(text: &str) -> Split {
         if is_lone_cr {
             with_lf.replace_range(at..=at, "\n");
         }
+        if within == LexerState::Sql
+            && !begun
+            && let Some((command, length, line)) = command(&text[at..])
+        {
+            start = at + length;
+            match (command, line.split_whitespace().next()) {
+                (Command::Meta(name), _) => {
+                    let argument = line.split(delimiter).next().unwrap_or_default();
+                    parts.push(Part::Meta(format!("{name}{}", argument.trim_end())));
+                    starts.push(at);
+                    start += argument.len();
+                }
+                (Command::Delimiter, Some(word)) => {
+                    let unquoted = word.trim_matches(['\'', '"', '`']);
+                    delimiter = if unquoted.is_empty() { word } else { unquoted };
+                    start += line.len() - line.trim_start().len() + word.len();
+                }
+                (Command::Ignored, _) => {}
+                (Command::Statement | Command::Delimiter, _) => (start, begun, ends_with_line) = (at, true, true),
+            }
+        }
         match within {
+            _ if at < start => {}
             LexerState::LineComment if c == '\n' || is_lone_cr => within = LexerState::Sql,
             LexerState::BlockComment(_) if c == '*' && next == Some('/') => {
                 rest.next();
@@ -69,20 +126,27 @@ pub(crate) fn split(text: &str) -> Split {
             LexerState::Quote('\'' | '"') if c == '\\' => drop(rest.next()),
             LexerState::Quote(quote) if c == quote => within = LexerState::Sql,
             LexerState::LineComment | LexerState::BlockComment(_) | LexerState::Quote(_) => {}
+            LexerState::Sql if text[at..].starts_with(delimiter) => {
+                push(&mut parts, &mut starts, &with_lf, start..at, begun, false);
+                (start, begun) = (at + delimiter.len(), false);
+            }
             LexerState::Sql => match (c, next) {
                 ('\'' | '"' | '`', _) => (within, begun) = (LexerState::Quote(c), true),
                 ('#', _) => within = LexerState::LineComment,
+                ('-', Some('-')) if !begun && !text[at + 2..].starts_with(char::is_whitespace) => {
+                    // A replica would read this as two minus signs.
+                    with_lf.replace_range(at..at + 2, "# ");
+                    within = LexerState::LineComment;
+                }
                 ('-', Some('-')) if is_blank_or_end(text[at + 2..].chars().next()) => within = LexerState::LineComment,
                 ('/', Some('*')) => {
                     rest.next();
                     within = LexerState::BlockComment(at);
                 }
-                (';', _) => {
-                    push(&mut parts, &mut starts, &with_lf, start..at, begun, false);
-                    (start, begun) = (at + 1, false);
+                ('\\', Some('c')) if begun && is_blank_or_end(text[at + 2..].chars().next()) => {
+                    (start, begun) = (at + 2, false);
                 }
                 ('\\', Some(end @ ('g' | 'G'))) if begun && is_blank_or_end(text[at + 2..].chars().next()) => {
-                    rest.next();
                     push(&mut parts, &mut starts, &with_lf, start..at, begun, end == 'G');
                     (start, begun) = (at + 2, false);
                 }
@@ -93,11 +157,16 @@ pub(crate) fn split(text: &str) -> Split {
                     starts.push(at);
                     start = at + line.len();
                     begun = false;
-                    while rest.next_if(|(at, _)| *at < start).is_some() {}
                 }
                 (c, _) => begun |= !c.is_whitespace(),
             },
         }
+        if ends_with_line && within == LexerState::Sql && (c == '\n' || is_lone_cr) {
+            push(&mut parts, &mut starts, &with_lf, start..at, begun, false);
+            (start, begun) = (at, false);
+        }
+        ends_with_line &= begun;
+        while rest.next_if(|(at, _)| *at < start).is_some() {}
     }
     let open = matches!(within, LexerState::Quote(_) | LexerState::BlockComment(_));
     if let LexerState::BlockComment(at) = within {
@@ -107,7 +176,11 @@ pub(crate) fn split(text: &str) -> Split {
     } else {
         push(&mut parts, &mut starts, &with_lf, start..text.len(), begun, false);
     }
-    Split { parts, lines: lines_of(&with_lf, &starts), complete: !begun && !open }
+    Split {
+        parts,
+        lines: lines_of(&with_lf, &starts),
+        complete: (!begun || ends_with_line) && !open && delimiter == ";",
+    }
 }
 
 fn is_blank_or_end(c: Option<char>) -> bool {
@@ -186,6 +259,50 @@ mod tests {
         ] {
             let Split { parts, complete: is_complete, .. } = split(text);
             assert_eq!((parts, is_complete), (expected, complete), "{text:?}");
+        }
+    }
+
+    /// The statements are those that the client of MariaDB 10.11 runs.
+    #[test]
+    fn commands_of_the_mysql_client_do_not_take_the_next_statement_with_them() {
+        let next = || sql("SELECT 2");
+        for (text, expected) in [
+            ("-----\nSELECT 2;", vec![sql("# ---\nSELECT 2")]),
+            ("SELECT 1;--it's; a\nSELECT 2;", vec![sql("SELECT 1"), sql("# it's; a\nSELECT 2")]),
+            ("SELECT 5\n--1\n;\n--end", vec![sql("SELECT 5\n--1")]),
+            ("use unum\r\nSELECT 2;", vec![sql("use unum"), next()]),
+            ("/* a */\nUSE `unum` -- b; c\nSELECT 2;", vec![sql("USE `unum` -- b; c"), next()]),
+            ("use unum; SELECT\n2;", vec![sql("use unum"), sql("SELECT\n2")]),
+            ("SELECT 1 FROM t\nuse index ()\nLIMIT 1;", vec![sql("SELECT 1 FROM t\nuse index ()\nLIMIT 1")]),
+            ("SELECT 2;\nexit\n", vec![next(), meta("\\q")]),
+            ("SELECT 2;\nQUIT;", vec![next(), meta("\\q")]),
+            ("SELECT 'a\nexit\n';", vec![sql("SELECT 'a\nexit\n'")]),
+            ("source a b.sql\n\\. c.sql;SELECT 2;", vec![meta("\\i a b.sql"), meta("\\i c.sql"), next()]),
+            ("DELIMITER //\nSELECT ';', '//'//\ndelimiter ;\nSELECT 2;", vec![sql("SELECT ';', '//'"), next()]),
+            ("delimiter '$$'\nSELECT 1;\n$$SELECT 2$$\nDELIMITER ;", vec![sql("SELECT 1;"), next()]),
+            ("warnings\n\\W\nSELECT 2;", vec![next()]),
+            ("SELECT 1\\c SELECT 2;", vec![next()]),
+            ("charset utf8mb4\nSELECT 2;", vec![sql("charset utf8mb4"), next()]),
+            ("use unum", vec![sql("use unum")]),
+        ] {
+            let Split { parts, complete, .. } = split(text);
+            assert_eq!((parts, complete), (expected, true), "{text:?}");
+        }
+        assert_eq!(split("USE\nunum;").parts, [sql("USE\nunum")]);
+        assert!(!split("DELIMITER //\nSELECT 1//").complete);
+    }
+
+    #[test]
+    fn every_sequence_of_fragments_splits_without_a_panic() {
+        let fragments = ["--", "é", "\n", "\r", ";", "'", "/*", "\\", "c ", "use ", "exit", "delimiter ", "\u{a0}"];
+        for mut number in 0..fragments.len().pow(4) {
+            let mut text = String::new();
+            for _ in 0..4 {
+                text.push_str(fragments[number % fragments.len()]);
+                number /= fragments.len();
+            }
+            let Split { parts, lines, .. } = split(&text);
+            assert!(parts.len() == lines.len() && lines.is_sorted(), "{text:?}");
         }
     }
 
