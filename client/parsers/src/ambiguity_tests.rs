@@ -170,8 +170,13 @@ fn declared_types_accept_exported_spellings_and_explain_the_rest() {
     let flags = ["--schema", "n BIGINT, ok BOOL"];
     check_with("csv", "n,ok\n3.0,t\n4,OFF\n", &flags, "n BIGINT, ok BOOLEAN | 3, true | 4, false", "");
     check_error("csv", "n,ok\n3.5,t\n", &flags, "is BIGINT, not");
-    check_error("csv", "n,ok\n85%,t\n", &flags, "remove the unit");
-    check_error("csv", "n,at\n1,0000-00-00 00:00:00\n", &["--schema", "n INT, at TIMESTAMP"], "does not exist…--null");
+    check_error("csv", "n,ok\n85%,t\n", &flags, "is BIGINT, not \"85%\"");
+    check_error(
+        "csv",
+        "n,at\n1,0000-00-00 00:00:00\n",
+        &["--schema", "n INT, at TIMESTAMP"],
+        "is TIMESTAMP, not…--null",
+    );
 }
 
 #[test]

@@ -242,7 +242,6 @@ impl<'a> Inference<'a> {
             (value, normalized.unwrap_or(value.text.into()))
         });
         if numbers.clone().all(|(_, number)| number.parse::<i64>().is_ok()) {
-            self.check_serial_dates(position, report);
             return Ok(conversion(DataType::Int64));
         }
         if numbers.clone().all(|(_, number)| number.parse::<u64>().is_ok()) {
@@ -257,7 +256,6 @@ impl<'a> Inference<'a> {
             return Err(Some((value, reason.into())));
         }
         self.check_trailing_zeros(position, numbers.filter(|(value, _)| value.kind == Kind::Untyped), report)?;
-        self.check_serial_dates(position, report);
         Ok(conversion(DataType::Float64))
     }
 
@@ -301,23 +299,6 @@ impl<'a> Inference<'a> {
         }
         report.warn(padded.line, message);
         Ok(())
-    }
-
-    /// Warns about dates that a spreadsheet exported as day numbers.
-    fn check_serial_dates(&self, position: usize, report: &mut Report) {
-        /// The spreadsheet day numbers for the years 1982 to 2064.
-        const DAYS: std::ops::Range<f64> = 30_000.0..60_000.0;
-        let name = self.name(position);
-        let is_temporal = |word: &str| matches!(word, "date" | "day" | "datetime" | "timestamp" | "time" | "at" | "ts");
-        let is_serial = |value: Entry<'_>| value.text.replace(',', ".").parse().is_ok_and(|days| DAYS.contains(&days));
-        if self.sheet.delimiter.is_some()
-            && name.rsplit('_').next().is_some_and(is_temporal)
-            && self.values(position).all(is_serial)
-            && let Some(Entry { text, line, .. }) = self.values(position).next()
-        {
-            let remedy = "if it is a spreadsheet date, format the cells as dates and export them again";
-            report.warn(line, format_args!("{} in column {name} is read as a number; {remedy}", quoted(text)));
-        }
     }
 
     /// Finds the order with which all values are dates. `Ok(None)` means that none of them depends on it.

@@ -27,13 +27,8 @@ impl std::str::FromStr for Path {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        let wrong = || {
-            let remedy = match text.contains(['|', '{', '(']) {
-                true => "use a path such as .items[]; to filter rows or select fields, pipe the input through `jq -c`",
-                false => "use a path such as .items[] or .data.result[]",
-            };
-            Invalid::new(format!("invalid JSON path {}", quoted(text)), remedy)
-        };
+        let remedy = "use a path such as .items[] or .data.result[]";
+        let wrong = || Invalid::new(format!("invalid JSON path {}", quoted(text)), remedy);
         let mut steps = Vec::new();
         let mut rest = text.trim();
         rest = rest.strip_prefix('$').unwrap_or(rest);
@@ -72,7 +67,7 @@ pub(super) fn read(text: &str, path: Option<&Path>, sheet: &mut Sheet) -> Result
     for document in json_text::documents(text) {
         let document = document.map_err(|e| {
             let remedy = match text.trim_start().starts_with(['{', '[']) {
-                true => json_syntax::remedy(text, &e),
+                true => json_syntax::REMEDY,
                 false => "remove any text before the JSON, or name the actual format, as in --format csv",
             };
             Invalid::new(format!("invalid JSON: {e}"), remedy)

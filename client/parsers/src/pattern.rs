@@ -30,27 +30,13 @@ impl FromStr for LinePattern {
     fn from_str(text: &str) -> Result<Self, Invalid> {
         let remedy = "use one named group per column, for example (?<level>\\w+) (?<message>.*)";
         let regex = Regex::new(text).map_err(|e| {
-            Invalid::new(format!("invalid pattern {}: {e}", quoted(text)), syntax_remedy(text, &e).unwrap_or(remedy))
+            Invalid::new(format!("invalid pattern {}: {e}", quoted(text)), "see https://docs.rs/regex/#syntax")
         })?;
         match regex.capture_names().flatten().next() {
             Some(_) => Ok(Self(regex)),
             None => Err(Invalid::new(format!("the pattern {} has no named groups", quoted(text)), remedy)),
         }
     }
-}
-
-/// Returns `None` for a pattern without named groups, such as a Grok pattern.
-fn syntax_remedy(pattern: &str, error: &regex::Error) -> Option<&'static str> {
-    let cause = error.to_string();
-    Some(if cause.contains("look-around") || cause.contains("backreferences") {
-        "match the surrounding text outside the named groups, and exclude lines beforehand with grep -v"
-    } else if cause.contains("capture group") {
-        "give each group a different name of letters, digits and underscores, as in (?<user_agent>.*)"
-    } else if pattern.contains("(?<") || pattern.contains("(?P<") {
-        r"close every bracket, and write literal ones as \(, \[ and \{; see https://docs.rs/regex/#syntax"
-    } else {
-        return None;
-    })
 }
 
 /// Skips and counts the lines that do not match, such as the continuation lines of a log entry.
@@ -81,20 +67,7 @@ pub(super) fn read(text: &str, LinePattern(regex): &LinePattern, sheet: &mut She
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::Reading;
-
-    #[test]
-    fn syntax_errors_have_their_own_remedies() {
-        for (pattern, expected) in [
-            ("(?!a)(?<b>.)", "grep -v"),
-            ("(?<a-b>.)", "underscores"),
-            ("[(?<a>.)", "literal"),
-            ("%{IP:a}", "one named group"),
-        ] {
-            assert!(pattern.parse::<LinePattern>().unwrap_err().to_string().contains(expected), "{pattern}");
-        }
-    }
 
     #[test]
     fn note_names_the_first_skipped_line_and_a_pattern_that_keeps_it() {

@@ -71,21 +71,8 @@ pub(super) fn first_invalid(text: &str) -> Option<Invalid> {
 }
 
 fn invalid(line: u64, text: &str) -> Invalid {
-    let series = text.rfind('}').map(|at| at + 1).or_else(|| text.find([' ', '\t'])).map_or(text, |end| &text[..end]);
-    let metric = series.split('{').next().unwrap_or_default();
-    let (quotes, values) = (series.replace("\\\"", "").matches('"').count(), series.matches("=\"").count());
-    let has_inner_quote = values > 0 && quotes > 2 * values;
-    let remedy = match is_sample(&format!("{series} 1")) {
-        true if series == text => "add the missing value, and check that any shell variable is set",
-        true => "write the value as a number such as 1.5, without a unit, and put text in a label",
-        false if has_inner_quote && is_sample(&format!("{metric} 1")) => {
-            "a quote ends a label's value, so write a quote inside it as \\\", and a backslash as \\\\"
-        }
-        false if metric.is_empty() || is_sample(&format!("{metric} 1")) => {
-            "put each label's value in double quotes that the shell keeps, as in name{label=\"text\"} 1.5"
-        }
-        false => "start the name with a letter, and use only letters, digits and _, as in name{label=\"text\"} 1.5",
-    };
+    let remedy =
+        r#"write name{label="text"} 1.5, with only letters, digits and _ in names, and \" for a quote in text"#;
     at(line, format!("{} is not a valid Prometheus sample", quoted(text)), remedy)
 }
 

@@ -236,7 +236,7 @@ fn ambiguous_column_type_inference_causes_a_warning() {
     check("csv", "ms\n9\nabout 5\n", r#"ms TEXT | "9" | "about 5""#, "line 3…is not a number");
     check("csv", "p\n$5\n$12\n", r#"p TEXT | "$5" | "$12""#, "line 2…not a plain number");
     check("jsonl", "{\"a\":1}\n{\"a\":\"2\"}\n", r#"a TEXT | "1" | "2""#, "line 2…is not a number");
-    check("csv", "date\n46085\n", "date BIGINT | 46085", "line 2…spreadsheet date");
+    check("csv", "wait_time\n46085\n", "wait_time BIGINT | 46085", "");
 }
 
 #[test]
@@ -408,7 +408,6 @@ fn input_that_contradicts_an_option_or_a_limit_gets_a_remedy() {
     for (text, flag, expected) in [
         ("node_id\n1\n", "--schema=node_id INT", "call it node_id_ in the schema"),
         ("x,1\ny,2\n", "--schema=a TEXT, b INT", "--no-header"),
-        ("t\n1766800000\n", "--schema=t TIMESTAMP", "FROM_UNIXTIME"),
         ("a,b\n1,2\n", "--delimiter=;", "omit --delimiter"),
         ("a,b\n1,2\n", "--skip-lines=9", "skip only"),
         (long.as_str(), "--format=csv", "line 3: the row exceeds"),

@@ -37,8 +37,6 @@ impl FromStr for Columns {
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
         let wrong = |why: String| {
-            let is_path = text.contains(['.', '/']) && !text.contains(char::is_whitespace);
-            let why = if is_path { "expected the column list itself, not a file name".to_owned() } else { why };
             Invalid::new(
                 format!("invalid schema {text:?}: {why}"),
                 "use CREATE TABLE column syntax, for example: a BIGINT, b TEXT",

@@ -111,31 +111,14 @@ fn remedy(data_type: DataType, text: &str) -> &'static str {
         {
             "specify the decimal separator with --decimal point or --decimal comma, and check the column's type"
         }
-        DataType::Int64 | DataType::UInt64 | DataType::Float64
-            if number::is_decorated(text) && text.parse::<f64>().is_err() =>
-        {
-            "remove the unit or symbol, or declare the column TEXT in --schema"
-        }
         DataType::Int64 => "use a signed 64-bit integer, change the type in --schema, or list the text in --null",
         DataType::UInt64 => "use an unsigned 64-bit integer, change the type in --schema, or list the text in --null",
         DataType::Float64 => "use a finite number, change the type in --schema, or list the text in --null",
         DataType::Timestamp if datetime::is_date(text) => "specify --date-order dmy or --date-order mdy",
-        DataType::Timestamp if text.parse::<f64>().is_ok() => {
-            "use the form 2026-01-31 23:59:59, or declare Unix time as a number and query it with FROM_UNIXTIME"
-        }
-        DataType::Timestamp if is_impossible_date(text) => {
-            "this date does not exist: correct it, or list the text in --null"
-        }
         DataType::Timestamp => {
             "use the form 2026-01-31 23:59:59.123456 (UTC), optionally followed by Z or an offset such as +02:00, \
              or list the text in --null if it means NULL"
         }
         DataType::Text | DataType::Bytes => "use UTF-8 text",
     }
-}
-
-/// Whether the text starts like an ISO date that is not in the calendar, such as MySQL's `0000-00-00`.
-fn is_impossible_date(text: &str) -> bool {
-    let date = text.split([' ', 'T']).next().unwrap_or_default();
-    date.split('-').map(str::len).eq([4, 2, 2]) && !datetime::is_date(date)
 }

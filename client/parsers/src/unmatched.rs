@@ -41,22 +41,9 @@ fn pattern_remedy(pattern: &str, text: &str) -> String {
     if text.is_empty() || pattern.len() > PATTERN_BYTES_MAX {
         return compare.to_owned();
     }
-    let repairs = [
-        (pattern.trim_matches(['/', '"', '\'']), "remove the slashes or quotes around it"),
-        (&pattern.replace(r"\\", r"\"), "write each backslash once"),
-        (&pattern.replace(" )", "+)"), "in a URL, write + as %2B"),
-        (&format!("(?i){pattern}"), "start it with (?i) to ignore case"),
-        (&pattern.replace(' ', r"\s+"), r"write \s+ to match tabs or several spaces"),
-    ];
-    if let Some((_, remedy)) = repairs.iter().find(|(repaired, _)| matches(repaired) == Some(true)) {
-        return (*remedy).to_owned();
-    }
     let ends = pattern.match_indices([')', ' ']).map(|(at, _)| at + 1).take(PREFIXES_MAX);
     let prefixes = ends.filter_map(|end| Some((end, matches(&pattern[..end])?)));
     match prefixes.take_while(|(_, is_match)| *is_match).last().map(|(end, _)| &pattern[end..]) {
-        Some(rest) if rest.starts_with(r"\n") => {
-            "each line is matched separately, so join an entry's lines first".to_owned()
-        }
         Some(rest) => format!("it stops matching at {}: {compare}", quoted(rest)),
         None => compare.to_owned(),
     }
@@ -67,17 +54,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pattern_remedy_names_a_repair_that_matches_or_the_failing_part() {
-        for (pattern, expected) in [
-            (r"/^(?<a>\w+)/", "slashes"),
-            (r"(?<a>\\w+)", "backslash once"),
-            (r"^(?<a>\w ) (?<n>\d )", "%2B"),
-            ("(?<a>WARN)", "ignore case"),
-            (r"(?<n>\d+) (?<unit>ms)", "several spaces"),
-            (r"(?<a>.*)\n(?<b>.*)", "separately"),
-            (r"^(?<a>\w+) (?<b>[a-z]+)", "stops matching at \"(?<b>"),
-            ("(?<a>z)", "compare it"),
-        ] {
+    fn pattern_remedy_names_the_failing_part() {
+        for (pattern, expected) in
+            [(r"^(?<a>\w+) (?<b>[a-z]+)", "stops matching at \"(?<b>"), ("(?<a>z)", "compare it")]
+        {
             let remedy = pattern_remedy(pattern, "warn 12  ms\n");
             assert!(remedy.contains(expected), "{pattern}: {remedy}");
         }

@@ -46,10 +46,7 @@ impl Parameters {
         for (name, value) in url::form_urlencoded::parse(query.as_bytes()) {
             let flag = name.replace('_', "-");
             let Some(known) = command.get_arguments().find(|known| known.get_long() == Some(&flag)) else {
-                let remedy = match flag.as_str() {
-                    "dry-run" | "watch" => format!("run `unum push --{flag}` instead"),
-                    _ => format!("send the rows as the body, and as parameters use {}", names().join(", ")),
-                };
+                let remedy = format!("send the rows as the body, and as parameters use {}", names().join(", "));
                 return Err(Invalid::new(format!("unknown parameter {name:?}"), remedy));
             };
             match (known.get_action().takes_values(), value.as_ref()) {
@@ -66,16 +63,8 @@ impl Parameters {
             if error.kind() != ErrorKind::MissingRequiredArgument {
                 return Invalid::new(cause, "correct this parameter");
             }
-            if cause.contains("--append") {
-                return Invalid::new(cause, "keep applies only to appended rows, so add append=true");
-            }
             let remedy = "send only rows in the body, and pass flags as parameters, as in /v1/push?node_type=app&id=web_1&table=backlog";
-            let quoting = if query.contains('=') && !query.contains('&') {
-                ", and quote the URL, because a shell cuts it at &"
-            } else {
-                ""
-            };
-            Invalid::new(cause, format!("{remedy}{quoting}"))
+            Invalid::new(cause, remedy)
         })
     }
 
@@ -94,15 +83,6 @@ impl Parameters {
                 let remedy = format!("use label=NAME=VALUE, with a name other than {KEYS_LABEL}");
                 return Err(Invalid::new(format!("invalid label {label:?}"), remedy));
             };
-            if ['"', '\'']
-                .into_iter()
-                .any(|quote| value.ends_with(quote) && (value.starts_with(quote) || name.starts_with(quote)))
-            {
-                return Err(Invalid::new(
-                    format!("label {name:?} is in quotes"),
-                    "write label=NAME=VALUE without them",
-                ));
-            }
             node.labels.insert(name.to_owned(), value.to_owned());
         }
         Ok(node)
