@@ -78,6 +78,35 @@ async fn pushing_an_empty_list_empties_the_table() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn existing_columns_decide_how_the_cli_and_http_read_a_push() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let http = Http::new(&cluster.member(1).http_addr);
+    for table in ["cli", "http"] {
+        let send = |node: &str, input: &str| -> anyhow::Result<()> {
+            if table == "cli" {
+                return push(&cluster, node, table, input).map(drop);
+            }
+            let response = http.send(&format!("POST /v1/push?node_type=t&id={node}&table={table}"), input)?;
+            ensure!(response.status == 200, "{input}: {response}");
+            Ok(())
+        };
+        send("status", r#"{"status":"ok","count":4}"#)?;
+        // Another node's columns must not outvote those of the status object.
+        send("list", r#"[{"a":1,"b":2,"c":3,"code":4}]"#)?;
+        for (node, input, expected) in [
+            ("status", r#"{"status":"ok","count":5,"errors":[]}"#, "5"),
+            ("status", r#"{"status":"ok","count":6,"errors":[{"code":1}]}"#, "6"),
+            ("list", r#"{"count":9,"pods":[{"a":7}]}"#, "7"),
+        ] {
+            send(node, input)?;
+            let query = format!("SELECT COALESCE(`count`, a) AS n FROM cluster_{table} WHERE node_id = '{node}'");
+            assert_eq!(sql(&cluster, "csv", &query)?.stdout, format!("n\n{expected}\n"), "{table}: {input}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn query_output_can_be_pushed_back_without_changing_its_values() -> anyhow::Result<()> {
     const ROWS: &str = concat!(
         r#"{"at":"2026-03-04 10:00:00.500000","n":1,"ok":true,"s":"C:\\tmp","x":0.1}"#,

@@ -36,9 +36,9 @@ fn unselected_json_lists_are_reported() {
         (r#"{"a":[1,2],"b":[3,4]}"#, "one row…records"),
         (r#"{"pods":[{"n":1},null]}"#, "one row…--path '.pods[]'"),
         (r#"{"columns":["n"],"rows":[[1]]}"#, "one row…--path '.rows[]'"),
-        (r#"{"data":{"pods":[{"n":1}]},"errors":[{"m":"x"}]}"#, "read from .errors, not from .data…--path"),
-        (r#"{"items":[],"links":[{"rel":"self"}]}"#, "read from .links, not from .items…--path"),
-        (r#"{"added":[],"removed":[{"n":1}]}"#, "read from .removed, not from .added…--path"),
+        (r#"{"data":{"pods":[{"n":1}]},"errors":[{"m":"x"}]}"#, "read from .errors[]…\"data\", are dropped…--path"),
+        (r#"{"items":[],"links":[{"rel":"self"}]}"#, "read from .links[]…\"items\", are dropped…--path"),
+        (r#"{"site":"a","hosts":[{"n":1}]}"#, "read from .hosts[]…\"site\", are dropped…--path"),
         (r#"{"errors":[{"m":"x"}]}"#, "read from .errors…--path"),
         ("{\"items\":[{\"n\":1}]}\n{\"other\":[{\"n\":2}]}\n", "--path"),
     ] {
@@ -153,7 +153,6 @@ proptest! {
 #[test]
 fn dropped_repeated_and_oddly_quoted_values_are_reported() {
     for (text, expected) in [
-        (r#"{"site":"a","hosts":[{"n":1}]}"#, "such as \"site\", are dropped"),
         ("a{q=\"x\"} 1\na{q=\"y\"} 1\na{q=\"x\"} 2\n", "line 3: \"a\" repeats"),
         ("# TYPE a gauge\na 1 1700000000000\n", "timestamps are not stored"),
         ("n,name\n1,'mail'\n", "keeps its quotes"),

@@ -19,9 +19,9 @@ impl Format {
 fn format_of(text: &str) -> Option<Format> {
     let content = text.trim_start();
     if content.starts_with('{') {
-        // One object per line, unless the only object spans lines or contains the rows.
+        // One object per line, unless the only object spans lines or may contain the rows.
         let (first, rest) = content.split_once('\n').unwrap_or((content, ""));
-        let has_rows = |object| envelope::only_list(object).or(envelope::only_empty_array(object)).is_some();
+        let has_rows = |object| envelope::lists(object).next().is_some();
         let is_a_line_each = Json::parse(first).is_ok_and(|object| !rest.trim_start().is_empty() || !has_rows(object));
         return Some(if is_a_line_each { Format::Ndjson } else { Format::Json });
     }

@@ -1,12 +1,18 @@
 //! Selection of the rows in a JSON object when no path is specified.
 //!
-//! APIs wrap their rows in an envelope such as `{"items": […], "errors": []}`. The choice depends on the data, so it is
-//! reported whenever another response of the same shape would be read differently.
+//! APIs wrap their rows in an envelope such as `{"items": […], "errors": []}`, but a status object with a list has the
+//! same shape. The table's columns decide between the two. A choice without them is a guess, which warns if it drops
+//! values.
 
-use unum_proto::model::Invalid;
+use std::cmp::Reverse;
+use std::collections::HashSet;
 
-use super::error::at;
+use unum_proto::model::limits::COLUMNS_MAX;
+use unum_proto::model::{ColumnName, Invalid};
+
+use super::error::{at, quoted};
 use super::json_text::Json;
+use super::names;
 use super::report::Report;
 
 /// Keys under which APIs commonly return their rows.
@@ -14,40 +20,8 @@ const LIST_KEYS: [&str; 12] = [
     "content", "data", "elements", "entries", "hits", "items", "list", "records", "result", "results", "rows", "value",
 ];
 
-/// Words in the keys that describe a response rather than a row.
-const ENVELOPE_WORDS: [&str; 22] = [
-    "code",
-    "count",
-    "cursor",
-    "error",
-    "generated",
-    "kind",
-    "limit",
-    "links",
-    "message",
-    "meta",
-    "more",
-    "next",
-    "object",
-    "offset",
-    "ok",
-    "page",
-    "size",
-    "status",
-    "success",
-    "total",
-    "type",
-    "version",
-];
-
-/// Keys under which APIs report that a request failed.
-const ERROR_KEYS: [&str; 4] = ["error", "errors", "failures", "problems"];
-
-/// Error keys that can also hold valid rows, as in a test report.
-const AMBIGUOUS_KEYS: [&str; 2] = ["failures", "problems"];
-
-/// Other keys whose arrays accompany the rows.
-const SIDE_KEYS: [&str; 5] = ["included", "links", "messages", "notices", "warnings"];
+/// The number of keys of an object or a list that are compared with the table's columns.
+const KEYS_MAX: usize = 4 * COLUMNS_MAX;
 
 /// The depth to which nested objects are searched for rows.
 const DEPTH_MAX: usize = 3;
@@ -55,23 +29,74 @@ const DEPTH_MAX: usize = 3;
 /// The number of paths that a warning suggests.
 const PATHS_MAX: usize = 3;
 
-/// The key and the array that hold an object's rows: its only array of objects or, in an object that looks like the
-/// envelope of a response, its only empty array.
-pub(super) fn only_list(object: Json<'_>) -> Option<(Json<'_>, Json<'_>)> {
-    let is_list = |value: Json<'_>| value.is_array() && !is_empty(value) && value.children().all(Json::is_object);
-    let mut lists = object.members().filter(|(_, value)| is_list(*value));
-    if let Some(first) = lists.next() {
-        return lists.all(|(key, _)| key.text() == first.0.text()).then_some(first);
+/// A key and its value.
+type Member<'a> = (Json<'a>, Json<'a>);
+
+/// Where the rows of an object are.
+pub(super) struct Choice<'a> {
+    /// `None` if the object is itself the row.
+    pub(super) list: Option<Member<'a>>,
+    pub(super) is_guess: bool,
+}
+
+/// The members that can hold rows: arrays of objects, and empty arrays.
+pub(super) fn lists(object: Json<'_>) -> impl Iterator<Item = Member<'_>> {
+    object.members().filter(|(_, value)| value.is_array() && value.children().all(Json::is_object))
+}
+
+/// Chooses between an object and its lists by the number of `columns` that each of them fills.
+pub(super) fn choose<'a>(object: Json<'a>, columns: &HashSet<ColumnName>) -> Choice<'a> {
+    let own = filled_columns(std::iter::once(object), columns);
+    let with_rows = lists(object).filter(|(_, rows)| !is_empty(*rows)).take(COLUMNS_MAX);
+    let mut ranked: Vec<_> = with_rows.map(|list| (filled_columns(list.1.children(), columns), list)).collect();
+    ranked.sort_by_key(|(count, _)| Reverse(*count));
+    let [best, second] = [0, 1].map(|rank: usize| ranked.get(rank).map_or(0, |(count, _)| *count));
+    if best > own.max(second) {
+        return Choice { list: Some(ranked[0].1), is_guess: false };
     }
-    let is_envelope = |key: Json<'_>| {
-        let name = name(key);
-        ENVELOPE_WORDS.iter().any(|word| name.starts_with(word) || name.ends_with(word))
+    let usual = lists(object).find(|(key, _)| is_list_key(*key));
+    let is_stored = lists(object).any(|(key, _)| columns.contains(&column_of(key)));
+    // Rows can share a few keys with their envelope, such as `kind` or `status`.
+    if own > best && (2 * own > columns.len() || (is_stored && own > 1)) {
+        let is_guess = own < columns.len() && !is_stored;
+        if !is_guess || usual.is_none() {
+            return Choice { list: None, is_guess };
+        }
+    }
+    let Some(first) = lists(object).next().filter(|_| ranked.is_empty()) else {
+        return Choice { list: ranked.first().filter(|_| ranked.len() == 1).map(|(_, list)| *list), is_guess: true };
     };
-    let mut empty = object.members().filter(|(_, value)| value.is_array() && is_empty(*value));
-    empty.find(|(key, _)| is_list_key(*key)).or_else(|| {
-        let (list, rows) = only_empty_array(object)?;
-        object.members().all(|(key, _)| key.text() == list.text() || is_envelope(key)).then_some((list, rows))
-    })
+    // All lists are empty, so they have no keys to compare.
+    let is_blank_beside = others(object, first.0).all(|(_, value)| is_blank(value));
+    if columns.is_empty() {
+        let is_bare = is_blank_beside && !is_error_key(first.0);
+        return Choice { list: usual.or(only_empty_array(object).filter(|_| is_bare)), is_guess: true };
+    }
+    Choice { list: usual.or(Some(first)), is_guess: own > 0 || (usual.is_none() && !is_blank_beside) }
+}
+
+fn filled_columns<'a>(objects: impl Iterator<Item = Json<'a>>, columns: &HashSet<ColumnName>) -> usize {
+    if columns.is_empty() {
+        return 0;
+    }
+    let names = objects.flat_map(Json::members).take(KEYS_MAX).map(|(key, _)| column_of(key));
+    names.filter(|name| columns.contains(name)).collect::<HashSet<_>>().len()
+}
+
+fn column_of(key: Json<'_>) -> ColumnName {
+    // A key with an invalid escape is rejected when its row is added.
+    names::normalized(&key.string().unwrap_or_default())
+}
+
+fn others<'a>(object: Json<'a>, key: Json<'a>) -> impl Iterator<Item = Member<'a>> {
+    object.members().filter(move |(other, _)| other.text() != key.text())
+}
+
+fn is_blank(value: Json<'_>) -> bool {
+    match value.is_array() || value.is_object() {
+        true => value.children().next().is_none(),
+        false => matches!(value.text(), "null" | "false" | "0" | "\"\""),
+    }
 }
 
 fn is_empty(array: Json<'_>) -> bool {
@@ -79,7 +104,7 @@ fn is_empty(array: Json<'_>) -> bool {
 }
 
 /// The key and value of an object's only array, if that is empty.
-pub(super) fn only_empty_array(object: Json<'_>) -> Option<(Json<'_>, Json<'_>)> {
+fn only_empty_array(object: Json<'_>) -> Option<Member<'_>> {
     let mut arrays = object.members().filter(|(_, value)| value.is_array());
     arrays.next().filter(|(_, value)| is_empty(*value) && arrays.next().is_none())
 }
@@ -93,11 +118,7 @@ fn is_list_key(key: Json<'_>) -> bool {
 }
 
 fn is_error_key(key: Json<'_>) -> bool {
-    ERROR_KEYS.contains(&name(key).as_str())
-}
-
-fn is_side_key(key: Json<'_>) -> bool {
-    is_error_key(key) || SIDE_KEYS.contains(&name(key).as_str())
+    matches!(name(key).as_str(), "error" | "errors")
 }
 
 /// The step of a `--path` that selects a member.
@@ -106,45 +127,44 @@ fn step(key: Json<'_>) -> String {
     if name.contains(['.', '[', ' ']) { format!(".\"{name}\"") } else { format!(".{name}") }
 }
 
-/// Checks the choice that [`only_list`] made. A failed response is rejected, so that it does not replace the table.
-pub(super) fn check_list(
-    object: Json<'_>,
-    (key, rows): (Json<'_>, Json<'_>),
+/// Reports the choice of a list. A failed response is rejected, so that it does not replace the table.
+pub(super) fn check_list<'a>(
+    object: Json<'a>,
+    (key, rows): Member<'a>,
+    (is_guess, has_columns): (bool, bool),
     line: u64,
     report: &mut Report,
 ) -> Result<(), Invalid> {
-    let is_blank = |value: Json<'_>| match value.is_array() || value.is_object() {
-        true => value.children().next().is_none(),
-        false => matches!(value.text(), "null" | "false" | "0" | "\"\""),
+    let is_unused = |(other, value): &Member<'_>| match value.is_array() {
+        true => is_empty(*value) && (has_columns || is_list_key(*other)),
+        false => value.text() == "null" && is_list_key(*other),
     };
-    let has_no_rows = |value: Json<'_>| value.text() == "null" || (value.is_array() && is_empty(value));
-    let mut others = object.members().filter(|(other, _)| other.text() != key.text());
-    // Look for another member that may be the real row list, even if it is empty in this response.
-    let rival = others.clone().filter(|_| !is_list_key(key)).find(|(other, value)| match is_list_key(*other) {
-        true => has_no_rows(*value) || value.is_array() || value.is_object(),
-        false => value.is_array() && is_empty(*value) && !is_side_key(*other),
-    });
+    let is_error_list = is_guess && is_error_key(key) && !is_empty(rows);
     let failure = match is_empty(rows) {
-        true => others.find(|(other, value)| is_error_key(*other) && !is_blank(*value)).map(|(error, _)| (key, error)),
-        false => rival.filter(|(_, value)| is_error_key(key) && has_no_rows(*value)).map(|(list, _)| (list, key)),
+        true => others(object, key)
+            .find(|(other, value)| is_error_key(*other) && !is_blank(*value))
+            .map(|(error, _)| (key, error)),
+        false => others(object, key).find(|other| is_error_list && is_unused(other)).map(|(list, _)| (list, key)),
     };
     if let Some((list, error)) = failure {
-        let is_ambiguous = AMBIGUOUS_KEYS.contains(&name(error).as_str());
         let (list, error) = (step(list), step(error));
         let what = format!("the response has no rows in {list} and reports a failure in {error}");
-        let remedy = format!("check the request, or select the rows with --path '{list}[]'");
-        if !is_ambiguous {
-            return Err(at(line, what, remedy));
-        }
-        if is_empty(rows) {
-            report.warn_once("path", line, format_args!("{what}; {remedy}"));
-        }
+        return Err(at(line, what, format!("check the request, or select the rows with --path '{list}[]'")));
     }
-    if !is_empty(rows) && (rival.is_some() || is_side_key(key)) {
-        let (used, expected) = (step(key), rival.map(|(other, _)| format!(", not from {}", step(other))));
-        let (expected, remedy) = (expected.unwrap_or_default(), format!("pass --path '{used}[]' to confirm"));
-        let message = format_args!("the rows are read from {used}{expected}; {remedy}, or another path");
+    let doubtful = others(object, key).find(|(other, value)| {
+        let is_other_list = value.is_array() && value.children().any(|element| element.is_object() || is_empty(rows));
+        is_other_list || (is_guess && (has_columns || !is_blank(*value) || is_list_key(*other)))
+    });
+    let used = step(key);
+    let dropped = doubtful.or_else(|| others(object, key).next()).map(|(other, _)| {
+        format!(", and keys outside them, such as {}, are dropped", quoted(other.text().trim_matches('"')))
+    });
+    let remedy = format!("pass --path '{used}[]' to confirm, or --path . for the whole object");
+    let message = format!("the rows are read from {used}[]{}; {remedy}", dropped.unwrap_or_default());
+    if doubtful.is_some() || is_error_list {
         report.warn_once("path", line, message);
+    } else if !is_empty(rows) && report.is_first("list") {
+        report.notes.push(message);
     }
     Ok(())
 }

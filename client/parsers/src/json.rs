@@ -2,9 +2,11 @@
 //!
 //! A path such as `.items[]`, `.data.result[]` or `[]` selects the rows. Without a path, `envelope` chooses them.
 
-use unum_proto::model::Invalid;
+use std::collections::HashSet;
 
-use super::envelope;
+use unum_proto::model::{ColumnName, Invalid};
+
+use super::envelope::{self, Choice};
 use super::error::{at, quoted};
 use super::json_syntax;
 use super::json_text::{self, Json};
@@ -63,7 +65,7 @@ pub(super) fn read(text: &str, path: Option<&Path>, sheet: &mut Sheet) -> Result
     if text.trim().is_empty() {
         return Err(Invalid::new("the JSON input is empty", "provide an array of objects"));
     }
-    let mut reader = Reader { text, offset: 0, line: 1, first_source: None, sheet };
+    let mut reader = Reader { text, offset: 0, line: 1, first_source: None, columns: sheet.existing.names(), sheet };
     for document in json_text::documents(text) {
         let document = document.map_err(|e| {
             let remedy = match text.trim_start().starts_with(['{', '[']) {
@@ -88,6 +90,8 @@ struct Reader<'a> {
     line: u64,
     /// The key that held the rows of the first object, or `Some(None)` if that object was itself a row.
     first_source: Option<Option<String>>,
+    /// The names of the existing columns.
+    columns: HashSet<ColumnName>,
     sheet: &'a mut Sheet,
 }
 
@@ -119,7 +123,15 @@ impl Reader<'_> {
         let mut list = document;
         if !document.is_array() {
             let line = self.line_of(document);
-            let found = envelope::only_list(document);
+            let has_list = envelope::lists(document).next().is_some();
+            self.sheet.report.depends_on_table |= has_list;
+            if has_list && self.sheet.existing.is_pending {
+                return Ok(());
+            }
+            let Choice { list: found, is_guess } = match has_list {
+                true => envelope::choose(document, &self.columns),
+                false => Choice { list: None, is_guess: true },
+            };
             let source = found.map(|(key, _)| key.text());
             let is_first = self.first_source.is_none();
             if self.first_source.get_or_insert_with(|| source.map(str::to_owned)).as_deref() != source {
@@ -127,27 +139,18 @@ impl Reader<'_> {
                 self.sheet.report.warn_once("path", line, message);
             }
             let Some((key, rows)) = found else {
-                if is_first {
+                if is_first && is_guess {
                     envelope::check_row(document, document.text() == self.text.trim(), line, &mut self.sheet.report);
                 }
                 return self.add_row(document);
             };
-            envelope::check_list(document, (key, rows), line, &mut self.sheet.report)?;
+            let evidence = (is_guess, !self.columns.is_empty());
+            envelope::check_list(document, (key, rows), evidence, line, &mut self.sheet.report)?;
             let name = key.text().trim_matches('"');
             if document.members().filter(|(other, _)| other.text() == key.text()).count() > 1 {
                 return Err(at(line, format!("duplicate key {name}"), "use each key once per object"));
             }
-            if self.sheet.report.is_first("list") {
-                let remedy = "use --path to select other rows, or --path . for the whole object";
-                self.sheet.report.notes.push(format!("reading rows from .{name}[]; {remedy}"));
-                if let Some((other, _)) = document.members().find(|(other, _)| other.text() != key.text()) {
-                    let other = quoted(other.text().trim_matches('"'));
-                    let remedy = "to add them to each row, pipe the input through jq -c 'del(.ROWS) + .ROWS[]'";
-                    self.sheet
-                        .report
-                        .notes
-                        .push(format!("keys outside the rows, such as {other}, are dropped; {remedy}"));
-                }
+            if self.sheet.report.is_first("dialect") {
                 self.sheet.report.dialect(format!("rows in .{name}[]"));
             }
             list = rows;

@@ -6,8 +6,9 @@
 //! 4. `infer` gives each column the type declared in [`Columns`], or the narrowest type that fits every value.
 //! 5. `types` converts the cells. A cell that does not fit is an error that reports its line, column and value.
 //!
-//! Where the input allows several readings, the parser picks the one that loses least and adds a warning that names the
-//! line and the overriding field of [`Options`]. Inferred types depend on the data; the catalog widens columns as needed.
+//! Where the input allows several readings, the table's `existing` columns decide. Otherwise the parser picks the one
+//! that loses least and adds a warning that names the line and the overriding field of [`Options`]. Inferred types depend
+//! on the data; the catalog widens columns as needed.
 //!
 //! This crate performs no I/O.
 
@@ -23,6 +24,7 @@ mod decode;
 mod detect;
 mod envelope;
 mod error;
+mod existing;
 mod format;
 mod infer;
 mod json;
@@ -50,6 +52,8 @@ mod unsupported;
 use std::path::Path;
 
 pub use error::ParseError;
+#[doc(hidden)]
+pub use existing::Existing;
 pub use format::Format;
 pub use json::Path as RowsPath;
 #[doc(hidden)]
@@ -174,23 +178,31 @@ impl Reading {
     fn draft(&self, table: &str, file: Option<&Path>, bytes: &[u8], options: &Options) -> Result<Draft, ParseError> {
         let name: TableName = table.parse()?;
         let mut sheet = Sheet::new(&self.nulls, options);
-        let classify = |sheet: &Sheet, error| match sheet.is_over_limit {
-            true => ParseError::TooLarge(error),
-            false => ParseError::Invalid(error),
-        };
-        let format = self.fill(file, bytes, options, &mut sheet).map_err(|error| classify(&sheet, error))?;
+        if let Some(declared) = &self.columns {
+            sheet.existing = Existing::declared(&declared.0);
+        }
+        let filled = self.fill(file, bytes, options, &mut sheet);
+        let is_empty = self.columns.is_none() && sheet.columns.is_empty() && sheet.rows() == 0;
+        sheet.report.depends_on_table |= is_empty && filled == Ok(Some(Format::Json));
+        let format = outcome(&sheet, filled)?;
+        if is_empty {
+            // A push may omit columns, so one is enough to empty the table.
+            let columns: Vec<Planned> = sheet.existing.columns(1).into_iter().map(|own| (own.clone(), None)).collect();
+            return match format {
+                Some(Format::Json) if columns.is_empty() => Err(ParseError::EmptyList),
+                Some(Format::Json) => Ok(Draft { name, format, sheet, columns }),
+                _ => Err(ParseError::NoColumns),
+            };
+        }
         if let Some(declared) = &self.columns {
             sheet.report.warnings.extend(declared.reserved_name_warning(&name));
             sheet.adopt_names(&declared.0);
         } else {
-            if sheet.columns.is_empty() && sheet.rows() == 0 {
-                return Err(if format == Some(Format::Json) { ParseError::EmptyList } else { ParseError::NoColumns });
-            }
             sheet.rename_reserved();
         }
         sheet.report_renamed();
         let planned = types::plan(&mut sheet, self.columns.as_ref(), options);
-        let columns = planned.map_err(|error| classify(&sheet, error))?;
+        let columns = outcome(&sheet, planned)?;
         Ok(Draft { name, format, sheet, columns })
     }
 
@@ -286,6 +298,14 @@ impl Reading {
     }
 }
 
+/// Classifies the result of a step that worked on `sheet`.
+fn outcome<T>(sheet: &Sheet, result: Result<T, Invalid>) -> Result<T, ParseError> {
+    if sheet.existing.is_pending && sheet.report.depends_on_table {
+        return Err(ParseError::NeedsColumns);
+    }
+    result.map_err(if sheet.is_over_limit { ParseError::TooLarge } else { ParseError::Invalid })
+}
+
 /// The table that the text describes, its columns typed as named or, without names, as narrow as the values allow.
 ///
 /// ```
@@ -305,6 +325,8 @@ pub fn parse(table: &str, text: &str, format: Format, columns: Option<&Columns>)
 #[cfg(test)]
 mod ambiguity_tests;
 mod conversion;
+#[cfg(test)]
+mod existing_tests;
 #[cfg(test)]
 mod saved_files_tests;
 #[cfg(test)]

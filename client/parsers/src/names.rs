@@ -34,6 +34,11 @@ pub(super) fn legal(raw: &str, position: usize, taken: &HashMap<ColumnName, usiz
     free(&name, taken)
 }
 
+/// The form in which a header and the column that was made from it are equal.
+pub(super) fn normalized(raw: &str) -> ColumnName {
+    legal(raw, 0, &HashMap::new())
+}
+
 /// Returns `name`, with a numeric suffix if it is already taken.
 pub(super) fn free(name: &str, taken: &HashMap<ColumnName, usize>) -> ColumnName {
     let free = |name: &str| name.parse::<ColumnName>().ok().filter(|name| !taken.contains_key(name));

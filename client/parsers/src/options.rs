@@ -5,6 +5,7 @@ use std::str::FromStr;
 use unum_proto::model::Invalid;
 
 use super::error::quoted;
+use super::existing::Existing;
 
 /// Dialect options and limits for [`Reading::parse`](super::Reading::parse). By default, the dialect is detected and only
 /// the fixed limits apply.
@@ -56,6 +57,10 @@ pub struct Options {
     #[arg(skip)]
     #[doc(hidden)]
     pub local_clock_us: Option<i64>,
+    /// The columns that the table already has.
+    #[arg(skip)]
+    #[doc(hidden)]
+    pub existing: Existing,
 }
 
 /// A field delimiter: an ASCII character other than a letter, a digit, a double quote or a line break.

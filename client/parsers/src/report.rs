@@ -11,6 +11,8 @@ pub(super) struct Report {
     pub(super) notes: Vec<String>,
     /// Interpretations that may not be the intended ones.
     pub(super) warnings: Vec<String>,
+    /// Whether the table's existing columns can change the result.
+    pub(super) depends_on_table: bool,
     reported: Vec<&'static str>,
 }
 

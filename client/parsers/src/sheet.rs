@@ -10,6 +10,7 @@ use unum_proto::model::limits::{COLUMNS_MAX, TABLE_BYTES_MAX, TABLE_ROWS_MAX};
 use unum_proto::model::{Column, ColumnName, Invalid, PROVENANCE_COLUMNS};
 
 use super::error::{at, quoted};
+use super::existing::Existing;
 use super::names;
 use super::options::Options;
 use super::report::Report;
@@ -74,6 +75,8 @@ pub(super) struct SheetColumn {
 pub(super) struct Sheet {
     pub(super) columns: Vec<SheetColumn>,
     pub(super) report: Report,
+    /// Set [`Report::depends_on_table`] when these affect the result.
+    pub(super) existing: Existing,
     /// The delimiter, if the input is CSV or TSV.
     pub(super) delimiter: Option<u8>,
     /// Whether an error was caused by the row or byte limit.
@@ -99,6 +102,7 @@ impl Sheet {
         Self {
             columns: Vec::new(),
             report: Report::default(),
+            existing: options.existing.clone(),
             delimiter: None,
             is_over_limit: false,
             stated_rows: None,
@@ -306,7 +310,7 @@ impl Sheet {
             if self.columns.iter().any(|read| read.name == *name) {
                 continue;
             }
-            let normalized = names::legal(name.as_str(), 0, &HashMap::new());
+            let normalized = names::normalized(name.as_str());
             let is_match = |read: &&mut SheetColumn| {
                 (read.name == normalized || read.header == name.as_str())
                     && declared.iter().all(|other| other.name != read.name)

@@ -1,7 +1,7 @@
 //! Fuzz target for the parsers that turn program output and files into rows. A parsed table must be valid to push.
 
 use unum_client::rows::{DateOrder, Decimal, EmptyRows, Format, Options, Reading};
-use unum_proto::model::{NodeDescription, NodeKey, Push};
+use unum_proto::model::{NodeDescription, NodeKey, Push, TableSnapshot};
 
 const FORMATS: [Option<Format>; 9] = [
     None,
@@ -46,13 +46,22 @@ fn options(bytes: [u8; 3], reading: &mut Reading) -> Options {
 pub fn run(input: &[u8]) {
     let [selector, rest @ ..] = input else { return };
     let mut reading = Reading { format: FORMATS[usize::from(*selector) % FORMATS.len()], ..Reading::default() };
-    let (options, text) = match rest {
+    let (mut options, text) = match rest {
         [a, b, c, text @ ..] if *selector >= WITH_OPTIONS => (options([*a, *b, *c], &mut reading), text),
         text => (Options::default(), text),
     };
     let Ok(rows) = reading.parse("t", None, text, &options) else { return };
+    // Read the input again, as the next push to the table that it created.
+    let first = rows.table.snapshot();
+    options.existing.remember(&first);
+    check(first);
+    if let Ok(rows) = reading.parse("t", None, text, &options) {
+        check(rows.table.snapshot());
+    }
+}
+
+fn check(snapshot: TableSnapshot) {
     let node = NodeDescription::new(NodeKey::parse("a", "b").expect("a legal name"));
-    let snapshot = rows.table.snapshot();
     // Only size limits may reject a parsed table. Any other error is a bug.
     if let Err(error) = Push::new(node, 1, 1, vec![snapshot]) {
         assert!(error.to_string().contains("limit"), "{error}");
@@ -60,7 +69,8 @@ pub fn run(input: &[u8]) {
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {
-    let texts: [(u8, &str); 12] = [
+    let texts = [
+        (0, r#"{"status":"ok","count":0,"a":[{"status":1}],"b":[{}],"errors":[]}"#),
         (0, "sep=;\nReport;\n\na;b\n1.234,5;31/01/2024 1:00 PM +01\n;\n"),
         (WITH_OPTIONS + 1, "~\x03\0x\ny\n1,5;01/02/24\n"),
         (WITH_OPTIONS + 2, "\0<\0a\tb\n\"x\\ty\"\t\\u{1b}\n"),

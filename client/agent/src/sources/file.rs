@@ -1,19 +1,18 @@
 //! Command and file sources, which accept the same input as `unum push`.
 
-use std::sync::{Arc, Once};
+use std::sync::Once;
 
 use async_trait::async_trait;
 use tokio::sync::Mutex;
 use unum_host::{Program, SharedFile};
+use unum_proto::model::TableSnapshot;
 use unum_proto::model::secrets::redacted;
-use unum_proto::model::{TableSchema, TableSnapshot};
-use unum_sdk::Table;
 use unum_sdk::config::ConfigRequest;
 
 use super::source::{Reading, SetOutcome, Source, TableSelection};
 use super::spec::{Kind, SourceSpec};
 use crate::config::command::Commands;
-use crate::parsers::{Options, ParseError, Reading as TextReading};
+use crate::parsers::{Existing, Options, ParseError, Reading as TextReading};
 
 /// Input size limit, which keeps the agent's memory use low.
 const TEXT_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -27,8 +26,8 @@ pub(super) struct TextSource {
     spec: SourceSpec,
     /// The [`topic`]s of the last run's notes and warnings, which are not logged again.
     told: Mutex<Vec<String>>,
-    /// The last schema, reused when there are no rows to infer it from.
-    columns: Mutex<Option<Arc<TableSchema>>>,
+    /// The columns of the last table. An agent may not query those in the cluster.
+    columns: Mutex<Existing>,
     empty_warning: Once,
     stderr_warning: Once,
     truncation_warning: Once,
@@ -139,18 +138,23 @@ impl TextSource {
     /// Parses on a blocking thread, because the input may be large.
     async fn parsed(&self, bytes: Vec<u8>, path: Option<std::path::PathBuf>) -> Result<Option<TableSnapshot>, String> {
         let mut columns = self.columns.lock().await;
-        let none = |columns: &Option<Arc<TableSchema>>| {
-            columns.as_deref().map(|schema| Table::of(schema.clone(), Vec::new()).snapshot())
+        let (reading, table, mut options) = (self.reading.clone(), self.table.clone(), Options::default());
+        options.existing = columns.clone();
+        let read = move || {
+            let is_blank = bytes.trim_ascii().is_empty();
+            match (!is_blank).then(|| reading.parse(&table, path.as_deref(), &bytes, &options)) {
+                // For a source, input without rows means the same as an empty list.
+                None | Some(Err(ParseError::NoColumns)) => {
+                    let list = TextReading { columns: reading.columns, ..TextReading::default() };
+                    list.parse(&table, None, b"[]", &options)
+                }
+                Some(read) => read,
+            }
         };
-        if bytes.trim_ascii().is_empty() {
-            return Ok(none(&columns));
-        }
-        let (reading, table) = (self.reading.clone(), self.table.clone());
-        let read = move || reading.parse(&table, path.as_deref(), &bytes, &Options::default());
         let read = tokio::task::spawn_blocking(read).await.map_err(|e| format!("cannot read rows: {e}"))?;
         let rows = match read {
             Ok(rows) => rows,
-            Err(ParseError::NoColumns | ParseError::EmptyList) => return Ok(none(&columns)),
+            Err(ParseError::EmptyList) => return Ok(None),
             Err(error) => return Err(for_source(&error.to_string())),
         };
         let mut told = self.told.lock().await;
@@ -165,7 +169,7 @@ impl TextSource {
         }
         *told = rows.notes.iter().chain(&rows.warnings).map(|message| topic(message)).collect();
         let table = rows.table.snapshot();
-        *columns = Some(Arc::clone(&table.schema));
+        columns.remember(&table);
         Ok(Some(table))
     }
 }

@@ -91,7 +91,7 @@ pub(crate) async fn run(args: PushArgs, program: &Program) -> Result<(), Error> 
         return Ok(());
     }
     let client = connection.long_lived()?;
-    let rows = input.load(&client).await?.unwrap_or_default();
+    let rows = input.load(&client, &identity.node()?).await?.unwrap_or_default();
     let default_ttl = if watch { LIVE_TTL_MIN } else { Duration::from_millis(TTL_MS_MAX.into()) };
     let ttl = ttl.unwrap_or(default_ttl);
     let mut publisher = identity.publisher(&client, Kind::Push, host_ip(), ttl)?;
@@ -154,7 +154,7 @@ async fn keep_pushing(
             // New rows stay in the file until they can be pushed.
             continue;
         }
-        match input.load(client).await {
+        match input.load(client, &publisher.node().key).await {
             Ok(Some(changed)) => (rows, news, due) = (changed, true, Instant::now()),
             Ok(None) => told = None,
             // Log a repeated error only once.

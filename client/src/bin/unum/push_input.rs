@@ -1,13 +1,11 @@
 //! The input of `unum push`: reads a file or standard input and parses it within the cluster's limits.
 
 use std::io::{IsTerminal, Read};
-use std::sync::Arc;
 
-use unum_agent::parsers::{Columns, Format, Options, ParseError, Parsed, Reading, unmatched};
+use unum_agent::parsers::{Columns, Existing, Format, Options, ParseError, Parsed, Reading, unmatched};
 use unum_host::{SharedFile, Stamp, TEXT_BYTES_MAX};
 use unum_proto::io_error;
-use unum_proto::model::TableSchema;
-use unum_sdk::{Client, Error, Table, TableName, TableSnapshot};
+use unum_sdk::{Client, Error, NodeKey, TableName, TableSnapshot};
 
 use crate::push_advice;
 use crate::push_log::Log;
@@ -32,8 +30,8 @@ pub(crate) struct Input {
     limits: Limits,
     /// The version of the file that was read last.
     known: Option<Stamp>,
-    /// The schema of the most recent input that had columns.
-    schema: Option<Arc<TableSchema>>,
+    /// The columns of the most recent input that had any.
+    previous: Existing,
     /// The append state, or `None` if each push replaces the table's rows.
     log: Option<Log>,
 }
@@ -46,7 +44,7 @@ impl Input {
         options: Options,
         log: Option<Log>,
     ) -> Self {
-        Self { table, file, reading, options, limits: DEFAULT_LIMITS, known: None, schema: None, log }
+        Self { table, file, reading, options, limits: DEFAULT_LIMITS, known: None, previous: Existing::default(), log }
     }
 
     pub(crate) fn table(&self) -> &TableName {
@@ -60,7 +58,7 @@ impl Input {
     /// Describes how the input is parsed, with up to `rows_max` rows.
     pub(crate) async fn preview(&mut self, rows_max: usize) -> Result<Vec<String>, Error> {
         let bytes = self.read().await?.unwrap_or_default();
-        match self.parse(&bytes) {
+        match self.parse(&bytes, Existing::default()) {
             Ok(parsed) => Ok(parsed.preview(rows_max)),
             Err(ParseError::EmptyList) => Ok(vec!["rows: 0".to_owned()]),
             Err(error) => Err(self.refused(&error, &bytes)),
@@ -69,30 +67,43 @@ impl Input {
 
     /// Returns the tables to push, or `None` if the file has not changed. The list is empty if neither the input nor
     /// the cluster provides the table's columns.
-    pub(crate) async fn load(&mut self, client: &Client) -> Result<Option<Vec<TableSnapshot>>, Error> {
+    pub(crate) async fn load(&mut self, client: &Client, node: &NodeKey) -> Result<Option<Vec<TableSnapshot>>, Error> {
         let Some(bytes) = self.read().await? else { return Ok(None) };
-        let mut parsed = self.parse(&bytes);
-        if matches!(parsed, Err(ParseError::TooLarge(_))) {
-            match cluster_limits(client).await {
-                Ok(limits) if limits.rows > self.limits.rows || limits.bytes > self.limits.bytes => {
-                    self.limits = limits;
-                    parsed = self.parse(&bytes);
-                }
-                Ok(_) => {}
-                Err(error) => tracing::warn!(%error, "cannot read the cluster's limits; assuming the defaults"),
+        let (mut existing, mut failure) = (Existing::pending(), None);
+        let parsed = loop {
+            let parsed = self.parse(&bytes, existing.clone());
+            if matches!(parsed, Err(ParseError::NeedsColumns)) {
+                existing = match cluster_columns(client, &self.table, node).await {
+                    Ok(existing) if !existing.is_empty() => existing,
+                    Ok(_) => self.previous.clone(),
+                    Err(error) if is_denied(&error) || !self.previous.is_empty() => {
+                        tracing::debug!(%error, "cannot look up the table's columns");
+                        failure = Some(error);
+                        self.previous.clone()
+                    }
+                    Err(error) => return Err(error),
+                };
+            } else if !matches!(parsed, Err(ParseError::TooLarge(_))) || !self.raise_limits(client).await {
+                break parsed;
             }
-        }
-        let has_header = parsed.as_ref().is_ok_and(|parsed| matches!(parsed.format, Some(Format::Csv | Format::Tsv)));
-        let table = match parsed {
-            Ok(parsed) => Some(parsed.table),
-            Err(ParseError::EmptyList) => self.empty_table(client).await?,
-            Err(error) => return Err(self.refused(&error, &bytes)),
         };
-        let Some(rows) = table.map(Table::snapshot) else { return Ok(Some(Vec::new())) };
-        if has_header && rows.rows.is_empty() && self.schema.is_none() && self.reading.columns.is_none() {
+        let Parsed { table, format, .. } = match (parsed, failure) {
+            (Ok(parsed), _) => parsed,
+            (Err(empty @ ParseError::EmptyList), Some(error)) => {
+                return Err(Error::Refused(format!("{} (looking them up failed: {error})", self.refused(&empty, &[]))));
+            }
+            (Err(ParseError::EmptyList), None) => {
+                let remedy = "pass --schema to create it, or to empty it if you lack the privilege to see it";
+                tracing::warn!("the input has no rows and table {} was not found; {remedy}", self.table);
+                return Ok(Some(Vec::new()));
+            }
+            (Err(error), _) => return Err(self.refused(&error, &bytes)),
+        };
+        let (rows, has_header) = (table.snapshot(), matches!(format, Some(Format::Csv | Format::Tsv)));
+        if has_header && rows.rows.is_empty() && self.previous.is_empty() && self.reading.columns.is_none() {
             tracing::warn!("{}: the input has only a header; if that line is data, pass --no-header", self.name());
         }
-        self.schema = Some(Arc::clone(&rows.schema));
+        self.previous.remember(&rows);
         Ok(Some(vec![match &mut self.log {
             Some(log) => log.news(&bytes, rows),
             None => rows,
@@ -113,13 +124,14 @@ impl Input {
     }
 
     /// Parses the input and logs the notes and warnings.
-    fn parse(&self, bytes: &[u8]) -> Result<Parsed, ParseError> {
+    fn parse(&self, bytes: &[u8], existing: Existing) -> Result<Parsed, ParseError> {
         /// The worst-case ratio of parsed size to input size: a one-digit integer and its delimiter (2 bytes) become an
         /// 8-byte value.
         const VALUE_BYTES_PER_INPUT_BYTE: u64 = 4;
         // A growing file is parsed whole, but only its new rows are pushed.
         let (old_rows, old_bytes) = self.log.as_ref().map_or((0, 0), Log::appended);
         let mut options = self.options.clone();
+        options.existing = existing;
         options.max_rows = Some(options.max_rows.unwrap_or(self.limits.rows).saturating_add(old_rows));
         let old_bytes = old_bytes * VALUE_BYTES_PER_INPUT_BYTE;
         options.max_bytes = Some(options.max_bytes.unwrap_or(self.limits.bytes).saturating_add(old_bytes));
@@ -134,28 +146,17 @@ impl Input {
         Ok(parsed)
     }
 
-    /// A table without rows, with the columns of the previous input or else of the cluster's table.
-    async fn empty_table(&self, client: &Client) -> Result<Option<Table>, Error> {
-        if let Some(schema) = &self.schema {
-            return Ok(Some(Table::of(TableSchema::clone(schema), Vec::new())));
+    /// Adopts the cluster's limits, and returns whether they are higher.
+    async fn raise_limits(&mut self, client: &Client) -> bool {
+        match cluster_limits(client).await {
+            Ok(limits) if limits.rows > self.limits.rows || limits.bytes > self.limits.bytes => {
+                self.limits = limits;
+                return true;
+            }
+            Ok(_) => {}
+            Err(error) => tracing::warn!(%error, "cannot read the cluster's limits; assuming the defaults"),
         }
-        // A push may omit columns, so one existing column is enough to push an empty table.
-        let sql = "SELECT column_name, data_type FROM unum.columns WHERE table_name = ? LIMIT 1";
-        let result = client.query_with(sql, [self.table.as_str().into()]).await.map_err(|error| match error {
-            Error::Unreachable { .. } => error,
-            _ => Error::Refused(format!(
-                "{} (looking them up failed: {error})",
-                self.refused(&ParseError::EmptyList, &[])
-            )),
-        })?;
-        let Some(row) = result.rows().next() else {
-            let remedy = "pass --schema to create it, or to empty it if you lack the privilege to see it";
-            tracing::warn!("the input has no rows and table {} was not found; {remedy}", self.table);
-            return Ok(None);
-        };
-        let column = format!("`{}` {}", row.get::<String>("column_name")?, row.get::<String>("data_type")?);
-        let Columns(columns) = column.parse()?;
-        Ok(Some(Table::of(TableSchema::new(self.table.clone(), columns)?, Vec::new())))
+        false
     }
 
     fn name(&self) -> String {
@@ -181,6 +182,34 @@ impl Input {
         };
         Error::Refused(format!("{}: {error}{detail}", self.name()))
     }
+}
+
+fn is_denied(error: &Error) -> bool {
+    matches!(error, Error::NotPermitted(_) | Error::Refused(_))
+}
+
+/// The columns of a table, and those of them that a node fills.
+async fn cluster_columns(client: &Client, table: &TableName, node: &NodeKey) -> Result<Existing, Error> {
+    let sql = "SELECT column_name, data_type, has_values FROM unum.columns WHERE table_name = ?";
+    let mut known = Vec::new();
+    for row in client.query_with(sql, [table.as_str().into()]).await?.rows() {
+        let column = format!("`{}` {}", row.get::<String>("column_name")?, row.get::<String>("data_type")?);
+        let (Columns(columns), has_type) = (column.parse()?, row.get::<bool>("has_values")?);
+        known.extend(columns.into_iter().map(|column| (column, has_type)));
+    }
+    let mut existing = Existing::default();
+    if known.is_empty() {
+        return Ok(existing);
+    }
+    let counts: Vec<_> = known.iter().map(|(column, _)| format!("COUNT(`{0}`) AS `{0}`", column.name)).collect();
+    let sql = format!("SELECT {} FROM unum.`cluster_{table}` WHERE node_type = ? AND node_id = ?", counts.join(", "));
+    let counts = client.query_with(&sql, [node.node_type.as_str().into(), node.id.as_str().into()]).await?;
+    let counts = counts.rows().next().ok_or_else(|| Error::Protocol("a count returned no row".to_owned()))?;
+    for (column, has_type) in known {
+        let is_own = counts.get::<u64>(column.name.as_str())? > 0;
+        existing.add(column, has_type, is_own);
+    }
+    Ok(existing)
 }
 
 /// The highest limits of any replica.

@@ -16,8 +16,8 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use serde_json::json;
-use unum_parsers::{LazyRows, ParseError, Parsed, TEXT_BYTES_MAX, unmatched};
-use unum_proto::model::{Invalid, NodeDescription, Principal, TableSchema};
+use unum_parsers::{Existing, LazyRows, ParseError, Parsed, TEXT_BYTES_MAX, unmatched};
+use unum_proto::model::{Invalid, NodeDescription, Principal};
 use unum_sdk::Table;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -60,7 +60,7 @@ impl PushApi {
         let (input, mut reservation, parsed) = self.parse(input, reservation).await?;
         let (table, rows, notes, mut warnings) = match parsed {
             Ok((Parsed { table, notes, warnings, .. }, rows)) => (Some(table), Some(rows), notes, warnings),
-            Err(ParseError::EmptyList) => (self.empty_table(&input.parameters).await?, None, Vec::new(), Vec::new()),
+            Err(ParseError::EmptyList) => (None, None, Vec::new(), Vec::new()),
             Err(error @ ParseError::TooLarge(_)) => {
                 let why = format!("{error}, or raise limits.table_rows_max and limits.table_bytes_max");
                 return Err(Problem::wrong(why).with_status(StatusCode::PAYLOAD_TOO_LARGE));
@@ -115,10 +115,13 @@ impl PushApi {
         }
         check_encoding(&head)?;
         let (body, reservation) = body::receive(body, &self.memory).await?;
-        Ok((Input { head, parameters, node, body, limits: self.uploads.limits() }, reservation))
+        Ok((
+            Input { head, parameters, node, body, limits: self.uploads.limits(), existing: Existing::pending() },
+            reservation,
+        ))
     }
 
-    /// Parses the body, and again as a large push if its values exceed the reservation.
+    /// Parses the body, and again if that needs the table's columns or its values exceed the reservation.
     async fn parse(
         &self,
         mut input: Input,
@@ -128,6 +131,10 @@ impl PushApi {
             let parsed;
             // The task owns the reservation, because parsing continues if the client disconnects.
             (parsed, input, reservation) = blocking(move || (input.parse(&reservation), input, reservation)).await?;
+            if matches!(parsed, Err(ParseError::NeedsColumns)) {
+                input.existing = self.uploads.columns_of(&input.parameters.table, &input.node.key).await?;
+                continue;
+            }
             let is_final = reservation.value_bytes_max() >= input.value_bytes_max();
             if is_final || !matches!(parsed, Err(ParseError::TooLarge(_))) {
                 return Ok((input, reservation, parsed));
@@ -135,14 +142,6 @@ impl PushApi {
             drop(reservation);
             reservation = self.memory.reserve_large().await?;
         }
-    }
-
-    /// Returns an empty copy of the target table, if it exists. The copy has only the first column, because a push may
-    /// omit columns.
-    async fn empty_table(&self, parameters: &Parameters) -> Result<Option<Table>, Problem> {
-        let Some(known) = self.uploads.schema_of(&parameters.table).await? else { return Ok(None) };
-        let schema = TableSchema::new(parameters.table.clone(), known.columns.iter().take(1).cloned().collect());
-        Ok(Some(Table::of(schema.map_err(invalid)?, Vec::new())))
     }
 }
 
@@ -153,6 +152,7 @@ struct Input {
     node: NodeDescription,
     body: Vec<u8>,
     limits: Limits,
+    existing: Existing,
 }
 
 impl Input {
@@ -166,6 +166,7 @@ impl Input {
         let (reading, mut options) = self.parameters.input.clone().into_parts();
         options.max_rows = Some(options.max_rows.unwrap_or(u64::MAX).min(self.limits.table_rows));
         options.max_bytes = Some(self.value_bytes_max().min(reservation.value_bytes_max()));
+        options.existing = self.existing.clone();
         // Map the media type to a dummy file name, whose extension indicates the format.
         let file = match media_type(&self.head).as_str() {
             "text/csv" => Some("body.csv"),

@@ -5,16 +5,17 @@
 
 mod keys;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use unum_catalog::State;
+use unum_parsers::Existing;
 use unum_proto::model::{
     Evidence, Instance, Invalid, NodeDescription, NodeKey, NotRegistered, Principal, Push, PushOutcome, Registration,
-    RetryReason, Row, TableName, TableSchema, TableSnapshot,
+    RetryReason, Row, TableName, TableSnapshot,
 };
 use unum_raft::ProposeError;
 
@@ -166,8 +167,18 @@ impl UploadService {
         Ok(self.publishers.permit(who, node).await?)
     }
 
-    pub(crate) async fn schema_of(&self, table: &TableName) -> Result<Option<TableSchema>, UploadError> {
-        Ok(self.state().await?.tables.get(table).map(|table| TableSchema::clone(&table.schema)))
+    /// The columns of a table, and those of them that a node fills.
+    pub(crate) async fn columns_of(&self, table: &TableName, node: &NodeKey) -> Result<Existing, UploadError> {
+        const SAMPLE_ROWS: usize = 1000;
+        let state = self.state().await?;
+        let mut existing = Existing::default();
+        let Some(table) = state.tables.get(table) else { return Ok(existing) };
+        let cells = table.node_rows(node).take(SAMPLE_ROWS).flat_map(|row| row.non_null());
+        let own: HashSet<usize> = cells.map(|(position, _)| position).collect();
+        for (position, (column, facts)) in table.schema.columns_and_facts().enumerate() {
+            existing.add(column.clone(), facts.has_type, own.contains(&position));
+        }
+        Ok(existing)
     }
 
     /// Returns once the rows are committed. Safe to cancel.

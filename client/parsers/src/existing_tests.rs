@@ -1,0 +1,81 @@
+//! Tests of input whose reading depends on the columns that the table already has.
+
+use proptest::prelude::*;
+use serde_json::json;
+
+use super::saved_files_tests::{config, shown};
+use super::*;
+
+/// Parses `text` for a node that pushed `before`.
+fn after(before: &str, text: &str) -> Result<Parsed, ParseError> {
+    let (reading, mut options) = (Reading::default(), Options::default());
+    let table = reading.parse("t", None, before.as_bytes(), &options)?.table.snapshot();
+    options.existing.remember(&table);
+    reading.parse("t", None, text.as_bytes(), &options)
+}
+
+#[test]
+fn existing_columns_decide_between_an_object_and_its_list() {
+    const STATUS: &str = r#"{"status":"ok","count":4}"#;
+    const ROWS: &str = r#"[{"name":"a","status":"up"}]"#;
+    const NO_ROWS: &str = "name TEXT, status TEXT";
+    let object = |errors: &str| format!(r#"count BIGINT, errors TEXT, status TEXT | 5, {errors}, "ok""#);
+    for (before, text, expected, warns) in [
+        (STATUS, r#"{"status":"ok","count":5,"errors":[]}"#, object(r#""[]""#).as_str(), false),
+        (STATUS, r#"{"status":"ok","count":5,"errors":[{}]}"#, object(r#""[{}]""#).as_str(), false),
+        (r#"{"Revision":1}"#, r#"{"Revision":2,"items":[]}"#, r#"revision_ BIGINT, items TEXT | 2, "[]""#, false),
+        (
+            ROWS,
+            r#"{"status":"ok","pods":[{"name":"b","status":"up"}]}"#,
+            r#"name TEXT, status TEXT | "b", "up""#,
+            false,
+        ),
+        (ROWS, r#"{"pods":[{"name":"b"}],"errors":[{"m":1}]}"#, r#"name TEXT | "b""#, true),
+        (ROWS, r#"{"pods":[],"warnings":[{"m":1}]}"#, "m BIGINT | 1", true),
+        (ROWS, r#"{"kind":"List","items":[]}"#, NO_ROWS, false),
+        (ROWS, r#"{"count":0,"pods":[],"warnings":[]}"#, NO_ROWS, false),
+        (ROWS, r#"{"status":"ok","pods":[]}"#, NO_ROWS, true),
+        (ROWS, r#"{"job":"a","errors":[]}"#, NO_ROWS, true),
+        (r#"[{"name":"a","value":1}]"#, r#"{"value":[]}"#, "name TEXT, value BIGINT", false),
+    ] {
+        let parsed = after(before, text).unwrap();
+        assert_eq!(!parsed.warnings.is_empty(), warns, "{text}: {:?}", parsed.warnings);
+        assert_eq!(shown(parsed), expected, "{text}");
+    }
+    let failed = after(ROWS, r#"{"status":"error","pods":[],"errors":[{"m":1}]}"#).unwrap_err().to_string();
+    assert!(failed.contains("no rows in .pods and reports a failure in .errors"), "{failed}");
+}
+
+#[test]
+fn columns_are_looked_up_only_if_the_input_depends_on_them() {
+    let options = Options { existing: Existing::pending(), ..Options::default() };
+    for (text, depends) in [("[]", true), (r#"{"a":[]}"#, true), (r#"[{"a":[]}]"#, false), ("a,b\n1,0.5\n", false)] {
+        let error = Reading::default().parse("t", None, text.as_bytes(), &options).err();
+        assert_eq!(error, depends.then_some(ParseError::NeedsColumns), "{text}");
+    }
+}
+
+proptest! {
+    #![proptest_config(config())]
+
+    #[test]
+    fn key_names_and_list_lengths_do_not_change_the_shape_of_a_table(
+        key in prop::sample::select(&["status", "count", "job", "Took ms", "node_id"][..]),
+        list in prop::sample::select(&["items", "data", "errors", "warnings", "pods"][..]),
+        value in 0..3_i64,
+        length in 0..3_usize,
+        is_indented in any::<bool>(),
+    ) {
+        let object = json!({ key: value, list: vec![json!({ "name": "a" }); length] });
+        let text = if is_indented { format!("{object:#}") } else { object.to_string() };
+        let as_row = after(&json!({ key: 1 }).to_string(), &text).unwrap().table.snapshot();
+        prop_assert_eq!((as_row.rows.len(), as_row.schema.columns.len()), (1, 2));
+        let as_list = after(r#"[{"name":"b"}]"#, &text).unwrap().table.snapshot();
+        prop_assert_eq!((as_list.rows.len(), as_list.schema.columns.len()), (length, 1));
+        // In a new table, the value is either stored or reported.
+        if let Ok(first) = Reading::default().parse("t", None, text.as_bytes(), &Options::default()) {
+            let is_reported = !first.warnings.is_empty();
+            prop_assert!(value == 0 || is_reported || first.table.snapshot().schema.columns.len() == 2);
+        }
+    }
+}
