@@ -57,8 +57,8 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
         }
     }
     let lines = profile(&all).unwrap_or_else(|| all.clone());
-    let Table { header, rule, body } = table(&lines)
-        .ok_or_else(|| Invalid::new("no header line found in the input", super::unsupported::remedy(&text)))?;
+    let Table { header, rule, body } =
+        table(&lines).ok_or_else(|| Invalid::new("no header line found in the input", super::misread::REMEDY))?;
     let used = 1 + usize::from(rule.is_some()) + body.len();
     let left_out = all.iter().filter(|(_, line)| !line.trim().is_empty()).count().saturating_sub(used);
     if left_out > 0 {

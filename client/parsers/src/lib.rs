@@ -33,6 +33,7 @@ pub mod json_syntax;
 mod json_text;
 mod lazy_rows;
 mod logfmt;
+mod misread;
 mod names;
 mod ndjson;
 mod number;
@@ -47,7 +48,6 @@ mod slow_log;
 mod types;
 #[doc(hidden)]
 pub mod unmatched;
-mod unsupported;
 
 use std::path::Path;
 
@@ -248,7 +248,7 @@ impl Reading {
             csv::boxed::check_vertical(text)?;
         }
         let format = known.or_else(|| if is_delimited { Some(Format::Csv) } else { Format::of_text(text) });
-        let misread = unsupported::recognize(text, format).filter(|_| !options.no_header);
+        let misread = misread::recognize(text, format).filter(|_| !options.no_header);
         sheet.report.warnings.extend(misread.as_ref().map(Invalid::to_string));
         let format = match format {
             // With a path, each line is one of several documents.
@@ -263,7 +263,7 @@ impl Reading {
                 return Err(Invalid::new("the input is empty", remedy));
             }
             None => {
-                let undetected = || Invalid::new("cannot detect the input format", unsupported::remedy(text));
+                let undetected = || Invalid::new("cannot detect the input format", misread::REMEDY);
                 return Err(misread.unwrap_or_else(undetected));
             }
         };
@@ -278,6 +278,7 @@ impl Reading {
             sheet.report.warnings.push("--path is ignored because the input is not JSON; remove it".to_owned());
         }
         sheet.stated_rows = stated_rows;
+        let is_detected = known.is_none() && !is_delimited;
         let (schema, any) = (self.columns.as_ref(), &csv::layout::DELIMITERS[..]);
         match format {
             Format::Csv => csv::read(text, (any, csv::COMMA), schema, options, sheet),
@@ -292,6 +293,7 @@ impl Reading {
             Format::SlowLog => slow_log::read(text, schema, sheet),
             Format::Logfmt => logfmt::read(text, sheet),
         }
+        .and_then(|()| if options.no_header { Ok(()) } else { misread::check_header(text, format, is_detected, sheet) })
         .map_err(|error| misread.filter(|_| !sheet.is_over_limit).unwrap_or(error))?;
         sheet.check_stated_rows();
         Ok(Some(format))

@@ -62,7 +62,7 @@ pub(super) struct Entry<'a> {
 pub(super) struct SheetColumn {
     pub(super) name: ColumnName,
     /// The name in the input.
-    header: String,
+    pub(super) header: String,
     text: String,
     /// Row, end offset in `text`, and kind.
     cells: Vec<(u32, u32, Kind)>,
