@@ -102,6 +102,10 @@ async fn existing_columns_decide_how_the_cli_and_http_read_a_push() -> anyhow::R
             let query = format!("SELECT COALESCE(`count`, a) AS n FROM cluster_{table} WHERE node_id = '{node}'");
             assert_eq!(sql(&cluster, "csv", &query)?.stdout, format!("n\n{expected}\n"), "{table}: {input}");
         }
+        send("text", "t\nx\n")?;
+        send("numeric", "t,d\n33.3333333333333333,33.3333333333333333\n")?;
+        let stored = sql(&cluster, "csv", &format!("SELECT t, d FROM cluster_{table} WHERE node_id = 'numeric'"))?;
+        assert_eq!(stored.stdout, "t,d\n33.3333333333333333,33.333333333333336\n", "{table}");
     }
     Ok(())
 }

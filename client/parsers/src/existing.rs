@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use unum_proto::model::{Column, ColumnName, TableSnapshot, Value};
+use unum_proto::model::{Column, ColumnName, DataType, TableSnapshot, Value};
 
 use super::names;
 
@@ -54,6 +54,11 @@ impl Existing {
     /// Whether no columns are known.
     pub fn is_empty(&self) -> bool {
         self.columns.is_empty()
+    }
+
+    pub(super) fn is_text(&self, name: &str) -> bool {
+        let is_text = |known: &&Known| known.has_type && known.column.data_type == DataType::Text;
+        self.columns.iter().filter(is_text).any(|known| known.column.name.as_str() == name)
     }
 
     /// The node's columns or, if it has none, at most `others_max` of the table's.

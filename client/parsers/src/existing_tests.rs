@@ -55,8 +55,38 @@ fn columns_are_looked_up_only_if_the_input_depends_on_them() {
     }
 }
 
+/// PostgreSQL 15 printed these quotients, and the expected values as their casts to `float8`.
+#[test]
+fn long_fractions_are_rounded_unless_the_column_is_already_text() {
+    let csv = "r\n33.3333333333333333\n2.5000000000000000\n0.50000000000000000000\n0.000000666666666666666667\n\
+               2333333333333333.3333\n0.00000000000000000000\n-66.6666666666666667\n";
+    let doubles = "33.333333333333336 2.5 0.5 6.666666666666667e-07 2.3333333333333335e+15 0 -66.66666666666667";
+    let doubles: Vec<Row> = doubles.split(' ').map(|text| vec![Value::Float64(text.parse().unwrap())]).collect();
+    // A column of only NULLs has no type yet.
+    for before in ["r\n1\n", "r,other\n,1\n"] {
+        let parsed = after(before, csv).unwrap();
+        assert!(parsed.warnings.is_empty() && parsed.notes.concat().contains("rounded"), "{parsed:?}");
+        assert_eq!(parsed.table.snapshot().rows, doubles);
+    }
+    let texts: Vec<Row> = csv.lines().skip(1).map(|text| vec![text.into()]).collect();
+    assert_eq!(after("r\nx\n", csv).unwrap().table.snapshot().rows, texts);
+    let options = Options { existing: Existing::pending(), ..Options::default() };
+    assert_eq!(Reading::default().parse("t", None, csv.as_bytes(), &options).err(), Some(ParseError::NeedsColumns));
+}
+
 proptest! {
     #![proptest_config(config())]
+
+    #[test]
+    fn rounding_changes_the_integer_part_by_at_most_one(whole in any::<u64>(), shift in 0..64_u32, fraction in "[0-9]{16,30}") {
+        let whole = whole >> shift;
+        let text = format!("{whole}.{fraction}");
+        let rows = after("r\n1\n", &format!("r\n{text}\n")).unwrap().table.snapshot().rows;
+        match &rows[0][0] {
+            Value::Float64(double) => prop_assert!((*double as u64).abs_diff(whole) <= 1),
+            other => prop_assert!(whole >= (1 << 53) - 1 && *other == Value::Text(text)),
+        }
+    }
 
     #[test]
     fn key_names_and_list_lengths_do_not_change_the_shape_of_a_table(

@@ -1,8 +1,8 @@
 //! Type inference.
 //!
-//! A column gets a type only if all its values fit without merging distinct values or dropping digits. Otherwise it is
-//! TEXT, which preserves the input. If that is probably not what the user wants, a warning names the value and the
-//! option that resolves it.
+//! A column gets a type only if all its values fit without merging distinct values or dropping digits, except the end
+//! of a long fraction. Otherwise it is TEXT, which preserves the input. If that is probably not what the user wants, a
+//! warning names the value and the option that resolves it.
 
 use std::collections::HashMap;
 
@@ -247,15 +247,25 @@ impl<'a> Inference<'a> {
         if numbers.clone().all(|(_, number)| number.parse::<u64>().is_ok()) {
             return Ok(conversion(DataType::UInt64));
         }
-        let mut too_long = numbers.clone().find(|(_, number)| !number::fits_double(number));
+        let mut inexact = numbers.clone().filter(|(_, number)| !number::fits_double(number)).peekable();
+        let rounded = inexact.peek().cloned();
+        let mut too_long = inexact.find(|(_, number)| !number::loses_only_fraction(number));
         if too_long.is_none() && numbers.clone().all(|(_, number)| number::is_integer(&number)) {
             too_long = numbers.clone().find(|(_, number)| number.parse::<i64>().is_err());
         }
-        if let Some((value, _)) = too_long {
+        let name = self.name(position);
+        report.depends_on_table |= too_long.is_none() && rounded.is_some();
+        if let Some((value, _)) = too_long.or_else(|| rounded.clone().filter(|_| self.sheet.existing.is_text(name))) {
             let reason = "does not fit a 64-bit number; declare the column DOUBLE with --schema to round it";
             return Err(Some((value, reason.into())));
         }
         self.check_trailing_zeros(position, numbers.filter(|(value, _)| value.kind == Kind::Untyped), report)?;
+        if let Some((Entry { text, line, .. }, _)) = rounded {
+            let remedy = "declare the column TEXT with --schema to keep all digits";
+            report
+                .notes
+                .push(format!("line {line}: {} in column {name} is rounded to a DOUBLE; {remedy}", quoted(text)));
+        }
         Ok(conversion(DataType::Float64))
     }
 
@@ -267,7 +277,9 @@ impl<'a> Inference<'a> {
         report: &mut Report,
     ) -> Result<(), Obstacle<'a>> {
         let fractional = numbers.filter(|(_, number)| {
-            number::fraction(number).is_some_and(|fraction| fraction.bytes().any(|digit| digit != b'0'))
+            // PostgreSQL pads a quotient to at least 16 digits, with a scale that depends on its value.
+            number.len() <= f64::DIGITS as usize
+                && number::fraction(number).is_some_and(|fraction| fraction.bytes().any(|digit| digit != b'0'))
         });
         let Some((padded, number)) = fractional.clone().find(|(_, number)| number.ends_with('0')) else {
             return Ok(());

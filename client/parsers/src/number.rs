@@ -90,6 +90,12 @@ pub(super) fn fits_double(number: &str) -> bool {
             && digits == significant(&format!("{double:.*e}", digits.len() - 1)))
 }
 
+/// Whether a double preserves the integer part of a normalized number, and the leading digits of its fraction.
+pub(super) fn loses_only_fraction(number: &str) -> bool {
+    const EXACT_MAX: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
+    number.parse::<f64>().is_ok_and(|double| double.is_normal() && double.abs() < EXACT_MAX)
+}
+
 /// The digits after the decimal point of a normalized number without an exponent.
 pub(super) fn fraction(number: &str) -> Option<&str> {
     number.split_once('.').map(|(_, fraction)| fraction).filter(|fraction| is_digits(fraction))

@@ -215,7 +215,7 @@ fn inference_keeps_values_distinct_and_digits_intact() {
     check("csv", "sha\n1e00123\n", r#"sha TEXT | "1e00123""#, "");
     check("csv", "n\n1.5E+03\n−2\n.5\n", "n DOUBLE | 1500.0 | -2.0 | 0.5", "");
     check("csv", "n\n0.10000000000000001\n", "n DOUBLE | 0.1", "");
-    for long in ["123456789012345678901234", "18446744073709551616", "0.12345678901234567890123", "1e-999"] {
+    for long in ["123456789012345678901234", "18446744073709551616", "12345678901234567.89", "1e-999"] {
         let expected = format!("id TEXT | \"{long}\"");
         check("csv", &format!("id\n{long}\n"), &expected, "line 2…does not fit");
         check("jsonl", &format!("{{\"id\":{long}}}\n"), &expected, "line 1…does not fit");
