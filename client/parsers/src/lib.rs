@@ -290,7 +290,7 @@ impl Reading {
             Format::Json => json::read(text, self.path.as_ref(), sheet),
             Format::Columns => columns::read(text, sheet),
             Format::Prometheus => prometheus::read(text, sheet),
-            Format::SlowLog => slow_log::read(text, schema, sheet),
+            Format::SlowLog => slow_log::read(text, schema, options, sheet),
             Format::Logfmt => logfmt::read(text, sheet),
         }
         .and_then(|()| if options.no_header { Ok(()) } else { misread::check_header(text, format, is_detected, sheet) })

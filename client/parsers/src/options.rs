@@ -61,6 +61,10 @@ pub struct Options {
     #[arg(skip)]
     #[doc(hidden)]
     pub existing: Existing,
+    /// Whether slow log entries stay whole even if they exceed the row size limit.
+    #[arg(skip)]
+    #[doc(hidden)]
+    pub keeps_long_entries: bool,
 }
 
 /// A field delimiter: an ASCII character other than a letter, a digit, a double quote or a line break.

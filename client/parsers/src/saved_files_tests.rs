@@ -382,6 +382,20 @@ proptest! {
     }
 
     #[test]
+    fn slow_log_entries_always_fit_a_row(length in 32_600..32_800_usize, field in 0..3_usize) {
+        // The long value is the statement, a header field, or both.
+        let long = |is_long: bool| "é".repeat(if is_long { length } else { 1 });
+        let (plan, statement) = (long(field > 0), format!("SELECT '{}';", long(field != 1)));
+        let log = format!("# Query_time: 1\n# Plan: {plan}\n{statement}\n# User@Host: a\n# Query_time: 2\nDO 1;\n");
+        let parsed = parse_with("-", &log, &[]).unwrap();
+        let (is_cut, table) = (parsed.warnings.concat().contains("truncated"), parsed.table.snapshot());
+        let sizes: Vec<usize> = table.rows.iter().map(|row| row.iter().map(Value::bytes).sum()).collect();
+        prop_assert!(sizes.len() == 2 && sizes[0] <= unum_proto::model::limits::ROW_BYTES_MAX);
+        prop_assert_eq!(table.schema.position("cut").is_some(), is_cut);
+        prop_assert!(if is_cut { plan.len() + statement.len() > 65_400 } else { table.rows[0].contains(&Value::Text(statement)) }, "{}", length);
+    }
+
+    #[test]
     fn parsers_never_panic_on_arbitrary_text(
         text in "(sep=|NULL|u\\{1b\\}|2026-03-04|10:00|\u{1b}\\[|[-+,;|\t\r\n\"\\\\ .:/#=01eaé\u{a0}−{}\\[\\]]){0,24}",
         extension in prop::sample::select(&["csv", "tsv", "json", "-"][..]),

@@ -4,15 +4,21 @@
 //! next `#`. The log omits the time if it equals that of the previous entry.
 
 use unum_proto::model::Invalid;
-use unum_proto::model::limits::COLUMNS_MAX;
+use unum_proto::model::limits::{COLUMNS_MAX, ROW_BYTES_MAX};
 
-use super::Columns;
 use super::error::at;
 use super::sheet::{Cell, Kind, Sheet};
+use super::{Columns, Options};
 
 /// Fields whose values extend to the end of the line.
 const WHOLE_LINE: [&str; 9] =
     ["Time", "User@Host", "Plan", "Binary_plan", "Warnings", "Stats", "Index_names", "Prev_stmt", "Session_alias"];
+
+/// The size to which the values of an oversized entry are truncated, as in the agent.
+const CUT_BYTES: usize = 8 * 1024;
+
+/// A column's name and value.
+type Field<'a> = (String, Option<Cell<'a>>);
 
 /// A logged statement with its header fields.
 #[derive(Default)]
@@ -35,10 +41,21 @@ impl Entry {
     }
 }
 
-pub(super) fn read(text: &str, schema: Option<&Columns>, sheet: &mut Sheet) -> Result<(), Invalid> {
-    // The log has no such field, so a schema need not declare it.
-    let joins_backoffs =
-        schema.is_none_or(|schema| schema.0.iter().any(|column| column.name.as_str() == "backoff_detail"));
+pub(super) fn read(text: &str, schema: Option<&Columns>, options: &Options, sheet: &mut Sheet) -> Result<(), Invalid> {
+    // The log has no such fields, so a schema need not declare them.
+    let allows = |name: &str| schema.is_none_or(|schema| schema.0.iter().any(|column| column.name.as_str() == name));
+    let (joins_backoffs, marks_cut) = (allows("backoff_detail"), allows("cut"));
+    let mut add = |entry: Entry, time: Option<&str>, database: Option<&str>| {
+        let line = entry.line;
+        let mut fields = fields_of(entry, time, database);
+        if !options.keeps_long_entries && truncate(&mut fields, sheet.columns.len()) {
+            let message =
+                format_args!("an entry exceeds {ROW_BYTES_MAX} bytes, so its values are truncated to {CUT_BYTES}");
+            sheet.report.warn_once("cut", line, message);
+            fields.extend(marks_cut.then(|| ("cut".to_owned(), Some(Cell::new(Kind::Boolean, "true")))));
+        }
+        sheet.add_members(line, fields)
+    };
     let mut entry = Entry::default();
     let (mut time, mut database) = (None::<String>, None::<String>);
     for (line, text) in (1..).zip(text.lines()) {
@@ -47,7 +64,7 @@ pub(super) fn read(text: &str, schema: Option<&Columns>, sheet: &mut Sheet) -> R
             |head: &&str| entry.statement.is_empty() || head.starts_with("Time: ") || head.starts_with("User@Host: ");
         if let Some(head) = text.strip_prefix("# ").filter(begins) {
             if !entry.statement.is_empty() {
-                finish(std::mem::take(&mut entry), &time, &database, sheet)?;
+                add(std::mem::take(&mut entry), time.as_deref(), database.as_deref())?;
             } else if head.starts_with("Time: ") {
                 // An entry whose statement is `USE` has no row, and must not pass its fields to the next one.
                 entry = Entry::default();
@@ -90,7 +107,7 @@ pub(super) fn read(text: &str, schema: Option<&Columns>, sheet: &mut Sheet) -> R
                 "retry once the entry is fully written, or remove it",
             ));
         }
-        finish(entry, &time, &database, sheet)?;
+        add(entry, time.as_deref(), database.as_deref())?;
     }
     Ok(())
 }
@@ -106,19 +123,14 @@ fn is_preamble(line: &str) -> bool {
         || line.split_whitespace().eq(["Time", "Id", "Command", "Argument"])
 }
 
-fn finish(
-    mut entry: Entry,
-    time: &Option<String>,
-    database: &Option<String>,
-    sheet: &mut Sheet,
-) -> Result<(), Invalid> {
+fn fields_of(mut entry: Entry, time: Option<&str>, database: Option<&str>) -> Vec<Field<'static>> {
     let backoffs = std::mem::take(&mut entry.backoffs);
     if !backoffs.is_empty() {
         entry.set("Backoff_Detail", &backoffs);
     }
-    let Entry { line, members, statement, .. } = entry;
-    let mut named: Vec<(String, Option<Cell<'_>>)> = Vec::new();
-    named.push(("time".to_owned(), time.as_deref().and_then(Cell::untyped)));
+    let Entry { members, statement, .. } = entry;
+    let mut named: Vec<Field<'static>> = Vec::new();
+    named.push(("time".to_owned(), time.map(str::to_owned).and_then(Cell::untyped)));
     for (name, value) in members {
         if name.eq_ignore_ascii_case("time") {
             named.remove(0);
@@ -128,11 +140,25 @@ fn finish(
     let has = |wanted: &str| named.iter().any(|(name, _)| name.eq_ignore_ascii_case(wanted));
     // TiDB logs the database with every entry that has one. Other servers log it only when it changes.
     if !has("db") {
-        let carried = database.as_deref().filter(|_| !has("txn_start_ts"));
+        let carried = database.filter(|_| !has("txn_start_ts")).map(str::to_owned);
         named.push(("db".to_owned(), carried.and_then(Cell::untyped)));
     }
-    named.push(("query".to_owned(), Some(Cell::new(Kind::String, statement.trim()))));
-    sheet.add_members(line, named)
+    named.push(("query".to_owned(), Some(Cell::new(Kind::String, statement.trim().to_owned()))));
+    named
+}
+
+/// Truncates the long values of an entry that would exceed the row size limit, and returns whether it did.
+fn truncate(fields: &mut [Field<'_>], columns: usize) -> bool {
+    // Upper bounds of `Value::bytes`. Each missing column takes one byte.
+    let cells = fields.iter().filter_map(|(_, cell)| cell.as_ref());
+    if cells.map(|cell| cell.text.len().max(4) + 4).sum::<usize>() + columns.max(fields.len()) <= ROW_BYTES_MAX {
+        return false;
+    }
+    for Cell { text, .. } in fields.iter_mut().filter_map(|(_, cell)| cell.as_mut()) {
+        let end = text.floor_char_boundary(CUT_BYTES);
+        text.to_mut().truncate(end);
+    }
+    true
 }
 
 /// Visits the pairs in `Query_time: 2.5  Lock_time: 0.1`. A value ends where the next name begins. A list of the pairs

@@ -70,6 +70,7 @@ fn check(snapshot: TableSnapshot) {
 
 pub fn seeds() -> Vec<Vec<u8>> {
     let texts = [
+        (0, "// a b\n[\n {\"a\": 1}\n]\n"),
         (0, "a,b\n33.3333333333333333,12345678901234567.89\n2.5000000000000000,1e-999\n"),
         (0, r#"{"status":"ok","count":0,"a":[{"status":1}],"b":[{}],"errors":[]}"#),
         (0, "sep=;\nReport;\n\na;b\n1.234,5;31/01/2024 1:00 PM +01\n;\n"),

@@ -3,7 +3,7 @@
 use unum_proto::model::{Invalid, Row, Value};
 
 use super::flavor::Flavor;
-use crate::parsers::{Format, Reading};
+use crate::parsers::{Format, Options, Reading};
 use crate::sources::redact::{self, Dialect};
 use crate::sources::rows::{Named, as_type, text};
 
@@ -40,7 +40,10 @@ impl Entries {
 
     fn parse(&mut self, log: &str, flavor: Flavor) -> Result<Vec<Named>, Invalid> {
         let reading = Reading { format: Some(Format::SlowLog), ..Reading::default() };
-        let read = reading.table("slow_query", None, log.as_bytes())?;
+        // A statement is truncated only after it has been hashed and redacted.
+        let mut options = Options::default();
+        options.keeps_long_entries = true;
+        let read = reading.parse("slow_query", None, log.as_bytes(), &options)?;
         let table = read.table.snapshot();
         let mut names: Vec<&str> = table.schema.columns.iter().map(|column| own_name(column.name.as_str())).collect();
         // Prefer `SET timestamp`, which is Unix time. The file does not specify the time zone of `# Time`.
@@ -154,6 +157,14 @@ mod tests {
         let error = entries.feed(&vec![b'a'; ENTRY_BYTES_MAX + 1], Flavor::Mysql).unwrap_err();
         assert!(error.to_string().contains("over 16 MiB") && entries.rest.is_empty(), "{error}");
         assert_eq!(entries.feed(format!("a';\n{HEADER}DO 1;\n").as_bytes(), Flavor::Mysql).unwrap().len(), 1);
+    }
+
+    #[test]
+    fn a_long_statement_is_redacted_as_a_whole() {
+        let log = format!("{HEADER}SELECT '{}' FROM t;\n", "x".repeat(70_000));
+        let entries = Entries::default().feed(log.as_bytes(), Flavor::Mysql).unwrap();
+        let redacted = redact::row(entries[0].clone(), Dialect::MySql, true);
+        assert!(text(&redacted, "query").unwrap().ends_with("FROM t;"));
     }
 
     #[test]
