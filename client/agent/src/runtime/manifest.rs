@@ -347,6 +347,16 @@ mod tests {
     }
 
     #[test]
+    fn schema_of_a_source_is_checked_when_the_file_is_read() {
+        let parse = |schema: &str| {
+            let source = format!("[[node.source]]\nkind = 'command'\ntable = 't'\nschema = '{schema}'");
+            File::parse(format!("[[node]]\ntype = 'db'\nid = 'a'\n{source}").as_bytes()).map(drop)
+        };
+        assert_eq!(parse("a BIGINT, b TEXT"), Ok(()));
+        assert!(parse("a GEOMETRY").unwrap_err().contains("unsupported type"));
+    }
+
+    #[test]
     fn an_invalid_password_lists_the_valid_forms_without_the_secret() {
         let parse = |rest: &str| File::parse(format!("[[node]]\ntype = 'db'\nid = 'a'\n{rest}\n").as_bytes());
         let source = |line: &str| format!("[[node.source]]\nkind = 'mysql'\n{line}");

@@ -68,7 +68,7 @@ struct Filter<A> {
 }
 
 const EXTRA_KEYS: &[&str] =
-    &["allow_kill", "mask_settings", "error_log", "plans", "scope", "exclude_databases", "local"];
+    &["allow_kill", "mask_settings", "error_log", "plans", "scope", "exclude_databases", "local", "schema"];
 
 impl<'de, A: MapAccess<'de>> Filter<A> {
     fn read_extra(&mut self, key: &str) -> Result<(), A::Error> {
@@ -76,6 +76,10 @@ impl<'de, A: MapAccess<'de>> Filter<A> {
             "allow_kill" => self.allow_kill = self.map.next_value()?,
             "mask_settings" => self.mask_settings = self.map.next_value()?,
             "error_log" => self.options.error_log = self.map.next_value()?,
+            "schema" => {
+                let text: String = self.map.next_value()?;
+                self.options.schema = Some(text.parse().map_err(<A::Error as serde::de::Error>::custom)?);
+            }
             "plans" => self.options.plans = self.map.next_value()?,
             "scope" => self.options.scope = self.map.next_value()?,
             "exclude_databases" => self.options.exclude_databases = self.map.next_value()?,

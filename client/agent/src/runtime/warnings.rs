@@ -47,6 +47,7 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
         ("format", spec.format.is_some(), TEXT),
         ("rows", spec.rows.is_some(), TEXT),
         ("pattern", spec.pattern.is_some(), TEXT),
+        ("schema", options.schema.is_some(), TEXT),
     ];
     let ignored = keys.iter().filter(|(_, is_set, kinds)| *is_set && !kinds.contains(&spec.kind));
     let ignored = ignored.map(|(key, _, kinds)| {

@@ -14,6 +14,7 @@ use super::evidence::{Event, Evidence, LogEntry, Plan};
 use super::logs::{LogFile, LogFormat, Record};
 use super::source::{Missing, Reading, TableSelection};
 use super::spec::SourceSpec;
+use crate::parsers::Columns;
 
 /// Source options that cannot be added to [`SourceSpec`], because that struct is already part of the released API.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -22,6 +23,8 @@ pub(crate) struct Options {
     pub error_log: Option<PathBuf>,
     /// Whether to collect execution plans.
     pub plans: bool,
+    /// The declared columns of a command or file source.
+    pub schema: Option<Columns>,
     pub scope: Option<Scope>,
     /// Patterns of the PostgreSQL databases to which the agent does not connect.
     pub exclude_databases: Vec<String>,

@@ -12,7 +12,7 @@ use unum_sdk::config::ConfigRequest;
 use super::source::{Reading, SetOutcome, Source, TableSelection};
 use super::spec::{Kind, SourceSpec};
 use crate::config::command::Commands;
-use crate::parsers::{Existing, Options, ParseError, Reading as TextReading};
+use crate::parsers::{Columns, Existing, Options, ParseError, Reading as TextReading};
 
 /// Input size limit, which keeps the agent's memory use low.
 const TEXT_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -47,7 +47,7 @@ struct File {
 }
 
 impl TextSource {
-    pub(super) fn new(spec: &SourceSpec, program: &Program) -> Result<Self, String> {
+    pub(super) fn new(spec: &SourceSpec, program: &Program, schema: Option<Columns>) -> Result<Self, String> {
         let kind = spec.kind;
         let table =
             spec.table.clone().ok_or_else(|| format!("a {kind} source requires a table name; add table = \"…\""))?;
@@ -73,6 +73,7 @@ impl TextSource {
             format: spec.format,
             path: spec.rows.clone(),
             pattern: spec.pattern.clone(),
+            columns: schema,
             ..TextReading::default()
         };
         Ok(Self {
@@ -179,6 +180,7 @@ fn for_source(message: &str) -> String {
     // `unum agent --table` has no format option.
     let message = message.replace("specify --format", "change the output to, or in agent.toml set format to,");
     let message = message.replace("--path", "rows =").replace("--format", "format =").replace("--pattern", "pattern =");
+    let message = message.replace("--schema", "schema =");
     if message.contains(" --") { format!("{message} (these flags belong to `unum push --watch`)") } else { message }
 }
 
@@ -204,5 +206,42 @@ impl Source for TextSource {
 
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<SetOutcome> {
         SetOutcome::rejected("command and file sources have no settings", requests.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use unum_proto::model::Value;
+
+    use super::*;
+
+    async fn rows(source: &TextSource, text: &str) -> Vec<Vec<Value>> {
+        source.parsed(text.into(), None).await.unwrap().unwrap().rows
+    }
+
+    fn source(schema: Option<&str>) -> TextSource {
+        let spec =
+            SourceSpec { table: Some("t".into()), command: Some("true".into()), ..SourceSpec::new(Kind::Command) };
+        TextSource::new(&spec, &Program::at("unused"), schema.map(|schema| schema.parse().unwrap())).unwrap()
+    }
+
+    #[tokio::test]
+    async fn earlier_output_decides_between_an_object_and_its_list() {
+        let (status, list) = (source(None), source(None));
+        rows(&status, r#"{"count":4}"#).await;
+        rows(&list, r#"[{"name":"a"}]"#).await;
+        for (text, listed) in
+            [(r#"{"count":0,"pods":[]}"#, 0), (r#"{"count":2,"pods":[{"name":"a"},{"name":"b"}]}"#, 2)]
+        {
+            assert_eq!((rows(&status, text).await.len(), rows(&list, text).await.len()), (1, listed), "{text}");
+        }
+        assert!(rows(&status, "\n").await.is_empty());
+    }
+
+    #[tokio::test]
+    async fn schema_sets_the_types_and_creates_an_empty_table() {
+        let source = source(Some("version DOUBLE"));
+        assert!(rows(&source, "").await.is_empty());
+        assert_eq!(rows(&source, "version\n1.10\n").await, [[Value::Float64(1.1)]]);
     }
 }

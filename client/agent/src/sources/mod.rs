@@ -75,7 +75,7 @@ pub(crate) fn open_with(spec: &SourceSpec, program: &Program, context: Context) 
         Kind::Pd => Box::new(pd::Pd::new(spec, context)?),
         Kind::Tikv => Box::new(tikv::Tikv::new(spec, context)?),
         Kind::Prometheus => Box::new(prometheus::Prometheus::new(spec)?),
-        Kind::Command | Kind::File => Box::new(file::TextSource::new(spec, program)?),
+        Kind::Command | Kind::File => Box::new(file::TextSource::new(spec, program, context.options().schema.clone())?),
     })
 }
 
