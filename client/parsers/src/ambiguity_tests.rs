@@ -151,9 +151,8 @@ proptest! {
 }
 
 #[test]
-fn dropped_repeated_and_oddly_quoted_values_are_reported() {
+fn dropped_and_oddly_quoted_values_are_reported() {
     for (text, expected) in [
-        ("a{q=\"x\"} 1\na{q=\"y\"} 1\na{q=\"x\"} 2\n", "line 3: \"a\" repeats"),
         ("# TYPE a gauge\na 1 1700000000000\n", "timestamps are not stored"),
         ("n,name\n1,'mail'\n", "keeps its quotes"),
         ("n,code\n1,=\"007\"\n", "keeps its quotes"),
@@ -181,8 +180,8 @@ fn declared_types_accept_exported_spellings_and_explain_the_rest() {
 #[test]
 fn path_may_end_at_an_array_but_not_skip_one() {
     check_with("json", r#"{"a":[{"n":1}]}"#, &["--path", ".a"], "n BIGINT | 1", "");
-    check_error("json", r#"[{"a":[{"n":1}]}]"#, &["--path", ".a[]"], "found an array….[].items[]");
-    check_error("json", "[[1,2]]", &[], "name the values");
+    check_error("json", r#"[{"a":[{"n":1}]}]"#, &["--path", ".a[]"], "expected an object with the key");
+    check_error("json", "[[1,2]]", &[], "is not a JSON object");
 }
 
 #[test]

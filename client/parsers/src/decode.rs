@@ -68,16 +68,6 @@ pub(super) fn skip_lines(text: Cow<'_, str>, count: usize) -> Cow<'_, str> {
     Cow::Owned(text)
 }
 
-/// Rejects text that was copied from a Markdown page together with its code fence.
-pub(super) fn check_code_fence(text: &str) -> Result<(), Invalid> {
-    let content = text.trim_start();
-    if content.starts_with("```") && text.trim_end().ends_with("\n```") {
-        let line = line_of(text, text.len() - content.len());
-        return Err(at(line, "the input is enclosed in a Markdown code fence", "remove the lines that start with ```"));
-    }
-    Ok(())
-}
-
 /// Splits off the `(3 rows)` that psql ends with.
 pub(super) fn split_row_count(text: &str) -> (&str, Option<u64>) {
     let trimmed = text.trim_end();

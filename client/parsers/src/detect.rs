@@ -46,8 +46,9 @@ fn format_of(text: &str) -> Option<Format> {
     }
     let mut samples = lines.iter().filter(|line| !line.starts_with('#')).peekable();
     let has_labels = |line: &&str| line.split_whitespace().count() <= 3 && line.contains('{');
+    let is_declared = first.starts_with("# TYPE ") || first.starts_with("# HELP ");
     let is_told = has("# TYPE ") || has("# HELP ") || (samples.peek().is_some() && lines.iter().all(has_labels));
-    if is_told && samples.all(|line| prometheus::is_sample(line)) {
+    if is_declared || (is_told && samples.all(|line| prometheus::is_sample(line))) {
         return Some(Format::Prometheus);
     }
     if lines.iter().all(|line| logfmt::is_logfmt(line)) {

@@ -399,17 +399,7 @@ impl<'a> Inference<'a> {
             return None;
         }
         if let Some(value) = self.values(position).find(|value| !fits(*value)) {
-            let is_name = self.sheet.columns.iter().any(|column| column.name.as_str().eq_ignore_ascii_case(value.text));
-            if is_name && self.sheet.delimiter.is_some() {
-                let reason = "is a column name; if this line is a second header, push each file separately, with --append \
-                              after the first";
-                return Some((value, reason.to_owned()));
-            }
-            let or_header = match value.row == 0 && self.sheet.delimiter.is_some() && !is_placeholder(value.text) {
-                true => ", --skip-lines if this line is the header",
-                false => "",
-            };
-            let remedy = format!("pass it to --null if it means NULL{or_header}, or declare the types with --schema");
+            let remedy = "pass it to --null if it means NULL, or declare the types with --schema";
             return Some((value, format!("is not a {kind}; {remedy}")));
         }
         // Every value fits on its own, but they are written in different conventions.
@@ -434,10 +424,6 @@ impl<'a> Inference<'a> {
         } else if self.sheet.delimiter.is_some() && all(has_other_quotes) {
             let remedy = "only double quotes around a whole field are removed, so export the file with those";
             report.warn(first.line, format_args!("{} in column {name} keeps its quotes; {remedy}", quoted(first.text)));
-        } else if first.kind == Kind::String && all(|text| number::normalize(text, Decimal::Point).is_some()) {
-            let remedy = "to convert it, send numbers or list all columns with their types in --schema, and change a \
-                          stored column with ALTER TABLE ... MODIFY";
-            report.notes.push(format!("line {}: {text_because} is a string; {remedy}", first.line));
         } else if let Some(null) = sample.find(|v| v.kind == Kind::Untyped && matches!(v.text, "NULL" | "\\N")) {
             let text = null.text;
             report.warn(

@@ -108,12 +108,7 @@ impl Reader<'_> {
         let line = self.line_of(json);
         if !json.is_object() {
             let what = format!("row {}: {} is not a JSON object", self.sheet.rows() + 1, quoted(json.text()));
-            let remedy = match json.is_array() {
-                true => "name the values, for example with jq -c '.[] | {name: .[0], value: .[1]}'",
-                false => {
-                    "write rows as [{\"name\": 1}], or end --path at the objects that hold the values, as in .items[]"
-                }
-            };
+            let remedy = "write rows as [{\"name\": 1}], or end --path at the objects that hold the values";
             return Err(at(line, what, remedy));
         }
         ndjson::add_object(json, line, KeyOrder::Sorted, self.sheet)
@@ -195,10 +190,6 @@ impl Reader<'_> {
             }
             Step::All if json.is_array() => json.children().try_for_each(|element| self.add_at(element, rest)),
             Step::All if json.is_object() => json.members().try_for_each(|(_, member)| self.add_at(member, rest)),
-            Step::Member(name) if json.is_array() => {
-                let what = format!("the JSON path does not match: found an array instead of the key {name:?}");
-                Err(at(line, what, "select an array's elements with [], as in .items[] or .[].items[]"))
-            }
             Step::Member(name) => Err(missing(format!("expected an object with the key {name:?}"))),
             Step::Element(_) | Step::All => Err(missing("expected an array".to_owned())),
         }

@@ -195,7 +195,6 @@ impl Reading {
             };
         }
         if let Some(declared) = &self.columns {
-            sheet.report.warnings.extend(declared.reserved_name_warning(&name));
             sheet.adopt_names(&declared.0);
         } else {
             sheet.rename_reserved();
@@ -227,7 +226,6 @@ impl Reading {
             return Err(Invalid::new("the input is empty after --skip-lines", "skip only the lines above the header"));
         }
         let (text, stated_rows) = decode::split_row_count(&text);
-        decode::check_code_fence(text)?;
         let is_delimited = options.delimiter.is_some() || options.no_header || options.comment.is_some();
         let not_delimited = || {
             Invalid::new(

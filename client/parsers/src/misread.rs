@@ -8,20 +8,17 @@ use super::error::{at, line_of, quoted};
 use super::format::Format;
 use super::json_text;
 use super::sheet::Sheet;
-use super::{decode, names, prometheus};
+use super::{decode, names};
 
 /// The remedy for text in which no header was found.
 pub(super) const REMEDY: &str = "add a header line or pass --no-header --schema, read log lines with --pattern, or \
                                  specify --format csv, tsv, ndjson, json, columns, prometheus, slow-log or logfmt";
 
-/// Recognizes metrics with an invalid line, form data, and files that are meant for another command.
+/// Recognizes form data, and files that are meant for another command.
 pub(super) fn recognize(text: &str, format: Option<Format>) -> Option<Invalid> {
     let start = decode::start(text);
     let is_field = |field: &str| field.matches('=').count() == 1 && !field.contains(char::is_whitespace);
     match format {
-        Some(Format::Csv | Format::Columns) | None if starts_like_metrics(start.trim_start()) => {
-            prometheus::first_invalid(start)
-        }
         Some(Format::Logfmt) if start.contains('&') && start.trim().split('&').all(is_field) => {
             Some(Invalid::new("the input looks like form data", "convert it to JSON or CSV"))
         }
@@ -29,15 +26,6 @@ pub(super) fn recognize(text: &str, format: Option<Format>) -> Option<Invalid> {
         // A header can start with any word.
         Some(_) => FileKind::of(start.as_bytes()).filter(|kind| *kind != FileKind::Sql).map(FileKind::advice),
     }
-}
-
-/// Whether the text starts with a Prometheus comment or with `name{label=`.
-fn starts_like_metrics(text: &str) -> bool {
-    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_:-./".contains(c));
-    let start = text.split_once('=').and_then(|(start, _)| start.split_once('{'));
-    start.is_some_and(|(metric, label)| is_name(metric) && is_name(label))
-        || text.starts_with("# TYPE ")
-        || text.starts_with("# HELP ")
 }
 
 /// Checks the header that was read from CSV, TSV or columns.
@@ -70,7 +58,7 @@ pub(super) fn check_header(text: &str, format: Format, is_detected: bool, sheet:
         // `#` also names the row number.
         true if header.starts_with('#') => (0..sheet.columns.len()).any(|position| first_value(position).is_none()),
         true => !is_name,
-        false => is_single && header.starts_with(['<', '{', '[']),
+        false => is_single && header.starts_with(['<', '{', '[', '`']),
     };
     // A name that starts with the same key as its value, such as `host=`, is itself a value.
     let keyed = sheet.columns.iter().enumerate().find_map(|(position, column)| {
@@ -131,14 +119,15 @@ mod tests {
             ("-", "<!-- x -->\n<a>\n <b>1 2</b>\n</a>\n", "\"<a>\" is not a column name"),
             ("-", "# c\nitems:\n  - a: 1\n", "\"#\" is read as a column name"),
             ("csv", "{\"a\":1}\n{\"a\":2}\n", "is read as a column name"),
+            ("csv", "```csv\na\n1\n```\n", "is read as a column name"),
             ("json", "a,b\n1,2\n", "--format csv"),
             ("-", "cpu,host=a load=1 17\ncpu,host=b load=2 17\n", "\"host=a load=1 17\" is read as a column name"),
             ("-", "Error: no such table, try again\n", "is read as a header, and no rows follow"),
             ("-", "-----BEGIN CERTIFICATE-----\nAAAA\n", "a certificate or key"),
             ("-", "a=1&b=2", "form data"),
-            ("-", "queue.depth{a=\"b\",c=\"d\"} 12\n", "only letters, digits and _"),
+            ("-", "queue.depth{a=\"b\",c=\"d\"} 12\n", "is read as a header"),
             ("-", "# TYPE a gauge\na 1\na-b 1\n", "line 3: \"a-b 1\" is not a valid Prometheus sample"),
-            ("-", "queue,depth\nmail,1\nfax,2\ndepth,queue\n4,sms\n", "second header"),
+            ("-", "queue,depth\nmail,1\nfax,2\ndepth,queue\n4,sms\n", "line 4: column depth is TEXT"),
             ("-", "4.0K\t/var/a\n12M\t/var/b\n", "--no-header"),
             ("-", "42\n", "--no-header"),
         ] {

@@ -12,12 +12,6 @@ use super::sheet::{Cell, Sheet};
 #[derive(Debug, Clone)]
 pub struct LinePattern(Regex);
 
-impl LinePattern {
-    pub(super) fn as_str(&self) -> &str {
-        self.0.as_str()
-    }
-}
-
 impl PartialEq for LinePattern {
     fn eq(&self, other: &Self) -> bool {
         self.0.as_str() == other.0.as_str()

@@ -1,8 +1,7 @@
 //! Parser for the Prometheus and OpenMetrics text formats. Each sample becomes a row with its name, labels (as JSON),
 //! value and type.
 
-use std::collections::{HashMap, HashSet};
-use std::hash::BuildHasher;
+use std::collections::HashMap;
 
 use serde_json::{Map, Value as Json};
 use unum_proto::model::Invalid;
@@ -15,7 +14,6 @@ const ENDS: [&str; 8] = ["_bucket", "_sum", "_count", "_gsum", "_gcount", "_tota
 
 pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
     let mut types: HashMap<String, &str> = HashMap::new();
-    let mut series = HashSet::new();
     for (line, text) in (1..).zip(text.lines()) {
         let text = text.trim();
         if let Some(comment) = text.strip_prefix('#') {
@@ -27,14 +25,6 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
         }
         let Sample { name, labels, value, has_timestamp } = sample(text).ok_or_else(|| invalid(line, text))?;
         let (name, labels) = (name.as_str(), Json::Object(labels).to_string());
-        if !series.insert(series.hasher().hash_one((name, &labels))) {
-            let remedy = "send each series once, or add a label that distinguishes them";
-            sheet.report.warn_once(
-                "series",
-                line,
-                format_args!("{} repeats with the same labels, so sums count it twice; {remedy}", quoted(name)),
-            );
-        }
         if has_timestamp && sheet.report.is_first("timestamp") {
             let note = "sample timestamps are not stored; to keep them, push CSV or JSON with a time column";
             sheet.report.notes.push(format!("line {line}: {note}"));
@@ -61,13 +51,6 @@ struct Sample<'a> {
     labels: Map<String, Json>,
     value: &'a str,
     has_timestamp: bool,
-}
-
-/// The error for the first line that is neither a comment nor a sample.
-pub(super) fn first_invalid(text: &str) -> Option<Invalid> {
-    let mut lines = (1..).zip(text.lines().map(str::trim));
-    let (line, text) = lines.find(|(_, text)| !text.is_empty() && !text.starts_with('#') && !is_sample(text))?;
-    Some(invalid(line, text))
 }
 
 fn invalid(line: u64, text: &str) -> Invalid {

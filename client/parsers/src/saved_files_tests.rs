@@ -114,7 +114,6 @@ fn title_lines_are_skipped_and_reported() {
 
 #[test]
 fn malformed_rows_are_not_taken_for_titles() {
-    check_error("csv", "```csv\na\n1\n```\n", &[], "line 1…code fence");
     check_error("csv", "a,b\n1,2,3\n4,5,6\n", &[], "line 2: the record has 3 fields, but the header has 2");
     check_error("csv", "a,b,c\nx,y\nu,v,w\n1,2,3\n", &[], "line 2: the record has 2 fields");
     check_error("csv", "id,name,note\n1,Ann,\n2,Smith, Bo,\n", &[], "line 3: the record has 4 fields");
@@ -420,7 +419,6 @@ fn schema_names_match_despite_normalization() {
 fn input_that_contradicts_an_option_or_a_limit_gets_a_remedy() {
     let long = format!("a,b\n1,2\n1,{}\n", "x".repeat(70_000));
     for (text, flag, expected) in [
-        ("node_id\n1\n", "--schema=node_id INT", "call it node_id_ in the schema"),
         ("x,1\ny,2\n", "--schema=a TEXT, b INT", "--no-header"),
         ("a,b\n1,2\n", "--delimiter=;", "omit --delimiter"),
         ("a,b\n1,2\n", "--skip-lines=9", "skip only"),

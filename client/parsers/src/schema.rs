@@ -6,7 +6,7 @@ use sqlparser::ast::{ColumnDef, ColumnOption, DataType as Sql};
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Token, Tokenizer};
-use unum_proto::model::{Column, DataType, Invalid, PROVENANCE_COLUMNS, TableName};
+use unum_proto::model::{Column, DataType, Invalid};
 
 /// Columns with their types, in the table's order. Lengths and precisions do not count; MySQL's narrow types are
 /// widened to the catalog's.
@@ -20,17 +20,6 @@ use unum_proto::model::{Column, DataType, Invalid, PROVENANCE_COLUMNS, TableName
 pub struct Columns(pub Vec<Column>);
 
 const LEGAL: &str = "use BOOL, BIGINT, BIGINT UNSIGNED, DOUBLE, TEXT, BLOB or TIMESTAMP";
-
-impl Columns {
-    /// Explains a column name for which a push to `table` will be refused.
-    pub(super) fn reserved_name_warning(&self, table: &TableName) -> Option<String> {
-        let name = self.0.iter().map(|column| column.name.as_str()).find(|name| PROVENANCE_COLUMNS.contains(name))?;
-        (table.as_str() != "node_info").then(|| format!(
-            "the column name {name} is reserved, because Unum adds that column to every row; call it {name}_ in the \
-             schema, and leave the input as it is"
-        ))
-    }
-}
 
 impl FromStr for Columns {
     type Err = Invalid;

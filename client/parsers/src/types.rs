@@ -70,11 +70,7 @@ fn choose(sheet: &mut Sheet, declared: Option<&Columns>, options: &Options) -> R
         && let Some(extra) = sheet.columns.iter().find(|read| columns.iter().all(|column| column.name != read.name))
     {
         let names = columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ");
-        let is_unrelated = sheet.columns.iter().all(|read| columns.iter().all(|column| column.name != read.name));
-        let remedy = match is_unrelated && sheet.delimiter.is_some() {
-            true => "use the header's names in the schema, or pass --no-header if the first line is data",
-            false => "add it to the schema or remove it from the input",
-        };
+        let remedy = "add it to the schema, remove it from the input, or pass --no-header if the first line is data";
         return Err(Invalid::new(format!("the column {} is not in the schema, which has {names}", extra.name), remedy));
     }
     let mut report = std::mem::take(&mut sheet.report);

@@ -230,29 +230,14 @@ async fn cluster_limits(client: &Client) -> Result<Limits, Error> {
 }
 
 async fn stdin() -> std::io::Result<Vec<u8>> {
-    const OPEN_PIPE_WARNING_AFTER: std::time::Duration = std::time::Duration::from_secs(10);
-    let is_terminal = std::io::stdin().is_terminal();
-    if is_terminal {
+    if std::io::stdin().is_terminal() {
         tracing::warn!("waiting for rows from the terminal; end them with Ctrl-D, or pass --file PATH");
     }
     let read = || {
         let mut bytes = Vec::new();
-        std::io::stdin().lock().take(TEXT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
-        Ok(bytes)
+        std::io::stdin().lock().take(TEXT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map(|_| bytes)
     };
-    let mut reading = tokio::task::spawn_blocking(read);
-    let bytes: std::io::Result<Vec<u8>> = tokio::select! {
-        bytes = &mut reading => bytes?,
-        // Stay quiet without a terminal, because cron would mail the warning for every slow producer.
-        () = tokio::time::sleep(OPEN_PIPE_WARNING_AFTER), if !is_terminal && std::io::stderr().is_terminal() => {
-            tracing::warn!(
-                "nothing is pushed until standard input ends; for an endless stream, write it to a file and pass \
-                 --file PATH --watch --append"
-            );
-            reading.await?
-        }
-    };
-    let bytes = bytes?;
+    let bytes = tokio::task::spawn_blocking(read).await??;
     if bytes.len() > TEXT_BYTES_MAX {
         return Err(std::io::Error::other(format!("input exceeds {TEXT_BYTES_MAX} bytes; push fewer rows")));
     }
