@@ -183,18 +183,3 @@ fn path_may_end_at_an_array_but_not_skip_one() {
     check_error("json", r#"[{"a":[{"n":1}]}]"#, &["--path", ".a[]"], "expected an object with the key");
     check_error("json", "[[1,2]]", &[], "is not a JSON object");
 }
-
-#[test]
-fn only_a_latest_time_that_matches_the_local_clock_is_reported() {
-    // 2024-01-01 00:01:00.
-    let options = crate::Options { local_clock_us: Some(1_704_067_260_000_000), ..Default::default() };
-    for (rows, expected) in [
-        ("a,2024-01-01 00:00:30", true),
-        ("a,2024-01-01 00:00:30Z", false),
-        ("a,2023-12-31 23:00:30", false),
-        ("a,2024-01-01 00:00:30\nb,2024-01-01 05:00:30", false),
-    ] {
-        let parsed = crate::Reading::default().parse("t", None, format!("job,at\n{rows}\n").as_bytes(), &options);
-        assert_eq!(parsed.unwrap().warnings.concat().contains("local time"), expected, "{rows}");
-    }
-}

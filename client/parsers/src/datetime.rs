@@ -10,8 +10,6 @@ pub(super) struct Moment {
     /// Microseconds since the epoch.
     pub(super) micros: i64,
     pub(super) has_time: bool,
-    /// Whether the text ends with the time of day, so that UTC is assumed.
-    pub(super) lacks_zone: bool,
     /// Whether the date is like `01/02/03`, where even the position of the year is uncertain.
     pub(super) has_short_year: bool,
     /// Whether non-zero digits after the microseconds were dropped.
@@ -51,13 +49,7 @@ pub(super) fn parse(text: &str, order: Option<DateOrder>) -> Option<Moment> {
         let utc = || UTC.iter().find_map(|format| NaiveDateTime::parse_from_str(text, format).ok());
         let time = DateTime::parse_from_rfc3339(text).or_else(|_| DateTime::parse_from_rfc2822(text)).ok();
         let micros = time.or_else(zoned).map(|time| time.to_utc()).or_else(|| Some(utc()?.and_utc()))?;
-        Some(Moment {
-            micros: micros.timestamp_micros(),
-            has_time: true,
-            lacks_zone: false,
-            has_short_year: false,
-            is_truncated: false,
-        })
+        Some(Moment { micros: micros.timestamp_micros(), has_time: true, has_short_year: false, is_truncated: false })
     })
 }
 
@@ -94,7 +86,7 @@ impl<'a> Cursor<'a> {
             offset = self.offset_seconds()?;
         }
         let micros = date.and_time(time).and_utc().timestamp_micros() - offset * 1_000_000;
-        Some(Moment { micros, has_time, lacks_zone: has_time && self.0.is_empty(), has_short_year, is_truncated })
+        Some(Moment { micros, has_time, has_short_year, is_truncated })
     }
 
     /// Returns the date, and whether it is all numeric with a two-digit year.

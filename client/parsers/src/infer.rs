@@ -368,23 +368,6 @@ impl<'a> Inference<'a> {
         Ok(conversion)
     }
 
-    /// Warns if a column's latest time has no zone and matches the local clock. Earlier values prove nothing, because a
-    /// series of UTC times can cross the local time.
-    pub(super) fn check_local_time(&self, position: usize, conversion: Conversion, report: &mut Report) {
-        const JUST_NOW_US: std::ops::Range<i64> = 0..300_000_000;
-        let parse = |value: Entry<'a>| Some((value, datetime::parse(value.text, conversion.date_order)?));
-        if let Some(clock_us) = self.options.local_clock_us
-            && conversion.data_type == DataType::Timestamp
-            && let Some((value, latest)) = self.values(position).filter_map(parse).max_by_key(|(_, at)| at.micros)
-            && latest.lacks_zone
-            && JUST_NOW_US.contains(&clock_us.saturating_sub(latest.micros))
-        {
-            let (name, shown) = (self.name(position), quoted(value.text));
-            let why = "looks like local time but is read as UTC; write UTC, or add the offset, as date -Iseconds does";
-            report.warn(value.line, format_args!("{shown} in column {name} {why}"));
-        }
-    }
-
     /// Finds the value that keeps a column of mostly numbers, dates or booleans from having that type.
     fn outlier(&self, position: usize) -> Obstacle<'a> {
         let is_placeholder = |text: &str| PLACEHOLDERS.iter().any(|known| known.eq_ignore_ascii_case(text));

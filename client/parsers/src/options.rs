@@ -53,7 +53,7 @@ pub struct Options {
     /// Reject input whose values need more bytes. Default: the cluster's limits.table_bytes_max.
     #[arg(long, value_name = "BYTES")]
     pub max_bytes: Option<u64>,
-    /// The local wall clock read as UTC, in microseconds, if the local zone is not UTC. It only enables a warning.
+    /// No longer has an effect.
     #[arg(skip)]
     #[doc(hidden)]
     pub local_clock_us: Option<i64>,

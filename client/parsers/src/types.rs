@@ -90,9 +90,6 @@ fn choose(sheet: &mut Sheet, declared: Option<&Columns>, options: &Options) -> R
             planned.push((column, Some((position, conversion))));
         }
     }
-    for (position, conversion) in planned.iter().filter_map(|(_, source)| *source) {
-        inference.check_local_time(position, conversion, &mut report);
-    }
     sheet.report = report;
     Ok(planned)
 }

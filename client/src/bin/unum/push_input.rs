@@ -135,9 +135,6 @@ impl Input {
         options.max_rows = Some(options.max_rows.unwrap_or(self.limits.rows).saturating_add(old_rows));
         let old_bytes = old_bytes * VALUE_BYTES_PER_INPUT_BYTE;
         options.max_bytes = Some(options.max_bytes.unwrap_or(self.limits.bytes).saturating_add(old_bytes));
-        let now = chrono::Local::now();
-        options.local_clock_us =
-            (now.offset().local_minus_utc() != 0).then(|| now.naive_local().and_utc().timestamp_micros());
         let path = self.file.as_ref().map(SharedFile::path);
         let parsed = self.reading.parse(self.table.as_str(), path, bytes, &options)?;
         let from = self.name();
