@@ -6,6 +6,9 @@
 mod built_in;
 pub mod current;
 pub mod evidence;
+#[cfg(feature = "full")]
+#[doc(hidden)]
+pub mod measures;
 pub mod processlist;
 pub mod slow_query;
 pub mod statements_summary;

@@ -2,14 +2,15 @@
 
 use crate::mysql::functions::definition::Definition;
 use crate::mysql::functions::{
-    bits, hash, json, misc, net, number, number_format, readable, similar_to, text, text_codes, text_search, time,
-    time_arithmetic, zone,
+    bits, hash, json, measures, misc, net, number, number_format, readable, similar_to, text, text_codes, text_search,
+    time, time_arithmetic, zone,
 };
 
 /// The function definitions, grouped by topic.
 pub(crate) static TOPICS: &[&[Definition]] = &[
     bits::FUNCTIONS,
     hash::FUNCTIONS,
+    measures::FUNCTIONS,
     misc::FUNCTIONS,
     net::FUNCTIONS,
     number::FUNCTIONS,

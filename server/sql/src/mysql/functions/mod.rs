@@ -14,6 +14,7 @@ pub(crate) mod hash;
 pub(crate) mod interval;
 pub(crate) mod json;
 mod letters;
+mod measures;
 pub(crate) mod misc;
 pub(crate) mod net;
 pub(crate) mod number;
