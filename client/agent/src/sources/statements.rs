@@ -5,10 +5,13 @@
 //! that are not selected are summed up in one row, so that the table still adds up to the server's totals.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+use regex::Regex;
 use unum_proto::model::{Row, TableSnapshot, Value};
 use unum_proto::schemas::current::STATEMENTS_SUMMARY;
+use unum_proto::schemas::measures::MONITORING_PATTERN;
 
 use super::redact::{self, Dialect};
 use super::rows::{Named, Rows, rounded, text_ref};
@@ -189,7 +192,7 @@ impl Poll {
                 statement.totals.add(&Totals::of(&row));
             }
             let mut made = Rows::of(&STATEMENTS_SUMMARY);
-            made.add_named(&redact::row(row, dialect, redact));
+            made.add_named(&mark_monitoring(redact::row(row, dialect, redact)));
             statement.rows.extend(made.into_rows());
         }
         let seconds = self.elapsed.map(|elapsed| elapsed.as_secs_f64()).filter(|seconds| *seconds > 0.0);
@@ -227,6 +230,16 @@ impl Poll {
         }
         (table.snapshot(), Statements { known: self.statements, read_at: Some(self.read_at) })
     }
+}
+
+/// Recognizes the agent's statement by its text, if the server cannot tell who ran it.
+fn mark_monitoring(mut row: Named) -> Named {
+    static MONITORING: LazyLock<Regex> = LazyLock::new(|| Regex::new(MONITORING_PATTERN).expect("a valid pattern"));
+    let is_known = row.iter().any(|(name, value)| name == "is_monitoring" && *value != Value::Null);
+    if !is_known && text_ref(&row, "digest_text").is_some_and(|text| MONITORING.is_match(text)) {
+        row.push(("is_monitoring".to_owned(), true.into()));
+    }
+    row
 }
 
 fn add(sum: &mut (u64, u64), more: (u64, u64)) {

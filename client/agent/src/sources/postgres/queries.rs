@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::session::lossy;
+use super::session::{is_not_agent, lossy};
 
 /// The name of a relation in the session's database, with its schema unless that is `public`.
 pub(super) fn relation_name(oid: &str) -> String {
@@ -25,13 +25,13 @@ pub(super) fn processlist(version: u32, most: usize) -> String {
 
 /// Slow statements that are running, then the finished ones that idle sessions still show.
 pub(super) fn slow(version: u32, than: Duration, most: usize) -> String {
-    let query = lossy("query", "query");
+    let (query, is_not_agent) = (lossy("query", "query"), is_not_agent());
     let digest = if version >= 140_000 { ", query_id::text AS digest" } else { "" };
     format!(
         "SELECT pid || ' ' || query_start AS key, state AS session_state, extract(epoch FROM until) AS time, usename AS \"user\", \
          coalesce(host(client_addr), 'local') AS host, pid AS conn_id, extract(epoch FROM until - query_start) AS query_time, \
          datname AS db, {query}{digest} FROM (SELECT *, CASE state WHEN 'active' THEN clock_timestamp() ELSE state_change END AS until \
-         FROM pg_stat_activity) a WHERE backend_type = 'client backend' AND pid <> pg_backend_pid() \
+         FROM pg_stat_activity) a WHERE backend_type = 'client backend' AND {is_not_agent} \
          AND until - query_start >= interval '{} ms' ORDER BY state <> 'active', query_start LIMIT {most}",
         than.as_millis()
     )

@@ -19,6 +19,12 @@ use crate::sources::rows::{Named, text_ref};
 
 pub(super) const APPLICATION: &str = "unum agent";
 
+/// The condition on `pg_stat_activity` that excludes the agent's sessions, including those in other databases. Any client
+/// can choose an application name, so the role must match too.
+pub(super) fn is_not_agent() -> String {
+    format!("pid <> pg_backend_pid() AND (application_name, usename) IS DISTINCT FROM ('{APPLICATION}', session_user)")
+}
+
 /// The timeout for acquiring a lock.
 const LOCK_LIMIT: Duration = Duration::from_millis(500);
 

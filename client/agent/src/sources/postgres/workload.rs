@@ -1,7 +1,7 @@
 //! The queries of the workload tables: statements, active sessions, I/O, table and index usage, and maintenance.
 
 use super::queries::relation_name;
-use super::session::lossy;
+use super::session::{is_not_agent, lossy};
 use crate::sources::rows::{Named, text_ref};
 use crate::sources::samples::{SESSIONS_MAX, STATEMENT_CHARS};
 use crate::sources::statements::TOTALS_MAX;
@@ -59,8 +59,8 @@ impl Extension {
             ..=7 => "",
             _ => ", s.wal_bytes AS sum_wal_bytes, (s.total_plan_time * 1e6)::bigint AS sum_compile_latency",
         };
-        // If the agent logs in as a superuser, its statements cannot be told apart from others of that role, so
-        // `is_monitoring` is NULL for them.
+        // If the agent logs in as a superuser, other clients may share its role, so `is_monitoring` is NULL and the
+        // text decides.
         format!(
             "SELECT {totals}, d.datname AS schema_name, r.rolname AS sample_user, s.query AS digest_text, \
              upper(substring(s.query FROM '^(?:[[:space:](]|/[*][^*]*[*]/)*([[:alpha:]]+)')) AS stmt_type, \
@@ -86,7 +86,7 @@ impl Extension {
 /// The sessions that are running a statement, with their wait class.
 pub(super) fn active_sessions(version: u32) -> String {
     let digest = if version >= 140_000 { "query_id" } else { "NULL" };
-    let query = lossy("query", "query");
+    let (query, is_not_agent) = (lossy("query", "query"), is_not_agent());
     format!(
         "SELECT datname AS schema_name, {digest}::text AS digest, left(query_hex, 2 * {STATEMENT_CHARS}) AS query_hex, \
          usename AS \"user\", nullif(application_name, '') AS application, \
@@ -97,7 +97,7 @@ pub(super) fn active_sessions(version: u32) -> String {
             WHEN wait_event_type IN ('LWLock', 'BufferPin', 'Buffer') THEN 'latch' \
             WHEN wait_event_type = 'Timeout' THEN 'sleep' \
             WHEN wait_event_type IN ('Lock', 'IO', 'IPC', 'Client') THEN lower(wait_event_type) ELSE 'other' END AS wait_class \
-         FROM pg_stat_activity, LATERAL (SELECT {query}) q WHERE state = 'active' AND pid <> pg_backend_pid() \
+         FROM pg_stat_activity, LATERAL (SELECT {query}) q WHERE state = 'active' AND {is_not_agent} \
          AND backend_type IN ('client backend', 'parallel worker', 'autovacuum worker') LIMIT {SESSIONS_MAX}"
     )
 }
