@@ -153,6 +153,7 @@ FROM (
 ) s
 WHERE place = 1;
 
+-- The placeholders stand for the variables of a `Measure`.
 -- TiDB's max_connections is 0 if there is no limit. PostgreSQL's includes slots that ordinary roles cannot use.
 CREATE RULE connections_near_limit SEVERITY WARNING FOR '2m'
 HINT 'New connections fail at the limit. Group cluster_processlist by user and host to find the client. Shrink its pool, or raise the limit.'
@@ -162,10 +163,10 @@ FROM cluster_status s
 JOIN (
   SELECT node_type, node_id, MIN(`key`) AS setting, SUM(IF(`key` LIKE 'max%', 1, -1) * CAST(value AS DOUBLE)) AS usable
   FROM cluster_config
-  WHERE status = 'up' AND `key` IN ('max_connections', 'maxclients', 'reserved_connections', 'superuser_reserved_connections')
+  WHERE status = 'up' AND `key` IN ({connection_limit}, {reserved_connections})
   GROUP BY node_type, node_id
 ) c ON c.node_type = s.node_type AND c.node_id = s.node_id
-WHERE s.status = 'up' AND s.name IN ('Threads_connected', 'connections', 'connected_clients')
+WHERE s.status = 'up' AND s.name IN ({connections})
   AND s.number / NULLIF(c.usable, 0) >= 0.8;
 
 -- PostgreSQL refuses writes at about 2.1 billion. Autovacuum normally keeps the ages below 200 and 400 million.

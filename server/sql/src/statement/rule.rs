@@ -2,6 +2,7 @@
 
 use sqlparser::tokenizer::Token;
 use unum_proto::model::NodeDescription;
+use unum_proto::schemas::measures::Measure;
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::{CreateRule, DropRule, EnableRule, RuleDefinition, RuleDefinitions, Severity};
 
@@ -87,7 +88,11 @@ pub(super) fn restore(_: &mut Cursor<'_>) -> Result<Change, Error> {
 /// # Errors
 /// Never, unless `builtin.sql` does not parse.
 pub fn builtin_definitions() -> Result<Vec<RuleDefinition>, Error> {
-    let text = BUILTIN.replace("{expects_pushes}", &NodeDescription::expects_pushes_sql());
+    let mut text = BUILTIN.replace("{expects_pushes}", &NodeDescription::expects_pushes_sql());
+    // A replica of the previous release may evaluate the stored text, and it lacks `IS_MEASURE`.
+    for measure in [Measure::Connections, Measure::ConnectionLimit, Measure::ReservedConnections] {
+        text = text.replace(&format!("{{{}}}", measure.name()), &measure.sql_list());
+    }
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim_start().starts_with("--")).collect();
     let parse = |lines: &[&str]| {
         let mut statement = Cursor::new(Tokens::parse(&lines.join("\n"))?.all().to_vec());

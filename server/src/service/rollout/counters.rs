@@ -10,6 +10,7 @@ use arrow::error::ArrowError;
 use unum_catalog::State;
 use unum_catalog::rbac::{Denied, Rights};
 use unum_proto::model::{NodeKey, Principal, Query, SqlSession, Who};
+use unum_proto::schemas::measures::Measure;
 
 use super::HOST;
 use super::compare::{Load, Statement};
@@ -21,31 +22,9 @@ use crate::service::query::{Error, Part, QueryService};
 
 const QUERY_TIMEOUT_MS: u32 = 30_000;
 
-/// Status counters of requests. They include the agent's own.
-const REQUESTS: [&str; 4] = ["Questions", "xact_commit", "xact_rollback", "total_commands_processed"];
-
-/// Status counters of failed work in MySQL, PostgreSQL and Redis.
-const FAILURES: [&str; 15] = [
-    "Aborted_clients",
-    "Aborted_connects",
-    "Access_denied_errors",
-    "Connection_errors_max_connections",
-    "Innodb_deadlocks",
-    "Max_execution_time_exceeded",
-    "Max_statement_time_exceeded",
-    "conflicts",
-    "deadlocks",
-    "sessions_fatal",
-    "xact_rollback",
-    "client_output_buffer_limit_disconnections",
-    "evicted_keys",
-    "rejected_connections",
-    "total_error_replies",
-];
-
-/// Statements that monitors and health checks send to an idle server. `is_monitoring` does not cover Redis, or an agent
-/// that is a PostgreSQL superuser.
-const CHATTER: &str = "^(auth|client|config|hello|info|latency|ping|replconf|role|show|slowlog)([^a-z]|$)\
+/// Statements that health checks and other monitors send to an idle server. They count as the application's, but do not
+/// test a setting.
+const HEALTH_CHECKS: &str = "^(auth|client|config|hello|info|latency|ping|replconf|role|show|slowlog)([^a-z]|$)\
     |^set (local|transaction) |^select (@@|current_setting|[?]$|[$]1$)\
     |(from|join) pg_|pg_(catalog|stat_|is_in_recovery)|s[.]queryid";
 
@@ -118,17 +97,17 @@ impl<'a> Reader<'a> {
     ) -> Result<BTreeMap<String, Load>, Error> {
         let mut loads = BTreeMap::<String, Load>::new();
         // Older agents and other publishers lack some columns.
-        let column = |name: &str, default: &str| match pushed_rows::table(self.state, STATEMENTS)
+        let column = |table: &str, name: &str, default: &str| match pushed_rows::table(self.state, table)
             .and_then(|table| table.schema.position(name))
         {
             Some(_) => format!("COALESCE({name}, {default})"),
             None => default.to_owned(),
         };
-        let work = ["sum_rows_examined", "sum_blocks_hit", "sum_blocks_read"].map(|name| column(name, "0")).join(" + ");
-        let columns = format!("digest, exec_count, sum_latency, sum_errors, {work} AS work");
-        let (is_top_level, is_monitoring) = (column("is_top_level", "TRUE"), column("is_monitoring", "FALSE"));
+        let work = ["sum_rows_examined", "sum_blocks_hit", "sum_blocks_read"].map(|name| column(STATEMENTS, name, "0"));
+        let columns = format!("digest, exec_count, sum_latency, sum_errors, {} AS work", work.join(" + "));
+        let marks = ["is_top_level", "is_monitoring"].map(|name| column(STATEMENTS, name, "NULL")).join(", ");
         let filter = format!(
-            "{is_top_level} AND NOT {is_monitoring} AND NOT REGEXP_LIKE(LOWER(COALESCE(digest_text, '')), '{CHATTER}')"
+            "IS_APPLICATION({marks}, digest_text) AND NOT REGEXP_LIKE(LOWER(COALESCE(digest_text, '')), '{HEALTH_CHECKS}')"
         );
         let statements = self.select(("totals", STATEMENTS), nodes, samples, (&columns, &filter)).await?;
         for (node, digest, [executions, latency_ns, errors, work]) in statements {
@@ -139,15 +118,16 @@ impl<'a> Reader<'a> {
             statement.work += work;
             *load.failures.entry((STATEMENTS, "sum_errors")).or_default() += errors;
         }
-        let metric = "SUBSTRING_INDEX(name, '.', -1)";
+        let metric = column(STATUS, "metric", "SUBSTRING_INDEX(name, '.', -1)");
         let columns = format!("{metric} AS counter, number");
-        let filter = format!("{metric} IN ('{}', '{}')", REQUESTS.join("', '"), FAILURES.join("', '"));
+        let filter = format!("(IS_MEASURE({metric}, 'requests') OR IS_MEASURE({metric}, 'failures'))");
         for (node, name, [count]) in self.select(("totals", STATUS), nodes, samples, (&columns, &filter)).await? {
             let load = loads.entry(node).or_default();
-            if REQUESTS.contains(&name.as_str()) {
+            if Measure::Requests.variables().contains(&name.as_str()) {
                 load.requests += count;
             }
-            if let Some(name) = FAILURES.into_iter().find(|known| *known == name) {
+            let failures = Measure::ALL.iter().filter(|measure| measure.is_failure());
+            if let Some(name) = failures.flat_map(|measure| measure.variables()).copied().find(|known| *known == name) {
                 *load.failures.entry((STATUS, name)).or_default() += count;
             }
         }
