@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use unum_proto::schemas::measures::IS_APPLICATION;
 use unum_sdk::Error;
 
 use crate::context::{Context, Layout, NODE, STATEMENT_CHARS_MAX};
@@ -190,7 +191,7 @@ pub(crate) fn new_statements_sql(range: &Range, node: &Nodes, except_digest: &st
     format!(
         "SELECT MIN(sampled_at) AS seen_at, MIN({NODE}) AS node, MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement
 FROM {}
-WHERE {} AND digest <> {except_digest} AND is_top_level IS NOT FALSE AND is_monitoring IS NOT TRUE
+WHERE {} AND digest <> {except_digest} AND {IS_APPLICATION}
   AND NOT ({IS_DDL})
 GROUP BY digest HAVING MIN(IF(delta_kind = 'new', sample_id, NULL)) = MIN(sample_id)
   AND MIN(COALESCE(summary_begin_time, {from})) <= {from}

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use unum_proto::schemas::measures::IS_APPLICATION;
+
 use super::case::{Case, Evidence, Outcome, heaviest};
 use super::text::{from_to, is_transaction_control, shape};
 use crate::Record;
 use crate::counters::STATEMENTS;
 use crate::model::Link;
-
-/// The condition for the statements that applications sent.
-pub(super) const IS_APPLICATION: &str = "is_top_level IS NOT FALSE AND is_monitoring IS NOT TRUE";
 
 const DIGESTS_MAX: usize = 2000;
 

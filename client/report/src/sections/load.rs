@@ -1,5 +1,6 @@
 //! Load: the servers' own counters, and database time by wait.
 
+use unum_proto::schemas::measures::Measure;
 use unum_sdk::Error;
 
 use super::chart::{Values, chart};
@@ -7,9 +8,6 @@ use crate::context::{Context, Layout, NODE};
 use crate::counters::{CounterTable, SESSIONS, STATUS};
 use crate::model::Unit::{Node, Number, Percent, Seconds, Text};
 use crate::model::{Chart, Column, Range, Table};
-
-/// MySQL's statements, PostgreSQL's transactions and Redis's commands.
-pub(crate) const REQUESTS: &str = "'Questions', 'xact_commit', 'xact_rollback', 'total_commands_processed'";
 
 /// The counters of the load profile, besides the requests.
 const COUNTERS: &str = "'Com_select', 'Com_insert', 'Com_update', 'Com_delete', 'Connections', 'Aborted_connects',
@@ -69,7 +67,7 @@ const PROFILE: Layout = Layout {
 };
 
 pub(super) async fn charts(context: &Context<'_>) -> Result<Vec<Chart>, Error> {
-    let (range, nodes) = (&context.range, context.nodes.databases());
+    let (range, nodes, metrics) = (&context.range, context.nodes.databases(), Measure::Requests.sql_list());
     let sessions = |bucket: &str| {
         format!(
             "SELECT {bucket} AS bucket, wait_class AS series, SUM(db_time_s / interval_s) AS value
@@ -82,7 +80,7 @@ FROM {} t WHERE {nodes} GROUP BY 1, 2",
     let requests = |bucket: &str| {
         format!(
             "SELECT {bucket} AS bucket, node_type AS series, SUM(rate) AS value FROM (
-  SELECT sample_id, node_type, number / interval_s AS rate FROM {} WHERE {nodes} AND metric IN ({REQUESTS})
+  SELECT sample_id, node_type, number / interval_s AS rate FROM {} WHERE {nodes} AND metric IN ({metrics})
   UNION ALL SELECT sample_id, node_type, 0e0 FROM {} WHERE {nodes} AND interval_s > 0
 ) t GROUP BY 1, 2",
             range.call("deltas", "status"),
@@ -96,7 +94,7 @@ FROM {} t WHERE {nodes} GROUP BY 1, 2",
 }
 
 pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
-    let nodes = context.nodes.databases();
+    let (nodes, requests) = (context.nodes.databases(), Measure::Requests.sql_list());
     let from = |range: &Range, table: CounterTable| {
         format!("FROM {} t WHERE {nodes} AND interval_s > 0", context.counters.totals(table, range))
     };
@@ -106,9 +104,9 @@ pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
             "SELECT {NODE} AS node, MAX(interval_s) AS covered_s, MAX(is_lower_bound) AS is_lower_bound,
     SUM({time}) AS db_time_s,
     SUM({time}) / MAX(interval_s) AS sessions,
-    SUM(IF(metric IN ({REQUESTS}), number, NULL)) / MAX(interval_s) AS requests_per_second
+    SUM(IF(metric IN ({requests}), number, NULL)) / MAX(interval_s) AS requests_per_second
   {}
-    AND metric IN ('statements.time_s', 'active_time', {REQUESTS})
+    AND metric IN ('statements.time_s', 'active_time', {requests})
   GROUP BY node_type, node_id",
             from(range, STATUS)
         )
@@ -140,7 +138,7 @@ pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
             "SELECT node_type, metric, SUM(number) AS total, SUM(number / interval_s) AS per_second,
     MAX(is_lower_bound) AS is_lower_bound
   {}
-    AND metric IN ({REQUESTS},
+    AND metric IN ({requests},
       {COUNTERS})
   GROUP BY node_type, metric HAVING SUM(number) > 0",
             from(range, STATUS)

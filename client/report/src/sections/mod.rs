@@ -11,7 +11,6 @@ mod statements;
 use unum_sdk::Error;
 
 pub(crate) use self::coverage::SOURCES;
-pub(crate) use self::load::REQUESTS;
 pub(crate) use self::statements::{ERRORS, TOTALS};
 use crate::context::Context;
 use crate::model::Section;

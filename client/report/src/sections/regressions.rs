@@ -3,6 +3,7 @@
 //! Each interval is judged on its own, so that a long range does not hide a short incident. The intervals stream past
 //! the reference figures of the busy statements, so the server's memory does not depend on their number.
 
+use unum_proto::schemas::measures::{IS_APPLICATION, MAY_BE_APPLICATION};
 use unum_sdk::Error;
 
 use crate::context::{Context, Layout, NODE, STATEMENT_CHARS_MAX};
@@ -18,14 +19,13 @@ const EXTRA_SESSIONS_MIN: f64 = 0.1;
 const EXTRA_MIN_S: f64 = 1.0;
 
 /// The minimum ratio of a statement's latency to its reference latency that counts as a slowdown.
-const SLOWDOWN_MIN: f64 = 2.0;
+pub(crate) const SLOWDOWN_MIN: f64 = 2.0;
 
 /// The minimum ratio of a statement's load (database time per second) to its reference load that counts as growth.
-const GROWTH_MIN: f64 = 3.0;
+pub(crate) const GROWTH_MIN: f64 = 3.0;
 
 /// The SQL filter for the statement rows (deltas or totals) that are compared with the reference period.
-const IS_COMPARED: &str =
-    "is_top_level IS NOT FALSE AND is_monitoring IS NOT TRUE AND digest IS NOT NULL AND exec_count > 0";
+const IS_COMPARED: &str = "digest IS NOT NULL AND exec_count > 0";
 
 pub(crate) const REGRESSIONS: Layout = Layout {
     id: "regressions",
@@ -58,7 +58,7 @@ pub(super) async fn table(context: &Context<'_>) -> Result<Table, Error> {
 ), texts AS (
   SELECT {NODE} AS node, COALESCE(schema_name, '') AS db, digest, MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement
   FROM {} t
-  WHERE {} AND {IS_COMPARED} AND peak_rate / 1e9 >= {EXTRA_SESSIONS_MIN}
+  WHERE {} AND {IS_APPLICATION} AND {IS_COMPARED} AND peak_rate / 1e9 >= {EXTRA_SESSIONS_MIN}
   GROUP BY 1, 2, 3
 )
 SELECT r.*, statement FROM ranked r JOIN texts t ON t.node = r.node AND t.db = r.db AND t.digest = r.digest
@@ -78,7 +78,7 @@ fn usual(context: &Context<'_>, scope: &Scope) -> String {
     format!(
         "WITH busy AS (
   SELECT node_type, node_id, COALESCE(schema_name, '') AS db, digest FROM {current} t
-  WHERE {selected} AND {IS_COMPARED} AND peak_rate / 1e9 >= {EXTRA_SESSIONS_MIN}
+  WHERE {selected} AND {MAY_BE_APPLICATION} AND {IS_COMPARED} AND peak_rate / 1e9 >= {EXTRA_SESSIONS_MIN}
   GROUP BY 1, 2, 3, 4
 ), covered AS (
   {covered}
@@ -108,7 +108,7 @@ fn candidates_sql(context: &Context<'_>) -> String {
     peak_average / 1e9 >= {SLOWDOWN_MIN} * usual_latency_s AS is_slower,
     peak_rate / 1e9 >= {GROWTH_MIN} * usual_sessions AS is_busier
   FROM usual u JOIN (SELECT * FROM {}
-    WHERE {} AND {IS_COMPARED} AND peak_rate / 1e9 >= {EXTRA_SESSIONS_MIN}) t
+    WHERE {} AND {MAY_BE_APPLICATION} AND {IS_COMPARED} AND peak_rate / 1e9 >= {EXTRA_SESSIONS_MIN}) t
     ON t.node_type = u.node_type AND t.node_id = u.node_id AND COALESCE(t.schema_name, '') = u.db AND t.digest = u.digest
 )
 SELECT {},
@@ -134,7 +134,7 @@ fn per_node(context: &Context<'_>, scope: &Scope) -> String {
     exec_count * 1e0 AS executions, sum_latency / 1e9 AS time_s, sum_rows_examined * 1e0 AS examined,
     sum_blocks_hit * 1e0 + sum_blocks_read AS blocks
   FROM {increases}
-  WHERE {selected} AND {IS_COMPARED} AND sum_latency / 1e9 >= {EXTRA_SESSIONS_MIN} * interval_s
+  WHERE {selected} AND {MAY_BE_APPLICATION} AND {IS_COMPARED} AND sum_latency / 1e9 >= {EXTRA_SESSIONS_MIN} * interval_s
 ), compared AS (
   SELECT u.*, sample_id, interval_s, is_lower_bound, executions, time_s, examined, blocks,
     CASE WHEN usual_rate IS NULL THEN 'new'

@@ -1,5 +1,6 @@
 //! Statements: the most expensive, the regressed, the slow query log, and totals per node.
 
+use unum_proto::schemas::measures::{IS_APPLICATION, IS_MONITORING};
 use unum_sdk::Error;
 
 use super::regressions;
@@ -93,7 +94,7 @@ pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
 async fn top(context: &Context<'_>) -> Result<Table, Error> {
     let [current, earlier] = context.both(|range| {
         format!(
-            "FROM {} t\n    WHERE {} AND is_top_level IS NOT FALSE AND is_monitoring IS NOT TRUE AND interval_s > 0",
+            "FROM {} t\n    WHERE {} AND {IS_APPLICATION} AND interval_s > 0",
             context.counters.totals(STATEMENTS, range),
             context.nodes.databases()
         )
@@ -120,13 +121,13 @@ async fn top(context: &Context<'_>) -> Result<Table, Error> {
 }
 
 async fn failing(context: &Context<'_>) -> Result<Table, Error> {
-    const HAS_FAILED: &str = "sum_errors > 0 AND digest IS NOT NULL AND is_monitoring IS NOT TRUE";
+    const HAS_FAILED: &str = "sum_errors > 0 AND digest IS NOT NULL";
     const GROWTH: &str = "c.per_second - COALESCE(r.per_second, 0)";
     let rates = |columns: &str, range: &Range, selected: &str| {
         format!(
             "SELECT {columns}, SUM(sum_errors / interval_s) AS per_second
   FROM {} t
-  WHERE {selected} AND {HAS_FAILED} AND interval_s > 0 GROUP BY node_type, node_id, digest",
+  WHERE {selected} AND {HAS_FAILED} AND NOT {IS_MONITORING} AND interval_s > 0 GROUP BY node_type, node_id, digest",
             context.counters.totals(STATEMENTS, range)
         )
     };
@@ -151,7 +152,7 @@ LEFT JOIN ({earlier}) r ON r.node = c.node AND r.digest = c.digest ORDER BY weig
     MAX(sample_id) AS last_sample, MAX(is_lower_bound) AS is_lower_bound
   FROM ({}) t
   JOIN (SELECT * FROM {}
-    WHERE {} AND {HAS_FAILED}) d
+    WHERE {} AND {HAS_FAILED} AND NOT {IS_MONITORING}) d
     ON d.node_type = t.node_type AND d.node_id = t.node_id
   GROUP BY d.node_type, d.node_id, digest",
         context.range.covered("statements_summary", &scope.nodes),
@@ -202,7 +203,7 @@ fn totals_sql(context: &Context<'_>) -> String {
     format!(
         "WITH statements AS (
   SELECT {NODE} AS node, SUM(exec_count) AS executions, SUM(sum_errors) AS errors,
-    SUM(sum_latency / 1e9) AS db_time_s, SUM(IF(is_monitoring, sum_latency / 1e9, NULL)) AS monitoring_s,
+    SUM(sum_latency / 1e9) AS db_time_s, SUM(IF({IS_MONITORING}, sum_latency / 1e9, NULL)) AS monitoring_s,
     SUM(IF(digest IS NULL, 0, sum_latency / 1e9)) AS captured_s, MAX(is_lower_bound) AS is_lower_bound
   FROM {} t WHERE {nodes} AND is_top_level IS NOT FALSE GROUP BY node_type, node_id
 ), servers AS (

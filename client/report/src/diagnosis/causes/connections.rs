@@ -1,5 +1,7 @@
 //! Why clients cannot connect, or lose their connections.
 
+use unum_proto::schemas::measures::Measure;
+
 use super::errors::{counter_rise, either, matching, role_default, with_code};
 use super::{Cause, DEFAULTS, Depth, Explanation};
 use crate::Record;
@@ -39,11 +41,7 @@ pub(super) const LIMIT: Cause = Cause {
         let error = with_code(case, &["53300", "1040", "1203", "1226"])?
             .or(case.poll_error(MESSAGES)?)
             .or(case.logged(MESSAGES)?);
-        let error = error.or(counter_rise(
-            case,
-            &["Connection_errors_max_connections", "rejected_connections"],
-            "refused connections",
-        )?);
+        let error = error.or(counter_rise(case, Measure::RefusedConnections.variables(), "refused connections")?);
         require(symptom.class == Connections || error.is_some())?;
         let clients = case.clients()?;
         let grown = most_grown(case, case.usual())?.filter(|(row, usual)| row.value("sessions") >= usual + 2.0);
@@ -106,7 +104,7 @@ pub(super) const LOGIN: Cause = Cause {
             link.text = "A user's password was changed.".into();
         }
         if error.is_none() && symptom.statement().is_empty() {
-            let count = counter_rise(case, &["Aborted_connects"], "failed logins")?;
+            let count = counter_rise(case, Measure::FailedLogins.variables(), "failed logins")?;
             error = if count.is_some() { case.logged(MESSAGES)?.or(count) } else { None };
         }
         let is_lockout = |text: &str| mentions(text, &["password", "nologin", "valid until", "connection limit"]);

@@ -1,9 +1,11 @@
 //! Failed requests and refused connections.
 
+use unum_proto::schemas::measures::Measure;
+
 use super::episodes::{Episode, mean};
 use super::signals::{
-    ABORTS, CODED_ERRORS, CONNECTED, DISCONNECTS, FAILED_LOGINS, LOST_CLIENTS, REFUSED, ROLLBACKS, SERVER_ERRORS,
-    SERVER_REQUESTS, STATEMENT_ERRORS,
+    ABORTS, CODED_ERRORS, CONNECTED, DENIALS, DISCONNECTS, FAILED_LOGINS, LOST_CLIENTS, REFUSED, ROLLBACKS,
+    SERVER_ERRORS, SERVER_REQUESTS, STATEMENT_ERRORS, TIMEOUTS,
 };
 use super::{Class, Symptom, add_distinct};
 use crate::diagnosis::case::{Case, Outcome, heaviest};
@@ -13,10 +15,10 @@ use crate::units::{counted, number, percent};
 
 /// The maximum number of connections that ordinary users can have, and the evidence for that limit.
 pub(in crate::diagnosis) fn connection_limit(case: Case<'_>) -> Outcome<Option<(f64, Link)>> {
-    const RESERVED: [&str; 2] = ["superuser_reserved_connections", "reserved_connections"];
-    let settings = case.settings(&["max_connections", "maxclients", RESERVED[0], RESERVED[1]])?;
-    let reserved = settings.named(&RESERVED, "value");
-    Ok(settings.find(|row| row.string("name").starts_with("max") && row.value("value") > 0.0).map(|row| {
+    let (limits, reserves) = (Measure::ConnectionLimit.variables(), Measure::ReservedConnections.variables());
+    let settings = case.settings(&[limits, reserves].concat())?;
+    let reserved = settings.named(reserves, "value");
+    Ok(settings.find(|row| limits.contains(&row.string("name")) && row.value("value") > 0.0).map(|row| {
         let rest = if reserved > 0.0 { format!(", of which {reserved} are reserved") } else { String::new() };
         (
             row.value("value") - reserved,
@@ -58,7 +60,9 @@ pub(super) fn errors(case: Case<'_>) -> Outcome<Vec<Symptom>> {
         (SERVER_ERRORS, "requests failed"),
         (ROLLBACKS, "transactions failed or were rolled back"),
         (ABORTS, "transactions failed"),
+        (TIMEOUTS, "statements timed out"),
         (FAILED_LOGINS, "connection attempts failed"),
+        (DENIALS, "requests were denied access"),
         (DISCONNECTS, "sessions were terminated"),
         (LOST_CLIENTS, "connections were aborted"),
     ] {
@@ -105,7 +109,7 @@ fn name_statement(case: Case<'_>, symptom: &mut Symptom) -> Outcome<()> {
     let edge = u64::from(case.range.intervals() > 3);
     let steady = case.between(case.range.first_sample + edge, case.range.last_sample - edge).workload()?;
     let logged = heaviest(errors.iter().filter(|(row, _)| row.text("digest_text").is_some()), |(_, count)| *count);
-    let (usual, now) = case.rates(&["xact_rollback"])?;
+    let (usual, now) = case.rates(Measure::Rollbacks.variables())?;
     let (text, digest) = if let Some(top) =
         workload.top(|one| one.growth("sum_errors")).filter(|top| top.now.sum("sum_errors") >= 3.0)
     {

@@ -1,5 +1,7 @@
 //! Waiting sessions, changes in traffic, and backlogs that will become outages.
 
+use unum_proto::schemas::measures::Measure;
+
 use super::episodes::{self, Episode, Point, Threshold, mean};
 use super::signals::{
     ACTIVE, BLOCKED, CONNECTS, DELAYED_WRITES, DROP_RATE_MIN, DROP_RATIO, EVENT_LOOP_US, EVICTIONS, EXECUTIONS, LOCKED,
@@ -190,5 +192,5 @@ pub(super) fn traffic(case: Case<'_>) -> Outcome<Vec<Symptom>> {
 }
 
 fn was_reset(case: Case<'_>) -> Outcome<bool> {
-    Ok(case.counters()?.named(&["Questions", "xact_commit", "total_commands_processed"], "is_lower_bound") > 0.0)
+    Ok(case.counters()?.named(Measure::Requests.variables(), "is_lower_bound") > 0.0)
 }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use unum_proto::schemas::measures::MAY_BE_APPLICATION;
 use unum_sdk::Error;
 
 use super::Class;
@@ -13,9 +14,9 @@ use super::statements::{LOAD_SHARE_MIN, SLOWER_SESSIONS_MIN};
 use crate::context::NODE;
 use crate::counters::{Counters, STATEMENTS};
 use crate::diagnosis::case::Reader;
-use crate::diagnosis::workload::IS_APPLICATION;
 use crate::model::{Range, Status};
 use crate::range::SLICE_INTERVALS;
+use crate::sections::regressions::{GROWTH_MIN, SLOWDOWN_MIN};
 use crate::{Nodes, Record};
 
 /// The number of intervals at the start of the reference period that are read for every busy node.
@@ -197,14 +198,15 @@ async fn with_regressed_statement(reader: &mut Reader<'_>, nodes: &BTreeSet<Stri
         if nodes.is_empty() {
             break;
         }
-        let selected = format!("{} AND {IS_APPLICATION} AND digest IS NOT NULL", condition(reader, &nodes));
+        let selected = format!("{} AND {MAY_BE_APPLICATION} AND digest IS NOT NULL", condition(reader, &nodes));
         let sql = format!(
             "SELECT c.node, first_sample, last_sample, MAX(c.peak_rate) / 1e9 AS sessions
 FROM (SELECT {NODE} AS node, digest, MAX(peak_rate) AS peak_rate, MAX(peak_average) AS peak_average FROM {} t
   WHERE {selected} AND peak_rate / 1e9 >= {SLOWER_SESSIONS_MIN} / 3 GROUP BY 1, 2) r
 RIGHT JOIN (SELECT {NODE} AS node, digest, peak_rate, peak_average, {samples} AS last_sample FROM {current} t
   WHERE {selected} AND peak_rate / 1e9 >= {SLOWER_SESSIONS_MIN}) c ON r.node = c.node AND r.digest = c.digest
-WHERE r.digest IS NULL OR c.peak_average >= 2 * r.peak_average OR c.peak_rate >= 3 * r.peak_rate GROUP BY 1, 2, 3",
+WHERE r.digest IS NULL OR c.peak_average >= {SLOWDOWN_MIN} * r.peak_average OR c.peak_rate >= {GROWTH_MIN} * r.peak_rate
+GROUP BY 1, 2, 3",
             context.counters.totals(STATEMENTS, &part)
         );
         let suspect = |row: &Record| {

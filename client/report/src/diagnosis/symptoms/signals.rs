@@ -1,5 +1,6 @@
 //! The per-node, per-sample metrics that reveal symptoms, and their thresholds.
 
+use unum_proto::schemas::measures::{MAY_BE_APPLICATION, Measure};
 use unum_sdk::NodeDescription;
 
 use super::Class;
@@ -7,9 +8,7 @@ use super::episodes::{self, Episode, Point, Threshold};
 use crate::counters::Counters;
 use crate::diagnosis::case::{Case, Evidence, Outcome};
 use crate::diagnosis::evidence::DATABASE_KINDS;
-use crate::diagnosis::workload::IS_APPLICATION;
 use crate::model::Range;
-use crate::sections::REQUESTS;
 use crate::sql::quote_all;
 
 /// The locks that applications take for their own purposes, such as electing a leader.
@@ -34,18 +33,33 @@ pub(super) enum Feed {
     Backlogs,
 }
 
+#[derive(Debug, Clone, Copy)]
+enum Input {
+    /// For status variables, a list of their names. Otherwise, an expression.
+    Sql(&'static str),
+    Measure(Measure),
+}
+
+impl Input {
+    fn sql(self) -> String {
+        match self {
+            Self::Sql(sql) => sql.to_owned(),
+            Self::Measure(measure) => measure.sql_list(),
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Signal {
     pub(super) name: &'static str,
     pub(super) class: Class,
     pub(super) feed: Feed,
-    /// For status variables, a list of their names. Otherwise, an expression.
-    input: &'static str,
+    input: Input,
     pub(super) threshold: Threshold,
 }
 
 /// The threshold is given as factor, margin and total.
-const fn signal(name: &'static str, class: Class, feed: Feed, input: &'static str, threshold: [f64; 3]) -> Signal {
+const fn signal(name: &'static str, class: Class, feed: Feed, input: Input, threshold: [f64; 3]) -> Signal {
     let [factor, margin, total] = threshold;
     Signal { name, class, feed, input, threshold: Threshold { factor, margin, total } }
 }
@@ -55,9 +69,18 @@ const FAILURES: [f64; 3] = [3.0, 0.1, 10.0];
 const RARE_FAILURES: [f64; 3] = [3.0, 0.03, 3.0];
 const TRAFFIC: [f64; 3] = [3.0, 50.0, 2000.0];
 
+macro_rules! input {
+    ($measure:ident) => {
+        Input::Measure(Measure::$measure)
+    };
+    ($sql:literal) => {
+        Input::Sql($sql)
+    };
+}
+
 macro_rules! signals {
-    ($($constant:ident = $name:literal, $class:ident, $feed:ident, $threshold:expr, $input:expr;)*) => {
-        $(pub(super) const $constant: Signal = signal($name, Class::$class, Feed::$feed, $input, $threshold);)*
+    ($($constant:ident = $name:literal, $class:ident, $feed:ident, $threshold:expr, $input:tt;)*) => {
+        $(pub(super) const $constant: Signal = signal($name, Class::$class, Feed::$feed, input!($input), $threshold);)*
         const SIGNALS: &[Signal] = &[$($constant),*];
     };
 }
@@ -66,17 +89,18 @@ signals! {
     ABSENT = "absent", Down, Nodes, ANY, "IF(status IN ('stale', 'down') AND expects_pushes, 1, 0)";
     UNREADABLE = "unreadable", Down, Sources, ANY, "IF(state = 'failing', 1, 0)";
     LIFECYCLE = "lifecycle", Crash, Events, ANY, "1";
-    REFUSED = "refused", Connections, Status, RARE_FAILURES, "'Connection_errors_max_connections', 'rejected_connections'";
-    CONNECTED = "connected", Connections, Gauges, [1.1, 3.0, 0.0], "'Threads_connected', 'connections', 'connected_clients'";
+    REFUSED = "refused", Connections, Status, RARE_FAILURES, RefusedConnections;
+    CONNECTED = "connected", Connections, Gauges, [1.1, 3.0, 0.0], Connections;
     STATEMENT_ERRORS = "statement_errors", Errors, Statements, FAILURES, "sum_errors";
     CODED_ERRORS = "coded_errors", Errors, Errors, FAILURES, "error_count";
-    SERVER_ERRORS = "server_errors", Errors, Status, FAILURES, "'statements.errors', 'total_error_replies'";
-    ROLLBACKS = "rollbacks", Errors, Status, FAILURES, "'xact_rollback'";
-    ABORTS = "aborts", Errors, Status, RARE_FAILURES, "'deadlocks', 'Innodb_deadlocks', 'conflicts', 'checksum_failures'";
-    FAILED_LOGINS = "failed_logins", Errors, Status, FAILURES, "'Aborted_connects'";
-    DISCONNECTS = "disconnects", Errors, Status, [3.0, 0.05, 5.0],
-        "'sessions_fatal', 'sessions_killed', 'Com_kill', 'evicted_clients', 'client_output_buffer_limit_disconnections'";
-    LOST_CLIENTS = "lost_clients", Errors, Status, [5.0, 0.3, 30.0], "'Aborted_clients'";
+    SERVER_ERRORS = "server_errors", Errors, Status, FAILURES, Errors;
+    ROLLBACKS = "rollbacks", Errors, Status, FAILURES, Rollbacks;
+    ABORTS = "aborts", Errors, Status, RARE_FAILURES, Aborts;
+    TIMEOUTS = "timeouts", Errors, Status, FAILURES, Timeouts;
+    FAILED_LOGINS = "failed_logins", Errors, Status, FAILURES, FailedLogins;
+    DENIALS = "denials", Errors, Status, FAILURES, Denials;
+    DISCONNECTS = "disconnects", Errors, Status, [3.0, 0.05, 5.0], TerminatedSessions;
+    LOST_CLIENTS = "lost_clients", Errors, Status, [5.0, 0.3, 30.0], LostClients;
     STOPPED = "stopped", Stopped, Replication, ANY, "IF(role = 'replica' AND is_running IS FALSE, 1, 0)";
     LAG = "lag", Lag, Replication, [1.5, 30.0, 0.0], "IF(role = 'replica', lag_s, 0)";
     PEER_LAG = "peer_lag", Retention, Backlogs, [1.5, 30.0, 0.0], "IF(role = 'source' AND lag_bytes > 0, lag_s, 0)";
@@ -86,7 +110,7 @@ signals! {
     UNARCHIVED = "unarchived", Archiving, Status, [0.0, 0.03, 3.0], "'archiver.failed_count'";
     UNPURGED = "unpurged", Purge, Gauges, [3.0, 100_000.0, 0.0], "'Innodb_history_list_length'";
     MEMORY = "memory", Memory, Gauges, [2.0, 128.0 * MIB, 0.0], "'used_memory'";
-    EVICTIONS = "evictions", Evictions, Status, [5.0, 2.0, 200.0], "'evicted_keys'";
+    EVICTIONS = "evictions", Evictions, Status, [5.0, 2.0, 200.0], Evictions;
     MISSES = "misses", Misses, Status, [4.0, 3.0, 200.0], "'keyspace_misses'";
     LOCKED = "locked", Locks, Sessions, [2.0, 0.15, 3.0], "IF(wait_class = 'lock', db_time_s, 0)";
     BLOCKED = "blocked", Locks, Locks, [0.0, 10.0, 0.0], "seconds";
@@ -98,7 +122,7 @@ signals! {
     STATEMENT_TIME = "statement_time", Slower, Statements, [1.5, 0.003, 0.0], "sum_latency / 1e9";
     SERVER_TIME = "server_time", Slower, Status, [3.0, 0.03, 2.0], "'statements.time_s'";
     EXECUTIONS = "executions", Surge, Statements, TRAFFIC, "exec_count";
-    SERVER_REQUESTS = "requests", Surge, Status, TRAFFIC, REQUESTS;
+    SERVER_REQUESTS = "requests", Surge, Status, TRAFFIC, Requests;
     CONNECTS = "connects", Churn, Status, [5.0, 5.0, 300.0], "'Connections', 'sessions', 'total_connections_received'";
 }
 
@@ -148,7 +172,7 @@ impl Feed {
     pub(super) fn sql(self, counters: Counters, range: &Range, nodes: &str, stride: u64) -> String {
         let samples = format!("sample_id BETWEEN {} AND {}", range.first_sample + 1, range.last_sample);
         let metrics =
-            format!("metric IN ({})", self.signals().map(|one| one.input).collect::<Vec<_>>().join(",\n    "));
+            format!("metric IN ({})", self.signals().map(|one| one.input.sql()).collect::<Vec<_>>().join(",\n    "));
         let sums = |table| range.call(if counters == Counters::Stored { "node_totals" } else { "deltas" }, table);
         let from = match self {
             Self::Nodes => {
@@ -171,7 +195,7 @@ impl Feed {
                 format!("history.status WHERE {} AND {metrics}", if stride > 1 { listed() } else { samples })
             }
             Self::Errors => format!("{} WHERE interval_s > 0", sums("database_errors")),
-            Self::Statements => format!("{} WHERE interval_s > 0 AND {IS_APPLICATION}", sums("statements_summary")),
+            Self::Statements => format!("{} WHERE interval_s > 0 AND {MAY_BE_APPLICATION}", sums("statements_summary")),
             Self::Sessions => format!("{} WHERE interval_s > 0", sums("session_samples")),
             Self::Locks => format!(
                 "history.lock_waits WHERE {samples} AND status = 'up' AND COALESCE(object, '') NOT IN ({})",
@@ -180,11 +204,14 @@ impl Feed {
             Self::Replication | Self::Backlogs => format!("history.replication WHERE {samples} AND status = 'up'"),
         };
         let is_rate = matches!(self, Self::Status | Self::Errors | Self::Statements | Self::Sessions);
-        let column = |Signal { name, input, .. }: &Signal| match self {
-            Self::Status => format!("SUM(IF(metric IN ({input}), number, 0)) / MAX(interval_s) AS `{name}`"),
-            Self::Gauges => format!("MAX(IF(metric IN ({input}), number, 0)) AS `{name}`"),
-            _ if is_rate => format!("SUM({input}) / MAX(interval_s) AS `{name}`"),
-            _ => format!("MAX({input}) AS `{name}`"),
+        let column = |signal: &Signal| {
+            let (name, input) = (signal.name, signal.input.sql());
+            match self {
+                Self::Status => format!("SUM(IF(metric IN ({input}), number, 0)) / MAX(interval_s) AS `{name}`"),
+                Self::Gauges => format!("MAX(IF(metric IN ({input}), number, 0)) AS `{name}`"),
+                _ if is_rate => format!("SUM({input}) / MAX(interval_s) AS `{name}`"),
+                _ => format!("MAX({input}) AS `{name}`"),
+            }
         };
         format!(
             "SELECT node_type, node_id, sample_id, {} AS weight,\n  {}\nFROM {from} AND {nodes}\nGROUP BY node_type, node_id, sample_id",

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use unum_proto::schemas::measures::MAY_BE_APPLICATION;
+
 use super::episodes::{self, Episode, Point, Threshold, worst};
 use super::signals::{Feed, SERVER_TIME, STATEMENT_TIME};
 use super::{Class, Symptom};
@@ -9,7 +11,7 @@ use crate::Record;
 use crate::diagnosis::case::{Case, Evidence, Outcome};
 use crate::diagnosis::evidence::Engine;
 use crate::diagnosis::text::from_to;
-use crate::diagnosis::workload::{IS_APPLICATION, Statement};
+use crate::diagnosis::workload::Statement;
 use crate::sql::quote_all;
 use crate::units::{number, seconds};
 
@@ -70,7 +72,7 @@ fn intervals<'a>(case: Case<'a>, statement: &Statement<'_>) -> Outcome<&'a Evide
     let sql = format!(
         "SELECT sample_id, MAX(interval_s) AS interval_s, SUM(exec_count) AS executions, SUM(sum_latency) / 1e9 AS time_s,
   MAX(is_lower_bound) AS is_lower_bound
-FROM {} WHERE {} AND {IS_APPLICATION} AND exec_count > 0
+FROM {} WHERE {} AND {MAY_BE_APPLICATION} AND exec_count > 0
   AND digest IN ({})
 GROUP BY sample_id ORDER BY sample_id",
         case.range.call("deltas", "statements_summary"),
