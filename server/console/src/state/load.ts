@@ -68,7 +68,7 @@ ${transient(range.isCoarse ? sql`` : readings)}`);
 SELECT MAX(sampled_at) AS time, MIN(bucket) AS started_at, 'Completed statements' AS series,
   SUM(sum_latency / 1e9 / NULLIF(interval_s, 0)) AS value, MAX(peak_rate) / 1e9 AS peak
 FROM node_totals('statements_summary', ${first}, ${last}, ${step})
-WHERE ${onNodes} AND is_top_level IS NOT FALSE AND is_monitoring IS NOT TRUE GROUP BY sample_id`,
+WHERE ${onNodes} AND IS_APPLICATION(is_top_level, is_monitoring) GROUP BY sample_id`,
     ),
   );
 

@@ -13,10 +13,6 @@ export const STATEMENT = sql`COALESCE(digest_text, digest, '(unknown)')`;
 
 export const FINGERPRINT = sql`LOWER(REGEXP_REPLACE(${STATEMENT}, ${SPELLING}, ''))`;
 
-/** Redis counts by command, so it cannot tell the agent's commands from those of other clients. */
-const IS_FROM_CLIENT = sql`is_monitoring IS NOT TRUE
-    AND COALESCE(digest, '') NOT IN ('info', 'client|list', 'slowlog|get', 'config|get', 'latency|latest')`;
-
 /** The greatest of the names that are prefixed with their time, which needs no sort. */
 const BUSIEST_NODE = sql`SUBSTRING(MAX(CONCAT(LPAD(CAST(node_s * 1e6 AS UNSIGNED), 20, '0'), node)), 21)`;
 
@@ -26,12 +22,15 @@ export function useStatementRanking(nodes: string, search: string) {
   const words = search.split(/\s+/).map(fingerprint).filter(Boolean);
   const hasWords = words.reduce((all, word) => sql`${all} AND INSTR(${FINGERPRINT}, ${word}) > 0`, sql`TRUE`);
   const matches = words.length > 0 ? sql`(digest = ${search.trim()} OR ${hasWords})` : undefined;
+  const selected = matches
+    ? sql`is_top_level IS NOT FALSE AND ${matches}`
+    : sql`IS_APPLICATION(is_top_level, is_monitoring, digest_text)`;
   // Grouping by a hash keeps only the leaders' text in the server's memory.
   const completed = useQuery<Completed>(sql`
 WITH sums AS (
   SELECT *, ${STATEMENT} AS statement, MD5(${STATEMENT}) AS id
   FROM totals('statements_summary', ${range.first}, ${range.last})
-  WHERE ${nodeCondition(nodes)} AND is_top_level IS NOT FALSE AND ${matches ?? IS_FROM_CLIENT}
+  WHERE ${nodeCondition(nodes)} AND ${selected}
 ), per_node AS (
   SELECT l.id, CONCAT(node_type, '/', node_id) AS node, MIN(statement) AS statement, MIN(digest) AS digest,
     SUM(sum_latency / 1e9) AS node_s, SUM(exec_count) AS executions, SUM(sum_errors) AS errors,

@@ -119,14 +119,17 @@ kind = '${server.type}'\nurl = '${server.source}'\ninterval = '1s'\ntimeout = '3
 
   for (const [server, limit] of [
     [mariadb, 'SELECT @@max_connections'],
-    [postgres, 'SHOW max_connections'],
+    [
+      postgres,
+      "SELECT current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int",
+    ],
   ] as const) {
     await tab.go(`nodes/${server.type}/shop?tab=tables`);
     await sees(tab.rows('Largest tables'), 'orders');
     await sees(tab.rows('Unused indexes'), 'never_used');
     await page.getByRole('link', { name: 'Health' }).click();
     await sees(tab.panel('Connections'), `Limit ${ask(server, limit).join()}`);
-    await sees(tab.panel('Throughput'), /commits/i);
+    await sees(tab.panel('Throughput'), 'Requests');
   }
   await sees(tab.panel('Top statements'), 'CREATE EXTENSION');
   assert.equal(await tab.main.locator('.notice', { hasText: 'pg_stat_statements' }).count(), 1);

@@ -19,7 +19,7 @@ FROM (
     SUM(t.sum_latency) / 1e9 / NULLIF(SUM(t.exec_count), 0) AS latency_s, SUM(t.exec_count) / MAX(t.interval_s) AS rate
   FROM node_totals('statements_summary', ${first}, ${last}, ${step}) t
   JOIN inspection.rollout_nodes n ON n.node_type = t.node_type AND n.node_id = t.node_id
-  WHERE n.change_id = ${integer(id)} AND t.is_top_level IS NOT FALSE AND t.is_monitoring IS NOT TRUE
+  WHERE n.change_id = ${integer(id)} AND IS_APPLICATION(t.is_top_level, t.is_monitoring)
   GROUP BY t.sample_id, t.node_type, t.node_id
 ) by_node GROUP BY sample_id`);
   const early = stage === 1 ? 'Stage 1' : `Stages 1 to ${stage}`;

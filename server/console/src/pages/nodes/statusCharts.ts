@@ -3,13 +3,18 @@
 import { formatBytes, formatRatio } from '../../lib/format';
 import type { LineChart } from '../../panels/HistoryChart';
 
-/** A variable, or a share of misses that is computed from two. */
+export const MEASURE_PREFIX = 'measure:';
+
+/** Stands for the sum of the variables that the server's `IS_MEASURE` selects. */
+const measure = (name: string) => MEASURE_PREFIX + name;
+
+/** A variable or measure, or a share of misses that is computed from two. */
 export type Line = string | { misses: string; hits: string } | { misses: string; requests: string };
 
 export interface StatusChart extends Omit<LineChart<unknown>, 'lines' | 'limit'> {
   isGauge?: boolean;
-  /** The settings that can hold the chart's limit. */
-  limitKeys?: string[];
+  /** The measures or settings that hold the chart's limit, and the part of it that is reserved. */
+  limitKeys?: [limit: string, reserved?: string];
   /** The first alternative that has data is drawn. */
   lines: Record<string, Line[]>;
 }
@@ -18,20 +23,15 @@ export const STATUS_CHARTS: StatusChart[] = [
   {
     title: 'Throughput',
     subtitle: 'Per second',
-    lines: {
-      Statements: ['Questions'],
-      Commits: ['xact_commit'],
-      'Explicit commits': ['Com_commit'],
-      Commands: ['total_commands_processed'],
-    },
+    lines: { Requests: [measure('requests')], 'Explicit commits': ['Com_commit'] },
   },
   {
     title: 'Connections',
     subtitle: '',
     isGauge: true,
-    limitKeys: ['max_connections', 'maxclients'],
+    limitKeys: [measure('connection_limit'), measure('reserved_connections')],
     lines: {
-      Connected: ['Threads_connected', 'connections', 'connected_clients'],
+      Connected: [measure('connections')],
       Running: ['Threads_running'],
       Blocked: ['blocked_clients'],
     },
@@ -40,11 +40,14 @@ export const STATUS_CHARTS: StatusChart[] = [
     title: 'Aborts',
     subtitle: 'Per second',
     lines: {
-      Rollbacks: ['xact_rollback', 'Com_rollback'],
-      Deadlocks: ['deadlocks', 'Innodb_deadlocks'],
-      'Failed logins': ['Aborted_connects'],
-      Refused: ['Connection_errors_max_connections', 'rejected_connections'],
-      'Fatal errors': ['sessions_fatal'],
+      Rollbacks: [measure('failures.rollbacks'), 'Com_rollback'],
+      'Deadlocks and conflicts': [measure('failures.aborts')],
+      Timeouts: [measure('failures.timeouts')],
+      Denied: [measure('failures.denials')],
+      'Failed logins': [measure('failures.logins')],
+      Refused: [measure('failures.refused_connections')],
+      Terminated: [measure('failures.terminated_sessions')],
+      'Lost clients': [measure('failures.lost_clients')],
     },
   },
   {
@@ -89,5 +92,9 @@ export const STATUS_CHARTS: StatusChart[] = [
     limitKeys: ['maxmemory'],
     lines: { Used: ['used_memory'], Resident: ['used_memory_rss'] },
   },
-  { title: 'Removed keys', subtitle: 'Per second', lines: { Evicted: ['evicted_keys'], Expired: ['expired_keys'] } },
+  {
+    title: 'Removed keys',
+    subtitle: 'Per second',
+    lines: { Evicted: [measure('failures.evictions')], Expired: ['expired_keys'] },
+  },
 ];
