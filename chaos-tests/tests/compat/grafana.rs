@@ -100,9 +100,7 @@ async fn fleet_dashboard_shows_a_lock_queue_in_postgres() -> Result<()> {
         let result = until(title, async || {
             let result = source.query(sql, "'pg_1'").ok().filter(|result| result.iter().skip(1).any(is_expected));
             if result.is_none() {
-                // `pg_sleep` makes this statement rank above the agent's own statements, which are slow on a loaded
-                // machine.
-                primary.query("SELECT txid_current(), pg_sleep(0.1)").ok()?;
+                primary.query("SELECT txid_current()").ok()?;
                 client.query("CREATE SAMPLE").await.ok()?;
             }
             result

@@ -1,6 +1,7 @@
 //! Database sources against current servers, with only the documented grants. Expected values come from the servers.
 
 mod default_tls;
+mod idle;
 mod kill;
 mod mysql;
 mod mysql_evidence;
