@@ -8,6 +8,7 @@ mod mysql_evidence;
 mod mysql_restrictions;
 mod mysql_workload;
 mod postgres;
+mod postgres_compatibility;
 mod postgres_evidence;
 mod postgres_restricted;
 mod postgres_workload;

@@ -67,8 +67,17 @@ struct Filter<A> {
     options: Options,
 }
 
-const EXTRA_KEYS: &[&str] =
-    &["allow_kill", "mask_settings", "error_log", "plans", "scope", "exclude_databases", "local", "schema"];
+const EXTRA_KEYS: &[&str] = &[
+    "allow_kill",
+    "mask_settings",
+    "error_log",
+    "plans",
+    "scope",
+    "exclude_databases",
+    "local",
+    "schema",
+    "compatibility",
+];
 
 impl<'de, A: MapAccess<'de>> Filter<A> {
     fn read_extra(&mut self, key: &str) -> Result<(), A::Error> {
@@ -84,6 +93,7 @@ impl<'de, A: MapAccess<'de>> Filter<A> {
             "scope" => self.options.scope = self.map.next_value()?,
             "exclude_databases" => self.options.exclude_databases = self.map.next_value()?,
             "local" => self.options.local = self.map.next_value()?,
+            "compatibility" => self.options.compatibility = self.map.next_value()?,
             _ => return Err(serde::de::Error::unknown_field(key, EXTRA_KEYS)),
         }
         Ok(())

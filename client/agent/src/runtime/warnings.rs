@@ -39,6 +39,7 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
         ("config_file", spec.config_file.is_some(), &[Mysql, Postgres, Redis, Tidb, Pd, Tikv]),
         ("slow_log", spec.slow_log.is_some(), &[Mysql]),
         ("exclude_databases", !options.exclude_databases.is_empty(), &[Mysql, Postgres]),
+        ("compatibility", options.compatibility.is_some(), &[Postgres]),
         ("allow", spec.allow.is_some(), METRICS),
         ("deny", !spec.deny.is_empty(), METRICS),
         ("table", spec.table.is_some(), TEXT),

@@ -30,6 +30,14 @@ pub(crate) struct Options {
     pub exclude_databases: Vec<String>,
     /// Overrides whether the database runs on this host, for misleading addresses such as that of a tunnel.
     pub local: Option<bool>,
+    /// An earlier release whose rows a PostgreSQL source publishes in `table_sizes` and `sequence_usage`.
+    pub compatibility: Option<Release>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+pub(crate) enum Release {
+    #[serde(rename = "0.2")]
+    V0_2,
 }
 
 impl Options {

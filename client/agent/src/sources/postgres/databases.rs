@@ -13,6 +13,7 @@ use super::gaps::Gap;
 use super::quoting::identifier;
 use super::session::{APPLICATION, OpenError, Server, Session, error_text};
 use super::{Postgres, queries, workload};
+use crate::sources::context::{Options, Release};
 use crate::sources::rows::{Named, number, text, text_ref};
 use crate::sources::source::{Missing, Reading};
 
@@ -47,12 +48,13 @@ const DATABASES: &str = "SELECT oid, datname, datname = current_database() AS is
     has_database_privilege(oid, 'CONNECT') AS may_connect FROM pg_database WHERE datallowconn AND NOT datistemplate";
 
 /// The query for one database's rows of `table`, by descending `rank`. `None` if the table is server-wide.
-pub(super) fn query(table: &str, version: u32, rows_max: usize) -> Option<String> {
+pub(super) fn query(table: &str, version: u32, rows_max: usize, options: &Options) -> Option<String> {
+    let is_0_2 = options.compatibility == Some(Release::V0_2);
     let sql = match table {
-        "table_sizes" => queries::TABLE_SIZES.to_owned(),
+        "table_sizes" => queries::table_sizes(is_0_2),
         "table_activity" => workload::TABLE_ACTIVITY.to_owned(),
         "index_usage" => workload::index_usage(version),
-        "sequence_usage" => workload::SEQUENCE_USAGE.to_owned(),
+        "sequence_usage" => workload::sequence_usage(is_0_2),
         _ => return None,
     };
     Some(format!("{sql} LIMIT {}", rows_max + 1))
@@ -313,7 +315,9 @@ impl Postgres {
         let session = self.open(Some(name)).await?;
         databases.connected = connected(&session).await.map_err(|error| OpenError::Failed(error_text(&error)))?;
         for table in due.clone() {
-            let Some(sql) = query(table, session.server.number, self.spec.rows_max) else { continue };
+            let Some(sql) = query(table, session.server.number, self.spec.rows_max, self.context.options()) else {
+                continue;
+            };
             let result = match session.rows_within(&sql, self.spec.timeout / 4).await {
                 Ok(rows) => Ok(rows),
                 Err(error) => match Gap::of(table, &error, &session) {

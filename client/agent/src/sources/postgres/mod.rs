@@ -163,7 +163,8 @@ impl Postgres {
         for &table in wanted.names() {
             self.context.begin(table, reading);
             self.report(Gap::hidden(table, session), reading);
-            let read = match databases::query(table, session.server.number, self.spec.rows_max) {
+            let read = match databases::query(table, session.server.number, self.spec.rows_max, self.context.options())
+            {
                 Some(sql) => self.read_own_database(session, table, &sql).await.map(|()| per_database.push(table)),
                 None => self.read_table(session, memory, table, reading).await,
             };

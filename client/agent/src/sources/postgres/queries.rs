@@ -68,8 +68,10 @@ pub(super) fn lock_waits(version: u32, most: usize) -> String {
 
 /// Selects the table sizes of the current database. Measuring a locked table would block, so its sizes are NULL and it
 /// is ranked by the planner's estimate. A partitioned table reports the sum of its partitions. `pg_partition_tree` is
-/// avoided because it locks the partitions.
-pub(super) const TABLE_SIZES: &str = "WITH RECURSIVE locked AS (SELECT coalesce(i.indrelid, k.relation) AS oid FROM pg_locks k \
+/// avoided because it locks the partitions. Release 0.2 omitted partitioned tables, and estimated a locked table's total.
+pub(super) fn table_sizes(is_0_2: bool) -> String {
+    format!(
+        "WITH RECURSIVE locked AS (SELECT coalesce(i.indrelid, k.relation) AS oid FROM pg_locks k \
         LEFT JOIN pg_index i ON i.indexrelid = k.relation WHERE k.mode = 'AccessExclusiveLock' AND k.relation IS NOT NULL \
         AND k.database = (SELECT oid FROM pg_database WHERE datname = current_database())), \
     sizes AS (SELECT oid, CASE WHEN reltuples >= 0 AND relkind <> 'p' THEN reltuples::bigint END AS row_count, \
@@ -81,8 +83,12 @@ pub(super) const TABLE_SIZES: &str = "WITH RECURSIVE locked AS (SELECT coalesce(
         UNION ALL SELECT p.oid, s.row_count, s.data_bytes, s.index_bytes, s.pages FROM sizes s \
         JOIN pg_inherits h ON h.inhrelid = s.oid JOIN pg_class p ON p.oid = h.inhparent AND p.relkind = 'p') \
     SELECT n.nspname AS schema_name, c.relname AS table_name, CASE c.relkind WHEN 'p' THEN 'partitioned' ELSE a.amname END AS engine, \
-        s.row_count, s.data_bytes, s.index_bytes, s.data_bytes + s.index_bytes AS total_bytes, s.rank \
+        s.row_count, s.data_bytes, s.index_bytes, coalesce(s.data_bytes + s.index_bytes, \
+            CASE WHEN {is_0_2} THEN c.relpages * current_setting('block_size')::bigint END) AS total_bytes, s.rank \
     FROM (SELECT oid, sum(row_count) AS row_count, CASE WHEN count(pages) = 0 THEN sum(data_bytes) END AS data_bytes, \
             CASE WHEN count(pages) = 0 THEN sum(index_bytes) END AS index_bytes, \
             sum(coalesce(data_bytes + index_bytes, pages * current_setting('block_size')::int, 0)) AS rank FROM sizes GROUP BY oid) s \
-    JOIN pg_class c USING (oid) JOIN pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_am a ON a.oid = c.relam ORDER BY rank DESC, c.oid";
+    JOIN pg_class c USING (oid) JOIN pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_am a ON a.oid = c.relam \
+    WHERE NOT ({is_0_2} AND c.relkind = 'p') ORDER BY rank DESC, c.oid"
+    )
+}

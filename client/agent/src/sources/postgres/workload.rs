@@ -171,8 +171,11 @@ pub(super) fn index_usage(version: u32) -> String {
 
 /// Selects the sequence usage of the current database. A sequence is limited by the narrowest column that stores its
 /// values: the owning column, a column whose default uses the sequence without arithmetic, or a foreign key to either.
-/// A sequence that cycles within that limit cannot run out, and is omitted.
-pub(super) const SEQUENCE_USAGE: &str = "WITH direct (seq, rel, num, distance) AS ( \
+/// A sequence that cycles within that limit cannot run out, and is omitted. Release 0.2 listed every sequence, and
+/// considered only the owning column.
+pub(super) fn sequence_usage(is_0_2: bool) -> String {
+    format!(
+        "WITH direct (seq, rel, num, distance) AS ( \
         SELECT objid, refobjid, refobjsubid, 0 FROM pg_depend WHERE classid = 'pg_class'::regclass \
             AND refclassid = 'pg_class'::regclass AND deptype IN ('a', 'i') \
         UNION ALL SELECT d.refobjid, f.adrelid, f.adnum, 1 FROM pg_depend d JOIN pg_attrdef f ON f.oid = d.objid \
@@ -182,7 +185,8 @@ pub(super) const SEQUENCE_USAGE: &str = "WITH direct (seq, rel, num, distance) A
             CASE coalesce(nullif(y.typbasetype, 0), y.oid) WHEN 'int2'::regtype THEN 32767 WHEN 'int4'::regtype THEN 2147483647 END AS high \
         FROM (TABLE direct UNION ALL SELECT seq, k.conrelid, k.conkey[array_position(k.confkey, num::int2)], 2 \
             FROM direct JOIN pg_constraint k ON k.confrelid = rel) u \
-        JOIN pg_attribute a ON a.attrelid = rel AND a.attnum = num JOIN pg_type y ON y.oid = a.atttypid ORDER BY seq, high, distance, rel), \
+        JOIN pg_attribute a ON a.attrelid = rel AND a.attnum = num JOIN pg_type y ON y.oid = a.atttypid \
+        WHERE distance = 0 OR NOT {is_0_2} ORDER BY seq, high, distance, rel), \
     sequences AS (SELECT n.nspname AS schema_name, c.relname AS sequence_name, k.rel, k.attname AS column_name, \
             s.seqincrement::numeric AS step, s.seqstart::numeric - s.seqincrement AS origin, \
             CASE WHEN has_sequence_privilege(c.oid, 'SELECT,USAGE') \
@@ -190,10 +194,12 @@ pub(super) const SEQUENCE_USAGE: &str = "WITH direct (seq, rel, num, distance) A
             CASE WHEN s.seqincrement > 0 THEN least(s.seqmax, k.high) ELSE greatest(s.seqmin, -k.high - 1) END::numeric AS bound \
         FROM pg_sequence s JOIN pg_class c ON c.oid = s.seqrelid JOIN pg_namespace n ON n.oid = c.relnamespace \
         LEFT JOIN narrowest k ON k.seq = c.oid WHERE (c.relpersistence = 'p' OR c.relpersistence = 'u' AND NOT pg_is_in_recovery()) \
-            AND (NOT s.seqcycle OR s.seqmax > k.high OR s.seqmin < -k.high - 1)) \
+            AND ({is_0_2} OR NOT s.seqcycle OR s.seqmax > k.high OR s.seqmin < -k.high - 1)) \
     SELECT schema_name, sequence_name, (SELECT relname FROM pg_class WHERE oid = rel) AS table_name, column_name, \
         CASE WHEN value IS NOT NULL THEN greatest(div(bound - value, step), 0) END AS remaining, used_ratio, used_ratio AS rank, \
         (SELECT string_agg(quote_ident(schema_name), ', ') FROM (SELECT DISTINCT schema_name FROM sequences \
             WHERE value IS NULL ORDER BY 1 LIMIT 10) first) AS unreadable_schemas \
     FROM sequences, LATERAL (SELECT ((value - origin) / nullif(bound - origin, 0))::float8 AS used_ratio) ratio \
-    ORDER BY rank DESC NULLS LAST";
+    ORDER BY rank DESC NULLS LAST"
+    )
+}
