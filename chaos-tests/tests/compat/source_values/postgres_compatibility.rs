@@ -24,3 +24,25 @@ async fn compatibility_key_restores_the_table_sizes_and_sequences_of_0_2() -> an
     monitor.expect(sequences, &format!("b_id_seq id {}\nring NULL 5", i64::MAX - 7)).await;
     monitor.finish()
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn search_path_key_enables_shadowing_views_and_unqualified_object_names() -> anyhow::Result<()> {
+    let Some((server, url)) = start(&["--max_prepared_transactions=1"]).await? else { return Ok(()) };
+    server.query(
+        "CREATE SCHEMA \"Ann's\"; CREATE VIEW \"Ann's\".pg_stat_archiver AS SELECT 42 AS archived_count; \
+         GRANT USAGE ON SCHEMA \"Ann's\" TO unum; GRANT SELECT ON \"Ann's\".pg_stat_archiver TO unum; \
+         CREATE TABLE ext.t (id INT)",
+    )?;
+    server.query("BEGIN; LOCK ext.t; PREPARE TRANSACTION 'x'")?;
+    let _waiter = server.begin("SELECT 1 FROM ext.t")?;
+    let archived = "SELECT value FROM cluster_status WHERE name = 'archiver.archived_count'";
+    let object = "SELECT object FROM cluster_lock_waits";
+
+    let mut monitor = Monitor::start(&node("n", &url, "")).await?;
+    monitor.expect(archived, "0").await;
+    monitor.expect(object, "ext.t").await;
+    monitor.restart(&node("n", &url, "search_path = [\"Ann's\", 'pg_catalog', 'ext']"))?;
+    monitor.expect(archived, "42").await;
+    monitor.expect(object, "t").await;
+    monitor.finish()
+}

@@ -77,6 +77,7 @@ const EXTRA_KEYS: &[&str] = &[
     "local",
     "schema",
     "compatibility",
+    "search_path",
 ];
 
 impl<'de, A: MapAccess<'de>> Filter<A> {
@@ -94,6 +95,7 @@ impl<'de, A: MapAccess<'de>> Filter<A> {
             "exclude_databases" => self.options.exclude_databases = self.map.next_value()?,
             "local" => self.options.local = self.map.next_value()?,
             "compatibility" => self.options.compatibility = self.map.next_value()?,
+            "search_path" => self.options.search_path = self.map.next_value()?,
             _ => return Err(serde::de::Error::unknown_field(key, EXTRA_KEYS)),
         }
         Ok(())

@@ -40,6 +40,7 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
         ("slow_log", spec.slow_log.is_some(), &[Mysql]),
         ("exclude_databases", !options.exclude_databases.is_empty(), &[Mysql, Postgres]),
         ("compatibility", options.compatibility.is_some(), &[Postgres]),
+        ("search_path", !options.search_path.is_empty(), &[Postgres]),
         ("allow", spec.allow.is_some(), METRICS),
         ("deny", !spec.deny.is_empty(), METRICS),
         ("table", spec.table.is_some(), TEXT),

@@ -32,6 +32,8 @@ pub(crate) struct Options {
     pub local: Option<bool>,
     /// An earlier release whose rows a PostgreSQL source publishes in `table_sizes` and `sequence_usage`.
     pub compatibility: Option<Release>,
+    /// The trusted PostgreSQL schemas in which the agent's queries look up names. Empty means only `pg_catalog`.
+    pub search_path: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
 
 use super::Postgres;
-use super::quoting::quoted;
+use super::quoting::{literal, quoted};
 use super::session::{OpenError, Session, error_text};
 use crate::sources::grants::{Accounts, Script, Statement, random_bytes};
 use crate::sources::rows::{text, text_ref};
@@ -28,10 +28,6 @@ const FACTS: &str = "SELECT pg_has_role('pg_signal_backend', 'USAGE') AS may_kil
 const UNREADABLE_SCHEMAS: &str = "SELECT string_agg(DISTINCT relnamespace::regnamespace::text, ', ') AS schemas \
     FROM pg_sequence JOIN pg_class c ON c.oid = seqrelid \
     WHERE relpersistence <> 't' AND NOT has_sequence_privilege(seqrelid, 'SELECT,USAGE')";
-
-fn literal(text: &str) -> String {
-    format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
-}
 
 /// The grant for all sequences, used when the role cannot list a database's schemas yet.
 fn grant_all_sequences(user: &str) -> String {

@@ -131,7 +131,7 @@ impl Postgres {
             }
             None => None,
         };
-        Session::open(&config, tls, self.spec.timeout / 2).await
+        Session::open(&config, tls, self.spec.timeout / 2, &self.context.options().search_path).await
     }
 
     /// Replaces a connection that the server has closed.

@@ -1,4 +1,8 @@
-//! Quotes names for SQL and for psql.
+//! Quotes names and strings for SQL and for psql.
+
+pub(super) fn literal(text: &str) -> String {
+    format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+}
 
 pub(super) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))

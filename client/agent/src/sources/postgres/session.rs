@@ -15,6 +15,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::connection::connect;
+use super::quoting::{literal, quoted};
 use crate::sources::rows::{Named, text_ref};
 
 pub(super) const APPLICATION: &str = "unum agent";
@@ -38,6 +39,8 @@ pub(super) struct Session {
     client: Client,
     /// The time limit of each query.
     limit: Duration,
+    /// The `search_path` of each query, as an SQL literal.
+    search_path: String,
     connection: AbortOnDropHandle<()>,
     pub(super) server: Server,
 }
@@ -111,9 +114,14 @@ impl Session {
         config: &Config,
         tls: Option<MakeRustlsConnect>,
         limit: Duration,
+        schemas: &[String],
     ) -> Result<Self, OpenError> {
+        let listed: Vec<_> = schemas.iter().map(|schema| quoted(schema)).collect();
+        let listed = if listed.is_empty() { "pg_catalog".to_owned() } else { listed.join(", ") };
+        // Unless `pg_temp` is listed, the server searches it first.
+        let search_path = literal(&format!("{listed}, pg_temp"));
         let (client, connection) = connect(config, tls).await?;
-        let mut session = Self { client, limit, connection, server: Server::default() };
+        let mut session = Self { client, limit, search_path, connection, server: Server::default() };
         session.refresh().await?;
         Ok(session)
     }
@@ -144,7 +152,7 @@ impl Session {
 
     /// Like [`Self::rows`], with another time limit.
     pub(super) async fn rows_within(&self, sql: &str, limit: Duration) -> Result<Vec<Named>, tokio_postgres::Error> {
-        rows(&self.client, &with_overrides(sql, limit)).await
+        rows(&self.client, &with_overrides(sql, limit, &self.search_path)).await
     }
 
     /// Runs a query of `pg_settings`, overriding only `transaction_isolation`. The inherited `search_path` applies, so
@@ -250,12 +258,12 @@ pub(super) fn is_own_query(sql: &str) -> bool {
 
 /// Prefixes a query with its transaction's settings. With the inherited `search_path`, any user who can create objects
 /// could replace the catalog's views and functions, and run code as the agent's role.
-fn with_overrides(sql: &str, limit: Duration) -> String {
+fn with_overrides(sql: &str, limit: Duration, search_path: &str) -> String {
     let (limit_ms, lock_limit_ms) = (limit.as_millis(), LOCK_LIMIT.min(limit).as_millis());
     format!(
         "{READ_COMMITTED}, READ ONLY; SET LOCAL statement_timeout = {limit_ms}; \
          SELECT pg_catalog.set_config('lock_timeout', '{lock_limit_ms}', true), \
-         pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true), \
+         pg_catalog.set_config('search_path', {search_path}, true), \
          pg_catalog.set_config('extra_float_digits', '1', true), \
          CASE WHEN pg_catalog.current_setting('jit', true) IS NOT NULL THEN pg_catalog.set_config('jit', 'off', true) END, \
          pg_catalog.set_config('quote_all_identifiers', 'off', true); {sql}"
