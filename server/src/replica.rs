@@ -209,7 +209,8 @@ impl Replica {
         let query_threads = QueryThreads(Threads::new().context("cannot start the query threads")?);
         let (key, reserve) = (data_dir.store_key().cloned(), options.tunables.disk_reserve_bytes.clone());
         let history = HistoryService::open(group.clone(), &options.data_dir, key, reserve, disk.clone()).await;
-        let history = history.context("cannot open the history directory")?;
+        let mut history = history.context("cannot open the history directory")?;
+        history.hides_schemas = options.file.hides_history_schemas();
 
         let tasks = TaskGroup::default();
         if let Some(certificates) = options.certificates.clone() {

@@ -301,3 +301,15 @@ async fn feature_level_1_has_no_history_until_it_is_finalized() -> anyhow::Resul
     assert_eq!(first::<u64>(&client, "CREATE SAMPLE", "sample_id").await?, 1);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hidden_history_schemas_are_not_listed_but_stay_readable() -> anyhow::Result<()> {
+    let cluster = Cluster::start_with(1, "[sql]\nhide_history_schemas = 1\n").await?;
+    let client = cluster.client(1)?;
+    let listed = client.query("SHOW DATABASES").await?;
+    let column = listed.schema.field(0).name();
+    let names = listed.rows().map(|row| row.get(column)).collect::<Result<Vec<String>, Error>>()?;
+    assert_eq!(names, ["information_schema", "unum"]);
+    client.query("SELECT name FROM inspection.rules").await?;
+    Ok(())
+}

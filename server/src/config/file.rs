@@ -128,6 +128,7 @@ settings! {
         // The same default as in TiDB.
         slow_query_threshold_ms: u64 = 300, 0..=NUMBER_MAX, at_once, "Minimum duration for a query to be recorded in slow_query";
         redact_statements: u8 = 0, 0..=1, at_once, "If 1, the replica publishes its own statements without literals";
+        hide_history_schemas: u8 = 0, 0..=1, at_start, "If 1, SHOW DATABASES omits history and inspection";
     }
     publish: PublishSection {
         interval_ms: u64 = 2_000, 50..=MINUTE_MS, at_once, "Interval at which the replica publishes its own tables";
@@ -184,6 +185,10 @@ impl File {
         };
         let headers: Vec<_> = ["[alerts]", "[[webhook]]", "[alertmanager]"].into_iter().filter(has_key).collect();
         (!headers.is_empty()).then(|| headers.join(" or "))
+    }
+
+    pub(crate) fn hides_history_schemas(&self) -> bool {
+        self.sql.hide_history_schemas != 0
     }
 
     pub(crate) fn alert_settings(&self) -> alerts::Settings {

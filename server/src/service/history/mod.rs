@@ -65,6 +65,8 @@ pub struct HistoryService {
     export_slots: Arc<Semaphore>,
     /// Holds the catalog state of the latest sample until the rule evaluator consumes it.
     unevaluated: watch::Sender<Option<Arc<State>>>,
+    /// The setting `sql.hide_history_schemas`.
+    pub(crate) hides_schemas: bool,
 }
 
 /// A failed operation on the history files.
@@ -108,6 +110,7 @@ impl HistoryService {
             free_bytes: Arc::default(),
             export_slots,
             unevaluated,
+            hides_schemas: false,
         })
     }
 

@@ -74,6 +74,10 @@ impl Live for LiveReplica {
         Some(self.history.store().clone())
     }
 
+    fn hides_history_schemas(&self) -> bool {
+        self.history.hides_schemas
+    }
+
     fn analyzer(&self) -> Option<&dyn Analyzer> {
         Some(&self.analyzer)
     }

@@ -4,7 +4,7 @@ use unum_proto::model::Row;
 use unum_proto::model::typed::Null;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA, SHOWN_SCHEMAS};
+use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA, LISTED_SCHEMAS, SHOWN_SCHEMAS};
 use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {
@@ -27,6 +27,6 @@ pub static TABLE: SystemTable = SystemTable {
     rows,
 };
 
-fn rows(_: &ReadContext) -> Vec<Row> {
-    SHOWN_SCHEMAS.map(row).to_vec()
+fn rows(view: &ReadContext) -> Vec<Row> {
+    if view.live.hides_history_schemas() { LISTED_SCHEMAS.map(row).to_vec() } else { SHOWN_SCHEMAS.map(row).to_vec() }
 }

@@ -30,6 +30,11 @@ pub trait Live: std::fmt::Debug + Send + Sync {
     fn history(&self) -> Option<unum_history::Store> {
         None
     }
+    /// Whether `schemata` omits `history` and `inspection`, as in release 0.2.0.
+    #[doc(hidden)]
+    fn hides_history_schemas(&self) -> bool {
+        false
+    }
     /// The implementation of the analysis functions.
     #[doc(hidden)]
     fn analyzer(&self) -> Option<&dyn Analyzer> {
