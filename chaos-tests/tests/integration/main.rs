@@ -56,5 +56,6 @@ mod slow_link;
 mod slt;
 mod statements;
 mod status_ports;
+mod upgrade;
 mod watch;
 mod webhooks;
