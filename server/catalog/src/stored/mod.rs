@@ -178,6 +178,12 @@ impl From<PackedRows> for StoredRows {
     }
 }
 
+impl From<StoredRows> for PackedRows {
+    fn from(rows: StoredRows) -> Self {
+        rows.packed().into_owned()
+    }
+}
+
 impl From<Vec<Row>> for StoredRows {
     fn from(rows: Vec<Row>) -> Self {
         PackedRows::from(rows).into()

@@ -174,3 +174,12 @@ fn invalid_column_encodings_are_rejected() {
 fn the_column_hash_is_frozen() {
     assert_eq!(arranged(&rows(128)).columns().unwrap().hash(), 0x6b38_a379_a6a7_a4f0);
 }
+
+#[test]
+fn both_layouts_convert_back_to_packed_rows() {
+    for (rows, is_columnar) in [(rows(3), false), (rows(200), true)] {
+        let stored = arranged(&rows);
+        assert_eq!(stored.is_columnar(), is_columnar);
+        assert_eq!(PackedRows::from(stored), PackedRows::trimmed(&rows));
+    }
+}
