@@ -97,6 +97,24 @@ async fn exported_all_null_column_is_readable_together_with_later_integer_values
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn all_null_column_is_exported_once_its_type_is_declared() -> Result<()> {
+    if skip_unless(&DUCKDB_PROBE) {
+        return Ok(());
+    }
+    let cluster = Cluster::start(1).await?;
+    let client = Model::new(&cluster).await?.client;
+    let table = Table::new("sparse", &[("n", DataType::Int64, ""), ("v", DataType::Text, "")])?;
+    publisher(&client, "a").push(vec![table.row([Value::Null, Value::Null]).snapshot()]).await?;
+    client.query("ALTER TABLE cluster_sparse MODIFY v TEXT").await?;
+    client.query("CREATE SAMPLE").await?;
+    let directory = cluster.dir().join("export");
+    export_history(&cluster, &directory)?;
+    let sql = "SELECT typeof(n) AS n, typeof(v) AS v FROM 'rows/sparse/*/*/*.parquet'";
+    assert_eq!(duckdb(&directory, sql)?, [json!({"n": "BIGINT", "v": "VARCHAR"})]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn export_requires_the_backup_privilege_and_is_audited() -> Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let mut model = Model::new(&cluster).await?;
