@@ -134,8 +134,8 @@ def test_missing_certs_names_the_argument(endpoint):
 
 
 def test_query_warns_at_the_call(client):
-    with pytest.warns(unum_client.errors.Warning, match="POWER") as caught:
-        client.query("SELECT 1024^3")
+    with pytest.warns(unum_client.errors.Warning, match="Division by 0") as caught:
+        client.query("SELECT 1 / 0")
     assert caught[0].filename == __file__
 
 
@@ -148,8 +148,8 @@ def test_ambiguous_push_logs_a_warning(client, caplog):
 def test_warnings_as_errors_fail_only_reads(client, caplog):
     client.query("SET time_zone = '+01:00'")
     assert "does not persist" in caplog.text
-    with pytest.raises(unum_client.errors.Warning, match="POWER"):
-        client.query("SELECT 1024^3")
+    with pytest.raises(unum_client.errors.Warning, match="Division by 0"):
+        client.query("SELECT 1 / 0")
 
 
 def test_watch_used_as_a_result_names_the_loop(client):
