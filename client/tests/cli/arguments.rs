@@ -79,6 +79,22 @@ fn usage_errors_suggest_only_a_corrected_spelling() {
 }
 
 #[test]
+fn usage_errors_do_not_quote_a_password() {
+    for line in [
+        "database add orders postgres://u:hunter2@h",
+        "database add orders postgres://u:hunter2/x@h",
+        "database postgres://u:hunter2@h",
+        "status password=hunter2",
+        "sql --format mysql://u:hunter2@h",
+    ] {
+        let output = Command::new(env!("CARGO_BIN_EXE_unum")).args(line.split(' ')).output().unwrap();
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{line}: {stderr}");
+        assert!(stderr.contains("'******'") && !stderr.contains("hunter2"), "{line}: {stderr}");
+    }
+}
+
+#[test]
 fn sql_output_cannot_overwrite_its_script() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("q.sql"), "SELECT 1;").unwrap();
