@@ -5,10 +5,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use unum_host::terminal::escape_message;
-use unum_sdk::{Client, Error, QueryResult};
-
-/// Starts the server's warning for a change that failed after `WAIT`.
-const FAILURE: &str = "the change did not succeed: ";
+use unum_sdk::{Client, DiagnosticCode, Error, QueryResult};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -31,7 +28,8 @@ pub(crate) fn is_change(sql: &str) -> bool {
 
 /// Turns the warning of a failed change into an error.
 pub(crate) fn take_failure(result: &mut QueryResult) -> Option<Error> {
-    let position = result.warnings.iter().position(|warning| warning.starts_with(FAILURE))?;
+    let position = result.diagnostics.iter().position(|warning| warning.code == DiagnosticCode::ChangeFailed)?;
+    result.diagnostics.remove(position);
     Some(Error::Refused(result.warnings.remove(position)))
 }
 

@@ -104,11 +104,12 @@ impl<'a> Runner<'a> {
             return self.print_changes(watched, &statement.values, format).await;
         }
         let started = Instant::now();
-        let query = self.client.query_with(&statement.sql, statement.values.iter().cloned());
+        let query = self.client.execute(&statement.sql, statement.values.iter().cloned());
         let result = rollout::with_progress(self.client, &statement.sql, query).await;
         let mut result = result.map_err(|error| caret::add(error, &statement.sql))?;
         if statement.is_metadata {
             result.warnings.clear();
+            result.diagnostics.clear();
         }
         let failure = rollout::take_failure(&mut result);
         let took = self.timing.then(|| started.elapsed());
@@ -137,7 +138,7 @@ impl<'a> Runner<'a> {
         format: OutputFormat,
     ) -> Result<(), Error> {
         let changes = self.client.watch_with(watched.select, values.iter().cloned(), watched.interval).await;
-        let mut changes = changes.map_err(|error| caret::add(error.into(), watched.select))?;
+        let mut changes = changes.map_err(|error| caret::add(error, watched.select))?;
         let mut printer = watch::Printer::new(format);
         loop {
             let printed = printer.print(&changes.next().await?);

@@ -2,7 +2,8 @@
 
 use std::time::UNIX_EPOCH;
 
-use unum_sdk::Error;
+use unum_proto::fallback;
+use unum_sdk::{Diagnostic, DiagnosticCode, Error};
 
 use crate::counters::Counters;
 use crate::model::{Caveat, Column, Gap, Range, Source, Status, Table};
@@ -28,9 +29,6 @@ const WARNINGS_MAX: usize = 3;
 
 /// The warning that is appended if a query has more than `WARNINGS_MAX` warnings.
 const MORE_WARNINGS: &str = "further warnings are omitted; run the query to see them";
-
-/// The start of the server's warning that a result is empty for lack of data.
-const ABSENT_TABLE: &str = "no sample in this range has table";
 
 /// The select-list expression for a node's name.
 pub(crate) const NODE: &str = "CONCAT(node_type, '/', node_id)";
@@ -249,8 +247,9 @@ impl<'a> Context<'a> {
     /// Runs a query. Only a failure that would repeat for every query is an error.
     pub(crate) async fn run(&self, sql: String) -> Result<(Source, Vec<Record>), Error> {
         let result = self.sql.select(&sql).await.and_then(|rows| {
-            match rows.warnings.iter().find(|warning| rows.records.is_empty() && warning.starts_with(ABSENT_TABLE)) {
-                Some(warning) => Err(Failure::Missing(warning.clone())),
+            let absent = rows.warnings.iter().find(|warning| warning.code == DiagnosticCode::TableNotSampled);
+            match absent.filter(|_| rows.records.is_empty()) {
+                Some(warning) => Err(Failure::Missing(warning.to_string())),
                 None => Ok(rows),
             }
         });
@@ -259,15 +258,14 @@ impl<'a> Context<'a> {
             Err(Failure::Denied(message)) => (Status::Withheld, Some(message), Rows::default()),
             Err(Failure::Missing(message)) => {
                 // Drop the server's remedy and position, which assume a misspelled name.
-                let cause = message.split(';').next().unwrap_or_default();
-                let cause = cause.split(" at line ").next().unwrap_or_default();
+                let cause = fallback::cause(&message);
                 (Status::NoData, Some(format!("{cause}; no node published it in these samples")), Rows::default())
             }
             Err(Failure::Failed(message)) => (Status::Failed, Some(message), Rows::default()),
             Err(Failure::Fatal(error)) => return Err(error),
         };
-        let mut source = Source { sql, status, message, warnings: Vec::new() };
-        source.add_warnings(warnings);
+        let mut source = Source { sql, status, message, warnings: Vec::new(), is_truncated: false };
+        source.add_warnings(warnings.iter().map(Diagnostic::to_string).collect());
         Ok((source, records))
     }
 

@@ -3,6 +3,7 @@
 //! Replicas of 0.2.0 have only `deltas()` and `readings()`. For them, a subquery computes the columns that the report
 //! uses. Every expression therefore needs an alias.
 
+use unum_proto::fallback;
 use unum_sdk::Error;
 
 use crate::model::Range;
@@ -52,7 +53,9 @@ impl Counters {
         match sql.select(&format!("SELECT 1 FROM {} LIMIT 0", range.call("totals", STATUS.name))).await {
             Err(Failure::Fatal(error)) => Err(error),
             // Release 0.2.0 reports an unknown function as an unknown table.
-            Err(Failure::Missing(message) | Failure::Denied(message)) if message.contains("totals") => {
+            Err(Failure::Missing(message) | Failure::Denied(message))
+                if fallback::is_unknown_function(&message, "totals") =>
+            {
                 Ok(Self::Emulated)
             }
             // Any other failure recurs in the queries that read the table, which report it.

@@ -1,5 +1,6 @@
 //! What the first page could not check: missing results, and data that the databases do not provide.
 
+use unum_proto::fallback;
 use unum_sdk::Error;
 
 use crate::context::{Context, NODE};
@@ -13,9 +14,6 @@ use crate::units::{counted, percent};
 
 /// The maximum number of distinct lists of unavailable data.
 const BLIND_SPOTS_MAX: usize = 6;
-
-/// Matches the entry of `sources.unavailable` that describes a read-only account, which still collects everything.
-const READ_ONLY_ACCOUNT: &str = "config: SET CONFIG lacks privileges[^;]*;[^;]*(; )?";
 
 /// Warn if less than this percentage of a node's statement time has a digest, provided that the total time is at least
 /// `CAPTURED_TIME_MIN_S`.
@@ -34,7 +32,7 @@ pub(crate) async fn caveats(context: &Context<'_>, tables: &[&Table]) -> Result<
             if table.source.status != Status::NoData || table.id == REGRESSIONS.id {
                 caveats.extend(Caveat::of(table.title, &table.source));
             }
-            if table.source.warnings.iter().any(|warning| warning == TRUNCATED) {
+            if table.source.is_truncated {
                 caveats.push(Caveat::no_data(table.title, TRUNCATED.into()));
             }
         }
@@ -63,9 +61,10 @@ LEFT JOIN ({earlier}) r ON r.node_type = c.node_type AND r.node_id = c.node_id W
 pub(crate) async fn blind_spots(context: &Context<'_>, tables: &[&Table]) -> Result<Vec<BlindSpot>, Error> {
     let sql = format!(
         "SELECT MIN(name) AS node, COUNT(DISTINCT name) AS nodes, unavailable
-FROM (SELECT {NODE} AS name, REGEXP_REPLACE(unavailable, '{READ_ONLY_ACCOUNT}', '') AS unavailable
+FROM (SELECT {NODE} AS name, {} AS unavailable
 FROM history.sources WHERE sample_id IN ({}, {}) AND {}) s
 WHERE unavailable <> '' GROUP BY unavailable ORDER BY nodes DESC, node LIMIT {BLIND_SPOTS_MAX}",
+        fallback::unavailable_data_sql(),
         context.range.first_sample,
         context.range.last_sample,
         context.nodes.databases()

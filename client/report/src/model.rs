@@ -92,6 +92,9 @@ pub struct Source {
     pub message: Option<String>,
     /// The server's warnings.
     pub warnings: Vec<String>,
+    /// Whether the query covers only some of the candidate statements.
+    #[serde(skip)]
+    pub(crate) is_truncated: bool,
 }
 
 /// Something that the report could not check.

@@ -125,6 +125,7 @@ FROM {} t WHERE {} GROUP BY digest",
 
     /// Adds a warning to a table that was computed in this scope, if it may be incomplete.
     pub(crate) fn annotate(&self, mut table: Table) -> Table {
+        table.source.is_truncated |= self.is_truncated;
         table.source.warnings.extend(self.is_truncated.then(|| TRUNCATED.to_owned()));
         table
     }

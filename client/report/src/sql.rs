@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use serde::Serialize;
-use unum_sdk::{Client, Error, ErrorCode, Found, FromValue, ValueRef};
+use unum_sdk::{Client, Diagnostic, Error, ErrorCode, Found, FromValue, ValueRef};
 
 use crate::Timestamp;
 
@@ -21,7 +21,7 @@ pub struct Rows {
     /// The rows, in order.
     pub records: Vec<Record>,
     /// The server's warnings.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Diagnostic>,
 }
 
 /// Why a query has no result.
@@ -163,7 +163,7 @@ impl Sql for Client {
         };
         let records: Result<Vec<_>, _> = result.rows().map(record).collect();
         let records = records.map_err(|error| Failure::Failed(error.to_string()))?;
-        Ok(Rows { records, warnings: result.warnings })
+        Ok(Rows { records, warnings: result.diagnostics })
     }
 }
 

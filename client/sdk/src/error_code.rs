@@ -2,6 +2,13 @@
 //!
 //! They are separate from [`Error`], because programs match its variants exhaustively.
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tonic::Status;
+use unum_proto::fallback;
+use unum_proto::model::{Diagnostic, DiagnosticCode};
+use unum_proto::net::{diagnostic, error_number};
+
 use crate::Error;
 
 /// MySQL's `ER_TABLE_DEF_CHANGED`.
@@ -48,12 +55,31 @@ pub struct QueryError {
     pub code: ErrorCode,
     /// The error that [`Client::query`](crate::Client::query) would return.
     pub error: Error,
+    /// The failure with a more specific code and, for a syntax error, its position.
+    pub diagnostic: Box<Diagnostic>,
 }
 
-impl QueryError {
-    /// Classifies an error by the MySQL error number of the last attempt.
-    pub(crate) fn new(error: Error, number: u32) -> Self {
-        let code = match (&error, number) {
+/// The MySQL error number, or 0, and the diagnostic of a statement's last attempt.
+#[derive(Debug, Default)]
+pub(crate) struct LastFailure(Mutex<(u32, Option<Diagnostic>)>);
+
+impl LastFailure {
+    fn lock(&self) -> MutexGuard<'_, (u32, Option<Diagnostic>)> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set(&self, status: &Status) {
+        *self.lock() = (error_number::of(status), diagnostic::of(status).map(Diagnostic::from));
+    }
+
+    pub(crate) fn set_number(&self, number: u32) {
+        *self.lock() = (number, None);
+    }
+}
+
+impl ErrorCode {
+    fn of(error: &Error, number: u32) -> Self {
+        match (&error, number) {
             (Error::OutcomeUnknown { .. }, _) => ErrorCode::OutcomeUnknown,
             (Error::NotPermitted(_), _) => ErrorCode::PermissionDenied,
             (Error::Unreachable { .. }, _) => ErrorCode::Unreachable,
@@ -67,8 +93,46 @@ impl QueryError {
             (_, SCHEMA_CHANGED) => ErrorCode::SchemaChanged,
             (_, 3024) | (Error::Deadline { .. }, _) => ErrorCode::Timeout,
             _ => ErrorCode::Other,
+        }
+    }
+}
+
+impl QueryError {
+    /// Classifies the error of the statement `sql` by what the last replica reported.
+    pub(crate) fn new(error: Error, last: &LastFailure, sql: &str) -> Self {
+        let (number, sent) = std::mem::take(&mut *last.lock());
+        let code = ErrorCode::of(&error, number);
+        let text = error.to_string();
+        let mut failure = Self::with_code(code, error);
+        // The retry loop's conclusion overrides the last reply.
+        match sent.filter(|_| !matches!(code, ErrorCode::OutcomeUnknown | ErrorCode::Unreachable)) {
+            Some(sent) => *failure.diagnostic = sent,
+            None => failure.diagnostic.code = fallback::error_code(&text).unwrap_or(failure.diagnostic.code),
+        }
+        failure.diagnostic.position = failure.diagnostic.position.or_else(|| fallback::position(&text, Some(sql)));
+        failure.diagnostic.message = text;
+        failure
+    }
+
+    /// A failure that no replica has described.
+    pub(crate) fn with_code(code: ErrorCode, error: Error) -> Self {
+        let general = match code {
+            ErrorCode::Syntax => DiagnosticCode::Syntax,
+            ErrorCode::UnknownDatabase => DiagnosticCode::UnknownSchema,
+            ErrorCode::UnknownTable => DiagnosticCode::UnknownTable,
+            ErrorCode::UnknownColumn => DiagnosticCode::UnknownColumn,
+            ErrorCode::UnknownFunction => DiagnosticCode::UnknownFunction,
+            ErrorCode::LimitExceeded => DiagnosticCode::LimitExceeded,
+            ErrorCode::Killed => DiagnosticCode::Killed,
+            ErrorCode::Timeout => DiagnosticCode::Timeout,
+            ErrorCode::PermissionDenied => DiagnosticCode::PermissionDenied,
+            ErrorCode::Unreachable => DiagnosticCode::Unavailable,
+            ErrorCode::OutcomeUnknown => DiagnosticCode::OutcomeUnknown,
+            ErrorCode::SchemaChanged => DiagnosticCode::SchemaChanged,
+            ErrorCode::Other if matches!(error, Error::OtherCluster(_)) => DiagnosticCode::OtherCluster,
+            ErrorCode::Other => DiagnosticCode::Failed,
         };
-        Self { code, error }
+        Self { code, diagnostic: Box::new(Diagnostic::new(general, error.to_string())), error }
     }
 }
 

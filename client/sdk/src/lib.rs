@@ -65,9 +65,10 @@ pub use publisher::{split_rows, split_table};
 pub use result::{Found, FromValue, QueryResult, Row};
 pub use table::Table;
 pub use unum_proto::model::{
-    Address, Build, Change, ChangeId, ClusterId, Column, ColumnName, Consistency, DataType, FeatureLevel, Invalid,
-    Kept, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName, Part, ReplicaId, ReplicaStatus, TableName,
-    TableRefusal, TableSchema, TableSnapshot, UpgradeStatus, Value, ValueRef,
+    Address, Build, Change, ChangeId, ClusterId, Column, ColumnName, Consistency, DataType, Diagnostic, DiagnosticCode,
+    DiagnosticLevel, FeatureLevel, Invalid, Kept, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName,
+    Part, ReplicaId, ReplicaStatus, TableName, TableRefusal, TableSchema, TableSnapshot, UpgradeStatus, Value,
+    ValueRef,
 };
 #[cfg(feature = "full")]
 pub use unum_proto::pki::enrollment::{CertificateRequest, EnrollmentScope, EnrolmentToken, IssuedCertificate};

@@ -8,6 +8,9 @@
 
 #![warn(missing_docs)]
 
+#[cfg(feature = "full")]
+#[doc(hidden)]
+pub mod fallback;
 #[doc(hidden)]
 pub mod io_error;
 pub mod model;

@@ -3,6 +3,8 @@
 use datafusion::error::DataFusionError;
 use sqlparser::parser::ParserError;
 use unum_catalog::rbac::Denied;
+use unum_proto::fallback::{self, HISTORY_UNAVAILABLE, SYNTAX_ERROR};
+use unum_proto::model::DiagnosticCode;
 
 use crate::error_messages;
 use crate::error_messages::OUT_OF_RANGE;
@@ -40,17 +42,14 @@ pub enum Error {
     Internal(String),
 }
 
-/// The start of the message of an error that [`Error::is_unavailable`].
-const UNAVAILABLE: &str = "cannot read history: ";
-
 impl Error {
     pub(crate) fn unavailable(cause: &str) -> Self {
-        Self::Invalid(format!("{UNAVAILABLE}{cause}"))
+        Self::Invalid(format!("{HISTORY_UNAVAILABLE}{cause}"))
     }
 
     /// Whether this replica lacks data that the statement needs. It can succeed later, or on another replica.
     pub fn is_unavailable(&self) -> bool {
-        matches!(self, Self::Invalid(message) if message.starts_with(UNAVAILABLE))
+        matches!(self, Self::Invalid(message) if fallback::error_code(message) == Some(DiagnosticCode::HistoryUnavailable))
     }
 }
 
@@ -123,7 +122,7 @@ impl From<ParserError> for Error {
                 "the statement is nested too deeply; move inner parts into WITH clauses".to_owned()
             }
         };
-        Self::Syntax(format!("syntax error: {what}"))
+        Self::Syntax(format!("{SYNTAX_ERROR}: {what}"))
     }
 }
 

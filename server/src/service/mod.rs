@@ -22,6 +22,7 @@ pub mod audit;
 pub mod auth;
 pub mod builtin_tables;
 pub mod cluster;
+mod diagnostic;
 pub(crate) mod error;
 pub mod history;
 pub mod ingest;

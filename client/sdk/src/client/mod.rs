@@ -8,7 +8,10 @@ mod query;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use unum_proto::model::{Change, ChangeRequest, Consistency, NodeDescription, Principal, ReplicaStatus, SqlSession};
+use unum_proto::model::{
+    Change, ChangeRequest, Consistency, Diagnostic, DiagnosticCode, NodeDescription, Principal, ReplicaStatus,
+    SqlSession,
+};
 
 use crate::attempt::{Attempt, Time};
 use crate::backoff::Backoff;
@@ -117,10 +120,22 @@ impl Client {
     /// Returns each endpoint's address with its status or an error message, in endpoint order. All endpoints are
     /// queried concurrently, without retries.
     pub async fn statuses(&self) -> Vec<(String, Result<ReplicaStatus, String>)> {
+        let statuses = self.statuses_coded().await.into_iter();
+        statuses.map(|(addr, status)| (addr, status.map_err(|failure| failure.message))).collect()
+    }
+
+    /// Like [`Client::statuses`], but a denial has the code `PermissionDenied`.
+    #[doc(hidden)]
+    pub async fn statuses_coded(&self) -> Vec<(String, Result<ReplicaStatus, Diagnostic>)> {
         let ask = async |endpoint: &Endpoint| {
-            let status = match transport::status(endpoint, self.timeout).await.map_err(Attempt::into_message) {
+            let status = match transport::status(endpoint, self.timeout).await {
                 Ok(status) => Ok(status),
-                Err(why) => Err(transport::explain_wrong_port(std::slice::from_ref(endpoint), why).await),
+                Err(attempt) => {
+                    let is_denied = matches!(attempt, Attempt::Final(Error::NotPermitted(_)));
+                    let code = if is_denied { DiagnosticCode::PermissionDenied } else { DiagnosticCode::Failed };
+                    let why = transport::explain_wrong_port(std::slice::from_ref(endpoint), attempt.into_message());
+                    Err(Diagnostic::new(code, why.await))
+                }
             };
             (endpoint.addr.clone(), status)
         };

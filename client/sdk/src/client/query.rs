@@ -1,13 +1,12 @@
 //! SQL statements and the client's SQL session.
 
 use std::sync::PoisonError;
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use unum_proto::model::{Query, SqlSession, Value};
 
 use super::Client;
 use crate::attempt::Time;
-use crate::error_code::{ErrorCode, QueryError};
+use crate::error_code::{ErrorCode, LastFailure, QueryError};
 use crate::result::QueryResult;
 use crate::retry::Repeat;
 use crate::transport::{self, Endpoint};
@@ -97,7 +96,7 @@ impl Client {
             user: self.user.clone(),
             parameters,
             ..Query::new(sql.to_owned(), 0)
-                .map_err(|too_long| QueryError { code: ErrorCode::LimitExceeded, error: too_long.into() })?
+                .map_err(|too_long| QueryError::with_code(ErrorCode::LimitExceeded, too_long.into()))?
         })
     }
 
@@ -108,12 +107,12 @@ impl Client {
         session: SqlSession,
     ) -> Result<transport::RawResult, QueryError> {
         let query = &self.statement(sql, parameters, session)?;
-        let number = &AtomicU32::new(0);
+        let last = &LastFailure::default();
         let attempt =
-            |endpoint: Endpoint, time: Time| async move { transport::execute(&endpoint, query, time, number).await };
+            |endpoint: Endpoint, time: Time| async move { transport::execute(&endpoint, query, time, last).await };
         let repeat = if only_reads(sql) { Repeat::Read } else { Repeat::Idempotent };
         let result = retry::over_endpoints(&self.endpoints, self.timeout, repeat, attempt).await;
-        let result = result.map_err(|error| QueryError::new(error, number.load(Ordering::Relaxed)))?;
+        let result = result.map_err(|error| QueryError::new(error, last, sql))?;
         self.session.observe(result.header.revision);
         Ok(result)
     }

@@ -9,7 +9,8 @@ use std::time::Duration;
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{self as types, DataType as ArrowType, SchemaRef, TimeUnit};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use unum_proto::model::{Cells, DataType, ReplicaId, ResultFooter, ResultHeader, ValueRef};
+use unum_proto::fallback;
+use unum_proto::model::{Cells, DataType, Diagnostic, ReplicaId, ResultFooter, ResultHeader, ValueRef};
 
 use crate::Error;
 use crate::transport::{RawResult, Rows};
@@ -34,6 +35,8 @@ pub struct QueryResult {
     pub elapsed: Duration,
     /// Warnings about the result, for example that a node is down.
     pub warnings: Vec<String>,
+    /// The same warnings in the same order, with their codes.
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 impl From<RawResult> for QueryResult {
@@ -48,6 +51,7 @@ impl From<RawResult> for QueryResult {
             nodes_total: raw.header.nodes_total,
             elapsed: raw.footer.elapsed,
             warnings: raw.footer.warnings,
+            diagnostics: raw.diagnostics,
         }
     }
 }
@@ -56,7 +60,8 @@ impl QueryResult {
     /// A result made of one batch, for tests of code that consumes results.
     #[doc(hidden)]
     pub fn from_batch(header: ResultHeader, footer: ResultFooter, batch: RecordBatch) -> Self {
-        RawResult { header, footer, schema: batch.schema(), rows: Rows::Batches(vec![batch]) }.into()
+        let diagnostics = footer.warnings.iter().map(|text| fallback::warning(text)).collect();
+        RawResult { header, footer, diagnostics, schema: batch.schema(), rows: Rows::Batches(vec![batch]) }.into()
     }
 
     /// Returns the number of rows.

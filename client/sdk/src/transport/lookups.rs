@@ -18,8 +18,8 @@ use prost::Message;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Code, Status};
 use unum_proto::model::limits::{LOOKUP_BYTES_MAX, MESSAGE_BYTES_MAX};
-use unum_proto::model::{Cells, DataType, Query, ResultFooter};
-use unum_proto::net::error_number;
+use unum_proto::model::{Cells, DataType, Query};
+use unum_proto::net::{diagnostic, error_number};
 use unum_proto::wire::look_up_reply::Outcome;
 use unum_proto::wire::query_client::QueryClient;
 use unum_proto::wire::{FoundRows, LookUpReply, LookUpRequest, QueryRequest, SentBack};
@@ -308,10 +308,13 @@ async fn replies(
                 Ok(Reply::Found(Box::new(found), columns))
             }
             Some(Outcome::SentBack(why)) => Ok(Reply::SentBack(SentBack::try_from(why).unwrap_or_default())),
-            Some(Outcome::Failure(failure)) => Err(error_number::attach(
-                Status::new(Code::from_i32(failure.code), failure.message),
-                failure.error_number,
-            )),
+            Some(Outcome::Failure(failure)) => {
+                let mut status = Status::new(Code::from_i32(failure.code), failure.message);
+                if let Some(sent) = failure.diagnostic {
+                    status = diagnostic::attach(status, sent);
+                }
+                Err(error_number::attach(status, failure.error_number))
+            }
             None => Ok(Reply::SentBack(SentBack::Unspecified)),
         };
         let asked = lock(&waiting.by_id).as_mut().ok().and_then(|by_id| by_id.remove(&id));
@@ -366,9 +369,9 @@ impl Columns {
     fn read(self, found: FoundRows) -> Result<RawResult, String> {
         let header = found.header.ok_or("the result has no header")?.into();
         let footer = found.footer.ok_or("the result has no footer")?;
-        let footer = ResultFooter::try_from(footer).map_err(|e| e.to_string())?;
+        let (footer, diagnostics) = footer.into_parts().map_err(|e| e.to_string())?;
         let cells = Cells::parse(found.values, &self.types, footer.rows).map_err(|e| e.to_string())?;
-        Ok(RawResult { header, footer, schema: self.schema, rows: Rows::Cells(cells, self.types) })
+        Ok(RawResult { header, footer, diagnostics, schema: self.schema, rows: Rows::Cells(cells, self.types) })
     }
 }
 

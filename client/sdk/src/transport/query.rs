@@ -3,7 +3,6 @@
 use std::io::ErrorKind;
 use std::num::NonZeroU64;
 use std::pin::pin;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,8 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use unum_proto::model::limits::WAIT_MS_MAX;
-use unum_proto::model::{Query, ResultFooter, ResultHeader};
-use unum_proto::net::error_number;
+use unum_proto::model::{Query, ResultHeader};
 use unum_proto::wire::{QueryReply, QueryRequest};
 
 use super::arrow_result::Schemas;
@@ -24,6 +22,7 @@ use super::unplanned::Planning;
 use super::{Endpoint, arrow_result};
 use crate::Error;
 use crate::attempt::{Attempt, Time};
+use crate::error_code::LastFailure;
 
 /// Extra time that the client waits after the timeout, so that it receives the replica's timeout error, which names the
 /// cause.
@@ -49,22 +48,22 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Runs a query at one endpoint. The result must begin within `time.share` and end within `time.rest`.
 ///
-/// `number` is set to the MySQL error number of this attempt, or 0.
+/// `last` is set to what the replica reports about a failure.
 pub(crate) async fn execute(
     endpoint: &Endpoint,
     query: &Query,
     time: Time,
-    number: &AtomicU32,
+    last: &LastFailure,
 ) -> Result<RawResult, Attempt> {
-    number.store(0, Ordering::Relaxed);
-    match run(endpoint, query, time, number).await {
+    last.set_number(0);
+    match run(endpoint, query, time, last).await {
         Err(Attempt::Unknown(why)) if Box::pin(is_dead(&endpoint.addr)).await => Err(Attempt::Died(why)),
         done => done,
     }
 }
 
-fn failed(endpoint: &Endpoint, status: &tonic::Status, number: &AtomicU32) -> Attempt {
-    number.store(error_number::of(status), Ordering::Relaxed);
+fn failed(endpoint: &Endpoint, status: &tonic::Status, last: &LastFailure) -> Attempt {
+    last.set(status);
     to_attempt_at_statement(endpoint, status)
 }
 
@@ -90,7 +89,7 @@ pub(super) async fn is_dead(addr: &str) -> bool {
     tokio::time::timeout(REFUSAL_WAIT, refused).await.unwrap_or(false)
 }
 
-async fn run(endpoint: &Endpoint, query: &Query, time: Time, number: &AtomicU32) -> Result<RawResult, Attempt> {
+async fn run(endpoint: &Endpoint, query: &Query, time: Time, last: &LastFailure) -> Result<RawResult, Attempt> {
     let (channel, schemas, lookups) = (&endpoint.channel, &endpoint.schemas, &endpoint.lookups);
     let started = Instant::now();
     let answer = match time.after_death {
@@ -105,9 +104,9 @@ async fn run(endpoint: &Endpoint, query: &Query, time: Time, number: &AtomicU32)
     };
     match answer {
         Answer::Found(result) => Ok(*result),
-        Answer::Failed(status) => Err(failed(endpoint, &status, number)),
+        Answer::Failed(status) => Err(failed(endpoint, &status, last)),
         // Boxed, because callers move this future several times, even for a lookup.
-        Answer::SentBack(planning) => Box::pin(run_execute(endpoint, query, started, time, planning, number)).await,
+        Answer::SentBack(planning) => Box::pin(run_execute(endpoint, query, started, time, planning, last)).await,
     }
 }
 
@@ -117,7 +116,7 @@ async fn run_execute(
     started: Instant,
     time: Time,
     planning: Option<Planning>,
-    number: &AtomicU32,
+    last: &LastFailure,
 ) -> Result<RawResult, Attempt> {
     let left = |time: Duration| time.saturating_sub(started.elapsed()).max(TIME_MIN);
     let memory_bytes_max = time.after_death.then_some(MEMORY_AFTER_DEATH);
@@ -126,12 +125,11 @@ async fn run_execute(
     let opening = Replies::open(endpoint.channel.clone(), QueryRequest::from(&query));
     let opened = tokio::time::timeout(left(time.share) + GRACE, opening).await;
     drop(planning);
-    let replies =
-        opened.map_err(|_| late(endpoint, time.share))?.map_err(|status| failed(endpoint, &status, number))?;
+    let replies = opened.map_err(|_| late(endpoint, time.share))?.map_err(|status| failed(endpoint, &status, last))?;
     // Only a statement with a WAIT clause may extend the caller's timeout.
     let may_wait = query.sql.to_ascii_lowercase().contains("wait");
     let mut receiver = Receiver { endpoint, replies, deadline: started + time.rest + GRACE, may_wait };
-    match receiver.receive(number).await {
+    match receiver.receive(last).await {
         Some(received) => received,
         None => Err(late(endpoint, receiver.deadline - started - GRACE)),
     }
@@ -148,7 +146,7 @@ struct Receiver<'a> {
 
 impl Receiver<'_> {
     /// Receives the complete result. Returns `None` at the deadline.
-    async fn receive(&mut self, number: &AtomicU32) -> Option<Result<RawResult, Attempt>> {
+    async fn receive(&mut self, last: &LastFailure) -> Option<Result<RawResult, Attempt>> {
         let mut parts = Parts::default();
         loop {
             // `timeout_at` never expires while replies keep arriving.
@@ -164,7 +162,7 @@ impl Receiver<'_> {
                         self.endpoint.addr
                     ))));
                 }
-                Err(status) => return Some(Err(failed(self.endpoint, &status, number))),
+                Err(status) => return Some(Err(failed(self.endpoint, &status, last))),
             };
             // A WAIT clause extends the deadline.
             if reply.extra_time_ms > 0 && std::mem::take(&mut self.may_wait) {
@@ -214,12 +212,12 @@ impl Parts {
         self.pieces.add(&buffer).map_err(|e| e.to_string())?;
         let Some(wire) = footer else { return Ok(None) };
         let header = self.header.ok_or("the result has no header")?;
-        let footer = ResultFooter::try_from(wire).map_err(|e| e.to_string())?;
+        let (footer, diagnostics) = wire.into_parts().map_err(|e| e.to_string())?;
         let (schema, batches) = match whole {
             Some(stream) => arrow_result::decode(stream, schemas).map_err(|e| e.to_string())?,
             None => self.pieces.end().map_err(|e| e.to_string())?,
         };
-        Ok(Some(RawResult { header, footer, schema, rows: Rows::Batches(batches) }))
+        Ok(Some(RawResult { header, footer, diagnostics, schema, rows: Rows::Batches(batches) }))
     }
 }
 

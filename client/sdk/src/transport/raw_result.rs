@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use unum_proto::model::{Cells, DataType, ResultFooter, ResultHeader};
+use unum_proto::model::{Cells, DataType, Diagnostic, ResultFooter, ResultHeader};
 
 /// A complete query result.
 #[derive(Debug)]
 pub(crate) struct RawResult {
     pub(crate) header: ResultHeader,
     pub(crate) footer: ResultFooter,
+    pub(crate) diagnostics: Vec<Diagnostic>,
     pub(crate) schema: SchemaRef,
     pub(crate) rows: Rows,
 }

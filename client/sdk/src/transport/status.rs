@@ -85,9 +85,8 @@ pub(super) fn to_attempt_at_statement(endpoint: &Endpoint, status: &Status) -> A
 #[cfg(feature = "full")]
 pub(super) fn to_attempt_if_served(endpoint: &Endpoint, status: &Status, service: &str, feature: &str) -> Attempt {
     // With authentication enabled, version 0.1.0 returns PERMISSION_DENIED for unknown methods.
-    let is_denied = status.code() == Code::PermissionDenied
-        && status.message().contains("user/")
-        && status.message().contains(&format!(" may not call unum.v1.{service}/"));
+    let is_denied =
+        status.code() == Code::PermissionDenied && unum_proto::fallback::is_unknown_service(status.message(), service);
     if status.code() != Code::Unimplemented && !is_denied {
         return to_attempt(endpoint, status);
     }

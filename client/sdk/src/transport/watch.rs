@@ -1,13 +1,11 @@
 //! One watch stream from one replica.
 
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use tokio::time::timeout;
 use tonic::{Code, Status, Streaming};
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
-use unum_proto::model::{Query, ResultFooter, ResultHeader};
-use unum_proto::net::error_number;
+use unum_proto::model::{Diagnostic, Query, ResultFooter, ResultHeader};
 use unum_proto::wire;
 use unum_proto::wire::query_watch_client::QueryWatchClient;
 
@@ -17,6 +15,7 @@ use super::query::is_dead;
 use super::status::{late, to_attempt, to_attempt_if_served};
 use crate::Error;
 use crate::attempt::{Attempt, Time};
+use crate::error_code::LastFailure;
 use crate::multiset::Multiset;
 
 /// Extra time for the replica's own timeout error to arrive.
@@ -38,11 +37,12 @@ pub(crate) enum Update {
 pub(crate) struct RawBatch {
     pub(crate) header: ResultHeader,
     pub(crate) footer: ResultFooter,
+    pub(crate) diagnostics: Vec<Diagnostic>,
     pub(crate) update: Update,
     pub(crate) resume_token: String,
 }
 
-/// An open stream. Its methods set `number` to the MySQL error number of a failure.
+/// An open stream. Its methods set `last` to what the replica reports about a failure.
 #[derive(Debug)]
 pub(crate) struct WatchStream {
     endpoint: Endpoint,
@@ -57,9 +57,9 @@ impl WatchStream {
         (query, interval): (&Query, Duration),
         resume_token: &str,
         time: Time,
-        number: &AtomicU32,
+        last: &LastFailure,
     ) -> Result<Self, Attempt> {
-        number.store(0, Ordering::Relaxed);
+        last.set_number(0);
         let request = wire::WatchRequest {
             query: Some(query.into()),
             // 0 would select the default.
@@ -72,7 +72,7 @@ impl WatchStream {
         match timeout(time.share + GRACE, client.watch(request)).await {
             Ok(Ok(replies)) => Ok(Self { endpoint, replies: replies.into_inner(), silence_max: time.rest }),
             Ok(Err(status)) => {
-                number.store(error_number::of(&status), Ordering::Relaxed);
+                last.set(&status);
                 Err(to_attempt_if_served(&endpoint, &status, "QueryWatch", "WATCH"))
             }
             Err(_) => Err(late(&endpoint, time.share)),
@@ -80,8 +80,8 @@ impl WatchStream {
     }
 
     /// Returns the next complete batch.
-    pub(crate) async fn next(&mut self, number: &AtomicU32) -> Result<RawBatch, Attempt> {
-        match self.receive(number).await {
+    pub(crate) async fn next(&mut self, last: &LastFailure) -> Result<RawBatch, Attempt> {
+        match self.receive(last).await {
             // Report the replica's exit, so that the retry loop can stop a query that crashes one replica after
             // another.
             Err(Attempt::Unknown(why)) if is_dead(&self.endpoint.addr).await => Err(Attempt::Died(why)),
@@ -94,7 +94,7 @@ impl WatchStream {
         Attempt::Final(Error::Protocol(format!("{}: {why}", self.endpoint.addr)))
     }
 
-    async fn receive(&mut self, number: &AtomicU32) -> Result<RawBatch, Attempt> {
+    async fn receive(&mut self, last: &LastFailure) -> Result<RawBatch, Attempt> {
         let (mut pieces, mut bytes) = (Pieces::default(), 0);
         loop {
             let reply = match timeout(self.silence_max + GRACE, self.replies.message()).await {
@@ -102,7 +102,7 @@ impl WatchStream {
                 Ok(Ok(None)) => {
                     return Err(Attempt::Unknown(format!("{}: the watch was interrupted", self.endpoint.addr)));
                 }
-                Ok(Err(status)) => return Err(self.failed(&status, number)),
+                Ok(Err(status)) => return Err(self.failed(&status, last)),
                 Err(_) => return Err(late(&self.endpoint, self.silence_max)),
             };
             bytes += reply.arrow_stream.len();
@@ -117,8 +117,8 @@ impl WatchStream {
         }
     }
 
-    fn failed(&self, status: &Status, number: &AtomicU32) -> Attempt {
-        number.store(error_number::of(status), Ordering::Relaxed);
+    fn failed(&self, status: &Status, last: &LastFailure) -> Attempt {
+        last.set(status);
         match status.code() {
             // The session token has expired. A new stream logs in again.
             Code::Unauthenticated => Attempt::Retry(format!("{}: {}", self.endpoint.addr, status.message())),
@@ -130,7 +130,7 @@ impl WatchStream {
 fn decode(batch: wire::WatchBatch, mut pieces: Pieces) -> Result<RawBatch, String> {
     let header = batch.header.ok_or("a watch batch has no header")?.into();
     let footer = batch.footer.ok_or("a watch batch has no footer")?;
-    let footer = ResultFooter::try_from(footer).map_err(|error| error.to_string())?;
+    let (footer, diagnostics) = footer.into_parts().map_err(|error| error.to_string())?;
     let update = if batch.is_snapshot || !batch.counts.is_empty() {
         let rows = pieces.end().and_then(|(schema, rows)| Multiset::new(&schema, &rows, &batch.counts));
         let rows = rows.map_err(|error| error.to_string())?;
@@ -138,5 +138,5 @@ fn decode(batch: wire::WatchBatch, mut pieces: Pieces) -> Result<RawBatch, Strin
     } else {
         Update::Unchanged
     };
-    Ok(RawBatch { header, footer, update, resume_token: batch.resume_token })
+    Ok(RawBatch { header, footer, diagnostics, update, resume_token: batch.resume_token })
 }

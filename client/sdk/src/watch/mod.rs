@@ -3,7 +3,6 @@
 mod follower;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
@@ -12,6 +11,7 @@ use tokio_util::task::AbortOnDropHandle;
 use unum_proto::model::{Query, Value};
 
 use self::follower::{Follower, Position};
+use crate::error_code::{ErrorCode, LastFailure};
 use crate::multiset::Multiset;
 use crate::session::Session;
 use crate::transport::WatchStream;
@@ -69,7 +69,7 @@ impl Client {
         let query = self.statement(sql, parameters.into_iter().collect(), self.sql_session())?;
         let query = Query { timeout: self.timeout, ..query };
         let follower = Arc::new(Follower { endpoints: self.endpoints.clone(), query, interval });
-        let (stream, position) = follower.connect(None, None, &AtomicU32::new(0)).await?;
+        let (stream, position) = follower.connect(None, None, &LastFailure::default()).await?;
         let delivered = Arc::new(position.rows.cleared());
         let (mut latest, task) = spawn(&follower, Some(stream), position);
         latest.mark_changed();
@@ -87,7 +87,7 @@ fn spawn(
 }
 
 fn protocol_error(why: impl ToString) -> QueryError {
-    QueryError::new(Error::Protocol(why.to_string()), 0)
+    QueryError::with_code(ErrorCode::Other, Error::Protocol(why.to_string()))
 }
 
 impl Watch {
@@ -101,7 +101,7 @@ impl Watch {
     ///
     /// # Errors
     /// Those of [`Client::watch`], for example if no replica has a quorum within the client's timeout, access was
-    /// revoked or the watch was killed. The code is [`ErrorCode::SchemaChanged`](crate::ErrorCode::SchemaChanged) if
+    /// revoked or the watch was killed. The code is [`ErrorCode::SchemaChanged`] if
     /// the result's columns changed. Calling this method again tries to resume after the last batch.
     pub async fn next(&mut self) -> Result<WatchBatch, QueryError> {
         let task = self.task.get_or_insert_with(|| {
@@ -130,7 +130,9 @@ impl Watch {
 }
 
 fn result_of(position: &Position, rows: RecordBatch) -> QueryResult {
-    QueryResult::from_batch(position.header, position.footer.clone(), rows)
+    let mut result = QueryResult::from_batch(position.header, position.footer.clone(), rows);
+    result.diagnostics.clone_from(&position.diagnostics);
+    result
 }
 
 impl WatchBatch {

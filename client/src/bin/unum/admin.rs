@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Subcommand, ValueEnum};
-use unum_sdk::{Address, Change, Error, NodeKey, NodeName, ReplicaId};
+use unum_sdk::{Address, Change, DiagnosticCode, Error, NodeKey, NodeName, ReplicaId};
 
 use crate::{Connection, print};
 
@@ -137,7 +137,7 @@ pub(crate) async fn status(connection: Connection) -> Result<ExitCode, Error> {
     // Each replica reports the whole cluster's alarms, so deduplicate them.
     let (mut answered, mut alarms, mut asked) = (0, BTreeSet::new(), Vec::new());
     let (mut clusters, mut has_leader, mut is_denied) = (BTreeSet::new(), false, false);
-    for (addr, status) in client.statuses().await {
+    for (addr, status) in client.statuses_coded().await {
         match status {
             Ok(status) => {
                 answered += 1;
@@ -166,7 +166,7 @@ pub(crate) async fn status(connection: Connection) -> Result<ExitCode, Error> {
             Err(why) => {
                 print(&format!("{addr}: no answer ({why})"))?;
                 asked.push(addr.to_string());
-                is_denied |= why.starts_with(&Error::NotPermitted(String::new()).to_string());
+                is_denied |= why.code == DiagnosticCode::PermissionDenied;
             }
         }
     }

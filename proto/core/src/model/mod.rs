@@ -13,6 +13,7 @@ pub mod config;
 mod convert;
 mod data_type;
 mod delta;
+mod diagnostic;
 mod host_name;
 mod identity;
 mod ids;
@@ -47,6 +48,7 @@ pub use data_type::DataType;
 #[doc(hidden)]
 pub use delta::operations as delta_operations;
 pub use delta::{DELTA_ROWS_MAX, DELTA_TABLE_BYTES_MAX, DeltaPush, PatchError, PatchTarget, Patched, TableDelta};
+pub use diagnostic::{Diagnostic, DiagnosticCode, DiagnosticLevel};
 #[doc(hidden)]
 pub use host_name::HostName;
 pub use identity::{AuthorityId, Identity, Principal, ROOT, Who};

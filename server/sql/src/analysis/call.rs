@@ -6,7 +6,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use tokio::sync::OnceCell;
 use unum_catalog::columnar;
-use unum_proto::model::{FeatureLevel, Row, ValueRef};
+use unum_proto::model::{Diagnostic, DiagnosticCode, FeatureLevel, Row, ValueRef};
 
 use super::{Analysis, Analyzer, Caller, Subject};
 use crate::history::samples::{self, Point};
@@ -103,7 +103,7 @@ impl Call {
         let caller = Caller::new(view, memory);
         let Analysis { rows, gaps } = view.analyzer()?.analyze(&self.subject, &caller).await?;
         if let Some((_, message)) = &gaps.problem {
-            warnings::add(message.clone());
+            warnings::add(Diagnostic::new(DiagnosticCode::FindingsIncomplete, message));
         }
         if let Some(rule) = &view.reader.rule {
             rule.add(gaps);

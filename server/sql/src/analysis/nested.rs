@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
+use unum_proto::model::Diagnostic;
 
 use super::Caller;
 use crate::mysql::{running, warnings};
@@ -15,11 +16,20 @@ use crate::syntax::Tokens;
 use crate::{Engine, Error, Execution, Rows};
 
 /// The rows of a query, and its own warnings.
-type Selected = (Vec<RecordBatch>, Vec<String>);
+type Selected<W> = Result<(Vec<RecordBatch>, Vec<W>), Error>;
 
 impl Caller {
     /// Runs a SELECT with default session settings.
-    pub fn select<'a>(&'a self, engine: &'a Engine, sql: &'a str) -> BoxFuture<'a, Result<Selected, Error>> {
+    pub fn select<'a>(&'a self, engine: &'a Engine, sql: &'a str) -> BoxFuture<'a, Selected<String>> {
+        let select = self.select_coded(engine, sql);
+        select.map_ok(|(rows, warnings)| (rows, warnings.iter().map(Diagnostic::to_string).collect::<Vec<_>>())).boxed()
+    }
+
+    /// Like [`Self::select`], with the diagnostics of the warnings.
+    #[doc(hidden)]
+    pub fn select_coded<'a>(&'a self, engine: &'a Engine, sql: &'a str) -> BoxFuture<'a, Selected<Diagnostic>> {
+        let nested = running::nested();
+        let context = nested.clone();
         let select = async move {
             let Execution { head, rows } = self.start(engine, sql).await?;
             let mut batches = Vec::new();
@@ -31,9 +41,9 @@ impl Caller {
                     }
                 }
             }
-            Ok((batches, [head.coverage.warnings, warnings::taken()].concat()))
+            Ok((batches, context.diagnostics(&[head.coverage.warnings, warnings::taken()].concat())))
         };
-        running::scope(running::nested(), select).boxed()
+        running::scope(nested, select).boxed()
     }
 
     async fn start(&self, engine: &Engine, sql: &str) -> Result<Execution, Error> {

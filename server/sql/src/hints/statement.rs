@@ -1,6 +1,8 @@
 //! Remedies for statements that cannot be parsed or are not supported.
 
 use sqlparser::tokenizer::TokenWithSpan;
+use unum_proto::fallback;
+use unum_proto::model::DiagnosticCode;
 
 use super::words::{Words, is_typo};
 use super::{IF_FOR_DATABASE, names, query};
@@ -99,8 +101,8 @@ fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
         let typed: Vec<&str> = (0..pattern.split(' ').count()).map(|index| words.get(index)).collect();
         return Some(format!("{} is not supported; {remedy}", typed.join(" ")));
     }
-    if !message.starts_with("syntax error") {
-        let (cause, _) = message.split_once(" is not supported; ")?;
+    if fallback::error_code(message) != Some(DiagnosticCode::Syntax) {
+        let cause = fallback::unsupported_statement(message)?;
         let remedy = misspelled(&words).or_else(|| listing(&words));
         let remedy = remedy.or_else(|| words.matches(0, "DROP|RESET").then(|| related(&words)).flatten())?;
         return Some(format!("{cause} is not supported; {remedy}"));

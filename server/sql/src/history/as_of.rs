@@ -12,7 +12,7 @@ use unum_catalog::history::Sample;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Provenance, Record, RecordKey, Snapshot, State};
 use unum_history::{Reservation, ScanRequest, Store};
-use unum_proto::model::TableName;
+use unum_proto::model::{Diagnostic, DiagnosticCode, TableName};
 
 use super::files;
 use super::samples::{self, Point};
@@ -78,7 +78,10 @@ fn not_sampled(schema: &str, name: &str) -> Error {
 pub(crate) fn sample_at(view: &ReadContext, point: Point) -> Result<Sample, Error> {
     let sample = samples::at(view.state.history(), point)?;
     if matches!(point, Point::Time(_)) {
-        warnings::add(format!("AS OF read {}", samples::describe(&sample)));
+        warnings::add(Diagnostic::new(
+            DiagnosticCode::SampleRead,
+            format!("AS OF read {}", samples::describe(&sample)),
+        ));
     }
     Ok(sample)
 }

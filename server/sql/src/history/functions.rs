@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use unum_catalog::history::{History, Sample};
 use unum_catalog::rbac::Denied;
-use unum_proto::model::TableName;
+use unum_proto::fallback::TABLE_NOT_SAMPLED;
+use unum_proto::model::{Diagnostic, DiagnosticCode, TableName};
 
 use super::counters::{Counters, Grain, is_counter};
 use super::increases::buckets::{Buckets, Step};
@@ -142,7 +143,7 @@ fn select_samples(
     };
     let is_absent = samples.as_ref().is_ok_and(|all| !all.iter().any(|sample| is_stored(history, table, sample)));
     let samples = match is_absent {
-        true => Err(format!("no sample in this range has table {table}; see information_schema.history_tables")),
+        true => Err(format!("{TABLE_NOT_SAMPLED} {table}; see information_schema.history_tables")),
         false => samples.and_then(|samples| comparable(history, table, samples, function != "readings")),
     };
     // Rules get an error instead of an empty result, which would mean that no problem exists.
@@ -152,7 +153,8 @@ fn select_samples(
         Err(why) if is_absent && (is_rule || function == "diff") => Err(Error::Unknown(Named::Table, why)),
         Err(why) if is_rule => Err(Error::Invalid(why)),
         Err(why) => {
-            warnings::add(why);
+            let code = if is_absent { DiagnosticCode::TableNotSampled } else { DiagnosticCode::HistoryIncomplete };
+            warnings::add(Diagnostic::new(code, why).with_table(table));
             Ok(Vec::new())
         }
     }
@@ -196,10 +198,11 @@ pub(super) fn is_stored(history: &History, table: &TableName, sample: &Sample) -
 pub(super) fn warn_of_absence(history: &History, table: &TableName, samples: &[Sample]) {
     let absent = samples.iter().filter(|sample| !is_stored(history, table, sample)).count();
     if absent > 0 {
-        warnings::add(format!(
+        let message = format!(
             "table {table} is missing from {absent} of {} samples: it did not exist, or was excluded or purged",
             samples.len()
-        ));
+        );
+        warnings::add(Diagnostic::new(DiagnosticCode::HistoryIncomplete, message).with_table(table));
     }
 }
 

@@ -12,7 +12,7 @@ use datafusion::physical_expr::{PhysicalExpr, conjunction_opt, split_conjunction
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use unum_catalog::columnar::build;
 use unum_catalog::history::{History, Sample};
-use unum_proto::model::{DataType, NodeKey, ValueRef};
+use unum_proto::model::{DataType, Diagnostic, DiagnosticCode, NodeKey, ValueRef};
 
 use super::origin::Origin;
 use super::samples::{self, Gap};
@@ -121,9 +121,12 @@ impl Pruning {
                     "; the query's times are read in time zone {time_zone}: for another, run SET time_zone = 'Area/City'"
                 );
             }
-            warnings::add(warning);
+            warnings::add(Diagnostic::new(DiagnosticCode::HistoryIncomplete, warning));
         } else if reaches_back {
-            warnings::add(format!("history starts at {}", samples::describe(oldest)));
+            warnings::add(Diagnostic::new(
+                DiagnosticCode::HistoryStart,
+                format!("history starts at {}", samples::describe(oldest)),
+            ));
         }
         Ok(selected)
     }

@@ -8,7 +8,7 @@ use datafusion::execution::memory_pool::MemoryReservation;
 use datafusion::physical_expr::PhysicalExpr;
 use unum_catalog::history::Sample;
 use unum_history::{SampleRef, Store};
-use unum_proto::model::NodeKey;
+use unum_proto::model::{Diagnostic, DiagnosticCode, NodeKey};
 
 use super::files;
 use super::functions::is_stored;
@@ -86,12 +86,15 @@ pub(super) struct StaleNodes(BTreeSet<NodeKey>);
 impl StaleNodes {
     pub(super) fn warn(&mut self, node: &NodeKey, table: &str) {
         if self.0.len() <= NODE_WARNINGS_MAX && self.0.insert(node.clone()) {
-            warnings::add(match self.0.len() <= NODE_WARNINGS_MAX {
-                true => format!(
-                    "node {node} did not report {table} for some or all of this range; see cluster_sources and readings()"
-                ),
-                false => format!("more nodes did not report {table} for some or all of this range; see readings()"),
-            });
+            let cause = format!("did not report {table} for some or all of this range");
+            let warning = match self.0.len() <= NODE_WARNINGS_MAX {
+                true => Diagnostic::new(DiagnosticCode::NodeUnreported, format!("node {node} {cause}"))
+                    .with_hint("see cluster_sources and readings()")
+                    .with_node(node),
+                false => Diagnostic::new(DiagnosticCode::MoreNodes, format!("more nodes {cause}"))
+                    .with_hint("see readings()"),
+            };
+            warnings::add(warning.with_table(table));
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use unum_catalog::history::{History, Sample};
 use unum_common::text::timestamp_text;
+use unum_proto::model::{Diagnostic, DiagnosticCode};
 
 use crate::Error;
 use crate::mysql::warnings;
@@ -90,18 +91,17 @@ pub(crate) fn gaps(history: &History) -> Vec<Gap> {
     gaps
 }
 
+fn warn(message: String) {
+    warnings::add(Diagnostic::new(DiagnosticCode::HistoryIncomplete, message));
+}
+
 /// Adds warnings about these gaps to the statement.
 pub(super) fn warn_of_gaps(mut gaps: impl Iterator<Item = Gap>) {
     for gap in gaps.by_ref().take(GAP_WARNINGS_MAX) {
-        warnings::add(format!(
-            "history has a gap from {} to {} ({})",
-            time(gap.start_us),
-            time(gap.end_us),
-            gap.reason
-        ));
+        warn(format!("history has a gap from {} to {} ({})", time(gap.start_us), time(gap.end_us), gap.reason));
     }
     if gaps.next().is_some() {
-        warnings::add("history has more gaps in this range; see information_schema.history_gaps".to_owned());
+        warn("history has more gaps in this range; see information_schema.history_gaps".to_owned());
     }
 }
 
@@ -191,7 +191,7 @@ pub(super) fn between(history: &History, from: Point, to: Point) -> Result<Selec
             return Ok(Err(no_sample(history, "the range has no samples".into(), is_after).to_string()));
         }
     };
-    moved.into_iter().for_each(warnings::add);
+    moved.into_iter().for_each(warn);
     let is_inside = |id: Option<u64>| id.is_some_and(|id| (first.id..=last.id).contains(&id));
     warn_of_gaps(gaps(history).into_iter().filter(|gap| is_inside(gap.previous) && is_inside(gap.next)));
     Ok(Ok(history.samples_in(first.id..=last.id).filter(|sample| !sample.is_lost).copied().collect()))

@@ -19,8 +19,6 @@ pub(super) const SIGNATURES: [(&str, &[usize], &str, &str); 9] = [
 const RANGE: &str = "; from and to are quoted times ('2026-03-01 12:00'), expressions (NOW() - INTERVAL 1 HOUR) or \
                      sample IDs";
 const FILTER: &str = "; choose nodes and rows with WHERE";
-const WRONG_ARGUMENTS: &str = "wrong arguments";
-
 /// Whether a lowercase name is that of a history function.
 pub(crate) fn exists(name: &str) -> bool {
     SIGNATURES.iter().any(|(known, ..)| *known == name)
@@ -42,15 +40,17 @@ fn help(function: &str) -> Option<String> {
 /// The error for a call with the wrong arguments.
 pub(crate) fn usage(function: &str) -> Error {
     let help = help(function).unwrap_or_else(|| function.to_owned());
-    Error::Invalid(format!("{WRONG_ARGUMENTS} for {function}(); use {help}"))
+    Error::Invalid(format!("wrong arguments for {function}(); use {help}"))
 }
 
 /// Adds a function's help to an error in one of its arguments.
 pub(crate) fn with_help(function: &str, error: Error) -> Error {
-    let Some(help) = help(function).filter(|_| !error.is_unavailable()) else { return error };
+    let Some(help) = help(function).filter(|_| !error.is_unavailable() && error != usage(function)) else {
+        return error;
+    };
     let extend = |why: String| format!("{why}{} usage: {help}", if why.ends_with('?') { "" } else { ";" });
     match error {
-        Error::Invalid(why) if !why.starts_with(WRONG_ARGUMENTS) => Error::Invalid(extend(why)),
+        Error::Invalid(why) => Error::Invalid(extend(why)),
         Error::Unknown(named, why) => Error::Unknown(named, extend(why)),
         other => other,
     }

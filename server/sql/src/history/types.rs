@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
 use unum_catalog::history::{History, Sample};
-use unum_proto::model::{DataType, TableName};
+use unum_proto::model::{DataType, Diagnostic, DiagnosticCode, TableName};
 
 use super::column::ColumnType;
 use crate::mysql::warnings;
@@ -87,14 +87,15 @@ impl Stored {
             first.is_some_and(|sample| ids.contains(&sample.id))
         };
         let name = &self.name;
+        let warn = |message: String| warnings::add(Diagnostic::new(DiagnosticCode::ColumnConverted, message));
         for (_, own) in self.versions.iter().filter(|(ids, _)| is_read(ids)) {
             if self.column_type.is_number() && *own == TEXT {
-                warnings::add(format!(
+                warn(format!(
                     "column {name} was TEXT in some of these samples; values that do not fit its numeric type are \
                      NULL, and AS OF shows them"
                 ));
             } else if self.column_type == TEXT && own.is_number() {
-                warnings::add(format!(
+                warn(format!(
                     "column {name} is TEXT because some samples have text in it, so its numbers sort as text; use CAST"
                 ));
             }

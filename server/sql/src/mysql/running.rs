@@ -4,7 +4,7 @@
 //! pool. Outside a scope, as in plan tests, nothing is cancelled and warnings are discarded.
 
 use std::any::Any;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -16,6 +16,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
+use unum_proto::model::{Diagnostic, DiagnosticCode};
 
 /// Rows evaluated between cancellation checks. A single row can take a millisecond.
 const ROWS_PER_CANCEL_CHECK: usize = 4;
@@ -32,8 +33,27 @@ pub struct Running {
     start: Option<Start>,
     /// Total bytes of values produced without a memory reservation.
     made: Arc<AtomicUsize>,
-    /// The distinct warnings raised so far.
-    pub(super) told: Arc<Mutex<BTreeSet<String>>>,
+    pub(super) told: Arc<Mutex<Told>>,
+}
+
+/// The warnings of a statement.
+#[derive(Debug, Default)]
+pub(super) struct Told {
+    /// The distinct warnings that evaluation has raised so far.
+    pub(super) added: BTreeSet<String>,
+    /// The diagnostic of each warning, because the released types of a result carry only the texts.
+    pub(super) diagnostics: BTreeMap<String, Diagnostic>,
+}
+
+impl Told {
+    /// Keeps a diagnostic, and returns its text.
+    pub(super) fn keep(&mut self, diagnostic: Diagnostic) -> String {
+        let text = diagnostic.to_string();
+        if !self.diagnostics.contains_key(&text) {
+            self.diagnostics.insert(text.clone(), diagnostic);
+        }
+        text
+    }
 }
 
 impl Running {
@@ -46,6 +66,16 @@ impl Running {
     #[must_use]
     pub fn on(&self, start: Start) -> Self {
         Self { start: Some(start), ..self.clone() }
+    }
+
+    /// Returns the diagnostic of each of this statement's warnings.
+    #[doc(hidden)]
+    pub fn diagnostics(&self, warnings: &[String]) -> Vec<Diagnostic> {
+        let known = |text: &String| self.told.lock().diagnostics.get(text).cloned();
+        warnings
+            .iter()
+            .map(|text| known(text).unwrap_or_else(|| Diagnostic::new(DiagnosticCode::Other, text)))
+            .collect()
     }
 }
 

@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use unum_catalog::{Node, NodeStatus, State};
-use unum_proto::model::{NodeKey, TableName};
+use unum_proto::model::{Diagnostic, DiagnosticCode, NodeKey, TableName};
 
 use super::read_context::{ReadContext, Source};
 use super::warnings::{NAMED_NODES_MAX, last_push};
+use crate::mysql::warnings::coded;
 
 /// The time that a healthy leader has to mark a node stale, before the node counts as overdue.
 const GRACE_US: i64 = 1_000_000;
@@ -112,9 +113,11 @@ impl ReadContext {
         let mut warnings = Vec::new();
         for node in nodes.by_ref().take(NAMED_NODES_MAX) {
             let (key, since) = (&node.description.key, last_push(node));
-            warnings.push(format!("node {key} has not pushed within its TTL; its rows may be out of date{since}"));
+            let message = format!("node {key} has not pushed within its TTL; its rows may be out of date{since}");
+            warnings.push(coded(Diagnostic::new(DiagnosticCode::NodeStale, message).with_node(key)));
         }
-        warnings.extend(nodes.next().map(|_| "more nodes have not pushed within their TTL".to_owned()));
+        let more = "more nodes have not pushed within their TTL";
+        warnings.extend(nodes.next().map(|_| coded(Diagnostic::new(DiagnosticCode::MoreNodes, more))));
         warnings
     }
 }

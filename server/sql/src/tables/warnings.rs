@@ -8,11 +8,12 @@ use datafusion::physical_plan::ExecutionPlan;
 use unum_catalog::columnar::chunks;
 use unum_catalog::{Node, NodeStatus, Table};
 use unum_proto::model::limits::{SESSION_WARNINGS_MAX, WARNING_BYTES_MAX};
-use unum_proto::model::{CLUSTER_PREFIX, DataType, TableName};
+use unum_proto::model::{CLUSTER_PREFIX, DataType, Diagnostic, DiagnosticCode, TableName};
 use unum_proto::schemas::SOURCES;
 
 use super::read_context::{ReadContext, Reads, Source};
 use super::scan::TableScan;
+use crate::mysql::warnings::coded;
 use crate::syntax::names::cluster_table;
 
 /// The maximum number of warnings that suggest `cluster_T` instead of `T`. It leaves room for the warnings about node
@@ -65,10 +66,11 @@ impl ReadContext {
             (_, None) => format!("nodes {} pushed strings", named.join(", ")),
             (_, Some(_)) => format!("nodes {} and others pushed strings", named.join(", ")),
         };
-        format!(
-            "column {name}.{column} is TEXT instead of {previous} because {cause}, so it is compared and sorted as text; \
-             push corrected rows, or set the type with ALTER TABLE {name} MODIFY {column}"
-        )
+        let message = format!(
+            "column {name}.{column} is TEXT instead of {previous} because {cause}, so it is compared and sorted as text"
+        );
+        let hint = format!("push corrected rows, or set the type with ALTER TABLE {name} MODIFY {column}");
+        coded(Diagnostic::new(DiagnosticCode::ColumnConverted, message).with_hint(hint).with_table(&table.schema.name))
     }
 
     /// One warning for each table `T` that only other nodes have pushed: the user probably meant `cluster_T`.
@@ -87,10 +89,9 @@ impl ReadContext {
             }
         }
         let warning = |name: &str| {
-            format!(
-                "table {name} is empty because it shows only rows pushed by the serving replica; query \
-                 {CLUSTER_PREFIX}{name} for rows from all nodes"
-            )
+            let message = format!("table {name} is empty because it shows only rows pushed by the serving replica");
+            let hint = format!("query {CLUSTER_PREFIX}{name} for rows from all nodes");
+            coded(Diagnostic::new(DiagnosticCode::LocalTableEmpty, message).with_hint(hint).with_table(name))
         };
         names.into_iter().take(LOCAL_TABLE_WARNINGS_MAX).map(warning).collect()
     }
@@ -124,28 +125,27 @@ impl ReadContext {
             };
             let causes =
                 || if self.state.tables.iter().any(is_own_source) { "cluster_sources" } else { "cluster_agents" };
-            if node.status_of(None) == NodeStatus::Up
+            let key = &node.description.key;
+            let warning = if node.status_of(None) == NodeStatus::Up
                 && let Some((_, table)) = tables.iter().find(|table| self.status_in(node, &[**table]) != NodeStatus::Up)
             {
-                return format!(
-                    "node {} is up, but does not report {table}; {} has the cause and the remedy",
-                    node.description.key,
-                    causes()
-                );
-            }
-            if node.status == NodeStatus::Up {
-                return format!(
-                    "the source of node {} cannot be read, so its rows are stale or missing; see {}",
-                    node.description.key,
-                    causes()
-                );
-            }
-            let since = last_push(node);
-            format!("node {} is {}; its rows may be out of date{since}", node.description.key, node.status.as_str())
+                Diagnostic::new(DiagnosticCode::TableStale, format!("node {key} is up, but does not report {table}"))
+                    .with_hint(format!("{} has the cause and the remedy", causes()))
+                    .with_table(table.strip_prefix(CLUSTER_PREFIX).unwrap_or(*table))
+            } else if node.status == NodeStatus::Up {
+                let message = format!("the source of node {key} cannot be read, so its rows are stale or missing");
+                Diagnostic::new(DiagnosticCode::NodeStale, message).with_hint(format!("see {}", causes()))
+            } else {
+                let (status, since) = (node.status.as_str(), last_push(node));
+                let message = format!("node {key} is {status}; its rows may be out of date{since}");
+                Diagnostic::new(DiagnosticCode::NodeStale, message)
+            };
+            coded(warning.with_node(key))
         };
         let mut warnings: Vec<String> = silent.iter().take(max.saturating_sub(1)).map(warning).collect();
         if silent.len() > warnings.len() {
-            warnings.push(format!("and {} more nodes are not up", silent.len() - warnings.len()));
+            let message = format!("and {} more nodes are not up", silent.len() - warnings.len());
+            warnings.push(coded(Diagnostic::new(DiagnosticCode::MoreNodes, message)));
         }
         debug_assert!(warnings.iter().all(|warning| warning.len() <= WARNING_BYTES_MAX));
         warnings

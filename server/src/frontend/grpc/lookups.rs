@@ -19,9 +19,10 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 use unum_proto::model::Query;
 use unum_proto::model::limits::LOOKUP_BYTES_MAX;
-use unum_proto::net::error_number;
+use unum_proto::net::{diagnostic, error_number};
 use unum_proto::wire::look_up_reply::Outcome;
-use unum_proto::wire::{Failure, FoundRows, LookUpReply, LookUpRequest, SentBack};
+use unum_proto::wire::{Failure, FoundRows, LookUpReply, LookUpRequest, QueryFooter, SentBack};
+use unum_sql::running::{Running, scope};
 
 use super::arrow_stream::EncodedSchemas;
 use super::{request, status};
@@ -57,15 +58,16 @@ pub(super) fn replies(
         })
         .buffer_unordered(LOOKUPS_MAX);
     let replies = answered.map(move |answered| {
-        let (id, answer) = answered?;
+        let (id, answer, context) = answered?;
         let outcome = match answer {
-            Ok(Answer::Found(found)) => Outcome::Found(columns.found(found, &schemas)?),
+            Ok(Answer::Found(found)) => Outcome::Found(columns.found(found, &context, &schemas)?),
             Ok(Answer::Other) => Outcome::SentBack(SentBack::OfAnotherKind.into()),
             Ok(Answer::NotNow) => Outcome::SentBack(SentBack::Unspecified.into()),
             Err(failed) => Outcome::Failure(Failure {
                 code: failed.code().into(),
                 message: failed.message().to_owned(),
                 error_number: error_number::of(&failed),
+                diagnostic: diagnostic::of(&failed),
             }),
         };
         Ok(LookUpReply { id, outcome: Some(outcome) })
@@ -91,14 +93,17 @@ async fn answer(
     service: Arc<QueryService>,
     requester: Arc<Requester>,
     asked: Result<DecodedRequest, Status>,
-) -> Result<(u64, Result<Answer, Status>), Status> {
+) -> Result<(u64, Result<Answer, Status>, Running), Status> {
     let DecodedRequest { id, query } = asked.map_err(status::of_stream)?;
+    let context = Running::default();
     let answer = match query {
         None => Ok(Answer::Other),
         Some(Err(invalid)) => Err(invalid),
-        Some(Ok(query)) => service.look_up(query, &requester).await.map_err(|error: Error| status::from_query(error)),
+        Some(Ok(query)) => scope(context.clone(), service.look_up(query, &requester))
+            .await
+            .map_err(|error: Error| status::from_query(error)),
     };
-    Ok((id, answer))
+    Ok((id, answer, context))
 }
 
 /// The schemas sent on a stream, indexed by number. When it is full, the oldest number is reused.
@@ -109,15 +114,16 @@ struct SentColumns {
 }
 
 impl SentColumns {
-    fn found(&mut self, found: Found, schemas: &EncodedSchemas) -> Result<FoundRows, Status> {
+    fn found(&mut self, found: Found, context: &Running, schemas: &EncodedSchemas) -> Result<FoundRows, Status> {
         let schema = &found.head.schema;
         let (columns, arrow_schema) = match self.sent.iter().position(|sent| Arc::ptr_eq(sent, schema)) {
             Some(known) => (known, Bytes::new()),
             None => (self.number(schema), schemas.get(schema)?),
         };
+        let diagnostics = context.diagnostics(&found.footer.warnings);
         Ok(FoundRows {
             header: Some(found.head.header.into()),
-            footer: Some(found.footer.into()),
+            footer: Some(QueryFooter::new(found.footer, diagnostics)),
             columns: columns as u32,
             arrow_schema,
             values: found.cells,

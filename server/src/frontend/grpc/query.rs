@@ -99,7 +99,7 @@ async fn whole(result: ResultStream, schemas: &EncodedSchemas) -> Result<VecDequ
     let (head, mut parts) = result.head().await.map_err(status::from_query)?;
     let mut pieces = Pieces::begin(head, schemas)?;
     while let Some(part) = parts.ready() {
-        pieces.add(part)?;
+        pieces.add(part, &parts)?;
     }
     Ok(pieces.ready)
 }
@@ -156,7 +156,7 @@ async fn send(
             // Detect a disconnect even before rows arrive. Dropping the result cancels the query.
             gone = outbox.abandoned() => return Err(gone),
         };
-        pieces.add(part)?;
+        pieces.add(part, &parts)?;
     }
 }
 
@@ -177,7 +177,7 @@ impl Pieces {
         Ok(Self { stream, header: Some(head.header.into()), bytes, ready: VecDeque::new(), ended: false })
     }
 
-    fn add(&mut self, part: Part) -> Result<(), Status> {
+    fn add(&mut self, part: Part, parts: &Parts) -> Result<(), Status> {
         match part {
             Part::Rows(batch) if batch.num_rows() <= BATCH_ROWS_MAX => self.stream.write(&batch, &mut self.bytes)?,
             Part::Rows(batch) => {
@@ -190,7 +190,8 @@ impl Pieces {
                 self.stream.end(&mut self.bytes);
                 self.flush();
                 if let Some(last) = self.ready.back_mut() {
-                    last.footer = Some(footer.into());
+                    let diagnostics = parts.diagnostics(&footer);
+                    last.footer = Some(wire::QueryFooter::new(footer, diagnostics));
                 }
                 self.ended = true;
             }

@@ -23,7 +23,7 @@ use hyper::header::{HeaderName, HeaderValue};
 use tonic::{Code, Status};
 use unum_common::log_throttle::LogThrottle;
 use unum_proto::model::Invalid;
-use unum_proto::net::error_number;
+use unum_proto::net::{diagnostic, error_number};
 use unum_raft::transport::error::InboundError;
 use unum_raft::transport::stop;
 use unum_raft::{BarrierError, ProposeError};
@@ -92,7 +92,8 @@ pub(crate) fn from_query(error: query::Error) -> Status {
         ErrorCode::Unavailable => Code::Unavailable,
         ErrorCode::Unknown => Code::Unknown,
     };
-    error_number::attach(Status::new(code, error.to_string()), number_and_state(&error).0.into())
+    let status = error_number::attach(Status::new(code, error.to_string()), number_and_state(&error).0.into());
+    diagnostic::attach(status, error.diagnostic().into())
 }
 
 pub(crate) fn from_watch(error: watch::Error) -> Status {
@@ -101,7 +102,8 @@ pub(crate) fn from_watch(error: watch::Error) -> Status {
         watch::Error::TooMany(_) | watch::Error::SlowClient(_) => Code::Unavailable,
         watch::Error::SchemaChanged => Code::Aborted,
     };
-    error_number::attach(Status::new(code, error.to_string()), number_and_state_of_watch(&error).0.into())
+    let status = error_number::attach(Status::new(code, error.to_string()), number_and_state_of_watch(&error).0.into());
+    diagnostic::attach(status, error.diagnostic().into())
 }
 
 /// Converts a read barrier failure, for any kind of request.

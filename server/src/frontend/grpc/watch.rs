@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
-use unum_proto::model::Principal;
+use unum_proto::model::{Diagnostic, Principal};
 use unum_proto::wire::{self, WatchReply};
 
 use super::arrow_stream::{ArrowStream, EncodedSchemas};
@@ -78,11 +78,11 @@ impl WatchApi {
             if let Some(token) = session_token {
                 self.log_ins.verify_token(token).map_err(Status::unauthenticated)?;
             }
-            watch.deliver(self.send(batch, outbox)).await.map_err(from_watch)??;
+            watch.deliver(self.send(batch, &watch.diagnostics, outbox)).await.map_err(from_watch)??;
         }
     }
 
-    async fn send(&self, batch: Batch, outbox: &Outbox<WatchReply>) -> Result<(), Status> {
+    async fn send(&self, batch: Batch, diagnostics: &[Diagnostic], outbox: &Outbox<WatchReply>) -> Result<(), Status> {
         let Batch { header, footer, is_snapshot, rows, token, next_within } = batch;
         let mut encoded = Vec::new();
         if is_snapshot || !rows.counts().is_empty() {
@@ -92,7 +92,7 @@ impl WatchApi {
         }
         let batch = wire::WatchBatch {
             header: Some(header.into()),
-            footer: Some(footer.into()),
+            footer: Some(wire::QueryFooter::new(footer, diagnostics.to_vec())),
             is_snapshot,
             counts: rows.counts().to_vec(),
             resume_token: token.to_string(),

@@ -1,9 +1,10 @@
-//! HTTP errors as RFC 9457 problem details, with the MySQL error number and SQLSTATE.
+//! HTTP errors as RFC 9457 problem details, with a diagnostic, the MySQL error number and the SQLSTATE.
 
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
+use unum_proto::model::{Diagnostic, DiagnosticCode as Code};
 
 use crate::frontend::mysql::error::Failure;
 use crate::frontend::overload;
@@ -19,8 +20,25 @@ pub(super) fn overload_delay() -> HeaderValue {
 #[derive(Debug)]
 pub(super) struct Problem {
     status: StatusCode,
-    failure: Failure,
+    /// The MySQL error number and the SQLSTATE.
+    number: (u16, &'static [u8; 5]),
+    diagnostic: Box<Diagnostic>,
     header: Option<(HeaderName, HeaderValue)>,
+}
+
+/// The code of a problem that only its status describes.
+fn code_of(status: StatusCode) -> Code {
+    match status {
+        StatusCode::UNAUTHORIZED => Code::AuthenticationFailed,
+        StatusCode::FORBIDDEN => Code::PermissionDenied,
+        StatusCode::NOT_FOUND => Code::NotFound,
+        StatusCode::REQUEST_TIMEOUT | StatusCode::GATEWAY_TIMEOUT => Code::Timeout,
+        StatusCode::PAYLOAD_TOO_LARGE => Code::LimitExceeded,
+        StatusCode::MISDIRECTED_REQUEST => Code::OtherCluster,
+        StatusCode::TOO_MANY_REQUESTS => Code::Overloaded,
+        StatusCode::SERVICE_UNAVAILABLE => Code::Unavailable,
+        _ => Code::InvalidRequest,
+    }
 }
 
 impl Problem {
@@ -31,7 +49,8 @@ impl Problem {
             _ => None,
         };
         let header = header.map(|(name, value)| (name, HeaderValue::from_static(value)));
-        Self { status, failure, header }
+        let diagnostic = Box::new(Diagnostic::new(code_of(status), failure.message));
+        Self { status, number: (failure.code, failure.state), diagnostic, header }
     }
 
     /// An invalid request.
@@ -41,18 +60,27 @@ impl Problem {
 
     /// A request that was not processed, and must not be repeated at once.
     pub(super) fn overloaded(why: impl Into<String>) -> Self {
-        Self::wrong(why).with_status(StatusCode::SERVICE_UNAVAILABLE).with_header(RETRY_AFTER, overload_delay())
+        Self::wrong(why)
+            .with_status(StatusCode::SERVICE_UNAVAILABLE)
+            .with_code(Code::Overloaded)
+            .with_header(RETRY_AFTER, overload_delay())
     }
 
-    /// Overrides the status, for example for an oversized or slow request.
+    /// Overrides the status and the code, for example for an oversized or slow request.
     pub(super) fn with_status(self, status: StatusCode) -> Self {
-        Self::new(status, self.failure)
+        let (code, state) = self.number;
+        Self::new(status, Failure { code, state, message: self.diagnostic.to_string() })
+    }
+
+    pub(super) fn with_code(mut self, code: Code) -> Self {
+        self.diagnostic.code = code;
+        self
     }
 
     /// Adds a remedy that depends on how an invalid request was sent.
     pub(super) fn with_remedy(mut self, remedy: Option<&str>) -> Self {
         if let Some(remedy) = remedy.filter(|_| self.status.is_client_error()) {
-            self.failure.message.extend(["; ", remedy]);
+            self.diagnostic.hint = Some(remedy.to_owned());
         }
         self
     }
@@ -78,14 +106,15 @@ impl Problem {
 
     /// Serializes the problem as one line of JSON.
     pub(super) fn to_json(&self) -> Vec<u8> {
-        let Failure { code, state, message } = &self.failure;
+        let (code, state) = self.number;
         let said = json!({
             "type": "about:blank",
             "title": self.status.canonical_reason(),
             "status": self.status.as_u16(),
-            "detail": message,
+            "detail": self.diagnostic.to_string(),
             "code": code,
-            "sqlstate": String::from_utf8_lossy(*state),
+            "sqlstate": String::from_utf8_lossy(state),
+            "diagnostic": self.diagnostic,
         });
         format!("{said}\n").into_bytes()
     }
@@ -142,6 +171,7 @@ impl From<query::Error> for Problem {
             | query::Error::ChangeUnknown(_)
             | query::Error::KillUnknown(_) => StatusCode::GATEWAY_TIMEOUT,
         };
-        Self::new(status, error.into())
+        let diagnostic = Box::new(error.diagnostic());
+        Self { diagnostic, ..Self::new(status, error.into()) }
     }
 }

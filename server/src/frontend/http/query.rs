@@ -113,7 +113,7 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
             }
             Part::End(footer) => {
                 let footer = with_http_warnings(footer);
-                written.end(&footer)?;
+                written.end(&footer, &parts.diagnostics(&footer))?;
                 headers.extend(known_last(&footer));
                 return Ok((headers, written.take()).into_response());
             }
@@ -224,7 +224,7 @@ async fn rest(
             Part::Rows(batch) => unsent = Some(Rows::of(batch)?),
             Part::End(footer) => {
                 let footer = with_http_warnings(footer);
-                written.end(&footer)?;
+                written.end(&footer, &parts.diagnostics(&footer))?;
                 put(parts, written, sender).await?;
                 // Sending fails only if the client has disconnected.
                 let _ = sender.send(Ok(Frame::trailers(known_last(&footer)))).await;

@@ -169,7 +169,7 @@ impl LocalSql {
         loop {
             let batch = match parts.next().await? {
                 Part::Rows(batch) => batch,
-                Part::End(footer) => return Ok(Rows { records, warnings: footer.warnings }),
+                Part::End(footer) => return Ok(Rows { records, warnings: parts.diagnostics(&footer) }),
             };
             records.extend(records_of(batch).map_err(unum_sql::Error::Internal)?);
             // Raft shares this thread.

@@ -5,7 +5,7 @@ use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use unum_proto::model::ResultFooter;
+use unum_proto::model::{Diagnostic, ResultFooter};
 use unum_repl::output::{Destination, RowWriter, Syntax, unique_names};
 use unum_sql::values::Type;
 
@@ -203,16 +203,16 @@ impl ResultEncoder {
     ///
     /// # Errors
     /// If the Arrow stream cannot be finished.
-    pub(super) fn end(&mut self, footer: &ResultFooter) -> Result<(), unum_sql::Error> {
+    pub(super) fn end(&mut self, footer: &ResultFooter, diagnostics: &[Diagnostic]) -> Result<(), unum_sql::Error> {
         if let Some(arrow) = &mut self.arrow {
             return arrow.finish().map_err(of_arrow);
         }
         if self.format == Format::Json {
             let end = format!(
-                "\n],\"row_count\":{},\"elapsed_us\":{},\"warnings\":{}}}\n",
+                "\n],\"row_count\":{},\"elapsed_us\":{},{}}}\n",
                 footer.rows,
                 footer.elapsed.as_micros(),
-                json!(footer.warnings),
+                warning_fields(footer, diagnostics),
             );
             self.out.extend_from_slice(end.as_bytes());
         }
@@ -251,5 +251,13 @@ impl ResultEncoder {
         if self.format == Format::Ndjson {
             self.out.push(b'\n');
         }
+    }
+}
+
+/// The members of a JSON result that describe its warnings. A result without warnings keeps its released form.
+pub(super) fn warning_fields(footer: &ResultFooter, diagnostics: &[Diagnostic]) -> String {
+    match diagnostics {
+        [] => format!("\"warnings\":{}", json!(footer.warnings)),
+        _ => format!("\"warnings\":{},\"diagnostics\":{}", json!(footer.warnings), json!(diagnostics)),
     }
 }

@@ -17,6 +17,7 @@ use serde_json::{Value as Json, json};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
+use unum_proto::model::Diagnostic;
 use unum_repl::output::unique_names;
 use unum_sql::Origins;
 use unum_sql::values::Type;
@@ -25,7 +26,7 @@ use super::api::QueryApi;
 use super::auth::Caller;
 use super::problem::Problem;
 use super::request::{ParsedRequest, drain};
-use super::response::{BigInt, Format, ResultEncoder, Rows};
+use super::response::{BigInt, Format, ResultEncoder, Rows, warning_fields};
 use crate::frontend::mysql::error::{Failure, TOO_MANY, number_and_state_of_watch};
 use crate::service::auth::principal::Requester;
 use crate::service::query::{self, Head};
@@ -111,7 +112,7 @@ struct EventStream {
 impl EventStream {
     async fn run(&self, mut watch: Watch, mut batch: Batch) {
         // After a failure inside an event, the stream just ends: a blank line would complete the partial event.
-        while let Ok(Ok(())) = watch.deliver(self.send(batch)).await {
+        while let Ok(Ok(())) = watch.deliver(self.send(batch, &watch.diagnostics)).await {
             batch = match self.next(&mut watch).await {
                 Ok(batch) => batch,
                 Err(problem) => {
@@ -132,11 +133,11 @@ impl EventStream {
     }
 
     /// Sends an event in pieces, because its JSON repeats the column names in every row.
-    async fn send(&self, batch: Batch) -> Result<(), query::Error> {
+    async fn send(&self, batch: Batch, diagnostics: &[Diagnostic]) -> Result<(), query::Error> {
         let head = Head { header: batch.header, schema: batch.rows.rows().schema(), origins: Origins::default() };
         let mut written = ResultEncoder::begin(Format::Ndjson, self.bigint, &head)?;
         let (mut rows, mut counts) = (Rows::of(batch.rows.rows().clone())?, batch.rows.counts().iter());
-        let (mut piece, mut separator) = (event_start(&batch).into_bytes(), "");
+        let (mut piece, mut separator) = (event_start(&batch, diagnostics).into_bytes(), "");
         loop {
             let has_more = written.some(&mut rows)?;
             let lines = written.take();
@@ -163,7 +164,7 @@ impl EventStream {
 }
 
 /// Formats the start of a server-sent event, up to the opening bracket of its `changes` array.
-fn event_start(batch: &Batch) -> String {
+fn event_start(batch: &Batch, diagnostics: &[Diagnostic]) -> String {
     let Batch { header, footer, is_snapshot, rows, .. } = batch;
     let (name, columns) = if *is_snapshot {
         let fields = rows.rows().schema_ref().fields();
@@ -176,13 +177,13 @@ fn event_start(batch: &Batch) -> String {
     };
     format!(
         "event: {name}\ndata: {{{columns}\"revision\":{},\"replica\":{},\"nodes_up\":{},\"nodes_total\":{},\
-         \"row_count\":{},\"warnings\":{},\"changes\":[",
+         \"row_count\":{},{},\"changes\":[",
         header.revision,
         header.replica,
         header.nodes_up,
         header.nodes_total,
         footer.rows,
-        json!(footer.warnings),
+        warning_fields(footer, diagnostics),
     )
 }
 
@@ -195,6 +196,6 @@ impl From<watch::Error> for Problem {
             watch::Error::SlowClient(_) => StatusCode::REQUEST_TIMEOUT,
         };
         let (code, state) = number_and_state_of_watch(&error);
-        Self::new(status, Failure { code, state, message: error.to_string() })
+        Self::new(status, Failure { code, state, message: error.to_string() }).with_code(error.diagnostic().code)
     }
 }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use unum_common::clock;
+use unum_proto::fallback::TOO_FEW_SAMPLES;
 use unum_report::{Nodes, Reference, Request, Timestamp};
 use unum_sql::analysis::{Analysis, Analyzer, Caller, Subject};
 use unum_sql::tables::read_context::SystemTable;
@@ -78,6 +79,6 @@ fn request_for_finding(caller: &Caller, id: u64) -> Result<Request, Error> {
     let earlier: Vec<_> = earlier.filter(|other| caller.may_see(other)).collect();
     let nodes = Nodes::named((!node.is_empty()).then_some(&node));
     Timeline::of(caller.state().history()).request_for_finding(finding, &earlier, nodes).ok_or_else(|| {
-        Error::Invalid(format!("history has too few samples from the time of finding {id}; use diagnose(from, to)"))
+        Error::Invalid(format!("{TOO_FEW_SAMPLES} from the time of finding {id}; use diagnose(from, to)"))
     })
 }

@@ -5,20 +5,16 @@ use std::sync::Arc;
 
 use unum_catalog::State;
 use unum_catalog::config::{Phase, Setting, Target, TargetState};
-use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, ValueRef};
+use unum_proto::fallback::{self, CHANGE_FAILED};
+use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, Diagnostic, DiagnosticCode, ValueRef};
 use unum_proto::stored::{Rollout, RolloutState};
 use unum_sql::configure::{ConfigOperation, Configure};
 use unum_sql::tables::rollouts::state_name;
 use unum_sql::tables::unum::config::changes::is_failed;
+use unum_sql::warnings::coded;
 
 use crate::service::error::Error;
 use crate::service::pushed_rows::rows;
-
-/// The warning prefix by which clients recognize a failed change. It is documented, and must not change.
-const FAILURE: &str = "the change did not succeed: ";
-
-/// The prefix of the entry in `cluster_sources.unavailable` that reports that an account cannot change settings.
-const NO_PRIVILEGE: &str = "config: SET CONFIG ";
 
 const NODES_NAMED_MAX: usize = 3;
 const NOTES_MAX: usize = 10;
@@ -107,7 +103,12 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
         _ => None,
     });
     notes.extend(kept_after_cancel(state, configure));
-    (!failures.is_empty()).then(|| format!("{FAILURE}{}", failures.join("; "))).into_iter().chain(notes).collect()
+    let failed = (!failures.is_empty()).then(|| format!("{CHANGE_FAILED}{}", failures.join("; ")));
+    failed
+        .map(|message| coded(Diagnostic::new(DiagnosticCode::ChangeFailed, message)))
+        .into_iter()
+        .chain(notes)
+        .collect()
 }
 
 fn kept_after_cancel(state: &State, configure: &Configure) -> Option<String> {
@@ -135,14 +136,15 @@ fn needs_restart(state: &State, Setting { node, key }: &Setting, target: &Target
 }
 
 fn missing_privilege(state: &State, setting: &Setting) -> Option<String> {
-    rows(state, &setting.node, "sources", ["unavailable"]).find_map(|[unavailable]| {
-        let ValueRef::Text(text) = unavailable else { return None };
-        let mut parts = text.split_once(NO_PRIVILEGE)?.1.split(';');
-        let (cause, remedy) = (parts.next()?, parts.next().unwrap_or_default());
-        let exceptions = cause.split_once(", except for ").map_or("", |(_, keys)| keys);
+    let texts = rows(state, &setting.node, "sources", ["unavailable"]).map(|[unavailable]| text(unavailable));
+    texts.filter_map(fallback::read_only_account).find_map(|[cause, remedy, exceptions]| {
         let is_granted = exceptions.split(' ').any(|key| key.eq_ignore_ascii_case(&setting.key));
-        (!is_granted).then(|| format!("SET CONFIG {cause};{}", remedy.replace("<setting>", &setting.key)))
+        (!is_granted).then(|| format!("{cause}; {}", remedy.replace("<setting>", &setting.key)))
     })
+}
+
+fn text(value: ValueRef<'_>) -> &str {
+    if let ValueRef::Text(text) = value { text } else { "" }
 }
 
 /// One line per distinct note, with the nodes that it applies to.

@@ -10,6 +10,7 @@ use unum_proto::model::{Query, Value};
 use unum_raft::Group;
 use unum_raft::transport::Kill;
 use unum_sql::LookupEligibility;
+use unum_sql::running::{Running, scope};
 
 use super::error_code::{self, counted};
 use super::lifecycle::ResultMode;
@@ -165,15 +166,16 @@ impl QueryService {
         let replica = &self.replica;
         let (tracked, limit) = replica.admit(&query, &requester)?;
         let (handle, limit) = (Arc::clone(tracked.query()), Arc::new(limit));
-        let known = match replica.look_up((&query, &requester), &handle, &limit).await {
+        let context = Running::new(handle.end.token().clone());
+        let known = match scope(context.clone(), replica.look_up((&query, &requester), &handle, &limit)).await {
             Ok(LookupAttempt::ToRun(known)) => known,
             Ok(LookupAttempt::Answered(head, parts)) => {
-                return replica.complete(&query, tracked, result_mode, Ok(ResultStream::whole(head, parts, limit)));
+                let result = ResultStream::whole(head, parts, limit, context);
+                return replica.complete(&query, tracked, result_mode, Ok(result));
             }
             Err(error) => return replica.complete(&query, tracked, result_mode, Err(error)),
         };
         let (sender, events) = mpsc::channel(EVENTS_AHEAD_MAX);
-        let running = unum_sql::running::Running::new(handle.end.token().clone());
         let task = QueryTask {
             replica: Arc::clone(replica),
             query,
@@ -182,12 +184,13 @@ impl QueryService {
             limit: Arc::clone(&limit),
             handle,
             sender,
-            running,
+            running: context.clone(),
         };
         let handle = Arc::clone(tracked.query());
         let running = task.start(tracked, known, &self.threads);
         self.begun.notify_one();
-        ResultStream::begun(EventSource { events, handle, limit, running, replica: replica.group.replica() }).await
+        let source = EventSource { events, handle, limit, running, replica: replica.group.replica() };
+        ResultStream::begun(source, context).await
     }
 
     /// Kills a local query or connection, and returns whether it existed.

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use unum_proto::model::{Consistency, Invalid, Query, ResultFooter, ResultHeader};
+use unum_proto::model::{Consistency, Diagnostic, Invalid, Query, ResultFooter, ResultHeader};
 use unum_sdk::multiset::Multiset;
 use unum_sql::watch::{HeldMemory, select_digest};
 
@@ -76,7 +76,12 @@ pub struct Watch {
     due: Instant,
     /// The stage that the process list shows until the next run.
     idle_stage: &'static str,
+    /// Those of the last batch's warnings.
+    pub(crate) diagnostics: Vec<Diagnostic>,
 }
+
+/// A result's footer, and the diagnostics of its warnings.
+type Footer = (ResultFooter, Vec<Diagnostic>);
 
 impl Watch {
     /// Lists the watch in the process list and passes a read barrier, without running the query. `stop` ends the watch
@@ -107,7 +112,18 @@ impl Watch {
         requester.connection = Some(listed.handle().id);
         let memory = HeldMemory::new(&listed.handle().memory);
         let (due, idle_stage) = (Instant::now(), "starting");
-        let watch = Self { queries, request, requester, listed, stop, held: None, memory, due, idle_stage };
+        let watch = Self {
+            queries,
+            request,
+            requester,
+            listed,
+            stop,
+            held: None,
+            memory,
+            due,
+            idle_stage,
+            diagnostics: Vec::new(),
+        };
         watch.unless_ended(watch.pass_barrier()).await??;
         Ok(watch)
     }
@@ -120,7 +136,8 @@ impl Watch {
         let revision = self.unless_ended(self.pass_barrier()).await??;
 
         let (started, previous) = (Instant::now(), self.held.take());
-        let (header, footer, held, changes) = self.unless_ended(self.run(revision, previous)).await??;
+        let (header, (footer, diagnostics), held, changes) = self.unless_ended(self.run(revision, previous)).await??;
+        self.diagnostics = diagnostics;
         let (is_snapshot, rows) = match changes {
             Some(changes) => (false, changes),
             None if self.request.resume.is_some_and(|token| token.hash == held.hash) => (false, held.rows.cleared()),
@@ -161,13 +178,15 @@ impl Watch {
         &self,
         revision: u64,
         previous: Option<ClientResult>,
-    ) -> Result<(ResultHeader, ResultFooter, ClientResult, Option<Multiset>), Error> {
+    ) -> Result<(ResultHeader, Footer, ClientResult, Option<Multiset>), Error> {
         self.listed.handle().set_stage("running");
         let query = Query { min_revision: revision.max(self.request.query.min_revision), ..self.request.query.clone() };
-        let (head, parts) = self.queries.execute_watched(query, self.requester.clone()).await?.head().await?;
-        let (batches, footer) = result::collect(parts).await?;
+        let (head, mut parts) = self.queries.execute_watched(query, self.requester.clone()).await?.head().await?;
+        let (batches, footer) = result::collect(&mut parts).await?;
+        let diagnostics = parts.diagnostics(&footer);
+        drop(parts);
         let (held, changes) = off_runtime(move || ClientResult::compare(previous, &head.schema, &batches)).await?;
-        Ok((head.header, footer, held, changes))
+        Ok((head.header, (footer, diagnostics), held, changes))
     }
 
     async fn unless_ended<T>(&self, work: impl Future<Output = T>) -> Result<T, query::Error> {

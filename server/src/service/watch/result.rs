@@ -15,7 +15,7 @@ const ROWS_MAX: usize = 10_000;
 const BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// Reads all rows of a run.
-pub(super) async fn collect(mut parts: Parts) -> Result<(Vec<RecordBatch>, ResultFooter), Error> {
+pub(super) async fn collect(parts: &mut Parts) -> Result<(Vec<RecordBatch>, ResultFooter), Error> {
     let (mut batches, mut rows, mut bytes) = (Vec::new(), 0, 0);
     loop {
         let batch = match parts.next().await? {

@@ -39,7 +39,8 @@ impl Sql for Server<'_> {
         }
         let mut replica = self.replica.lock().await;
         let run = async { (replica.fixture.answer_once(sql, &[]).await, unum_sql::warnings::taken()) };
-        let (answer, warnings) = scope(Running::default(), run).await;
+        let running = Running::default();
+        let (answer, warnings) = scope(running.clone(), run).await;
         let answer = answer.map_err(|error| match error {
             Error::Unknown(Named::Table | Named::Column, message) => Failure::Missing(message),
             error => Failure::Failed(error.to_string()),
@@ -54,7 +55,7 @@ impl Sql for Server<'_> {
                 records.push(Record(names.map(|name| (name.clone(), row.get(name).unwrap())).collect()));
             }
         }
-        Ok(Rows { records, warnings: [replica.fixture.warnings(), &warnings].concat() })
+        Ok(Rows { records, warnings: running.diagnostics(&[replica.fixture.warnings(), &warnings].concat()) })
     }
 }
 

@@ -22,6 +22,7 @@ mod vacuum;
 
 use std::cell::RefCell;
 
+use unum_proto::fallback;
 use unum_sdk::Error;
 
 pub(super) use self::explanation::{Depth, Explanation};
@@ -200,7 +201,7 @@ fn missing_table(case: Case<'_>, cause: &Cause) -> Outcome<Option<String>> {
     let sources = case.sources()?;
     // MariaDB can count errors without their codes.
     if cause.needs.contains(&"database_errors")
-        && sources.find(|row| row.string("unavailable").contains("database_errors")).is_some()
+        && sources.find(|row| fallback::is_unavailable(row.string("unavailable"), "database_errors")).is_some()
     {
         return Ok(Some("error codes were not collected".into()));
     }

@@ -74,6 +74,7 @@ fn trial(cause: &Cause, engine: &str, class: Class, lines: &[&str], status: Stat
             status,
             message: (status != Status::Ok).then(|| "why".into()),
             warnings: Vec::new(),
+            is_truncated: false,
         };
         history.results.insert(query.sql, Evidence { node: query.node, source, rows });
     }

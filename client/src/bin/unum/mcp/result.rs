@@ -51,7 +51,13 @@ pub(super) fn bounded(result: &QueryResult, rows: impl Iterator<Item = Row>) -> 
         }
         kept.push(row);
     }
-    json!({"rows": kept, "truncated": is_truncated, "warnings": warnings, "revision": result.revision})
+    let mut answer =
+        json!({"rows": kept, "truncated": is_truncated, "warnings": warnings, "revision": result.revision});
+    if !result.diagnostics.is_empty() {
+        let codes = result.diagnostics.iter().take(WARNINGS_MAX).map(|warning| warning.code.as_str());
+        answer["warning_codes"] = codes.collect();
+    }
+    answer
 }
 
 /// Returns the number of strings that were too long.

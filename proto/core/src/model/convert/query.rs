@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use crate::model::invalid::at_most;
 use crate::model::limits::{CHANGE_KEY_CHARS_MAX, DESCRIPTION_CHARS_MAX, PARAMETERS_MAX};
-use crate::model::{Consistency, Invalid, Query, ResultFooter, ResultHeader, SqlSession};
-use crate::wire;
+use crate::model::{
+    Consistency, Diagnostic, DiagnosticCode, DiagnosticLevel, Invalid, Query, ResultFooter, ResultHeader, SqlSession,
+};
+use crate::{fallback, wire};
 
 impl TryFrom<wire::QueryRequest> for Query {
     type Error = Invalid;
@@ -115,6 +117,71 @@ impl From<ResultFooter> for wire::QueryFooter {
             elapsed_us: footer.elapsed.as_micros().try_into().unwrap_or(u64::MAX),
             warnings: footer.warnings,
             session: footer.session.map(Into::into),
+            diagnostics: Vec::new(),
         }
+    }
+}
+
+#[doc(hidden)]
+impl wire::QueryFooter {
+    pub fn new(footer: ResultFooter, diagnostics: Vec<Diagnostic>) -> Self {
+        Self { diagnostics: diagnostics.into_iter().map(Into::into).collect(), ..Self::from(footer) }
+    }
+
+    /// Returns the footer, and one diagnostic for each of its warnings.
+    pub fn into_parts(mut self) -> Result<(ResultFooter, Vec<Diagnostic>), Invalid> {
+        let diagnostics: Vec<Diagnostic> = match self.diagnostics.len() == self.warnings.len() {
+            true => std::mem::take(&mut self.diagnostics).into_iter().map(Into::into).collect(),
+            false => self.warnings.iter().map(|text| fallback::warning(text)).collect(),
+        };
+        Ok((ResultFooter::try_from(self)?, diagnostics))
+    }
+}
+
+impl From<Diagnostic> for wire::Diagnostic {
+    fn from(diagnostic: Diagnostic) -> Self {
+        let Diagnostic { code, level, message, hint, position, node, table } = diagnostic;
+        let level = match level {
+            DiagnosticLevel::Error => wire::DiagnosticLevel::Error,
+            DiagnosticLevel::Warning => wire::DiagnosticLevel::Warning,
+            DiagnosticLevel::Note => wire::DiagnosticLevel::Note,
+        };
+        let (line, column) = position.unwrap_or_default();
+        let [hint, node, table] = [hint, node, table].map(Option::unwrap_or_default);
+        Self { code: code.as_str().to_owned(), level: level.into(), message, hint, line, column, node, table }
+    }
+}
+
+/// A code of a later release becomes the general one of its level.
+impl From<wire::Diagnostic> for Diagnostic {
+    fn from(sent: wire::Diagnostic) -> Self {
+        let (level, general) = match sent.level() {
+            wire::DiagnosticLevel::Error => (DiagnosticLevel::Error, DiagnosticCode::Failed),
+            wire::DiagnosticLevel::Note => (DiagnosticLevel::Note, DiagnosticCode::Other),
+            _ => (DiagnosticLevel::Warning, DiagnosticCode::Other),
+        };
+        let mut codes = DiagnosticCode::ALL.iter().map(|(code, _)| *code);
+        let code = codes.find(|code| code.as_str() == sent.code).unwrap_or(general);
+        let position = (sent.line > 0).then_some((sent.line, sent.column));
+        let [hint, node, table] = [sent.hint, sent.node, sent.table].map(|text| (!text.is_empty()).then_some(text));
+        Self { code, level, message: sent.message, hint, position, node, table }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn footers_of_earlier_and_later_releases_have_one_diagnostic_for_each_warning() {
+        let warnings = vec!["the change did not succeed: why".to_owned()];
+        let earlier = wire::QueryFooter { warnings, ..wire::QueryFooter::default() };
+        assert_eq!(earlier.clone().into_parts().unwrap().1[0].code, DiagnosticCode::ChangeFailed);
+
+        let known = Diagnostic::new(DiagnosticCode::SampleRead, "a").with_hint("b").with_node("c/d").with_table("e");
+        assert_eq!(Diagnostic::from(wire::Diagnostic::from(known.clone())), known);
+        let unknown = wire::Diagnostic { code: "added_later".to_owned(), ..wire::Diagnostic::from(known.clone()) };
+        let later = wire::QueryFooter { diagnostics: vec![unknown], ..earlier };
+        assert_eq!(later.into_parts().unwrap().1, [Diagnostic { code: DiagnosticCode::Other, ..known }]);
     }
 }

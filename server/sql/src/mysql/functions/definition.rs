@@ -51,9 +51,9 @@ impl Definition {
         Self { name, usage, least, most, returns, eval }
     }
 
-    /// Adds the call syntax to an evaluation error, unless the error has a remedy or users cannot call the function.
+    /// Adds the call syntax to an evaluation error, unless it is an overflow or users cannot call the function.
     pub(crate) fn with_usage(&self, error: String) -> String {
-        if error.contains("; ") || error.contains(OUT_OF_RANGE) || self.name.starts_with('#') {
+        if error.contains(OUT_OF_RANGE) || self.name.starts_with('#') {
             return error;
         }
         format!("{}; usage: {}", error.trim_end_matches('.'), self.usage)

@@ -7,7 +7,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 use unum_catalog::config::rollout::STAGES_MAX;
 use unum_proto::model::config::{check_key, check_value};
 use unum_proto::model::limits::{CONFIG_KEY_BYTES_MAX, WAIT_MS_MAX};
-use unum_proto::model::{ChangeId, ConfigType, MASK};
+use unum_proto::model::{ChangeId, ConfigType, Diagnostic, DiagnosticCode, MASK};
 use unum_proto::pki::sealed_secret::Sealed;
 
 use super::change::{Canary, ConfigOperation, NodeSelector, Options, RolloutClause};
@@ -167,19 +167,18 @@ impl<'a> ConfigureParser<'a> {
                 text.clone()
             }
             Token::Word(word) if sign.is_empty() && !nested && !word.value.eq_ignore_ascii_case("null") => {
+                let warn = |message: &str| warnings::add(Diagnostic::new(DiagnosticCode::Other, message));
                 // Warn about `DEFAULT` instead of rejecting it, because it is a valid value of settings such as
                 // `log_error_verbosity`.
                 if word.value.eq_ignore_ascii_case("default") {
                     let warning = "DEFAULT is sent as text and does not reset the setting; to restore the previous \
                                    value, use ROLLBACK CHANGE id";
-                    warnings::add(warning.to_owned());
+                    warn(warning);
                 }
                 if word.quote_style.is_none() && word.value.starts_with('@') {
-                    warnings::add(
-                        "the variable's name is sent as text; write the value itself, or bind it to ?".into(),
-                    );
+                    warn("the variable's name is sent as text; write the value itself, or bind it to ?");
                 } else if word.value.starts_with(|c| matches!(c, '\u{2018}'..='\u{201f}')) {
-                    warnings::add("the typographic quotes are sent as part of the value; replace them with '".into());
+                    warn("the typographic quotes are sent as part of the value; replace them with '");
                 }
                 word.value.clone()
             }

@@ -13,7 +13,7 @@ use unum_catalog::columnar::chunks;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Hashed, NodeStatus, State, Table, columnar};
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
-use unum_proto::model::{CLUSTER_PREFIX, NodeKey, QueryId, SqlSession, TableName};
+use unum_proto::model::{CLUSTER_PREFIX, Diagnostic, DiagnosticCode, NodeKey, QueryId, SqlSession, TableName};
 use unum_proto::stored;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -27,6 +27,7 @@ use super::information_schema::pushed_audit_log;
 use super::reader::Reader;
 use crate::Limits;
 use crate::history::HistoryTable;
+use crate::mysql::warnings::coded;
 use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, NODE_INFO, NODE_INFOS, cluster_table};
 use crate::variables::Context;
 
@@ -316,7 +317,8 @@ impl ReadContext {
     pub(crate) fn coverage(&self, tables: &[(&str, &str)]) -> Coverage {
         let (nodes_up, nodes_total) = self.nodes_read(tables);
         let mut warnings = self.local_table_warnings(tables);
-        warnings.extend(self.finding_warnings(tables));
+        let findings = self.finding_warnings(tables).into_iter();
+        warnings.extend(findings.map(|message| coded(Diagnostic::new(DiagnosticCode::FindingsIncomplete, message))));
         warnings.extend(self.overdue_warnings(tables));
         if nodes_up != nodes_total {
             warnings.extend(self.warnings(tables.iter().copied(), SESSION_WARNINGS_MAX - warnings.len()));

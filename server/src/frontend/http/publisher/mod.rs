@@ -18,7 +18,7 @@ use serde_json::{Value as Json, json};
 use tokio::sync::SemaphorePermit;
 use tokio_util::sync::CancellationToken;
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
-use unum_proto::model::{DeltaPush, Invalid, Principal, SchemasSeen, Value};
+use unum_proto::model::{DeltaPush, DiagnosticCode, Invalid, Principal, SchemasSeen, Value};
 use unum_proto::wire;
 use unum_raft::ProposeError;
 
@@ -185,13 +185,17 @@ fn respond(reply: &Json) -> Response {
 
 impl From<ProposeError> for Problem {
     fn from(error: ProposeError) -> Self {
-        let status = match error {
-            ProposeError::Denied(_) => return Self::forbidden(error.to_string()),
-            ProposeError::Refused(_) => StatusCode::BAD_REQUEST,
-            ProposeError::NotLeader { .. } | ProposeError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
-            ProposeError::OutcomeUnknown(_) => StatusCode::GATEWAY_TIMEOUT,
-        };
-        Self::wrong(error.to_string()).with_status(status)
+        let problem = Self::wrong(error.to_string());
+        match error {
+            ProposeError::Denied(_) => Self::forbidden(error.to_string()),
+            ProposeError::Refused(_) => problem,
+            ProposeError::NotLeader { .. } | ProposeError::Unavailable(_) => {
+                problem.with_status(StatusCode::SERVICE_UNAVAILABLE)
+            }
+            ProposeError::OutcomeUnknown(_) => {
+                problem.with_status(StatusCode::GATEWAY_TIMEOUT).with_code(DiagnosticCode::OutcomeUnknown)
+            }
+        }
     }
 }
 

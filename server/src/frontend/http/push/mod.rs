@@ -17,7 +17,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use serde_json::json;
 use unum_parsers::{Existing, LazyRows, ParseError, Parsed, TEXT_BYTES_MAX, unmatched};
-use unum_proto::model::{Invalid, NodeDescription, Principal};
+use unum_proto::model::{DiagnosticCode, Invalid, NodeDescription, Principal};
 use unum_sdk::Table;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -65,11 +65,7 @@ impl PushApi {
                 let why = format!("{error}, or raise limits.table_rows_max and limits.table_bytes_max");
                 return Err(Problem::wrong(why).with_status(StatusCode::PAYLOAD_TOO_LARGE));
             }
-            Err(error) => {
-                let why = error.to_string();
-                let remedy = why.contains("--").then_some("write flags of `unum push` as parameters, as in format=csv");
-                return Err(Problem::wrong(why).with_remedy(remedy));
-            }
+            Err(error) => return Err(Problem::wrong(error.to_string())),
         };
         let identity = unum_host::identity_warnings(input.node.key.node_type.as_str(), Some(&input.node.ip));
         warnings.extend(identity.map(str::to_owned));
@@ -240,13 +236,16 @@ impl From<UploadError> for Problem {
         match error {
             UploadError::Denied(why) => Self::forbidden(why),
             UploadError::Rejected(_) => problem,
-            UploadError::LeaseHeld(_) => problem.with_status(StatusCode::CONFLICT),
-            UploadError::KeysForgotten { revision } => {
-                problem.with_status(StatusCode::PRECONDITION_FAILED).with_header(REVISION, revision.into())
-            }
+            UploadError::LeaseHeld(_) => problem.with_status(StatusCode::CONFLICT).with_code(DiagnosticCode::LeaseHeld),
+            UploadError::KeysForgotten { revision } => problem
+                .with_status(StatusCode::PRECONDITION_FAILED)
+                .with_code(DiagnosticCode::KeyExpired)
+                .with_header(REVISION, revision.into()),
             UploadError::Unavailable(_) => problem.with_status(StatusCode::SERVICE_UNAVAILABLE),
             UploadError::Overloaded(_) => Self::overloaded(error.to_string()),
-            UploadError::OutcomeUnknown(_) => problem.with_status(StatusCode::GATEWAY_TIMEOUT),
+            UploadError::OutcomeUnknown(_) => {
+                problem.with_status(StatusCode::GATEWAY_TIMEOUT).with_code(DiagnosticCode::OutcomeUnknown)
+            }
         }
     }
 }

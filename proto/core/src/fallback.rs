@@ -1,0 +1,115 @@
+//! Recovers codes from the texts of Unum's own messages. Add nothing here for a new message; give it a code.
+//!
+//! Replicas and agents before 0.4.0 send only texts, and old samples keep them. The released `unum_sql::Error` and
+//! `SqlSession` also have no room for a code. Old clients parse the same texts, so they must not change.
+
+use crate::model::{Diagnostic, DiagnosticCode};
+
+// The starts of warnings.
+pub const CHANGE_FAILED: &str = "the change did not succeed: ";
+pub const TABLE_NOT_SAMPLED: &str = "no sample in this range has table";
+pub const TRUNCATED_VALUE: &str = "Truncated incorrect ";
+pub const INCORRECT_VALUE: &str = "Incorrect ";
+pub const DIVISION_BY_ZERO: &str = "Division by 0";
+
+// The starts of errors.
+pub const SYNTAX_ERROR: &str = "syntax error";
+pub const HISTORY_UNAVAILABLE: &str = "cannot read history: ";
+pub const TOO_FEW_SAMPLES: &str = "history has too few samples";
+
+/// The cause in `sources.unavailable` if the monitoring account cannot change settings.
+pub const READ_ONLY_ACCOUNT: &str = "SET CONFIG lacks privileges";
+
+/// The diagnostic of a warning that arrived without one.
+pub fn warning(text: &str) -> Diagnostic {
+    let starts = [
+        (CHANGE_FAILED, DiagnosticCode::ChangeFailed),
+        (TABLE_NOT_SAMPLED, DiagnosticCode::TableNotSampled),
+        (TRUNCATED_VALUE, DiagnosticCode::InvalidValue),
+        (INCORRECT_VALUE, DiagnosticCode::InvalidValue),
+        (DIVISION_BY_ZERO, DiagnosticCode::DivisionByZero),
+    ];
+    Diagnostic::new(code_by_start(text, &starts).unwrap_or(DiagnosticCode::Other), text)
+}
+
+/// The code of a statement's error, if its text has one.
+pub fn error_code(text: &str) -> Option<DiagnosticCode> {
+    let starts = [
+        (SYNTAX_ERROR, DiagnosticCode::Syntax),
+        (HISTORY_UNAVAILABLE, DiagnosticCode::HistoryUnavailable),
+        (TOO_FEW_SAMPLES, DiagnosticCode::TooFewSamples),
+    ];
+    code_by_start(text, &starts)
+}
+
+fn code_by_start(text: &str, starts: &[(&str, DiagnosticCode)]) -> Option<DiagnosticCode> {
+    starts.iter().find(|(start, _)| text.starts_with(*start)).map(|(_, code)| *code)
+}
+
+/// The line and column of a syntax error. One at the end of the statement may have them only with its `sql`.
+pub fn position(text: &str, sql: Option<&str>) -> Option<(u32, u32)> {
+    let text = text.strip_prefix(SYNTAX_ERROR)?;
+    if let Some(sql) = sql.filter(|_| text.contains("found: EOF")) {
+        let (line, column) = (sql.lines().count(), sql.lines().last()?.chars().count() + 1);
+        return Some((line.try_into().ok()?, column.try_into().ok()?));
+    }
+    let (line, rest) = text.rsplit_once("Line: ")?.1.split_once(", Column: ")?;
+    Some((line.parse().ok()?, rest.split(';').next()?.parse().ok()?))
+}
+
+/// The error about an unknown name, without its position and remedy.
+pub fn cause(text: &str) -> &str {
+    let cause = text.split(';').next().unwrap_or_default();
+    cause.split(" at line ").next().unwrap_or_default()
+}
+
+/// The statement that an error calls unsupported.
+pub fn unsupported_statement(text: &str) -> Option<&str> {
+    Some(text.split_once(" is not supported; ")?.0)
+}
+
+/// Whether a denial is the reply of release 0.1.0 to a gRPC service that it lacks.
+pub fn is_unknown_service(denial: &str, service: &str) -> bool {
+    denial.contains("user/") && denial.contains(&format!(" may not call unum.v1.{service}/"))
+}
+
+/// Whether an error about a table is the reply of release 0.2.0 to a table function that it lacks.
+pub fn is_unknown_function(text: &str, function: &str) -> bool {
+    text.contains(function)
+}
+
+/// Whether `sources.unavailable` has an entry for the table.
+pub fn is_unavailable(unavailable: &str, table: &str) -> bool {
+    unavailable.contains(table)
+}
+
+/// The cause, remedy and exceptions of a read-only account in `sources.unavailable`.
+pub fn read_only_account(unavailable: &str) -> Option<[&str; 3]> {
+    let mut parts = unavailable[unavailable.find(READ_ONLY_ACCOUNT)?..].split(';');
+    let (cause, remedy) = (parts.next()?, parts.next().unwrap_or_default());
+    Some([cause, remedy.trim_start(), cause.split_once(", except for ").map_or("", |(_, keys)| keys)])
+}
+
+/// An SQL expression for the column `sources.unavailable` without the entry of a read-only account.
+pub fn unavailable_data_sql() -> String {
+    format!("REGEXP_REPLACE(unavailable, 'config: {READ_ONLY_ACCOUNT}[^;]*;[^;]*(; )?', '')")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_of_earlier_releases_get_their_codes() {
+        let failed = "the change did not succeed: 1 of 1 settings of change 2 failed or were rejected";
+        assert_eq!(warning(failed).code, DiagnosticCode::ChangeFailed);
+        assert_eq!(warning("node a/b is down; its rows may be out of date").code, DiagnosticCode::Other);
+        assert_eq!(position("syntax error: found: t at Line: 2, Column: 7; usage: …", None), Some((2, 7)));
+        assert_eq!(position("syntax error: Expected: an ID, found: EOF", Some("\nKILL")), Some((2, 5)));
+        assert_eq!(position("unknown measure 'Line: 1, Column: 1'", None), None);
+        assert_eq!(cause("unknown column x at line 1, column 8; did you mean y?"), "unknown column x");
+        let unavailable = "a: b; config: SET CONFIG lacks privileges, except for jit work_mem; grant it; c: d";
+        let expected = ["SET CONFIG lacks privileges, except for jit work_mem", "grant it", "jit work_mem"];
+        assert_eq!(read_only_account(unavailable), Some(expected));
+    }
+}

@@ -1,0 +1,58 @@
+//! The diagnostic of a failed statement or watch, for every protocol.
+
+use unum_proto::fallback;
+use unum_proto::model::{Diagnostic, DiagnosticCode as Code};
+use unum_raft::BarrierError;
+use unum_sql::Named;
+
+use super::error::Error;
+use super::watch;
+
+impl Error {
+    pub(crate) fn diagnostic(&self) -> Diagnostic {
+        let code = match self {
+            Self::Sql(error) => code_of_statement(error),
+            Self::Barrier(BarrierError::Overloaded { .. }) | Self::TooMany(_) => Code::Overloaded,
+            Self::Barrier(_) | Self::Stopping { .. } | Self::KillFailed { .. } => Code::Unavailable,
+            Self::Deadline(_) | Self::Interrupted(_) => Code::Timeout,
+            Self::Killed(_) | Self::Gone => Code::Killed,
+            Self::NoQuery(_) => Code::NotFound,
+            Self::OverMemory(_) => Code::LimitExceeded,
+            Self::ChangeUnknown(_) | Self::ChangeEnded(_) | Self::KillUnknown(_) => Code::OutcomeUnknown,
+            Self::ChangeRefused(_) => Code::Conflict,
+        };
+        let mut diagnostic = Diagnostic::new(code, self.to_string());
+        diagnostic.position = fallback::position(&diagnostic.message, None);
+        diagnostic
+    }
+}
+
+fn code_of_statement(error: &unum_sql::Error) -> Code {
+    use unum_sql::Error;
+    match error {
+        Error::Invalid(text) => fallback::error_code(text).unwrap_or(Code::InvalidRequest),
+        Error::Wrong(..) => Code::InvalidRequest,
+        Error::Syntax(_) | Error::Empty => Code::Syntax,
+        Error::Unknown(Named::Schema, _) => Code::UnknownSchema,
+        Error::Unknown(Named::Table, _) => Code::UnknownTable,
+        Error::Unknown(Named::Column, _) => Code::UnknownColumn,
+        Error::Unknown(Named::Function, _) => Code::UnknownFunction,
+        Error::Unknown(Named::Variable | Named::Session, _) => Code::NotFound,
+        Error::ReadsOnly(_) => Code::ReadOnly,
+        Error::Denied(_) => Code::PermissionDenied,
+        Error::TooLarge(_) => Code::LimitExceeded,
+        Error::Internal(_) => Code::Internal,
+    }
+}
+
+impl watch::Error {
+    pub(crate) fn diagnostic(&self) -> Diagnostic {
+        let code = match self {
+            Self::Query(error) => return error.diagnostic(),
+            Self::TooMany(_) => Code::Overloaded,
+            Self::SchemaChanged => Code::SchemaChanged,
+            Self::SlowClient(_) => Code::Timeout,
+        };
+        Diagnostic::new(code, self.to_string())
+    }
+}
