@@ -51,7 +51,7 @@ mod bench_support;
 #[doc(hidden)]
 pub use bench_support::{FlightClient, serve_stand_in, serve_stub};
 #[cfg(feature = "agent")]
-pub use unum_agent::{parsers as rows, sources};
+pub use unum_agent::parsers as rows;
 #[cfg(feature = "host")]
 pub use unum_host::{
     Contents, Program, SharedFile, Stamp, collect, log_writer as logs, signal, terminal, this_program, user_path,
@@ -79,6 +79,20 @@ pub mod config {
         CONFIG_COLUMNS, CONFIG_TABLE, ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, ConfigUpdate, MASK,
         PushRequest, PushRequester, PushRequests, ReportDetails, Subscription, config_table, push_requests,
     };
+}
+
+/// Sources, which read the state of databases and other programs into a common set of tables.
+///
+/// They wait on external systems, so the caller must apply a timeout. Dropping the future cancels the call.
+#[cfg(feature = "agent")]
+pub mod sources {
+    pub use unum_agent::released::{Missing, Reading, Source, open};
+    pub use unum_agent::sources::{
+        Cluster, Kind, Persistence, ProcessFacts, ProcessWatch, Secret, SetOutcome, SourceSpec, TableSelection, Tls,
+        Updated, duration, tables,
+    };
+    #[doc(hidden)]
+    pub use unum_agent::sources::{Lasting, Settled, Wanted};
 }
 
 /// The interactive SQL shell, and execution of SQL scripts.

@@ -9,6 +9,7 @@
 //! - [`setup`] adds databases to the configuration file.
 
 pub mod config;
+pub mod released;
 pub mod runtime;
 pub mod setup;
 pub mod sources;

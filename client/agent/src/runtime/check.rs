@@ -13,7 +13,7 @@ use super::poll::{self, Abort, Numbered};
 use super::{settings, warnings};
 use crate::setup::remedies;
 use crate::sources::grants::native_client;
-use crate::sources::{Reading, accounts};
+use crate::sources::{Reading, SourceError, accounts};
 
 /// The time limit for generating a grant script. It is long because finding the missing privileges visits every
 /// database of a PostgreSQL server.
@@ -87,8 +87,11 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
     }
 }
 
-pub(crate) async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    tokio::time::timeout(limit, call).await.map_err(|_| Abort::Timeout(limit).to_string())?
+pub(crate) async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, SourceError>>,
+) -> Result<T, SourceError> {
+    tokio::time::timeout(limit, call).await.map_err(|_| SourceError::from(Abort::Timeout(limit)))?
 }
 
 async fn show_script(source: &Numbered, allow_kill: bool, print: Print) -> Result<(), Error> {
@@ -106,10 +109,10 @@ async fn show_script(source: &Numbered, allow_kill: bool, print: Print) -> Resul
     script.lines().iter().try_for_each(|line| print(line))
 }
 
-pub(crate) async fn read(source: &Numbered) -> Result<Reading, String> {
+pub(crate) async fn read(source: &Numbered) -> Result<Reading, SourceError> {
     let mut poll = poll::run(source, &source.wanted).await?;
     if let Some(table) = poll.interrupted_at {
-        return Err(format!("no answer for {table} in time; raise timeout, or omit the table from tables"));
+        return Err(format!("no answer for {table} in time; raise timeout, or omit the table from tables").into());
     }
     source.context.add_evidence(&source.program, &source.wanted, true, &mut poll.reading).await;
     Ok(poll.reading)

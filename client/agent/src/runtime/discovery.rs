@@ -16,7 +16,7 @@ use super::manifest::NodeSpec;
 use super::source_entry::SourceEntry;
 use crate::setup::remedies;
 use crate::sources::context::{Options, Scope};
-use crate::sources::{Kind, MEMBERS_MAX, Member, SourceSpec, Tls, members};
+use crate::sources::{Kind, MEMBERS_MAX, Member, SourceError, SourceSpec, Tls, members};
 
 /// The member list is refreshed once every this many polling intervals.
 const LIST_INTERVALS: u32 = 6;
@@ -42,7 +42,7 @@ pub(super) struct Membership {
 
 impl Membership {
     /// Lists the members through the configured address or else through a known server.
-    pub(super) async fn refresh(&mut self, template: &SourceSpec) -> Result<(), String> {
+    pub(super) async fn refresh(&mut self, template: &SourceSpec) -> Result<(), SourceError> {
         let failure = match members(template).await {
             Ok(listed) => {
                 self.update(listed, None, Instant::now());

@@ -9,11 +9,11 @@ use tokio_util::sync::CancellationToken;
 use unum_host::Program;
 use unum_proto::schemas::evidence::{PLANS, SESSION_ACTIVITY};
 use unum_proto::schemas::workload::SESSION_SAMPLES;
-use unum_sdk::{NodeKey, TableSnapshot};
+use unum_sdk::{DiagnosticCode, NodeKey, TableSnapshot};
 
 use super::masked_settings::MaskedSettings;
 use crate::sources::context::{Context, Progress};
-use crate::sources::{Kind, Missing, Reading, Source, SourceSpec, TableSelection, URGENT};
+use crate::sources::{Cause, Kind, Missing, Reading, Source, SourceError, SourceSpec, TableSelection, URGENT};
 
 /// How often a running poll publishes the tables that it has finished reading. A poll that completes within this time
 /// results in a single push.
@@ -43,6 +43,12 @@ impl std::fmt::Display for Abort {
     }
 }
 
+impl From<Abort> for SourceError {
+    fn from(abort: Abort) -> Self {
+        Self::new(if matches!(abort, Abort::Timeout(_)) { Cause::Timeout } else { Cause::Own }, abort.to_string())
+    }
+}
+
 /// Runs `call` with the source's timeout, and catches panics. After a timeout or a panic, the source uses a new
 /// connection.
 pub(super) async fn supervised<T>(source: &Numbered, call: impl Future<Output = T>) -> Result<T, Abort> {
@@ -51,7 +57,7 @@ pub(super) async fn supervised<T>(source: &Numbered, call: impl Future<Output = 
 }
 
 /// Polls once. A timeout is a failure only if no table was read before it.
-pub(super) async fn run(source: &Numbered, wanted: &TableSelection) -> Result<Poll, String> {
+pub(super) async fn run(source: &Numbered, wanted: &TableSelection) -> Result<Poll, SourceError> {
     let (result, Progress { mut reading, begun }) =
         source.context.observe(wanted, supervised(source, source.source.read(wanted))).await;
     let mut interrupted_at = None;
@@ -62,10 +68,11 @@ pub(super) async fn run(source: &Numbered, wanted: &TableSelection) -> Result<Po
             reading.cluster = rest.cluster;
         }
         (Err(timeout @ Abort::Timeout(_)), Some((table, _))) if !reading.tables.is_empty() => {
-            reading.missing.push(Missing::new(table, timeout, "raise timeout, or omit the table from tables"));
+            let missing = Missing::new(table, timeout, "raise timeout, or omit the table from tables");
+            reading.missing.push(missing.with_code(DiagnosticCode::Timeout));
             interrupted_at = Some(*table);
         }
-        (Err(abort), _) => return Err(abort.to_string()),
+        (Err(abort), _) => return Err(abort.into()),
     }
     for gap in reading.missing.iter_mut().filter(|gap| gap.remedy.is_empty()) {
         let change =
@@ -93,7 +100,7 @@ pub(super) async fn run_publishing<F: Future<Output = bool>>(
     source: &Numbered,
     wanted: &TableSelection,
     mut publish: impl FnMut(Vec<TableSnapshot>) -> F,
-) -> (Result<Poll, String>, Vec<TableSnapshot>) {
+) -> (Result<Poll, SourceError>, Vec<TableSnapshot>) {
     let ended = CancellationToken::new();
     let parts = async {
         let mut published = Vec::new();

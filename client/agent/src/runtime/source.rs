@@ -240,7 +240,8 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
             Err(why) => {
                 // Suggest a configuration fix only if the source has never worked. Otherwise it is more likely down
                 // than misconfigured.
-                let why = if state.last_success_us.is_none() { remedies::for_source(&source.spec, why) } else { why };
+                let why =
+                    if state.last_success_us.is_none() { remedies::for_source(&source.spec, why) } else { why.text };
                 if state.failures == 0 {
                     tracing::warn!(node = %source.node, source = source.name, address = state.address, why, "cannot read source");
                 }

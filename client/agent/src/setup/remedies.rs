@@ -2,31 +2,24 @@
 
 use std::io::ErrorKind;
 
+use unum_sdk::DiagnosticCode;
 use url::Url;
 
 use super::detect::{self, NO_CONNECTION, Protocol};
 use super::target::{default_port, has_inline_password, tcp_address};
 use crate::sources::grants::native_client;
-use crate::sources::{Kind, SourceSpec, check_tls_files};
+use crate::sources::{Cause, Kind, SourceError, SourceSpec, check_tls_files};
 
-const WRONG_PROTOCOL: &[&str] = &[
-    "no answer within",
-    "timed out",
-    "unexpected message",
-    "invalid message",
-    "connection closed",
-    "parse error",
-    "reset by peer",
-];
-
-const REJECTED_LOGIN: &[&str] =
-    &["authentication failed", "password missing", "(1045)", "(1698)", "wrongpass", "noauth", "err auth "];
+const WRONG_PROTOCOL: &[&str] =
+    &["timed out", "unexpected message", "invalid message", "connection closed", "parse error", "reset by peer"];
 
 pub(super) const PASSWORD_AS_USER: &str = "Unlike redis-cli, Unum reads the text before @ as a user name: \
     if it is the password, remove it and the @ from the URL";
 
 const CONNECTION_LIMIT: &[&str] =
     &["too many connections", "too many clients", "connection slots", "max_user_connections", "max number of clients"];
+
+const UNREACHABLE: &str = "check the address and the firewall";
 
 /// Fragments of error messages from the HTTP and TLS libraries, each group with its remedy.
 #[rustfmt::skip]
@@ -35,10 +28,9 @@ const HTTP: &[(&[&str], &str)] = &[
     (&["invalid peer certificate"], "set tls.ca to the server's CA certificate, and use a host name that its certificate lists"),
     (&["invalid http", "connection closed", "reset by peer"], "check the port, and whether it needs http:// or https://"),
     (&["certificaterequired", "unknownca"], "set tls.cert and tls.key to a client certificate that the server trusts"),
-    (&["valid prometheus sample"], "check that the URL has the metrics path, usually /metrics, or else correct this line in the exporter"),
     (&["connection refused"], "check the address, and that the server is running"),
     (&["lookup address"], "check the host name"),
-    (&["timed out", "no answer within", "unreachable", "no route to"], "check the address and the firewall"),
+    (&["timed out", "unreachable", "no route to"], UNREACHABLE),
 ];
 
 /// Faults of a server's certificate that no CA or host name corrects.
@@ -69,14 +61,13 @@ fn mentions(why: &str, phrases: &[&str]) -> bool {
     phrases.iter().any(|phrase| why.contains(phrase))
 }
 
-pub(super) fn is_rejected_login(why: &str) -> bool {
-    (mentions(why, REJECTED_LOGIN) && look_up(MISLEADING, why).is_none())
-        || (why.starts_with("role ") && why.contains(" does not exist"))
+pub(super) fn is_rejected_login(why: &SourceError) -> bool {
+    why.code() == DiagnosticCode::AuthenticationFailed && look_up(MISLEADING, why).is_none()
 }
 
 /// Whether a login failed under socket, peer or ident authentication, where no password helps.
-pub(super) fn uses_system_user(why: &str) -> bool {
-    mentions(why, &["(1698)", "peer authentication", "ident authentication"])
+pub(super) fn uses_system_user(why: &SourceError) -> bool {
+    why.is_mysql(&[1698]) || mentions(why, &["peer authentication", "ident authentication"])
 }
 
 /// How to let a user log in to PostgreSQL with a password, if `pg_hba.conf` selected the ident or peer method.
@@ -89,13 +80,13 @@ pub(super) fn allow_password(why: &str, user: &str) -> String {
 }
 
 /// Whether a request got no reply, so that it may still take effect.
-pub(super) fn is_unanswered(why: &str) -> bool {
-    mentions(why, WRONG_PROTOCOL)
+pub(super) fn is_unanswered(why: &SourceError) -> bool {
+    why.cause == Cause::Timeout || mentions(why, WRONG_PROTOCOL)
 }
 
 /// Whether a statement failed because the account lacks a privilege.
-pub(crate) fn is_denied(why: &str) -> bool {
-    mentions(why, &["command denied", "(1227)", "noperm", "permission denied for", "permission denied to"])
+pub(crate) fn is_denied(why: &SourceError) -> bool {
+    why.code() == DiagnosticCode::PermissionDenied
 }
 
 /// The client's host in MySQL's "Access denied for user 'USER'@'HOST'", unless it contains a wildcard.
@@ -105,7 +96,7 @@ pub(super) fn mysql_client_host(why: &str) -> Option<&str> {
 }
 
 /// A sentence to append if the server rejected a user or database whose name has capitals. Otherwise empty.
-pub(super) fn letter_case(kind: Kind, why: &str) -> String {
+pub(super) fn letter_case(kind: Kind, why: &SourceError) -> String {
     let is_about_name = is_rejected_login(why) || (why.starts_with("database ") && why.contains("does not exist"));
     let name = why
         .split(['"', '\''])
@@ -134,76 +125,81 @@ pub(super) fn stray_characters(password: Option<&str>) -> &'static str {
 }
 
 /// Appends a remedy to the error of a source that has never worked.
-pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
-    if let Some(remedy) = native_client(spec.kind).and_then(|_| look_up(MISLEADING, &why)) {
-        return format!("{why}; {remedy}");
+pub(crate) fn for_source(spec: &SourceSpec, why: impl Into<SourceError>) -> String {
+    let why: SourceError = why.into();
+    match remedy(spec, &why) {
+        Some(remedy) => format!("{why}; {remedy}"),
+        None => why.text,
     }
-    let has = |phrases: &[&str]| mentions(&why, phrases);
-    if let Some(remedy) = look_up(CERTIFICATE, &why).filter(|_| spec.url.is_some()) {
+}
+
+/// Appends a remedy to the error about a URL that a database's driver rejects.
+pub(crate) fn for_url(spec: &SourceSpec, why: &str) -> String {
+    let text = spec.url.as_deref().unwrap_or_default();
+    let remedy = match spec.kind {
+        _ if has_variable(text) => VARIABLE_IN_URL,
+        kind if !text.starts_with(&kind.to_string()) => "the scheme must match the source's kind",
+        _ if has_inline_password(text) => {
+            "characters such as #, / and ? in a password break the URL, so move it to password = { file = \"PATH\" }"
+        }
+        Kind::Mysql if text.contains('?') => {
+            "remove other drivers' options after the ?, and use ?ssl-mode=REQUIRED for TLS (see docs/SOURCES.md#tls)"
+        }
+        Kind::Postgres if text.contains('?') => {
+            "remove other drivers' options after the ?, and use ?sslmode=require for TLS (see docs/SOURCES.md#tls)"
+        }
+        Kind::Redis => "omit any database name and options",
+        _ => return why.to_owned(),
+    };
+    format!("{why}; {remedy}")
+}
+
+const VARIABLE_IN_URL: &str =
+    "variables are not expanded, except with password = { env = \"NAME\" }, so write the host and the user literally";
+
+fn has_variable(url: &str) -> bool {
+    url.starts_with('$') || ["${", ":$", "/$", "@$"].iter().any(|start| url.contains(start))
+}
+
+/// The remedy for the error of a source that has never worked.
+pub(crate) fn remedy(spec: &SourceSpec, why: &SourceError) -> Option<String> {
+    if let Some(remedy) = native_client(spec.kind).and_then(|_| look_up(MISLEADING, why)) {
+        return Some(remedy.to_owned());
+    }
+    let has = |phrases: &[&str]| mentions(why, phrases);
+    if let Some(remedy) = look_up(CERTIFICATE, why).filter(|_| spec.url.is_some()) {
         let alternative = match spec.kind {
             _ if !has(&["any names"]) => "",
             Kind::Postgres => ", or connect to its common name with ?sslmode=verify-full",
             Kind::Mysql => ", or verify only its issuer with ?ssl-mode=VERIFY_CA",
             _ => "",
         };
-        return format!("{why}; {remedy}{alternative}");
+        return Some(format!("{remedy}{alternative}"));
     }
     let text = spec.url.as_deref().unwrap_or_default();
     let url = Url::parse(text).ok();
     let names_user = text.contains('@') || text.contains("user=");
     let remedy = match spec.kind {
-        Kind::Command if has(&["no answer within"]) => {
+        Kind::Command if why.cause == Cause::Timeout => {
             "use a command that prints its rows and exits, or raise the source's timeout"
         }
-        Kind::File if has(&["no answer within"]) => "check the file system, or raise the source's timeout",
+        Kind::File if why.cause == Cause::Timeout => "check the file system, or raise the source's timeout",
         Kind::Tidb if text.starts_with("mysql:") => "for TiDB's SQL port, set kind = \"mysql\"",
         _ if has(&["os error 13"]) => "give the agent's user access to it, without opening it to all users",
-        _ if has(&["needs a url"]) => "add url = \"SCHEME://HOST:PORT\" to its [[node.source]] section",
-        kind if native_client(kind).is_none() && (url.is_none() || !why.starts_with("the file ")) => {
-            match look_up(HTTP, &why).filter(|_| url.is_some()) {
-                Some(remedy) => remedy,
-                None => return why,
-            }
+        kind if native_client(kind).is_none() => {
+            let unanswered = (why.cause == Cause::Timeout).then_some(UNREACHABLE);
+            look_up(HTTP, why).or(unanswered).filter(|_| url.is_some())?
         }
-        _ if (has(&["invalid url", "lookup address"]) || is_rejected_login(&why))
-            && (text.starts_with('$') || ["${", ":$", "/$", "@$"].iter().any(|start| text.contains(start))) =>
-        {
-            "variables are not expanded, except with password = { env = \"NAME\" }, so write the host and the user literally"
-        }
-        kind if has(&["invalid url"]) && !text.starts_with(&kind.to_string()) => {
-            "the scheme must match the source's kind"
-        }
-        _ if has(&["invalid url"]) && has_inline_password(text) => {
-            "characters such as #, / and ? in a password break the URL, so move it to password = { file = \"PATH\" }"
-        }
-        Kind::Mysql if has(&["invalid url"]) && text.contains('?') => {
-            "remove other drivers' options after the ?, and use ?ssl-mode=REQUIRED for TLS (see docs/SOURCES.md#tls)"
-        }
-        Kind::Postgres if has(&["invalid url"]) && text.contains('?') => {
-            "remove other drivers' options after the ?, and use ?sslmode=require for TLS (see docs/SOURCES.md#tls)"
-        }
-        Kind::Redis if has(&["invalid url"]) => "omit any database name and options",
+        _ if why.cause == Cause::Own => return None,
+        _ if (has(&["lookup address"]) || is_rejected_login(why)) && has_variable(text) => VARIABLE_IN_URL,
         Kind::Redis if has(&["constructing a tls client"]) => {
             "start the URL with rediss://, and use the server's tls-port"
         }
         Kind::Redis if has(&["protected mode"]) => {
             "keep protected mode on, and run the agent on the server's host with the address 127.0.0.1"
         }
-        Kind::Mysql | Kind::Postgres if is_rejected_login(&why) && !names_user => {
+        Kind::Mysql | Kind::Postgres if is_rejected_login(why) && !names_user => {
             "the URL has no user, so add one, as in unum@HOST:PORT"
-        }
-        _ if why.starts_with("the variable $") => "write the variable's name without $ or braces, as in env = \"NAME\"",
-        _ if why.starts_with("the variable ") => {
-            "env takes a variable's name: export it where the agent starts (with systemd, in its EnvironmentFile)"
-        }
-        _ if why.starts_with("the credential ") => {
-            "add LoadCredential= to the agent's systemd unit, or use password = { file = \"PATH\" }"
-        }
-        _ if why.starts_with("the file ~") || why.starts_with("the file $") => {
-            "~ and variables are not expanded here, so use an absolute path"
-        }
-        _ if why.starts_with("the file ") => {
-            "specify the absolute path of a file that contains the password and that the agent's user can read"
         }
         _ if has(&["(os error 2)", "(os error 20)", "connection refused"])
             && spec.tls.ca.is_none()
@@ -217,22 +213,22 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         Kind::Postgres if has(&["sasl authentication failed"]) => {
             "a pooler rejected the login, so use PostgreSQL's own port, or check the password and its auth_file"
         }
-        Kind::Redis if is_rejected_login(&why) && url.as_ref().is_some_and(|url| url.username().is_empty()) => {
+        Kind::Redis if is_rejected_login(why) && url.as_ref().is_some_and(|url| url.username().is_empty()) => {
             "check the password; for an ACL user, put its name in the URL, as in redis://unum@HOST:6379"
         }
-        Kind::Redis if is_rejected_login(&why) && !has_inline_password(text) => {
+        Kind::Redis if is_rejected_login(why) && !has_inline_password(text) => {
             let remedy = "check the user name and the password (in agent.toml: password = { file = \"PATH\" })";
-            return format!("{why}; {remedy}. {PASSWORD_AS_USER}");
+            return Some(format!("{remedy}. {PASSWORD_AS_USER}"));
         }
-        Kind::Postgres if uses_system_user(&why) => &allow_password(&why, "this user"),
-        Kind::Mysql if uses_system_user(&why) => {
+        Kind::Postgres if uses_system_user(why) => &allow_password(why, "this user"),
+        Kind::Mysql if uses_system_user(why) => {
             "the account uses socket authentication or does not exist, so use one that has a password"
         }
-        Kind::Mysql if has(&["@'localhost' (using password: yes) (1045)"]) => {
+        Kind::Mysql if why.is_mysql(&[1045]) && has(&["@'localhost' (using password: yes)"]) => {
             "check the user name and the password, the account's host (an anonymous ''@'localhost' takes precedence over \
              USER@'%'), and whether it needs ?ssl-mode=REQUIRED or a client certificate"
         }
-        Kind::Mysql if has(&["(1045)"]) => {
+        Kind::Mysql if why.is_mysql(&[1045]) => {
             "check the user name and the password, the account's host, and whether it needs ?ssl-mode=REQUIRED or a \
              client certificate"
         }
@@ -248,7 +244,7 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
             "pg_hba.conf selects an external service, so use that service's password, or add an earlier scram-sha-256 \
              line for only this host and user, and reload"
         }
-        _ if is_rejected_login(&why) => "check the user name and the password",
+        _ if is_rejected_login(why) => "check the user name and the password",
         Kind::Postgres if why.starts_with("database ") && has(&["does not exist"]) => {
             "end the URL with an existing database, such as /postgres"
         }
@@ -281,10 +277,12 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
         Kind::Mysql if has(&["account is locked"]) => {
             "if it is the monitoring account, run ALTER USER … ACCOUNT UNLOCK"
         }
-        Kind::Mysql if has(&["(1819)"]) => "set UNUM_DB_PASSWORD to a password that satisfies the server's policy",
-        Kind::Mysql if has(&["(1226)"]) => "raise the monitoring account's limit with ALTER USER … WITH",
+        Kind::Mysql if why.is_mysql(&[1819]) => "set UNUM_DB_PASSWORD to a password that satisfies the server's policy",
+        Kind::Mysql if why.is_mysql(&[1226]) => "raise the monitoring account's limit with ALTER USER … WITH",
         Kind::Mysql if has(&["skip-grant-tables"]) => "restart the server without skip-grant-tables",
-        _ if has(&["\" is reserved", "(1470)"]) => "put another user name in the URL, or omit it for unum",
+        _ if why.is_mysql(&[1470]) || has(&["\" is reserved"]) => {
+            "put another user name in the URL, or omit it for unum"
+        }
         _ if has(&["read-only"]) => {
             "create the account on the primary, and omit --admin; if this is the primary, the administrator needs \
              write access"
@@ -294,32 +292,25 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
             "connect directly, not to a proxy, and check that rename-command does not disable the command"
         }
         Kind::Redis if has(&["loading", "busy"]) => "try again when the server has finished",
-        Kind::Mysql if has(&["(1820)", "(1862)"]) => "the password has expired, so run ALTER USER … IDENTIFIED BY",
+        Kind::Mysql if why.is_mysql(&[1820, 1862]) => "the password has expired, so run ALTER USER … IDENTIFIED BY",
         Kind::Mysql if has(&["unknown table 'cluster_info'"]) => {
             "only TiDB supports discover, so remove it, and give each server its own [[node]]"
         }
-        Kind::Mysql if has(&["init_connect", "(1184)"]) => {
+        Kind::Mysql if why.is_mysql(&[1184]) || has(&["init_connect"]) => {
             "correct the server's init_connect statement, or grant this account the privileges that it needs"
         }
         Kind::Mysql if has(&["max_allowed_packet"]) => "raise the server's max_allowed_packet",
-        Kind::Mysql if has(&["(1129)"]) => "run mysqladmin flush-hosts",
+        Kind::Mysql if why.is_mysql(&[1129]) => "run mysqladmin flush-hosts",
         Kind::Redis if has(&["db index", "switch database"]) => "remove the database number from the URL",
-        _ if is_denied(&why) => "grant only the monitoring privileges, which `unum agent --check` prints",
-        _ if has(&[
-            "authentication plugin",
-            "mysql_old_password",
-            "mysql_clear_password",
-            "(1524)",
-            "(1251)",
-            "(1275)",
-        ]) =>
+        _ if is_denied(why) => "grant only the monitoring privileges, which `unum agent --check` prints",
+        _ if why.is_mysql(&[1251, 1275, 1524])
+            || has(&["authentication plugin", "mysql_old_password", "mysql_clear_password"]) =>
         {
             "use an account with the database's default password authentication"
         }
-        Kind::Mysql if has(&["; usage: "]) => "this is Unum's own MySQL port, so use the database's address",
-        Kind::Mysql if has(&["(1130)"]) => "create the account for the agent's host",
-        Kind::Mysql if has(&["(1044)", "(1049)"]) => "remove the database name from the URL",
-        Kind::Mysql if has(&["(3159)"]) => "append ?ssl-mode=REQUIRED to the URL",
+        Kind::Mysql if why.is_mysql(&[1130]) => "create the account for the agent's host",
+        Kind::Mysql if why.is_mysql(&[1044, 1049]) => "remove the database name from the URL",
+        Kind::Mysql if why.is_mysql(&[3159]) => "append ?ssl-mode=REQUIRED to the URL",
         _ if has(&["not valid for name", "notvalidforname"]) => "use a host name that the server's certificate lists",
         Kind::Mysql | Kind::Redis if has(&["causedasendentity"]) => {
             "the server presents a CA certificate as its own, so reissue it with basicConstraints=CA:FALSE and a \
@@ -347,15 +338,15 @@ pub(crate) fn for_source(spec: &SourceSpec, why: String) -> String {
             "check the port: a TLS port needs rediss://, and a cluster bus port (usually the client port + 10000) \
              serves no clients. Protected mode and maxclients also close connections"
         }
-        _ if has(WRONG_PROTOCOL) => "check the port, the kind of database, the TLS options and the firewall",
-        _ if has(&["unreachable", "no route"]) => "check the address and the firewall",
-        _ => return why,
+        _ if is_unanswered(why) => "check the port, the kind of database, the TLS options and the firewall",
+        _ if has(&["unreachable", "no route"]) => UNREACHABLE,
+        _ => return None,
     };
-    format!("{why}; {remedy}{}", letter_case(spec.kind, &why))
+    Some(format!("{remedy}{}", letter_case(spec.kind, why)))
 }
 
 /// Like [`for_source`], but may probe the port to find out which database it belongs to.
-pub(crate) async fn after_probing(spec: &SourceSpec, why: String) -> String {
+pub(crate) async fn after_probing(spec: &SourceSpec, why: SourceError) -> String {
     if mentions(&why, &["(os error 2)", "(os error 13)", "(os error 21)", "unknownissuer"])
         && let Err(unusable) = check_tls_files(&spec.tls)
     {
@@ -372,7 +363,9 @@ pub(crate) async fn after_probing(spec: &SourceSpec, why: String) -> String {
     if let Some((Ok(Some(found)), address)) = probe {
         let found = match found {
             Protocol::Database(kind) => kind,
-            Protocol::RefusingRedis(reason) if spec.kind == Kind::Redis => return for_source(spec, reason.into()),
+            Protocol::RefusingRedis(reason) if spec.kind == Kind::Redis => {
+                return for_source(spec, SourceError::new(Cause::Driver, reason));
+            }
             Protocol::RefusingRedis(_) => Kind::Redis,
             Protocol::Other(name) => {
                 let (kind, port) = (spec.kind, default_port(spec.kind).unwrap_or_default());
@@ -395,14 +388,16 @@ pub(crate) async fn after_probing(spec: &SourceSpec, why: String) -> String {
             );
         }
     }
-    let why = for_source(spec, why);
+    if let Some(remedy) = remedy(spec, &why) {
+        return format!("{why}; {remedy}");
+    }
     match native_client(spec.kind) {
-        _ if why.contains("; ") => why,
+        Some(_) if why.cause == Cause::Own => why.text,
         Some(client) => format!(
             "{why}; try the same address and user in {client} on this host, and check the server's log and that its \
              version is supported (docs/SOURCES.md)"
         ),
-        None if matches!(spec.kind, Kind::Command | Kind::File) => why,
+        None if matches!(spec.kind, Kind::Command | Kind::File) => why.text,
         None => format!("{why}; request the url with curl on this host, and check that it is a {} endpoint", spec.kind),
     }
 }
@@ -413,6 +408,12 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+
+    /// A driver's error. A MySQL error ends with its number in parentheses.
+    fn driver(text: &str) -> SourceError {
+        let number = text.rsplit_once('(').and_then(|(_, number)| number.strip_suffix(')')?.parse().ok());
+        SourceError::new(number.map_or(Cause::Driver, Cause::Mysql), text)
+    }
 
     #[test]
     fn mysql_client_host_never_matches_other_hosts() {
@@ -437,7 +438,7 @@ mod tests {
         });
         for (scheme, has_hint) in [("rediss", true), ("valkeys", true), ("redis", false)] {
             let spec = SourceSpec { url: Some(format!("{scheme}://{address}")), ..SourceSpec::new(Kind::Redis) };
-            let why = after_probing(&spec, "timed out".to_owned()).await;
+            let why = after_probing(&spec, driver("timed out")).await;
             assert_eq!(why.contains("tls-port"), has_hint, "{why}");
         }
     }
@@ -452,8 +453,8 @@ mod tests {
             (Kind::Pd, "failure", "with curl"),
             (Kind::Mysql, "Unknown table 'CLUSTER_INFO' in information_schema (1109)", "only TiDB"),
         ] {
-            let explained = after_probing(&SourceSpec::new(kind), why.into()).await;
-            assert!(!is_rejected_login(why) && explained.contains(remedy), "{explained}");
+            let explained = after_probing(&SourceSpec::new(kind), driver(why)).await;
+            assert!(!is_rejected_login(&driver(why)) && explained.contains(remedy), "{explained}");
         }
     }
 
@@ -478,7 +479,7 @@ mod tests {
             (Kind::Mysql, "Plugin 'pam' is not loaded (1524)", "default password"),
         ] {
             let spec = SourceSpec { url: Some(format!("{kind}://unum@db")), ..SourceSpec::new(kind) };
-            assert!(for_source(&spec, why.into()).contains(remedy), "{why}");
+            assert!(for_source(&spec, driver(why)).contains(remedy), "{why}");
         }
     }
 
@@ -486,7 +487,7 @@ mod tests {
     fn refusal_on_loopback_does_not_suggest_another_listen_address() {
         for host in ["localhost", "127.0.0.1", "[::1]"] {
             let spec = SourceSpec { url: Some(format!("redis://{host}")), ..SourceSpec::new(Kind::Redis) };
-            assert!(for_source(&spec, "Connection refused".into()).ends_with("address and port"), "{host}");
+            assert!(for_source(&spec, driver("Connection refused")).ends_with("address and port"), "{host}");
         }
     }
 
@@ -500,7 +501,7 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let _queued = tokio::net::TcpStream::connect(address).await.unwrap();
         let spec = SourceSpec { url: Some(format!("mysql://unum@{address}")), ..SourceSpec::new(Kind::Mysql) };
-        let why = after_probing(&spec, "no answer within 5s".into()).await;
+        let why = after_probing(&spec, SourceError::new(Cause::Timeout, "no answer within 5s")).await;
         assert!(why.ends_with(NO_CONNECTION), "{why}");
     }
 
@@ -521,7 +522,7 @@ mod tests {
                 stream.read_exact(&mut [0; 8]).await.unwrap();
                 stream.write_all(reply.as_bytes()).await.unwrap();
             });
-            let why = after_probing(&SourceSpec { url, ..SourceSpec::new(Kind::Redis) }, "broken pipe".into()).await;
+            let why = after_probing(&SourceSpec { url, ..SourceSpec::new(Kind::Redis) }, driver("broken pipe")).await;
             assert!(why.contains(remedy), "{why}");
         }
     }
@@ -535,7 +536,7 @@ mod tests {
             stream.read_exact(&mut [0; 8]).await.unwrap();
             stream.write_all(b"\x05\0\0\0\x0b\x08\x05\x1a\0").await.unwrap();
         });
-        let why = after_probing(&SourceSpec { url, ..SourceSpec::new(Kind::Mysql) }, "timed out".into()).await;
+        let why = after_probing(&SourceSpec { url, ..SourceSpec::new(Kind::Mysql) }, driver("timed out")).await;
         assert!(why.contains("X Protocol") && why.ends_with("3306"), "{why}");
     }
 }

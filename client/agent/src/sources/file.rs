@@ -9,6 +9,7 @@ use unum_proto::model::TableSnapshot;
 use unum_proto::model::secrets::redacted;
 use unum_sdk::config::ConfigRequest;
 
+use super::error::SourceError;
 use super::source::{Reading, SetOutcome, Source, TableSelection};
 use super::spec::{Kind, SourceSpec};
 use crate::config::command::Commands;
@@ -180,8 +181,7 @@ fn for_source(message: &str) -> String {
     // `unum agent --table` has no format option.
     let message = message.replace("specify --format", "change the output to, or in agent.toml set format to,");
     let message = message.replace("--path", "rows =").replace("--format", "format =").replace("--pattern", "pattern =");
-    let message = message.replace("--schema", "schema =");
-    if message.contains(" --") { format!("{message} (these flags belong to `unum push --watch`)") } else { message }
+    message.replace("--schema", "schema =").replace(" --", " `unum push --watch` with --")
 }
 
 /// A message without its numbers and quoted values, which change from run to run.
@@ -193,7 +193,7 @@ fn topic(message: &str) -> String {
 
 #[async_trait]
 impl Source for TextSource {
-    async fn read(&self, _wanted: &TableSelection) -> Result<Reading, String> {
+    async fn read(&self, _wanted: &TableSelection) -> Result<Reading, SourceError> {
         // A command's error output may contain secrets.
         let table = self.table().await.map_err(|why| redacted(&why, []))?;
         if table.is_none() {

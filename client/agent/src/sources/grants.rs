@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 
+use super::error::SourceError;
 use super::postgres;
 use super::spec::Kind;
 
@@ -52,18 +53,18 @@ impl Script {
 /// Account management through a source's login.
 #[async_trait]
 pub(crate) trait Accounts: Send + Sync {
-    async fn log_in(&self) -> Result<(), String>;
+    async fn log_in(&self) -> Result<(), SourceError>;
 
     /// The privileges that the logged-in account lacks. Changes nothing.
-    async fn missing(&self, allow_kill: bool) -> Result<Script, String>;
+    async fn missing(&self, allow_kill: bool) -> Result<Script, SourceError>;
 
-    async fn exists(&self, user: &str) -> Result<bool, String>;
+    async fn exists(&self, user: &str) -> Result<bool, SourceError>;
 
     /// Creates an account without privileges, keeping the password out of the server's logs.
-    async fn create(&self, user: &str, password: &str) -> Result<(), String>;
+    async fn create(&self, user: &str, password: &str) -> Result<(), SourceError>;
 
     /// Runs a statement of a script.
-    async fn execute(&self, statement: &Statement) -> Result<(), String>;
+    async fn execute(&self, statement: &Statement) -> Result<(), SourceError>;
 
     /// How to keep a changed account across a restart, if the server does not store it.
     async fn how_to_persist(&self, _user: &str) -> Option<String> {

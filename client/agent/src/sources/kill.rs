@@ -69,7 +69,6 @@ pub(super) fn ended() -> KillOutcome {
 pub(crate) async fn kill(database: &dyn Database, request: &SessionKill, deadline: Instant) -> KillOutcome {
     let found = match timeout_at(deadline, database.find(request.session_id)).await {
         Ok(Ok(None)) => return ended(),
-        Ok(Err(why)) if why.contains("; ") => return KillOutcome::Failed(why),
         Ok(Err(why)) => return KillOutcome::Failed(format!("{why}; {BY_HAND}")),
         // Check the deadline again, because a timeout does not fire if the result is ready, however late the future is
         // polled.

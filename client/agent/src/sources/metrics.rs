@@ -1,7 +1,7 @@
 //! Prometheus metrics handling: sample selection and extraction of process statistics.
 
 use unum_host::process::ProcessFacts;
-use unum_proto::model::{TableSnapshot, Value};
+use unum_proto::model::{DiagnosticCode, TableSnapshot, Value};
 use unum_proto::schemas;
 
 use super::http::Answer;
@@ -103,7 +103,8 @@ impl Page {
         }
         let text = text.as_bytes();
         let reading = TextReading { format: Some(Format::Prometheus), ..TextReading::default() };
-        let table = reading.table("metrics", None, text).map_err(|e| e.to_string())?.table.snapshot();
+        let remedy = "check that the URL has the metrics path, usually /metrics";
+        let table = reading.table("metrics", None, text).map_err(|e| format!("{e}; {remedy}"))?.table.snapshot();
         let position = |name: &str| table.schema.position(name);
         let (Some(name), Some(value)) = (position("name"), position("value")) else {
             return Ok(Self { samples: Vec::new(), over });
@@ -169,6 +170,7 @@ impl Page {
         let missing = (self.over > 0).then(|| {
             let why = format!("{} of {} samples are published", taken.len(), taken.len() + self.over);
             Missing::new("metrics", why, "select metrics with `allow`, or raise rows_max")
+                .with_code(DiagnosticCode::Truncated)
         });
         let mut rows = Rows::of(&schemas::METRICS);
         let names = schemas::METRICS.columns.iter().map(|(name, ..)| *name);

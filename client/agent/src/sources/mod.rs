@@ -13,6 +13,7 @@
 mod config;
 pub(crate) mod context;
 mod digest;
+mod error;
 pub(crate) mod evidence;
 mod file;
 pub(crate) mod grants;
@@ -43,6 +44,8 @@ pub use unum_host::process::{ProcessFacts, ProcessWatch};
 pub use unum_proto::schemas as tables;
 
 use self::context::{Context, Options};
+pub(crate) use self::error::Cause;
+pub use self::error::SourceError;
 use self::grants::Accounts;
 pub(crate) use self::metrics::matches as matches_pattern;
 pub(crate) use self::mysql::tidb::{MEMBERS_MAX, Member, members};
@@ -57,11 +60,6 @@ pub(crate) use self::tidb::labels as tidb_labels;
 pub(crate) use self::tls::check_files as check_tls_files;
 
 /// Creates the source for `spec`, without connecting.
-///
-/// Log messages, events and plans are collected only by `unum agent`.
-///
-/// # Errors
-/// Fails if `spec` is invalid.
 pub fn open(spec: &SourceSpec, program: &Program) -> Result<Box<dyn Source>, String> {
     open_with(spec, program, Context::new(spec, Options::default()))
 }

@@ -18,6 +18,7 @@ use unum_sdk::config::{ConfigEntry, ConfigRequest};
 
 use super::config;
 use super::context::Context;
+use super::error::SourceError;
 use super::http::Http;
 use super::metrics::{Filter, Page};
 use super::rows::{Rows, of_json};
@@ -166,7 +167,7 @@ impl Pd {
 
 #[async_trait]
 impl Source for Pd {
-    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, SourceError> {
         let status: Status = self.own.get("/pd/api/v1/status").await?.json()?;
         let mut reading = Reading { version: Some(status.version), ..Reading::default() };
         match Page::of(self.http.get("/metrics").await, &self.filter).await {

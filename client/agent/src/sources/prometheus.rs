@@ -5,6 +5,7 @@ use std::sync::Once;
 use async_trait::async_trait;
 use unum_sdk::config::ConfigRequest;
 
+use super::error::SourceError;
 use super::http::Http;
 use super::metrics::{Filter, Page};
 use super::source::{Reading, SetOutcome, Source, TableSelection};
@@ -26,7 +27,7 @@ impl Prometheus {
 
 #[async_trait]
 impl Source for Prometheus {
-    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, SourceError> {
         let answer = self.http.page().await?;
         if answer.ok().is_ok() && answer.body.trim_ascii().is_empty() {
             let why = "a prometheus source returned an empty page; check the URL's path, and the exporter's log";

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use unum_host::process::ProcessFacts;
-use unum_proto::model::{ConfigOutcome, NodeKey, ReportDetails, TableSnapshot};
+use unum_proto::model::{ConfigOutcome, DiagnosticCode, NodeKey, ReportDetails, TableSnapshot};
 use unum_proto::schemas::PublishedTable;
 
+use super::error::SourceError;
 use super::redact::{self, Dialect};
 use super::rows::{Named, Rows};
 use super::spec::{Kind, SourceSpec};
@@ -51,11 +52,28 @@ pub struct Missing {
     pub why: String,
     /// A fix that can be pasted, such as a grant or a setting. Empty if unknown.
     pub remedy: String,
+    pub(crate) code: DiagnosticCode,
+    /// The settings that a read-only account can change nevertheless, separated by spaces.
+    pub(crate) exceptions: String,
 }
 
 impl Missing {
     pub(crate) fn new(table: &'static str, why: impl fmt::Display, remedy: impl Into<String>) -> Self {
-        Self { table, why: why.to_string(), remedy: remedy.into() }
+        let code = DiagnosticCode::DataMissing;
+        Self { table, why: why.to_string(), remedy: remedy.into(), code, exceptions: String::new() }
+    }
+
+    /// Data that the grant in `remedy` provides.
+    pub(super) fn denied(table: &'static str, why: impl fmt::Display, remedy: impl Into<String>) -> Self {
+        Self::new(table, why, remedy).with_code(DiagnosticCode::MissingPrivilege)
+    }
+
+    pub(crate) fn with_code(self, code: DiagnosticCode) -> Self {
+        Self { code, ..self }
+    }
+
+    pub(super) fn needs_grant(&self) -> bool {
+        self.code == DiagnosticCode::MissingPrivilege
     }
 }
 
@@ -111,7 +129,7 @@ fn cut(table: &mut TableSnapshot, most: usize) -> Option<Missing> {
         "database_errors",
     ];
     let name = lists.into_iter().find(|name| table.schema.name.as_str() == *name).filter(|_| is_cut)?;
-    Some(Missing::new(name, format!("truncated to {most} rows"), "raise rows_max"))
+    Some(Missing::new(name, format!("truncated to {most} rows"), "raise rows_max").with_code(DiagnosticCode::Truncated))
 }
 
 impl fmt::Display for Missing {
@@ -128,7 +146,7 @@ impl fmt::Display for Missing {
 #[async_trait]
 pub trait Source: fmt::Debug + Send + Sync {
     /// Reads the wanted tables. Fails only if none can be read. The error contains no secrets.
-    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String>;
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, SourceError>;
 
     /// Samples the active sessions. The agent calls this once a second if it publishes `session_samples`. The next
     /// [`Source::read`] reports a lasting failure.

@@ -237,7 +237,21 @@ const SECRET_BYTES_MAX: u64 = 4096;
 impl Secret {
     /// Reads the current value on a blocking thread.
     pub(crate) async fn now(self) -> Result<String, String> {
-        tokio::task::spawn_blocking(move || self.read()).await.map_err(|e| e.to_string())?
+        let remedy = match self {
+            Self::Env(_) => {
+                "env takes a variable's name without $ or braces: export it where the agent starts \
+                 (with systemd, in its EnvironmentFile)"
+            }
+            Self::Credential(_) => {
+                "add LoadCredential= to the agent's systemd unit, or use password = { file = \"PATH\" }"
+            }
+            Self::File(_) => {
+                "specify the absolute path of a file that contains the password and that \
+                 the agent's user can read (~ and variables are not expanded)"
+            }
+        };
+        let read = tokio::task::spawn_blocking(move || self.read()).await.map_err(|e| e.to_string())?;
+        read.map_err(|why| format!("{why}; {remedy}"))
     }
 
     /// Errors never include the value, nor a missing location that may be the value: other users can read them.
@@ -309,7 +323,8 @@ impl SourceSpec {
 
     /// The URL, or an error if it is missing.
     pub(super) fn url(&self) -> Result<&str, String> {
-        self.url.as_deref().ok_or_else(|| format!("a {} source needs a url", self.kind))
+        let remedy = "add url = \"SCHEME://HOST:PORT\" to its [[node.source]] section";
+        self.url.as_deref().ok_or_else(|| format!("a {} source needs a url; {remedy}", self.kind))
     }
 
     /// Reads the `password` setting. It is not cached, because the password may be rotated.

@@ -13,6 +13,7 @@ use unum_proto::schemas::workload::TIDB_SERVER;
 use unum_sdk::config::{ConfigEntry, ConfigRequest};
 
 use super::config;
+use super::error::SourceError;
 use super::http::Http;
 use super::metrics::{Filter, Page};
 use super::rows::{Rows, as_type, of_json};
@@ -120,7 +121,7 @@ impl Tidb {
 
 #[async_trait]
 impl Source for Tidb {
-    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, SourceError> {
         let status: Status = self.http.get("/status").await?.json()?;
         let version = status.version.rsplit("-TiDB-").next().map(str::to_owned);
         let mut reading = Reading { version, ..Reading::default() };

@@ -9,6 +9,7 @@ use unum_sdk::config::ConfigRequest;
 
 use super::config;
 use super::context::Context;
+use super::error::SourceError;
 use super::http::{Answer, Http};
 use super::metrics::{Filter, Page};
 use super::source::{Missing, Persistence, Reading, SetOutcome, Source, TableSelection};
@@ -48,7 +49,7 @@ impl Tikv {
 
 #[async_trait]
 impl Source for Tikv {
-    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, SourceError> {
         self.http.get("/status").await?.ok()?;
         let mut reading = Reading::default();
         if wanted.has("config") {

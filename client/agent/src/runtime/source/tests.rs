@@ -7,7 +7,7 @@ use super::*;
 use crate::runtime::feed::{RefreshTrigger, feeds};
 use crate::runtime::masked_settings::MaskedSettings;
 use crate::sources::context::{Context, Options};
-use crate::sources::{Kind, SetOutcome, Source, SourceSpec};
+use crate::sources::{Kind, SetOutcome, Source, SourceError, SourceSpec};
 
 /// Panics at `replication`, and hangs at `status` after its first read.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ struct Faulty(Context, AtomicUsize);
 
 #[async_trait::async_trait]
 impl Source for Faulty {
-    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, SourceError> {
         let mut reading = Reading::default();
         for table in wanted.names() {
             self.0.begin(table, &mut reading);

@@ -35,7 +35,7 @@ impl Addition<'_> {
     ) -> Result<(), Error> {
         let (Environment { file, note, .. }, user) = (self.environment, &self.target.user);
         let admin_password: PasswordFacts =
-            administrator.ask(Request::Describe(password.clone())).await.map_err(Error::Refused)?;
+            administrator.ask(Request::Describe(password.clone())).await.map_err(|why| Error::Refused(why.text))?;
         if admin != user && admin_password.is_monitoring_password {
             note("warning: the monitoring password, which this host stores, is also the administrator's; use another")?;
         }

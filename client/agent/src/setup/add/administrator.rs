@@ -21,7 +21,7 @@ use crate::setup::remedies;
 use crate::setup::target::Target;
 use crate::sources::context::Options;
 use crate::sources::grants::Accounts;
-use crate::sources::{SourceSpec, Tls, accounts};
+use crate::sources::{SourceError, SourceSpec, Tls, accounts};
 
 /// The variable that holds the administrator's password.
 pub const ADMIN_PASSWORD_VARIABLE: &str = "UNUM_ADMIN_PASSWORD";
@@ -112,7 +112,7 @@ impl Administrator {
         Err(failed(io::Error::other("too many requests")))
     }
 
-    async fn answer(&self, request: Request) -> Result<Value, String> {
+    async fn answer(&self, request: Request) -> Result<Value, SourceError> {
         let user = &self.target.user;
         Ok(match request {
             Request::Describe(password) => json!(PasswordFacts {
@@ -189,16 +189,16 @@ pub(super) enum Admin<'a> {
 }
 
 impl Admin<'_> {
-    pub(super) async fn ask<T: DeserializeOwned>(&self, request: Request) -> Result<T, String> {
-        let answer: Result<Value, String> = match self {
+    pub(super) async fn ask<T: DeserializeOwned>(&self, request: Request) -> Result<T, SourceError> {
+        let answer: Result<Value, SourceError> = match self {
             Self::ThisProcess(administrator) => administrator.answer(request).await,
             Self::RootProcess(channel) => send(channel, &request)
                 .and_then(|()| {
-                    receive::<Result<Value, String>>(channel)?.ok_or_else(|| io::Error::other("it has exited"))
+                    receive::<Result<Value, SourceError>>(channel)?.ok_or_else(|| io::Error::other("it has exited"))
                 })
-                .unwrap_or_else(|error| Err(format!("cannot reach the administrator's process: {error}"))),
+                .unwrap_or_else(|error| Err(format!("cannot reach the administrator's process: {error}").into())),
         };
-        serde_json::from_value(answer?).map_err(|error| error.to_string())
+        serde_json::from_value(answer?).map_err(|error| error.to_string().into())
     }
 }
 

@@ -14,7 +14,8 @@ use toml_edit::{InlineTable, Value};
 use unum_host::Program;
 use unum_proto::io_error::{HIDDEN_NAME, may_be_secret};
 use unum_proto::model::HostName;
-use unum_sdk::{Error, NodeKey, NodeName};
+use unum_proto::schemas::evidence::SESSION_ACTIVITY;
+use unum_sdk::{DiagnosticCode, Error, NodeKey, NodeName};
 use url::Url;
 
 use self::administrator::Request;
@@ -26,7 +27,7 @@ use crate::runtime::check::{self, Print};
 use crate::runtime::manifest::{File, NodeSpec};
 use crate::runtime::warnings;
 use crate::sources::grants::{Script, native_client};
-use crate::sources::{Kind, Missing, Secret, SourceSpec};
+use crate::sources::{Kind, Missing, Secret, SourceError, SourceSpec};
 
 const PASSWORD_VARIABLE: &str = "UNUM_DB_PASSWORD";
 
@@ -233,7 +234,7 @@ impl Addition<'_> {
         }
         if password.is_none() && may_save {
             password = match &admin {
-                Some(admin) => admin.ask(Request::Prompt).await.map_err(Error::Refused)?,
+                Some(admin) => admin.ask(Request::Prompt).await.map_err(|why| Error::Refused(why.text))?,
                 None => (self.environment.prompt)(self.target.shown_user())?,
             };
         }
@@ -256,7 +257,11 @@ impl Addition<'_> {
                 (reading.version.unwrap_or_default(), reading.missing)
             }
             // Without its privileges, a Redis user can read nothing.
-            Err(why) if why.starts_with("NOPERM") && !script.statements.is_empty() => Default::default(),
+            Err(why)
+                if self.target.kind == Kind::Redis && remedies::is_denied(&why) && !script.statements.is_empty() =>
+            {
+                Default::default()
+            }
             Err(why) => return self.explained(&source.spec, Err(why)).await,
         };
         let (mut password_file, mut new_file) = (self.args.password_file.as_deref(), None);
@@ -366,10 +371,10 @@ impl Addition<'_> {
     }
 
     /// Adds the server and a remedy to a driver's error.
-    async fn explained<T>(&self, spec: &SourceSpec, result: Result<T, String>) -> Result<T, Error> {
-        let (why, target) = match result {
+    async fn explained<T>(&self, spec: &SourceSpec, result: Result<T, impl Into<SourceError>>) -> Result<T, Error> {
+        let (why, target): (SourceError, _) = match result {
             Ok(value) => return Ok(value),
-            Err(why) => (why, &self.target),
+            Err(why) => (why.into(), &self.target),
         };
         let mut advice = String::new();
         if remedies::is_rejected_login(&why) && self.has_created_account.load(Ordering::Relaxed) {
@@ -412,9 +417,10 @@ impl Addition<'_> {
     fn advise(&self, script: &Script, gaps: &[Missing]) -> Result<(), Error> {
         let Environment { note, print, .. } = self.environment;
         let is_covered = |gap: &Missing| {
-            let is_grant = ["GRANT ", "ACL SETUSER", "CREATE EXTENSION"].iter().any(|word| gap.remedy.contains(word));
+            let is_grant = matches!(gap.code, DiagnosticCode::MissingPrivilege | DiagnosticCode::MissingExtension);
             (is_grant && !script.statements.is_empty())
-                || gap.why.starts_with("see ")
+                // It is missing only together with `session_samples`.
+                || gap.table == SESSION_ACTIVITY.name
                 || (!gap.remedy.is_empty() && script.notes.iter().any(|note| note.contains(&gap.remedy)))
         };
         let mut causes = BTreeMap::<_, Vec<_>>::new();

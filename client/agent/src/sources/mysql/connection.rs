@@ -8,9 +8,9 @@ use futures::FutureExt;
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder};
 use tokio::sync::Mutex;
 
-use super::session::error_text;
 use super::url;
 use crate::sources::spec::SourceSpec;
+use crate::sources::{Cause, SourceError};
 
 /// The hosts and ports where TLS was unavailable, each with the number of consecutive logins that it has rejected.
 ///
@@ -30,7 +30,7 @@ pub(super) async fn retry_tls(spec: &SourceSpec) -> Result<(), String> {
 }
 
 /// Logs in, without preparing the session.
-pub(super) async fn connect(spec: &SourceSpec) -> Result<Conn, String> {
+pub(super) async fn connect(spec: &SourceSpec) -> Result<Conn, SourceError> {
     let (opts, allows_plain) = url::parse(spec)?;
     let address = address(&opts);
     let mut opts = OptsBuilder::from_opts(opts);
@@ -46,7 +46,7 @@ pub(super) async fn connect(spec: &SourceSpec) -> Result<Conn, String> {
                 if allows_plain {
                     WITHOUT_TLS.lock().await.remove(&address);
                 }
-                return conn.map_err(|error| error_text(&error));
+                return conn.map_err(SourceError::from);
             }
         }
     }
@@ -58,7 +58,7 @@ pub(super) async fn connect(spec: &SourceSpec) -> Result<Conn, String> {
         Err(Error::Server(_)) => known.extend([(address, rejections + 1)]),
         Err(_) => {}
     }
-    conn.map_err(|error| error_text(&error))
+    conn.map_err(SourceError::from)
 }
 
 /// Whether the server offers no TLS, or may have broken off the handshake.
@@ -74,9 +74,10 @@ fn is_tls_failure(error: &Error) -> bool {
 }
 
 /// The outer error is a panic of the driver, which is its response to some authentication plugins.
-async fn log_in(opts: OptsBuilder) -> Result<Result<Conn, Error>, String> {
+async fn log_in(opts: OptsBuilder) -> Result<Result<Conn, Error>, SourceError> {
     let conn = AssertUnwindSafe(Conn::new(opts)).catch_unwind().await;
-    conn.map_err(|_| "the login was aborted, probably by an unsupported authentication plugin such as parsec".into())
+    let why = "the login was aborted, probably by an unsupported authentication plugin such as parsec";
+    conn.map_err(|_| SourceError::new(Cause::Driver, why))
 }
 
 #[cfg(test)]

@@ -66,7 +66,7 @@ pub(super) fn refused(table: &'static str, error: &Error, server: &Server) -> Mi
         _ if why.contains("REPLICATION CLIENT") => "REPLICATION CLIENT ON *.*",
         _ => "SELECT ON performance_schema.*",
     };
-    Missing::new(table, why, grant(privilege, server))
+    Missing::denied(table, why, grant(privilege, server))
 }
 
 /// Runs the queries that make up one table. If the server rejects an optional query, the table is reported as
@@ -133,7 +133,11 @@ pub(super) async fn hidden_databases(parts: &mut Parts<'_>, is_excluded: impl Fn
         let select = |name: &&str| grant(&format!("SELECT ON {}.*", identifier(name)), parts.server);
         let grants = hidden.iter().take(NAMES_MAX).map(select).collect::<Vec<_>>().join(" ");
         let why = format!("the sizes, indexes and sequences of {} of the databases are not visible", hidden.len());
-        parts.missing.push(Missing::new(parts.table, why, format!("list them in exclude_databases, or run {grants}")));
+        parts.missing.push(Missing::denied(
+            parts.table,
+            why,
+            format!("list them in exclude_databases, or run {grants}"),
+        ));
     }
     Ok(())
 }

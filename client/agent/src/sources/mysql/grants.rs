@@ -8,7 +8,8 @@ use super::connection::connect;
 use super::flavor::Flavor;
 use super::gaps::{Parts, grant, hidden_databases};
 use super::sequences::sequences;
-use super::session::{Server, Session, error_text, identifier, is_forbidden, is_refusal, literal, one, rows};
+use super::session::{Server, Session, identifier, is_forbidden, is_refusal, literal, one, rows};
+use crate::sources::SourceError;
 use crate::sources::context::Options;
 use crate::sources::grants::{Accounts, COMPOUND, Script, Statement};
 use crate::sources::spec::SourceSpec;
@@ -73,15 +74,15 @@ async fn is_denied(conn: &mut Conn, sql: &str) -> Result<bool, Error> {
 }
 
 impl MysqlAccounts {
-    async fn open(&self) -> Result<Session, String> {
+    async fn open(&self) -> Result<Session, SourceError> {
         Session::open(connect(&self.spec).await?, self.spec.timeout / 2).await
     }
 
     /// An account that is changed on a replica can stop replication, or leave an errant transaction.
-    async fn open_primary(&self) -> Result<Session, String> {
+    async fn open_primary(&self) -> Result<Session, SourceError> {
         let mut session = self.open().await?;
         if session.server.flavor != Flavor::Tidb
-            && !rows(&mut session.conn, replica_status(&session.server)).await.map_err(|e| error_text(&e))?.is_empty()
+            && !rows(&mut session.conn, replica_status(&session.server)).await?.is_empty()
         {
             return Err("this server is a replica; create the account on its primary, and omit --admin".into());
         }
@@ -115,8 +116,7 @@ impl MysqlAccounts {
                 .await?;
             match privileges.iter().any(|privilege| privilege == METADATA) {
                 true => statements.push(grant_all_sequences(server)),
-                false => statements
-                    .extend(denied.into_iter().map(|gap| gap.remedy).filter(|remedy| remedy.starts_with("GRANT "))),
+                false => statements.extend(denied.into_iter().filter(|gap| gap.needs_grant()).map(|gap| gap.remedy)),
             }
         }
         Ok(statements)
@@ -124,9 +124,9 @@ impl MysqlAccounts {
 }
 
 /// Disconnects gracefully, so that the server logs no aborted connection.
-async fn finish<T>(session: Session, result: Result<T, Error>) -> Result<T, String> {
+async fn finish<T>(session: Session, result: Result<T, Error>) -> Result<T, SourceError> {
     let closed = session.conn.disconnect().await;
-    result.and_then(|value| closed.map(|()| value)).map_err(|error| error_text(&error))
+    result.and_then(|value| closed.map(|()| value)).map_err(SourceError::from)
 }
 
 async fn create_user(session: &mut Session, account: &str, password: &str) -> Result<(), Error> {
@@ -151,11 +151,11 @@ async fn create_user(session: &mut Session, account: &str, password: &str) -> Re
 
 #[async_trait]
 impl Accounts for MysqlAccounts {
-    async fn log_in(&self) -> Result<(), String> {
+    async fn log_in(&self) -> Result<(), SourceError> {
         finish(self.open().await?, Ok(())).await
     }
 
-    async fn missing(&self, allow_kill: bool) -> Result<Script, String> {
+    async fn missing(&self, allow_kill: bool) -> Result<Script, SourceError> {
         let mut session = self.open().await?;
         let grants = self.missing_grants(&mut session, allow_kill).await;
         let statements = grants.map(|all| all.into_iter().map(Statement::from).collect());
@@ -164,20 +164,20 @@ impl Accounts for MysqlAccounts {
 
     /// Whether an account named `user` exists for any host. The host is ignored because a new account could shadow the
     /// existing one.
-    async fn exists(&self, user: &str) -> Result<bool, String> {
+    async fn exists(&self, user: &str) -> Result<bool, SourceError> {
         let mut session = self.open().await?;
         let found = rows(&mut session.conn, &format!("SELECT 1 FROM mysql.user WHERE User = {}", literal(user))).await;
         Ok(!finish(session, found).await?.is_empty())
     }
 
-    async fn create(&self, user: &str, password: &str) -> Result<(), String> {
+    async fn create(&self, user: &str, password: &str) -> Result<(), SourceError> {
         let mut session = self.open_primary().await?;
         let host = one(&mut session.conn, CLIENT_HOST).await?.ok_or("the server reports no client host")?;
         let created = create_user(&mut session, &format!("{}@{}", identifier(user), identifier(&host)), password).await;
         finish(session, created).await
     }
 
-    async fn execute(&self, statement: &Statement) -> Result<(), String> {
+    async fn execute(&self, statement: &Statement) -> Result<(), SourceError> {
         let mut session = self.open_primary().await?;
         let result = session.conn.query_drop(statement.text.as_str()).await;
         finish(session, result).await

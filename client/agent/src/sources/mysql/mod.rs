@@ -51,6 +51,7 @@ use self::poll::Collectors;
 use self::session::{Session, is_refusal};
 use super::config::set_by_update;
 use super::context::Context;
+use super::error::SourceError;
 use super::source::{Reading, SetOutcome, Source, TableSelection, Updated};
 use super::spec::SourceSpec;
 
@@ -71,14 +72,14 @@ impl Mysql {
         Ok(Self { spec: spec.clone(), state: Mutex::new((None, Collectors::new(spec, program, context))) })
     }
 
-    async fn open(&self) -> Result<Session, String> {
+    async fn open(&self) -> Result<Session, SourceError> {
         Session::open(connect(&self.spec).await?, self.spec.timeout / 2).await
     }
 }
 
 #[async_trait]
 impl Source for Mysql {
-    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, SourceError> {
         // The connection is put back only on success, so one that was interrupted in a response is never reused.
         let (slot, collectors) = &mut *self.state.lock().await;
         let mut open = slot.take();
@@ -119,7 +120,7 @@ impl Source for Mysql {
         let has_file = self.spec.config_file.is_some();
         let why = match self.open().await {
             Ok(mut session) => return settings::update(&mut session, updates, has_file).await,
-            Err(why) => why,
+            Err(why) => why.text,
         };
         // The polling connection can still undo a setting that locks out new ones, such as `max_connections`.
         let (slot, _) = &mut *self.state.lock().await;

@@ -191,7 +191,8 @@ fn refusal(table: &'static str, error: &Error, schema: Option<&str>, server: &Se
     let grant = privilege
         .zip(schema)
         .map(|(privilege, schema)| gaps::grant(&format!("{privilege} ON {}.*", identifier(schema)), server));
-    Missing::new(table, format!("EXPLAIN failed for some queries with error {code}"), grant.unwrap_or_default())
+    let why = format!("EXPLAIN failed for some queries with error {code}");
+    grant.map_or_else(|| Missing::new(table, &why, ""), |grant| Missing::denied(table, &why, grant))
 }
 
 /// The text, if it is certainly one complete query without locks or side effects on the session.

@@ -15,12 +15,13 @@ use super::errors::Errors;
 use super::flavor::Flavor;
 use super::gaps::{self, Parts};
 use super::plans::Plans;
-use super::session::{Session, error_text, is_refusal};
+use super::session::{Session, is_refusal};
 use super::sessions::{self, Applications};
 use super::slow::SlowQueries;
 use super::status::Status;
 use super::summary::Summary;
 use super::{replication, settings, tables, tidb, topology};
+use crate::sources::SourceError;
 use crate::sources::context::{Context, Scope};
 use crate::sources::digest::Digests;
 use crate::sources::redact::Dialect;
@@ -81,7 +82,11 @@ impl Collectors {
     }
 
     /// Fails only if the connection fails.
-    pub(super) async fn poll(&mut self, session: &mut Session, wanted: &TableSelection) -> Result<Reading, String> {
+    pub(super) async fn poll(
+        &mut self,
+        session: &mut Session,
+        wanted: &TableSelection,
+    ) -> Result<Reading, SourceError> {
         let server = &session.server.clone();
         let mut reading = Reading { version: Some(server.version.clone()), ..Reading::default() };
         reading.process = self.process(session);
@@ -99,7 +104,7 @@ impl Collectors {
             match self.read_table(session, table, wanted, &mut reading).await {
                 Ok(()) => {}
                 Err(error) if is_refusal(&error) => reading.missing.push(gaps::refused(table, &error, server)),
-                Err(error) => return Err(error_text(&error)),
+                Err(error) => return Err(error.into()),
             }
             // TiDB reports its start time only during a poll.
             if session.server.started_at_us != server.started_at_us {
@@ -108,16 +113,9 @@ impl Collectors {
             tracing::trace!(table, took = ?began.elapsed(), "read");
             if matches!(*table, "processlist" | "session_samples") && !server.sees_all {
                 let why = "only the monitoring user's own sessions are visible";
-                reading.missing.push(Missing::new(table, why, gaps::grant("PROCESS ON *.*", server)));
+                reading.missing.push(Missing::denied(table, why, gaps::grant("PROCESS ON *.*", server)));
             }
-            for missing in &mut reading.missing {
-                session.lacks_grant |= missing.remedy.contains("GRANT ");
-                if let Some((provider, setting)) =
-                    server.provider.as_ref().zip(missing.remedy.split_once("SET GLOBAL "))
-                {
-                    missing.remedy = provider.how_to_set(setting.1.trim_end_matches(';'));
-                }
-            }
+            session.lacks_grant |= reading.missing.iter().any(Missing::needs_grant);
             // Publish the sessions immediately, in case the lock query hangs, and again once their blockers are known.
             let is_named = |found: &TableSnapshot, name: &str| found.schema.name.as_str() == name;
             if SESSION_TABLES.contains(table) {

@@ -61,7 +61,7 @@ pub(super) async fn sequences(parts: &mut Parts<'_>, most: usize) -> Result<Vec<
         let narrowest = users.min_by_key(|column| type_range(column).map_or(i128::MAX, |(_, max)| max));
         let reported = parts.missing.len();
         let state = parts.optional(&format!("the values of {name}"), &format!("SELECT * FROM {name}")).await?.concat();
-        if let Some(denied) = parts.missing.get_mut(reported).filter(|gap| gap.remedy.starts_with("GRANT ")) {
+        if let Some(denied) = parts.missing.get_mut(reported).filter(|gap| gap.needs_grant()) {
             denied.remedy = grant(&format!("SELECT ON {name}"), parts.server);
         }
         let usage = sequence_usage(&state, narrowest.and_then(type_range));

@@ -13,6 +13,7 @@ use super::flavor::Flavor;
 use super::provider::Provider;
 use crate::sources::rows::{self as cells, Named};
 use crate::sources::status::started_at_us;
+use crate::sources::{Cause, SourceError};
 
 /// Characters of statement text to fetch. This exceeds the published length so that truncation is detected.
 pub(super) const TEXT_CHARS: usize = 16_384;
@@ -66,7 +67,7 @@ pub(super) async fn installation(
 }
 
 /// The current account as a quoted `user@host`.
-pub(super) async fn account(conn: &mut Conn) -> Result<String, String> {
+pub(super) async fn account(conn: &mut Conn) -> Result<String, SourceError> {
     Ok(match one(conn, "SELECT CURRENT_USER()").await?.unwrap_or_default().rsplit_once('@') {
         Some((user, host)) => format!("{}@{}", identifier(user), identifier(host)),
         None => "unum".to_owned(),
@@ -74,15 +75,15 @@ pub(super) async fn account(conn: &mut Conn) -> Result<String, String> {
 }
 
 /// The server's uptime in seconds.
-pub(super) async fn uptime(conn: &mut Conn) -> Result<Option<String>, String> {
-    let found = rows(conn, "SHOW GLOBAL STATUS LIKE 'Uptime'").await.map_err(|e| error_text(&e))?;
+pub(super) async fn uptime(conn: &mut Conn) -> Result<Option<String>, SourceError> {
+    let found = rows(conn, "SHOW GLOBAL STATUS LIKE 'Uptime'").await?;
     Ok(cells::text(&found.concat(), "value"))
 }
 
 impl Session {
     /// Prepares a new connection. No statement runs longer than `limit`, so one slow table does not fail the others.
-    pub(super) async fn open(mut conn: Conn, limit: Duration) -> Result<Self, String> {
-        defaults::reset(&mut conn).await.map_err(|e| error_text(&e))?;
+    pub(super) async fn open(mut conn: Conn, limit: Duration) -> Result<Self, SourceError> {
+        defaults::reset(&mut conn).await?;
         let version: String = one(&mut conn, "SELECT VERSION()").await?.unwrap_or_default();
         let flavor = Flavor::of(&version);
         let (number, patch) = {
@@ -93,15 +94,15 @@ impl Session {
             Some((_, own)) => own.to_owned(),
             None => version,
         };
-        defaults::configure(&mut conn, flavor, number, limit).await.map_err(|e| error_text(&e))?;
+        defaults::configure(&mut conn, flavor, number, limit).await?;
         if flavor != Flavor::Tidb {
             // The default database marks the agent's statements in the summary, and STATEMENT_DIGEST needs one.
             match conn.query_drop("USE performance_schema").await {
                 Err(error) if is_refusal(&error) => {}
-                result => result.map_err(|e| error_text(&e))?,
+                result => result?,
             }
         }
-        let variables = installation(&mut conn, flavor).await.map_err(|e| error_text(&e))?;
+        let variables = installation(&mut conn, flavor).await?;
         let has_performance_schema = variables.get("performance_schema").is_some_and(|value| value == "ON");
         let provider = Provider::detect(&version, &variables);
         // TiDB cannot report its uptime while its storage is down, so the TiDB collector queries it later, after
@@ -109,7 +110,7 @@ impl Session {
         let uptime = if flavor == Flavor::Tidb { None } else { uptime(&mut conn).await? };
         let started_at_us = uptime.and_then(|seconds| started_at_us(&seconds));
         let user = account(&mut conn).await?;
-        let grants = rows(&mut conn, "SHOW GRANTS").await.map_err(|e| error_text(&e))?;
+        let grants = rows(&mut conn, "SHOW GRANTS").await?;
         let sees_all = grants.iter().flatten().any(|(_, grant)| {
             matches!(grant, Value::Text(grant) if grant.contains(" ON *.* ") && (grant.contains("PROCESS") || grant.contains("ALL PRIVILEGES")))
         });
@@ -164,8 +165,8 @@ pub(super) async fn system_utc_offset_s(conn: &mut Conn) -> Result<i32, mysql_as
 }
 
 /// Runs `sql` and returns the first column of the first row.
-pub(super) async fn one(conn: &mut Conn, sql: &str) -> Result<Option<String>, String> {
-    let row: Option<mysql_async::Row> = conn.query_first(sql).await.map_err(|e| error_text(&e))?;
+pub(super) async fn one(conn: &mut Conn, sql: &str) -> Result<Option<String>, SourceError> {
+    let row: Option<mysql_async::Row> = conn.query_first(sql).await?;
     Ok(row.and_then(|row| text(row.as_ref(0)?)))
 }
 
@@ -184,6 +185,14 @@ pub(super) fn error_text(error: &mysql_async::Error) -> String {
         mysql_async::Error::Server(error) => format!("{} ({})", error.message, error.code),
         mysql_async::Error::Io(error) => error.to_string(),
         other => other.to_string(),
+    }
+}
+
+impl From<mysql_async::Error> for SourceError {
+    fn from(error: mysql_async::Error) -> Self {
+        let cause =
+            if let mysql_async::Error::Server(error) = &error { Cause::Mysql(error.code) } else { Cause::Driver };
+        Self::new(cause, error_text(&error))
     }
 }
 

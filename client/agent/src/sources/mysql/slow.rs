@@ -134,16 +134,20 @@ impl SlowQueries {
             return Ok(self.read_file(flavor).await);
         }
         let missing = |why: &str, remedy: &str| Ok(Err(Missing::new(SLOW_QUERY.name, why, remedy)));
-        let conn = &mut session.conn;
+        let Session { conn, server, .. } = session;
+        let how_to_set = |setting: &str| match &server.provider {
+            Some(provider) => provider.how_to_set(setting),
+            None => format!("SET GLOBAL {setting};"),
+        };
         let setting = async |conn: &mut Conn, name: &str| {
             one(conn, &format!("SELECT @@GLOBAL.{name}")).await.ok().flatten().unwrap_or_default()
         };
         if setting(conn, "slow_query_log").await != "1" {
-            return missing("slow_query_log is OFF", "SET GLOBAL slow_query_log = ON;");
+            return missing("slow_query_log is OFF", &how_to_set("slow_query_log = ON"));
         }
         let output = setting(conn, "log_output").await.to_uppercase();
         if output.contains("NONE") {
-            return missing("log_output is NONE", "SET GLOBAL log_output = 'TABLE';");
+            return missing("log_output is NONE", &how_to_set("log_output = 'TABLE'"));
         }
         if output.contains("TABLE") {
             return self.read_log(conn, flavor, spec).await;
@@ -151,8 +155,8 @@ impl SlowQueries {
         let name = PathBuf::from(setting(conn, "slow_query_log_file").await);
         let path = PathBuf::from(setting(conn, "datadir").await).join(name);
         if !is_local {
-            let remedy = "SET GLOBAL log_output = 'FILE,TABLE';";
-            return missing("the slow query log is a file on the server's host", remedy);
+            let remedy = how_to_set("log_output = 'FILE,TABLE'");
+            return missing("the slow query log is a file on the server's host", &remedy);
         }
         self.follow(path);
         Ok(self.read_file(flavor).await)

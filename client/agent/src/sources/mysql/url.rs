@@ -2,6 +2,7 @@
 
 use mysql_async::{ClientIdentity, Opts, OptsBuilder, SslOpts};
 
+use crate::setup::remedies;
 use crate::sources::spec::SourceSpec;
 use crate::sources::tls::{files, take_parameter};
 
@@ -15,9 +16,12 @@ pub(super) fn parse(spec: &SourceSpec) -> Result<(Opts, bool), String> {
     let mut url = spec.url()?.to_owned();
     let mode = take_parameter(&mut url, "ssl-mode").map(|mode| mode.to_uppercase());
     // The driver's error may contain the password.
-    let opts = Opts::from_url(&url).map_err(
-        |_| "invalid url for a mysql source; use mysql://user@host:3306, with %40 for an @ in the user name",
-    )?;
+    let opts = Opts::from_url(&url).map_err(|_| {
+        remedies::for_url(
+            spec,
+            "invalid url for a mysql source; use mysql://user@host:3306, with %40 for an @ in the user name",
+        )
+    })?;
     let is_required = opts.ssl_opts().is_some() || spec.tls != Default::default();
     let allows_plain = !is_required && matches!(mode.as_deref(), None | Some("PREFERRED"));
     let (ca, identity) = files(&spec.tls);

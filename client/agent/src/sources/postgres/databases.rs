@@ -11,7 +11,7 @@ use tokio_postgres::Error;
 
 use super::gaps::Gap;
 use super::quoting::identifier;
-use super::session::{APPLICATION, OpenError, Server, Session, error_text};
+use super::session::{APPLICATION, OpenError, Server, Session};
 use super::{Postgres, queries, workload};
 use crate::sources::context::{Options, Release};
 use crate::sources::rows::{Named, number, text, text_ref};
@@ -169,11 +169,14 @@ impl Databases {
         let mut gaps = Vec::new();
         let closed = self.names(|database| !database.is_open());
         if let Some(first) = closed.first() {
-            let remedy = match &self.others[*first].refusal {
-                Some(why) => format!("{why}; allow the connection, or set exclude_databases"),
-                None => format!("GRANT CONNECT ON DATABASE {} TO {};", identifier(first), server.user),
-            };
-            gaps.push(Gap::Unavailable(Missing::new(table, format!("no access to {}", listed(&closed)), remedy)));
+            let why = format!("no access to {}", listed(&closed));
+            let grant = format!("GRANT CONNECT ON DATABASE {} TO {};", identifier(first), server.user);
+            gaps.push(Gap::Unavailable(match &self.others[*first].refusal {
+                Some(refusal) => {
+                    Missing::new(table, why, format!("{refusal}; allow the connection, or set exclude_databases"))
+                }
+                None => Missing::denied(table, why, grant),
+            }));
         }
         let rounds_max = OVERDUE_CYCLES * self.others.len().div_ceil(VISITS_PER_MINUTE);
         let waiting = self.names(|database| database.is_open() && database.is_overdue(rounds_max, now));
@@ -219,7 +222,7 @@ fn listed(names: &[&str]) -> String {
 fn unreadable_sequences(rows: &[Named], server: &Server) -> Option<Missing> {
     let schemas = text_ref(rows.first()?, "unreadable_schemas")?;
     let grant = format!("GRANT SELECT ON ALL SEQUENCES IN SCHEMA {schemas} TO {};", server.user);
-    Some(Missing::new("sequence_usage", "permission denied for some sequences", grant))
+    Some(Missing::denied("sequence_usage", "permission denied for some sequences", grant))
 }
 
 async fn connected(session: &Session) -> Result<BTreeSet<String>, Error> {
@@ -313,7 +316,7 @@ impl Postgres {
         due: &mut BTreeSet<&'static str>,
     ) -> Result<(), OpenError> {
         let session = self.open(Some(name)).await?;
-        databases.connected = connected(&session).await.map_err(|error| OpenError::Failed(error_text(&error)))?;
+        databases.connected = connected(&session).await.map_err(|error| OpenError::Failed(error.into()))?;
         for table in due.clone() {
             let Some(sql) = query(table, session.server.number, self.spec.rows_max, self.context.options()) else {
                 continue;
@@ -322,7 +325,7 @@ impl Postgres {
                 Ok(rows) => Ok(rows),
                 Err(error) => match Gap::of(table, &error, &session) {
                     Some(Gap::Missing(missing) | Gap::Unavailable(missing)) => Err(missing),
-                    None => return Err(OpenError::Failed(error_text(&error))),
+                    None => return Err(OpenError::Failed(error.into())),
                 },
             };
             databases.store(table, name, result, &session.server, self.spec.rows_max);

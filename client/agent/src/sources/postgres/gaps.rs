@@ -34,15 +34,16 @@ impl Gap {
     pub(super) fn of(table: &'static str, error: &Error, session: &Session) -> Option<Self> {
         let reported = error.as_db_error().filter(|error| error.parsed_severity() == Some(Severity::Error))?;
         let missing = |remedy: &str| Missing::new(table, error_text(error), remedy);
+        let denied = |grant: String| Missing::denied(table, error_text(error), grant);
         let server = &session.server;
         Some(match *reported.code() {
-            SqlState::INSUFFICIENT_PRIVILEGE if !server.sees_all => Self::Missing(missing(&grant_monitor(session))),
+            SqlState::INSUFFICIENT_PRIVILEGE if !server.sees_all => Self::Missing(denied(grant_monitor(session))),
             // Only the provider can grant privileges on the system catalogs.
             SqlState::INSUFFICIENT_PRIVILEGE if server.is_managed && table != "statements_summary" => {
                 Self::Unavailable(missing(""))
             }
             SqlState::INSUFFICIENT_PRIVILEGE => {
-                Self::Missing(missing(&grant(reported.message(), &server.user).unwrap_or_default()))
+                Self::Missing(grant(reported.message(), &server.user).map_or_else(|| missing(""), denied))
             }
             SqlState::UNDEFINED_COLUMN | SqlState::UNDEFINED_FUNCTION if table == "statements_summary" => {
                 Self::Missing(missing("ALTER EXTENSION pg_stat_statements UPDATE;"))
@@ -69,7 +70,7 @@ impl Gap {
     pub(super) fn hidden(table: &'static str, session: &Session) -> Option<Self> {
         let is_hidden = !session.server.sees_all && NEED_MONITOR.contains(&table);
         let why = "other users' activity is not visible";
-        is_hidden.then(|| Self::Missing(Missing::new(table, why, grant_monitor(session))))
+        is_hidden.then(|| Self::Missing(Missing::denied(table, why, grant_monitor(session))))
     }
 }
 

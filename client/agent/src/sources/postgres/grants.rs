@@ -7,7 +7,8 @@ use sha2::{Digest, Sha256};
 
 use super::Postgres;
 use super::quoting::{literal, quoted};
-use super::session::{OpenError, Session, error_text};
+use super::session::{OpenError, Session};
+use crate::sources::SourceError;
 use crate::sources::grants::{Accounts, Script, Statement, random_bytes};
 use crate::sources::rows::{text, text_ref};
 
@@ -124,26 +125,26 @@ impl Postgres {
 
 #[async_trait]
 impl Accounts for Postgres {
-    async fn log_in(&self) -> Result<(), String> {
-        self.open(None).await.map_err(|error| error.to_string())?.close().await;
+    async fn log_in(&self) -> Result<(), SourceError> {
+        self.open(None).await?.close().await;
         Ok(())
     }
 
-    async fn missing(&self, allow_kill: bool) -> Result<Script, String> {
-        let session = self.open(None).await.map_err(|error| error.to_string())?;
+    async fn missing(&self, allow_kill: bool) -> Result<Script, SourceError> {
+        let session = self.open(None).await?;
         let script = self.grant_script(&session, allow_kill).await;
         session.close().await;
-        script.map_err(|error| error.to_string())
+        script.map_err(SourceError::from)
     }
 
-    async fn exists(&self, user: &str) -> Result<bool, String> {
-        let session = self.open(None).await.map_err(|error| error.to_string())?;
+    async fn exists(&self, user: &str) -> Result<bool, SourceError> {
+        let session = self.open(None).await?;
         let rows = session.rows(&format!("SELECT 1 FROM pg_roles WHERE rolname = {}", literal(user))).await;
         session.close().await;
-        Ok(!rows.map_err(|error| error_text(&error))?.is_empty())
+        Ok(!rows?.is_empty())
     }
 
-    async fn create(&self, user: &str, password: &str) -> Result<(), String> {
+    async fn create(&self, user: &str, password: &str) -> Result<(), SourceError> {
         // Other passwords need Unicode normalization before they are hashed.
         if !password.is_ascii() {
             return Err("the password of a new role must be ASCII; choose another, or create the role yourself".into());
@@ -152,13 +153,13 @@ impl Accounts for Postgres {
         self.execute(&format!("CREATE ROLE {} LOGIN PASSWORD '{verifier}'", quoted(user)).into()).await
     }
 
-    async fn execute(&self, statement: &Statement) -> Result<(), String> {
-        let session = self.open(statement.database.as_deref()).await.map_err(|error| error.to_string())?;
+    async fn execute(&self, statement: &Statement) -> Result<(), SourceError> {
+        let session = self.open(statement.database.as_deref()).await?;
         let result = match session.server.is_standby {
             true => Err("this server is a standby; add its primary with --admin, then the standby without it, \
                          using the same UNUM_DB_PASSWORD for both"
                 .into()),
-            false => session.execute(&statement.text).await.map_err(|error| error_text(&error)),
+            false => session.execute(&statement.text).await.map_err(SourceError::from),
         };
         session.close().await;
         result

@@ -36,9 +36,7 @@ impl Database for Postgres {
         let number = |column: &str| text(&row, column).and_then(|number| number.parse::<i64>().ok());
         let Some((started_us, age_us)) = number("started").zip(number("age")) else {
             let user = &session.server.user;
-            return Err(format!(
-                "the session's start time is hidden; run on the database: GRANT pg_monitor TO {user};"
-            ));
+            return Err(format!("the session's start time is hidden; run on the database: GRANT pg_monitor TO {user}"));
         };
         Ok(Some(Found {
             user: text(&row, "usename").unwrap_or_default(),

@@ -44,12 +44,13 @@ use self::log::LogLocation;
 use self::parts::Parts;
 pub(super) use self::quoting::connect_command;
 use self::replication::Standby;
-use self::session::{APPLICATION, OpenError, Server, Session, error_text};
+use self::session::{APPLICATION, OpenError, Server, Session};
 use self::slow::SlowQueries;
 use self::status::DatabaseCounters;
 use super::config::set_by_update;
 use super::context::Context;
 use super::digest::Digests;
+use super::error::SourceError;
 use super::redact::Dialect;
 use super::rows::Named;
 use super::samples::Samples;
@@ -120,14 +121,14 @@ impl Postgres {
         if let Some(database) = database {
             config.dbname(database);
         }
-        if let Some(password) = self.spec.password().await.map_err(OpenError::Failed)? {
+        if let Some(password) = self.spec.password().await.map_err(|why| OpenError::Failed(why.into()))? {
             config.password(password);
         }
         let tls = match self.tls.clone() {
             Some((files, verify)) => {
                 let read = tokio::task::spawn_blocking(move || tls::client_config(&files, verify));
                 let read = read.await.unwrap_or_else(|error| Err(error.to_string()));
-                Some(MakeRustlsConnect::new(read.map_err(OpenError::Failed)?))
+                Some(MakeRustlsConnect::new(read.map_err(|why| OpenError::Failed(why.into()))?))
             }
             None => None,
         };
@@ -202,18 +203,18 @@ impl Postgres {
 
 #[async_trait]
 impl Source for Postgres {
-    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, SourceError> {
         // Stop visiting databases in time to return the rows that were read.
         let deadline = Instant::now() + self.spec.timeout * 9 / 10;
         // The connection is put back only on success, so one that was interrupted in a response is never reused.
         let mut slot = self.session.lock().await;
-        let session = self.resume(slot.take()).await.map_err(|error| error.to_string())?;
+        let session = self.resume(slot.take()).await?;
         let server = session.server.clone();
         let mut reading = Reading { version: Some(server.version.clone()), ..Reading::default() };
         reading.process.found_by =
             self.is_local(&server).then(|| ProcessSelector::Child(server.pid, "postgres".into()));
         reading.process.started_at_us = server.started_at_us;
-        let per_database = self.read_with(&session, wanted, &mut reading).await.map_err(|error| error_text(&error))?;
+        let per_database = self.read_with(&session, wanted, &mut reading).await?;
         *slot = Some(session);
         drop(slot);
         if let Some(first) = per_database.first() {

@@ -17,6 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::connection::connect;
 use super::quoting::{literal, quoted};
 use crate::sources::rows::{Named, text_ref};
+use crate::sources::{Cause, SourceError};
 
 pub(super) const APPLICATION: &str = "unum agent";
 
@@ -79,8 +80,8 @@ const SERVER: &str = "SELECT current_setting('server_version') AS version, curre
 #[derive(Debug)]
 pub(super) enum OpenError {
     /// The server or a pooler is configured to reject this login.
-    Refused(String),
-    Failed(String),
+    Refused(SourceError),
+    Failed(SourceError),
 }
 
 impl From<tokio_postgres::Error> for OpenError {
@@ -90,7 +91,21 @@ impl From<tokio_postgres::Error> for OpenError {
             // PgBouncer uses one code for all errors.
             _ => error.message().starts_with("no such database"),
         });
-        if is_refused { Self::Refused(error_text(&error)) } else { Self::Failed(error_text(&error)) }
+        if is_refused { Self::Refused(error.into()) } else { Self::Failed(error.into()) }
+    }
+}
+
+impl From<OpenError> for SourceError {
+    fn from(error: OpenError) -> Self {
+        let (OpenError::Refused(why) | OpenError::Failed(why)) = error;
+        why
+    }
+}
+
+impl From<tokio_postgres::Error> for SourceError {
+    fn from(error: tokio_postgres::Error) -> Self {
+        let cause = error.code().map_or(Cause::Driver, |state| Cause::Postgres(state.code().to_owned()));
+        Self::new(cause, error_text(&error))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use tokio_postgres::Error;
+use unum_sdk::DiagnosticCode;
 
 use super::gaps::Gap;
 use super::session::Session;
@@ -117,11 +118,9 @@ impl Postgres {
         let Some(extension) = extension(session).await? else {
             let why = "the extension pg_stat_statements is not installed in this database";
             let place = if session.server.is_standby { "on the primary, run " } else { "" };
-            reading.missing.push(Missing::new(
-                "statements_summary",
-                why,
-                format!("{place}CREATE EXTENSION pg_stat_statements;"),
-            ));
+            let missing =
+                Missing::new("statements_summary", why, format!("{place}CREATE EXTENSION pg_stat_statements;"));
+            reading.missing.push(missing.with_code(DiagnosticCode::MissingExtension));
             return Ok(());
         };
         let totals = session.rows(&extension.totals()).await?;

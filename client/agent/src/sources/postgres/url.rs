@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use tokio_postgres::Config;
 use tokio_postgres::config::{Host, SslMode, SslNegotiation};
 
+use crate::setup::remedies;
 use crate::sources::spec::{SourceSpec, Tls};
 use crate::sources::tls::{Verify, take_parameter};
 
@@ -25,8 +26,9 @@ pub(super) fn parse(spec: &SourceSpec) -> Result<(Config, Option<(Tls, Verify)>)
     // A keyword/value connection string still contains its `sslmode`.
     let url = url.replace("sslmode=verify-full", "sslmode=require").replace("sslmode=verify-ca", "sslmode=require");
     // The driver's error may contain the password.
-    let mut config: Config =
-        url.parse().map_err(|_| "invalid url for a postgres source; use postgres://user@host:5432/database")?;
+    let mut config: Config = url.parse().map_err(|_| {
+        remedies::for_url(spec, "invalid url for a postgres source; use postgres://user@host:5432/database")
+    })?;
     let is_required = files != Tls::default() || root.is_some() || config.get_ssl_mode() == SslMode::Require;
     // The driver needs a host name for the handshake.
     if config.get_hosts().is_empty() {

@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use sha2::{Digest, Sha256};
 
 use super::{Info, MultiplexedConnection, Redis, error_text, gaps, is_refusal, text};
+use crate::sources::SourceError;
 use crate::sources::grants::{Accounts, Script, Statement};
 
 /// Each ACL rule, with a command that is denied without it and has no effect.
@@ -48,21 +49,21 @@ impl Redis {
 
 #[async_trait]
 impl Accounts for Redis {
-    async fn log_in(&self) -> Result<(), String> {
+    async fn log_in(&self) -> Result<(), SourceError> {
         match text(&mut self.open().await?, &["INFO"]).await {
-            Ok(info) => gaps::sentinel(&Info::of(&info)).map_or(Ok(()), Err),
+            Ok(info) => gaps::sentinel(&Info::of(&info)).map_or(Ok(()), |why| Err(why.into())),
             // A new user may not run INFO yet.
             Err(error) if is_refusal(&error) => Ok(()),
-            Err(error) => Err(error_text(&error)),
+            Err(error) => Err(error.into()),
         }
     }
 
-    async fn missing(&self, allow_kill: bool) -> Result<Script, String> {
+    async fn missing(&self, allow_kill: bool) -> Result<Script, SourceError> {
         let (mut connection, mut rules) = (self.open().await?, Vec::new());
         for (rule, probe) in [&READ[..], if allow_kill { &KILL[..] } else { &[] }].concat() {
             match run(&mut connection, probe).await {
                 Err(error) if error.code() == Some("NOPERM") => rules.push(rule),
-                Err(error) if error.code() == Some("NOAUTH") || !is_refusal(&error) => return Err(error_text(&error)),
+                Err(error) if error.code() == Some("NOAUTH") || !is_refusal(&error) => return Err(error.into()),
                 _ => {}
             }
         }
@@ -74,21 +75,21 @@ impl Accounts for Redis {
         Ok(Script { statements: vec![statement.into()], notes: vec![TEMPORARY.into()] })
     }
 
-    async fn exists(&self, user: &str) -> Result<bool, String> {
+    async fn exists(&self, user: &str) -> Result<bool, SourceError> {
         // Recognize a Sentinel before an account is created on it.
         self.log_in().await?;
         let reply = cmd("ACL").arg("GETUSER").arg(user).query_async::<Reply>(&mut self.open().await?).await;
-        Ok(reply.map_err(|error| error_text(&error))? != Reply::Nil)
+        Ok(reply? != Reply::Nil)
     }
 
-    async fn create(&self, user: &str, password: &str) -> Result<(), String> {
+    async fn create(&self, user: &str, password: &str) -> Result<(), SourceError> {
         let hash: String = Sha256::digest(password).iter().map(|byte| format!("{byte:02x}")).collect();
         let arguments = ["SETUSER", user, "on", &format!("#{hash}")];
-        cmd("ACL").arg(&arguments).exec_async(&mut self.open().await?).await.map_err(|error| error_text(&error))
+        cmd("ACL").arg(&arguments).exec_async(&mut self.open().await?).await.map_err(SourceError::from)
     }
 
-    async fn execute(&self, statement: &Statement) -> Result<(), String> {
-        run(&mut self.open().await?, &statement.text).await.map(drop).map_err(|error| error_text(&error))
+    async fn execute(&self, statement: &Statement) -> Result<(), SourceError> {
+        run(&mut self.open().await?, &statement.text).await.map(drop).map_err(SourceError::from)
     }
 
     /// `CONFIG REWRITE` and `ACL SAVE` are not used, because they replace a whole file with the server's current state.

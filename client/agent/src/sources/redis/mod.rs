@@ -25,7 +25,7 @@ use async_trait::async_trait;
 use tokio::sync::Mutex;
 use unum_host::Program;
 use unum_host::process::{ProcessFacts, ProcessSelector};
-use unum_proto::model::{ConfigOutcome, TableSnapshot, Value};
+use unum_proto::model::{ConfigOutcome, DiagnosticCode, TableSnapshot, Value};
 use unum_proto::schemas;
 use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
@@ -33,6 +33,7 @@ use self::errors::Errors;
 pub(crate) use self::settings::is_read_at_startup_only;
 use super::config::set_by_update;
 use super::context::Context;
+use super::error::{Cause, SourceError};
 use super::redact::Dialect;
 use super::rows::{Named, Rows};
 use super::samples::Samples;
@@ -40,6 +41,7 @@ use super::source::{Missing, Reading, SetOutcome, Source, TableSelection, Update
 use super::spec::{SourceSpec, Tls};
 use super::statements::Statements;
 use super::status::{Counters, Names, started_at_us};
+use crate::setup::remedies;
 
 /// The time without traffic from the primary after which a replica counts as lagging. An idle primary pings its
 /// replicas every 10 s by default.
@@ -68,7 +70,8 @@ pub(super) struct Redis {
 impl Redis {
     pub(super) fn new(spec: &SourceSpec, _program: &Program, context: Context) -> Result<Self, String> {
         // Discard the driver's error, which may contain the password.
-        let wrong = |_: RedisError| "invalid url for a redis source; use redis://user@host:6379".to_owned();
+        let wrong =
+            |_: RedisError| remedies::for_url(spec, "invalid url for a redis source; use redis://user@host:6379");
         let info = spec.url()?.into_connection_info().map_err(wrong)?;
         // CLIENT SETINFO is not among the documented privileges, and would fill the ACL log.
         let settings = info.redis_settings().clone().set_skip_set_lib_name();
@@ -91,7 +94,7 @@ impl Redis {
     }
 
     /// Connects, rereading the password and certificates because they may have been rotated.
-    async fn open(&self) -> Result<MultiplexedConnection, String> {
+    async fn open(&self) -> Result<MultiplexedConnection, SourceError> {
         let (mut info, tls) = (self.info.clone(), &self.spec.tls);
         if let Some(password) = self.spec.password().await? {
             let settings = info.redis_settings().clone().set_password(password);
@@ -108,8 +111,8 @@ impl Redis {
         let config = ::redis::AsyncConnectionConfig::new()
             .set_response_timeout(Some(self.spec.timeout))
             .set_connection_timeout(Some(self.spec.timeout));
-        let client = client.map_err(|e| error_text(&e))?;
-        client.get_multiplexed_async_connection_with_config(&config).await.map_err(|e| error_text(&e))
+        let client = client?;
+        Ok(client.get_multiplexed_async_connection_with_config(&config).await?)
     }
 
     fn user(&self) -> &str {
@@ -229,7 +232,7 @@ impl Redis {
                             _ => "enable the LATENCY command, or set latency-monitor-threshold to 0".into(),
                         };
                         let why = format!("latency events are unavailable: {}", error_text(&error));
-                        Some(Missing::new("status", why, remedy))
+                        Some(refused("status", &error, why, remedy))
                     }
                     events => return events,
                 },
@@ -262,6 +265,16 @@ fn error_text(error: &RedisError) -> String {
     }
 }
 
+impl From<RedisError> for SourceError {
+    fn from(error: RedisError) -> Self {
+        Self::new(error.code().map_or(Cause::Driver, |word| Cause::Redis(word.to_owned())), error_text(&error))
+    }
+}
+
+fn refused(table: &'static str, error: &RedisError, why: String, remedy: String) -> Missing {
+    if error.code() == Some("NOPERM") { Missing::denied(table, why, remedy) } else { Missing::new(table, why, remedy) }
+}
+
 /// Whether the error came from the server, so that the connection is still usable.
 fn is_refusal(error: &RedisError) -> bool {
     error.code().is_some() || matches!(error.kind(), ::redis::ErrorKind::Server(_))
@@ -273,7 +286,7 @@ async fn text(connection: &mut MultiplexedConnection, command: &[&str]) -> Resul
 
 #[async_trait]
 impl Source for Redis {
-    async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
+    async fn read(&self, wanted: &TableSelection) -> Result<Reading, SourceError> {
         let ask = ["INFO", "everything"];
         let mut open = self.connection.lock().await.take();
         let known = match &mut open {
@@ -288,8 +301,8 @@ impl Source for Redis {
                 *self.log_search.lock().await = None;
                 let mut connection = self.open().await?;
                 let info = text(&mut connection, &ask).await.map_err(|e| match self.remedy(&e) {
-                    remedy if remedy.is_empty() => error_text(&e),
-                    remedy => format!("{}; {remedy}", error_text(&e)),
+                    remedy if remedy.is_empty() => SourceError::from(e),
+                    remedy => SourceError { text: format!("{}; {remedy}", error_text(&e)), ..SourceError::from(e) },
                 })?;
                 (connection, info)
             }
@@ -312,9 +325,9 @@ impl Source for Redis {
                     let why = error_text(&error);
                     let remedy =
                         if gaps::is_unknown_command(&why) { gaps::unknown_command(&info) } else { self.remedy(&error) };
-                    reading.missing.push(Missing::new(table, why, remedy));
+                    reading.missing.push(refused(table, &error, why, remedy));
                 }
-                read => read.map_err(|error| error_text(&error))?,
+                read => read?,
             }
         }
         *self.connection.lock().await = Some(connection);
@@ -338,7 +351,7 @@ impl Source for Redis {
     async fn update(&self, updates: &[ConfigUpdate]) -> Vec<Updated> {
         match self.open().await {
             Ok(mut connection) => settings::update(&mut connection, self.user(), updates).await,
-            Err(why) => vec![ConfigOutcome::Failed(why).into(); updates.len()],
+            Err(why) => vec![ConfigOutcome::Failed(why.text).into(); updates.len()],
         }
     }
 }
@@ -451,6 +464,7 @@ fn clients(list: &str, most: usize) -> (TableSnapshot, Option<Missing>) {
     rows.sort_by_key(|row| of(row, "idle").parse::<u64>().unwrap_or(0));
     let missing = (rows.len() > most).then(|| {
         Missing::new("processlist", format!("{most} of {} clients are published", rows.len()), "raise rows_max")
+            .with_code(DiagnosticCode::Truncated)
     });
     let mut table = Rows::of(&schemas::processlist::TABLE);
     for row in rows.iter().take(most) {

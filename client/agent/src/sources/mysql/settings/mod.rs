@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use mysql_async::Conn;
+use unum_proto::fallback::READ_ONLY_ACCOUNT;
 use unum_proto::model::{ConfigType, Value};
+use unum_sdk::DiagnosticCode;
 use unum_sdk::config::ConfigEntry;
 
 pub(super) use self::change::update;
@@ -36,7 +38,7 @@ pub(super) async fn missing_privilege(conn: &mut Conn, server: &Server) -> Resul
     let can_set = names.any(|name| matches!(name, "ALL PRIVILEGES" | "SUPER" | "SYSTEM_VARIABLES_ADMIN"));
     let privilege = if server.flavor == Flavor::Mariadb { "SUPER" } else { "SYSTEM_VARIABLES_ADMIN" };
     let remedy = format!("GRANT {privilege} ON *.* TO {}", server.user);
-    Ok((!can_set).then(|| Missing::new("config", "SET CONFIG lacks privileges", remedy)))
+    Ok((!can_set).then(|| Missing::new("config", READ_ONLY_ACCOUNT, remedy).with_code(DiagnosticCode::ReadOnlyAccount)))
 }
 
 /// All global variables.

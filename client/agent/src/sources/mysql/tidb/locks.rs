@@ -119,12 +119,11 @@ impl Locks {
             }
             Err(error) if is_refusal(&error) => {
                 let grants = METADATA_TABLES.map(|table| format!("GRANT SELECT ON mysql.{table} TO {user};"));
-                let remedy = if is_forbidden(&error) { grants.join(" ") } else { String::new() };
-                missing.push(Missing::new(
-                    TABLE,
-                    format!("metadata locks are not visible: {}", error_text(&error)),
-                    remedy,
-                ));
+                let why = format!("metadata locks are not visible: {}", error_text(&error));
+                missing.push(match is_forbidden(&error) {
+                    true => Missing::denied(TABLE, why, grants.join(" ")),
+                    false => Missing::new(TABLE, why, ""),
+                });
             }
             Err(error) => return Err(error),
         }

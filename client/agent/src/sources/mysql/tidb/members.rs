@@ -6,9 +6,10 @@ use mysql_async::Conn;
 use url::Host;
 
 use crate::sources::mysql::connection::connect;
-use crate::sources::mysql::session::{error_text, rows};
+use crate::sources::mysql::session::rows;
 use crate::sources::rows::{Named, text_ref};
 use crate::sources::spec::{Kind, SourceSpec};
+use crate::sources::{Cause, SourceError};
 
 /// A larger cluster needs several agents.
 pub(crate) const MEMBERS_MAX: usize = 1_000;
@@ -25,21 +26,22 @@ pub(crate) struct Member {
 }
 
 /// Lists the cluster of the server at the source's address.
-pub(crate) async fn members(spec: &SourceSpec) -> Result<Vec<Member>, String> {
-    let late = |_| format!("no answer within {}", humantime::format_duration(spec.timeout));
+pub(crate) async fn members(spec: &SourceSpec) -> Result<Vec<Member>, SourceError> {
+    let limit = humantime::format_duration(spec.timeout);
+    let late = |_| SourceError::new(Cause::Timeout, format!("no answer within {limit}"));
     tokio::time::timeout(spec.timeout, async { list(&mut connect(spec).await?, spec).await }).await.map_err(late)?
 }
 
-pub(super) async fn list(conn: &mut Conn, spec: &SourceSpec) -> Result<Vec<Member>, String> {
+pub(super) async fn list(conn: &mut Conn, spec: &SourceSpec) -> Result<Vec<Member>, SourceError> {
     let sql = format!(
         "SELECT `TYPE`, INSTANCE, STATUS_ADDRESS FROM information_schema.CLUSTER_INFO LIMIT {}",
         MEMBERS_MAX + 1
     );
-    let found = rows(conn, &sql).await.map_err(|error| error_text(&error))?;
+    let found = rows(conn, &sql).await?;
     let is_local = spec.is_local();
     let members: Vec<_> = found.iter().filter_map(|row| member(row, is_local)).collect();
     if found.len() > MEMBERS_MAX {
-        Err(format!("the cluster has over {MEMBERS_MAX} members; declare them as nodes of several agents"))
+        Err(format!("the cluster has over {MEMBERS_MAX} members; declare them as nodes of several agents").into())
     } else if members.iter().any(|member| member.kind == Kind::Tidb) {
         Ok(members)
     } else {

@@ -3,7 +3,9 @@
 mod change;
 mod values;
 
+use unum_proto::fallback::READ_ONLY_ACCOUNT;
 use unum_proto::model::ConfigType;
+use unum_sdk::DiagnosticCode;
 use unum_sdk::config::ConfigEntry;
 
 pub(super) use self::change::update;
@@ -27,7 +29,7 @@ pub(super) async fn read(session: &Session) -> Result<Vec<ConfigEntry>, tokio_po
     Ok(rows.iter().filter_map(entry).collect())
 }
 
-/// Reports which settings the role cannot change. `DRY RUN` and reports parse the text.
+/// Reports which settings the role cannot change. Replicas and reports of earlier releases parse the text.
 pub(super) async fn missing_privilege(session: &Session) -> Result<Option<Missing>, tokio_postgres::Error> {
     const GRANTED: &str = "(SELECT string_agg(parname, ' ' ORDER BY parname) FROM pg_catalog.pg_parameter_acl \
         WHERE pg_catalog.has_parameter_privilege(parname, 'ALTER SYSTEM') \
@@ -42,8 +44,10 @@ pub(super) async fn missing_privilege(session: &Session) -> Result<Option<Missin
     };
     let sql = format!("SELECT {granted} AS granted WHERE pg_catalog.current_setting('is_superuser') = 'off'");
     Ok(session.rows(&sql).await?.first().map(|row| {
-        let exceptions = text(row, "granted").map(|keys| format!(", except for {keys}")).unwrap_or_default();
-        Missing::new("config", format!("SET CONFIG lacks privileges{exceptions}"), remedy)
+        let granted = text(row, "granted");
+        let except = granted.as_ref().map(|keys| format!(", except for {keys}")).unwrap_or_default();
+        let missing = Missing::new("config", format!("{READ_ONLY_ACCOUNT}{except}"), remedy);
+        Missing { code: DiagnosticCode::ReadOnlyAccount, exceptions: granted.unwrap_or_default(), ..missing }
     }))
 }
 
