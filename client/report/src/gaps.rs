@@ -1,7 +1,7 @@
 //! What the first page could not check: missing results, and data that the databases do not provide.
 
 use unum_proto::fallback;
-use unum_sdk::Error;
+use unum_sdk::{DiagnosticCode, Error};
 
 use crate::context::{Context, NODE};
 use crate::database_events::EVENTS;
@@ -58,19 +58,38 @@ LEFT JOIN ({earlier}) r ON r.node_type = c.node_type AND r.node_id = c.node_id W
     Ok(caveats)
 }
 
-pub(crate) async fn blind_spots(context: &Context<'_>, tables: &[&Table]) -> Result<Vec<BlindSpot>, Error> {
-    let sql = format!(
-        "SELECT MIN(name) AS node, COUNT(DISTINCT name) AS nodes, unavailable
-FROM (SELECT {NODE} AS name, {} AS unavailable
-FROM history.sources WHERE sample_id IN ({}, {}) AND {}) s
-WHERE unavailable <> '' GROUP BY unavailable ORDER BY nodes DESC, node LIMIT {BLIND_SPOTS_MAX}",
-        fallback::unavailable_data_sql(),
-        context.range.first_sample,
-        context.range.last_sample,
-        context.nodes.databases()
+/// The distinct lists of optional data that nodes lack. A read-only account still collects everything.
+async fn unavailable_data(context: &Context<'_>, reads_rows: bool) -> Result<Vec<crate::Record>, Error> {
+    let (first, last) = (context.range.first_sample, context.range.last_sample);
+    let samples = format!("sample_id IN ({first}, {last}) AND {}", context.nodes.databases());
+    let (read_only, text) = (DiagnosticCode::ReadOnlyAccount.as_str(), fallback::unavailable_data_sql());
+    let of_texts = format!("SELECT {NODE} AS name, {text} AS unavailable FROM history.sources WHERE {samples}");
+    let of_rows = format!(
+        "SELECT {NODE} AS name, GROUP_CONCAT(CONCAT(table_name, ': ', CONCAT_WS('; ', cause, remedy))
+    ORDER BY table_name, cause SEPARATOR '; ') AS unavailable
+FROM history.source_problems WHERE {samples} AND is_optional AND code <> '{read_only}'
+GROUP BY node_type, node_id, sample_id, source
+UNION ALL {of_texts} AND {NODE} NOT IN (SELECT {NODE} FROM history.source_problems WHERE {samples})"
     );
-    // Ignore a failure here: the query for the table of source problems fails too, and reports it.
-    let rows = context.run(sql).await?.1;
+    let distinct = |lists: &str| {
+        format!(
+            "SELECT MIN(name) AS node, COUNT(DISTINCT name) AS nodes, unavailable FROM ({lists}) s
+WHERE unavailable <> '' GROUP BY unavailable ORDER BY nodes DESC, node LIMIT {BLIND_SPOTS_MAX}"
+        )
+    };
+    if reads_rows {
+        let (source, rows) = context.run(distinct(&of_rows)).await?;
+        if source.status == Status::Ok {
+            return Ok(rows);
+        }
+    }
+    // No agent publishes rows, or the reader may not see them. If this fails too, the table of source problems says so.
+    Ok(context.run(distinct(&of_texts)).await?.1)
+}
+
+/// A diagnosis passes no `tables`. It may read only those that stored rules declare, which lack `source_problems`.
+pub(crate) async fn blind_spots(context: &Context<'_>, tables: &[&Table]) -> Result<Vec<BlindSpot>, Error> {
+    let rows = unavailable_data(context, !tables.is_empty()).await?;
     let spot = |subject, row: &crate::Record, message| BlindSpot {
         subject,
         node: row.node(),

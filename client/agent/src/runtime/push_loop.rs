@@ -174,6 +174,13 @@ impl Node {
         if tables.is_empty() && failed.is_empty() {
             return Ok(true);
         }
+        if self.publisher.feature_level() < FeatureLevel::V4 {
+            // Until the upgrade is final, other nodes may use the name for a table of their own.
+            let problems = current::SOURCE_PROBLEMS.name;
+            tables.retain(|table| {
+                table.schema.name.as_str() != problems || table.schema.position("is_optional").is_none()
+            });
+        }
         if self.publisher.feature_level() < FeatureLevel::V3 {
             crate::sources::evidence::withhold_restricted(&mut tables);
         }

@@ -1,7 +1,7 @@
 //! Polling of a node's database sources.
 //!
 //! Each source is polled independently, with a timeout. One that fails or hangs backs off without affecting the others.
-//! The node's `sources` table reports their status.
+//! The node's tables `sources` and `source_problems` report their status.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use tokio::sync::Mutex;
 use tokio::time::MissedTickBehavior;
 use unum_host::process::CpuMeter;
 use unum_proto::schemas;
+use unum_proto::schemas::current::SOURCE_PROBLEMS;
 use unum_sdk::config::{ConfigEntry, config_table};
 use unum_sdk::{Table, TableSnapshot, Value};
 
@@ -60,7 +61,9 @@ struct State {
     /// The row and byte counts of each table at its last read.
     tables: BTreeMap<String, (u64, u64)>,
     /// Problems by table name. Kept across polls, because some tables are read infrequently.
-    missing: BTreeMap<&'static str, String>,
+    missing: BTreeMap<&'static str, Vec<Missing>>,
+    /// The problems that `message` describes. The failure of the whole source has no table.
+    problems: Vec<Missing>,
     duration: Duration,
     cpu: CpuMeter,
     /// The CPU usage between the last two polls, in percent of one core.
@@ -115,6 +118,26 @@ impl Shared {
         }
         Some(table.snapshot())
     }
+
+    async fn problems(&self) -> Option<TableSnapshot> {
+        let known = self.0.lock().await;
+        // A command or file source may have had this name before the agent did.
+        if known.states.values().any(|state| state.tables.contains_key(SOURCE_PROBLEMS.name)) {
+            return None;
+        }
+        let mut table = Table::new(SOURCE_PROBLEMS.name, SOURCE_PROBLEMS.columns).ok()?;
+        for state in known.states.values() {
+            for (problems, is_optional) in [(&state.problems, false), (&state.unavailable, true)] {
+                for Missing { table: name, code, why, remedy, exceptions } in problems {
+                    let texts = [state.name.as_str(), *name, code.as_str(), why.as_str(), remedy.as_str()];
+                    let mut row = Vec::from(texts.map(|own| text(&own[..own.floor_char_boundary(MESSAGE_CHARS_MAX)])));
+                    row.extend([Value::Bool(is_optional), text(exceptions)]);
+                    table = table.row(row);
+                }
+            }
+        }
+        Some(table.snapshot())
+    }
 }
 
 impl State {
@@ -123,8 +146,8 @@ impl State {
         match config_table(entries) {
             Ok(table) => tables.push(table),
             Err(error) => {
-                let others = self.message.take().map(|message| message + "; ").unwrap_or_default();
-                self.message = Some(format!("{others}config: {error}"));
+                self.problems.push(Missing::new("config", error, ""));
+                self.message = Some(listed(&self.problems));
             }
         }
     }
@@ -138,7 +161,6 @@ impl State {
             _ => "failing",
         };
         let time = |at: Option<i64>| at.map_or(Value::Null, Value::Timestamp);
-        let text = |text: &str| if text.is_empty() { Value::Null } else { text.into() };
         vec![
             self.name.as_str().into(),
             self.kind.as_str().into(),
@@ -153,9 +175,18 @@ impl State {
             self.tables.values().map(|(rows, _)| rows).sum::<u64>().into(),
             self.tables.values().map(|(_, bytes)| bytes).sum::<u64>().into(),
             ((self.duration.as_secs_f64() * 1e4).round() / 1e4).into(),
-            text(&self.unavailable.iter().map(Missing::to_string).collect::<Vec<_>>().join("; ")),
+            text(&listed(&self.unavailable)),
         ]
     }
+}
+
+fn text(text: &str) -> Value {
+    if text.is_empty() { Value::Null } else { text.into() }
+}
+
+/// Joins problems in the form that replicas, reports and consoles of earlier releases parse.
+fn listed(problems: &[Missing]) -> String {
+    problems.iter().map(Missing::to_string).collect::<Vec<_>>().join("; ")
 }
 
 /// Sends a source's index and its cluster-wide data, or `None` while it has none.
@@ -240,8 +271,10 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
             Err(why) => {
                 // Suggest a configuration fix only if the source has never worked. Otherwise it is more likely down
                 // than misconfigured.
-                let why =
-                    if state.last_success_us.is_none() { remedies::for_source(&source.spec, why) } else { why.text };
+                let remedy = state.last_success_us.is_none().then(|| remedies::remedy(&source.spec, &why)).flatten();
+                state.problems =
+                    vec![Missing::new("", &why, remedy.as_deref().unwrap_or_default()).with_code(why.code())];
+                let why = remedy.map_or_else(|| why.to_string(), |remedy| format!("{why}; {remedy}"));
                 if state.failures == 0 {
                     tracing::warn!(node = %source.node, source = source.name, address = state.address, why, "cannot read source");
                 }
@@ -269,6 +302,7 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
         state.unavailable = source.context.unavailable_data();
         shared.0.lock().await.states.insert(source.number, state.clone());
         news.tables.extend(shared.table().await);
+        news.tables.extend(shared.problems().await);
         news.outages = vec![(source.number, outages.all())];
         rounds.push(news).await;
         if let Some(pause) = pause {
@@ -302,12 +336,11 @@ async fn take(
 ) -> Vec<TableSnapshot> {
     let Reading { mut tables, config, missing, process, version, mut cluster } = reading;
     wanted.names().iter().for_each(|table| drop(state.missing.remove(table)));
-    for missing in missing.iter().filter(|missing| wanted.has(missing.table)) {
-        let add = |known: &mut String| *known = format!("{known}; {missing}");
-        state.missing.entry(missing.table).and_modify(add).or_insert_with(|| missing.to_string());
+    for missing in missing.into_iter().filter(|missing| wanted.has(missing.table)) {
+        state.missing.entry(missing.table).or_default().push(missing);
     }
-    let told: Vec<_> = state.missing.values().map(String::as_str).collect();
-    state.message = (!told.is_empty()).then(|| told.join("; "));
+    state.problems = state.missing.values().flatten().cloned().collect();
+    state.message = (!state.problems.is_empty()).then(|| listed(&state.problems));
     (state.failures, state.next_try_us, state.last_success_us) = (0, None, Some(now_us()));
     state.version.clone_from(&version);
     if let Some(Cluster { tables, config: Some(entries), .. }) = &mut cluster {

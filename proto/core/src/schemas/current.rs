@@ -73,6 +73,21 @@ pub const SOURCES: PublishedTable = extended!(
     &[("unavailable", Text, "Optional data that this server or configuration does not provide, and how to enable it")]
 );
 
+/// The problems that `sources` describes in prose. Agents publish it from feature level 4 on.
+pub const SOURCE_PROBLEMS: PublishedTable = PublishedTable {
+    name: "source_problems",
+    comment: "Data that sources cannot provide; one row per problem",
+    columns: &[
+        ("source", Text, "Source name, as in sources"),
+        ("table_name", Text, "Affected table; NULL if the whole source fails"),
+        ("code", Text, "Kind of problem, from the list of diagnostic codes"),
+        ("cause", Text, "Description of the cause"),
+        ("remedy", Text, "Grant, setting or step that fixes it, if known"),
+        ("is_optional", Bool, "Whether the source stays ok without this data"),
+        ("exceptions", Text, "For read_only_account, the settings that it can change, separated by spaces"),
+    ],
+};
+
 /// Status variables.
 pub const STATUS: PublishedTable = extended!(
     super::STATUS,
@@ -111,6 +126,7 @@ pub const PD_STORES: PublishedTable = extended!(
 /// All tables that sources fill, except `config`.
 pub const ALL: &[PublishedTable] = &[
     SOURCES,
+    SOURCE_PROBLEMS,
     super::processlist::TABLE,
     super::slow_query::TABLE,
     STATEMENTS_SUMMARY,

@@ -7,6 +7,7 @@ use unum_catalog::State;
 use unum_catalog::config::{Phase, Setting, Target, TargetState};
 use unum_proto::fallback::{self, CHANGE_FAILED};
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, Diagnostic, DiagnosticCode, ValueRef};
+use unum_proto::schemas::current::SOURCE_PROBLEMS;
 use unum_proto::stored::{Rollout, RolloutState};
 use unum_sql::configure::{ConfigOperation, Configure};
 use unum_sql::tables::rollouts::state_name;
@@ -136,8 +137,14 @@ fn needs_restart(state: &State, Setting { node, key }: &Setting, target: &Target
 }
 
 fn missing_privilege(state: &State, setting: &Setting) -> Option<String> {
-    let texts = rows(state, &setting.node, "sources", ["unavailable"]).map(|[unavailable]| text(unavailable));
-    texts.filter_map(fallback::read_only_account).find_map(|[cause, remedy, exceptions]| {
+    let problems = rows(state, &setting.node, SOURCE_PROBLEMS.name, ["code", "cause", "remedy", "exceptions"]);
+    let problems = problems.filter(|[code, ..]| text(*code) == DiagnosticCode::ReadOnlyAccount.as_str());
+    let mut accounts: Vec<_> = problems.map(|[_, rest @ ..]| rest.map(text)).collect();
+    if accounts.is_empty() {
+        let sources = rows(state, &setting.node, "sources", ["unavailable"]);
+        accounts.extend(sources.filter_map(|[unavailable]| fallback::read_only_account(text(unavailable))));
+    }
+    accounts.into_iter().find_map(|[cause, remedy, exceptions]| {
         let is_granted = exceptions.split(' ').any(|key| key.eq_ignore_ascii_case(&setting.key));
         (!is_granted).then(|| format!("{cause}; {}", remedy.replace("<setting>", &setting.key)))
     })

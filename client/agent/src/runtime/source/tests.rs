@@ -62,10 +62,10 @@ async fn hung_table_does_not_block_other_tables() {
     let ((feeder, mut deliveries), (clusters, _)) = (feeds(&again), tokio::sync::mpsc::channel(1));
     tokio::spawn(poll(faulty(["io_stats", "status", "processlist"]), Shared::default(), feeder, clusters));
     for (tables, unread) in [
-        ("processlist status io_stats sources", ""),
+        ("processlist status io_stats sources source_problems", ""),
         ("processlist", ""),
-        ("sources", "io_stats status"),
-        ("processlist io_stats sources", "status"),
+        ("sources source_problems", "io_stats status"),
+        ("processlist io_stats sources source_problems", "status"),
     ] {
         let (news, replies) = deliveries.next(0).await.unwrap();
         let names: Vec<_> = news.tables.iter().map(|table| table.schema.name.as_str()).collect();
@@ -74,4 +74,14 @@ async fn hung_table_does_not_block_other_tables() {
         assert_eq!([names.join(" "), outages.join(" ")], [tables, unread]);
         replies.into_iter().for_each(|reply| reply.send(true).unwrap());
     }
+}
+
+/// Replicas, reports and consoles before 0.4.0 split this text at `; table: `.
+#[test]
+fn problems_keep_their_released_text() {
+    let read_only = Missing::new("config", unum_proto::fallback::READ_ONLY_ACCOUNT, "GRANT SUPER ON *.* TO u");
+    assert_eq!(
+        listed(&[read_only, Missing::new("status", "denied", "")]),
+        "config: SET CONFIG lacks privileges; GRANT SUPER ON *.* TO u; status: denied"
+    );
 }
