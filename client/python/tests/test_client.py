@@ -157,6 +157,14 @@ def test_dbapi_cursor_behaves_like_sqlite3(client):
     assert observe(dbapi.Connection(client)) == observe(sqlite3.connect(":memory:"))
 
 
+def test_errors_and_warnings_have_codes(client):
+    with pytest.warns(dbapi.Warning):
+        assert [warning.code for warning in client.query("SELECT 1 / 0").diagnostics] == ["division_by_zero"]
+    with pytest.raises(dbapi.ProgrammingError) as failed:
+        client.query("SELECT 1\n)")
+    assert (failed.value.diagnostic.code, failed.value.diagnostic.position) == ("syntax", (2, 1))
+
+
 def test_dbapi_reports_types_errors_and_warnings(endpoint, certs):
     with dbapi.connect(endpoint, certs=certs) as connection:
         cursor = connection.cursor().execute("SELECT 1.5, TRUE, 'a', NOW(), UNHEX('00')")

@@ -5,6 +5,7 @@ DB-API 2.0 interface.
 """
 
 from ._client import Ack, Client, Result
+from ._diagnostic import Diagnostic
 from ._node import Node, NodeStatus, Setting
 from ._values import Column, Row
 from ._watch import Batch
@@ -28,6 +29,7 @@ __all__ = [
     "Column",
     "DataError",
     "DatabaseError",
+    "Diagnostic",
     "Error",
     "InterfaceError",
     "Node",

@@ -9,13 +9,14 @@ import ssl
 import uuid
 import warnings
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
 from types import FrameType
 from typing import Self, TypeVar
 from urllib.parse import urlencode
 
 from ._attempts import Attempts
+from ._diagnostic import Diagnostic, decode_warnings
 from ._records import decode_records
 from ._transport import Transport, read_json
 from ._usage import USE_A_THREAD, AttributeHint
@@ -46,6 +47,7 @@ class Result(AttributeHint):
     revision: int
     replica: int
     warnings: list[str]
+    diagnostics: list[Diagnostic] = field(default_factory=list, repr=False, compare=False)
 
     def __iter__(self) -> Iterator[Row]:
         return iter(self.rows)
@@ -131,7 +133,9 @@ class Client(AttributeHint):
                 columns = decode_columns(result["columns"])
                 rows = decode_rows(columns, result["rows"])
                 _warn(result["warnings"], may_raise=not writes)
-                return Result(columns, rows, result["revision"], result["replica"], result["warnings"])
+                return Result(
+                    columns, rows, result["revision"], result["replica"], result["warnings"], decode_warnings(result)
+                )
 
     def push(
         self,

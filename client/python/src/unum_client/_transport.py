@@ -15,6 +15,7 @@ from typing import Any, NoReturn
 from urllib.parse import urlsplit
 
 from . import errors
+from ._diagnostic import decode_diagnostic
 
 DEFAULT_PORT = 7401
 CONNECT_TIMEOUT_S = 3.0
@@ -48,6 +49,8 @@ def error_of(problem: Mapping[str, Any]) -> errors.Error:
     kind = _ERRORS.get(problem["status"], errors.OperationalError)
     error = (errors.NotSupportedError if problem.get("code") == UNSUPPORTED_STATEMENT else kind)(problem["detail"])
     error.status, error.code, error.sqlstate = problem["status"], problem.get("code"), problem.get("sqlstate")
+    if "diagnostic" in problem:
+        error.diagnostic = decode_diagnostic(problem["diagnostic"])
     if error.code in _ARGUMENTS:
         error.add_note(_ARGUMENTS[error.code])
     return error

@@ -3,9 +3,10 @@
 import json
 from collections import Counter
 from collections.abc import Generator, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NoReturn, Self
 
+from ._diagnostic import Diagnostic, decode_warnings
 from ._transport import NoResponseError, error_of
 from ._usage import AttributeHint
 from ._values import Column, Row, decode_columns, decode_rows
@@ -24,6 +25,7 @@ class Batch(AttributeHint):
     changes: list[tuple[int, Row]]
     revision: int
     warnings: list[str]
+    diagnostics: list[Diagnostic] = field(default_factory=list, repr=False, compare=False)
 
     def __iter__(self) -> Iterator[Row]:
         return iter(self.rows)
@@ -101,7 +103,7 @@ class Follower:
         # Removals come first, so that a consumer can apply an update by key.
         listed = sorted(((count, self._row(row)) for row, count in changes.items() if count), key=lambda one: one[0])
         rows = [self._row(row) for row in self._rows.elements()]
-        return Batch(list(self._columns), rows, listed, data["revision"], data["warnings"])
+        return Batch(list(self._columns), rows, listed, data["revision"], data["warnings"], decode_warnings(data))
 
     def _row(self, values: tuple[object, ...]) -> Row:
         return {column.name: value for column, value in zip(self._columns, values, strict=True)}

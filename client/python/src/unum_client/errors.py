@@ -1,16 +1,21 @@
 """The exception hierarchy of PEP 249."""
 
+from ._diagnostic import Diagnostic
+
 
 class Warning(UserWarning):
     """A warning about a call or its result, such as a node that is down."""
 
 
 class Error(Exception):
-    """An error. Those from the server have an HTTP `status`, a MySQL error `code` and an `sqlstate`."""
+    """An error. Those from the server have an HTTP `status`, a MySQL error `code`, an `sqlstate` and, from
+    replicas of 0.4.0 and later, a `diagnostic`.
+    """
 
     status: int | None = None
     code: int | None = None
     sqlstate: str | None = None
+    diagnostic: Diagnostic | None = None
     # How long the replica wants to be left alone.
     _delay_s = 0.0
 

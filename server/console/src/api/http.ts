@@ -5,12 +5,22 @@ const RESPONSE_MIB_MAX = 32;
 /** How long after the server's own deadline the browser gives up. */
 const GRACE_MS = 2000;
 
+/** An error or a warning. docs/CODES.md lists the codes. */
+export interface Diagnostic {
+  code: string;
+  message: string;
+  hint?: string;
+  node?: string;
+  table?: string;
+}
+
 /** A failed request. `status` is 0 if no complete response arrived, and `code` is the MySQL error number or 0. */
 export class ApiError extends Error {
   constructor(
     message: string,
     readonly status = 0,
     readonly code = 0,
+    readonly diagnostic?: Diagnostic,
   ) {
     super(message);
   }
@@ -80,8 +90,8 @@ async function readBody(response: Response): Promise<string> {
 /** Reads a problem document. A proxy in front of the replica may send anything else. */
 function problem(response: Response, text: string): ApiError {
   if (response.headers.get('Content-Type')?.includes('problem+json')) {
-    const { detail, code } = JSON.parse(text) as { detail: string; code?: number };
-    return new ApiError(detail, response.status, code);
+    const { detail, code, diagnostic } = JSON.parse(text) as { detail: string; code?: number; diagnostic?: Diagnostic };
+    return new ApiError(detail, response.status, code, diagnostic);
   }
   return new ApiError(`The server responded with HTTP status ${response.status}.`, response.status);
 }

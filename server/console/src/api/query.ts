@@ -1,6 +1,6 @@
 // POST /v1/query.
 
-import { request, type ApiError } from './http';
+import { request, type ApiError, type Diagnostic } from './http';
 
 const TIMEOUT_MS = 30_000;
 
@@ -21,6 +21,7 @@ export interface Answer<Row = AnyRow> {
   replica: number;
   elapsed_us: number;
   warnings: string[];
+  diagnostics?: Diagnostic[];
   /** Set by the console if it merged these rows from results that reached their LIMIT. */
   isCut?: boolean;
 }

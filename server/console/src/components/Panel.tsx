@@ -1,10 +1,11 @@
 // A card that shows the result of a query, or its loading, empty, denied, stale or error state.
 
 import type { ComponentChildren } from 'preact';
+import type { Diagnostic } from '../api/http';
 import { isDenied, isMissingData } from '../api/query';
 import { formatNumber, formatTime, localizeTimes } from '../lib/format';
 import { groupBy } from '../lib/group';
-import { nodeOfWarning, relevantWarnings } from '../lib/warnings';
+import { relevantWarnings, warningsOf } from '../lib/warnings';
 import { useConnection } from '../state/connection';
 import { useWarnings } from '../state/notes';
 import { useScope } from '../state/scope';
@@ -46,9 +47,9 @@ export function Panel<Row>(props: PanelProps<Row>) {
   const staleSinceMs = (query.error ?? connection.error) && query.receivedAtMs;
   const scope = useScope();
   const remedies = scope.remedies.filter((remedy) => remedy.table === table);
-  const isExplained = (warning: string) =>
-    scope.remedies.some((remedy) => remedy.node === nodeOfWarning(warning) && warning.includes(remedy.table));
-  const received = queries.flatMap((each) => each.answer?.warnings ?? []);
+  const isExplained = (warning: Diagnostic) =>
+    scope.remedies.some((remedy) => remedy.node === warning.node && remedy.table === warning.table);
+  const received = queries.flatMap((each) => (each.answer ? warningsOf(each.answer) : []));
   useWarnings(relevantWarnings(received, scope.nodes).filter((warning) => !isExplained(warning)));
   const rows = query.answer?.rows.length ?? 0;
   const isCut = query.answer?.isCut === true || (limit !== undefined && rows >= limit);

@@ -1,22 +1,23 @@
 // Reduces the warnings of a page's queries to one note per subject.
 
+import type { Diagnostic } from '../api/http';
+import type { Answer } from '../api/query';
 import { selects } from '../sql/nodes';
 import { groupBy } from './group';
 
-export const nodeOfWarning = (warning: string) => /^(?:the source of )?node (\S+\/\S+) /.exec(warning)?.[1];
+export const withoutCode = (message: string): Diagnostic => ({ code: 'other', message });
+
+/** Replicas before 0.4.0 send no codes. */
+export const warningsOf = (answer: Answer<unknown>) => answer.diagnostics ?? answer.warnings.map(withoutCode);
 
 /** The time picker and the charts' axes already show these. */
-const REDUNDANT = /^(?:AS OF read|history starts at) /;
-
-const UNREPORTED = / did not report (\w+) for some or all of this range/;
-const OTHER_NODES = /^(?:and \d+ )?more nodes /;
+const REDUNDANT = ['sample_read', 'history_start'];
 
 /** The server warns of every node that has rows in a table, even if the query selects only one. */
-export function relevantWarnings(warnings: string[], selection: string): string[] {
-  return warnings.filter((warning) => {
-    const node = nodeOfWarning(warning);
-    return node ? !selection || selects(selection, node) : !REDUNDANT.test(warning);
-  });
+export function relevantWarnings(warnings: Diagnostic[], selection: string): Diagnostic[] {
+  return warnings.filter(({ code, node }) =>
+    node ? !selection || selects(selection, node) : !REDUNDANT.includes(code),
+  );
 }
 
 export interface Note {
@@ -24,23 +25,19 @@ export interface Note {
   text: string;
 }
 
-export function toNotes(warnings: string[]): Note[] {
-  const subject = (warning: string) => nodeOfWarning(warning) ?? (OTHER_NODES.test(warning) ? 'others' : warning);
-  return [...groupBy([...new Set(warnings)].sort(), subject).values()].map((own) => {
-    const node = nodeOfWarning(own[0]);
-    // A node's present state also explains the holes in its history.
-    const present = own.filter((warning) => !UNREPORTED.test(warning));
-    if (!node) return { text: own[0] };
-    if (present.length > 0) return { node, text: present.join('. ') };
-    const tables = own.map((warning) => UNREPORTED.exec(warning)?.[1]).join(', ');
-    return { node, text: `node ${node} did not report ${tables} for some or all of this range` };
-  });
-}
-
-/** Splits a source's message, `table: cause; remedy; table: …`, by table. */
-export function remedies(message: string): { table: string; text: string }[] {
-  return message.split(/; (?=[a-z_]+: )/).flatMap((part) => {
-    const [, table, text] = /^([a-z_]+): (.*)$/s.exec(part) ?? [];
-    return table && text ? [{ table, text }] : [];
-  });
+export function toNotes(warnings: Diagnostic[]): Note[] {
+  const all = warnings.map((each) => ({ ...each, text: each.hint ? `${each.message}; ${each.hint}` : each.message }));
+  const distinct = [...groupBy(all, ({ text }) => text).values()].map(([first]) => first);
+  distinct.sort((a, b) => (a.text < b.text ? -1 : 1));
+  return [...groupBy(distinct, ({ code, node, text }) => node ?? (code === 'more_nodes' ? code : text)).values()].map(
+    (own) => {
+      const { node, text } = own[0];
+      // A node's present state also explains the holes in its history.
+      const present = own.filter(({ code }) => code !== 'node_unreported');
+      if (!node) return { text };
+      if (present.length > 0) return { node, text: present.map((each) => each.text).join('. ') };
+      const tables = own.map(({ table }) => table).join(', ');
+      return { node, text: `node ${node} did not report ${tables} for some or all of this range` };
+    },
+  );
 }

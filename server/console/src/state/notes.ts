@@ -2,15 +2,16 @@
 
 import { createContext } from 'preact';
 import { useContext, useEffect, useMemo, useState } from 'preact/hooks';
+import type { Diagnostic } from '../api/http';
 import { toNotes, type Note } from '../lib/warnings';
 
 /** Adds warnings, and returns the function that removes them. */
-type Report = (warnings: string[]) => () => void;
+type Report = (warnings: Diagnostic[]) => () => void;
 
 export const NotesContext = createContext<Report>(() => () => undefined);
 
 export function useNotes(): [Note[], Report] {
-  const [lists, setLists] = useState<string[][]>([]);
+  const [lists, setLists] = useState<Diagnostic[][]>([]);
   const report = useMemo<Report>(
     () => (warnings) => {
       setLists((old) => [...old, warnings]);
@@ -21,8 +22,8 @@ export function useNotes(): [Note[], Report] {
   return [toNotes(lists.flat()), report];
 }
 
-export function useWarnings(warnings: string[]): void {
+export function useWarnings(warnings: Diagnostic[]): void {
   const report = useContext(NotesContext);
   const json = JSON.stringify(warnings);
-  useEffect(() => (json === '[]' ? undefined : report(JSON.parse(json) as string[])), [report, json]);
+  useEffect(() => (json === '[]' ? undefined : report(JSON.parse(json) as Diagnostic[])), [report, json]);
 }

@@ -3,10 +3,11 @@
 import { createContext, type ComponentChildren } from 'preact';
 import { useContext, useMemo } from 'preact/hooks';
 import { isMissingData } from '../api/query';
+import { remedies } from '../lib/fallback';
 import { parseTime } from '../lib/format';
-import { remedies } from '../lib/warnings';
+import { withoutCode } from '../lib/warnings';
 import { nodeCondition, nodeName, REPLICA_TYPE, type NodeKey } from '../sql/nodes';
-import { list, sql, type Sql } from '../sql/template';
+import { list, onlyIf, sql, type Sql } from '../sql/template';
 import { CHANGES_MAX, simultaneous, useSettingChanges } from './changes';
 import { NODES_MAX } from './nodes';
 import { useWarnings } from './notes';
@@ -52,12 +53,16 @@ function useMarkers(nodes: string): Marker[] {
   const { query: events, extras } = useEvents(nodes, sql`kind <> 'deadlock'`);
   const changes = useSettingChanges(nodes);
   const isCut = events.answer?.isCut === true || changes.answer?.rows.length === CHANGES_MAX;
-  useWarnings([
-    ...(isCut ? ['Charts mark only the latest events. Choose a shorter range to see the others.'] : []),
-    ...[events, ...extras, changes]
-      .flatMap(({ error }) => (!error || isMissingData(error) ? [] : `Charts do not mark all events: ${error.message}`))
-      .slice(0, 1),
-  ]);
+  useWarnings(
+    [
+      ...(isCut ? ['Charts mark only the latest events. Choose a shorter range to see the others.'] : []),
+      ...[events, ...extras, changes]
+        .flatMap(({ error }) =>
+          !error || isMissingData(error) ? [] : `Charts do not mark all events: ${error.message}`,
+        )
+        .slice(0, 1),
+    ].map(withoutCode),
+  );
   return useMemo(
     () => [
       ...(events.answer?.rows ?? []).map((row) => ({
@@ -82,18 +87,48 @@ export interface Remedy {
   text: string;
 }
 
+const PROBLEMS_MAX = 1000;
+
 function useRemedies(nodes: string): Remedy[] {
+  const { isPast, table } = useTime();
+  const isOneNode = nodes.includes('/');
+  const options = { pollMs: 30_000 };
   // Older agents have no column `unavailable`.
   const { answer } = useQuery<NodeKey & { message: string | null; unavailable?: string | null }>(
-    sql`SELECT * FROM ${useTime().table(sql`cluster_sources`)}
-WHERE ${nodeCondition(nodes)} AND ${nodes.includes('/') ? sql`state <> 'failing'` : sql`state = 'partial'`} LIMIT ${NODES_MAX}`,
-    { pollMs: 30_000 },
+    sql`SELECT * FROM ${table(sql`cluster_sources`)}
+WHERE ${nodeCondition(nodes)} AND ${isOneNode ? sql`state <> 'failing'` : sql`state = 'partial'`} LIMIT ${NODES_MAX}`,
+    options,
   );
-  return (answer?.rows ?? []).flatMap((row) =>
-    [row.message, nodes.includes('/') ? row.unavailable : null]
-      .flatMap((message) => remedies(message ?? ''))
-      .map((remedy) => ({ ...remedy, node: nodeName(row) })),
+  const sources = answer?.rows ?? [];
+  const catalog = useQuery(
+    onlyIf(
+      !isPast && sources.length > 0,
+      sql`SELECT 1 FROM information_schema.tables WHERE table_schema = 'unum' AND table_name = 'cluster_source_problems'`,
+    ),
+    options,
   );
+  const problems = useQuery<NodeKey & { table_name: string; text: string }>(
+    onlyIf(
+      Boolean(catalog.answer?.rows.length),
+      sql`SELECT node_type, node_id, table_name, CONCAT_WS('; ', cause, remedy) AS text FROM cluster_source_problems
+WHERE ${nodeCondition(nodes)} AND table_name IS NOT NULL AND ${isOneNode ? sql`TRUE` : sql`NOT is_optional`} LIMIT ${PROBLEMS_MAX}`,
+    ),
+    options,
+  );
+  const own = (problems.answer?.rows ?? []).map((row) => ({
+    node: nodeName(row),
+    table: row.table_name,
+    text: row.text,
+  }));
+  const known = new Set(own.map(({ node }) => node));
+  const others = sources
+    .filter((row) => !known.has(nodeName(row)))
+    .flatMap((row) =>
+      [row.message, isOneNode ? row.unavailable : null]
+        .flatMap((message) => remedies(message ?? ''))
+        .map((remedy) => ({ ...remedy, node: nodeName(row) })),
+    );
+  return [...own, ...others];
 }
 
 /** The times at which gaps in history begin. */

@@ -53,15 +53,18 @@ test('a line breaks at a gap, but not at the times of other lines', () => {
 });
 
 test("a node's page keeps its own warnings and general ones, each once", () => {
-  const kept = ['history has a gap', 'node a/b is down; its rows may be out of date'];
+  const kept = [
+    { code: 'history_incomplete', message: 'history has a gap' },
+    { code: 'node_stale', message: 'node a/b is down', node: 'a/b' },
+  ];
   const others = [
-    'node a/bc is stale; its rows may be out of date',
-    'the source of node c/d cannot be read',
-    'node a/b did not report status for some or all of this range',
+    { code: 'node_stale', message: 'node a/bc is stale', node: 'a/bc' },
+    { code: 'node_unreported', message: 'node a/b did not report status', node: 'a/b', table: 'status' },
+    { code: 'sample_read', message: 'AS OF read sample 1' },
   ];
   assert.deepEqual(
     toNotes(relevantWarnings([...kept, ...others, ...kept], 'a/b')).map((note) => note.text),
-    kept,
+    kept.map(({ message }) => message),
   );
 });
 

@@ -38,7 +38,7 @@ ORDER BY status = 'incident', kind <> ${kind ?? ''}, ordinal LIMIT ${ROWS_MAX}`,
   const rows = query.answer?.rows ?? [];
   const incidents = rows.flatMap(({ details }) => (details ? (parseExact(details) as Incident) : []));
   const gaps = rows.filter((row) => row.status !== 'incident');
-  if (!query.answer && query.error?.message.includes('too few samples')) {
+  if (!query.answer && query.error?.diagnostic?.code === 'too_few_samples') {
     return (
       <Card title="Diagnosis">
         <Empty icon="clock">History has too few samples from this time for a diagnosis.</Empty>
@@ -51,7 +51,7 @@ ORDER BY status = 'incident', kind <> ${kind ?? ''}, ordinal LIMIT ${ROWS_MAX}`,
       title="Diagnosis"
       subtitle={`${plural(incidents.length, 'incident')} · analyzed at ${formatTime(query.receivedAtMs ?? null)}`}
       // The rows already have what the warnings say.
-      query={{ ...query, answer: query.answer && { ...query.answer, warnings: [] } }}
+      query={{ ...query, answer: query.answer && { ...query.answer, diagnostics: [] } }}
       limit={ROWS_MAX}
       empty="The analysis found no incident in this period."
     >

@@ -1,0 +1,36 @@
+"""Errors and warnings in a form that programs can act on."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+
+@dataclass(frozen=True)
+class Diagnostic:
+    """An error or a warning. Branch on its `code`, which docs/CODES.md lists; its texts may change in any release."""
+
+    code: str
+    level: str
+    message: str
+    hint: str | None = None
+    position: tuple[int, int] | None = None
+    node: str | None = None
+    table: str | None = None
+
+
+def decode_diagnostic(sent: Mapping[str, Any]) -> Diagnostic:
+    position = tuple(sent["position"]) if "position" in sent else None
+    texts = (sent["code"], sent["level"], sent["message"], sent.get("hint"))
+    return Diagnostic(*texts, position, sent.get("node"), sent.get("table"))
+
+
+def decode_warnings(result: Mapping[str, Any]) -> list[Diagnostic]:
+    if "diagnostics" in result:
+        return [decode_diagnostic(sent) for sent in result["diagnostics"]]
+    # Replicas before 0.4.0 send only texts.
+    return [
+        Diagnostic("change_failed", "error", warning)
+        if warning.startswith("the change did not succeed: ")
+        else Diagnostic("other", "warning", warning)
+        for warning in result["warnings"]
+    ]
