@@ -16,6 +16,7 @@ mod console_api;
 mod corruption;
 mod deltas;
 mod demo;
+mod diagnostics;
 mod disk_use;
 mod dns;
 mod doctor;

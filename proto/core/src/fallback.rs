@@ -99,11 +99,16 @@ pub fn unavailable_data_sql() -> String {
 mod tests {
     use super::*;
 
+    /// The fixture has messages of release 0.3.0. Today's messages start with the constants above, so this pins them.
     #[test]
-    fn texts_of_earlier_releases_get_their_codes() {
-        let failed = "the change did not succeed: 1 of 1 settings of change 2 failed or were rejected";
-        assert_eq!(warning(failed).code, DiagnosticCode::ChangeFailed);
-        assert_eq!(warning("node a/b is down; its rows may be out of date").code, DiagnosticCode::Other);
+    fn released_texts_keep_their_codes() {
+        for (code, text) in include_str!("fallback.tsv").lines().map(|line| line.split_once('\t').unwrap()) {
+            assert_eq!(error_code(text).unwrap_or(warning(text).code).as_str(), code, "{text}");
+        }
+    }
+
+    #[test]
+    fn positions_causes_and_accounts_are_read_from_released_texts() {
         assert_eq!(position("syntax error: found: t at Line: 2, Column: 7; usage: …", None), Some((2, 7)));
         assert_eq!(position("syntax error: Expected: an ID, found: EOF", Some("\nKILL")), Some((2, 5)));
         assert_eq!(position("unknown measure 'Line: 1, Column: 1'", None), None);

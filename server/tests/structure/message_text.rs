@@ -1,0 +1,127 @@
+//! Code branches on a `DiagnosticCode` or a type, not on the text of Unum's own messages.
+//!
+//! The check goes by the names of variables, so it catches the usual form and not every one.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+const NAMES: [&str; 11] = [
+    "message",
+    "message()",
+    "why",
+    "error",
+    "warning",
+    "reason",
+    "cause",
+    "remedy",
+    "detail",
+    "failure",
+    "to_string()",
+];
+
+const TESTS: [&str; 12] = [
+    ".contains(",
+    ".starts_with(",
+    ".ends_with(",
+    ".strip_prefix(",
+    ".strip_suffix(",
+    ".split",
+    ".rsplit",
+    ".find(",
+    ".includes(",
+    ".startsWith(",
+    ".match(",
+    ".startswith(",
+];
+
+const SKIPPED: [&str; 9] =
+    ["node_modules", "target", "dist", "tests", "test", "examples", "benches", "fuzz", "compatibility"];
+
+/// The files that may inspect a message.
+const ALLOWED: &[&str] = &[
+    // Texts of earlier releases: one module for each language.
+    "client/python/src/unum_client/_diagnostic.py",
+    "proto/core/src/fallback.rs",
+    "server/console/src/lib/fallback.ts",
+    // Logs and errors of databases and their drivers.
+    "client/agent/src/setup/remedies.rs",
+    "client/agent/src/sources/error.rs",
+    "client/agent/src/sources/mysql/error_log/parser.rs",
+    "client/agent/src/sources/mysql/gaps.rs",
+    "client/agent/src/sources/mysql/replication.rs",
+    "client/agent/src/sources/mysql/settings/change.rs",
+    "client/agent/src/sources/postgres/gaps.rs",
+    "client/agent/src/sources/postgres/log/entry.rs",
+    "client/agent/src/sources/postgres/log/messages.rs",
+    "client/agent/src/sources/postgres/log/stderr.rs",
+    "client/agent/src/sources/postgres/session.rs",
+    "client/agent/src/sources/redact/replication.rs",
+    "client/agent/src/sources/redis/gaps.rs",
+    "client/agent/src/sources/redis/log.rs",
+    "client/agent/src/sources/redis/settings.rs",
+    "client/agent/src/sources/tikv.rs",
+    "client/agent/src/sources/unified_log.rs",
+    // Errors of libraries that have no type for them.
+    "client/agent/src/runtime/manifest.rs",
+    "client/sdk/src/transport/status.rs",
+    "client/src/bin/unum/history.rs",
+    "server/sql/src/error_messages.rs",
+    "server/sql/src/hints/statement.rs",
+    "server/sql/src/hints/words.rs",
+    "server/sql/src/plan/errors.rs",
+    "server/src/config/file.rs",
+    "server/src/frontend/grpc/status.rs",
+    "server/src/frontend/http/json_fields.rs",
+    "server/src/frontend/http/push/parameters.rs",
+    "server/src/service/alerts/http.rs",
+    "server/storage/src/sled/db.rs",
+    // Overflows and memory limits, which pass through DataFusion as strings.
+    "server/sql/src/error.rs",
+    "server/sql/src/mysql/functions/definition.rs",
+    "server/sql/src/rules/evaluation.rs",
+    // The marker `stale: `, which is part of the publisher protocol.
+    "proto/core/src/model/push.rs",
+    // Punctuation and repetition, whatever the wording.
+    "client/agent/src/sources/file.rs",
+    "client/src/bin/unum/doctor/checks.rs",
+    "server/sql/src/history/signatures.rs",
+];
+
+fn inspects_a_message(source: &str) -> bool {
+    let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+    product.lines().filter(|line| !line.trim_start().starts_with("//")).any(|line| {
+        let mut calls = TESTS.iter().flat_map(|test| line.match_indices(*test));
+        calls.any(|(at, _)| NAMES.iter().any(|name| line[..at].ends_with(*name)))
+    })
+}
+
+/// Adds the files in `dir`, which is relative to the repository, that inspect a message.
+fn search(dir: &str, found: &mut BTreeSet<String>) -> std::io::Result<()> {
+    // Tests run in the package's directory.
+    for entry in Path::new("..").join(dir).read_dir()? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if SKIPPED.contains(&name.as_str()) || name.starts_with('.') || name.ends_with("tests.rs") {
+            continue;
+        }
+        let is_source = [".rs", ".ts", ".tsx", ".py"].iter().any(|extension| name.ends_with(*extension));
+        if entry.file_type()?.is_dir() {
+            search(&format!("{dir}/{name}"), found)?;
+        } else if is_source && inspects_a_message(&std::fs::read_to_string(entry.path())?) {
+            found.insert(format!("{dir}/{name}"));
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn only_listed_files_inspect_the_text_of_messages() -> std::io::Result<()> {
+    let mut found = BTreeSet::new();
+    for dir in ["client", "proto", "server"] {
+        search(dir, &mut found)?;
+    }
+    let allowed: BTreeSet<String> = ALLOWED.iter().map(ToString::to_string).collect();
+    let differing: Vec<_> = found.symmetric_difference(&allowed).collect();
+    assert!(differing.is_empty(), "branch on a code instead of a message, or update the list: {differing:?}");
+    Ok(())
+}
