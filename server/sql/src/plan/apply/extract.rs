@@ -29,9 +29,9 @@ pub(crate) fn extract(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 #[derive(Default)]
-struct Extraction {
+pub(super) struct Extraction {
     /// Counter for generated column names.
-    count: usize,
+    pub count: usize,
 }
 
 impl Extraction {
@@ -42,7 +42,8 @@ impl Extraction {
         }
         match plan {
             LogicalPlan::Filter(filter) => self.filter(filter),
-            LogicalPlan::Join(join) => self.join(join),
+            LogicalPlan::Join(join) if join.join_type == JoinType::Inner => self.join(join),
+            LogicalPlan::Join(join) => self.outer_join(join),
             other => self.any(other),
         }
     }
@@ -104,12 +105,6 @@ impl Extraction {
 
     /// Treats an inner join's condition as a filter on the joined rows.
     fn join(&mut self, join: Join) -> Result<LogicalPlan> {
-        if join.join_type != JoinType::Inner {
-            return not_impl_err!(
-                "subqueries are not supported in an outer join condition; move the subquery to WHERE or into \
-                 a derived table"
-            );
-        }
         let filter = join.filter.clone();
         let plain = LogicalPlan::Join(Join { filter: None, ..join });
         match filter {
@@ -152,7 +147,12 @@ impl Extraction {
     }
 
     /// Replaces the subqueries in `expr` with references to their result columns.
-    fn expr(&mut self, expr: Expr, columns: &DFSchemaRef, subqueries: &mut Vec<RowSubquery>) -> Result<Expr> {
+    pub(super) fn expr(
+        &mut self,
+        expr: Expr,
+        columns: &DFSchemaRef,
+        subqueries: &mut Vec<RowSubquery>,
+    ) -> Result<Expr> {
         let replaced = expr.transform_down(|expr| {
             let (subquery, kind) = match expr {
                 Expr::ScalarSubquery(subquery) => (subquery, Kind::Scalar),
@@ -191,7 +191,7 @@ impl Extraction {
 }
 
 /// Stacks one `Apply` per subquery on `input`, so that later subqueries can use earlier results.
-fn over(input: Arc<LogicalPlan>, subqueries: Vec<RowSubquery>) -> Result<LogicalPlan> {
+pub(super) fn over(input: Arc<LogicalPlan>, subqueries: Vec<RowSubquery>) -> Result<LogicalPlan> {
     let mut plan = Arc::unwrap_or_clone(input);
     for asked in subqueries {
         plan = Apply::new(plan, vec![asked])?.into_plan();
@@ -231,7 +231,7 @@ fn with_referenced_columns(input: LogicalPlan, exprs: &[Expr]) -> Result<Logical
 }
 
 /// Projects the original `columns`, dropping the subquery results.
-fn without_answers(plan: LogicalPlan, columns: &DFSchema) -> Result<LogicalPlan> {
+pub(super) fn without_answers(plan: LogicalPlan, columns: &DFSchema) -> Result<LogicalPlan> {
     let exprs: Vec<Expr> =
         columns.iter().map(|(qualifier, field)| Expr::Column(Column::from((qualifier, field)))).collect();
     match exprs.is_empty() {

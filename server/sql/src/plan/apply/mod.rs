@@ -10,6 +10,7 @@ mod exec;
 mod extract;
 mod node;
 mod outer;
+mod outer_join;
 mod slots;
 
 use std::fmt;
