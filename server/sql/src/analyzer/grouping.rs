@@ -1,16 +1,18 @@
 //! Rewrites the forms of grouping that DataFusion lacks: `WITH ROLLUP` on arbitrary keys, aggregates that a subquery
-//! computes for an enclosing query, and HAVING without aggregation.
+//! computes for an enclosing query, columns that equalities determine, and HAVING without aggregation.
 
 use sqlparser::ast::{
-    Expr, GroupByExpr, GroupByWithModifier, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, Select, SetExpr,
-    TableFactor,
+    Cte, Expr, GroupByExpr, GroupByWithModifier, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, Select, SelectItem,
+    SetExpr, TableFactor,
 };
 
 use super::Catalog;
+use super::dependencies::{Determined, plain_keys};
 use super::quantified::is_quantified;
 use super::split::{Split, keep_names, walk_results};
 use super::walk::{
-    Step, contains, declared_tables, function_name, group_keys, is_column_of, is_window, item_expr, own_tables, walk,
+    Step, column_name, contains, declared_tables, function_name, group_keys, is_column_of, is_window, item_expr,
+    own_tables, walk,
 };
 use crate::error_messages::ungrouped;
 use crate::mysql::expr::{call, condition, joined, number, operate};
@@ -18,8 +20,55 @@ use crate::mysql::operator::{Binary, Operator};
 use crate::mysql::query_rewrites::select::call_star;
 use crate::{Error, ErrorKind};
 
-/// Functions whose result or effect differs when they are evaluated twice.
-const VOLATILE: [&str; 3] = ["random", "sleep", "uuid"];
+/// Whether `expr` is a call whose result or effect differs when it is evaluated twice.
+pub(super) fn is_volatile(expr: &Expr) -> bool {
+    matches!(function_name(expr), Some("random" | "sleep" | "uuid"))
+}
+
+/// Aggregates the ungrouped columns that have only one value per group. DataFusion rejects those that remain.
+pub(super) fn aggregate_determined(
+    select: &mut Select,
+    order_by: &mut Option<OrderBy>,
+    ctes: &[Cte],
+    catalog: &Catalog<'_>,
+) {
+    let Some(keys) = plain_keys(select).map(<[Expr]>::to_vec) else { return };
+    let owner = Owner::new(select, order_by, catalog);
+    let (mut is_aggregated, mut has_ungrouped) = (!keys.is_empty(), false);
+    walk_results(select, order_by, |expr, in_subquery| {
+        let is_aggregate = owner.owns_aggregate(expr, in_subquery);
+        is_aggregated |= is_aggregate;
+        if is_aggregate || keys.contains(expr) {
+            return Step::Skip;
+        }
+        has_ungrouped |= is_column_of(expr, &owner.tables);
+        Step::Descend
+    });
+    if !is_aggregated || !has_ungrouped {
+        return;
+    }
+    let determined = Determined::new(select, &keys, ctes, catalog);
+    for item in &mut select.projection {
+        if let SelectItem::UnnamedExpr(expr) = item
+            && determined.contains(expr)
+            && !keys.contains(expr)
+            && let Some(alias) = column_name(expr).cloned()
+        {
+            *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
+        }
+    }
+    walk_results(select, order_by, |expr, in_subquery| {
+        if owner.owns_aggregate(expr, in_subquery) || keys.contains(expr) {
+            return Step::Skip;
+        }
+        if !determined.contains(expr) {
+            return Step::Descend;
+        }
+        // In a subquery, ANY_VALUE would belong to the subquery.
+        *expr = call(if in_subquery { "min" } else { "first_value" }, vec![expr.clone()]);
+        Step::Skip
+    });
+}
 
 /// Rewrites one SELECT. `splits` counts the generated derived tables of the statement.
 pub(super) fn rewrite(
@@ -62,7 +111,6 @@ pub(super) fn rewrite(
         return Ok(());
     }
     // HAVING without aggregation filters rows. It must see the same value as the select list.
-    let is_volatile = |expr: &Expr| function_name(expr).is_some_and(|name| VOLATILE.contains(&name));
     if contains(&mut select.having, |expr| is_window(expr) || is_volatile(expr)) {
         let items: Vec<Expr> = select.projection.iter().filter_map(item_expr).cloned().collect();
         let windows = std::mem::take(&mut select.named_window);

@@ -6,6 +6,7 @@
 
 mod alias_conflicts;
 mod bind;
+mod dependencies;
 mod from;
 mod grouping;
 mod order_by;
@@ -17,7 +18,7 @@ mod walk;
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{Expr, ObjectName, OrderBy, Query, SetExpr, Statement as Ast, VisitorMut};
+use sqlparser::ast::{Cte, Expr, ObjectName, OrderBy, Query, SetExpr, Statement as Ast, VisitorMut};
 
 use crate::Error;
 use crate::statement::ColumnNames;
@@ -52,7 +53,8 @@ pub(crate) fn analyze(statement: &mut Ast, names: &ColumnNames, catalog: &Catalo
     };
     bind::Binder::new(catalog).query(query, Some(names))?;
     unique_columns::rename(query, names);
-    if let ControlFlow::Break(error) = query.visit(&mut Clauses { catalog, splits: 0 }) {
+    let ctes = dependencies::ctes(query);
+    if let ControlFlow::Break(error) = query.visit(&mut Clauses { catalog, ctes, splits: 0 }) {
         return Err(error);
     }
     quantified::rewrite(query)?;
@@ -64,6 +66,7 @@ pub(crate) fn analyze(statement: &mut Ast, names: &ColumnNames, catalog: &Catalo
 /// aggregates from a subquery before the subquery is examined.
 struct Clauses<'a> {
     catalog: &'a Catalog<'a>,
+    ctes: Vec<Cte>,
     /// Numbers the generated derived tables.
     splits: usize,
 }
@@ -72,6 +75,7 @@ impl Clauses<'_> {
     fn body(&mut self, body: &mut SetExpr, order_by: &mut Option<OrderBy>) -> Result<(), Error> {
         match body {
             SetExpr::Select(select) => {
+                grouping::aggregate_determined(select, order_by, &self.ctes, self.catalog);
                 grouping::rewrite(select, order_by, self.catalog, &mut self.splits)?;
                 order_by::rewrite(select, order_by, self.catalog)
             }
