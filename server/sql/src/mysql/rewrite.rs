@@ -266,9 +266,7 @@ fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
         Expr::Ceil { expr, .. } => call("ceil", vec![*expr]),
         Expr::Floor { expr, .. } => call("floor", vec![*expr]),
         Expr::Extract { field, expr, .. } => call("extract", vec![text(&field.to_string().to_uppercase()), *expr]),
-        Expr::MemberOf(member) => {
-            call("json_contains", vec![*member.array, operator(Operator::Cast, vec![*member.value, text("JSON")])])
-        }
+        Expr::MemberOf(member) => call("#member_of", vec![*member.array, *member.value]),
         other => other,
     })
 }

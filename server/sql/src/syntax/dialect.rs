@@ -2,7 +2,7 @@
 
 use std::any::TypeId;
 
-use sqlparser::ast::{BinaryOperator, CastKind, DataType, Expr, Statement, UnaryOperator, Value};
+use sqlparser::ast::{BinaryOperator, CastKind, DataType, Expr, MemberOf, Statement, UnaryOperator, Value};
 use sqlparser::dialect::{Dialect, MySqlDialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -148,6 +148,7 @@ impl Dialect for UnumDialect {
             Token::Word(word) if matches!(word.keyword, Keyword::REGEXP | Keyword::RLIKE | Keyword::NOT) => {
                 return regexp(parser, left).transpose();
             }
+            Token::Word(word) if word.keyword == Keyword::MEMBER => return Some(member_of(parser, left)),
             Token::Word(word) => word_operator(word)?,
             _ => return None,
         };
@@ -289,6 +290,16 @@ fn regexp(parser: &mut Parser<'_>, left: &Expr) -> Result<Option<Expr>, ParserEr
     parser.advance_token();
     let pattern = parser.parse_subexpr(MYSQL.prec_value(Precedence::Like))?;
     Ok(Some(Expr::RLike { negated, expr: Box::new(left.clone()), pattern: Box::new(pattern), regexp: true }))
+}
+
+/// Parses `a MEMBER [OF] (array)`.
+fn member_of(parser: &mut Parser<'_>, left: &Expr) -> Result<Expr, ParserError> {
+    parser.advance_token();
+    let _ = parser.parse_keyword(Keyword::OF);
+    parser.expect_token(&Token::LParen)?;
+    let array = Box::new(parser.parse_expr()?);
+    parser.expect_token(&Token::RParen)?;
+    Ok(Expr::MemberOf(MemberOf { value: Box::new(left.clone()), array }))
 }
 
 fn is_unit(word: &str) -> bool {

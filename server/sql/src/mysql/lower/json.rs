@@ -13,7 +13,8 @@ pub(crate) const BOOLEAN_COLUMN: &str = "unum.boolean";
 
 /// Whether a function puts its arguments into a JSON document.
 pub(super) fn holds_json(name: &str) -> bool {
-    const HOLDING: [&str; 9] = [
+    const HOLDING: [&str; 10] = [
+        "#member_of",
         "json_array",
         "json_arrayagg",
         "json_array_append",

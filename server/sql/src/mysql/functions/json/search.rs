@@ -2,6 +2,7 @@
 
 use crate::mysql::functions::definition::{ANY, Call, Definition, Outcome, Stop, some};
 use crate::mysql::functions::json::args::{document, parse_one_or_all, path, shown, single_path};
+use crate::mysql::functions::json::make::json_of;
 use crate::mysql::functions::json::path::key_text;
 use crate::mysql::functions::json::value::Json;
 use crate::mysql::functions::returns;
@@ -20,6 +21,10 @@ pub(super) static FUNCTIONS: &[Definition] = &[
     ),
     Definition::new("json_overlaps", "json_overlaps(document, document)", (2, 2), returns::bool, |call| {
         Ok(Value::bool(overlap(&document(call, 0)?, &document(call, 1)?)))
+    }),
+    Definition::new("#member_of", "value MEMBER OF (array)", (2, 2), returns::bool, |call| {
+        let (items, wanted) = (document(call, 0)?.into_items(), json_of(call.value(1)?)?);
+        Ok(Value::bool(items.iter().any(|item| item.same(&wanted))))
     }),
     Definition::new(
         "json_search",
