@@ -14,12 +14,13 @@ use sqlparser::ast::{
 
 use super::binary::{binary, in_list, nested};
 use super::expr::{call, condition, constraint, null, number, operands, operate, operator, text, to_condition};
+use super::functions::zone::Zone;
 use super::operator::{Binary, Operator};
 use super::{assignment, call_rewrites, intervals, query_rewrites};
 use crate::syntax::names::variable_name;
 use crate::syntax::visit::VisitMut;
 use crate::variables::{Context, Setting};
-use crate::{Error, variables};
+use crate::{Error, ErrorKind, variables};
 
 /// Rewrites all expressions of a statement or of a part of one.
 pub(crate) fn to_datafusion(tree: &mut impl VisitMut, context: &Context<'_>) -> Result<(), Error> {
@@ -266,9 +267,23 @@ fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
         Expr::Ceil { expr, .. } => call("ceil", vec![*expr]),
         Expr::Floor { expr, .. } => call("floor", vec![*expr]),
         Expr::Extract { field, expr, .. } => call("extract", vec![text(&field.to_string().to_uppercase()), *expr]),
+        Expr::AtTimeZone { timestamp, time_zone } => {
+            call("convert_tz", vec![*timestamp, text(context.time_zone()), known_zone(*time_zone)?])
+        }
         Expr::MemberOf(member) => call("#member_of", vec![*member.array, *member.value]),
         other => other,
     })
+}
+
+/// Rejects a literal that is not a time zone, for which CONVERT_TZ would return NULL.
+fn known_zone(zone: Expr) -> Result<Expr, Error> {
+    match &zone {
+        Expr::Value(name) if name.value.clone().into_string().is_some_and(|name| Zone::parse(&name).is_none()) => {
+            let remedy = "use an offset such as '+02:00', or a name such as 'Europe/Berlin'";
+            Err(Error::Wrong(ErrorKind::TimeZone, format!("unknown time zone {name}; {remedy}")))
+        }
+        _ => Ok(zone),
+    }
 }
 
 fn call_bare(name: &str, context: &Context<'_>) -> Result<Expr, Error> {

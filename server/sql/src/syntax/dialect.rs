@@ -149,6 +149,7 @@ impl Dialect for UnumDialect {
                 return regexp(parser, left).transpose();
             }
             Token::Word(word) if word.keyword == Keyword::MEMBER => return Some(member_of(parser, left)),
+            Token::Word(word) if word.keyword == Keyword::AT => return Some(at_time_zone(parser, left, precedence)),
             Token::Word(word) => word_operator(word)?,
             _ => return None,
         };
@@ -300,6 +301,14 @@ fn member_of(parser: &mut Parser<'_>, left: &Expr) -> Result<Expr, ParserError> 
     let array = Box::new(parser.parse_expr()?);
     parser.expect_token(&Token::RParen)?;
     Ok(Expr::MemberOf(MemberOf { value: Box::new(left.clone()), array }))
+}
+
+/// Parses `a AT TIME ZONE [INTERVAL] 'zone'`.
+fn at_time_zone(parser: &mut Parser<'_>, left: &Expr, precedence: u8) -> Result<Expr, ParserError> {
+    parser.expect_keywords(&[Keyword::AT, Keyword::TIME, Keyword::ZONE])?;
+    let _ = parser.parse_keyword(Keyword::INTERVAL);
+    let time_zone = Box::new(parser.parse_subexpr(precedence)?);
+    Ok(Expr::AtTimeZone { timestamp: Box::new(left.clone()), time_zone })
 }
 
 fn is_unit(word: &str) -> bool {
