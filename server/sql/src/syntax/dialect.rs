@@ -158,6 +158,14 @@ impl Dialect for UnumDialect {
         Some(right.map(|right| Expr::BinaryOp { left: Box::new(left.clone()), op, right: Box::new(right) }))
     }
 
+    /// Binds comparisons less tightly than LIKE, IN and BETWEEN: `a LIKE b = 0` tests the result of LIKE.
+    fn prec_value(&self, precedence: Precedence) -> u8 {
+        match precedence {
+            Precedence::Eq => MYSQL.prec_value(Precedence::Like) - 1,
+            other => MYSQL.prec_value(other),
+        }
+    }
+
     /// Uses MySQL's operator precedence where sqlparser follows PostgreSQL.
     fn get_next_precedence(&self, parser: &Parser<'_>) -> Option<Result<u8, ParserError>> {
         let precedence = match &parser.peek_token_ref().token {
