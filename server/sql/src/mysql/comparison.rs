@@ -6,6 +6,7 @@ use chrono::{NaiveDate, NaiveDateTime};
 
 use super::functions::definition::{Call, Definition, Outcome, Stop, some};
 use super::functions::json::json_scalar;
+use super::functions::json::make::json_of;
 use super::types::Type;
 use super::value::{Number, Value};
 
@@ -16,7 +17,7 @@ pub(super) enum Form {
     Typed(Type),
     /// An exact number and a string. Both become canonical strings, which are equal if the numbers are equal.
     ExactOrText,
-    /// The operands are compared as JSON values.
+    /// One operand is JSON. The other is converted to JSON without being parsed.
     Json,
 }
 
@@ -25,16 +26,10 @@ pub(super) fn form(a: Type, b: Type) -> Form {
     use Type::{Bytes, Double, Json, Null, Text};
     match (a, b) {
         (Null, other) | (other, Null) => Form::Typed(if other == Null { Type::Int } else { other }),
-        (a, b) if a == b => {
-            if a == Json {
-                Form::Json
-            } else {
-                Form::Typed(a)
-            }
-        }
+        (Json, _) | (_, Json) => Form::Json,
+        (a, b) if a == b => Form::Typed(a),
         (Bytes, b) if b.is_textual() => Form::Typed(Bytes),
         (a, Bytes) if a.is_textual() => Form::Typed(Bytes),
-        (Json | Text, Json | Text) => Form::Typed(Text),
         (a, b) if a.has_date() && b.has_date() => Form::Typed(Type::DateTime(a.second_digits().max(b.second_digits()))),
         (a, b) if (a.has_date() && b.is_textual()) || (b.has_date() && a.is_textual()) => {
             Form::Typed(Type::DateTime(6))
@@ -61,13 +56,11 @@ pub(super) fn form(a: Type, b: Type) -> Form {
 pub(super) fn compare(a: &Value<'_>, b: &Value<'_>) -> Option<Ordering> {
     match (a, b) {
         (Value::Null, _) | (_, Value::Null) => None,
-        (Value::Json(a), Value::Json(b)) => Some(json_order(a, b)),
+        (Value::Json(_), _) | (_, Value::Json(_)) => Some(json_of(a).ok()?.order(&json_of(b).ok()?)),
         (Value::Bytes(_), other) | (other, Value::Bytes(_)) if other.is_textual() => {
             Some(a.to_bytes()?.as_ref().cmp(b.to_bytes()?.as_ref()))
         }
-        (Value::Text(_) | Value::Json(_), Value::Text(_) | Value::Json(_)) => {
-            Some(a.to_text()?.as_ref().cmp(b.to_text()?.as_ref()))
-        }
+        (Value::Text(a), Value::Text(b)) => Some(a.cmp(b)),
         (Value::Date(_) | Value::DateTime(..), other) | (other, Value::Date(_) | Value::DateTime(..))
             if other.is_textual() || matches!(other, Value::Date(_) | Value::DateTime(..)) =>
         {
@@ -79,14 +72,6 @@ pub(super) fn compare(a: &Value<'_>, b: &Value<'_>) -> Option<Ordering> {
             Some(a.to_time()?.0.cmp(&b.to_time()?.0))
         }
         _ => Some(a.to_number()?.compare(b.to_number()?)),
-    }
-}
-
-/// Orders JSON numbers numerically, and other JSON values by their text.
-fn json_order(a: &str, b: &str) -> Ordering {
-    match (a.parse::<f64>(), b.parse::<f64>()) {
-        (Ok(a), Ok(b)) => a.partial_cmp(&b).unwrap_or(Ordering::Equal),
-        _ => a.cmp(b),
     }
 }
 
@@ -146,7 +131,7 @@ fn first_moment() -> Option<NaiveDateTime> {
     NaiveDate::from_ymd_opt(-1, 1, 1)?.and_hms_opt(0, 0, 0)
 }
 
-/// Unwraps a JSON scalar for comparison with a non-JSON value. Strings lose their quotes.
+/// Unwraps a JSON scalar for BETWEEN, GREATEST and LEAST, which do not compare as JSON. Strings lose their quotes.
 pub(super) static JSON_SCALAR: Definition = Definition::new(
     "json_scalar",
     "json_scalar(json)",
@@ -171,13 +156,7 @@ pub(super) static JSON_KEY: Definition = Definition::new(
     "json_key(value)",
     (1, 1),
     |_| Type::Text,
-    |call| {
-        let json = call.text(0)?;
-        Ok(Value::text(match json.parse::<f64>() {
-            Ok(number) => format!("{number:e}"),
-            Err(_) => json.into_owned(),
-        }))
-    },
+    |call| Ok(Value::text(json_of(call.value(0)?)?.normalized().to_string())),
 );
 
 /// The largest or smallest of several values.

@@ -9,6 +9,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan, Operator as Native, Projection
 
 use super::convert::{convert, literal_value, plain};
 use super::instants;
+use super::json::json_condition;
 use super::types::{literal, null_of, type_of};
 use crate::mysql::columns;
 use crate::mysql::comparison::{
@@ -43,8 +44,10 @@ pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) ->
         }
         Form::Typed(common) => Ok(binary_expr(side(left, common, schema)?, native(op), side(right, common, schema)?)),
         keyed @ (Form::ExactOrText | Form::Json) => match op {
-            Binary::Same => same(key(left, keyed)?, key(right, keyed)?, Type::Text),
-            Binary::Equal | Binary::NotEqual => Ok(binary_expr(key(left, keyed)?, native(op), key(right, keyed)?)),
+            Binary::Same => same(key(left, keyed, schema)?, key(right, keyed, schema)?, Type::Text),
+            Binary::Equal | Binary::NotEqual => {
+                Ok(binary_expr(key(left, keyed, schema)?, native(op), key(right, keyed, schema)?))
+            }
             _ => {
                 let function = match op {
                     Binary::Less => &LESS,
@@ -54,7 +57,11 @@ pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) ->
                     Binary::NotEqual => &NOT_EQUAL,
                     _ => &EQUAL,
                 };
-                Evaluated::call(function, Type::Bool, vec![left, right])
+                Evaluated::call(
+                    function,
+                    Type::Bool,
+                    vec![operand(left, keyed, schema)?, operand(right, keyed, schema)?],
+                )
             }
         },
     }
@@ -91,15 +98,14 @@ pub(super) fn alike(exprs: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
     let types = exprs.iter().map(|expr| type_of(expr, schema)).collect::<Result<Vec<_>>>()?;
     let is_of = |wanted: fn(Type) -> bool| types.iter().any(|one| wanted(*one));
     let are_doubles = is_of(|one| one == Type::Double) || (is_of(Type::is_textual) && is_of(is_number));
-    if !are_doubles || is_of(Type::is_temporal) {
-        return Ok(exprs);
-    }
-    // NULL and placeholders stay untyped.
-    let double = |(expr, own): (Expr, &Type)| match own.is_textual() || is_number(*own) {
-        true => convert(expr, Type::Double, schema),
-        false => Ok(expr),
+    let are_doubles = are_doubles && !is_of(Type::is_temporal);
+    let coerced = |(expr, own): (Expr, &Type)| match *own {
+        own if are_doubles && (own.is_textual() || is_number(own)) => convert(expr, Type::Double, schema),
+        Type::Json if is_of(|one| one != Type::Json) => side(expr, Type::Text, schema),
+        // NULL and placeholders stay untyped.
+        _ => Ok(expr),
     };
-    exprs.into_iter().zip(&types).map(double).collect()
+    exprs.into_iter().zip(&types).map(coerced).collect()
 }
 
 /// Converts both sides of an equality separately, for use as join keys.
@@ -108,13 +114,18 @@ pub(super) fn comparable(left: Expr, right: Expr, schema: &DFSchema) -> Result<(
     let (type_left, type_right) = (type_of(&left, schema)?, type_of(&right, schema)?);
     Ok(match form(type_left, type_right) {
         Form::Typed(common) => (side(left, common, schema)?, side(right, common, schema)?),
-        keyed => (key(left, keyed)?, key(right, keyed)?),
+        keyed => (key(left, keyed, schema)?, key(right, keyed, schema)?),
     })
 }
 
-fn key(expr: Expr, form: Form) -> Result<Expr> {
+fn key(expr: Expr, form: Form, schema: &DFSchema) -> Result<Expr> {
     let function = if form == Form::Json { &JSON_KEY } else { &NUMERIC_KEY };
-    Evaluated::call(function, Type::Text, vec![expr])
+    Evaluated::call(function, Type::Text, vec![operand(expr, form, schema)?])
+}
+
+/// Beside a JSON value, a condition is `true` or `false` instead of a number.
+fn operand(expr: Expr, form: Form, schema: &DFSchema) -> Result<Expr> {
+    if form == Form::Json { json_condition(expr, schema) } else { Ok(expr) }
 }
 
 fn native(op: Binary) -> Native {
@@ -284,7 +295,7 @@ pub(super) fn in_subquery(value: Expr, subquery: Subquery, negated: bool, schema
     let (type_value, type_column) = (type_of(&value, schema)?, type_of(&column, &inner)?);
     let (value, wanted) = match form(type_value, type_column) {
         Form::Typed(common) => (convert(value, common, schema)?, convert(column, common, &inner)?),
-        keyed => (key(value, keyed)?, key(column, keyed)?),
+        keyed => (key(value, keyed, schema)?, key(column, keyed, &inner)?),
     };
     let subquery = match matches!(wanted, Expr::Column(_)) {
         true => subquery,

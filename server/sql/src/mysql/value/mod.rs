@@ -20,6 +20,7 @@ pub(crate) use temporal::{
 };
 pub(crate) use unum_common::text::{date_text, datetime_text, double_text};
 
+use super::functions::json::json_scalar;
 use super::warnings;
 
 /// A SQL value.
@@ -90,6 +91,12 @@ impl<'a> Value<'a> {
         matches!(self, Self::Text(_) | Self::Bytes(_) | Self::Json(_))
     }
 
+    /// The SQL value of a JSON number, string or boolean.
+    fn unwrapped(&self) -> Option<Value<'_>> {
+        let Self::Json(json) = self else { return None };
+        Some(json_scalar(json)).filter(|scalar| !matches!(scalar, Value::Null | Value::Json(_)))
+    }
+
     /// Converts to text. Returns `None` for NULL.
     pub fn to_text(&self) -> Option<Cow<'_, str>> {
         Some(match self {
@@ -126,7 +133,10 @@ impl<'a> Value<'a> {
             Self::UInt(value) => Number::Exact((*value).into()),
             Self::Decimal(value) => Number::Exact(*value),
             Self::Double(value) => Number::Double(*value),
-            Self::Text(text) | Self::Json(text) => number_of(text),
+            Self::Text(text) => number_of(text),
+            Self::Json(text) => {
+                self.unwrapped().and_then(|scalar| scalar.to_number()).unwrap_or_else(|| number_of(text))
+            }
             Self::Bytes(bytes) => number_of(&String::from_utf8_lossy(bytes)),
             Self::Date(date) => Number::Exact(date_number(date.and_hms_opt(0, 0, 0)?, None)),
             Self::DateTime(time, digits) => Number::Exact(date_number(*time, Some(*digits))),
@@ -176,7 +186,10 @@ impl<'a> Value<'a> {
         Some(match self {
             Self::Int(value) => i128::from(*value),
             Self::UInt(value) => i128::from(*value),
-            Self::Text(text) | Self::Json(text) => parse_integer(text).clamp(LEAST, UNSIGNED_MAX),
+            Self::Text(text) => parse_integer(text).clamp(LEAST, UNSIGNED_MAX),
+            Self::Json(text) => {
+                self.unwrapped().and_then(|scalar| scalar.to_integer()).unwrap_or_else(|| parse_integer(text))
+            }
             Self::Bytes(bytes) => parse_integer(&String::from_utf8_lossy(bytes)).clamp(LEAST, UNSIGNED_MAX),
             // A time is rounded before it becomes a number, so 23:59:59.5 carries into the next day.
             Self::DateTime(time, _) => clamped(date_number(temporal::nearest_second(*time), Some(0))),
@@ -222,7 +235,8 @@ impl<'a> Value<'a> {
             Self::Null => None,
             Self::Date(date) => Some((date.and_hms_opt(0, 0, 0)?, 0)),
             Self::DateTime(time, digits) => Some((*time, *digits)),
-            Self::Text(text) | Self::Json(text) => parse_datetime(text),
+            Self::Text(text) => parse_datetime(text),
+            Self::Json(_) => self.unwrapped()?.to_datetime(),
             Self::Bytes(bytes) => parse_datetime(std::str::from_utf8(bytes).ok()?),
             // A TIME has no date, and the current date is not available here.
             Self::Time(..) => None,
@@ -242,7 +256,8 @@ impl<'a> Value<'a> {
             Self::Time(clock, digits) => Some((*clock, *digits)),
             Self::DateTime(time, digits) => Some((Clock::of_day(time.time()), *digits)),
             Self::Date(_) => Some((Clock::ZERO, 0)),
-            Self::Text(text) | Self::Json(text) => parse_time(text),
+            Self::Text(text) => parse_time(text),
+            Self::Json(_) => self.unwrapped()?.to_time(),
             Self::Bytes(bytes) => parse_time(std::str::from_utf8(bytes).ok()?),
             Self::Int(_) | Self::UInt(_) | Self::Decimal(_) | Self::Double(_) => time_of_number(self.to_decimal()?),
         }

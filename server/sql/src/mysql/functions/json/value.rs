@@ -73,17 +73,48 @@ impl Json {
 
     /// Deep equality. Numbers compare by value, regardless of representation.
     pub(crate) fn same(&self, other: &Self) -> bool {
+        self.order(other).is_eq()
+    }
+
+    /// Orders values by type, and then by content.
+    pub(crate) fn order(&self, other: &Self) -> Ordering {
+        let rank = |json: &Self| match json {
+            Self::Null => 0,
+            Self::Int(_) | Self::UInt(_) | Self::Double(_) | Self::Decimal(_) => 1,
+            Self::Text(_) => 2,
+            Self::Object(_) => 3,
+            Self::Array(_) => 4,
+            Self::Bool(_) => 5,
+        };
         match (self, other) {
-            (Self::Int(a), Self::Int(b)) => a == b,
-            (Self::UInt(a), Self::UInt(b)) => a == b,
-            (Self::Array(a), Self::Array(b)) => a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.same(b)),
+            (Self::Bool(a), Self::Bool(b)) => a.cmp(b),
+            (Self::Int(a), Self::Int(b)) => a.cmp(b),
+            (Self::UInt(a), Self::UInt(b)) => a.cmp(b),
+            (Self::Text(a), Self::Text(b)) => a.cmp(b),
+            (Self::Array(a), Self::Array(b)) => {
+                a.iter().zip(b).map(|(a, b)| a.order(b)).find(|order| order.is_ne()).unwrap_or(a.len().cmp(&b.len()))
+            }
             (Self::Object(a), Self::Object(b)) => {
-                a.len() == b.len() && a.iter().zip(b).all(|((key_a, a), (key_b, b))| key_a == key_b && a.same(b))
+                let mut members = a.iter().zip(b).map(|(a, b)| a.0.cmp(b.0).then_with(|| a.1.order(b.1)));
+                members.find(|order| order.is_ne()).unwrap_or(a.len().cmp(&b.len()))
             }
             _ => match (self.number(), other.number()) {
-                (Some(a), Some(b)) => a == b,
-                _ => self == other,
+                (Some(a), Some(b)) => a.partial_cmp(&b).unwrap_or(Ordering::Equal),
+                _ => rank(self).cmp(&rank(other)),
             },
+        }
+    }
+
+    /// Gives equal numbers the same representation, so that equal values have the same text.
+    pub(crate) fn normalized(self) -> Self {
+        match self {
+            Self::Decimal(number) => Self::Double(number.to_f64()).normalized(),
+            Self::Double(number) if number.fract() == 0.0 && number.abs() < i64::MAX as f64 => Self::Int(number as i64),
+            Self::Array(items) => Self::Array(items.into_iter().map(Self::normalized).collect()),
+            Self::Object(members) => {
+                Self::Object(members.into_iter().map(|(key, member)| (key, member.normalized())).collect())
+            }
+            other => other,
         }
     }
 
