@@ -294,7 +294,7 @@ pub(super) fn in_subquery(value: Expr, subquery: Subquery, negated: bool, schema
     let (value, column) = (comparable(value, schema)?, comparable(column, &inner)?);
     let (type_value, type_column) = (type_of(&value, schema)?, type_of(&column, &inner)?);
     let (value, wanted) = match form(type_value, type_column) {
-        Form::Typed(common) => (convert(value, common, schema)?, convert(column, common, &inner)?),
+        Form::Typed(common) => (side(value, common, schema)?, side(column, common, &inner)?),
         keyed => (key(value, keyed, schema)?, key(column, keyed, &inner)?),
     };
     let subquery = match matches!(wanted, Expr::Column(_)) {
