@@ -18,6 +18,7 @@ use datafusion::logical_expr::{
 use super::columns::Builder;
 use super::comparison::compare;
 use super::evaluation::{Arguments, folded, invoked};
+use super::functions::bits;
 use super::functions::definition::{Outcome, Stop, some};
 use super::operator::Binary;
 use super::types::Type;
@@ -140,6 +141,7 @@ pub(super) fn apply(op: Binary, left: &Value<'_>, right: &Value<'_>, data_type: 
         ))
     };
     match op {
+        _ if data_type == Type::Bytes => return bits::of_bytes(op, left, right),
         BitAnd | BitOr | BitXor | ShiftLeft | ShiftRight => {
             let (a, b) = (some(left.to_bits())?, some(right.to_bits())?);
             return Ok(Value::UInt(match op {

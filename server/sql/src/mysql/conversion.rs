@@ -58,8 +58,16 @@ pub(super) static NEGATE: Definition = Definition::new(
 );
 
 /// `~a`.
-pub(super) static BIT_NOT: Definition =
-    Definition::new("bit_not", "~value", (1, 1), |_| Type::UInt, |call| call.bits(0).map(|bits| Value::UInt(!bits)));
+pub(super) static BIT_NOT: Definition = Definition::new(
+    "bit_not",
+    "~value",
+    (1, 1),
+    |_| Type::UInt,
+    |call| match call.value(0)? {
+        Value::Bytes(bytes) => Ok(Value::Bytes(bytes.iter().map(|byte| !byte).collect())),
+        _ => call.bits(0).map(|bits| Value::UInt(!bits)),
+    },
+);
 
 /// Converts a value to a 64-bit pattern for bitwise operations.
 pub(super) static BITS: Definition =

@@ -166,6 +166,7 @@ impl Operator {
                 Type::UInt | Type::Null => Type::Int,
                 other => other,
             },
+            Self::BitNot if type_at(0) == Type::Bytes => Type::Bytes,
             Self::BitNot | Self::Bits => Type::UInt,
             Self::Case => {
                 let count = args.len();
@@ -325,6 +326,8 @@ impl Binary {
             Self::DivideWhole if left.number() == Type::UInt || right.number() == Type::UInt => Type::UInt,
             Self::DivideWhole => Type::Int,
             Self::Remainder => left.remainder(right),
+            Self::BitAnd | Self::BitOr | Self::BitXor if left == Type::Bytes && right == Type::Bytes => Type::Bytes,
+            Self::ShiftLeft | Self::ShiftRight if left == Type::Bytes => Type::Bytes,
             Self::BitAnd | Self::BitOr | Self::BitXor | Self::ShiftLeft | Self::ShiftRight => Type::UInt,
             _ => Type::Bool,
         }

@@ -1,7 +1,8 @@
-//! `BIT_COUNT`. Bitwise operators are handled by the planner.
+//! `BIT_COUNT`, and the bitwise operators on binary strings.
 
-use crate::mysql::functions::definition::{Call, Definition, Outcome};
+use crate::mysql::functions::definition::{Call, Definition, Outcome, Stop, some};
 use crate::mysql::functions::returns;
+use crate::mysql::operator::Binary;
 use crate::mysql::value::Value;
 
 pub(crate) static FUNCTIONS: &[Definition] =
@@ -13,4 +14,33 @@ fn bit_count(call: &Call<'_>) -> Outcome {
         Value::Bytes(bytes) => bytes.iter().map(|byte| i64::from(byte.count_ones())).sum(),
         _ => call.bits(0)?.count_ones().into(),
     }))
+}
+
+/// Applies a bitwise operator to a binary string. The result has the length of `left`.
+pub(crate) fn of_bytes(op: Binary, left: &Value<'_>, right: &Value<'_>) -> Outcome {
+    let bytes = some(left.to_bytes())?;
+    if matches!(op, Binary::ShiftLeft | Binary::ShiftRight) {
+        let by = usize::try_from(some(right.to_bits())?).unwrap_or(usize::MAX);
+        let (whole, bits) = (by / 8, by % 8);
+        let byte = |at: Option<usize>| at.and_then(|at| bytes.get(at)).copied().unwrap_or(0);
+        let pair = |high, low| u16::from_be_bytes([byte(high), byte(low)]);
+        let shifted = |at: usize| match op {
+            Binary::ShiftLeft => (pair(Some(at + whole), Some(at + whole + 1)) << bits).to_be_bytes()[0],
+            _ => (pair(at.checked_sub(whole + 1), at.checked_sub(whole)) >> bits).to_be_bytes()[1],
+        };
+        return Ok(Value::Bytes((0..bytes.len()).map(shifted).collect()));
+    }
+    let other = some(right.to_bytes())?;
+    if bytes.len() != other.len() {
+        let (op, left, right) = (op.typed(), bytes.len(), other.len());
+        return Err(Stop::error(format!(
+            "the binary operands of {op} must have the same length, not {left} and {right}"
+        )));
+    }
+    let combined = |(a, b): (&u8, &u8)| match op {
+        Binary::BitAnd => a & b,
+        Binary::BitOr => a | b,
+        _ => a ^ b,
+    };
+    Ok(Value::Bytes(bytes.iter().zip(other.iter()).map(combined).collect()))
 }

@@ -73,6 +73,9 @@ pub(super) fn as_numbers(
         .flatten()
         .and_then(|ops| ops.to_text().map(|ops| ops.into_owned()));
     let wanted = |at: usize| match callee {
+        Callee::Operator(Operator::Chain) if is_mask(at, &types, hexadecimals, ops.as_deref().unwrap_or_default()) => {
+            false
+        }
         Callee::Operator(operator) => of_operator(operator, at, &types, ops.as_deref().unwrap_or_default()),
         Callee::Function(definition) => of_function(definition.name, at, &types),
     };
@@ -159,6 +162,15 @@ fn has_column_charset(expr: &Expr, schema: &DFSchema) -> Result<bool> {
         },
         _ => Ok(false),
     }
+}
+
+/// Whether `&`, `|` or `^` combines operand `at` of a chain with a binary string that is not a literal.
+fn is_mask(at: usize, types: &[Type], hexadecimals: &[bool], ops: &str) -> bool {
+    let last = at.max(2);
+    let is_bitwise = |sign| matches!(Binary::of_sign(sign), Binary::BitAnd | Binary::BitOr | Binary::BitXor);
+    ops.chars().take(last - 1).all(is_bitwise)
+        && types[1..=last].iter().all(|operand| *operand == Type::Bytes)
+        && hexadecimals[1..=2].contains(&false)
 }
 
 fn of_operator(operator: Operator, at: usize, types: &[Type], ops: &str) -> bool {
