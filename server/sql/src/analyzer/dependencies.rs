@@ -15,6 +15,7 @@ use super::Catalog;
 use super::grouping::is_volatile;
 use super::walk::{alias_of, function_name, is_window, item_expr, item_name, lower, own_tables};
 use crate::mysql::expr::{plain_args, text};
+use crate::mysql::functions::collation::COLLATE;
 use crate::mysql::operator::{Binary, Operator};
 use crate::syntax::visit::{Visit, visit_expressions};
 
@@ -45,7 +46,7 @@ impl Determined {
     /// `keys` are the group keys, and `ctes` all CTEs of the statement.
     pub(super) fn new(select: &Select, keys: &[Expr], ctes: &[Cte], catalog: &Catalog<'_>) -> Self {
         let (source, mut open) = Search { catalog, ctes, selects: 0 }.select(select);
-        let mut columns: HashSet<Column> = keys.iter().filter_map(|key| source.column(key)).collect();
+        let mut columns: HashSet<Column> = keys.iter().filter_map(|key| source.column(&without_collate(key))).collect();
         loop {
             let before = open.len();
             open.retain(|dependency| {
@@ -264,6 +265,15 @@ fn comparisons(condition: &Expr) -> Vec<(Expr, Expr, Expr)> {
         [value, only] if is(Operator::InList) => vec![(sign(Binary::Equal), value.clone(), only.clone())],
         _ => Vec::new(),
     }
+}
+
+/// `GROUP BY a COLLATE c` determines `a` up to the collation's equality.
+fn without_collate(key: &Expr) -> Expr {
+    let operands = match key {
+        Expr::Function(function) if function_name(key) == Some(COLLATE.name) => plain_args(function),
+        _ => None,
+    };
+    operands.into_iter().flatten().next().unwrap_or_else(|| key.clone())
 }
 
 fn sign(op: Binary) -> Expr {

@@ -14,6 +14,7 @@ use datafusion::logical_expr::{
 
 use super::columns::value_of;
 use super::functions::definition::{ANY, Argument, Definition};
+use super::lower::collations;
 use super::operator::Operator;
 use super::types::Type;
 
@@ -109,7 +110,9 @@ impl ScalarUDFImpl for Planned {
             Ok(Argument { data_type: field.data_type().into(), constant: scalar.map(value_of).transpose()? })
         };
         let known = args.arg_fields.iter().zip(args.scalar_arguments).map(argument).collect::<Result<Vec<_>>>()?;
-        Ok(Arc::new(Field::new(self.callee.name(), self.callee.returns(&known).arrow(), true)))
+        let (name, returns) = (self.callee.name(), self.callee.returns(&known));
+        let metadata = returns.is_textual().then(|| collations::metadata(name, &known, args.arg_fields));
+        Ok(Arc::new(Field::new(name, returns.arrow(), true).with_metadata(metadata.unwrap_or_default())))
     }
 
     fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {

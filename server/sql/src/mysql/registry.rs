@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 
-use super::functions::all;
+use super::functions::{all, collation};
 use super::logical_functions::{Callee, Planned};
 use super::operator::Operator;
 use super::{bounded_aggregates, intervals, list_aggregates, lower, sleep};
@@ -12,8 +12,9 @@ use super::{bounded_aggregates, intervals, list_aggregates, lower, sleep};
 /// Unum's scalar functions, which replace DataFusion's functions of the same name.
 pub(crate) fn functions() -> impl Iterator<Item = Arc<ScalarUDF>> {
     let operators = Operator::ALL.into_iter().map(Callee::Operator);
-    let functions =
-        all::all().chain([&intervals::STRIDE, &intervals::STEP, &lower::KEEP_INSTANT]).map(Callee::Function);
+    let functions = all::all()
+        .chain([&intervals::STRIDE, &intervals::STEP, &lower::KEEP_INSTANT, &collation::COLLATE])
+        .map(Callee::Function);
     let planned = operators.chain(functions).map(|callee| Arc::new(ScalarUDF::from(Planned::new(callee))));
     planned.chain([sleep::function()])
 }

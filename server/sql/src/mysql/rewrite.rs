@@ -7,13 +7,13 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     BinaryOperator, DuplicateTreatment, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, JoinConstraint,
-    JoinOperator, LimitClause, NamedWindowExpr, OrderBy, OrderByKind, Query, Select, SelectItem,
-    SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TrimWhereField, UnaryOperator, Value, ValueWithSpan,
-    VisitorMut,
+    JoinOperator, LimitClause, NamedWindowExpr, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr,
+    TableFactor, TrimWhereField, UnaryOperator, Value, ValueWithSpan, VisitorMut,
 };
 
 use super::binary::{binary, in_list, nested};
 use super::expr::{call, condition, constraint, null, number, operands, operate, operator, text, to_condition};
+use super::functions::collation::COLLATE;
 use super::functions::zone::Zone;
 use super::operator::{Binary, Operator};
 use super::{assignment, call_rewrites, intervals, query_rewrites};
@@ -63,12 +63,6 @@ impl VisitorMut for Rewriter<'_> {
         query_rewrites::windows::inherit_in_order_by(query)?;
         if let Err(error) = assignment::in_place(query) {
             return ControlFlow::Break(error);
-        }
-        if let Some(OrderBy { kind: OrderByKind::Expressions(keys), .. }) = &mut query.order_by {
-            // COLLATE is dropped, but the key must remain an expression: a bare name would refer to an alias first.
-            for key in keys.iter_mut().filter(|key| matches!(key.expr, Expr::Collate { .. })) {
-                key.expr = operator(Operator::Coalesce, vec![std::mem::replace(&mut key.expr, null())]);
-            }
         }
         match set_operations(&mut query.body) {
             Ok(()) => ControlFlow::Continue(()),
@@ -248,9 +242,12 @@ fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
             Some(value) => operator(Operator::Cast, vec![text(&value), text(&typed_name(&typed.data_type, &value))]),
             None => return Err(Error::Invalid(format!("{} requires a string literal", typed.data_type))),
         },
-        // Character sets and collations are ignored: all text is UTF-8 and compared bytewise.
+        // Character sets are ignored: all text is UTF-8.
         Expr::Convert { expr, .. } => operator(Operator::Text, vec![*expr]),
-        Expr::Collate { expr, .. } => *expr,
+        Expr::Collate { expr, collation } => {
+            let name = collation.0.last().and_then(|part| part.as_ident()).map(|name| name.value.to_lowercase());
+            call(COLLATE.name, vec![*expr, text(&name.unwrap_or_default())])
+        }
         Expr::Substring { expr, substring_from: Some(from), substring_for, .. } => {
             let parts = [*expr, *from].into_iter().chain(substring_for.map(|length| *length));
             call("substr", parts.collect())

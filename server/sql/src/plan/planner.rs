@@ -258,6 +258,7 @@ fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
 fn lowered(lowering: &mut Lowering, logical: LogicalPlan) -> datafusion::error::Result<LogicalPlan> {
     let workaround = |name, rewrite: fn(LogicalPlan) -> _| if is_enabled(name) { rewrite } else { Ok };
     group_keys::unmark(logical)
+        .and_then(lower::collations::apply)
         .and_then(|logical| lowering.plan(logical))
         .and_then(lower::shown)
         .and_then(apply::extract)

@@ -9,6 +9,7 @@ pub(crate) mod bits;
 pub(crate) mod calendar;
 #[cfg(test)]
 mod checks;
+pub(crate) mod collation;
 pub(crate) mod definition;
 pub(crate) mod hash;
 pub(crate) mod interval;

@@ -1,6 +1,6 @@
 //! String search functions: positions, list membership, LIKE and regular expressions.
 //!
-//! Strings compare bytewise, which is the server's only collation. Regular expressions use the `regex` crate, which,
+//! Strings compare bytewise; COLLATE is applied to the arguments. Regular expressions use the `regex` crate, which,
 //! unlike MySQL, supports neither lookaround nor backreferences.
 
 use std::cmp::Ordering;

@@ -122,7 +122,7 @@ fn call_by_name(name: &str, returns: Type, args: Vec<Expr>) -> Result<Expr> {
     }
 }
 
-fn text_of(expr: &Expr) -> Option<&str> {
+pub(super) fn text_of(expr: &Expr) -> Option<&str> {
     expr.as_literal()?.try_as_str()?
 }
 

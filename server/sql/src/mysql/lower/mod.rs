@@ -4,6 +4,7 @@
 //! comparisons, which joins, filters and pruning recognize; everything else becomes a function with a fixed type.
 
 mod call;
+pub(crate) mod collations;
 mod compare;
 mod convert;
 mod hexadecimal;
