@@ -191,7 +191,7 @@ impl<'a> Binder<'a> {
     }
 
     /// The columns of `*` or `table.*`, if they are known.
-    fn wildcard(&self, item: &mut SelectItem) -> Option<Vec<Column>> {
+    pub(super) fn wildcard(&self, item: &mut SelectItem) -> Option<Vec<Column>> {
         let scope = self.scope();
         let (columns, options) = match item {
             SelectItem::Wildcard(_) if scope.is_incomplete || scope.tables.is_empty() => return None,
@@ -387,7 +387,7 @@ impl<'a> Binder<'a> {
     }
 
     /// Counts a copy of an aliased expression against the statement's limit.
-    fn expand(&mut self, expr: Expr) -> Result<Expr, Error> {
+    pub(super) fn expand(&mut self, expr: Expr) -> Result<Expr, Error> {
         let _: ControlFlow<()> = visit_expressions(&expr, |_| {
             self.expanded_nodes += 1;
             ControlFlow::Continue(())
@@ -450,7 +450,7 @@ impl VisitorMut for Names<'_, '_> {
         }
         self.aggregates -= usize::from(self.reads_rows(expr));
         if column_name(expr).is_none() {
-            return ControlFlow::Continue(());
+            return flow(self.binder.distinct_rows(expr));
         }
         let search = if self.aggregates > 0 { Search::TablesFirst } else { self.search };
         flow(self.binder.resolve(expr, search).map(|resolved| {

@@ -7,6 +7,7 @@
 mod alias_conflicts;
 mod bind;
 mod dependencies;
+mod distinct_rows;
 mod from;
 mod grouping;
 mod order_by;

@@ -6,9 +6,9 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    BinaryOperator, DuplicateTreatment, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, JoinConstraint,
-    JoinOperator, LimitClause, NamedWindowExpr, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr,
-    TableFactor, TrimWhereField, UnaryOperator, Value, ValueWithSpan, VisitorMut,
+    BinaryOperator, Expr, JoinConstraint, JoinOperator, LimitClause, NamedWindowExpr, Query, Select, SelectItem,
+    SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TrimWhereField, UnaryOperator, Value, ValueWithSpan,
+    VisitorMut,
 };
 
 use super::binary::{binary, in_list, nested};
@@ -24,7 +24,7 @@ use crate::{Error, ErrorKind, variables};
 
 /// Rewrites all expressions of a statement or of a part of one.
 pub(crate) fn to_datafusion(tree: &mut impl VisitMut, context: &Context<'_>) -> Result<(), Error> {
-    match tree.visit(&mut Rewriter { context, depth: 0 }) {
+    match tree.visit(&mut Rewriter { context, depth: 0, is_in_unnest: false }) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(error) => Err(error),
     }
@@ -37,6 +37,8 @@ struct Rewriter<'a> {
     context: &'a Context<'a>,
     /// The query nesting depth.
     depth: usize,
+    /// Whether the next expression is the argument of UNNEST.
+    is_in_unnest: bool,
 }
 
 impl VisitorMut for Rewriter<'_> {
@@ -125,12 +127,12 @@ impl VisitorMut for Rewriter<'_> {
         {
             *expr = query;
         }
+        let is_unnest = matches!(expr, Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("unnest"));
+        let is_unnested = std::mem::replace(&mut self.is_in_unnest, is_unnest);
         match expr {
-            // Reject `DISTINCT *`, because DataFusion would count the distinct values of a constant instead of distinct
-            // rows.
-            Expr::Function(function) if is_distinct_wildcard(&function.args) => ControlFlow::Break(Error::Syntax(
-                "DISTINCT * is not a valid argument; list the columns, as in COUNT(DISTINCT a, b)".to_owned(),
-            )),
+            // Arrays of columns could be nested to any size, and nothing counts their memory.
+            Expr::Array(array) if !is_unnested && !array.elem.iter().all(is_literal) => ControlFlow::Break(no_arrays()),
+            Expr::InList { list, .. } if matches!(list.as_slice(), [Expr::Array(_)]) => ControlFlow::Break(no_arrays()),
             Expr::BinaryOp { left, op: BinaryOperator::Assignment, .. } => ControlFlow::Break(Error::Invalid(format!(
                 "{left} := … is not supported in this position; run SET {left} = … before the statement"
             ))),
@@ -159,10 +161,16 @@ fn set_operations(body: &mut SetExpr) -> Result<(), Error> {
     query_rewrites::numbered_set_operation(body)
 }
 
-fn is_distinct_wildcard(arguments: &FunctionArguments) -> bool {
-    let FunctionArguments::List(list) = arguments else { return false };
-    list.duplicate_treatment == Some(DuplicateTreatment::Distinct)
-        && matches!(list.args.as_slice(), [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)])
+fn is_literal(expr: &Expr) -> bool {
+    match expr {
+        Expr::UnaryOp { expr, .. } => is_literal(expr),
+        other => matches!(other, Expr::Value(_) | Expr::TypedString(_) | Expr::Array(_)),
+    }
+}
+
+fn no_arrays() -> Error {
+    let remedy = "use IN (a, b) for a list, JSON_ARRAY() for a value, or backticks to quote a name";
+    Error::Invalid(format!("arrays are not supported here; {remedy}"))
 }
 
 fn negated(expr: Expr, negated: bool) -> Expr {
@@ -182,10 +190,6 @@ fn escape(clause: Option<ValueWithSpan>, context: &Context<'_>) -> Result<Expr, 
 
 fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
     Ok(match expr {
-        Expr::Array(_) => {
-            let why = "arrays are not supported; use IN (a, b) for a list, JSON_ARRAY() for a value, or backticks to quote a name";
-            return Err(Error::Invalid(why.to_owned()));
-        }
         Expr::Identifier(name) if name.value.starts_with('@') => variable(&name.value, context)?,
         // sqlparser treats a quoted variable name as a placeholder.
         Expr::Value(ValueWithSpan { value: Value::Placeholder(name), .. }) if name.starts_with('@') => {

@@ -314,14 +314,16 @@ fn typed_recursion(recursive: RecursiveQuery) -> Result<LogicalPlan> {
     Ok(LogicalPlan::RecursiveQuery(RecursiveQuery { static_term, recursive_term, ..recursive }))
 }
 
-/// Converts the result to the types that clients see: conditions become integers, JSON and TIME become text, and hidden
-/// digits are dropped. BOOLEAN table columns keep their type.
+/// Converts the result to the types that clients see: conditions become integers, JSON, TIME and arrays become text,
+/// and hidden digits are dropped. BOOLEAN table columns keep their type.
 pub(crate) fn shown(plan: LogicalPlan) -> Result<LogicalPlan> {
     let schema = Arc::clone(plan.schema());
+    let is_list = |field: &Field| matches!(field.data_type(), DataType::List(_));
     let wanted = |field: &Field| match Type::from(field.data_type()) {
         Type::Bool if !field.metadata().contains_key(BOOLEAN_COLUMN) => Some(Type::Int),
         Type::Json | Type::Time(_) => Some(Type::Text),
         Type::Null => Some(Type::Text),
+        Type::Text if is_list(field) => Some(Type::Text),
         time if instants::zone_of(field.data_type()).is_some() => Some(time),
         quotient if quotient.plain() != quotient => Some(quotient.plain()),
         _ => None,
@@ -333,6 +335,7 @@ pub(crate) fn shown(plan: LogicalPlan) -> Result<LogicalPlan> {
     let column = |at: usize| {
         let (qualifier, field) = schema.qualified_field(at);
         let column = Expr::Column(Column::from((qualifier, field)));
+        let column = if is_list(field) { Expr::Cast(Cast::new(Box::new(column), DataType::Utf8)) } else { column };
         Ok(match wanted(field) {
             Some(data_type) => instants::convert_to(column, &data_type.arrow(), &schema)?
                 .alias_qualified(qualifier.cloned(), field.name()),

@@ -67,6 +67,10 @@ fn fit_offsets(frame: &mut WindowFrame, key: Type) -> Result<()> {
     for bound in [&mut frame.start_bound, &mut frame.end_bound] {
         let (WindowFrameBound::Preceding(offset) | WindowFrameBound::Following(offset)) = bound else { continue };
         let ScalarValue::Utf8(Some(text)) = offset else { continue };
+        // The unit is evident for zero, and for a TIME in whole seconds.
+        if text.parse::<u64>().is_ok_and(|count| key == Type::Time(0) || (count == 0 && key.is_temporal())) {
+            text.push_str(" seconds");
+        }
         match (text.parse::<f64>().is_ok(), key.is_temporal()) {
             (true, true) => {
                 return plan_err!("a RANGE frame over a time needs a unit; use a bound such as INTERVAL {text} SECOND");
