@@ -15,7 +15,7 @@ use unum_proto::model::{QueryId, SqlSession, Value};
 use unum_proto::stored::change::Kind;
 
 use crate::exec::execution::{Execution, ResultHead};
-use crate::exec::memory::QueryMemory;
+use crate::exec::memory::{QueryMemory, memory_of};
 use crate::plan::text_cache::TextCache;
 use crate::plan::{Found, Plan, PlanCache, Planner, plan, text_cache, view_changes};
 use crate::prepared::{CachedRead, Prepared, Read};
@@ -293,8 +293,10 @@ impl Engine {
         runnable: Arc<dyn ExecutionPlan>,
         tasks: Arc<TaskContext>,
     ) -> Result<Execution, Error> {
-        let stream = datafusion::physical_plan::execute_stream(runnable, tasks)?;
-        Ok(Execution::stream(plan, view, self.limits(&view.session), stream))
+        let memory = memory_of(&tasks)?;
+        let stream =
+            datafusion::physical_plan::execute_stream(runnable, tasks).map_err(|error| memory.explain(error))?;
+        Ok(Execution::stream(plan, view, self.limits(&view.session), stream, memory))
     }
 }
 

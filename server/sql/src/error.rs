@@ -3,12 +3,11 @@
 use datafusion::error::DataFusionError;
 use sqlparser::parser::ParserError;
 use unum_catalog::rbac::Denied;
+use unum_history::Refused;
 use unum_proto::fallback::{self, HISTORY_UNAVAILABLE, SYNTAX_ERROR};
 use unum_proto::model::DiagnosticCode;
 
 use crate::error_messages;
-use crate::error_messages::OUT_OF_RANGE;
-use crate::exec::memory::{SHARED_EXHAUSTED, exhausted};
 
 /// The reason a statement failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,6 +44,16 @@ pub enum Error {
 impl Error {
     pub(crate) fn unavailable(cause: &str) -> Self {
         Self::Invalid(format!("{HISTORY_UNAVAILABLE}{cause}"))
+    }
+
+    /// Wraps the error, so that it keeps its type on its way through DataFusion.
+    pub(crate) fn external(self) -> DataFusionError {
+        DataFusionError::External(Box::new(self))
+    }
+
+    /// An overflow in an expression that DataFusion evaluates.
+    pub(crate) fn overflow(what: String) -> DataFusionError {
+        Self::Wrong(ErrorKind::OutOfRange, what).external()
     }
 
     /// Whether this replica lacks data that the statement needs. It can succeed later, or on another replica.
@@ -126,9 +135,14 @@ impl From<ParserError> for Error {
     }
 }
 
-impl From<unum_history::Refused> for Error {
-    fn from(refused: unum_history::Refused) -> Self {
-        exhausted(refused).into()
+impl From<Refused> for Error {
+    fn from(refused: Refused) -> Self {
+        Self::TooLarge(match refused {
+            Refused::Cancelled => refused.to_string(),
+            Refused::Exhausted { .. } => {
+                format!("{refused}; retry later, use another replica, or raise sql.queries_memory_bytes_max")
+            }
+        })
     }
 }
 
@@ -142,9 +156,6 @@ impl From<DataFusionError> for Error {
         }
         let message = root.strip_backtrace();
         match root {
-            DataFusionError::ResourcesExhausted(what) if what.starts_with(SHARED_EXHAUSTED) => Self::TooLarge(format!(
-                "{what}; retry later, use another replica, or raise sql.queries_memory_bytes_max"
-            )),
             DataFusionError::ResourcesExhausted(_) => Self::TooLarge(format!(
                 "the query needs more memory than sql.query_memory_bytes_max allows; filter earlier, check the join \
                  conditions, or raise the limit: {message}"
@@ -154,7 +165,6 @@ impl From<DataFusionError> for Error {
                 Self::Internal(error_messages::first_sentence(&message).to_owned())
             }
             _ => match error_messages::in_sql(&message) {
-                Some(message) if message.contains(OUT_OF_RANGE) => Self::Wrong(ErrorKind::OutOfRange, message),
                 Some(message) => Self::Invalid(message),
                 None => {
                     tracing::warn!(error = %error.strip_backtrace(), "failed to plan statement");

@@ -3,9 +3,6 @@
 /// Invisible suffix (a zero-width space) of tables that are renamed in the plan.
 pub(crate) const RENAMED: char = '\u{200b}';
 
-/// Identifies overflow errors from operators and functions.
-pub(crate) const OUT_OF_RANGE: &str = " value is out of range";
-
 /// The error for a sort key that DISTINCT has removed.
 pub(crate) const SORT_KEY_NOT_SELECTED: &str =
     "with DISTINCT, ORDER BY expressions must be in the select list; select them or remove DISTINCT";
@@ -97,7 +94,7 @@ pub(crate) fn in_sql(message: &str) -> Option<String> {
         return Some(format!("{} is not supported; {USE_MYSQL_SYNTAX}", spaced(&name)));
     }
     let plain = with_plain_literals(plain);
-    let plain = match message.starts_with(NOT_IMPLEMENTED) && !plain.contains("; ") {
+    let plain = match message.starts_with(NOT_IMPLEMENTED) {
         true => format!("unsupported SQL ({plain}); {USE_MYSQL_SYNTAX}"),
         false => plain,
     };

@@ -75,10 +75,6 @@ const ALLOWED: &[&str] = &[
     "server/src/frontend/http/push/parameters.rs",
     "server/src/service/alerts/http.rs",
     "server/storage/src/sled/db.rs",
-    // Overflows and memory limits, which pass through DataFusion as strings.
-    "server/sql/src/error.rs",
-    "server/sql/src/mysql/functions/definition.rs",
-    "server/sql/src/rules/evaluation.rs",
     // The marker `stale: `, which is part of the publisher protocol.
     "proto/core/src/model/push.rs",
     // Punctuation and repetition, whatever the wording.

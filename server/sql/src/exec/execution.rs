@@ -12,7 +12,7 @@ use crate::plan::Plan;
 use crate::plan::origins::Origins;
 use crate::tables::lookup::Columns;
 use crate::tables::read_context::{Coverage, ReadContext};
-use crate::{Error, Limits};
+use crate::{Error, Limits, QueryMemory};
 
 /// A statement that is being executed. Dropping it ends the query.
 #[derive(Debug)]
@@ -48,6 +48,7 @@ pub struct RowStream {
     /// Whether each poll promptly returns rows or yields to the scheduler.
     pub is_cooperative: bool,
     stream: SendableRecordBatchStream,
+    memory: Arc<QueryMemory>,
     tally: Tally,
 }
 
@@ -62,9 +63,15 @@ struct Tally {
 
 impl Execution {
     /// Creates a streaming result.
-    pub(crate) fn stream(plan: &Plan, view: &ReadContext, limits: Limits, stream: SendableRecordBatchStream) -> Self {
+    pub(crate) fn stream(
+        plan: &Plan,
+        view: &ReadContext,
+        limits: Limits,
+        stream: SendableRecordBatchStream,
+        memory: Arc<QueryMemory>,
+    ) -> Self {
         let tally = Tally::new(&plan.schema, limits);
-        let rows = Rows::Stream(RowStream { is_cooperative: plan.is_cooperative, stream, tally });
+        let rows = Rows::Stream(RowStream { is_cooperative: plan.is_cooperative, stream, memory, tally });
         Self { head: ResultHead::new(plan, view), rows }
     }
 
@@ -85,7 +92,8 @@ impl ResultHead {
 impl RowStream {
     /// Returns the next batch, or `None` at the end of the result.
     pub async fn next(&mut self) -> Result<Option<RecordBatch>, Error> {
-        let Some(batch) = self.stream.next().await.transpose()? else { return Ok(None) };
+        let Some(batch) = self.stream.next().await else { return Ok(None) };
+        let batch = batch.map_err(|error| self.memory.explain(error))?;
         let rows = batch.num_rows();
         self.tally.take(Columns { columns: batch.into_parts().1, rows }).map(Some)
     }

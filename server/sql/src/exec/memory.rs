@@ -10,18 +10,15 @@ use datafusion::execution::TaskContext;
 use datafusion::execution::memory_pool::{
     GreedyMemoryPool, MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation, TrackConsumersPool,
 };
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use unum_history::{Budget, Refused};
 
 use super::shared_memory::{Account, SharedMemory};
+use crate::Error;
 
 /// Number of top memory consumers listed in an out-of-memory error.
 const CONSUMERS_NAMED: NonZeroUsize = NonZeroUsize::new(3).unwrap();
-
-/// Converts a refusal to the error that DataFusion's operators expect.
-pub(crate) fn exhausted(refused: Refused) -> DataFusionError {
-    DataFusionError::ResourcesExhausted(refused.to_string())
-}
 
 /// The account of the query that a task belongs to.
 pub(crate) fn account_of(context: &TaskContext) -> Result<Arc<Account>> {
@@ -35,14 +32,14 @@ pub(crate) fn memory_of(context: &TaskContext) -> Result<Arc<QueryMemory>> {
     pool.downcast().map_err(|_| internal_datafusion_err!("the scan has no query"))
 }
 
-/// The start of the message of [`Refused::Exhausted`].
-pub(crate) const SHARED_EXHAUSTED: &str = "query memory limit reached on this replica:";
-
 /// A query's memory pool. Reservations fail after cancellation, which stops even operators that never yield.
 #[derive(Debug)]
 pub struct QueryMemory {
     pool: TrackConsumersPool<GreedyMemoryPool>,
     pub(crate) account: Arc<Account>,
+    /// The cause of the latest failed reservation, unless that was the query's own limit. The error cannot carry it,
+    /// because operators recover only from `ResourcesExhausted`, which holds a string.
+    refused: Mutex<Option<Refused>>,
 }
 
 impl QueryMemory {
@@ -63,7 +60,18 @@ impl QueryMemory {
     }
 
     fn with_account(bytes_max: usize, account: Arc<Account>) -> Arc<Self> {
-        Arc::new(Self { pool: TrackConsumersPool::new(GreedyMemoryPool::new(bytes_max), CONSUMERS_NAMED), account })
+        Arc::new(Self {
+            pool: TrackConsumersPool::new(GreedyMemoryPool::new(bytes_max), CONSUMERS_NAMED),
+            account,
+            refused: Mutex::default(),
+        })
+    }
+
+    /// Converts an error of this query's execution.
+    pub(crate) fn explain(&self, error: DataFusionError) -> Error {
+        let is_exhausted = matches!(error.find_root(), DataFusionError::ResourcesExhausted(_));
+        let refused = self.refused.lock().clone().filter(|_| is_exhausted);
+        refused.map_or_else(|| Error::from(error), Error::from)
     }
 
     /// The highest number of bytes reserved at once.
@@ -107,8 +115,13 @@ impl MemoryPool for QueryMemory {
     }
 
     fn try_grow(&self, reservation: &MemoryReservation, additional: usize) -> Result<()> {
-        self.pool.try_grow(reservation, additional)?;
-        self.account.reserve(additional).map_err(exhausted).inspect_err(|_| self.pool.shrink(reservation, additional))
+        self.pool.try_grow(reservation, additional).inspect_err(|_| *self.refused.lock() = None)?;
+        self.account.reserve(additional).map_err(|refused| {
+            self.pool.shrink(reservation, additional);
+            let error = DataFusionError::ResourcesExhausted(refused.to_string());
+            *self.refused.lock() = Some(refused);
+            error
+        })
     }
 
     fn reserved(&self) -> usize {
@@ -127,17 +140,18 @@ mod tests {
     #[test]
     fn queries_share_a_memory_budget_and_release_their_reservations() {
         let shared = Arc::new(SharedMemory::new(100));
-        let query =
-            || -> Arc<dyn MemoryPool> { QueryMemory::sharing(80, CancellationToken::new(), Arc::clone(&shared)) };
+        let query = || QueryMemory::sharing(80, CancellationToken::new(), Arc::clone(&shared));
         let (first, second) = (query(), query());
-        let of = |pool: &Arc<dyn MemoryPool>| MemoryConsumer::new("rows").register(pool);
+        let of = |memory: &Arc<QueryMemory>| {
+            let pool: Arc<dyn MemoryPool> = Arc::<QueryMemory>::clone(memory);
+            MemoryConsumer::new("rows").register(&pool)
+        };
         let (held, more) = (of(&first), of(&second));
         held.try_grow(70).unwrap();
-        let own = held.try_grow(20).unwrap_err().to_string();
-        assert!(!own.contains(SHARED_EXHAUSTED), "{own}");
-        let of_all = more.try_grow(40).unwrap_err().to_string();
-        assert!(of_all.contains("query memory limit reached on this replica: 70 of 100 bytes"), "{of_all}");
-        assert!(of_all.contains(SHARED_EXHAUSTED), "{of_all}");
+        let of_all = second.explain(more.try_grow(40).unwrap_err()).to_string();
+        assert!(of_all.contains("70 of 100 bytes") && of_all.ends_with("sql.queries_memory_bytes_max"), "{of_all}");
+        let own = second.explain(more.try_grow(90).unwrap_err()).to_string();
+        assert!(own.contains("sql.query_memory_bytes_max"), "{own}");
         more.try_grow(30).unwrap();
         assert_eq!(shared.bytes(), 100);
         drop((held, more));

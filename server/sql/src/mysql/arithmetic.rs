@@ -24,6 +24,7 @@ use super::operator::Binary;
 use super::types::Type;
 use super::value::{Decimal, Number, Value, quotient_digits};
 use super::warnings;
+use crate::Error;
 
 /// A chain of arithmetic operators, evaluated from left to right.
 #[derive(Debug)]
@@ -66,6 +67,7 @@ impl Arithmetic {
                     Ok(value) => value,
                     Err(Stop::Null) => Value::Null,
                     Err(Stop::Error(what)) => return exec_err!("{what}"),
+                    Err(Stop::OutOfRange(what)) => return Err(Error::overflow(what)),
                 };
             }
             made.push(&left, "an expression")?;
@@ -95,7 +97,7 @@ impl Arithmetic {
             left = arrow::compute::binary(&left, right, combine)?;
         }
         if let Some(wrong) = left.iter().flatten().find(|value| !value.is_finite()) {
-            return exec_err!("DOUBLE value is out of range: {wrong}");
+            return Err(Error::overflow(format!("DOUBLE value is out of range: {wrong}")));
         }
         Ok(Some(Arc::new(left)))
     }
@@ -135,7 +137,7 @@ pub(super) fn apply(op: Binary, left: &Value<'_>, right: &Value<'_>, data_type: 
         let (left, right) = (left.to_text().unwrap_or_default(), right.to_text().unwrap_or_default());
         let name = data_type.name();
         let name = name.split('(').next().unwrap_or_default();
-        Stop::error(format!(
+        Stop::OutOfRange(format!(
             "{name} value is out of range in '({left} {} {right})'; CAST the operands to DOUBLE",
             op.typed()
         ))

@@ -16,10 +16,11 @@ use arrow::datatypes::{
     TimestampMicrosecondType, TimestampMillisecondType, TimestampSecondType, i256,
 };
 use chrono::DateTime;
-use datafusion::common::{Result, ScalarValue, exec_datafusion_err, exec_err, internal_err};
+use datafusion::common::{Result, ScalarValue, exec_err, internal_err};
 
 use super::types::Type;
 use super::value::{Clock, Decimal, Value};
+use crate::Error;
 
 /// Maximum total output of one function call on one batch.
 const BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -231,7 +232,7 @@ impl Builder {
     /// Appends a value, or fails if it is out of range. `of` names the expression in the error.
     pub(crate) fn push(&mut self, value: &Value<'_>, of: &str) -> Result<()> {
         let range = |shown: String, name: Type| {
-            exec_datafusion_err!("{} value is out of range in '{of}' ({shown})", name.name())
+            Error::overflow(format!("{} value is out of range in '{of}' ({shown})", name.name()))
         };
         match &mut self.kind {
             ColumnBuffer::Null(rows) => *rows += 1,

@@ -29,8 +29,8 @@ pub(super) static FINITE: Definition = Definition::new(
     |_| Type::Double,
     |call| match call.double(0)? {
         finite if finite.is_finite() => Ok(Value::Double(finite)),
-        _ => Err(Stop::error(
-            "DOUBLE value is out of range in an aggregate; use CAST(… AS DECIMAL(65,30)) or filter the rows",
+        _ => Err(Stop::OutOfRange(
+            "DOUBLE value is out of range in an aggregate; use CAST(… AS DECIMAL(65,30)) or filter the rows".into(),
         )),
     },
 );
@@ -44,7 +44,10 @@ pub(super) static NEGATE: Definition = Definition::new(
     |call| {
         let range = |what: &dyn std::fmt::Display| {
             let name = call.returns.name();
-            Stop::error(format!("{} value is out of range in '-({what})'", name.split('(').next().unwrap_or_default()))
+            Stop::OutOfRange(format!(
+                "{} value is out of range in '-({what})'",
+                name.split('(').next().unwrap_or_default()
+            ))
         };
         match call.returns {
             Type::Int => {
@@ -200,7 +203,7 @@ pub(super) static FLOAT: Definition = Definition::new(
     |_| Type::Double,
     |call| match call.double(0)? as f32 {
         single if single.is_finite() => Ok(Value::Double(single.into())),
-        _ => Err(Stop::error("FLOAT value is out of range in a cast; use CAST(… AS DOUBLE)")),
+        _ => Err(Stop::OutOfRange("FLOAT value is out of range in a cast; use CAST(… AS DOUBLE)".into())),
     },
 );
 

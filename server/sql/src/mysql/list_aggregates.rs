@@ -203,7 +203,7 @@ impl Rows {
         let json = |value: &Value<'_>| match json_of(value) {
             Ok(json) => Ok(json),
             Err(Stop::Null) => Ok(Json::Null),
-            Err(Stop::Error(what)) => exec_err!("{what}"),
+            Err(Stop::Error(what) | Stop::OutOfRange(what)) => exec_err!("{what}"),
         };
         let made = match self.kind {
             Collected::GroupConcat => return self.concatenated(),

@@ -18,6 +18,7 @@ use super::functions::definition::{Call, Definition, Memo, Stop};
 use super::running::Watch;
 use super::types::Type;
 use super::value::Value;
+use crate::Error;
 
 /// A scalar function with its resolved return type.
 pub(super) struct Evaluated {
@@ -60,6 +61,7 @@ impl Evaluated {
                 Ok(value) => made.push(&value, name)?,
                 Err(Stop::Null) => made.push(&Value::Null, name)?,
                 Err(Stop::Error(what)) => return exec_err!("{}", self.definition.with_usage(what)),
+                Err(Stop::OutOfRange(what)) => return Err(Error::overflow(what)),
             }
         }
         // A cancelled evaluation may have stopped early with an arbitrary result.

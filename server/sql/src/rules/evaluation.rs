@@ -20,7 +20,6 @@ use crate::syntax::names::current_schema;
 use crate::tables::information_schema::pushed::is_documented;
 use crate::tables::read_context::ReadContext;
 use crate::tables::unum::nodes;
-use crate::variables::QUERY_MEMORY_BYTES_MAX;
 use crate::{Engine, Error, Named, QueryMemory, Read, Rows};
 
 /// The memory limit for one evaluation of a rule, in bytes.
@@ -132,10 +131,12 @@ impl Engine {
                 Err(Error::Unknown(Named::Column, why)) if rule.is_builtin => {
                     return RuleResult { status: RuleStatus::NoData.into(), reads, ..failed(rule, &why) };
                 }
-                // Replace the standard memory limit error, because it names a setting that does not apply to rules.
-                Err(Error::TooLarge(why)) if why.contains(QUERY_MEMORY_BYTES_MAX) => {
-                    let why =
-                        format!("the rule needs more than {} MiB of memory; read fewer rows", MEMORY_BYTES_MAX >> 20);
+                // The error may name a setting that does not apply to rules.
+                Err(Error::TooLarge(why)) => {
+                    let why = format!(
+                        "a rule may use at most {} MiB of memory, whatever the settings: {why}",
+                        MEMORY_BYTES_MAX >> 20
+                    );
                     return RuleResult { reads, ..failed(rule, &why) };
                 }
                 Err(error) => return RuleResult { reads, ..failed(rule, &error.to_string()) },

@@ -35,7 +35,7 @@ use super::predicate::{equalities, string_literal};
 use super::read_context::{ReadContext, SHOWN_AS, Source, select_columns};
 use super::system_scan::SystemScan;
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT, compact, result_bytes, rows_per_batch};
-use crate::exec::memory::{account_of, exhausted, memory_of};
+use crate::exec::memory::{account_of, memory_of};
 use crate::mysql::lower::BOOLEAN_COLUMN;
 use crate::{Error, history};
 
@@ -235,7 +235,7 @@ impl TableScan {
     ) -> SendableRecordBatchStream {
         let scan = self.clone();
         let judged = batches
-            .map_err(external)
+            .map_err(Error::external)
             .map_ok(move |batch| stream::iter(slices(batch, batch_rows).map(Ok::<_, DataFusionError>)))
             .try_flatten()
             .try_filter_map(move |batch| std::future::ready(scan.filter_and_project(&batch)));
@@ -304,13 +304,9 @@ impl TableScan {
     }
 }
 
-fn external(error: Error) -> DataFusionError {
-    DataFusionError::External(Box::new(error))
-}
-
 /// The number of rows per slice, if a cached batch is large and its rows are wide.
 fn wide_slice_rows(batch: &RecordBatch) -> Result<Option<usize>> {
-    let bytes = result_bytes(batch.columns()).map_err(external)?;
+    let bytes = result_bytes(batch.columns()).map_err(Error::external)?;
     let rows = rows_per_batch(bytes, batch.num_rows());
     Ok((bytes > BATCHES_IN_FLIGHT * BATCH_BYTES && rows < WIDE_BATCH_ROWS).then_some(rows))
 }
@@ -421,8 +417,8 @@ impl ExecutionPlan for TableScan {
         let mut judge = move |(slice, is_wide): (RecordBatch, bool)| match scan.filter_and_project(&slice)? {
             Some(rows) if is_wide => {
                 memory
-                    .resize(BATCHES_IN_FLIGHT * result_bytes(rows.columns()).map_err(external)?)
-                    .map_err(exhausted)?;
+                    .resize(BATCHES_IN_FLIGHT * result_bytes(rows.columns()).map_err(Error::external)?)
+                    .map_err(|refused| Error::from(refused).external())?;
                 compact(&rows).map(Some)
             }
             rows => Ok(rows),

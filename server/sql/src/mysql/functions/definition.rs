@@ -6,7 +6,6 @@ use std::cell::RefCell;
 use chrono::{NaiveDate, NaiveDateTime};
 use regex::Regex;
 
-use crate::error_messages::OUT_OF_RANGE;
 use crate::mysql::types::Type;
 use crate::mysql::value::{Clock, Decimal, Number, Value};
 use crate::mysql::warnings;
@@ -51,9 +50,9 @@ impl Definition {
         Self { name, usage, least, most, returns, eval }
     }
 
-    /// Adds the call syntax to an evaluation error, unless it is an overflow or users cannot call the function.
+    /// Adds the call syntax to an evaluation error, unless users cannot call the function.
     pub(crate) fn with_usage(&self, error: String) -> String {
-        if error.contains(OUT_OF_RANGE) || self.name.starts_with('#') {
+        if self.name.starts_with('#') {
             return error;
         }
         format!("{}; usage: {}", error.trim_end_matches('.'), self.usage)
@@ -83,6 +82,8 @@ pub(crate) enum Stop {
     Null,
     /// The statement fails with this error.
     Error(String),
+    /// The statement fails with this error, because the result does not fit its type.
+    OutOfRange(String),
 }
 
 impl Stop {

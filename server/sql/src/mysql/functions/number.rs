@@ -67,7 +67,7 @@ fn same_number(args: &[Argument]) -> Type {
 /// Builds an overflow error, such as `BIGINT value is out of range in 'abs(-9223372036854775808)'`.
 fn out_of_range(call: &Call<'_>, type_name: &str) -> Stop {
     let args: Vec<_> = call.args.iter().map(|arg| arg.to_text().unwrap_or("NULL".into())).collect();
-    Stop::error(format!("{type_name} value is out of range in '{}({})'", call.name, args.join(",")))
+    Stop::OutOfRange(format!("{type_name} value is out of range in '{}({})'", call.name, args.join(",")))
 }
 
 /// Returns a numeric argument. Exact numbers stay exact, and strings become doubles.

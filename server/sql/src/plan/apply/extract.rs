@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion::common::{Column, DFSchema, DFSchemaRef, Result, not_impl_err};
+use datafusion::common::{Column, DFSchema, DFSchemaRef, Result, plan_err};
 use datafusion::logical_expr::expr::InSubquery;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
@@ -117,9 +117,7 @@ impl Extraction {
     fn any(&mut self, plan: LogicalPlan) -> Result<LogicalPlan> {
         let inputs = plan.inputs();
         let [input] = inputs.as_slice() else {
-            return not_impl_err!(
-                "subqueries are not supported in this position; move the subquery into a derived table"
-            );
+            return plan_err!("subqueries are not supported in this position; move the subquery into a derived table");
         };
         let shape = Arc::clone(plan.schema());
         let keeps_columns = matches!(plan, LogicalPlan::Sort(_) | LogicalPlan::Limit(_));

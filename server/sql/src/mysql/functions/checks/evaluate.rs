@@ -122,7 +122,7 @@ impl Reader<'_> {
                 Ok(Argument { data_type: returns, constant: Some(value) })
             }
             Err(Stop::Null) => Ok(Argument { data_type: returns, constant: Some(Value::Null) }),
-            Err(Stop::Error(message)) => Err(message),
+            Err(Stop::Error(message) | Stop::OutOfRange(message)) => Err(message),
         }
     }
 
