@@ -5,9 +5,9 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tonic::Status;
-use unum_proto::fallback;
 use unum_proto::model::{Diagnostic, DiagnosticCode};
 use unum_proto::net::{diagnostic, error_number};
+use unum_proto::{fallback, syntax_error};
 
 use crate::Error;
 
@@ -109,7 +109,9 @@ impl QueryError {
             Some(sent) => *failure.diagnostic = sent,
             None => failure.diagnostic.code = fallback::error_code(&text).unwrap_or(failure.diagnostic.code),
         }
-        failure.diagnostic.position = failure.diagnostic.position.or_else(|| fallback::position(&text, Some(sql)));
+        if failure.diagnostic.code == DiagnosticCode::Syntax && failure.diagnostic.position.is_none() {
+            failure.diagnostic.position = syntax_error::position(&text, Some(sql));
+        }
         failure.diagnostic.message = text;
         failure
     }

@@ -1,7 +1,10 @@
-//! Recovers codes from the texts of Unum's own messages. Add nothing here for a new message; give it a code.
+//! The only Rust code that reads Unum's own texts. Add nothing here for a new message; give it a code.
 //!
-//! Replicas and agents before 0.4.0 send only texts, and old samples keep them. The released `unum_sql::Error` and
-//! `SqlSession` also have no room for a code. Old clients parse the same texts, so they must not change.
+//! - Replicas and agents before 0.4.0 send only texts, and old samples keep them.
+//! - Some texts are stored or replicated as markers.
+//! - The released `unum_sql::Error::Invalid`, `unum_sql::Error::Unknown` and `SqlSession::warnings` hold only strings.
+//!
+//! Earlier releases parse the same texts, so they must not change.
 
 use crate::model::{Diagnostic, DiagnosticCode};
 
@@ -19,6 +22,27 @@ pub const TOO_FEW_SAMPLES: &str = "history has too few samples";
 
 /// The cause in `sources.unavailable` if the monitoring account cannot change settings.
 pub const READ_ONLY_ACCOUNT: &str = "SET CONFIG lacks privileges";
+
+/// The start of a table refusal that marks the rows as stale. Every release stores and shows the text unchanged.
+pub const STALE_PREFIX: &str = "stale: ";
+
+/// The refusal that `apply` stores for a table that a push did not update.
+pub const NOT_UPDATED: &str = "stale: the node's last push did not update this table";
+
+/// The refusal of a rollout command that was built from an outdated state.
+pub const OUTDATED: &str = "the configuration changed concurrently";
+
+pub fn is_stale(refusal: &str) -> bool {
+    refusal.starts_with(STALE_PREFIX)
+}
+
+pub fn is_not_updated(refusal: &str) -> bool {
+    refusal == NOT_UPDATED
+}
+
+pub fn is_outdated(refusal: &str) -> bool {
+    refusal == OUTDATED
+}
 
 /// The diagnostic of a warning that arrived without one.
 pub fn warning(text: &str) -> Diagnostic {
@@ -46,26 +70,10 @@ fn code_by_start(text: &str, starts: &[(&str, DiagnosticCode)]) -> Option<Diagno
     starts.iter().find(|(start, _)| text.starts_with(*start)).map(|(_, code)| *code)
 }
 
-/// The line and column of a syntax error. One at the end of the statement may have them only with its `sql`.
-pub fn position(text: &str, sql: Option<&str>) -> Option<(u32, u32)> {
-    let text = text.strip_prefix(SYNTAX_ERROR)?;
-    if let Some(sql) = sql.filter(|_| text.contains("found: EOF")) {
-        let (line, column) = (sql.lines().count(), sql.lines().last()?.chars().count() + 1);
-        return Some((line.try_into().ok()?, column.try_into().ok()?));
-    }
-    let (line, rest) = text.rsplit_once("Line: ")?.1.split_once(", Column: ")?;
-    Some((line.parse().ok()?, rest.split(';').next()?.parse().ok()?))
-}
-
 /// The error about an unknown name, without its position and remedy.
 pub fn cause(text: &str) -> &str {
     let cause = text.split(';').next().unwrap_or_default();
     cause.split(" at line ").next().unwrap_or_default()
-}
-
-/// The statement that an error calls unsupported.
-pub fn unsupported_statement(text: &str) -> Option<&str> {
-    Some(text.split_once(" is not supported; ")?.0)
 }
 
 /// Whether a denial is the reply of release 0.1.0 to a gRPC service that it lacks.
@@ -108,10 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn positions_causes_and_accounts_are_read_from_released_texts() {
-        assert_eq!(position("syntax error: found: t at Line: 2, Column: 7; usage: …", None), Some((2, 7)));
-        assert_eq!(position("syntax error: Expected: an ID, found: EOF", Some("\nKILL")), Some((2, 5)));
-        assert_eq!(position("unknown measure 'Line: 1, Column: 1'", None), None);
+    fn causes_and_accounts_are_read_from_released_texts() {
         assert_eq!(cause("unknown column x at line 1, column 8; did you mean y?"), "unknown column x");
         let unavailable = "a: b; config: SET CONFIG lacks privileges, except for jit work_mem; grant it; c: d";
         let expected = ["SET CONFIG lacks privileges, except for jit work_mem", "grant it", "jit work_mem"];

@@ -8,7 +8,6 @@
 
 #![warn(missing_docs)]
 
-#[cfg(feature = "full")]
 #[doc(hidden)]
 pub mod fallback;
 #[doc(hidden)]
@@ -22,6 +21,9 @@ pub mod schemas;
 #[cfg(feature = "full")]
 #[doc(hidden)]
 pub mod stored;
+#[cfg(feature = "full")]
+#[doc(hidden)]
+pub mod syntax_error;
 #[doc(hidden)]
 pub mod thread;
 pub mod wire;

@@ -1,7 +1,7 @@
 //! The diagnostic of a failed statement or watch, for every protocol.
 
-use unum_proto::fallback;
 use unum_proto::model::{Diagnostic, DiagnosticCode as Code};
+use unum_proto::{fallback, syntax_error};
 use unum_raft::BarrierError;
 use unum_sql::Named;
 
@@ -22,7 +22,9 @@ impl Error {
             Self::ChangeRefused(_) => Code::Conflict,
         };
         let mut diagnostic = Diagnostic::new(code, self.to_string());
-        diagnostic.position = fallback::position(&diagnostic.message, None);
+        if code == Code::Syntax {
+            diagnostic.position = syntax_error::position(&diagnostic.message, None);
+        }
         diagnostic
     }
 }

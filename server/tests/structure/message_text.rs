@@ -65,9 +65,9 @@ const ALLOWED: &[&str] = &[
     "client/agent/src/runtime/manifest.rs",
     "client/sdk/src/transport/status.rs",
     "client/src/bin/unum/history.rs",
+    "proto/core/src/syntax_error.rs",
     "server/sql/src/error_messages.rs",
     "server/sql/src/hints/statement.rs",
-    "server/sql/src/hints/words.rs",
     "server/sql/src/plan/errors.rs",
     "server/src/config/file.rs",
     "server/src/frontend/grpc/status.rs",
@@ -75,12 +75,9 @@ const ALLOWED: &[&str] = &[
     "server/src/frontend/http/push/parameters.rs",
     "server/src/service/alerts/http.rs",
     "server/storage/src/sled/db.rs",
-    // The marker `stale: `, which is part of the publisher protocol.
-    "proto/core/src/model/push.rs",
     // Punctuation and repetition, whatever the wording.
     "client/agent/src/sources/file.rs",
     "client/src/bin/unum/doctor/checks.rs",
-    "server/sql/src/history/signatures.rs",
 ];
 
 fn inspects_a_message(source: &str) -> bool {

@@ -16,6 +16,7 @@ use super::limits::{
 use super::{
     CLUSTER_PREFIX, Invalid, Kept, NodeKey, PROVENANCE_COLUMNS, Placement, Row, TableName, TableSchema, Value,
 };
+use crate::fallback::{self, STALE_PREFIX};
 
 /// The label of a node that pushes all of its tables each time. From feature level 4, a table is stale if it was
 /// rejected, or has rows from an earlier publisher. The label's value is ignored.
@@ -155,10 +156,6 @@ pub struct TableRefusal {
     pub why: String,
 }
 
-/// The prefix of a refusal message that marks the table's rows as stale. It is part of the protocol. The marker is in
-/// the message text because every release stores and shows that text unchanged.
-const STALE_PREFIX: &str = "stale: ";
-
 impl TableRefusal {
     /// Creates a refusal, truncating `table` to 64 characters and `why` to 1024 bytes.
     pub fn new(table: &str, why: impl std::fmt::Display) -> Self {
@@ -181,7 +178,7 @@ impl TableRefusal {
 
     /// Whether this was created by [`Self::stale`].
     pub fn is_stale(&self) -> bool {
-        self.why.starts_with(STALE_PREFIX)
+        fallback::is_stale(&self.why)
     }
 }
 

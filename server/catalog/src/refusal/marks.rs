@@ -5,15 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use unum_proto::fallback::{self, NOT_UPDATED};
 use unum_proto::model::{ALL_TABLES_LABEL, FeatureLevel, TableName, TableRefusal};
 
 use crate::{Node, State};
 
-/// This text is stored, so it is a format.
-const MARK: &str = "stale: the node's last push did not update this table";
-
 pub(crate) fn is_mark(refusal: &TableRefusal) -> bool {
-    refusal.why == MARK
+    fallback::is_not_updated(&refusal.why)
 }
 
 impl State {
@@ -43,7 +41,7 @@ impl State {
             let table = name.parse::<TableName>().ok().and_then(|name| self.tables.get(&name));
             table.is_some_and(|table| table.snapshots.contains_key(key))
         };
-        outdated.into_iter().filter(|name| is_stored(name)).map(|name| TableRefusal::new(name, MARK)).collect()
+        outdated.into_iter().filter(|name| is_stored(name)).map(|name| TableRefusal::new(name, NOT_UPDATED)).collect()
     }
 
     /// Like [`State::refusals_of`], without the marks of tables that have a more specific entry.

@@ -1,8 +1,6 @@
 //! Remedies for statements that cannot be parsed or are not supported.
 
 use sqlparser::tokenizer::TokenWithSpan;
-use unum_proto::fallback;
-use unum_proto::model::DiagnosticCode;
 
 use super::words::{Words, is_typo};
 use super::{IF_FOR_DATABASE, names, query};
@@ -18,6 +16,9 @@ const FINDINGS: &str = "a finding resolves when its condition ends: list them wi
     inspection.findings, explain one with SELECT * FROM diagnose(id), and mark it with ACKNOWLEDGE FINDING id";
 const SILENCE: &str = "silence alerts in Alertmanager (see docs/ALERTS.md), or stop a rule on all nodes with ALTER \
     RULE r DISABLE until you ENABLE it";
+
+/// Statements that the parser refuses as a whole, with a remedy of its own.
+const REFUSED: &str = "PREPARE|EXECUTE|DEALLOCATE|WATCH";
 
 /// How statements of other systems start, and what to do instead. The first match applies.
 #[rustfmt::skip]
@@ -86,39 +87,44 @@ const UNSUPPORTED: &[(&str, &str)] = &[
 /// Adds a remedy to a syntax error, or replaces the general remedy for an unsupported statement with a specific one.
 pub(crate) fn explain(error: Error, tokens: &[TokenWithSpan]) -> Error {
     match error {
-        Error::Syntax(message) => Error::Syntax(with_remedy(&message, tokens).unwrap_or(message)),
-        Error::ReadsOnly(message) => Error::ReadsOnly(with_remedy(&message, tokens).unwrap_or(message)),
+        Error::Syntax(message) => {
+            let words = Words::new(tokens, &message);
+            Error::Syntax(unsupported(&words).unwrap_or_else(|| with_remedy(message, &words, tokens)))
+        }
+        Error::ReadsOnly(message) => {
+            let words = Words::new(tokens, &message);
+            Error::ReadsOnly(unsupported(&words).or_else(|| similar(&words)).unwrap_or(message))
+        }
         Error::Unknown(Named::Variable, message) => {
-            Error::Unknown(Named::Variable, with_remedy(&message, tokens).unwrap_or(message))
+            Error::Unknown(Named::Variable, unsupported(&Words::new(tokens, &message)).unwrap_or(message))
         }
         other => other,
     }
 }
 
-fn with_remedy(message: &str, tokens: &[TokenWithSpan]) -> Option<String> {
-    let words = Words::new(tokens, message);
-    if let Some((pattern, remedy)) = UNSUPPORTED.iter().find(|(pattern, _)| words.matches(0, pattern)) {
-        let typed: Vec<&str> = (0..pattern.split(' ').count()).map(|index| words.get(index)).collect();
-        return Some(format!("{} is not supported; {remedy}", typed.join(" ")));
-    }
-    if fallback::error_code(message) != Some(DiagnosticCode::Syntax) {
-        let cause = fallback::unsupported_statement(message)?;
-        let remedy = misspelled(&words).or_else(|| listing(&words));
-        let remedy = remedy.or_else(|| words.matches(0, "DROP|RESET").then(|| related(&words)).flatten())?;
-        return Some(format!("{cause} is not supported; {remedy}"));
-    }
+/// The error for a statement of another system.
+fn unsupported(words: &Words) -> Option<String> {
+    let (pattern, remedy) = UNSUPPORTED.iter().find(|(pattern, _)| words.matches(0, pattern))?;
+    let typed: Vec<&str> = (0..pattern.split(' ').count()).map(|index| words.get(index)).collect();
+    Some(format!("{} is not supported; {remedy}", typed.join(" ")))
+}
+
+/// The error for a write that resembles one of Unum's statements.
+fn similar(words: &Words) -> Option<String> {
+    let remedy = misspelled(words).or_else(|| related(words).filter(|_| words.matches(0, "DROP|RESET")))?;
+    Some(format!("{} {} is not supported; {remedy}", words.get(0), words.get(1)))
+}
+
+fn with_remedy(message: String, words: &Words, tokens: &[TokenWithSpan]) -> String {
     let remedy = match heads::find(tokens) {
+        Some(_) if words.matches(0, REFUSED) => return message,
         _ if let Some(remedy) = words.all.iter().find_map(|word| names::pasted_character(word)) => remedy,
-        _ if failed_in_query(&words) => query::remedy(&words),
-        Some((_, count)) => misspelled(&words).unwrap_or_else(|| usage(&words.all[..count].join(" "))),
-        None => return Some(unknown_statement(message, &words)),
+        _ if failed_in_query(words) => query::remedy(words),
+        Some((_, count)) => misspelled(words).unwrap_or_else(|| usage(&words.all[..count].join(" "))),
+        None => return unknown_statement(&message, words),
     };
     let is_administration = ["GRANT|REVOKE", "CREATE|ALTER USER|ROLE"].iter().any(|start| words.matches(0, start));
-    Some(if is_administration {
-        format!("{message}; {remedy}; {IF_FOR_DATABASE}")
-    } else {
-        format!("{message}; {remedy}")
-    })
+    if is_administration { format!("{message}; {remedy}; {IF_FOR_DATABASE}") } else { format!("{message}; {remedy}") }
 }
 
 /// Whether parsing failed in a query. The SELECT in a GRANT is a privilege instead.
@@ -157,7 +163,8 @@ fn related(words: &Words) -> Option<String> {
 fn unknown_statement(message: &str, words: &Words) -> String {
     let verb = words.get(0);
     let related = related(words);
-    let remedy = misspelled(words).or_else(|| listing(words)).unwrap_or_else(|| match verb {
+    let remedy = misspelled(words).unwrap_or_else(|| match verb {
+        "SHOW" => format!("SHOW accepts {}", heads::shows()),
         "INSERT" | "DELETE" | "LOAD" => {
             "rows change only when nodes push them, for example with `unum push`".to_owned()
         }
@@ -188,19 +195,6 @@ fn misspelled(words: &Words) -> Option<String> {
     (!words.matches(0, best)).then(|| format!("did you mean {best}?"))
 }
 
-/// The query for `SHOW things`, or for PostgreSQL's `SHOW setting`.
-fn listing(words: &Words) -> Option<String> {
-    if !words.matches(0, "SHOW|LIST|GET") {
-        return None;
-    }
-    let name = words.get(1).to_lowercase();
-    let two_words = format!("{name}_{}", words.get(2).to_lowercase());
-    match names::built_in_table(&two_words).or_else(|| names::built_in_table(&name)) {
-        Some(table) => Some(format!("use SELECT * FROM {table}")),
-        None => name.contains('_').then(|| format!("for a database's setting, use SHOW CONFIG LIKE '{name}'")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -209,6 +203,7 @@ mod tests {
     #[test]
     fn any_syntax_error_gets_a_remedy_without_literals() {
         let mut words = heads::keywords();
+        words.retain(|word| !REFUSED.split('|').any(|refused| refused == *word));
         words.extend(
             ["'Hush_1'", "\"Hush_1\"", "N'Hush_1'", "(", ")", ",", ";", "1", "é", "`a b`", "/* Hush_1 */"].repeat(8),
         );

@@ -1,6 +1,7 @@
 //! A failed statement as uppercase words and symbols, for matching patterns.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use unum_proto::syntax_error;
 
 /// The maximum number of characters kept per word. Truncating longer words bounds the cost of a comparison.
 const WORD_CHARS_MAX: usize = 64;
@@ -15,10 +16,7 @@ pub(super) struct Words {
 
 impl Words {
     pub(super) fn new(tokens: &[TokenWithSpan], error: &str) -> Self {
-        let position = error.rsplit_once("Line: ").and_then(|(_, position)| {
-            let (line, column) = position.split_once(", Column: ")?;
-            Some((line.parse::<u64>().ok()?, column.parse::<u64>().ok()?))
-        });
+        let position = syntax_error::position(error, None).map(|(line, column)| (u64::from(line), u64::from(column)));
         let mut words = Self { all: Vec::new(), failed_at: 0 };
         for TokenWithSpan { token, span } in tokens {
             words.all.push(match token {

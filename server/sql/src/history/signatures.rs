@@ -48,7 +48,7 @@ pub(crate) fn with_help(function: &str, error: Error) -> Error {
     let Some(help) = help(function).filter(|_| !error.is_unavailable() && error != usage(function)) else {
         return error;
     };
-    let extend = |why: String| format!("{why}{} usage: {help}", if why.ends_with('?') { "" } else { ";" });
+    let extend = |why: String| format!("{why} (usage: {help})");
     match error {
         Error::Invalid(why) => Error::Invalid(extend(why)),
         Error::Unknown(named, why) => Error::Unknown(named, extend(why)),

@@ -282,7 +282,7 @@ pub(crate) fn find(tokens: &[TokenWithSpan]) -> Option<(&'static Head, usize)> {
 }
 
 /// Lists the supported SHOW forms for an error message.
-pub(super) fn shows() -> String {
+pub(crate) fn shows() -> String {
     let is_show = |head: &&Head| matches!(head.grammar, Grammar::Show(_)) && !head.usage.is_empty();
     let usages = HEADS.iter().filter(is_show).flat_map(|head| head.usage.split(", "));
     let usages: Vec<&str> = usages.map(|usage| usage.trim_start_matches("SHOW ")).collect();

@@ -326,9 +326,7 @@ fn classify(mut statement: Ast, column_names: ColumnNames, context: &Context<'_>
         | Ast::LockTables { .. }
         | Ast::UnlockTables => Ok(transaction::other(None, context)),
         Ast::Use(target) => Ok(set_session(set::use_schema(&target, context)?)),
-        Ast::ShowVariable { .. } => {
-            Err(Error::Syntax(format!("{statement} is not supported; SHOW accepts {}", heads::shows())))
-        }
+        Ast::ShowVariable { .. } => Err(Error::Syntax(format!("{statement} is not supported"))),
         other => Err(refused(&other)),
     }
 }
@@ -365,9 +363,7 @@ fn refused(statement: &Ast) -> Error {
             ))
         }
         Ast::AlterView { .. } => Error::ReadsOnly("ALTER VIEW is not supported; use CREATE OR REPLACE VIEW".into()),
-        _ if words.to_uppercase().starts_with("SHOW") => {
-            Error::Syntax(format!("{words} is not supported; SHOW accepts {}", heads::shows()))
-        }
+        _ if words.to_uppercase().starts_with("SHOW") => Error::Syntax(format!("{words} is not supported")),
         _ if words.to_uppercase().starts_with("CREATE") || words.to_uppercase().starts_with("ALTER") => {
             Error::ReadsOnly(format!(
                 "{words} is not supported; `unum push` creates tables and adds columns, and CREATE VIEW saves a query; \

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use unum_catalog::config::rollout::{OUTDATED, encode_proposal, is_active};
+use unum_catalog::config::rollout::{encode_proposal, is_active};
 use unum_catalog::rbac::{Denied, TableVisibility};
 use unum_catalog::rules::is_visible;
 use unum_catalog::{Command, NodeStatus, Proposal, State};
 use unum_common::clock;
+use unum_proto::fallback;
 use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, ValueRef};
 use unum_proto::stored::change::Kind;
 use unum_proto::stored::{RolloutAction, RolloutStage, RolloutState, RolloutStep, StartRollout};
@@ -145,7 +146,7 @@ fn check_evidence(
 /// Returns `None` if the change was built on an outdated state.
 async fn commit(author: &Author<'_>, change_key: &str, change: &Kind) -> Result<Option<Arc<State>>, Error> {
     match catalog::commit(author, change_key, change).await {
-        Err(Error::ChangeRefused(why)) if why == OUTDATED => Ok(None),
+        Err(Error::ChangeRefused(why)) if fallback::is_outdated(&why) => Ok(None),
         result => result.map(Some),
     }
 }
