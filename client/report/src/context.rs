@@ -6,6 +6,7 @@ use unum_proto::fallback;
 use unum_sdk::{Diagnostic, DiagnosticCode, Error};
 
 use crate::counters::Counters;
+use crate::gaps::NOT_COLLECTED;
 use crate::model::{Caveat, Column, Gap, Range, Source, Status, Table};
 use crate::range::{Sample, Samples};
 use crate::sql::quote;
@@ -36,6 +37,8 @@ pub(crate) const NODE: &str = "CONCAT(node_type, '/', node_id)";
 pub(crate) struct Context<'a> {
     sql: &'a dyn Sql,
     pub(crate) counters: Counters,
+    /// Whether to read `source_problems`. Otherwise only the prose in `sources` is available.
+    pub(crate) has_problem_rows: bool,
     pub(crate) nodes: &'a Nodes,
     /// The samples of the range and of the hour before it.
     pub(crate) samples: Samples,
@@ -217,10 +220,44 @@ impl<'a> Context<'a> {
             caveats.push(Caveat::no_data("Regressions", "there is no other range to compare with".into()));
         }
         let (counters, nodes) = (Counters::detect(sql, &range).await?, &request.nodes);
-        let context =
-            Self { sql, counters, nodes, samples, range, screened: range, reference, reference_origin, gaps, caveats };
+        let mut context = Self {
+            sql,
+            counters,
+            has_problem_rows: false,
+            nodes,
+            samples,
+            range,
+            screened: range,
+            reference,
+            reference_origin,
+            gaps,
+            caveats,
+        };
         context.check_nodes().await?;
+        context.detect_problem_rows().await?;
         Ok(context)
+    }
+
+    /// Agents publish `source_problems` from feature level 4 on, so only its absence needs no caveat.
+    async fn detect_problem_rows(&mut self) -> Result<(), Error> {
+        let query = format!("SELECT sample_id FROM history.source_problems WHERE {} LIMIT 1", self.ends());
+        let (source, rows) = self.run(query).await?;
+        self.has_problem_rows = !rows.is_empty();
+        let caveat = Caveat::of(NOT_COLLECTED, &source);
+        self.caveats.extend(match source.status {
+            Status::Ok | Status::NoData => None,
+            // Grants from before the table existed still give a complete report.
+            Status::Withheld => caveat.map(|denied| {
+                Caveat::no_data(NOT_COLLECTED, format!("read from the text in sources, because {}", denied.message))
+            }),
+            Status::Failed => caveat,
+        });
+        Ok(())
+    }
+
+    /// A condition for the selected databases in the first and last sample of the range.
+    pub(crate) fn ends(&self) -> String {
+        format!("sample_id IN ({}, {}) AND {}", self.range.first_sample, self.range.last_sample, self.nodes.databases())
     }
 
     /// Refuses a name that matches no node, so that a typing error does not produce a clean report.

@@ -12,6 +12,8 @@ use crate::sections::regressions::REGRESSIONS;
 use crate::sections::{ERRORS, SOURCES, TOTALS};
 use crate::units::{counted, percent};
 
+pub(crate) const NOT_COLLECTED: &str = "Not collected";
+
 /// The maximum number of distinct lists of unavailable data.
 const BLIND_SPOTS_MAX: usize = 6;
 
@@ -59,9 +61,8 @@ LEFT JOIN ({earlier}) r ON r.node_type = c.node_type AND r.node_id = c.node_id W
 }
 
 /// The distinct lists of optional data that nodes lack. A read-only account still collects everything.
-async fn unavailable_data(context: &Context<'_>, reads_rows: bool) -> Result<Vec<crate::Record>, Error> {
-    let (first, last) = (context.range.first_sample, context.range.last_sample);
-    let samples = format!("sample_id IN ({first}, {last}) AND {}", context.nodes.databases());
+async fn unavailable_data(context: &Context<'_>, caveats: &mut Vec<Caveat>) -> Result<Vec<crate::Record>, Error> {
+    let samples = context.ends();
     let (read_only, text) = (DiagnosticCode::ReadOnlyAccount.as_str(), fallback::unavailable_data_sql());
     let of_texts = format!("SELECT {NODE} AS name, {text} AS unavailable FROM history.sources WHERE {samples}");
     let of_rows = format!(
@@ -77,27 +78,30 @@ UNION ALL {of_texts} AND {NODE} NOT IN (SELECT {NODE} FROM history.source_proble
 WHERE unavailable <> '' GROUP BY unavailable ORDER BY nodes DESC, node LIMIT {BLIND_SPOTS_MAX}"
         )
     };
-    if reads_rows {
+    if context.has_problem_rows {
         let (source, rows) = context.run(distinct(&of_rows)).await?;
-        if source.status == Status::Ok {
-            return Ok(rows);
-        }
+        let Some(caveat) = Caveat::of(NOT_COLLECTED, &source) else { return Ok(rows) };
+        // The table has rows, so even an unknown column is a failure.
+        caveats.push(Caveat { status: Status::Failed, ..caveat });
     }
-    // No agent publishes rows, or the reader may not see them. If this fails too, the table of source problems says so.
+    // If this fails, the query for the table of source problems fails too, and reports it.
     Ok(context.run(distinct(&of_texts)).await?.1)
 }
 
-/// A diagnosis passes no `tables`. It may read only those that stored rules declare, which lack `source_problems`.
-pub(crate) async fn blind_spots(context: &Context<'_>, tables: &[&Table]) -> Result<Vec<BlindSpot>, Error> {
-    let rows = unavailable_data(context, !tables.is_empty()).await?;
+/// Adds to `caveats` if the list itself is in doubt.
+pub(crate) async fn blind_spots(
+    context: &Context<'_>,
+    tables: &[&Table],
+    caveats: &mut Vec<Caveat>,
+) -> Result<Vec<BlindSpot>, Error> {
+    let rows = unavailable_data(context, caveats).await?;
     let spot = |subject, row: &crate::Record, message| BlindSpot {
         subject,
         node: row.node(),
         other_nodes: row.count("nodes").saturating_sub(1),
         message,
     };
-    let mut spots: Vec<_> =
-        rows.iter().map(|row| spot("Not collected", row, row.string("unavailable").into())).collect();
+    let mut spots: Vec<_> = rows.iter().map(|row| spot(NOT_COLLECTED, row, row.string("unavailable").into())).collect();
     let totals = || tables.iter().filter(|table| table.id == TOTALS.id).flat_map(|table| &table.rows);
     for row in totals().filter(|row| row.value("server_time_s") >= CAPTURED_TIME_MIN_S) {
         if let Some(captured) = row.number("captured_percent").filter(|captured| *captured < CAPTURED_PERCENT_MIN) {

@@ -88,7 +88,7 @@ pub async fn collect(
             caveats.push(caveat);
         }
     }
-    let blind_spots = gaps::blind_spots(&context, &tables).await?;
+    let blind_spots = gaps::blind_spots(&context, &tables, &mut caveats).await?;
     let changes = events::latest(tables.into_iter().flat_map(events::changes).collect(), CHANGES_MAX);
     sections.insert(0, rules);
     Ok(Report {
@@ -126,7 +126,8 @@ pub async fn diagnose_since(sql: &dyn Sql, request: &Request, since: Timestamp) 
     diagnosis.caveats.extend(gaps::caveats(&context, &[]).await?);
     // Report blind spots, or a database that cannot show a symptom would look healthy.
     if diagnosis.findings.is_empty() {
-        for spot in gaps::blind_spots(&context, &[]).await? {
+        let spots = gaps::blind_spots(&context, &[], &mut diagnosis.caveats).await?;
+        for spot in spots {
             let others = if spot.other_nodes > 0 { format!(" and {} more", spot.other_nodes) } else { String::new() };
             let message = format!("{}{others}: {}", spot.node, spot.message);
             diagnosis.caveats.push(model::Caveat::no_data(spot.subject, message));

@@ -99,6 +99,7 @@ pub(super) struct History<'a> {
     pub(super) range: Range,
     pub(super) reference: Range,
     pub(super) counters: Counters,
+    pub(super) has_problem_rows: bool,
     pub(super) results: HashMap<String, Evidence>,
 }
 
@@ -187,8 +188,8 @@ pub(super) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     pub(super) fn new(context: &'a Context<'a>) -> Self {
-        let Context { range, reference, counters, ref samples, .. } = *context;
-        let history = History { samples, range, reference, counters, results: HashMap::new() };
+        let Context { range, reference, counters, has_problem_rows, ref samples, .. } = *context;
+        let history = History { samples, range, reference, counters, has_problem_rows, results: HashMap::new() };
         Self { context, caveats: Vec::new(), history }
     }
 

@@ -2,6 +2,8 @@
 //!
 //! `SELECT *` keeps a query working with older agents, whose tables lack columns.
 
+use unum_proto::fallback;
+
 use super::case::{Case, Evidence, Outcome, heaviest};
 use super::text::{mentions, shape};
 use crate::counters::{SESSIONS, STATUS};
@@ -85,6 +87,20 @@ impl<'a> Case<'a> {
         let (sample, own) = (self.range.last_sample, self.own());
         let from = format!("history.sources WHERE sample_id = {sample} AND {own} AND kind IN ({DATABASE_KINDS})");
         self.query("Sources", format!("SELECT * FROM {from} ORDER BY kind LIMIT 10"))
+    }
+
+    /// Whether the node's database does not provide a table, or a part of it.
+    pub(super) fn is_unavailable(self, table: &str) -> Outcome<bool> {
+        if self.history.has_problem_rows {
+            let (sample, own) = (self.range.last_sample, self.own());
+            let from = format!("history.source_problems WHERE sample_id = {sample} AND {own} AND is_optional");
+            let problems = self.query("Source problems", format!("SELECT DISTINCT table_name FROM {from}"))?;
+            // A node without rows may have an older agent.
+            if !problems.rows.is_empty() {
+                return Ok(problems.find(|row| row.string("table_name") == table).is_some());
+            }
+        }
+        Ok(self.sources()?.find(|row| fallback::is_unavailable(row.string("unavailable"), table)).is_some())
     }
 
     pub(super) fn engine(self) -> Outcome<Engine> {

@@ -29,7 +29,8 @@ use crate::counters::{SESSIONS, STATEMENTS};
 use crate::model::{Caveat, Diagnosis, Step};
 use crate::units::counted;
 
-/// Every table that [`diagnose`](crate::diagnose) can read, except the lists of history samples.
+/// Every table that [`diagnose`](crate::diagnose) can read, except the lists of history samples and `source_problems`,
+/// which restates `sources`.
 pub const TABLES: &[&str] = &[
     "config",
     "config_change_nodes",

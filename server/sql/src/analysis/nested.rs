@@ -6,6 +6,7 @@ use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use unum_proto::model::Diagnostic;
+use unum_proto::schemas::current::SOURCE_PROBLEMS;
 
 use super::Caller;
 use crate::mysql::{running, warnings};
@@ -54,7 +55,9 @@ impl Caller {
         let session = engine.planner.session(Arc::clone(view), &self.memory)?;
         // Reject undeclared tables: the declared list determines who may see a finding and which purges delete it.
         let (declared, reads) = (view.analyzer()?.tables(), Inputs::of(view, &session, &select)?.reads);
-        if let Some(table) = reads.iter().find(|table| !declared.contains(&table.as_str())) {
+        // `source_problems` restates `sources`. Declaring it would hide findings from readers with older grants.
+        let is_declared = |table: &str| declared.contains(&table) || table == SOURCE_PROBLEMS.name;
+        if let Some(table) = reads.iter().find(|table| !is_declared(table)) {
             return Err(Error::Internal(format!("the analysis reads the undeclared table {table}")));
         }
         let (plan, _) = Planner::plan(view, &session, &select).await?;

@@ -84,6 +84,40 @@ fn push_minute(replica: &mut Replica, minute: u64) {
     replica.push("mysql/a", "config(key text, value text)", &format!("level,{}", minute / 10));
 }
 
+/// Reports on an old agent's prose, and a current agent's prose and rows of problems.
+async fn report_of_problems(columns: &str, problems: &str) -> Json {
+    let mut replica = Replica::new();
+    for _ in 0..4 {
+        for node in ["mysql/new", "mysql/old"] {
+            replica.push(node, "sources(source text, unavailable text)", "mysql,io_stats: in prose");
+        }
+        replica.push("mysql/new", &format!("source_problems({columns})"), problems);
+        replica.sample();
+    }
+    let request = Request { from: at(1), to: at(3), nodes: Nodes::default(), reference: Reference::Preceding };
+    let server = Server { replica: Mutex::new(&mut replica), has_totals: true };
+    json!(unum_report::collect(&server, &request, &mut |_| {}).await.unwrap())
+}
+
+#[tokio::test]
+async fn report_reads_rows_of_problems_and_says_if_it_cannot() {
+    let failures = |report: &Json| {
+        let caveats = report["caveats"].as_array().unwrap().iter();
+        caveats.filter(|caveat| caveat["subject"] == "Not collected" && caveat["status"] == "failed").count()
+    };
+    let columns = "source text, table_name text, code text, cause text, remedy text, is_optional bool";
+    let rows = "mysql,io_stats,missing_privilege,denied,grant it,1; mysql,config,read_only_account,denied,,1";
+    let report = report_of_problems(columns, rows).await;
+    let expected = json!([["mysql/new", "io_stats: denied; grant it"], ["mysql/old", "io_stats: in prose"]]);
+    assert_eq!((project(&report["blind_spots"], &["/node", "/message"]), failures(&report)), (expected, 0));
+
+    let report = report_of_problems("ticket text", "a").await;
+    assert_eq!(
+        (project(&report["blind_spots"], &["/message"]), failures(&report)),
+        (json!([["io_stats: in prose"]]), 1)
+    );
+}
+
 async fn report(replica: &mut Replica, has_totals: bool) -> Json {
     let (from, to) = (at(REFERENCE_MINUTES), at(MINUTES));
     let request = Request { from, to, nodes: Nodes::default(), reference: Reference::Preceding };

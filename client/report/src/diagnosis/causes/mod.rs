@@ -22,7 +22,6 @@ mod vacuum;
 
 use std::cell::RefCell;
 
-use unum_proto::fallback;
 use unum_sdk::Error;
 
 pub(super) use self::explanation::{Depth, Explanation};
@@ -200,9 +199,7 @@ impl Cause {
 fn missing_table(case: Case<'_>, cause: &Cause) -> Outcome<Option<String>> {
     let sources = case.sources()?;
     // MariaDB can count errors without their codes.
-    if cause.needs.contains(&"database_errors")
-        && sources.find(|row| fallback::is_unavailable(row.string("unavailable"), "database_errors")).is_some()
-    {
+    if cause.needs.contains(&"database_errors") && case.is_unavailable("database_errors")? {
         return Ok(Some("error codes were not collected".into()));
     }
     let is_collected = |table: &str| sources.find(|row| row.string("tables").contains(table)).is_some();

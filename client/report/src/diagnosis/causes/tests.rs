@@ -52,8 +52,14 @@ fn trial(cause: &Cause, engine: &str, class: Class, lines: &[&str], status: Stat
     let statement = Some("UPDATE t SET a = ?".into());
     let claim = Link { node: NODE.into(), text: String::new(), statement, time: None, sql: String::new() };
     let symptom = Symptom { digest: Some("d".into()), cost_s: Some(100.0), ..Symptom::new(class, range, claim) };
-    let mut history =
-        History { samples: &samples, range, reference, counters: Counters::Stored, results: HashMap::new() };
+    let mut history = History {
+        samples: &samples,
+        range,
+        reference,
+        counters: Counters::Stored,
+        has_problem_rows: false,
+        results: HashMap::new(),
+    };
     loop {
         let query = match cause
             .try_on(Case { history: &history, consulted: &RefCell::default(), node: NODE, range }, &symptom)
