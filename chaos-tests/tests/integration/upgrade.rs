@@ -26,9 +26,11 @@ async fn upgrade_warns_of_own_names_that_become_built_in() -> anyhow::Result<()>
 
     push("app", "replication_topology", "rack").await;
     push("unum-host", "database_log", "message").await;
+    push("job", "source_problems", "ticket").await;
     for command in ["status", "finalize"] {
         let text = warnings(command);
         assert!(text.contains("node type unum-host, table database_log, table replication_topology;"), "{text}");
+        assert!(text.contains("from feature level 4 on: table source_problems;"), "{text}");
     }
     assert_eq!(warnings("status"), "");
     Ok(())

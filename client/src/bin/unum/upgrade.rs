@@ -1,6 +1,7 @@
 //! `unum upgrade`: the status of a rolling upgrade, and its final step.
 
 use clap::Subcommand;
+use unum_proto::schemas::current::SOURCE_PROBLEMS;
 use unum_proto::schemas::evidence::{RESTRICTED, TOPOLOGY};
 use unum_sdk::{Client, Error, FeatureLevel, MemberVersion, UpgradeStatus};
 
@@ -45,32 +46,36 @@ pub(crate) async fn run(command: UpgradeCommand) -> Result<(), Error> {
     }
 }
 
-/// Warns about the user's tables and nodes whose names have a built-in meaning from feature level 3 on.
-async fn warn_of_claimed_names(client: &Client, level: FeatureLevel) {
-    if level >= FeatureLevel::V3 {
-        return;
-    }
-    match claimed_names(client).await {
-        Ok(names) if names.is_empty() => {}
-        Ok(names) => warn(&format!(
-            "these names have a built-in meaning from feature level 3 on: {}; rename them (docs/UPGRADES.md)",
-            names.join(", ")
-        )),
-        Err(error) => warn(&format!("cannot check for names that become built-in (docs/UPGRADES.md): {error}")),
-    }
-}
-
-async fn claimed_names(client: &Client) -> Result<Vec<String>, Error> {
+/// Warns about the user's tables and nodes whose names have a built-in meaning at a later feature level.
+async fn warn_of_claimed_names(client: &Client, current: FeatureLevel) {
     let restricted = RESTRICTED.iter().map(|table| table.name).collect::<Vec<_>>().join("', '");
     // Agents withhold the restricted tables below level 3, but not this one, so only its columns tell whose it is.
     let topology = TOPOLOGY.name;
     let built_in = TOPOLOGY.columns.iter().map(|(name, ..)| *name).collect::<Vec<_>>().join("', '");
-    let sql = format!(
-        "SELECT CONCAT('table ', table_name) AS name FROM unum.`columns` WHERE table_name IN ('{restricted}') \
+    let tables = "SELECT DISTINCT CONCAT('table ', table_name) AS name FROM unum.`columns`";
+    let of_level_3 = format!(
+        "{tables} WHERE table_name IN ('{restricted}') \
          OR (table_name = '{topology}' AND column_name NOT IN ('{built_in}')) \
          UNION SELECT CONCAT('node type ', node_type) FROM unum.nodes WHERE node_type = 'unum-host' ORDER BY 1"
     );
-    let result = client.query(&sql).await?;
+    let of_level_4 = format!("{tables} WHERE table_name = '{}'", SOURCE_PROBLEMS.name);
+    let queries = [(FeatureLevel::V3, of_level_3), (FeatureLevel::V4, of_level_4)];
+    for (level, sql) in queries.into_iter().filter(|(level, _)| current < *level) {
+        match claimed_names(client, &sql).await {
+            Ok(names) if names.is_empty() => {}
+            Ok(names) => warn(&format!(
+                "these names have a built-in meaning from feature level {level} on: {}; rename them (docs/UPGRADES.md)",
+                names.join(", ")
+            )),
+            Err(error) => {
+                return warn(&format!("cannot check for names that become built-in (docs/UPGRADES.md): {error}"));
+            }
+        }
+    }
+}
+
+async fn claimed_names(client: &Client, sql: &str) -> Result<Vec<String>, Error> {
+    let result = client.query(sql).await?;
     result.rows().map(|row| row.get("name")).collect()
 }
 
