@@ -3,16 +3,14 @@
 import { createContext, type ComponentChildren } from 'preact';
 import { useContext, useMemo } from 'preact/hooks';
 import { isMissingData } from '../api/query';
-import { remedies } from '../lib/fallback';
 import { parseTime } from '../lib/format';
 import { withoutCode } from '../lib/warnings';
 import { nodeCondition, nodeName, REPLICA_TYPE, type NodeKey } from '../sql/nodes';
-import { list, onlyIf, sql, type Sql } from '../sql/template';
+import { list, sql, type Sql } from '../sql/template';
 import { CHANGES_MAX, simultaneous, useSettingChanges } from './changes';
-import { NODES_MAX } from './nodes';
 import { useWarnings } from './notes';
+import { useRemedies, type Remedy } from './remedies';
 import { useSampleRange } from './sampleRange';
-import { useTime } from './time';
 import { useLog, type Log } from './useLog';
 import { useQuery } from './useQuery';
 
@@ -78,57 +76,6 @@ function useMarkers(nodes: string): Marker[] {
     ],
     [events.answer, changes.answer],
   );
-}
-
-/** Data that a working source cannot provide, and how to enable it. */
-export interface Remedy {
-  node: string;
-  table: string;
-  text: string;
-}
-
-const PROBLEMS_MAX = 1000;
-
-function useRemedies(nodes: string): Remedy[] {
-  const { isPast, table } = useTime();
-  const isOneNode = nodes.includes('/');
-  const options = { pollMs: 30_000 };
-  // Older agents have no column `unavailable`.
-  const { answer } = useQuery<NodeKey & { message: string | null; unavailable?: string | null }>(
-    sql`SELECT * FROM ${table(sql`cluster_sources`)}
-WHERE ${nodeCondition(nodes)} AND ${isOneNode ? sql`state <> 'failing'` : sql`state = 'partial'`} LIMIT ${NODES_MAX}`,
-    options,
-  );
-  const sources = answer?.rows ?? [];
-  const catalog = useQuery(
-    onlyIf(
-      !isPast && sources.length > 0,
-      sql`SELECT 1 FROM information_schema.tables WHERE table_schema = 'unum' AND table_name = 'cluster_source_problems'`,
-    ),
-    options,
-  );
-  const problems = useQuery<NodeKey & { table_name: string; text: string }>(
-    onlyIf(
-      Boolean(catalog.answer?.rows.length),
-      sql`SELECT node_type, node_id, table_name, CONCAT_WS('; ', cause, remedy) AS text FROM cluster_source_problems
-WHERE ${nodeCondition(nodes)} AND table_name IS NOT NULL AND ${isOneNode ? sql`TRUE` : sql`NOT is_optional`} LIMIT ${PROBLEMS_MAX}`,
-    ),
-    options,
-  );
-  const own = (problems.answer?.rows ?? []).map((row) => ({
-    node: nodeName(row),
-    table: row.table_name,
-    text: row.text,
-  }));
-  const known = new Set(own.map(({ node }) => node));
-  const others = sources
-    .filter((row) => !known.has(nodeName(row)))
-    .flatMap((row) =>
-      [row.message, isOneNode ? row.unavailable : null]
-        .flatMap((message) => remedies(message ?? ''))
-        .map((remedy) => ({ ...remedy, node: nodeName(row) })),
-    );
-  return [...own, ...others];
 }
 
 /** The times at which gaps in history begin. */

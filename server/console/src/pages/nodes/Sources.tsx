@@ -4,14 +4,14 @@ import { Badge } from '../../components/Badge';
 import { LongText } from '../../components/cells';
 import { DataTable, numberColumn, textColumn, type Column } from '../../components/DataTable';
 import { Panel } from '../../components/Panel';
-import { remedies } from '../../lib/fallback';
 import { formatTime } from '../../lib/format';
-import { nodeCondition } from '../../sql/nodes';
+import { nodeCondition, nodeName, type NodeKey } from '../../sql/nodes';
 import { sql } from '../../sql/template';
+import { useScope } from '../../state/scope';
 import { useTime } from '../../state/time';
 import { useQuery } from '../../state/useQuery';
 
-interface Source {
+interface Source extends NodeKey {
   source: string | null;
   address: string | null;
   state: string | null;
@@ -19,7 +19,21 @@ interface Source {
   last_success: string | null;
   failures: string | null;
   status: string;
-  unavailable?: string | null;
+}
+
+function Unavailable({ row }: { row: Source }) {
+  const remedies = useScope().remedies.filter(
+    ({ node, source, isOptional }) => isOptional && node === nodeName(row) && source === row.source,
+  );
+  return (
+    <>
+      {remedies.map(({ table, text }) => (
+        <small key={table + text}>
+          <b>{table}</b>: {text}
+        </small>
+      ))}
+    </>
+  );
 }
 
 const COLUMNS: Column<Source>[] = [
@@ -38,11 +52,7 @@ const COLUMNS: Column<Source>[] = [
     cell: (row) => (
       <>
         <LongText text={row.message} />
-        {remedies(row.unavailable ?? '').map(({ table, text }) => (
-          <small key={table + text}>
-            <b>{table}</b>: {text}
-          </small>
-        ))}
+        <Unavailable row={row} />
       </>
     ),
   },
