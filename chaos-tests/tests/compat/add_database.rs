@@ -84,7 +84,7 @@ impl Host {
         ensure!(ran.status.success() && ran.stderr.is_empty(), "{script}{ran:?}");
         assert_eq!(self.succeeds(&add, "")?, "", "after {script}");
         self.rejects(&format!("{node_type}://other@{address}"), "", "already monitors this server")?;
-        self.rejects(&format!("{node_type}://bare@{address}/2 --id second"), "", "nothing to add")?;
+        self.rejects(&format!("{node_type}://bare@{address}/2 --id second"), "", "one entry covers all its databases")?;
 
         let state = self.state.path().to_str().unwrap();
         let arguments = ["agent", "--state-dir", state, "--endpoints", &self.cluster.member(1).addr].map(str::to_owned);

@@ -3,13 +3,11 @@
 //! Only interactive commands do this, because MySQL blocks a host after too many unfinished handshakes.
 
 use std::io;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use url::Url;
 
 use crate::sources::Kind;
 
@@ -18,6 +16,9 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 const POSTGRES_SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 const POSTGRES_GSS_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 48];
+
+/// The remedy for a refused connection.
+pub(super) const REFUSED: &str = "check that the server is running and listens on this address and port";
 
 /// The remedy for a connection attempt that timed out.
 pub(super) const NO_CONNECTION: &str = "no TCP connection was made, so let only this host reach the port in the \
@@ -57,23 +58,6 @@ pub(super) async fn protocol(address: &str) -> io::Result<Option<Protocol>> {
         }
     }
     Ok(None)
-}
-
-/// The remedy for a refused connection. Most databases listen only on loopback until they are configured otherwise.
-pub(super) fn refusal_remedy(kind: Option<Kind>, url: Option<&Url>) -> String {
-    let check = "check that the server is running and listens on this address and port";
-    let host = url.and_then(Url::host_str).unwrap_or("localhost").trim_matches(['[', ']']);
-    let setting = match kind {
-        _ if host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()) => return check.into(),
-        Some(Kind::Postgres) => "listen_addresses",
-        Some(Kind::Mysql) => "bind-address",
-        Some(Kind::Redis) => "bind",
-        _ => "listen address",
-    };
-    format!(
-        "{check}. If its {setting} setting has only localhost, run the agent on its host and use 127.0.0.1, or require \
-         passwords and add a private address to that setting, which needs a restart"
-    )
 }
 
 /// Unum declines TLS as PostgreSQL does, but answers the next request with an error that names it.

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use unum_sdk::DiagnosticCode;
 use url::Url;
 
-use super::detect::{self, NO_CONNECTION, Protocol};
+use super::detect::{self, NO_CONNECTION, Protocol, REFUSED};
 use super::target::{default_port, has_inline_password, tcp_address};
 use crate::sources::grants::native_client;
 use crate::sources::{Cause, Kind, SourceError, SourceSpec, check_tls_files};
@@ -95,35 +95,6 @@ pub(super) fn mysql_client_host(why: &str) -> Option<&str> {
     (!host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || ".:-".contains(c))).then_some(host)
 }
 
-/// A sentence to append if the server rejected a user or database whose name has capitals. Otherwise empty.
-pub(super) fn letter_case(kind: Kind, why: &SourceError) -> String {
-    let is_about_name = is_rejected_login(why) || (why.starts_with("database ") && why.contains("does not exist"));
-    let name = why
-        .split(['"', '\''])
-        .nth(1)
-        .filter(|name| is_about_name && !name.starts_with('$') && **name != name.to_ascii_lowercase());
-    match (kind, name) {
-        (Kind::Postgres, Some(name)) => format!(
-            ". Names are case-sensitive: if {name} was created without quotes, write {}",
-            name.to_ascii_lowercase()
-        ),
-        (Kind::Mysql, Some(_)) => ". User names are case-sensitive".into(),
-        _ => String::new(),
-    }
-}
-
-/// A line to append if a rejected password has characters that were probably copied with it. Otherwise empty.
-pub(super) fn stray_characters(password: Option<&str>) -> &'static str {
-    match password.unwrap_or_default() {
-        text if text.trim() != text => "\nThe password starts or ends with a space; remove it unless it is intended.",
-        text if text.starts_with('\u{feff}') => "\nThe password starts with a byte order mark; save it without one.",
-        text if ['"', '\''].iter().any(|quote| text.starts_with(*quote) && text.ends_with(*quote)) => {
-            "\nThe password is enclosed in quotes; remove them unless they are part of it."
-        }
-        _ => "",
-    }
-}
-
 /// Appends a remedy to the error of a source that has never worked.
 pub(crate) fn for_source(spec: &SourceSpec, why: impl Into<SourceError>) -> String {
     let why: SourceError = why.into();
@@ -137,28 +108,13 @@ pub(crate) fn for_source(spec: &SourceSpec, why: impl Into<SourceError>) -> Stri
 pub(crate) fn for_url(spec: &SourceSpec, why: &str) -> String {
     let text = spec.url.as_deref().unwrap_or_default();
     let remedy = match spec.kind {
-        _ if has_variable(text) => VARIABLE_IN_URL,
         kind if !text.starts_with(&kind.to_string()) => "the scheme must match the source's kind",
         _ if has_inline_password(text) => {
             "characters such as #, / and ? in a password break the URL, so move it to password = { file = \"PATH\" }"
         }
-        Kind::Mysql if text.contains('?') => {
-            "remove other drivers' options after the ?, and use ?ssl-mode=REQUIRED for TLS (see docs/SOURCES.md#tls)"
-        }
-        Kind::Postgres if text.contains('?') => {
-            "remove other drivers' options after the ?, and use ?sslmode=require for TLS (see docs/SOURCES.md#tls)"
-        }
-        Kind::Redis => "omit any database name and options",
         _ => return why.to_owned(),
     };
     format!("{why}; {remedy}")
-}
-
-const VARIABLE_IN_URL: &str =
-    "variables are not expanded, except with password = { env = \"NAME\" }, so write the host and the user literally";
-
-fn has_variable(url: &str) -> bool {
-    url.starts_with('$') || ["${", ":$", "/$", "@$"].iter().any(|start| url.contains(start))
 }
 
 /// The remedy for the error of a source that has never worked.
@@ -184,14 +140,12 @@ pub(crate) fn remedy(spec: &SourceSpec, why: &SourceError) -> Option<String> {
             "use a command that prints its rows and exits, or raise the source's timeout"
         }
         Kind::File if why.cause == Cause::Timeout => "check the file system, or raise the source's timeout",
-        Kind::Tidb if text.starts_with("mysql:") => "for TiDB's SQL port, set kind = \"mysql\"",
         _ if has(&["os error 13"]) => "give the agent's user access to it, without opening it to all users",
         kind if native_client(kind).is_none() => {
             let unanswered = (why.cause == Cause::Timeout).then_some(UNREACHABLE);
             look_up(HTTP, why).or(unanswered).filter(|_| url.is_some())?
         }
         _ if why.cause == Cause::Own => return None,
-        _ if (has(&["lookup address"]) || is_rejected_login(why)) && has_variable(text) => VARIABLE_IN_URL,
         Kind::Redis if has(&["constructing a tls client"]) => {
             "start the URL with rediss://, and use the server's tls-port"
         }
@@ -207,9 +161,6 @@ pub(crate) fn remedy(spec: &SourceSpec, why: &SourceError) -> Option<String> {
         {
             "check that the server is running, and the path of its socket (for PostgreSQL, only the directory, and the port)"
         }
-        Kind::Postgres if url.as_ref().is_some_and(|url| url.path() == "/pgbouncer") => {
-            "pgbouncer is the pooler's admin console, so use PostgreSQL's own port and a database such as /postgres"
-        }
         Kind::Postgres if has(&["sasl authentication failed"]) => {
             "a pooler rejected the login, so use PostgreSQL's own port, or check the password and its auth_file"
         }
@@ -223,10 +174,6 @@ pub(crate) fn remedy(spec: &SourceSpec, why: &SourceError) -> Option<String> {
         Kind::Postgres if uses_system_user(why) => &allow_password(why, "this user"),
         Kind::Mysql if uses_system_user(why) => {
             "the account uses socket authentication or does not exist, so use one that has a password"
-        }
-        Kind::Mysql if why.is_mysql(&[1045]) && has(&["@'localhost' (using password: yes)"]) => {
-            "check the user name and the password, the account's host (an anonymous ''@'localhost' takes precedence over \
-             USER@'%'), and whether it needs ?ssl-mode=REQUIRED or a client certificate"
         }
         Kind::Mysql if why.is_mysql(&[1045]) => {
             "check the user name and the password, the account's host, and whether it needs ?ssl-mode=REQUIRED or a \
@@ -258,19 +205,12 @@ pub(crate) fn remedy(spec: &SourceSpec, why: &SourceError) -> Option<String> {
         Kind::Postgres if has(&["channel binding"]) => {
             "channel_binding=require needs sslmode=require and a SCRAM password"
         }
-        Kind::Postgres if has(&["is not read only", "does not allow writes"]) => {
-            "remove target_session_attrs from the URL"
-        }
         Kind::Postgres if has(&["pg_hba.conf"]) => {
             "check the user name, and if pg_hba.conf has no line for this host and user, add a scram-sha-256 line \
              for only them. An edited pg_hba.conf applies only after SELECT pg_reload_conf()"
         }
         Kind::Postgres if has(&["permission denied for database"]) => {
             "run GRANT CONNECT ON DATABASE for this user, or end the URL with another database"
-        }
-        Kind::Postgres if has(&["not currently accepting"]) => "end the URL with another database, such as /postgres",
-        Kind::Postgres if has(&["the database system is"]) => {
-            "wait for the server to start; a standby needs hot_standby = on"
         }
         Kind::Postgres if has(&["unsupported startup parameter"]) => "connect to PostgreSQL directly, not to a pooler",
         _ if has(CONNECTION_LIMIT) => "close idle connections, or raise the connection limit of the account or server",
@@ -279,29 +219,12 @@ pub(crate) fn remedy(spec: &SourceSpec, why: &SourceError) -> Option<String> {
         }
         Kind::Mysql if why.is_mysql(&[1819]) => "set UNUM_DB_PASSWORD to a password that satisfies the server's policy",
         Kind::Mysql if why.is_mysql(&[1226]) => "raise the monitoring account's limit with ALTER USER … WITH",
-        Kind::Mysql if has(&["skip-grant-tables"]) => "restart the server without skip-grant-tables",
-        _ if why.is_mysql(&[1470]) || has(&["\" is reserved"]) => {
-            "put another user name in the URL, or omit it for unum"
-        }
         _ if has(&["read-only"]) => {
             "create the account on the primary, and omit --admin; if this is the primary, the administrator needs \
              write access"
         }
-        Kind::Redis if has(&["unknown command"]) && has(&["acl"]) => "this server has no ACL command, so omit --admin",
-        Kind::Redis if has(&["unknown command"]) => {
-            "connect directly, not to a proxy, and check that rename-command does not disable the command"
-        }
-        Kind::Redis if has(&["loading", "busy"]) => "try again when the server has finished",
         Kind::Mysql if why.is_mysql(&[1820, 1862]) => "the password has expired, so run ALTER USER … IDENTIFIED BY",
-        Kind::Mysql if has(&["unknown table 'cluster_info'"]) => {
-            "only TiDB supports discover, so remove it, and give each server its own [[node]]"
-        }
-        Kind::Mysql if why.is_mysql(&[1184]) || has(&["init_connect"]) => {
-            "correct the server's init_connect statement, or grant this account the privileges that it needs"
-        }
-        Kind::Mysql if has(&["max_allowed_packet"]) => "raise the server's max_allowed_packet",
         Kind::Mysql if why.is_mysql(&[1129]) => "run mysqladmin flush-hosts",
-        Kind::Redis if has(&["db index", "switch database"]) => "remove the database number from the URL",
         _ if is_denied(why) => "grant only the monitoring privileges, which `unum agent --check` prints",
         _ if why.is_mysql(&[1251, 1275, 1524])
             || has(&["authentication plugin", "mysql_old_password", "mysql_clear_password"]) =>
@@ -331,7 +254,7 @@ pub(crate) fn remedy(spec: &SourceSpec, why: &SourceError) -> Option<String> {
         _ if has(&["handshakefailure", "protocolversion", "peer is incompatible"]) => {
             "enable TLS 1.2 or later on the server"
         }
-        kind if has(&["connection refused"]) => &detect::refusal_remedy(Some(kind), url.as_ref()),
+        _ if has(&["connection refused"]) => REFUSED,
         _ if has(&["connecting to server: connection timed out"]) => NO_CONNECTION,
         _ if has(&["lookup address"]) => "check the host name",
         Kind::Redis if has(&["reset by peer", "broken pipe", "unexpected end of file"]) => {
@@ -342,7 +265,7 @@ pub(crate) fn remedy(spec: &SourceSpec, why: &SourceError) -> Option<String> {
         _ if has(&["unreachable", "no route"]) => UNREACHABLE,
         _ => return None,
     };
-    Some(format!("{remedy}{}", letter_case(spec.kind, why)))
+    Some(remedy.to_owned())
 }
 
 /// Like [`for_source`], but may probe the port to find out which database it belongs to.
@@ -451,7 +374,6 @@ mod tests {
             (Kind::Postgres, "no such database: app", "PostgreSQL's own port"),
             (Kind::Postgres, "failure", "in psql"),
             (Kind::Pd, "failure", "with curl"),
-            (Kind::Mysql, "Unknown table 'CLUSTER_INFO' in information_schema (1109)", "only TiDB"),
         ] {
             let explained = after_probing(&SourceSpec::new(kind), driver(why)).await;
             assert!(!is_rejected_login(&driver(why)) && explained.contains(remedy), "{explained}");
@@ -466,28 +388,16 @@ mod tests {
             (Kind::Postgres, "Ident authentication failed", "matching ident line"),
             (Kind::Postgres, "Peer authentication failed", "matching peer line"),
             (Kind::Postgres, "error connecting to server: connection timed out", "security group"),
-            (Kind::Postgres, "Connection refused", "listen_addresses"),
-            (Kind::Mysql, "Connection refused", "bind-address"),
             (Kind::Postgres, "PAM authentication failed", "external service"),
             (Kind::Postgres, "pg_hba.conf rejects connection", "earlier"),
             (Kind::Postgres, "server did not use channel binding", "sslmode"),
-            (Kind::Postgres, "database is not read only", "target_session_attrs"),
             (Kind::Postgres, "certificate is not valid for any names", "verify-full"),
             (Kind::Prometheus, "invalid peer certificate: UnsupportedCertVersion", "v3"),
             (Kind::Redis, "invalid peer certificate: CaUsedAsEndEntity", "CA:FALSE"),
-            (Kind::Mysql, "Aborted connection (1184)", "init_connect"),
             (Kind::Mysql, "Plugin 'pam' is not loaded (1524)", "default password"),
         ] {
             let spec = SourceSpec { url: Some(format!("{kind}://unum@db")), ..SourceSpec::new(kind) };
             assert!(for_source(&spec, driver(why)).contains(remedy), "{why}");
-        }
-    }
-
-    #[test]
-    fn refusal_on_loopback_does_not_suggest_another_listen_address() {
-        for host in ["localhost", "127.0.0.1", "[::1]"] {
-            let spec = SourceSpec { url: Some(format!("redis://{host}")), ..SourceSpec::new(Kind::Redis) };
-            assert!(for_source(&spec, driver("Connection refused")).ends_with("address and port"), "{host}");
         }
     }
 
@@ -503,13 +413,6 @@ mod tests {
         let spec = SourceSpec { url: Some(format!("mysql://unum@{address}")), ..SourceSpec::new(Kind::Mysql) };
         let why = after_probing(&spec, SourceError::new(Cause::Timeout, "no answer within 5s")).await;
         assert!(why.ends_with(NO_CONNECTION), "{why}");
-    }
-
-    #[test]
-    fn only_enclosing_quotes_and_spaces_are_stray() {
-        for (password, is_stray) in [("'a'", true), ("a ", true), ("\u{feff}a", true), ("'a b", false), ("", false)] {
-            assert_eq!(!stray_characters(Some(password)).is_empty(), is_stray, "{password}");
-        }
     }
 
     #[tokio::test]

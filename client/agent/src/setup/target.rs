@@ -125,9 +125,9 @@ impl Target {
             Err(error) => Err(Invalid::new(
                 format!("cannot connect to {address}: {error}"),
                 match error.kind() {
-                    std::io::ErrorKind::TimedOut => detect::NO_CONNECTION.into(),
-                    std::io::ErrorKind::ConnectionRefused => detect::refusal_remedy(None, Some(&url)),
-                    _ => "check the address, and that the server is running".into(),
+                    std::io::ErrorKind::TimedOut => detect::NO_CONNECTION,
+                    std::io::ErrorKind::ConnectionRefused => detect::REFUSED,
+                    _ => "check the address, and that the server is running",
                 },
             )),
         }

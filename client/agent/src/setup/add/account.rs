@@ -7,7 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use unum_sdk::Error;
 
 use super::administrator::{ADMIN_PASSWORD_VARIABLE, Access, Admin, Administrator, PasswordFacts, Request};
-use super::{Addition, Environment, PASSWORD_VARIABLE, SHELL_QUOTING, entry_without_password};
+use super::{Addition, Environment, SHELL_QUOTING, entry_without_password};
 use crate::runtime::check::{SCRIPT_TIMEOUT, within};
 use crate::setup::remedies;
 use crate::setup::target::REDIS_DEFAULT_USER;
@@ -40,24 +40,6 @@ impl Addition<'_> {
             note("warning: the monitoring password, which this host stores, is also the administrator's; use another")?;
         }
         let exists = match administrator.ask::<bool>(Request::Exists(Access::of(spec))).await {
-            // Some providers' user names contain @, so the login is tried first.
-            Err(why) if remedies::is_rejected_login(&why) && admin.contains('@') => Err(Error::Refused(format!(
-                "cannot log in as {admin}: {why}; --admin takes a user name without @HOST or quotes. If the @ is part \
-                 of the name, check the password"
-            ))),
-            Err(why)
-                if remedies::is_rejected_login(&why)
-                    && !admin_password.is_set
-                    && password.is_some()
-                    && !remedies::uses_system_user(&why) =>
-            {
-                Err(Error::Refused(format!(
-                    "cannot log in as {admin}: {why}; --password-file and {PASSWORD_VARIABLE} are for the monitoring \
-                     account. For the administrator, check the name, and enter its password at the prompt or set \
-                     {ADMIN_PASSWORD_VARIABLE}.\n{}",
-                    self.without_admin(&why)
-                )))
-            }
             Err(why) if spec.kind == Kind::Postgres && remedies::uses_system_user(&why) => {
                 Err(Error::Refused(format!(
                     "cannot log in as {admin}: {why}; {}.\nThen omit --admin after running in `sudo -u postgres psql`: {}",
@@ -72,11 +54,9 @@ impl Addition<'_> {
             ))),
             Err(why) if remedies::is_rejected_login(&why) => Err(Error::Refused(format!(
                 "cannot log in as {admin}: {why}; check the name (usually {}), and enter its password at the prompt or \
-                 set {ADMIN_PASSWORD_VARIABLE} ({SHELL_QUOTING}){}.\n{}{}",
+                 set {ADMIN_PASSWORD_VARIABLE} ({SHELL_QUOTING}).\n{}",
                 self.usual_admin(),
-                remedies::letter_case(spec.kind, &why),
                 self.without_admin(&why),
-                admin_password.stray_characters
             ))),
             Err(why) if remedies::is_denied(&why) => Err(self.not_an_admin(admin, &why)),
             exists => self.explained(spec, exists).await,

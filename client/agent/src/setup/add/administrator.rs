@@ -17,7 +17,6 @@ use unum_sdk::Error;
 
 use super::{AddArgs, Prompt, login, variable};
 use crate::runtime::check::{Print, SCRIPT_TIMEOUT, within};
-use crate::setup::remedies;
 use crate::setup::target::Target;
 use crate::sources::context::Options;
 use crate::sources::grants::Accounts;
@@ -49,11 +48,8 @@ pub(super) enum Request {
 /// What advice about a failed login needs to know of the administrator's password.
 #[derive(Serialize, Deserialize)]
 pub(super) struct PasswordFacts {
-    pub is_set: bool,
     pub is_monitoring_password: bool,
     pub is_user_name: bool,
-    /// The result of [`remedies::stray_characters`].
-    pub stray_characters: String,
 }
 
 /// The options of a source's entry that also apply to the administrator's connections.
@@ -116,10 +112,8 @@ impl Administrator {
         let user = &self.target.user;
         Ok(match request {
             Request::Describe(password) => json!(PasswordFacts {
-                is_set: self.password.is_some(),
                 is_monitoring_password: password.is_some() && password == self.password,
                 is_user_name: self.password.as_ref() == Some(user),
-                stray_characters: remedies::stray_characters(self.password.as_deref()).to_owned(),
             }),
             Request::Exists(access) => {
                 let admin = self.own_login(&access)?;

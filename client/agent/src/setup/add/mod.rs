@@ -16,7 +16,6 @@ use unum_proto::io_error::{HIDDEN_NAME, may_be_secret};
 use unum_proto::model::HostName;
 use unum_proto::schemas::evidence::SESSION_ACTIVITY;
 use unum_sdk::{DiagnosticCode, Error, NodeKey, NodeName};
-use url::Url;
 
 use self::administrator::Request;
 pub use self::administrator::{ADMIN_PASSWORD_VARIABLE, Administrator};
@@ -106,32 +105,21 @@ struct Addition<'a> {
     has_created_account: AtomicBool,
     /// Where the password was read, if that overrides the prompt and the variable.
     configured_password: OnceLock<Secret>,
-    /// The result of [`remedies::stray_characters`] for the monitoring password.
-    stray_characters: OnceLock<&'static str>,
 }
 
 /// Adds a database. For one that the file already has, repeats the checks and grants.
 pub async fn add(args: AddArgs, environment: &Environment<'_>) -> Result<(), Error> {
     let target = Target::resolve(&args.url, args.admin.is_some()).await?;
-    let (has_created_account, configured_password, stray_characters) = Default::default();
-    Addition { args, target, environment, has_created_account, configured_password, stray_characters }.run().await
+    let (has_created_account, configured_password) = Default::default();
+    Addition { args, target, environment, has_created_account, configured_password }.run().await
 }
 
 fn how_to_change(file: &AgentFile, keys: &str) -> String {
-    format!("to change it, edit {} and set {keys}. {}", file.path().display(), how_to_check(file))
-}
-
-fn how_to_check(file: &AgentFile) -> String {
     format!(
-        "To list missing privileges, run as the agent's user: unum agent --config {} --check",
+        "to change it, edit {0} and set {keys}. To list missing privileges, run as the agent's user: unum agent --config \
+         {0} --check",
         file.path().display()
     )
-}
-
-/// The database in a source's URL, unless it is the default.
-fn named_database(spec: &SourceSpec) -> Option<String> {
-    let url = Url::parse(spec.url.as_ref()?).ok()?;
-    (!matches!(url.path(), "" | "/" | "/postgres")).then(|| url.path().to_owned())
 }
 
 fn variable(name: &str) -> Result<Option<String>, Error> {
@@ -238,7 +226,6 @@ impl Addition<'_> {
                 None => (self.environment.prompt)(self.target.shown_user())?,
             };
         }
-        self.stray_characters.get_or_init(|| remedies::stray_characters(password.as_deref()));
         source.spec = login(&self.target, &source.spec, &self.target.user, password.as_deref()).ok_or_else(|| {
             Error::Refused(match self.target.user_may_be_password() {
                 true => format!("no password was given; set {PASSWORD_VARIABLE}. {}", remedies::PASSWORD_AS_USER),
@@ -356,17 +343,10 @@ impl Addition<'_> {
             node.sources = vec![old.clone()];
             return Ok(Some(node));
         }
-        let (name, database) = (name(&node), named_database(&new.spec));
-        let advice = if database.is_some() && database != named_database(&old.spec) && !keys.contains(&ALLOW_KILL) {
-            format!("there is nothing to add. {}", how_to_check(file))
-        } else {
-            let change = how_to_change(file, &keys.join(", "));
-            format!(
-                "{change}\nTo replace the entry and all its options instead, first run: unum database remove {name}"
-            )
-        };
+        let (name, change) = (name(&node), how_to_change(file, &keys.join(", ")));
         Err(Error::Refused(format!(
-            "{name} already monitors this server, and one entry covers all its databases; {advice}"
+            "{name} already monitors this server, and one entry covers all its databases; {change}\nTo replace the \
+             entry and all its options instead, first run: unum database remove {name}"
         )))
     }
 
@@ -393,7 +373,6 @@ impl Addition<'_> {
                     target.shown_user()
                 ),
             };
-            advice += self.stray_characters.get().copied().unwrap_or_default();
             if self.args.admin.is_some() {
                 advice += "\nThe account already exists, and --admin does not change it. To create another, put a new \
                            user name in the URL.";
