@@ -55,10 +55,6 @@ impl Columns {
 
 /// The error for a table that no retained sample has.
 pub(crate) fn unknown_table(view: &ReadContext, name: &str) -> Error {
-    if view.stored_views().any(|(own, _)| own == name) {
-        let remedy = format!("read its past rows with SELECT * FROM {name} AS OF TIMESTAMP 'time'");
-        return Error::Unknown(Named::Table, format!("unknown table history.{name}: {name} is a view; {remedy}"));
-    }
     if view.state.history().latest().is_none() {
         let why = format!("unknown table history.{name}: the cluster has no samples; run CREATE SAMPLE");
         return Error::Unknown(Named::Table, why);

@@ -121,9 +121,6 @@ fn usage<'a>(name: &str, session: &'a SessionState) -> Option<&'a str> {
     Some(match name {
         "date_bin" => "DATE_BIN(INTERVAL 5 MINUTE, time)",
         "date_trunc" => "DATE_TRUNC('hour', time)",
-        "trunc" => "DATE(time) or TRUNCATE(number, digits)",
-        "max" => "MAX(column) or GREATEST(a, b)",
-        "min" => "MIN(column) or LEAST(a, b)",
         _ => {
             let scalar = session.scalar_functions().get(name).and_then(|function| function.documentation());
             let aggregate = || session.aggregate_functions().get(name)?.documentation();

@@ -350,18 +350,9 @@ fn refused(statement: &Ast) -> Error {
         | Ast::Merge(_)
         | Ast::Truncate(_)
         | Ast::LoadData { .. }
-        | Ast::Copy { .. } => {
-            let remedy = match statement {
-                Ast::Delete(_) | Ast::Truncate(_) => {
-                    "push the table without those rows; DROP NODE and DROP TABLE delete all rows of a node or table"
-                }
-                Ast::Update(_) => "use `unum push` for data, SET CONFIG for settings, or ALTER RULE for rules",
-                _ => "use `unum push --table t --file FILE`, or `unum database add URL` for a database",
-            };
-            Error::ReadsOnly(format!(
-                "{words} is not supported; rows change only when nodes push them: {remedy}; {IF_FOR_DATABASE}"
-            ))
-        }
+        | Ast::Copy { .. } => Error::ReadsOnly(format!(
+            "{words} is not supported; rows change only when nodes push them, as with `unum push`; {IF_FOR_DATABASE}"
+        )),
         Ast::AlterView { .. } => Error::ReadsOnly("ALTER VIEW is not supported; use CREATE OR REPLACE VIEW".into()),
         _ if words.to_uppercase().starts_with("SHOW") => Error::Syntax(format!("{words} is not supported")),
         _ if words.to_uppercase().starts_with("CREATE") || words.to_uppercase().starts_with("ALTER") => {
