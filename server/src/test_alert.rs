@@ -29,13 +29,5 @@ pub async fn run(config: &Path) -> anyhow::Result<()> {
     }
     let failed = outcomes.iter().filter(|(_, outcome)| outcome.is_err()).count();
     anyhow::ensure!(failed == 0, "{failed} of {} destinations did not accept the test alert", outcomes.len());
-    for note in settings.differences_from_test() {
-        writeln!(std::io::stderr(), "note: {}", terminal::shown(&note))?;
-    }
-    writeln!(
-        std::io::stderr(),
-        "note: this tested the file, not a running replica; to apply changes, make them in each replica's --config \
-         file and reload it (SIGHUP, or `systemctl reload unumd`)"
-    )?;
     Ok(())
 }

@@ -101,11 +101,6 @@ async fn without_authentication_remote_hosts_can_use_health_probes_but_not_sql()
     assert!(allowed.ends_with(" 200") && allowed.contains("insecure"), "{allowed}");
     replica.kill()?;
 
-    let replica = serve(&format!("--listen {SERVER}:7400 --insecure"))?;
-    let log = || std::fs::read_to_string(dir.path().join("unumd.log")).unwrap();
-    until("the log reports a local console", async || log().contains("the console is local").then_some(())).await?;
-    replica.kill()?;
-
     for flag in ["--listen", "--peer-listen", "--mysql-listen"] {
         let mut replica = serve(&format!("{flag} {SERVER}:7500"))?;
         let (code, log) = until("the replica exits", async || replica.ended().unwrap()).await?;

@@ -87,9 +87,6 @@ async fn test_alert_reports_each_destination_and_hides_its_url() -> anyhow::Resu
     ] {
         std::fs::write(&config, text)?;
         let finished = run(&binary("unumd")?, &["test-alert", "--config", &config], "")?;
-        for note in ["not a running replica", "no alerts below critical", "set console_url"] {
-            assert_eq!(finished.stderr.contains(note), code == 0, "{finished:?}");
-        }
         let output = finished.stdout + &finished.stderr;
         assert_eq!(finished.code, Some(code), "{output}");
         assert!(output.contains(expected) && !output.contains("s3cr3t"), "{output}");

@@ -33,11 +33,8 @@ pub fn may_be_secret(path: &Path, error: &Error) -> bool {
         && !["/", "~", ".", "..", "$HOME"].iter().any(|start| path.starts_with(start))
 }
 
-/// Like [`remedy`], but also recognizes a directory that cannot be entered, and an unexpanded ~ or variable.
+/// Like [`remedy`], but also recognizes an unexpanded ~ or variable.
 pub fn path_remedy(path: &Path, error: &Error) -> Option<&'static str> {
-    if error.kind() == ErrorKind::PermissionDenied && path.ancestors().any(is_unsearchable_directory) {
-        return Some("a directory in the path lacks its x permission; run `chmod u+x` on that directory");
-    }
     let path = path.to_string_lossy();
     Some(match error.kind() {
         kind if kind != ErrorKind::NotFound => return remedy(error),
@@ -46,19 +43,6 @@ pub fn path_remedy(path: &Path, error: &Error) -> Option<&'static str> {
         }
         _ => return remedy(error),
     })
-}
-
-/// Whether not even the owner may enter the directory, as after `chmod -R 600`.
-#[cfg(unix)]
-fn is_unsearchable_directory(path: &Path) -> bool {
-    use std::os::unix::fs::MetadataExt;
-    // systemd hides directories behind mode 000, which chmod cannot change.
-    path.metadata().is_ok_and(|metadata| metadata.is_dir() && metadata.mode() & 0o500 == 0o400)
-}
-
-#[cfg(not(unix))]
-fn is_unsearchable_directory(_: &Path) -> bool {
-    false
 }
 
 /// The remedy for the error's kind.
@@ -91,17 +75,6 @@ mod tests {
         for (path, expected) in [("hunter2", true), ("aGk/aGk=", true), (".x", true), ("/a", false), ("./a", false)] {
             assert_eq!(may_be_secret(Path::new(path), &ErrorKind::NotFound.into()), expected, "{path}");
             assert!(!may_be_secret(Path::new(path), &ErrorKind::PermissionDenied.into()));
-        }
-    }
-
-    #[test]
-    #[cfg(unix)]
-    fn directory_without_search_permission_gets_chmod_remedy() {
-        let dir = tempfile::tempdir().unwrap();
-        for (mode, expected) in [(0o600, true), (0o000, false), (0o700, false)] {
-            std::fs::set_permissions(&dir, std::os::unix::fs::PermissionsExt::from_mode(mode)).unwrap();
-            let why = explain_at(dir.path().join("key.pem"), &ErrorKind::PermissionDenied.into());
-            assert_eq!(why.contains("chmod u+x"), expected, "{mode:o}: {why}");
         }
     }
 

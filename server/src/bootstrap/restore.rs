@@ -294,20 +294,12 @@ impl NewReplica {
         dir.close().await?;
         target.commit().with_context(|| format!("cannot create {}", path.display()))?;
         let is_local = addr.rsplit_once(':').is_some_and(|(host, _)| unum_host::is_loopback(host));
-        let (security, mut notes) = match (is_secured, is_local) {
-            (true, _) => (" --certs DIR", String::new()),
-            (false, true) => ("", String::new()),
-            (false, false) if self.insecure => (" --insecure", String::new()),
-            (false, false) => (" --certs DIR", NEEDS_CERTIFICATES.to_owned()),
+        let (security, notes) = match (is_secured, is_local) {
+            (true, _) => (" --certs DIR", ""),
+            (false, true) => ("", ""),
+            (false, false) if self.insecure => (" --insecure", ""),
+            (false, false) => (" --certs DIR", NEEDS_CERTIFICATES),
         };
-        if addr.ends_with(":7400") {
-            let (id, peer) = (self.id, peer_address(&addr));
-            writeln!(
-                notes,
-                "note: --initial-cluster takes the peer port, so clients would use port 7398; to keep 7400, repeat \
-                 this with {id}={peer} and a new directory"
-            )?;
-        }
         Ok(format!(
             "replica {} of the new cluster {cluster} begins at revision {revision} with {described}\n{samples}{notes}\
              start it: unumd serve --id {} --data-dir {} --initial-cluster {}{}{}{}",

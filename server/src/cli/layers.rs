@@ -18,19 +18,6 @@ use super::{AUTO, Cli};
 
 const SERVE: &str = "serve";
 
-/// Flags that the client does not have, so that a `UNUM_` variable of that name must be meant for the server.
-const SERVER_ONLY: [&str; 9] = [
-    "DATA_DIR",
-    "KEY_FILE",
-    "LISTEN",
-    "HTTP_LISTEN",
-    "PEER_LISTEN",
-    "MYSQL_LISTEN",
-    "INITIAL_CLUSTER",
-    "JOIN",
-    "ADVERTISE",
-];
-
 /// Parses the arguments of this process. Prints the help or the error if there is nothing to run.
 pub(in super::super) fn parse() -> Result<Cli, clap::Error> {
     let mut sources = Vec::new();
@@ -90,10 +77,7 @@ fn parse_layers(sources: &mut Vec<String>) -> Result<Cli, clap::Error> {
     for (key, value) in file {
         let is_it = |flag: &&Arg| flag.get_id() == key.as_str() && !flag.is_global_set();
         let Some(flag) = serve.get_arguments().find(is_it).filter(|_| key != "config" && key != "help") else {
-            let remedy = match File::section_of(&key) {
-                Some(section) => &format!("move it under {section}, or use a flag from `unumd serve --help`"),
-                None => "use a flag from `unumd serve --help` with _ for -, such as listen or data_dir",
-            };
+            let remedy = "use a flag from `unumd serve --help` with _ for -, such as listen or data_dir";
             let why = format!("unknown key {key:?} in [replica] of the config file; {remedy}");
             return Err(command.error(ErrorKind::UnknownArgument, why));
         };
@@ -136,8 +120,7 @@ fn warn_of_unknown_variables(serve: &Command) {
     }
     let is_known = |name: &str| serve.get_arguments().any(|flag| variable(flag.get_id().as_str()) == name);
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    let has_client_prefix = |name: &str| name.strip_prefix("UNUM_").is_some_and(|flag| SERVER_ONLY.contains(&flag));
-    for name in names.filter(|name| (name.starts_with(&variable("")) && !is_known(name)) || has_client_prefix(name)) {
+    for name in names.filter(|name| name.starts_with(&variable("")) && !is_known(name)) {
         let remedy = "name it after a flag of `unumd serve --help`, as in UNUMD_LISTEN";
         // Standard error may be closed.
         let _ = writeln!(std::io::stderr(), "warning: the variable {name} is ignored; {remedy}");

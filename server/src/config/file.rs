@@ -152,39 +152,11 @@ fn without_secrets(mut error: toml::de::Error, text: &str) -> String {
     format!("TOML parse error{line}: {}", words.join(" "))
 }
 
-/// Keys of `[replica]` whose names mean nothing else. The argument parser has the complete list.
-const REPLICA_KEYS: &str = "data_dir listen peer_listen mysql_listen http_listen initial_cluster join single advertise \
-                            audit_log certs metrics_from";
-
-/// The remedy for a TOML error.
-fn remedy(error: &str) -> String {
-    const SEE_MANUAL: &str = "see docs/SETTINGS.md or ALERTS.md for the valid keys";
-    let unknown = error.strip_prefix("unknown field `").and_then(|rest| rest.split_once('`'));
-    // A part of an expected key, such as `url` for `urls`, is misspelled rather than misplaced.
-    match unknown.filter(|(key, expected)| !expected.contains(key)).and_then(|(key, _)| File::section_of(key)) {
-        Some(section) => format!("that key is valid under {section}, so move it there, and {SEE_MANUAL}"),
-        None => SEE_MANUAL.to_owned(),
-    }
-}
-
 impl File {
-    /// The header of each section that has `key`, for an error message.
     #[doc(hidden)]
-    pub fn section_of(key: &str) -> Option<String> {
-        if REPLICA_KEYS.split(' ').any(|known| known == key) {
-            return Some("[replica]".to_owned());
-        }
-        let mut settings = SETTINGS.iter().filter_map(|setting| setting.key.split_once('.'));
-        if let Some((section, _)) = settings.find(|(_, name)| *name == key) {
-            return Some(format!("[{section}]"));
-        }
-        // No alert key is a number, so a known key has a type error, and an unknown one a different error.
-        let has_key = |header: &&str| {
-            let probe = toml::from_str::<Self>(&format!("{header}\n{key:?} = 0"));
-            probe.is_err_and(|error| error.message().starts_with("invalid type"))
-        };
-        let headers: Vec<_> = ["[alerts]", "[[webhook]]", "[alertmanager]"].into_iter().filter(has_key).collect();
-        (!headers.is_empty()).then(|| headers.join(" or "))
+    #[deprecated(note = "errors no longer guess a key's section, so this returns `None`")]
+    pub fn section_of(_key: &str) -> Option<String> {
+        None
     }
 
     pub(crate) fn hides_history_schemas(&self) -> bool {
@@ -204,8 +176,8 @@ impl File {
             invalid(format!("cannot be read: {e}"), remedy)
         })?;
         toml::from_str(&text).map_err(|e| {
-            let remedy = remedy(e.message());
-            invalid(format!("is not valid: {}", without_secrets(e, &text)), &remedy)
+            let remedy = "see docs/SETTINGS.md or ALERTS.md for the valid keys";
+            invalid(format!("is not valid: {}", without_secrets(e, &text)), remedy)
         })
     }
 
@@ -267,22 +239,7 @@ impl File {
 
 #[cfg(test)]
 mod tests {
-    use super::{File, remedy, without_secrets};
-
-    #[test]
-    fn misplaced_key_remedy_names_its_section() {
-        for (text, expected) in [
-            ("queries_max = 9", "under [sql]"),
-            ("[storage]\ndata_dir = 'd'", "under [replica]"),
-            ("console_url = 'u'", "under [alerts]"),
-            ("[alerts]\nca_file = 'f'", "under [[webhook]] or [alertmanager]"),
-            ("[alertmanager]\nurl = 'u'", "see docs"),
-            ("[sql]\nother = 1", "see docs"),
-        ] {
-            let remedy = remedy(toml::from_str::<File>(text).unwrap_err().message());
-            assert!(remedy.split(", ").next().unwrap().contains(expected), "{text}: {remedy}");
-        }
-    }
+    use super::{File, without_secrets};
 
     #[test]
     fn parser_error_has_the_line_number_but_no_secret() {

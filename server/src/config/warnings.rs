@@ -22,19 +22,8 @@ impl Options {
         if matches!(SledEngine::is_new(dir), Ok(true)) && names.any(|name| name != "lost+found" && name != "LOCK") {
             tracing::warn!("--data-dir has other files, and becomes private to this user; use an empty directory");
         }
-        if dir.is_relative() && !dir.exists() {
-            tracing::info!(
-                "creating --data-dir in the working directory; to restart an existing replica, pass its absolute path"
-            );
-        }
         if self.certificates.is_none() && !self.metrics_from.is_empty() {
             tracing::warn!("--metrics-from restricts nothing without authentication; pass --certs from `unum setup`");
-        }
-        if !self.listen.ip().is_loopback() && self.http_listen.ip().is_loopback() {
-            let safely = if self.is_insecure { ", after enabling authentication (docs/SECURITY.md)" } else { "" };
-            tracing::info!(
-                "the console is local, because it does not follow --listen; to share it, set --http-listen{safely}"
-            );
         }
         let client = self.listen.port();
         if let [endpoint] = join

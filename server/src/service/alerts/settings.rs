@@ -25,17 +25,6 @@ impl Settings {
     pub(crate) fn new(alerts: &AlertsSection, alertmanager: &AlertmanagerSection, webhooks: &WebhookSections) -> Self {
         Self { alerts: alerts.clone(), destinations: [&alertmanager.0[..], &webhooks.0].concat() }
     }
-
-    /// Describes how real alerts differ from a test alert, which has no link and ignores `min_severity`.
-    pub(crate) fn differences_from_test(&self) -> Vec<String> {
-        let filtered = self.destinations.iter().filter(|destination| destination.min_severity > Severity::Info);
-        let filters = filtered.map(|Destination { name, min_severity, .. }| {
-            format!("{name} gets no alerts below {}; to get them, lower its min_severity", severity_name(*min_severity))
-        });
-        let links = "alerts link to the replica's own HTTP address, 127.0.0.1 by default; for links that others can open, \
-                     set console_url under [alerts]";
-        filters.chain(self.alerts.console_url.is_none().then(|| links.to_owned())).collect()
-    }
 }
 
 impl From<AlertmanagerSection> for Settings {
