@@ -5,13 +5,12 @@ import enum
 import inspect
 import io
 import pickle
-import time
 import uuid
 from collections import namedtuple
 from collections.abc import AsyncIterable
 from contextlib import AbstractAsyncContextManager
 from dataclasses import make_dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from decimal import Decimal
 
 import pytest
@@ -39,13 +38,8 @@ def test_insert_names_push(client):
         client.query("INSERT INTO jobs VALUES (1)")
 
 
-def test_async_use_names_a_call_that_works(client, recwarn):
+def test_async_code_calls_the_client_in_a_thread(client, recwarn):
     async def main():
-        with pytest.warns(unum_client.errors.Warning, match="to_thread"), pytest.raises(TypeError):
-            await client.query("SELECT 1")
-        with pytest.raises(AttributeError, match="to_thread"):
-            async with client:
-                pass
         assert len(await asyncio.to_thread(client.query, "SELECT 1")) == 1
         with client.watch("SELECT 1") as watch:
             assert len(await asyncio.to_thread(next, watch)) == 1
@@ -92,19 +86,6 @@ def test_decimal_without_a_schema_logs_a_warning(client, caplog):
     assert not caplog.text
     client.push("app/usage", "text_prices", [{"price": Decimal(9)}])
     assert "price are sent as text" in caplog.text
-
-
-def test_naive_local_time_logs_a_warning(client, caplog, monkeypatch):
-    monkeypatch.setenv("TZ", "JST-9")
-    time.tzset()
-    try:
-        client.query("SELECT ?", [datetime.now(UTC).replace(tzinfo=None)])
-        assert not caplog.text
-        client.push("app/usage", "times", [{"at": datetime.now(UTC).astimezone().replace(tzinfo=None)}])
-        assert "astimezone" in caplog.text
-    finally:
-        monkeypatch.undo()
-        time.tzset()
 
 
 def test_watch_rejects_a_callback_without_being_iterated(client):
@@ -205,7 +186,6 @@ def test_timeout_names_the_argument(endpoint, certs):
         (lambda client: client.push("app/usage", "t", [], schema=["a TEXT", "b TEXT"]), "one string"),
         (lambda _: unum_client.Client(user="ann", password=None), "pass it as a str"),
         (pickle.dumps, "each process"),
-        (lambda client: aiter(client.watch("SELECT 1")), "to_thread"),
     ],
 )
 def test_wrong_call_names_the_right_one(client, call, remedy):

@@ -108,9 +108,7 @@ fn cert_issue_without_a_ca_points_to_the_authority_flag() {
     let issue = ["cert", "issue", "user/x", "--out", "x"];
     check(dir.path(), &issue, 1, "pass --authority DIR");
     check(dir.path(), &["setup", "--replicas", "127.0.0.1"], 0, "");
-    let suggestion = "did you mean --authority cluster/authority?";
-    check(dir.path(), &issue, 1, suggestion);
-    check(dir.path(), &[&issue[..], &["--authority", "cluster"]].concat(), 1, suggestion);
+    check(dir.path(), &[&issue[..], &["--authority", "cluster"]].concat(), 1, "pass --authority DIR");
     assert!(!dir.path().join("x").exists());
     check(dir.path(), &[&issue[..], &["--authority", "cluster/authority"]].concat(), 0, "");
 }

@@ -11,7 +11,6 @@ import warnings
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
-from types import FrameType
 from typing import Self, TypeVar
 from urllib.parse import urlencode
 
@@ -19,8 +18,8 @@ from ._attempts import Attempts
 from ._diagnostic import Diagnostic, decode_warnings
 from ._records import decode_records
 from ._transport import Transport, read_json
-from ._usage import USE_A_THREAD, AttributeHint
-from ._values import Column, Row, check_local_times, decode_columns, decode_rows, encode, encode_option, encode_rows
+from ._usage import AttributeHint
+from ._values import Column, Row, decode_columns, decode_rows, encode, encode_option, encode_rows
 from ._watch import Batch, Follower, Watch
 from .errors import Error, InterfaceError, ProgrammingError, Warning
 
@@ -118,7 +117,6 @@ class Client(AttributeHint):
     def query(self, sql: str, parameters: Sequence[object] = ()) -> Result:
         """Runs one statement, binding `parameters` to its `?` placeholders. A change is applied once."""
         _check_statement(sql, parameters)
-        _warn_in_coroutine()
         body = self._statement(sql, parameters, consistency=self._consistency)
         headers = {"Idempotency-Key": uuid.uuid4().hex}
         writes = not _READ.match(sql)
@@ -153,7 +151,6 @@ class Client(AttributeHint):
         """
         if not isinstance(table, str):
             raise TypeError(f"the table name must be a str, not {type(table).__name__}")
-        _warn_in_coroutine()
         node_type, _, node_id = node.partition("/")
         if not node_id:
             raise ProgrammingError(f"invalid node {node!r}; use TYPE/ID, such as app/web_1")
@@ -213,28 +210,19 @@ class Client(AttributeHint):
 
     def _statement(self, sql: str, parameters: Sequence[object], **options: object) -> bytes:
         options |= {"min_revision": self._transport.revision, "timeout_ms": math.ceil(self._timeout * 1000)}
-        values = list(parameters)
-        check_local_times(values)
-        return encode({"sql": sql, "params": values, "bigint": "string", **options})
+        return encode({"sql": sql, "params": list(parameters), "bigint": "string", **options})
 
 
-def _caller() -> tuple[int, FrameType | None]:
-    """Returns the `stacklevel` and the frame of the first caller outside this package."""
+def _stack_level() -> int:
+    """Returns the `stacklevel` of the first caller outside this package."""
     level, frame = 0, inspect.currentframe()
     while frame and frame.f_globals.get("__package__") == __package__:
         level, frame = level + 1, frame.f_back
-    return level, frame
-
-
-def _warn_in_coroutine() -> None:
-    """Also explains `await client.query()`. An `__await__` that raises would make frameworks await every result."""
-    _, frame = _caller()
-    if frame and frame.f_code.co_flags & (inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR):
-        _warn([f"this call runs at once, blocks the event loop and cannot be awaited; {USE_A_THREAD}"], may_raise=False)
+    return level
 
 
 def _warn(messages: Iterable[str], *, may_raise: bool) -> None:
-    level, _ = _caller()
+    level = _stack_level()
     for message in messages:
         try:
             warnings.warn(message, Warning, stacklevel=level)

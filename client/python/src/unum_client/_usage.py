@@ -1,12 +1,10 @@
-"""Explains unknown attributes, subscripts and `async with`."""
+"""Explains unknown attributes and subscripts."""
 
 from typing import TYPE_CHECKING, ClassVar, NoReturn
 
-USE_A_THREAD = "run calls in a thread, as in await asyncio.to_thread(client.query, sql)"
-
 
 class AttributeHint:
-    """Appends `_hint` to the error for an unknown attribute or a subscript, and explains `async with`."""
+    """Appends `_hint` to the error for an unknown attribute or a subscript."""
 
     _hint: ClassVar[str]
 
@@ -18,8 +16,3 @@ class AttributeHint:
 
         def __getitem__(self, key: object) -> NoReturn:
             raise TypeError(f"{type(self).__name__} is not a list or dict; {self._hint}")
-
-        # A method would make frameworks treat the object as an asynchronous context manager.
-        @property
-        def __aenter__(self) -> NoReturn:
-            raise AttributeError(f"{type(self).__name__} is synchronous; omit async, and {USE_A_THREAD}")

@@ -22,9 +22,6 @@ Row = dict[str, Any]
 
 _LOG = logging.getLogger("unum_client")
 
-# A time this close to the local clock probably comes from `datetime.now()`.
-_JUST_NOW = timedelta(seconds=5)
-
 
 class Column(NamedTuple):
     """A result column and its SQL type, such as BIGINT UNSIGNED."""
@@ -113,14 +110,6 @@ def encode(value: object) -> bytes:
         raise DataError(f"cannot send a value: {error}{remedy}") from None
 
 
-def check_local_times(values: Iterable[object]) -> None:
-    """Warns about `datetime.now()` on a host whose time zone is not UTC."""
-    now = datetime.now(UTC).astimezone()
-    naive = (value for value in values if type(value) is datetime and not value.tzinfo)
-    if now.utcoffset() and any(abs(now.replace(tzinfo=None) - value) < _JUST_NOW for value in naive):
-        _LOG.warning("a datetime without a time zone is read as UTC; if it is local time, pass value.astimezone()")
-
-
 def _as_row(row: Any) -> Row:
     if is_dataclass(row) and not isinstance(row, type):
         row = asdict(row)
@@ -147,13 +136,10 @@ def encode_rows(rows: Iterable[Mapping[str, object]], *, has_schema: bool) -> by
         remedy = "pass rows.to_csv(index=False), after reset_index() if the index holds data such as times"
         raise DataError(f"rows is a {type(rows).__name__}; {remedy}")
     lines = []
-    row: Row = {}
     decimals: set[str] = set()
     for row in map(_as_row, rows):
         lines.append(encode(row))
         decimals.update(str(name) for name, value in row.items() if isinstance(value, Decimal))
-    # Only the last row is checked, because a series of UTC times can cross the local time.
-    check_local_times(row.values())
     if decimals and not has_schema:
         remedy = "pass float(value), or declare the types with schema="
         _LOG.warning("Decimal values in %s are sent as text and sort as text; %s", ", ".join(sorted(decimals)), remedy)

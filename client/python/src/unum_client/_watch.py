@@ -4,7 +4,7 @@ import json
 from collections import Counter
 from collections.abc import Generator, Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, NoReturn, Self
+from typing import Any, Self
 
 from ._diagnostic import Diagnostic, decode_warnings
 from ._transport import NoResponseError, error_of
@@ -56,11 +56,6 @@ class Watch(Generator[Batch, None, None], AttributeHint):
 
     def __exit__(self, *_: object) -> None:
         self.close()
-
-    if not TYPE_CHECKING:
-
-        def __aiter__(self) -> NoReturn:
-            raise TypeError("a watch is synchronous; get each batch with await asyncio.to_thread(next, watch)")
 
 
 class Follower:

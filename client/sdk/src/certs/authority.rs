@@ -1,7 +1,7 @@
 //! The directory of the built-in certificate authority (CA): creation, rotation and certificate issuance.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rcgen::{Issuer, KeyPair};
 use unum_proto::io_error;
@@ -184,7 +184,7 @@ pub fn has_signing_key(dir: &Path) -> bool {
     dir.join(CLIENTS_KEY_FILE).exists()
 }
 
-/// Fails if `dir` is not a CA directory, and suggests the one from `unum setup` if it is nearby.
+/// Fails if `dir` is not a CA directory.
 fn check_authority(dir: &Path) -> Result<(), String> {
     let id_file = dir.join(ID_FILE);
     match fs::metadata(&id_file) {
@@ -192,10 +192,6 @@ fn check_authority(dir: &Path) -> Result<(), String> {
         Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => return Err(path_error(&id_file)(error)),
         _ => {}
     }
-    let nearby = [dir.join("authority"), PathBuf::from("cluster/authority")];
-    let remedy = match nearby.iter().find(|candidate| candidate.join(ID_FILE).is_file()) {
-        Some(found) => format!("did you mean --authority {}?", found.display()),
-        None => "pass --authority DIR with the CA directory created by `unum setup` or `unum cert init`".to_owned(),
-    };
+    let remedy = "pass --authority DIR with the CA directory created by `unum setup` or `unum cert init`";
     Err(format!("no CA found in directory {}; {remedy}", dir.display()))
 }

@@ -98,9 +98,6 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
             if authority::has_signing_key(&out) {
                 warn("--out contains the CA's keys, so do not hand it out; repeat the command with a new directory");
             }
-            if matches!(who, Who::Replica(_)) && hosts.is_empty() && !out.join(CERTIFICATE_FILE).exists() {
-                warn("browsers cannot verify a certificate without a host name; repeat the command with --host HOST");
-            }
             issue(who, &out, hosts, &authority, days)
         }
         CertCommand::Rotate { authority, out } => authority::rotate(&authority, &out),

@@ -112,16 +112,7 @@ impl Token {
         let enrollee = Enrollee { who, hosts: Vec::new(), dir: dir.clone(), endpoints, timeout };
         enrollee.enroll(&self.secret).await.map_err(|error| match error {
             Error::Unreachable { endpoints, last } => {
-                let remedy = match &self.host {
-                    Some((_, own)) if *own != connection.endpoints => {
-                        format!("the token is for {}, so omit --endpoints and UNUM_ENDPOINTS", own.join(","))
-                    }
-                    Some(_) => {
-                        format!("the address comes from the token, so check that it is complete, or {PASS_ENDPOINTS}")
-                    }
-                    None => PASS_ENDPOINTS.to_owned(),
-                };
-                Error::Unreachable { endpoints, last: format!("{last}; {remedy}") }
+                Error::Unreachable { endpoints, last: format!("{last}; {PASS_ENDPOINTS}") }
             }
             error => error,
         })?;

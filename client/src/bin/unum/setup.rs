@@ -14,7 +14,6 @@ use unum_sdk::certs::private_files::{make_dir, write};
 use unum_sdk::{Address, Error};
 
 use crate::connection::{DEFAULT_PROFILE, PROFILE_FILE, Profile, profile_directory};
-use crate::output::warn;
 use crate::{cert, print};
 
 /// The configuration and data directories on a replica's host.
@@ -111,7 +110,6 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), Error> {
 fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
     let places: Vec<ReplicaAddress> = args.replicas.iter().map(ReplicaAddress::of).collect::<Result<_, _>>()?;
     check_conflicts(&places)?;
-    warn_of_layout(&places);
     let profile = profile_directory(&args.profile)?;
     let outputs = [(&args.out, "--out"), (&profile, "--profile")];
     let (taken, flags): (Vec<_>, Vec<_>) = outputs.into_iter().filter(|(path, _)| path.exists()).unzip();
@@ -136,18 +134,6 @@ fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
     ));
     told.extend(places.first().map(|place| format!("the console will be at {}", place.console_url())));
     Ok(told)
-}
-
-/// Warns about replicas that are valid but probably not intended.
-fn warn_of_layout(places: &[ReplicaAddress]) {
-    const AGAIN: &str = "repeat the command with a new --out and --profile";
-    let is_local = |place: &ReplicaAddress| unum_host::is_loopback(&place.host);
-    if places.len() == 2 {
-        warn(&format!("two replicas stop when either one fails; to list one or three, {AGAIN}"));
-    }
-    if places.iter().any(is_local) && !places.iter().all(is_local) {
-        warn(&format!("other hosts cannot reach a loopback address; to list this host's own address, {AGAIN}"));
-    }
 }
 
 /// Checks that the replicas can form one cluster without conflicts.
