@@ -1,7 +1,7 @@
 //! Warnings for a push that mixes strings and other types in a column, which makes it TEXT for all nodes.
 
-use unum_catalog::State;
-use unum_proto::model::{CLUSTER_PREFIX, DataType, Push, Value};
+use unum_catalog::{State, Table};
+use unum_proto::model::{CLUSTER_PREFIX, DataType, NodeKey, Push, Value, ValueRef};
 
 use crate::service::builtin_tables;
 
@@ -36,18 +36,40 @@ pub(super) fn notes(state: &State, push: &Push) -> Vec<String> {
                 {
                     (column.data_type, "another node pushed strings".to_owned())
                 }
+                // A column that began with numbers in strings has no earlier type to regain.
+                None if known.data_type == DataType::Text
+                    && is_typed(&column.data_type)
+                    && facts.widened.is_none()
+                    // Finding the first row of an append-only table visits all its segments.
+                    && (pushed.placement.added.is_none() || push.sequence == 1)
+                    && starts_with_numeric_string(table, node, column.name.as_str()) =>
+                {
+                    (column.data_type, "earlier pushes had strings".to_owned())
+                }
                 _ => continue,
             };
             let has_values = pushed.rows.iter().any(|row| row.get(index).is_some_and(|value| *value != Value::Null));
             let is_fixed = builtin_tables::comment(name.as_str(), column.name.as_str()).is_some();
             if has_values && !is_fixed && notes.len() < NOTES_MAX {
+                let remedy = match usual.is_some() || facts.widened.is_some() {
+                    true => "push corrected rows, for example with --null or --schema".to_owned(),
+                    false => format!(
+                        "unless it holds identifiers, run ALTER TABLE {CLUSTER_PREFIX}{name} MODIFY {} {instead_of}",
+                        column.name
+                    ),
+                };
                 notes.push(format!(
                     "column {CLUSTER_PREFIX}{name}.{} is TEXT instead of {instead_of} for all nodes because {cause}, so it \
-                     is compared and sorted as text; push corrected rows, for example with --null or --schema",
+                     is compared and sorted as text; {remedy}",
                     column.name
                 ));
             }
         }
     }
     notes
+}
+
+fn starts_with_numeric_string(table: &Table, node: &NodeKey, column: &str) -> bool {
+    let first = table.node_rows(node).next().zip(table.schema.position(column));
+    first.is_some_and(|(row, at)| matches!(row.value(at), ValueRef::Text(text) if text.parse::<f64>().is_ok()))
 }
