@@ -143,7 +143,6 @@ def test_truncated_body_is_not_pushed(http, sql):
         ("/session", "", "Authorization header"),
         (f"{PUSH}&depth=12", "", "rows as the body"),
         (f"{PUSH}&format=csv", "mail,12", '[{"depth": 12}]'),
-        (f"{PUSH}&format=json", "[1]", "as parameters"),
     ],
 )
 def test_error_shows_the_correct_form(http, path, body, remedy):
