@@ -20,6 +20,10 @@ const LIST_KEYS: [&str; 12] = [
     "content", "data", "elements", "entries", "hits", "items", "list", "records", "result", "results", "rows", "value",
 ];
 
+/// Words in the keys that describe a response rather than a row. They matter only if no columns are known.
+const ENVELOPE_WORDS: &str = "code count cursor error generated kind limit links message meta more next object offset ok \
+                              page size status success total type version";
+
 /// The number of keys of an object or a list that are compared with the table's columns.
 const KEYS_MAX: usize = 4 * COLUMNS_MAX;
 
@@ -69,7 +73,8 @@ pub(super) fn choose<'a>(object: Json<'a>, columns: &HashSet<ColumnName>) -> Cho
     // All lists are empty, so they have no keys to compare.
     let is_blank_beside = others(object, first.0).all(|(_, value)| is_blank(value));
     if columns.is_empty() {
-        let is_bare = is_blank_beside && !is_error_key(first.0);
+        let is_envelope = is_blank_beside || others(object, first.0).all(|(key, _)| is_envelope_key(key));
+        let is_bare = is_envelope && !is_error_key(first.0);
         return Choice { list: usual.or(only_empty_array(object).filter(|_| is_bare)), is_guess: true };
     }
     Choice { list: usual.or(Some(first)), is_guess: own > 0 || (usual.is_none() && !is_blank_beside) }
@@ -115,6 +120,11 @@ fn name(key: Json<'_>) -> String {
 
 fn is_list_key(key: Json<'_>) -> bool {
     LIST_KEYS.contains(&name(key).as_str())
+}
+
+fn is_envelope_key(key: Json<'_>) -> bool {
+    let name = name(key);
+    ENVELOPE_WORDS.split(' ').any(|word| name.starts_with(word) || name.ends_with(word))
 }
 
 fn is_error_key(key: Json<'_>) -> bool {

@@ -46,6 +46,16 @@ fn existing_columns_decide_between_an_object_and_its_list() {
     assert!(failed.contains("no rows in .pods and reports a failure in .errors"), "{failed}");
 }
 
+/// An agent knows no columns after a restart, and must not turn an empty response into a row.
+#[test]
+fn empty_envelope_has_no_rows_even_without_columns() {
+    let read = |text: &str| Reading::default().parse("t", None, text.as_bytes(), &Options::default());
+    assert_eq!(read(r#"{"status":"ok","alerts":[]}"#).err(), Some(ParseError::EmptyList));
+    for text in [r#"{"status":"ok","errors":[]}"#, r#"{"job":"a","alerts":[]}"#] {
+        assert_eq!(read(text).unwrap().table.snapshot().rows.len(), 1, "{text}");
+    }
+}
+
 #[test]
 fn columns_are_looked_up_only_if_the_input_depends_on_them() {
     let options = Options { existing: Existing::pending(), ..Options::default() };
