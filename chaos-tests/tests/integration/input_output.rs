@@ -1,7 +1,7 @@
 //! Tests of files, scripts and output formats through `unum push`, `unum sql` and HTTP.
 
 use anyhow::ensure;
-use unum_chaos_tests::harness::cluster::{Cluster, Finished, binary, run, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, binary, run, until};
 use unum_chaos_tests::harness::http::Http;
 
 fn unum(cluster: &Cluster, args: &[&str], stdin: &str) -> anyhow::Result<Finished> {
@@ -107,6 +107,26 @@ async fn existing_columns_decide_how_the_cli_and_http_read_a_push() -> anyhow::R
         let stored = sql(&cluster, "csv", &format!("SELECT t, d FROM cluster_{table} WHERE node_id = 'numeric'"))?;
         assert_eq!(stored.stdout, "t,d\n33.3333333333333333,33.333333333333336\n", "{table}");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn watch_waits_for_the_cluster_if_the_input_depends_on_its_columns() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(1).await?;
+    push(&cluster, "a", "jobs", r#"{"done":1}"#)?;
+    cluster.stop(1)?;
+    let (file, log) = (cluster.dir().join("jobs.json"), cluster.dir().join("watch.log"));
+    std::fs::write(&file, r#"{"done":2,"items":[]}"#)?;
+    let (file, state) = (file.display().to_string(), cluster.dir().join("state").display().to_string());
+    let args = ["push", "--endpoints", &cluster.member(1).addr, "--node-type", "t", "--id", "a", "--table", "jobs"];
+    let args = args.into_iter().chain(["--file", &file, "--state-dir", &state, "--watch"]).map(str::to_owned);
+    let _watching = Process::spawn(&binary("unum")?, &args.collect::<Vec<_>>(), &log)?;
+    until("the lookup fails", async || std::fs::read_to_string(&log).ok().filter(|log| log.contains("trying again")))
+        .await?;
+    cluster.spawn(1)?;
+    let done = || sql(&cluster, "csv", "SELECT done FROM cluster_jobs").ok();
+    until("the object is pushed as a row", async || done().filter(|done| done.stdout == "done\n2\n")).await?;
     Ok(())
 }
 

@@ -91,7 +91,15 @@ pub(crate) async fn run(args: PushArgs, program: &Program) -> Result<(), Error> 
         return Ok(());
     }
     let client = connection.long_lived()?;
-    let rows = input.load(&client, &identity.node()?).await?.unwrap_or_default();
+    let rows = loop {
+        match input.load(&client, &identity.node()?).await {
+            Err(error @ (Error::Unreachable { .. } | Error::Deadline { .. })) if watch => {
+                tracing::warn!(%error, "cannot look up the table's columns; trying again");
+                tokio::time::sleep(WATCH_INTERVAL).await;
+            }
+            loaded => break loaded?.unwrap_or_default(),
+        }
+    };
     let default_ttl = if watch { LIVE_TTL_MIN } else { Duration::from_millis(TTL_MS_MAX.into()) };
     let ttl = ttl.unwrap_or(default_ttl);
     let mut publisher = identity.publisher(&client, Kind::Push, host_ip(), ttl)?;

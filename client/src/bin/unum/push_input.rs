@@ -81,7 +81,11 @@ impl Input {
                         failure = Some(error);
                         self.previous.clone()
                     }
-                    Err(error) => return Err(error),
+                    Err(error) => {
+                        // The next call reads the file again.
+                        self.known = None;
+                        return Err(error);
+                    }
                 };
             } else if !matches!(parsed, Err(ParseError::TooLarge(_))) || !self.raise_limits(client).await {
                 break parsed;
