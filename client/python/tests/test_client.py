@@ -159,7 +159,7 @@ def test_dbapi_cursor_behaves_like_sqlite3(client):
 
 def test_errors_and_warnings_have_codes(client):
     with pytest.warns(dbapi.Warning):
-        assert [warning.code for warning in client.query("SELECT 1 / 0").diagnostics] == ["division_by_zero"]
+        assert [warning.code for warning in client.query("SELECT RAND() / 0").diagnostics] == ["division_by_zero"]
     with pytest.raises(dbapi.ProgrammingError) as failed:
         client.query("SELECT 1\n)")
     assert (failed.value.diagnostic.code, failed.value.diagnostic.position) == ("syntax", (2, 1))

@@ -116,7 +116,7 @@ def test_missing_certs_names_the_argument(endpoint):
 
 def test_query_warns_at_the_call(client):
     with pytest.warns(unum_client.errors.Warning, match="Division by 0") as caught:
-        client.query("SELECT 1 / 0")
+        client.query("SELECT RAND() / 0")
     assert caught[0].filename == __file__
 
 
@@ -130,7 +130,7 @@ def test_warnings_as_errors_fail_only_reads(client, caplog):
     client.query("SET time_zone = '+01:00'")
     assert "does not persist" in caplog.text
     with pytest.raises(unum_client.errors.Warning, match="Division by 0"):
-        client.query("SELECT 1 / 0")
+        client.query("SELECT RAND() / 0")
 
 
 def test_watch_used_as_a_result_names_the_loop(client):
