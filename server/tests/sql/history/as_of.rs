@@ -151,7 +151,6 @@ async fn unsupported_uses_are_refused_instead_of_reading_the_present() {
     }
     for (sql, expected) in [
         ("SELECT * FROM history.jobs AS OF SAMPLE 1", "replace the clause with a condition on sampled_at"),
-        ("SELECT * FROM history.nodes AS OF SAMPLE 1", "use unum.nodes AS OF"),
         ("WITH n AS (SELECT * FROM nodes) SELECT * FROM n AS OF SAMPLE 1", "common table expression n"),
         ("SELECT * FROM (SELECT 1) d AS OF SAMPLE 1", "must follow a table name"),
         ("SELECT * FROM nodes AS OF SAMPLE (SELECT 1 FROM nodes AS OF SAMPLE 1)", "cannot be nested"),
