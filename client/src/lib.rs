@@ -77,7 +77,8 @@ pub mod config {
     pub use unum_sdk::config::{Announcement, Announcements, Announcer, announcements};
     pub use unum_sdk::config::{
         CONFIG_COLUMNS, CONFIG_TABLE, ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, ConfigUpdate, MASK,
-        PushRequest, PushRequester, PushRequests, ReportDetails, Subscription, config_table, push_requests,
+        PushRequest, PushRequester, PushRequests, ReportDetails, SettingFacts, Subscription, config_table,
+        config_table_with_facts, push_requests,
     };
 }
 

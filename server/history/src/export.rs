@@ -12,7 +12,7 @@ use parquet::arrow::arrow_writer::ArrowWriter;
 use parquet::file::properties::EnabledStatistics;
 use unum_catalog::history::{BLOCK_SAMPLES, History, Sample, samples_of};
 use unum_catalog::{KnownSchema, Provenance};
-use unum_proto::model::{self, CONFIG_COLUMNS, CONFIG_TABLE, NodeKey, TableName};
+use unum_proto::model::{self, CONFIG_TABLE, NodeKey, TableName};
 use unum_proto::schemas;
 
 use crate::{Error, NodeHistory, Result, SampleRef, ScanRequest, Store, chunk, node_columns, nodes_table};
@@ -102,7 +102,7 @@ fn request(table: &TableName, span: &[Sample]) -> ScanRequest {
 /// The columns that are text only because they have never had a value. Readers would merge their later values as text.
 fn untyped_columns(schema: &KnownSchema) -> Vec<&str> {
     let built_in = match schema.name.as_str() {
-        CONFIG_TABLE => CONFIG_COLUMNS,
+        CONFIG_TABLE => schemas::current::CONFIG.columns,
         name => schemas::current::ALL.iter().find(|table| table.name == name).map_or(&[][..], |table| table.columns),
     };
     schema

@@ -35,7 +35,8 @@ impl Publishing {
         request: wire::RegisterRequest,
     ) -> Result<wire::RegisterReply, ProposeError> {
         let registration = Registration::try_from(request).map_err(refused)?;
-        self.publishers.register_as(who, registration).await.map(wire::RegisterReply::new)
+        let reply = wire::RegisterReply::new(self.publishers.register_as(who, registration).await?);
+        Ok(wire::RegisterReply { feature_level: self.ingest.feature_level().get(), ..reply })
     }
 
     /// Ingests a decoded push. An invalid push gets a reply, like a rejected one.

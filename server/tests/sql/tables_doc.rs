@@ -7,7 +7,7 @@ use std::path::Path;
 
 use unum_client::collect::PUBLISHED_TABLES;
 use unum_client::{DataType, sources};
-use unum_proto::model::{CONFIG_COLUMNS, CONFIG_TABLE};
+use unum_proto::schemas::current::CONFIG;
 use unum_server::service::audit;
 use unum_server::service::builtin_tables::raft_status;
 use unum_server::service::query_registry::{processlist, slow_query, statements_summary};
@@ -82,7 +82,7 @@ fn document() -> String {
     out.push_str(
         "\n## Database tables\nSee [Sources](SOURCES.md) for the tables that each source fills and the privileges it requires.\n",
     );
-    section(&mut out, CONFIG_TABLE, "settings of a database or any other configurable node", CONFIG_COLUMNS);
+    section(&mut out, CONFIG.name, CONFIG.comment, CONFIG.columns);
     for table in sources::tables::current::ALL {
         section(&mut out, table.name, table.comment, table.columns);
     }

@@ -5,6 +5,7 @@
 //! - [`push_requests`] lets a configuration handler wait until the new values are published.
 
 mod deprecated;
+mod facts;
 mod in_memory;
 mod push_request;
 mod subscription;
@@ -13,10 +14,12 @@ mod subscription_tests;
 
 use unum_proto::model::secrets::{is_secret, is_secret_value};
 pub use unum_proto::model::{CONFIG_COLUMNS, CONFIG_TABLE, ConfigOutcome, ConfigType, MASK, ReportDetails};
-use unum_proto::model::{Invalid, TableSnapshot, Value};
+use unum_proto::model::{Invalid, Row, TableSnapshot, Value};
 
 #[allow(deprecated)]
 pub use self::deprecated::{Announcement, Announcements, Announcer, announcements};
+pub(crate) use self::facts::remove_facts;
+pub use self::facts::{SettingFacts, config_table_with_facts};
 pub(crate) use self::in_memory::{InMemory, Reset};
 pub use self::push_request::{PushRequest, PushRequester, PushRequests, push_requests};
 pub use self::subscription::{ConfigRequest, ConfigUpdate, Subscription};
@@ -62,6 +65,21 @@ impl ConfigEntry {
         let mut values = self.value.iter().chain(&self.default);
         self.secret || is_secret(&self.key) || values.any(|value| is_secret_value(value))
     }
+
+    /// The values of [`CONFIG_COLUMNS`], with secrets masked.
+    fn into_row(self) -> Row {
+        let secret = self.is_secret();
+        let shown = |value: String| Value::from(if secret { MASK.to_owned() } else { value });
+        vec![
+            self.key.into(),
+            self.value.map_or(Value::Null, shown),
+            self.data_type.to_string().into(),
+            self.default.map_or(Value::Null, shown),
+            self.dynamic.into(),
+            secret.into(),
+            self.description.into(),
+        ]
+    }
 }
 
 /// Builds a snapshot of the node's `config` table. Secrets are masked here, before they leave the node.
@@ -69,19 +87,7 @@ impl ConfigEntry {
 /// # Errors
 /// Only if the built-in schema is invalid. Rows are validated when they are pushed.
 pub fn config_table(entries: impl IntoIterator<Item = ConfigEntry>) -> Result<TableSnapshot, Invalid> {
-    let rows = entries.into_iter().map(|entry| {
-        let secret = entry.is_secret();
-        let shown = |value: String| Value::from(if secret { MASK.to_owned() } else { value });
-        vec![
-            entry.key.into(),
-            entry.value.map_or(Value::Null, shown),
-            entry.data_type.to_string().into(),
-            entry.default.map_or(Value::Null, shown),
-            entry.dynamic.into(),
-            secret.into(),
-            entry.description.into(),
-        ]
-    });
+    let rows = entries.into_iter().map(ConfigEntry::into_row);
     let table = rows.fold(Table::new(CONFIG_TABLE, CONFIG_COLUMNS)?, Table::row);
     Ok(table.snapshot())
 }

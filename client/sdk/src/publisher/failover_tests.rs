@@ -122,7 +122,7 @@ impl Ingest for Replica {
 
     async fn register(&self, _: Request<wire::RegisterRequest>) -> Result<Response<wire::RegisterReply>, Status> {
         self.attempt().await?;
-        Ok(Response::new(wire::RegisterReply { result: Some(wire::register_reply::Result::Epoch(1)) }))
+        Ok(Response::new(wire::RegisterReply::new(Ok(1))))
     }
 
     async fn release(&self, _: Request<wire::ReleaseRequest>) -> Result<Response<wire::ReleaseReply>, Status> {

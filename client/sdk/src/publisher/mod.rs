@@ -158,7 +158,7 @@ impl Publisher {
         &self.node
     }
 
-    /// Returns the cluster's feature level as of the last push, or level 1 before the first.
+    /// Returns the cluster's feature level as of the last registration or push, or level 1 before the first.
     pub fn feature_level(&self) -> FeatureLevel {
         self.feature_level
     }
@@ -293,9 +293,11 @@ impl Publisher {
         evidence.ip.clone_from(&self.node.ip);
         let instance = Instance::new(self.instance.instance.id(), evidence)?;
         let wanted = Registration { node: self.node.key.clone(), instance, take_over: self.take_over, after: None };
-        let epoch =
+        let (epoch, level) =
             registration::register(&self.endpoints, &mut self.backoff, &wanted, &self.lease_remedy, deadline).await?;
         (self.epoch, self.sequence, self.has_lost_lease) = (Some(epoch), 0, false);
+        // A replica before version 0.4.0 reports its level only for pushes.
+        self.feature_level = self.feature_level.max(level);
         self.bases = Bases::default();
         Ok(epoch)
     }

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
-use unum_proto::model::{DeltaPush, Push, PushOutcome, TableName, TableRefusal, TableSnapshot};
+use unum_proto::model::{DeltaPush, FeatureLevel, Push, PushOutcome, TableName, TableRefusal, TableSnapshot};
 
 use super::bases::{Fallback, Plan};
 use super::{Ack, Publisher, parts};
 use crate::attempt::{Attempt, Time};
+use crate::config::remove_facts;
 use crate::retry::Repeat;
 use crate::transport::{Endpoint, PublishStream, no_answer};
 use crate::{Error, retry};
@@ -34,7 +35,11 @@ impl Publisher {
     }
 
     /// Uploads all but the last part of large tables, and returns the last message and its deadline.
-    async fn prepare(&mut self, tables: Vec<TableSnapshot>, whole: bool) -> Result<(Arc<Prepared>, Instant), Error> {
+    async fn prepare(
+        &mut self,
+        mut tables: Vec<TableSnapshot>,
+        whole: bool,
+    ) -> Result<(Arc<Prepared>, Instant), Error> {
         let mut deadline = Instant::now() + self.timeout;
         // Register before planning, because registration clears the delta bases.
         let epoch = match self.epoch {
@@ -42,6 +47,9 @@ impl Publisher {
             // Rare steps are boxed, because every push copies this future.
             None => Box::pin(self.register_until(deadline)).await?,
         };
+        if self.feature_level < FeatureLevel::V4 {
+            tables.iter_mut().for_each(remove_facts);
+        }
         let (plan, tables) = self.bases.plan(tables, self.feature_level);
         let fallback = if plan.has_references() { tables.clone() } else { Vec::new() };
         let in_full = tables.into_iter().filter(|table| matches!(table, Fallback::Full(_))).map(Into::into).collect();

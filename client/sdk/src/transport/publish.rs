@@ -21,15 +21,17 @@ use crate::attempt::Attempt;
 /// little from sharing.
 const SHARED_BYTES_MAX: usize = 2048;
 
-/// Requests the lease on a node name.
+/// Requests the lease on a node name. Also returns the cluster's feature level.
 pub(crate) async fn register(
     endpoint: &Endpoint,
     registration: &Registration,
     time: Duration,
-) -> Result<Registered, Attempt> {
+) -> Result<(Registered, FeatureLevel), Attempt> {
     let mut client = client(&endpoint.channel);
     let reply = answered(endpoint, time, client.register(wire::RegisterRequest::from(registration))).await?;
-    reply.into_registered().map_err(|invalid| Attempt::Final(Error::Protocol(invalid.to_string())))
+    let level = FeatureLevel::new(reply.feature_level);
+    let registered = reply.into_registered().map_err(|invalid| Attempt::Final(Error::Protocol(invalid.to_string())))?;
+    Ok((registered, level))
 }
 
 /// Releases the lease and returns whether `epoch` still held it. With `remove`, returns whether the node is removed.

@@ -5,6 +5,7 @@
 
 use super::{PublishedTable, evidence, statements_summary, workload};
 use crate::model::DataType::{self, Bool, Float64, Int64, Text, UInt64};
+use crate::model::{CONFIG_COLUMNS, CONFIG_TABLE};
 
 type Column = (&'static str, DataType, &'static str);
 
@@ -57,6 +58,28 @@ pub const STATEMENTS_SUMMARY: PublishedTable = extended!(
         ("sum_full_joins", UInt64, "Joins that scanned a table without an index"),
         ("p95_latency", UInt64, "Upper estimate of the 95th percentile latency in nanoseconds"),
         ("p99_latency", UInt64, "Upper estimate of the 99th percentile latency in nanoseconds"),
+    ]
+);
+
+const LEVEL_1_CONFIG: PublishedTable = PublishedTable {
+    name: CONFIG_TABLE,
+    comment: "Settings of a database or any other configurable node",
+    columns: CONFIG_COLUMNS,
+};
+
+/// A node's settings. Publishers send the added columns from feature level 4 on.
+#[doc(hidden)]
+pub const CONFIG: PublishedTable = extended!(
+    LEVEL_1_CONFIG,
+    &[
+        ("persisted_value", Text, "Value that a file or override sets at the next start; NULL if none or unknown"),
+        ("unit", Text, "Unit of a plain number"),
+        (
+            "pending_edit",
+            Bool,
+            "Whether changing another setting would also activate the persisted value, or persist the current one"
+        ),
+        ("transactional", Bool, "Whether the node records, checks and undoes changes itself"),
     ]
 );
 

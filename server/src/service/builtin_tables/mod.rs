@@ -75,13 +75,21 @@ static TABLES: LazyLock<BTreeMap<&'static str, Published>> = LazyLock::new(|| {
         let schema = Arc::new(TableSchema::of(name, &stored).expect("a legal schema"));
         let is_of_databases = schemas::ALL.iter().any(|table| table.name == name);
         let is_open = is_of_databases && !REPLICA_TABLES.contains(&name);
-        let later = schemas::current::table(name).map_or(&[][..], |current| &current.columns[columns.len()..]);
+        let later = current_columns(name).get(columns.len()..).unwrap_or_default();
         let extended = (!is_open && !later.is_empty())
             .then(|| Arc::new(TableSchema::of(name, &[&stored[..], later].concat()).expect("a legal schema")));
         (name, Published { schema, extended, columns, is_open })
     };
     own.into_iter().chain(agents).map(published).collect()
 });
+
+/// This version's columns of `config` or of a table of sources. Empty for other tables.
+fn current_columns(table: &str) -> Columns {
+    match table {
+        CONFIG_TABLE => schemas::current::CONFIG.columns,
+        _ => schemas::current::table(table).map_or(&[][..], |current| current.columns),
+    }
+}
 
 /// Whether Unum defines a table of this name.
 pub fn exists(table: &str) -> bool {
@@ -100,7 +108,7 @@ pub fn comment(table: &str, column: &str) -> Option<&'static str> {
 
 /// Whether a table or column is kept even when unused, because its publishers would recreate it.
 pub fn is_permanent(table: &TableName, column: Option<&ColumnName>) -> bool {
-    let current = schemas::current::table(table.as_str()).map_or(&[][..], |current| current.columns);
+    let current = current_columns(table.as_str());
     column.is_some_and(|column| current.iter().any(|(name, ..)| *name == column.as_str()))
         || TABLES.get(table.as_str()).is_some_and(|own| match column {
             Some(column) => own.schema.position(column.as_str()).is_some(),

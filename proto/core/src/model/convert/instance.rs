@@ -47,6 +47,7 @@ impl wire::RegisterReply {
                 Err(NotRegistered::Held(held)) => Reply::Held(held),
                 Err(NotRegistered::Late(last)) => Reply::LastEpoch(last),
             }),
+            feature_level: 0,
         }
     }
 
