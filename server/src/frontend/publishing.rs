@@ -123,17 +123,7 @@ impl ConfigWatch {
         let (revision, values) = self.service.next(&self.node, &mut self.cursor).await;
         // Permission may have been revoked while the stream was idle.
         self.service.permit(&self.who, &self.node).await?;
-        let values = values.into_iter().map(|value| wire::ConfigDesiredValue {
-            removes_override: self.service.removes_override(&self.node, &value),
-            ..value.into()
-        });
-        let settled = self.cursor.settled();
-        let desired = wire::ConfigDesired {
-            revision,
-            values: values.collect(),
-            settled: settled.unwrap_or_default().iter().cloned().map(Into::into).collect(),
-            complete: settled.is_some(),
-        };
+        let desired = self.service.message(&self.node, revision, values, &self.cursor);
         Ok(Some((desired, self)))
     }
 }

@@ -344,6 +344,11 @@ pub struct ReportDetails {
     /// Whether the node created a persistent override for a setting that had none. Rolling back the change then asks
     /// the node to remove the override.
     pub added_override: bool,
+    /// Whether the node recorded its earlier state and checked the result. Ignored below feature level 4.
+    pub is_verified: bool,
+    /// With [`ConfigOutcome::Failed`]: the node cannot apply the value yet, for example because its database is down.
+    /// The value stays pending, and the handler gets it again with the same attempt number.
+    pub is_deferred: bool,
 }
 
 impl ReportDetails {

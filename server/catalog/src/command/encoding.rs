@@ -213,7 +213,7 @@ impl Command {
                 let command = Self::ReportConfig { at_us: 0, node: node.clone(), reports: reports.clone() };
                 let command = command.encode_at(nesting.inner())?;
                 let reports = stored::DetailedReports { command, details: details.clone() };
-                (VERSION_PROTOBUF, Kind::DetailedReports(reports))
+                (version_of(crate::config::level_of_reports(details)), Kind::DetailedReports(reports))
             }
             Self::DeltaPushes { pushes, .. } => {
                 let (pushes, deltas) = pushes.iter().map(|(push, deltas)| (push.clone(), deltas.to_stored())).unzip();
@@ -272,7 +272,8 @@ impl Command {
                 }
             }
             (Some(Kind::DetailedReports(stored::DetailedReports { command, details })), None)
-                if Self::level_of(&command) == FeatureLevel::V1 =>
+                if Self::level_of(&command) == FeatureLevel::V1
+                    && crate::config::level_of_reports(&details) <= level =>
             {
                 match Self::decode_at(&command, inner)? {
                     Self::ReportConfig { node, reports, .. } if reports.len() == details.len() => {

@@ -368,7 +368,9 @@ impl Command {
             Self::StoredChange { change: ChangeKind::StartRollout(_) | ChangeKind::StepRollout(_), .. } => {
                 current.require(FeatureLevel::V3, "ROLLOUT")
             }
-            Self::DetailedReports { .. } => current.require(FeatureLevel::V2, "detailed configuration reports"),
+            Self::DetailedReports { details, .. } => {
+                current.require(crate::config::level_of_reports(details), "detailed configuration reports")
+            }
             Self::DeltaPushes { .. } => current.require(FeatureLevel::V2, "delta pushes"),
             Self::IdentifyPublisher { .. } => current.require(FeatureLevel::V4, "recording a publisher's identity"),
             Self::RemoveOwnNode { .. } => current.require(FeatureLevel::V4, "removing a node as its publisher"),

@@ -166,7 +166,8 @@ fn database_settings(log: &mut Recorder) {
     for outcome in [ConfigOutcome::Applied, ConfigOutcome::NeedsRestart, ConfigOutcome::Rejected("range".into())] {
         let change = set(log, &["postgres"], "k", "1000");
         let reports = vec![ConfigReport::new(change, "k".into(), outcome, 1)];
-        let details = ReportDetails { canonical: Some("1s".into()), warning: Some("w".into()), added_override: true };
+        let (canonical, warning) = (Some("1s".into()), Some("w".into()));
+        let details = ReportDetails { canonical, warning, added_override: true, ..ReportDetails::default() };
         log.apply(Command::DetailedReports { at_us: 0, node: node("postgres"), reports, details: vec![details] });
         publish(log, "postgres", &[["k", "1s", "duration"]]);
         roll_back(log, change);

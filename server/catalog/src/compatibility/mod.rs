@@ -13,6 +13,7 @@ mod recorder;
 mod rollouts;
 mod rules;
 mod statements;
+mod transactions;
 
 use std::path::Path;
 
@@ -72,6 +73,7 @@ fn protobuf_workloads() -> Vec<Workload> {
         statements::WORKLOADS,
         pushes::PROTOBUF_WORKLOADS,
         in_memory::WORKLOADS,
+        transactions::WORKLOADS,
     ]
     .concat()
 }

@@ -10,7 +10,7 @@ use unum_proto::stored::{RolloutState, TargetDetails};
 
 use super::database::Database;
 use super::records::{ConfigChange, ConfigRecord, ConfigRecordKey, Desired, Kind, Phase, Setting, Target, TargetState};
-use super::rows::{ConfigRow, config_row};
+use super::rows::{ConfigRow, config_row, setting_facts};
 use super::{CHANGES_MAX, LEVEL_4_TARGETS_MAX, TARGETS_MAX};
 use crate::apply::Transition;
 use crate::{NodeStatus, State};
@@ -175,8 +175,9 @@ impl Transition<'_> {
         let change = ConfigChange { change_key, who, host, at_us: self.at_us, statement, kind, phase, enforce };
         self.put_config(ConfigRecordKey::Change(id), Some(ConfigRecord::Change(change)));
         for (setting, target) in targets {
-            if matches!(kind, Kind::Rollback { of } if self.state.added_override(of, &setting)) {
-                self.put_details(id, &setting, TargetDetails { removes_override: true, ..TargetDetails::default() });
+            if let Kind::Rollback { of } = kind {
+                let details = self.state.rollback_details(of, &setting, &target);
+                self.put_details(id, &setting, details);
             }
             if target.state == TargetState::Pending {
                 self.set_desired(id, &setting, target.value.clone());
@@ -277,7 +278,16 @@ impl Transition<'_> {
         let data_type = if is_database { &ConfigType::Text } else { &row.data_type };
         let is_same =
             |other: Option<&str>| other.zip(value.plain()).is_some_and(|(other, value)| data_type.same(other, value));
-        let has = !row.secret && is_same(row.value) && wanted.is_none_or(|wanted| is_same(wanted.value.plain()));
+        // A transactional node must also persist a value that it is already running with.
+        let is_lasting = || {
+            self.state.level() < FeatureLevel::V4
+                || setting_facts(self.state, setting)
+                    .is_none_or(|facts| !facts.is_transactional || is_same(facts.persisted))
+        };
+        let has = !row.secret
+            && is_same(row.value)
+            && wanted.is_none_or(|wanted| is_same(wanted.value.plain()))
+            && is_lasting();
         Target {
             old: row.value.map(str::to_owned),
             secret: row.secret || value.plain().is_none_or(|value| self.looks_secret(setting, value)),
@@ -308,7 +318,8 @@ impl Transition<'_> {
     fn former_values(&self, of: ChangeId) -> Result<BTreeMap<Setting, Target>, ConfigRefusal> {
         let mut targets = BTreeMap::new();
         for (setting, target) in self.state.config.targets.get(&of).into_iter().flatten() {
-            if matches!(target.state, TargetState::Cancelled(_)) && target.attempts == 0 {
+            let is_unreported = matches!(target.state, TargetState::Cancelled(_)) && target.attempts == 0;
+            if is_unreported && !self.state.is_in_doubt(of, setting, target) {
                 continue;
             }
             // Skip nodes and keys that no longer exist.
@@ -322,8 +333,8 @@ impl Transition<'_> {
                 ));
             }
             let former = match (&target.before, &target.old) {
-                (Some(before), _) => before.value.clone(),
-                (None, Some(old)) if old != MASK => old.as_str().into(),
+                (Some(before), _) if !self.state.was_replaced(of, setting, before, &row) => before.value.clone(),
+                (_, Some(old)) if old != MASK => old.as_str().into(),
                 _ => {
                     return refused(format!(
                         "the value of {} on node {} before change {of} is unknown; set it with SET CONFIG",
@@ -339,10 +350,11 @@ impl Transition<'_> {
                     setting.key, setting.node,
                 ));
             }
+            let may_have_record = (is_unreported || target.attempts > 0) && self.state.is_transactional(setting);
             let mut target = self.new_target(setting, &row, former);
-            // The node must remove the override that the change added, even if the setting already has its former
-            // value.
-            if self.state.added_override(of, setting) {
+            // The node must restore its record, or remove the override that the change added, even if the setting
+            // already has its former value.
+            if may_have_record || self.state.added_override(of, setting) {
                 target.state = TargetState::Pending;
             }
             targets.insert(setting.clone(), target);
@@ -452,6 +464,9 @@ impl Transition<'_> {
             };
         }
         for (setting, target) in open {
+            if target.state == TargetState::Pending && self.state.is_transactional(&setting) {
+                self.edit_details(id, &setting, |details| details.was_pending = true);
+            }
             self.cancel_target(id, setting, target, why);
         }
         let change = ConfigChange { phase: Phase::Cancelled, ..change };

@@ -40,7 +40,7 @@ impl State {
         let decided = |(key, desired): (&String, &Arc<Desired>)| {
             let setting = Setting::new(node, key);
             let target = config.targets.get(&desired.change)?.get(&setting)?;
-            let enforced = || config.changes.get(&desired.change).is_some_and(|change| change.enforce);
+            let enforced = || self.is_enforced(desired.change, &setting);
             let row = config_row(self, node, key);
             let has = row.as_ref().and_then(|row| row.has(&desired.value));
             // Ignore case for database settings. If a keyword value needs a restart, the database's own capitalization
@@ -77,6 +77,10 @@ impl Transition<'_> {
         for ConfigReport { change, key, outcome, attempt } in reports {
             let details = details.next().unwrap_or_default();
             let setting = Setting { node: node.clone(), key };
+            if details.is_deferred {
+                new += u32::from(self.defer(change, setting, outcome, attempt));
+                continue;
+            }
             self.join_inherited_change(change, &setting, attempt);
             let known = self.state.config.targets.get(&change).and_then(|targets| targets.get(&setting));
             let Some(target) = known.map(|target| target.as_ref().clone()) else { continue };
@@ -106,6 +110,31 @@ impl Transition<'_> {
             new += 1;
         }
         new
+    }
+
+    /// Records why a node cannot apply a value yet, and returns whether the report was current. A target that has failed
+    /// is pending again, because the node keeps trying.
+    fn defer(&mut self, change: ChangeId, setting: Setting, outcome: ConfigOutcome, attempt: u32) -> bool {
+        let (Some(target), ConfigOutcome::Failed(why)) = (self.awaiting(change, &setting, attempt), outcome) else {
+            return false;
+        };
+        let reopens = matches!(target.state, TargetState::Decided(ConfigOutcome::Failed(_)))
+            && !self.state.config.open.contains_key(&setting);
+        if !reopens && target.state != TargetState::Pending {
+            return false;
+        }
+        self.edit_details(change, &setting, |details| details.delay = Some(why));
+        if reopens {
+            let target = Target { state: TargetState::Pending, ..target };
+            self.put_config(ConfigRecordKey::Target(change, setting), Some(ConfigRecord::Target(target)));
+        }
+        true
+    }
+
+    /// The target of a report, if its value is still desired and `attempt` is new.
+    pub(super) fn awaiting(&self, change: ChangeId, setting: &Setting, attempt: u32) -> Option<Target> {
+        let is_desired = self.state.config.desired_of(setting).is_some_and(|desired| desired.change == change);
+        self.state.target(change, setting).filter(|target| is_desired && attempt > target.attempts).cloned()
     }
 
     fn decide(&mut self, change: ChangeId, setting: Setting, target: Target, outcome: ConfigOutcome) {

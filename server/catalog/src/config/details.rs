@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::{ChangeId, ConfigOutcome, ConfigValue};
+use unum_proto::model::{ChangeId, ConfigOutcome, ConfigValue, FeatureLevel};
 use unum_proto::stored::{ReportDetails, TargetDetails};
 
 use super::records::{ConfigRecord, ConfigRecordKey, ConfigSpan, Desired, Setting};
@@ -13,10 +13,24 @@ use super::rows::config_row;
 use crate::apply::Transition;
 use crate::{Hashed, State};
 
+/// The feature level that introduced the details of these reports.
+pub(crate) fn level_of_reports(details: &[ReportDetails]) -> FeatureLevel {
+    let is_level_4 = details.iter().any(|details| details.is_verified || details.is_deferred);
+    if is_level_4 { FeatureLevel::V4 } else { FeatureLevel::V2 }
+}
+
 impl State {
     /// The details of one target of a change, if it has any.
     pub fn target_details(&self, change: ChangeId, setting: &Setting) -> Option<&TargetDetails> {
         self.target_details.get(&(change, setting.clone())).map(|details| details.value())
+    }
+
+    /// The targets of a change that have details.
+    pub(super) fn details_of(&self, change: ChangeId) -> impl Iterator<Item = (&Setting, &TargetDetails)> {
+        let first = self.config.targets.get(&change).and_then(|targets| targets.keys().next());
+        let from_first = first.into_iter().flat_map(move |first| self.target_details.range((change, first.clone())..));
+        let own = from_first.take_while(move |((id, _), _)| *id == change);
+        own.map(|((_, setting), details)| (setting, details.value()))
     }
 
     /// Whether applying `change` made the node create a persistent override for a setting that had none.
@@ -40,19 +54,32 @@ impl Transition<'_> {
         self.state.target_details.extend(record.map(|record| (key, Arc::new(record))));
     }
 
+    /// Changes some of the details of a target.
+    pub(super) fn edit_details(&mut self, change: ChangeId, setting: &Setting, edit: impl FnOnce(&mut TargetDetails)) {
+        let mut details = self.state.target_details(change, setting).cloned().unwrap_or_default();
+        edit(&mut details);
+        self.put_details(change, setting, details);
+    }
+
     pub(super) fn record_details(
         &mut self,
         change: ChangeId,
         setting: &Setting,
         outcome: &ConfigOutcome,
-        ReportDetails { canonical, warning, added_override }: ReportDetails,
+        ReportDetails { canonical, warning, added_override, is_verified, .. }: ReportDetails,
     ) {
         let before = self.state.target_details(change, setting).cloned().unwrap_or_default();
         // Keep the flag once it is set, because a retry finds the override already present and does not report adding
         // it.
         let added_override = added_override || before.added_override;
-        self.put_details(change, setting, TargetDetails { warning, added_override, ..before });
-        if let (Some(canonical), ConfigOutcome::Applied | ConfigOutcome::NeedsRestart) = (canonical, outcome) {
+        let is_set = matches!(outcome, ConfigOutcome::Applied | ConfigOutcome::NeedsRestart);
+        // Enforcing a rollback's value later must set that value, and not restore the record again.
+        let is_undo = before.is_undo && !is_set;
+        // An enforced value is canonical already. The node's record may have had another value.
+        let canonical = canonical.filter(|_| is_set && !before.is_enforced);
+        let details = TargetDetails { warning, added_override, is_verified, is_undo, delay: None, ..before };
+        self.put_details(change, setting, details);
+        if let Some(canonical) = canonical {
             self.canonicalize(change, setting, &canonical);
         }
     }

@@ -36,7 +36,7 @@ impl State {
         values
     }
 
-    fn target(&self, change: ChangeId, setting: &Setting) -> Option<&Target> {
+    pub(super) fn target(&self, change: ChangeId, setting: &Setting) -> Option<&Target> {
         self.config.targets.get(&change)?.get(setting).map(|target| target.as_ref())
     }
 

@@ -8,6 +8,7 @@
 //! - `change`: starting, resuming, cancelling and rolling back a change.
 //! - `rollout`: the stages of a guarded rollout.
 //! - `restore`: the values that the rollback of a rollout restores.
+//! - `undo`: the records and the enforcement that a rollback restores.
 //! - `converge`: progress according to the nodes' reports and pushes.
 //! - `details`: canonical values, warnings and overrides that nodes report.
 //! - `database`: the rules for nodes whose values a database server interprets.
@@ -37,16 +38,20 @@ mod sealed;
 #[cfg(test)]
 mod tests;
 mod type_values;
+mod undo;
 
 use std::sync::Arc;
 
 pub use change::{Assignment, ConfigDone, ConfigIntent, ConfigProposal, ConfigRefusal, ConfigStep};
 pub use database::Database;
+pub(crate) use details::level_of_reports;
 use imbl::OrdMap;
 pub use records::{
     ConfigChange, ConfigRecord, ConfigRecordKey, ConfigSpan, Desired, Kind, Phase, Setting, Since, Target, TargetState,
 };
 pub use rows::{ConfigRow, config_row, config_rows};
+#[doc(hidden)]
+pub use rows::{SettingFacts, pending_edits, setting_facts};
 pub use sealed::Sealer;
 pub(crate) use type_values::TypeValues;
 use unum_proto::model::{ChangeId, NodeKey};

@@ -48,7 +48,7 @@ impl Transition<'_> {
         }
         self.put_config(ConfigRecordKey::Target(id, setting.clone()), Some(ConfigRecord::Target(target)));
         if let Some(details) = self.state.target_details(id, setting).cloned() {
-            self.put_details(id, setting, TargetDetails { warning: None, ..details });
+            self.put_details(id, setting, TargetDetails { warning: None, delay: None, ..details });
         }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use unum_proto::model::{CONFIG_TABLE, ConfigType, ConfigValue, MASK, NodeKey, TableName, TableSchema, ValueRef};
 
+use super::records::Setting;
 use crate::{State, StoredRow};
 
 /// One published setting.
@@ -15,6 +16,54 @@ pub struct ConfigRow<'a> {
     pub data_type: ConfigType,
     /// Whether its value is masked.
     pub secret: bool,
+}
+
+/// A setting with the columns that a node can add from feature level 4 on.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct SettingFacts<'a> {
+    pub key: &'a str,
+    /// The running value.
+    pub value: Option<&'a str>,
+    /// The value that a file or override sets at the next start.
+    pub persisted: Option<&'a str>,
+    /// The unit of a plain number.
+    pub unit: Option<&'a str>,
+    /// Whether the node records, checks and undoes changes itself.
+    pub is_transactional: bool,
+}
+
+/// The facts of a setting, if its node publishes it.
+pub fn setting_facts<'a>(state: &'a State, setting: &Setting) -> Option<SettingFacts<'a>> {
+    facts_where(state, &setting.node, ("key", ValueRef::Text(&setting.key)), 1)?.pop()
+}
+
+/// Up to `limit` settings of a node whose running or persisted value a change of another setting would replace.
+pub fn pending_edits<'a>(state: &'a State, node: &NodeKey, limit: usize) -> Vec<SettingFacts<'a>> {
+    facts_where(state, node, ("pending_edit", ValueRef::Bool(true)), limit).unwrap_or_default()
+}
+
+fn facts_where<'a>(
+    state: &'a State,
+    node: &NodeKey,
+    (column, wanted): (&str, ValueRef<'_>),
+    limit: usize,
+) -> Option<Vec<SettingFacts<'a>>> {
+    let table = state.tables.get(&CONFIG_TABLE.parse::<TableName>().ok()?)?;
+    let position = table.schema.position(column)?;
+    let facts = |row: StoredRow<'a>| {
+        let cell = |name: &str| table.schema.position(name).map(|at| row.value(at));
+        let text = |name: &str| if let Some(ValueRef::Text(text)) = cell(name) { Some(text) } else { None };
+        Some(SettingFacts {
+            key: text("key")?,
+            value: text("value"),
+            persisted: text("persisted_value"),
+            unit: text("unit"),
+            is_transactional: cell("transactional") == Some(ValueRef::Bool(true)),
+        })
+    };
+    let rows = table.snapshots.get(node)?.rows.refs().filter(|row| row.value(position) == wanted);
+    Some(rows.take(limit).filter_map(facts).collect())
 }
 
 /// A node's keys; none if it publishes no configuration.

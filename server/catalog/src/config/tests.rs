@@ -387,7 +387,8 @@ impl Cluster {
 
     fn report_details(&mut self, change: ChangeId, key: &str, outcome: ConfigOutcome, canonical: &str) -> Outcome {
         let reports = vec![ConfigReport::new(change, key.into(), outcome, 1)];
-        let details = vec![ReportDetails { canonical: Some(canonical.into()), warning: None, added_override: true }];
+        let canonical = Some(canonical.into());
+        let details = vec![ReportDetails { canonical, added_override: true, ..ReportDetails::default() }];
         let command = Command::DetailedReports { at_us: 9, node: node(1), reports, details };
         assert_eq!(Command::decode(&command.encode().unwrap()).unwrap(), command);
         self.apply(command)

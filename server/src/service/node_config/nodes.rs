@@ -8,6 +8,7 @@ use unum_catalog::{Proposal, State};
 use unum_common::clock;
 use unum_proto::model::{ConfigReports, DesiredValue, FeatureLevel, NodeKey, Principal, ReportDetails};
 use unum_proto::pki::sealed_secret::SealingKey;
+use unum_proto::wire;
 use unum_raft::{Group, NodeUpdates, ProposeError};
 
 use crate::service::auth::principal::speaks_for;
@@ -106,10 +107,12 @@ impl ConfigService {
     pub(crate) async fn report_with(
         &self,
         reports: ConfigReports,
-        details: Vec<ReportDetails>,
+        mut details: Vec<ReportDetails>,
     ) -> Result<(), ProposeError> {
+        let level = self.group.state_reader().newest().level();
+        details.iter_mut().for_each(|details| details.is_verified &= level >= FeatureLevel::V4);
         let is_plain = details.iter().all(|details| *details == ReportDetails::default());
-        if is_plain || self.group.state_reader().newest().level() < FeatureLevel::V2 {
+        if is_plain || level < FeatureLevel::V2 {
             return self.report(reports).await;
         }
         let ConfigReports { node, reports } = reports;
@@ -117,11 +120,32 @@ impl ConfigService {
         self.group.propose_for_node(&proposal).await.map(drop)
     }
 
-    /// Whether a value from [`ConfigService::next`] rolls back a change that added an override.
-    pub(crate) fn removes_override(&self, node: &NodeKey, value: &DesiredValue) -> bool {
+    /// The stream's message for the result of [`ConfigService::next`].
+    pub(crate) fn message(
+        &self,
+        node: &NodeKey,
+        revision: u64,
+        values: Vec<DesiredValue>,
+        cursor: &WatchCursor,
+    ) -> wire::ConfigDesired {
         let state = self.group.state_reader().newest();
-        let details = state.target_details(value.change, &Setting::new(node, &value.key));
-        details.is_some_and(|details| details.removes_override)
+        let pending = |value: DesiredValue| {
+            let setting = Setting::new(node, &value.key);
+            let undone = state.undone_by(value.change, &setting);
+            wire::ConfigDesiredValue {
+                removes_override: state.target_details(value.change, &setting).is_some_and(|own| own.removes_override),
+                undoes: undone.map(|(change, _)| change.into()),
+                may_be_unapplied: undone.is_some_and(|(_, was_reported)| !was_reported),
+                ..value.into()
+            }
+        };
+        wire::ConfigDesired {
+            revision,
+            values: values.into_iter().map(pending).collect(),
+            settled: cursor.settled.iter().flatten().cloned().map(Into::into).collect(),
+            complete: cursor.settled.is_some(),
+            feature_level: state.level().get(),
+        }
     }
 }
 
@@ -144,11 +168,6 @@ impl WatchCursor {
     /// Also follows the values that are not pending, for a node that keeps its settings in memory.
     pub(crate) fn with_settled(self) -> Self {
         Self { settled: Some(Vec::new()), ..self }
-    }
-
-    /// The settled values as of the last call of [`ConfigService::next`].
-    pub(crate) fn settled(&self) -> Option<&[DesiredValue]> {
-        self.settled.as_deref()
     }
 }
 

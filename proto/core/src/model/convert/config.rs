@@ -10,7 +10,7 @@ use crate::wire;
 impl From<DesiredValue> for wire::ConfigDesiredValue {
     fn from(value: DesiredValue) -> Self {
         let DesiredValue { change, key, value, attempts } = value;
-        Self { change: change.into(), key, value: value.into(), attempts, removes_override: false }
+        Self { change: change.into(), key, value: value.into(), attempts, ..Self::default() }
     }
 }
 
@@ -82,13 +82,14 @@ impl TryFrom<wire::ConfigReportRequest> for ConfigReports {
 
 impl From<ReportDetails> for wire::ConfigReportDetails {
     fn from(details: ReportDetails) -> Self {
-        let ReportDetails { canonical, warning, added_override } = details.limited();
-        Self { canonical, warning, added_override }
+        let ReportDetails { canonical, warning, added_override, is_verified, is_deferred } = details.limited();
+        Self { canonical, warning, added_override, is_verified, is_deferred }
     }
 }
 
 impl From<wire::ConfigReportDetails> for ReportDetails {
-    fn from(wire::ConfigReportDetails { canonical, warning, added_override }: wire::ConfigReportDetails) -> Self {
-        Self { canonical, warning, added_override }.limited()
+    fn from(details: wire::ConfigReportDetails) -> Self {
+        let wire::ConfigReportDetails { canonical, warning, added_override, is_verified, is_deferred } = details;
+        Self { canonical, warning, added_override, is_verified, is_deferred }.limited()
     }
 }

@@ -25,7 +25,8 @@ impl From<KillReport> for stored::KillStep {
 }
 
 impl From<ReportDetails> for stored::ReportDetails {
-    fn from(ReportDetails { canonical, warning, added_override }: ReportDetails) -> Self {
-        Self { canonical, warning, added_override }
+    fn from(details: ReportDetails) -> Self {
+        let ReportDetails { canonical, warning, added_override, is_verified, is_deferred } = details;
+        Self { canonical, warning, added_override, is_verified, is_deferred }
     }
 }

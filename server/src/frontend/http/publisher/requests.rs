@@ -240,7 +240,7 @@ impl From<Reports> for wire::ConfigReportRequest {
     fn from(Reports { node, reports }: Reports) -> Self {
         let reports = reports.into_iter().map(|Report { change, key, outcome, error, attempt, details }| {
             let ReportDetails { canonical, warning, added_override } = details;
-            let details = Some(wire::ConfigReportDetails { canonical, warning, added_override });
+            let details = Some(wire::ConfigReportDetails { canonical, warning, added_override, ..Default::default() });
             wire::ConfigReport { change, key, outcome: outcome.into(), error, attempt, details }
         });
         Self { node: Some(node.into()), reports: reports.collect() }

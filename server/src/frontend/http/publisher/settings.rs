@@ -97,14 +97,14 @@ impl Lines {
     }
 
     fn to_json(&self, desired: wire::ConfigDesired) -> Json {
-        let wire::ConfigDesired { revision, values, settled, complete } = desired;
+        let wire::ConfigDesired { revision, values, settled, complete, .. } = desired;
         let [values, settled] =
             [values, settled].map(|list| list.into_iter().map(|value| self.value_to_json(value)).collect::<Json>());
         json!({"revision": revision, "values": values, "settled": settled, "complete": complete})
     }
 
     fn value_to_json(&self, desired: wire::ConfigDesiredValue) -> Json {
-        let wire::ConfigDesiredValue { change, key, value, attempts, removes_override } = desired;
+        let wire::ConfigDesiredValue { change, key, value, attempts, removes_override, .. } = desired;
         let opened = match (&self.opening_key, Sealed::of_text(&value)) {
             (Some(own), Some(sealed)) => own.open(&self.node, &key, &sealed),
             _ => Ok(value),
