@@ -166,7 +166,10 @@ pub fn seeds() -> Vec<Vec<u8>> {
         call("Ingest/Release", vec![wire::ReleaseRequest { node: node(), epoch: 1, remove: false }.encode_to_vec()]),
         call(
             "Config/Watch",
-            vec![wire::ConfigWatchRequest { node: node(), sealing_key: vec![9; 32], in_memory: false }.encode_to_vec()],
+            vec![
+                wire::ConfigWatchRequest { node: node(), sealing_key: vec![9; 32], in_memory: false, reverts: true }
+                    .encode_to_vec(),
+            ],
         ),
         call("Config/Report", vec![wire::ConfigReportRequest { node: node(), reports: vec![report] }.encode_to_vec()]),
         call("Sessions/WatchKills", vec![wire::WatchKillsRequest { node: node() }.encode_to_vec()]),

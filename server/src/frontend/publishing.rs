@@ -88,12 +88,13 @@ impl Publishing {
         who: Principal,
         request: wire::ConfigWatchRequest,
     ) -> Result<BoxStream<'static, Result<wire::ConfigDesired, ProposeError>>, ProposeError> {
-        let wire::ConfigWatchRequest { node, sealing_key, in_memory } = request;
+        let wire::ConfigWatchRequest { node, sealing_key, in_memory, reverts } = request;
         let node = node_key(node)?;
         self.config.permit(&who, &node).await?;
         let key = (!sealing_key.is_empty()).then(|| SealingKey::try_from(sealing_key.as_slice()));
         let cursor = WatchCursor::of(who.clone(), key.transpose().map_err(refused)?);
         let cursor = if in_memory { cursor.with_settled() } else { cursor };
+        let cursor = if reverts { cursor.with_unconfirmed() } else { cursor };
         let watch = ConfigWatch { service: self.config.clone(), who, node, cursor };
         Ok(Box::pin(stream::try_unfold(watch, ConfigWatch::next)))
     }

@@ -182,7 +182,7 @@ async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
     let (mut config, mut ingest) = (ConfigClient::new(channel.clone()), IngestClient::new(channel));
     let node = || Some(wire::NodeKey::from(&node));
     let watched = config
-        .watch(wire::ConfigWatchRequest { node: node(), sealing_key: vec![9; 32], in_memory: true })
+        .watch(wire::ConfigWatchRequest { node: node(), sealing_key: vec![9; 32], in_memory: true, reverts: true })
         .await
         .map(drop);
     let reported = config.report(wire::ConfigReportRequest { node: node(), reports: Vec::new() }).await.map(drop);

@@ -38,7 +38,7 @@ impl ConfigWatch {
         time: Duration,
     ) -> Result<Self, Attempt> {
         let sealing_key = sealing_key.map(|key| key.as_bytes().to_vec()).unwrap_or_default();
-        let request = wire::ConfigWatchRequest { node: Some(node.into()), sealing_key, in_memory };
+        let request = wire::ConfigWatchRequest { node: Some(node.into()), sealing_key, in_memory, reverts: false };
         let mut client = ConfigClient::new(endpoint.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let opened = tokio::time::timeout(time, client.watch(request)).await;
         let opened = opened

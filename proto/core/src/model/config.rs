@@ -349,6 +349,9 @@ pub struct ReportDetails {
     /// With [`ConfigOutcome::Failed`]: the node cannot apply the value yet, for example because its database is down.
     /// The value stays pending, and the handler gets it again with the same attempt number.
     pub is_deferred: bool,
+    /// Whether the report is about reverting an unconfirmed value. Only the SDK sets this.
+    #[doc(hidden)]
+    pub is_reverted: bool,
 }
 
 impl ReportDetails {

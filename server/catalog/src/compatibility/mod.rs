@@ -5,6 +5,7 @@
 
 mod access;
 mod config;
+mod confirmations;
 mod deltas;
 mod history;
 mod in_memory;
@@ -74,6 +75,7 @@ fn protobuf_workloads() -> Vec<Workload> {
         pushes::PROTOBUF_WORKLOADS,
         in_memory::WORKLOADS,
         transactions::WORKLOADS,
+        confirmations::WORKLOADS,
     ]
     .concat()
 }

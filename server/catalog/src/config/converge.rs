@@ -81,6 +81,10 @@ impl Transition<'_> {
                 new += u32::from(self.defer(change, setting, outcome, attempt));
                 continue;
             }
+            if details.is_reverted {
+                new += u32::from(self.record_revert(change, setting, outcome, attempt));
+                continue;
+            }
             self.join_inherited_change(change, &setting, attempt);
             let known = self.state.config.targets.get(&change).and_then(|targets| targets.get(&setting));
             let Some(target) = known.map(|target| target.as_ref().clone()) else { continue };
@@ -137,7 +141,7 @@ impl Transition<'_> {
         self.state.target(change, setting).filter(|target| is_desired && attempt > target.attempts).cloned()
     }
 
-    fn decide(&mut self, change: ChangeId, setting: Setting, target: Target, outcome: ConfigOutcome) {
+    pub(super) fn decide(&mut self, change: ChangeId, setting: Setting, target: Target, outcome: ConfigOutcome) {
         let state = TargetState::Decided(outcome);
         let target =
             Target { state, reported_at_us: Some(self.at_us), reported_at: Some(self.state.revision), ..target };

@@ -15,7 +15,7 @@ use crate::{Hashed, State};
 
 /// The feature level that introduced the details of these reports.
 pub(crate) fn level_of_reports(details: &[ReportDetails]) -> FeatureLevel {
-    let is_level_4 = details.iter().any(|details| details.is_verified || details.is_deferred);
+    let is_level_4 = details.iter().any(|details| details.is_verified || details.is_deferred || details.is_reverted);
     if is_level_4 { FeatureLevel::V4 } else { FeatureLevel::V2 }
 }
 

@@ -7,6 +7,7 @@
 //! - `rows`: the configuration that a node published.
 //! - `change`: starting, resuming, cancelling and rolling back a change.
 //! - `rollout`: the stages of a guarded rollout.
+//! - `confirm`: the values that nodes revert if they lose contact during a stage.
 //! - `restore`: the values that the rollback of a rollout restores.
 //! - `undo`: the records and the enforcement that a rollback restores.
 //! - `converge`: progress according to the nodes' reports and pushes.
@@ -23,6 +24,7 @@
 //! configuration version at which they were resolved.
 
 mod change;
+mod confirm;
 mod converge;
 mod database;
 mod details;

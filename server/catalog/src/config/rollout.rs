@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use unum_common::fault_injection::{Bug, planted};
-use unum_proto::model::{ChangeId, MASK};
+use unum_proto::model::{ChangeId, FeatureLevel, MASK};
 use unum_proto::stored::{Rollout, RolloutAction, RolloutState, RolloutStep, StartRollout};
 
 use super::change::{ConfigIntent, ConfigProposal, ConfigRefusal};
@@ -42,6 +42,12 @@ pub(crate) fn proposal_of(start: &StartRollout) -> Result<ConfigProposal, String
 pub fn is_active(rollout: &Rollout) -> bool {
     use RolloutState::{Applying, Baking, Suspended, Untested};
     matches!(rollout.state(), Applying | Baking | Suspended | Untested)
+}
+
+/// Why a rollout has stopped; empty if it has not. A pause that needs a decision comes before the guard's opinion.
+#[doc(hidden)]
+pub fn reason_of(rollout: &Rollout) -> &str {
+    if is_active(rollout) && !rollout.pause_reason.is_empty() { &rollout.pause_reason } else { &rollout.reason }
 }
 
 fn text_of(refusal: ConfigRefusal) -> String {
@@ -116,11 +122,19 @@ impl Transition<'_> {
         (rollout.roles, rollout.is_author_dropped, rollout.is_paused) = (roles, false, false);
     }
 
+    fn resume(&mut self, id: ChangeId, rollout: &mut Rollout, roles: Option<String>) {
+        self.become_author(rollout, roles);
+        if !std::mem::take(&mut rollout.pause_reason).is_empty() {
+            self.repeat_reverted(id, rollout);
+        }
+    }
+
     fn start_stage(&mut self, id: ChangeId, rollout: &mut Rollout, index: u32) {
         rollout.stage = index;
         rollout.set_state(RolloutState::Applying);
         let stage = &mut rollout.stages[index as usize];
         (stage.started_at_us, stage.last_finding) = (Some(self.at_us), self.state.rules().counters().last_finding);
+        stage.started_revision = (self.state.level() >= FeatureLevel::V4).then_some(self.state.revision);
         let nodes: BTreeSet<&String> = stage.nodes.iter().collect();
         for (setting, target) in self.targets_in(id, |state| *state == TargetState::Waiting) {
             if nodes.contains(&setting.node.to_string()) {
@@ -173,9 +187,9 @@ impl Transition<'_> {
                 rollout.set_state(RolloutState::Tripped);
             }
             RolloutAction::Pause => rollout.is_paused = true,
-            RolloutAction::Resume => self.become_author(&mut rollout, step.roles),
+            RolloutAction::Resume => self.resume(id, &mut rollout, step.roles),
             RolloutAction::Force => {
-                self.become_author(&mut rollout, step.roles);
+                self.resume(id, &mut rollout, step.roles);
                 (rollout.stages[index].is_forced, rollout.reason) = (true, String::new());
                 self.advance(id, &mut rollout);
             }
@@ -218,6 +232,7 @@ impl Transition<'_> {
         let progress = |rollout: &Rollout| (rollout.stage, is_active(rollout));
         if self.state.rollout(id.into()).map(progress) != rollout.as_ref().map(progress) {
             self.notify_inheritors(id.into());
+            self.notify_unconfirmed(id.into());
         }
         let (version, updated_at_us) = (self.state.revision, self.at_us);
         let record = rollout.map(|rollout| Hashed::rollout(id, Rollout { version, updated_at_us, ..rollout }));

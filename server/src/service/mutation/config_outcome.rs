@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use unum_catalog::State;
+use unum_catalog::config::rollout::reason_of;
 use unum_catalog::config::{Phase, Setting, Target, TargetState};
 use unum_proto::fallback::{self, CHANGE_FAILED};
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, Diagnostic, DiagnosticCode, ValueRef};
@@ -125,7 +126,8 @@ fn kept_after_cancel(state: &State, configure: &Configure) -> Option<String> {
 /// Describes a rollout that has not completed.
 fn verdict(state: &State, change: ChangeId, rollout: &Rollout) -> Option<String> {
     let (name, stage, stages) = (state_name(state, rollout), rollout.stage + 1, rollout.stages.len());
-    let reason = if rollout.reason.is_empty() { String::new() } else { format!(": {}", rollout.reason) };
+    let reason = reason_of(rollout);
+    let reason = if reason.is_empty() { String::new() } else { format!(": {reason}") };
     (rollout.state() != RolloutState::Completed)
         .then(|| format!("rollout {change}, stage {stage} of {stages}: {name}{reason}; see `unum rollout {change}`"))
 }

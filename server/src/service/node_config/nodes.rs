@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use unum_catalog::change::CatalogChange;
 use unum_catalog::config::Setting;
-use unum_catalog::{Proposal, State};
+use unum_catalog::{Proposal, State, TTLS_UNTIL_DOWN};
 use unum_common::clock;
-use unum_proto::model::{ConfigReports, DesiredValue, FeatureLevel, NodeKey, Principal, ReportDetails};
+use unum_proto::model::{ChangeId, ConfigReports, DesiredValue, FeatureLevel, NodeKey, Principal, ReportDetails};
 use unum_proto::pki::sealed_secret::SealingKey;
 use unum_proto::wire;
 use unum_raft::{Group, NodeUpdates, ProposeError};
@@ -18,6 +18,10 @@ const SEAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Minimum delay between attempts to register a sealing key. Jitter keeps nodes from retrying together.
 const KEY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The shortest time without contact after which a node reverts an unconfirmed value. It outlasts an election, and a
+/// replica's restart followed by the node's backoff.
+const CONFIRM_WITHIN_MIN_S: u32 = 60;
 
 /// Sends desired settings to nodes and receives their reports.
 #[derive(Debug, Clone)]
@@ -46,12 +50,13 @@ impl ConfigService {
         let updates = cursor.updates.get_or_insert_with(|| self.group.setting_updates(node));
         loop {
             // Drop the state before the unbounded wait, or it would keep replaced data in memory.
-            let (revision, mut values, mut settled, sealing) = {
+            let (revision, mut values, mut settled, unconfirmed, sealing) = {
                 let state = self.group.state_reader().newest();
                 (
                     state.revision,
                     state.config.to_be_set(node, first),
                     cursor.settled.is_some().then(|| state.current_values(node)),
+                    cursor.unconfirmed.is_some().then(|| state.unconfirmed_changes(node)),
                     cursor.sealing.as_mut().map(|own| own.key_status(&state, node)),
                 )
             };
@@ -61,9 +66,9 @@ impl ConfigService {
             if let Some(settled) = &mut settled {
                 settled.retain(|value| is_readable(value) && values.iter().all(|pending| pending.key != value.key));
             }
-            if first || values != cursor.values || settled != cursor.settled {
+            if first || values != cursor.values || settled != cursor.settled || unconfirmed != cursor.unconfirmed {
                 cursor.values.clone_from(&values);
-                cursor.settled = settled;
+                (cursor.settled, cursor.unconfirmed) = (settled, unconfirmed);
                 return (revision, values);
             }
             if let (Some(own), Some(KeyStatus::Lacking)) = (&mut cursor.sealing, sealing) {
@@ -139,12 +144,16 @@ impl ConfigService {
                 ..value.into()
             }
         };
+        let ttl_s = state.nodes.get(node).map_or(0, |node| node.description.ttl_ms.div_ceil(1_000));
         wire::ConfigDesired {
             revision,
             values: values.into_iter().map(pending).collect(),
             settled: cursor.settled.iter().flatten().cloned().map(Into::into).collect(),
             complete: cursor.settled.is_some(),
             feature_level: state.level().get(),
+            unconfirmed: cursor.unconfirmed.iter().flatten().map(|change| u64::from(*change)).collect(),
+            // Pushes are the contact, so a node that pushes rarely gets as long as it takes to go down.
+            confirm_within_s: CONFIRM_WITHIN_MIN_S.max(ttl_s * TTLS_UNTIL_DOWN),
         }
     }
 }
@@ -156,6 +165,8 @@ pub struct WatchCursor {
     values: Vec<DesiredValue>,
     /// The current values of the other keys, if the node keeps its settings in memory.
     settled: Option<Vec<DesiredValue>>,
+    /// The unconfirmed changes, if the node reverts them.
+    unconfirmed: Option<Vec<ChangeId>>,
     sealing: Option<Sealing>,
 }
 
@@ -168,6 +179,11 @@ impl WatchCursor {
     /// Also follows the values that are not pending, for a node that keeps its settings in memory.
     pub(crate) fn with_settled(self) -> Self {
         Self { settled: Some(Vec::new()), ..self }
+    }
+
+    /// Also follows which changes are unconfirmed.
+    pub(crate) fn with_unconfirmed(self) -> Self {
+        Self { unconfirmed: Some(Vec::new()), ..self }
     }
 }
 

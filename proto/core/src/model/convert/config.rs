@@ -82,14 +82,16 @@ impl TryFrom<wire::ConfigReportRequest> for ConfigReports {
 
 impl From<ReportDetails> for wire::ConfigReportDetails {
     fn from(details: ReportDetails) -> Self {
-        let ReportDetails { canonical, warning, added_override, is_verified, is_deferred } = details.limited();
-        Self { canonical, warning, added_override, is_verified, is_deferred }
+        let ReportDetails { canonical, warning, added_override, is_verified, is_deferred, is_reverted } =
+            details.limited();
+        Self { canonical, warning, added_override, is_verified, is_deferred, is_reverted }
     }
 }
 
 impl From<wire::ConfigReportDetails> for ReportDetails {
     fn from(details: wire::ConfigReportDetails) -> Self {
-        let wire::ConfigReportDetails { canonical, warning, added_override, is_verified, is_deferred } = details;
-        Self { canonical, warning, added_override, is_verified, is_deferred }.limited()
+        let wire::ConfigReportDetails { canonical, warning, added_override, is_verified, is_deferred, is_reverted } =
+            details;
+        Self { canonical, warning, added_override, is_verified, is_deferred, is_reverted }.limited()
     }
 }

@@ -26,7 +26,7 @@ impl From<KillReport> for stored::KillStep {
 
 impl From<ReportDetails> for stored::ReportDetails {
     fn from(details: ReportDetails) -> Self {
-        let ReportDetails { canonical, warning, added_override, is_verified, is_deferred } = details;
-        Self { canonical, warning, added_override, is_verified, is_deferred }
+        let ReportDetails { canonical, warning, added_override, is_verified, is_deferred, is_reverted } = details;
+        Self { canonical, warning, added_override, is_verified, is_deferred, is_reverted }
     }
 }

@@ -52,7 +52,7 @@ pub(super) async fn watch(
         bytes => Some(OpeningKey::try_from(bytes).map_err(invalid)?),
     };
     let sealing_key = opening_key.as_ref().map_or(sealing_key, |key| key.sealing().as_bytes().to_vec());
-    let request = wire::ConfigWatchRequest { node: Some((&node).into()), sealing_key, in_memory };
+    let request = wire::ConfigWatchRequest { node: Some((&node).into()), sealing_key, in_memory, reverts: false };
     let desired = api.publishing.watch(call.who.clone(), request).await?;
     let evicted = connection.move_to(&api.client_slots).map_err(|message| {
         Problem::new(StatusCode::TOO_MANY_REQUESTS, Failure { code: TOO_MANY.0, state: TOO_MANY.1, message })
