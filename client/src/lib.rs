@@ -76,9 +76,9 @@ pub mod config {
     #[allow(deprecated)]
     pub use unum_sdk::config::{Announcement, Announcements, Announcer, announcements};
     pub use unum_sdk::config::{
-        CONFIG_COLUMNS, CONFIG_TABLE, ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, ConfigUpdate, MASK,
-        PushRequest, PushRequester, PushRequests, ReportDetails, SettingFacts, Subscription, config_table,
-        config_table_with_facts, push_requests,
+        CONFIG_COLUMNS, CONFIG_TABLE, ConfigEntry, ConfigOutcome, ConfigRequest, ConfigTransactions, ConfigType,
+        ConfigUpdate, MASK, PushRequest, PushRequester, PushRequests, ReportDetails, SettingFacts, Subscription,
+        UnconfirmedChange, config_table, config_table_with_facts, push_requests,
     };
 }
 

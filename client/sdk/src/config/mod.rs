@@ -2,15 +2,20 @@
 //!
 //! - [`config_table`] builds the `config` table and masks secrets before they leave the node.
 //! - [`Subscription`] receives desired values, applies them and reports the outcome for each key.
+//! - [`ConfigTransactions`] is a handler that can undo a change from its own record.
 //! - [`push_requests`] lets a configuration handler wait until the new values are published.
 
 mod deprecated;
 mod facts;
 mod in_memory;
 mod push_request;
+mod reporter;
+mod subscriber;
 mod subscription;
 #[cfg(test)]
 mod subscription_tests;
+mod transactions;
+mod update;
 
 use unum_proto::model::secrets::{is_secret, is_secret_value};
 pub use unum_proto::model::{CONFIG_COLUMNS, CONFIG_TABLE, ConfigOutcome, ConfigType, MASK, ReportDetails};
@@ -22,7 +27,9 @@ pub(crate) use self::facts::remove_facts;
 pub use self::facts::{SettingFacts, config_table_with_facts};
 pub(crate) use self::in_memory::{InMemory, Reset};
 pub use self::push_request::{PushRequest, PushRequester, PushRequests, push_requests};
-pub use self::subscription::{ConfigRequest, ConfigUpdate, Subscription};
+pub use self::subscription::Subscription;
+pub use self::transactions::{ConfigTransactions, UnconfirmedChange};
+pub use self::update::{ConfigRequest, ConfigUpdate};
 use crate::Table;
 
 /// One setting of a node: a row of the `config` table.

@@ -1,78 +1,23 @@
-//! A node's subscription to `SET CONFIG` changes, which applies them and reports the outcomes.
-//!
-//! A replica redelivers each pending value until its outcome is recorded. The subscriber remembers its outcomes, so
-//! that it can resend a lost report without applying the value twice.
-//!
-//! For settings that live in memory, a replica also lists the settled values. The subscriber applies those that it has
-//! not seen, and resets the settings that are no longer listed.
+//! A node's subscription to `SET CONFIG` changes: the task that runs a `Subscriber`.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
-use unum_proto::model::{
-    ChangeId, ConfigOutcome, ConfigReport, ConfigReports, ConfigValue, DesiredValue, NodeKey, ReportDetails,
-};
-use unum_proto::pki::sealed_secret::OpeningKey;
+use unum_proto::model::{ConfigOutcome, NodeKey, ReportDetails};
 
-use super::InMemory;
-use crate::attempt::{Attempt, Time};
+use super::reporter::Reporter;
+use super::subscriber::{Apply, Confirmations, Subscriber};
+use super::transactions::{Contact, Reverter, SharedHandler};
+use super::{ConfigTransactions, ConfigUpdate, InMemory};
 use crate::backoff::Backoff;
-use crate::reconnect::Reconnector;
-use crate::retry::Repeat;
-use crate::transport::{self, ConfigWatch, Endpoint, Endpoints};
-use crate::{Error, retry};
-
-/// The maximum number of attempts to apply a setting. After that, the setting is retried only after a node restart or a
-/// new change.
-const ATTEMPTS_MAX: u32 = 3;
-
-/// The initial delay between attempts, which doubles after each one.
-const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
-
-/// The maximum number of reports per request. This many fit into one log entry, even with values and messages of the
-/// maximum size.
-const REPORTS_PER_REQUEST: usize = 64;
-
-/// A request to change one setting.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConfigRequest {
-    /// The ID of the change, as listed in `config_changes`.
-    pub change: ChangeId,
-    /// The setting's name.
-    pub key: String,
-    /// The new value.
-    pub value: String,
-    /// The attempt number, starting at 1.
-    pub attempt: u32,
-}
-
-/// A [`ConfigRequest`] for a handler that returns [`ReportDetails`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ConfigUpdate {
-    /// The setting and its new value.
-    pub request: ConfigRequest,
-    /// Whether this rolls back a change that reported [`ReportDetails::added_override`]. The handler should restore
-    /// the value and remove the override.
-    pub removes_override: bool,
-}
-
-impl From<ConfigRequest> for ConfigUpdate {
-    fn from(request: ConfigRequest) -> Self {
-        Self { request, removes_override: false }
-    }
-}
+use crate::session::Session;
+use crate::transport::Endpoints;
 
 /// A running subscription to configuration changes. Dropping it cancels the subscription.
 #[derive(Debug)]
 pub struct Subscription(#[expect(dead_code, reason = "dropping it ends the task")] AbortOnDropHandle<()>);
-
-type Apply = Arc<dyn Fn(Vec<ConfigUpdate>) -> BoxFuture<'static, Vec<(ConfigOutcome, ReportDetails)>> + Send + Sync>;
-
-type Report = (ConfigReport, ReportDetails);
 
 impl Subscription {
     pub(crate) fn start<F, Fut>(
@@ -88,245 +33,36 @@ impl Subscription {
         Fut: Future<Output = Vec<(ConfigOutcome, ReportDetails)>> + Send + 'static,
     {
         let apply: Apply = Arc::new(move |requests| Box::pin(apply(requests)));
-        let subscriber = Subscriber {
-            reconnector: Reconnector::new(endpoints.clone(), backoff.limit()),
-            report_backoff: backoff.fresh(),
-            endpoints,
-            node,
-            timeout,
-            apply,
-            in_memory,
-            has_lost_reports: false,
-            has_warned: false,
-            opening_key: None,
-            is_unreadable: false,
-            done: HashMap::new(),
-            removals: HashSet::new(),
-        };
-        Self(AbortOnDropHandle::new(tokio::spawn(subscriber.run())))
-    }
-}
-
-struct Subscriber {
-    endpoints: Endpoints,
-    reconnector: Reconnector,
-    report_backoff: Backoff,
-    node: NodeKey,
-    timeout: Duration,
-    apply: Apply,
-    in_memory: Option<InMemory>,
-    /// Whether reports may not have arrived. A settled value, unlike a pending one, does not show this.
-    has_lost_reports: bool,
-    /// Whether a failure has been logged since the last message.
-    has_warned: bool,
-    /// The key that decrypts secret values. `None` without TLS.
-    opening_key: Option<OpeningKey>,
-    /// Whether a secret could not be decrypted, in which case the stream is reopened to resend the public key.
-    is_unreadable: bool,
-    /// The latest report for each change and setting. For settings in memory, only that of the last applied change.
-    done: HashMap<(ChangeId, String), Report>,
-    /// The pending values that remove an override.
-    removals: HashSet<(ChangeId, String)>,
-}
-
-impl Subscriber {
-    async fn run(mut self) {
-        if let Some(certificates) = self.endpoints.certificates() {
-            let key = certificates.opening_key().await.unwrap_or_else(|error| {
-                tracing::warn!(%error, "using a temporary sealing key; secrets set on this node from now on cannot be \
-                     decrypted after a restart");
-                OpeningKey::generate()
-            });
-            self.opening_key = Some(key);
-        }
-        loop {
-            let endpoint = self.endpoints.current();
-            let failure = self.watch(&endpoint).await;
-            match &failure {
-                Attempt::Final(error) | Attempt::Certain(error) if !self.has_warned => {
-                    self.has_warned = true;
-                    tracing::warn!(%error, "configuration subscription failed");
-                }
-                _ => tracing::debug!(?failure, "configuration subscription disconnected"),
-            }
-            self.reconnector.fail_over(endpoint, &failure).await;
-        }
+        let reporter = Reporter { endpoints, node, timeout, backoff: backoff.fresh() };
+        let subscriber = Subscriber::new(reporter, backoff, apply, in_memory);
+        Self(AbortOnDropHandle::new(tokio::spawn(subscriber.run(None))))
     }
 
-    /// Applies values from one endpoint until its stream fails or the publisher fails over, and returns the cause.
-    async fn watch(&mut self, endpoint: &Endpoint) -> Attempt {
-        let mut watch = match ConfigWatch::open(
-            endpoint,
-            &self.node,
-            self.opening_key.as_ref().map(OpeningKey::sealing),
-            self.in_memory.is_some(),
-            self.timeout,
-        )
-        .await
-        {
-            Ok(watch) => watch,
-            Err(attempt) => return attempt,
-        };
-        self.reconnector.opened();
-        loop {
-            let received = tokio::select! {
-                received = watch.next() => received,
-                left = self.reconnector.until_left(endpoint) => Err(left),
-            };
-            let mut values = match received {
-                Ok(values) => values,
-                Err(attempt) => return attempt,
-            };
-            self.has_warned = false;
-            self.removals = std::mem::take(&mut watch.removals);
-            if let Some((mut settled, in_memory)) = watch.settled.take().zip(self.in_memory.as_mut()) {
-                if watch.revision < in_memory.revision {
-                    return Attempt::Retry(format!("{} is behind revision {}", endpoint.addr, in_memory.revision));
-                }
-                in_memory.revision = watch.revision;
-                let listed: BTreeSet<String> = values.iter().chain(&settled).map(|value| value.key.clone()).collect();
-                in_memory.reset_unlisted(&listed).await;
-                self.done.retain(|(_, key), _| listed.contains(key));
-                settled.retain(|value| self.has_lost_reports || self.report_of(value).is_none());
-                self.has_lost_reports = false;
-                settled.append(&mut values);
-                values = settled;
-            }
-            for values in by_change(values) {
-                if let Err(error) = self.set(values).await {
-                    // The reports are resent when a replica redelivers the values.
-                    self.has_lost_reports = true;
-                    return Attempt::Retry(format!("cannot report configuration outcomes: {error}"));
-                }
-            }
-            if std::mem::take(&mut self.is_unreadable) {
-                return Attempt::Retry(
-                    "a secret was sealed with a different key; sending the current public key to the replica again"
-                        .into(),
-                );
-            }
-        }
-    }
-
-    /// Applies one change's pending values as a batch, and retries failed ones with backoff.
-    async fn set(&mut self, values: Vec<DesiredValue>) -> Result<(), Error> {
-        let (known, mut open): (Vec<_>, Vec<_>) = values.into_iter().partition(|value| self.is_done(value));
-        let known: Vec<_> = known.iter().filter_map(|value| self.report_of(value).cloned()).collect();
-        self.report(known).await?;
-        // A program's hung callback must not hold up its other settings.
-        let attempts_max = if self.in_memory.is_some() { 1 } else { ATTEMPTS_MAX };
-        for tried in 0..attempts_max {
-            if open.is_empty() {
-                break;
-            }
-            if tried > 0 {
-                tokio::time::sleep(ATTEMPT_PAUSE * 2u32.pow(tried - 1)).await;
-            }
-            let reports = self.attempt(&open, tried).await;
-            let is_failed = |report: &ConfigReport| matches!(report.outcome, ConfigOutcome::Failed(_));
-            let failed: Vec<_> =
-                reports.iter().filter(|(report, _)| is_failed(report)).map(|(report, _)| report.key.clone()).collect();
-            open.retain(|value| failed.contains(&value.key));
-            self.report(reports).await?;
-        }
-        Ok(())
-    }
-
-    fn report_of(&self, value: &DesiredValue) -> Option<&Report> {
-        self.done.get(&(value.change, value.key.clone()))
-    }
-
-    fn is_done(&self, value: &DesiredValue) -> bool {
-        self.report_of(value).is_some_and(|(report, _)| report.attempt > value.attempts)
-    }
-
-    /// Makes one attempt to apply `values` and returns a report for each.
-    async fn attempt(&mut self, values: &[DesiredValue], tried: u32) -> Vec<Report> {
-        let (mut requests, mut reports) = (Vec::with_capacity(values.len()), Vec::with_capacity(values.len()));
-        for DesiredValue { change, key, value, attempts } in values {
-            let attempt = attempts + 1 + tried;
-            match self.opened(key, value) {
-                Ok(value) => requests.push(ConfigRequest { change: *change, key: key.clone(), value, attempt }),
-                Err(why) => {
-                    let report = ConfigReport::new(*change, key.clone(), ConfigOutcome::Rejected(why), attempt);
-                    reports.push((report, ReportDetails::default()));
-                }
-            }
-        }
-        self.is_unreadable |= !reports.is_empty();
-        if requests.is_empty() {
-            return self.done(reports);
-        }
-        let update = |request: &ConfigRequest| ConfigUpdate {
-            request: request.clone(),
-            removes_override: self.removals.contains(&(request.change, request.key.clone())),
-        };
-        let updates = requests.iter().map(update).collect();
-        // Run the caller's handler in its own task, so that a panic becomes a failed outcome.
-        let outcomes = AbortOnDropHandle::new(tokio::spawn((self.apply)(updates))).await;
-        let mut outcomes = match outcomes {
-            Ok(outcomes) => outcomes.into_iter(),
-            Err(error) => {
-                let why = format!("the configuration handler panicked: {error}");
-                vec![(ConfigOutcome::Failed(why), ReportDetails::default()); requests.len()].into_iter()
+    pub(crate) fn start_transactions<H: ConfigTransactions>(
+        endpoints: Endpoints,
+        node: NodeKey,
+        timeout: Duration,
+        backoff: &Backoff,
+        handler: H,
+        (mut contact, session): (Contact, Session),
+    ) -> Self {
+        let reporter = Reporter { endpoints, node, timeout, backoff: backoff.fresh() };
+        let (shared, listed) = (Arc::new(SharedHandler::new(handler)), watch::Sender::new(None));
+        let reverter = Reverter::new(Arc::clone(&shared), reporter.clone(), contact.clone(), listed.subscribe());
+        let apply: Apply = Arc::new(move |updates| {
+            let shared = Arc::clone(&shared);
+            Box::pin(async move { shared.apply(updates).await })
+        });
+        let subscriber = Subscriber::new(reporter, backoff, apply, None);
+        let subscribe = async move {
+            // The first push proves that this process has the lease, and its revision follows all earlier reports.
+            let has_pushed = contact.wait_for(Option::is_some).await.is_ok();
+            if has_pushed {
+                subscriber.run(Some(Confirmations { listed, revision: session.revision() })).await;
             }
         };
-        for ConfigRequest { change, key, attempt, .. } in requests {
-            let nothing = || ConfigOutcome::Failed("the configuration handler returned no outcome for this key".into());
-            let (outcome, details) = outcomes.next().unwrap_or_else(|| (nothing(), ReportDetails::default()));
-            reports.push((ConfigReport::new(change, key, outcome, attempt), details));
-        }
-        self.done(reports)
+        Self(AbortOnDropHandle::new(tokio::spawn(async move {
+            futures::future::join(subscribe, reverter.run()).await;
+        })))
     }
-
-    /// Logs and remembers the reports, so that redelivered values are not applied again.
-    fn done(&mut self, reports: Vec<Report>) -> Vec<Report> {
-        for report in &reports {
-            let ConfigReport { change, key, outcome, attempt, .. } = &report.0;
-            tracing::info!(%change, key, attempt, ?outcome, "configuration");
-            // A setting in memory applies an earlier value again if it returns. For other settings, that value's report
-            // keeps a lagging replica from bringing it back.
-            if self.in_memory.is_some() {
-                self.done.retain(|(_, other), _| other != key);
-            }
-            self.done.insert((*change, key.clone()), report.clone());
-        }
-        reports
-    }
-
-    /// Returns the plaintext of a value, decrypting it if it is sealed.
-    fn opened(&self, key: &str, value: &ConfigValue) -> Result<String, String> {
-        match (value, &self.opening_key) {
-            (ConfigValue::Plain(text), _) => Ok(text.clone()),
-            (ConfigValue::Sealed(sealed), Some(own)) => {
-                own.open(&self.node, key, sealed).map_err(|error| error.to_string())
-            }
-            (ConfigValue::Sealed(_), None) => Err("the node has no key to decrypt secrets".to_owned()),
-        }
-    }
-
-    async fn report(&mut self, reports: Vec<Report>) -> Result<(), Error> {
-        for batch in reports.chunks(REPORTS_PER_REQUEST) {
-            let (reports, details): (Vec<_>, Vec<_>) = batch.iter().cloned().unzip();
-            let (reports, details) = (&ConfigReports { node: self.node.clone(), reports }, &details);
-            let attempt = |endpoint: Endpoint, time: Time| async move {
-                transport::report_config(&endpoint, reports, details, time.share).await
-            };
-            retry::with_backoff(&self.endpoints, self.timeout, Repeat::Idempotent, &mut self.report_backoff, attempt)
-                .await?;
-        }
-        Ok(())
-    }
-}
-
-/// Groups values by change, in order of first appearance.
-fn by_change(values: Vec<DesiredValue>) -> Vec<Vec<DesiredValue>> {
-    let mut changes: Vec<Vec<DesiredValue>> = Vec::new();
-    for value in values {
-        match changes.iter_mut().find(|values| values.iter().any(|other| other.change == value.change)) {
-            Some(values) => values.push(value),
-            None => changes.push(vec![value]),
-        }
-    }
-    changes
 }

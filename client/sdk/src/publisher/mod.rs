@@ -24,7 +24,7 @@ use std::time::Duration;
 
 pub use instance::{OwnInstance, state_directory};
 pub use parts::{split_rows, split_table};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 use unum_proto::model::{FeatureLevel, Instance, NodeDescription, Registration, TableRefusal, TableSnapshot};
 
@@ -89,6 +89,8 @@ pub struct Publisher {
     /// Shared by registrations and pushes.
     backoff: Backoff,
     stream: Mutex<Option<PublishStream>>,
+    /// When the last push was acknowledged.
+    contact: watch::Sender<Option<Instant>>,
 }
 
 impl Publisher {
@@ -111,6 +113,7 @@ impl Publisher {
             feature_level: FeatureLevel::V1,
             timeout,
             stream: Mutex::new(None),
+            contact: watch::Sender::new(None),
         }
     }
 

@@ -158,6 +158,7 @@ impl Publisher {
         }
         if let Ok(Some(Ack { revision, notes, .. })) = &sent {
             self.session.observe(*revision);
+            self.contact.send_replace(Some(Instant::now()));
             if self.noted != *notes {
                 notes.iter().for_each(|note| tracing::warn!(node = %self.node.key, "{note}"));
                 self.noted.clone_from(notes);

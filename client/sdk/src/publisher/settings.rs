@@ -6,7 +6,9 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
 use super::Publisher;
-use crate::config::{ConfigOutcome, ConfigRequest, ConfigUpdate, InMemory, ReportDetails, Reset, Subscription};
+use crate::config::{
+    ConfigOutcome, ConfigRequest, ConfigTransactions, ConfigUpdate, InMemory, ReportDetails, Reset, Subscription,
+};
 
 impl Publisher {
     /// Subscribes to `SET CONFIG` changes for this node until the returned subscription is dropped.
@@ -53,6 +55,18 @@ impl Publisher {
         Fut: Future<Output = Vec<(ConfigOutcome, ReportDetails)>> + Send + 'static,
     {
         Subscription::start(self.endpoints.clone(), self.node.key.clone(), self.timeout, &self.backoff, apply, None)
+    }
+
+    /// Like [`Publisher::on_config_updates`], for a node that reverts a rollout's values if it loses contact with the
+    /// cluster before their stage has passed. Contact is any acknowledged push of this publisher.
+    ///
+    /// Subscribe at startup, so that an earlier process's changes expire even while the cluster is unreachable. Values
+    /// arrive after the first acknowledged push.
+    #[must_use = "dropping it ends the subscription"]
+    pub fn on_config_transactions<H: ConfigTransactions>(&self, handler: H) -> Subscription {
+        let (endpoints, node) = (self.endpoints.clone(), self.node.key.clone());
+        let pushes = (self.contact.subscribe(), self.session.clone());
+        Subscription::start_transactions(endpoints, node, self.timeout, &self.backoff, handler, pushes)
     }
 
     /// Like [`Publisher::on_config_changes`], for settings that start at their defaults whenever the program starts.

@@ -1,11 +1,11 @@
 //! RPCs that watch a node's desired configuration and report the outcomes.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::time::Duration;
 
 use tonic::Streaming;
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
-use unum_proto::model::{ChangeId, ConfigReports, DesiredValue, NodeKey, ReportDetails};
+use unum_proto::model::{ChangeId, ConfigReports, DesiredValue, FeatureLevel, NodeKey, ReportDetails};
 use unum_proto::pki::sealed_secret::SealingKey;
 use unum_proto::wire;
 use unum_proto::wire::config_client::ConfigClient;
@@ -14,14 +14,56 @@ use super::Endpoint;
 use super::status::{late, no_answer, to_attempt};
 use crate::Error;
 use crate::attempt::Attempt;
+use crate::config::{ConfigRequest, ConfigUpdate};
+
+/// What a message says about its pending values, besides the values themselves.
+#[derive(Debug, Default)]
+pub(crate) struct ConfigContext {
+    /// The cluster's feature level; `None` without a message.
+    pub(crate) level: Option<FeatureLevel>,
+    pub(crate) unconfirmed: Vec<ChangeId>,
+    confirm_within: Duration,
+    /// By change and key.
+    rollbacks: HashMap<(u64, String), Rollback>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Rollback {
+    removes_override: bool,
+    undoes: Option<u64>,
+    may_be_unapplied: bool,
+}
+
+impl ConfigContext {
+    fn of(message: &wire::ConfigDesired) -> Self {
+        let rollbacks = message.values.iter().filter(|value| value.removes_override || value.undoes.is_some());
+        let rollbacks = rollbacks.map(|value| {
+            let wire::ConfigDesiredValue { change, removes_override, undoes, may_be_unapplied, .. } = *value;
+            ((change, value.key.clone()), Rollback { removes_override, undoes, may_be_unapplied })
+        });
+        Self {
+            level: Some(FeatureLevel::new(message.feature_level)),
+            unconfirmed: message.unconfirmed.iter().copied().map(ChangeId::from).collect(),
+            confirm_within: Duration::from_secs(message.confirm_within_s.into()),
+            rollbacks: rollbacks.collect(),
+        }
+    }
+
+    pub(crate) fn update(&self, request: ConfigRequest) -> ConfigUpdate {
+        let rollback = self.rollbacks.get(&(u64::from(request.change), request.key.clone()));
+        let Rollback { removes_override, undoes, may_be_unapplied } = rollback.copied().unwrap_or_default();
+        let confirm_within = self.unconfirmed.contains(&request.change).then_some(self.confirm_within);
+        ConfigUpdate { request, removes_override, undoes: undoes.map(ChangeId::from), may_be_unapplied, confirm_within }
+    }
+}
 
 /// An open stream of a node's desired configuration values.
 #[derive(Debug)]
 pub(crate) struct ConfigWatch {
     endpoint: Endpoint,
     desired: Streaming<wire::ConfigDesired>,
-    /// The values of the last message that remove an override, by change and key.
-    pub(crate) removals: HashSet<(ChangeId, String)>,
+    /// Of the last message.
+    pub(crate) context: ConfigContext,
     /// The revision of the last message.
     pub(crate) revision: u64,
     /// The current values that the last message has besides the pending ones. `None` unless the replica sends them.
@@ -29,16 +71,18 @@ pub(crate) struct ConfigWatch {
 }
 
 impl ConfigWatch {
-    /// Opens the stream. Secrets are encrypted to `sealing_key`. `in_memory` asks for the settled values too.
+    /// Opens the stream. Secrets are encrypted to `sealing_key`. `in_memory` asks for the settled values too, and
+    /// `reverts` for the unconfirmed changes.
     pub(crate) async fn open(
         endpoint: &Endpoint,
         node: &NodeKey,
         sealing_key: Option<SealingKey>,
         in_memory: bool,
+        reverts: bool,
         time: Duration,
     ) -> Result<Self, Attempt> {
         let sealing_key = sealing_key.map(|key| key.as_bytes().to_vec()).unwrap_or_default();
-        let request = wire::ConfigWatchRequest { node: Some(node.into()), sealing_key, in_memory, reverts: false };
+        let request = wire::ConfigWatchRequest { node: Some(node.into()), sealing_key, in_memory, reverts };
         let mut client = ConfigClient::new(endpoint.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let opened = tokio::time::timeout(time, client.watch(request)).await;
         let opened = opened
@@ -47,7 +91,7 @@ impl ConfigWatch {
         Ok(Self {
             endpoint: endpoint.clone(),
             desired: opened.into_inner(),
-            removals: HashSet::new(),
+            context: ConfigContext::default(),
             revision: 0,
             settled: None,
         })
@@ -57,8 +101,7 @@ impl ConfigWatch {
     pub(crate) async fn next(&mut self) -> Result<Vec<DesiredValue>, Attempt> {
         let message = self.desired.message().await.map_err(|status| to_attempt(&self.endpoint, &status))?;
         let message = message.ok_or_else(|| Attempt::Retry(format!("{}: the stream ended", self.endpoint.addr)))?;
-        let removals = message.values.iter().filter(|value| value.removes_override);
-        self.removals = removals.map(|value| (value.change.into(), value.key.clone())).collect();
+        self.context = ConfigContext::of(&message);
         let decode = |values: Vec<wire::ConfigDesiredValue>| {
             let values = values.into_iter().map(DesiredValue::try_from).collect::<Result<Vec<_>, _>>();
             values.map_err(|invalid| Attempt::Final(Error::Protocol(format!("{}: {invalid}", self.endpoint.addr))))
