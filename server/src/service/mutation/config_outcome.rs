@@ -9,7 +9,7 @@ use unum_catalog::config::{Phase, Setting, Target, TargetState};
 use unum_proto::fallback::{self, CHANGE_FAILED};
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, Diagnostic, DiagnosticCode, ValueRef};
 use unum_proto::schemas::current::SOURCE_PROBLEMS;
-use unum_proto::stored::{Rollout, RolloutState};
+use unum_proto::stored::{Rollout, RolloutState, TargetDetails};
 use unum_sql::configure::{ConfigOperation, Configure};
 use unum_sql::tables::rollouts::state_name;
 use unum_sql::tables::unum::config::changes::is_failed;
@@ -89,10 +89,7 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
     let failures: Vec<_> = failures.into_iter().flatten().collect();
     let latest = rollback.unwrap_or(change);
     let mut notes = by_node(state, latest, |setting, target| match target.state {
-        TargetState::Pending => Some(format!(
-            "{} is still pending; check that the agent is running, and see config_change_nodes",
-            setting.key
-        )),
+        TargetState::Pending => Some(still_pending(state, latest, setting)),
         TargetState::Decided(ConfigOutcome::NeedsRestart) => {
             Some(match state.target_details(latest, setting).and_then(|details| details.warning.as_ref()) {
                 Some(warning) => format!("{} needs a restart, but check it first: {warning}", setting.key),
@@ -111,6 +108,16 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
         .into_iter()
         .chain(notes)
         .collect()
+}
+
+fn still_pending(state: &State, change: ChangeId, setting: &Setting) -> String {
+    let key = &setting.key;
+    match state.target_details(change, setting) {
+        Some(TargetDetails { delay: Some(why), .. }) => {
+            format!("{key} is still pending, and the node keeps trying: {why}")
+        }
+        _ => format!("{key} is still pending; check that the agent is running, and see config_change_nodes"),
+    }
 }
 
 fn kept_after_cancel(state: &State, configure: &Configure) -> Option<String> {

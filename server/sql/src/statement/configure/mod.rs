@@ -128,8 +128,8 @@ pub fn settings_read(condition: Option<&Expr>) -> Result<Select, Error> {
 /// Builds the query that reports a change's progress.
 pub fn outcome_read(change: ChangeId, dry_run: bool) -> Result<Select, Error> {
     let columns = match dry_run {
-        true => "node_type, node_id, `key`, old, desired",
-        false => "change_id, node_type, node_id, `key`, old, desired, state, attempts, error",
+        true => "node_type, node_id, `key`, old, desired, stage, persisted, desired_with_unit, pending_edits, verified",
+        false => "change_id, node_type, node_id, `key`, old, desired, state, attempts, error, verified",
     };
     let order = "ORDER BY node_type, node_id, `key`";
     let statement =

@@ -36,7 +36,7 @@ typed_rows! {
     "host": Text, "Client address" => change.host.as_str();
     "created_at": Timestamp, "Commit time (leader clock)" => change.at_us;
     "rollback_of": UInt64, "ID of the change that this one rolls back" => rollback_of;
-    "enforce": Bool, "Whether the value is reapplied after it drifts" => change.enforce;
+    "enforce": Bool, "Whether the value is reapplied after it drifts" => state.enforces(id);
     "change_key": Text, "Idempotency key that identifies retries" => change.change_key.as_str();
 }
 

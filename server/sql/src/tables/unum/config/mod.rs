@@ -5,6 +5,7 @@ pub mod changes;
 pub mod drift;
 pub mod history;
 mod per_node;
+mod preview;
 
 use unum_proto::model::secrets::is_secret_value;
 use unum_proto::model::{ConfigValue, MASK};
