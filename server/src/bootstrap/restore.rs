@@ -261,7 +261,7 @@ impl NewReplica {
 
     async fn begin_with(
         &self,
-        state: State,
+        mut state: State,
         history: HistorySource,
         was_secured: bool,
         initial_level: Option<FeatureLevel>,
@@ -273,6 +273,9 @@ impl NewReplica {
         let revision = u64::try_from(clock::now_us() / US_PER_REVISION).unwrap_or(0).max(state.revision + 1);
         let described =
             format!("{} nodes, {} tables, state hash {:016x}", state.nodes.len(), state.tables.len(), state.hash());
+        // The surviving directories of a recovery are as recent as the nodes, but a backup may be much older.
+        let is_backup = matches!(history, HistorySource::Backup(_));
+        let held = if is_backup { hold_changes(&mut state) } else { String::new() };
         // Strip any trailing slash.
         let path: PathBuf = self.data_dir.components().collect();
         let target = Target::new(&path)?;
@@ -301,7 +304,7 @@ impl NewReplica {
             (false, false) => (" --certs DIR", NEEDS_CERTIFICATES),
         };
         Ok(format!(
-            "replica {} of the new cluster {cluster} begins at revision {revision} with {described}\n{samples}{notes}\
+            "replica {} of the new cluster {cluster} begins at revision {revision} with {described}\n{samples}{held}{notes}\
              start it: unumd serve --id {} --data-dir {} --initial-cluster {}{}{}{}",
             self.id,
             self.id,
@@ -312,6 +315,25 @@ impl NewReplica {
             self.key_file.as_ref().map(|file| format!(" --key-file {}", file.display())).unwrap_or_default(),
         ))
     }
+}
+
+/// Keeps a backup's configuration changes from reconfiguring the nodes, and returns a line for the operator.
+fn hold_changes(state: &mut State) -> String {
+    let changes = state.hold_config_changes(clock::now_us());
+    if changes.is_empty() {
+        return String::new();
+    }
+    let ids = changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let consequence = match state.level() >= FeatureLevel::V4 {
+        true => "each is held until you run RESUME CHANGE id",
+        false => {
+            "below feature level 4 they cannot be held, so keep the agents stopped until you have reviewed config_changes"
+        }
+    };
+    format!(
+        "warning: the backup has open or enforced configuration changes ({ids}), which may be older than the nodes' \
+         settings; {consequence} (docs/BACKUP.md#after-a-restore)\n"
+    )
 }
 
 /// The `--listen` flag that makes a replica reachable at `addr`, or an empty string if the default does.

@@ -8,6 +8,7 @@ mod config;
 mod confirmations;
 mod deltas;
 mod history;
+mod holds;
 mod in_memory;
 mod pushes;
 mod recorder;

@@ -418,6 +418,11 @@ impl Transition<'_> {
                 Ok(done)
             }
             ConfigStep::Cancel => self.cancel(id, "").map(|()| done),
+            // A change that also waits after its canaries must be resumed again.
+            ConfigStep::Resume if self.state.is_change_held(id) => {
+                self.release_targets(id);
+                Ok(done)
+            }
             ConfigStep::Resume => {
                 let change = self.known(id)?;
                 match change.phase {

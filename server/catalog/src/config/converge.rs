@@ -33,6 +33,11 @@ impl Config {
 }
 
 impl State {
+    /// Whether `change` has set the desired value of a setting.
+    pub(super) fn is_desired(&self, change: ChangeId, setting: &Setting) -> bool {
+        self.config.desired_of(setting).is_some_and(|desired| desired.change == change)
+    }
+
     /// Returns the targets whose state must be updated from the node's published settings: values that took effect
     /// after a restart, and enforced values that have drifted.
     pub(crate) fn decided_by_rows(&self, node: &NodeKey) -> Vec<(ChangeId, Setting, Target)> {
@@ -40,7 +45,8 @@ impl State {
         let decided = |(key, desired): (&String, &Arc<Desired>)| {
             let setting = Setting::new(node, key);
             let target = config.targets.get(&desired.change)?.get(&setting)?;
-            let enforced = || self.is_enforced(desired.change, &setting);
+            let enforced =
+                || self.is_enforced(desired.change, &setting) && !self.is_target_held(desired.change, &setting);
             let row = config_row(self, node, key);
             let has = row.as_ref().and_then(|row| row.has(&desired.value));
             // Ignore case for database settings. If a keyword value needs a restart, the database's own capitalization
@@ -95,7 +101,7 @@ impl Transition<'_> {
                     self.state.level() >= FeatureLevel::V4
                         && attempt > target.attempts
                         && matches!(outcome, ConfigOutcome::Failed(_) | ConfigOutcome::Rejected(_))
-                        && self.state.config.desired_of(&setting).is_some_and(|desired| desired.change == change)
+                        && self.state.is_desired(change, &setting)
                 }
                 _ => false,
             };
@@ -137,7 +143,7 @@ impl Transition<'_> {
 
     /// The target of a report, if its value is still desired and `attempt` is new.
     pub(super) fn awaiting(&self, change: ChangeId, setting: &Setting, attempt: u32) -> Option<Target> {
-        let is_desired = self.state.config.desired_of(setting).is_some_and(|desired| desired.change == change);
+        let is_desired = self.state.is_desired(change, setting);
         self.state.target(change, setting).filter(|target| is_desired && attempt > target.attempts).cloned()
     }
 

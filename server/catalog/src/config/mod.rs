@@ -14,6 +14,7 @@
 //! - `details`: canonical values, warnings and overrides that nodes report.
 //! - `database`: the rules for nodes whose values a database server interprets.
 //! - `forget`: removing a desired value.
+//! - `hold`: keeping a restored backup from reconfiguring nodes.
 //! - `inherit`: cluster-wide settings for new replicas.
 //! - `type_values`: values that apply to a whole node type.
 //! - `in_memory`: the values that a node needs again after each start.
@@ -29,6 +30,7 @@ mod converge;
 mod database;
 mod details;
 mod forget;
+mod hold;
 mod in_memory;
 mod inherit;
 mod purge;

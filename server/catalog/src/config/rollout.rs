@@ -124,6 +124,9 @@ impl Transition<'_> {
 
     fn resume(&mut self, id: ChangeId, rollout: &mut Rollout, roles: Option<String>) {
         self.become_author(rollout, roles);
+        if std::mem::take(&mut rollout.is_held) {
+            self.release_targets(id);
+        }
         if !std::mem::take(&mut rollout.pause_reason).is_empty() {
             self.repeat_reverted(id, rollout);
         }

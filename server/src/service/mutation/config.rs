@@ -65,7 +65,12 @@ async fn attempts(
             let warnings = vec![format!("change {change} was made by an earlier attempt with this change key")];
             return Ok(CommittedChange { revision: state.revision, change: *change, state, warnings });
         }
-        if let Some(change) = rollout::step(author, configure, &change_key, &state).await? {
+        // A restore also holds the enforcement of a rollout that has ended, which resumes like any other change.
+        let ends_hold = matches!(
+            configure.what,
+            ConfigOperation::Resume(id) if state.is_change_held(id) && state.active_rollout(id).is_none()
+        );
+        if !ends_hold && let Some(change) = rollout::step(author, configure, &change_key, &state).await? {
             let state = group.read_barrier(author.deadline).await?;
             return Ok(CommittedChange { revision: state.revision, state, change, warnings: Vec::new() });
         }

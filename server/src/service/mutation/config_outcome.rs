@@ -113,6 +113,9 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
 fn still_pending(state: &State, change: ChangeId, setting: &Setting) -> String {
     let key = &setting.key;
     match state.target_details(change, setting) {
+        Some(TargetDetails { is_held: true, .. }) => {
+            format!("{key} is held since the cluster was restored; run RESUME CHANGE {change}")
+        }
         Some(TargetDetails { delay: Some(why), .. }) => {
             format!("{key} is still pending, and the node keeps trying: {why}")
         }

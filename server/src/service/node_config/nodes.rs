@@ -52,9 +52,11 @@ impl ConfigService {
             // Drop the state before the unbounded wait, or it would keep replaced data in memory.
             let (revision, mut values, mut settled, unconfirmed, sealing) = {
                 let state = self.group.state_reader().newest();
+                let mut values = state.config.to_be_set(node, first);
+                values.retain(|value| !state.is_target_held(value.change, &Setting::new(node, &value.key)));
                 (
                     state.revision,
-                    state.config.to_be_set(node, first),
+                    values,
                     cursor.settled.is_some().then(|| state.current_values(node)),
                     cursor.unconfirmed.is_some().then(|| state.unconfirmed_changes(node)),
                     cursor.sealing.as_mut().map(|own| own.key_status(&state, node)),

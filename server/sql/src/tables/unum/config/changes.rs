@@ -20,13 +20,14 @@ typed_rows! {
             RolloutState::RolledBack | RolloutState::Cancelled => Some("cancelled"),
             _ => Some("running"),
         });
+        let held = state.is_change_held(id).then_some("held");
         let rollback_of = match change.kind {
             Kind::Set => None,
             Kind::Rollback { of } => Some(of),
         };
     }
     "id": UInt64, "Change ID, equal to its commit revision" => id;
-    "state": Text, "State: running, canary (waiting for RESUME CHANGE), done, needs restart, failed or cancelled" => of_rollout.unwrap_or_else(|| state_of(change, targets.clone()));
+    "state": Text, "State: running, canary (waiting for RESUME CHANGE), held (likewise, after a restore), done, needs restart, failed or cancelled" => held.or(of_rollout).unwrap_or_else(|| state_of(change, targets.clone()));
     "statement": Text, "Statement text, with secrets masked" => change.statement.as_str();
     "targets": UInt64, "Number of settings targeted" => targets.clone().count() as u64;
     "applied": UInt64, "Number of settings applied or awaiting a restart" => count(is_applied);
