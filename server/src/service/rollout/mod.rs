@@ -68,6 +68,7 @@ pub(crate) async fn run(group: Group, queries: Arc<QueryService>) {
 fn active_ids(group: &Group) -> Vec<u64> {
     let state = group.state_reader().newest();
     let active = state.rollouts().filter(|(_, rollout)| is_active(rollout) && group.leads_with_majority());
+    let active = active.filter(|(_, rollout)| !rollout.is_held);
     active.map(|(id, _)| id).collect()
 }
 
