@@ -5,6 +5,8 @@ use std::time::Duration;
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::assert_unanswered;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, Setup, binary, run, until};
+use unum_chaos_tests::harness::query::{last_change, reaches};
+use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType, config_table};
 
 fn unumd(args: &[&str]) -> anyhow::Result<Finished> {
     run(&binary("unumd")?, args, "")
@@ -86,6 +88,41 @@ async fn new_cluster_is_restored_from_a_backup() -> anyhow::Result<()> {
     until("the old replica has started", stranger).await?;
     assert_unanswered(read_counter(&cluster.client(3)?.with_timeout(Duration::from_secs(2)), "a").await);
     until_counts(&cluster, 1, 9).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restored_cluster_holds_a_configuration_change_until_it_is_resumed() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    client.finalize_upgrade().await?;
+    let settings = |hz: &str| config_table(["hz", "other"].map(|key| ConfigEntry::new(key, hz, ConfigType::Integer)));
+    publisher(&client, "a").push(vec![settings("10")?]).await?;
+    client.query("SET CONFIG test hz = 20 ENFORCE").await?;
+    let change = last_change(&client).await?;
+    let [file, new] = ["backup", "new"].map(|name| cluster.dir().join(name).display().to_string());
+    assert_eq!(cluster.unum(&["backup", "save", &file])?.code, Some(0));
+    cluster.kill(1)?;
+
+    let members = format!("1={}", cluster.member(1).peer_addr);
+    let restored = unumd(&["restore", &file, "--id", "1", "--data-dir", &new, "--initial-cluster", &members])?;
+    let has = |part: &str| restored.stdout.contains(part);
+    assert!(has(&format!("changes ({change})")) && has("RESUME CHANGE"), "{restored:?}");
+    let _replica = serve(&cluster, 1, "1", &new, ["--initial-cluster", &members])?;
+    let client = cluster.client(1)?;
+    reaches(&client, "SELECT state FROM config_changes", &["held"]).await?;
+
+    let mut node = publisher(&client, "a");
+    node.push(vec![settings("50")?]).await?;
+    let (applied, mut keys) = tokio::sync::mpsc::unbounded_channel::<String>();
+    let _subscription = node.on_config(move |request| {
+        applied.send(request.key).unwrap();
+        async { ConfigOutcome::Applied }
+    });
+    // Without the hold, the earlier change would arrive first.
+    client.query("SET CONFIG test other = 1 WAIT 30s").await?;
+    client.query(&format!("RESUME CHANGE {change} WAIT 30s")).await?;
+    assert_eq!([keys.try_recv()?, keys.try_recv()?], ["other", "hz"]);
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,3 +5,4 @@ mod http;
 mod leases;
 mod settings;
 mod tables;
+mod transactions;
