@@ -1,4 +1,5 @@
-//! The JSON form of the replies in `ingest.proto`. Every field is present, except the unused members of a `oneof`.
+//! The JSON form of the replies in `ingest.proto`. Every field is present, except the unused members of a `oneof` and
+//! the feature level of a registration.
 
 use serde_json::{Value as Json, json};
 use unum_proto::wire::{self, push_reply, register_reply};
