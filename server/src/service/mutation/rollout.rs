@@ -6,19 +6,19 @@ use std::sync::Arc;
 use unum_catalog::config::rollout::{encode_proposal, is_active};
 use unum_catalog::rbac::{Denied, TableVisibility};
 use unum_catalog::rules::is_visible;
-use unum_catalog::{Command, NodeStatus, Proposal, State};
+use unum_catalog::{Command, Proposal, State};
 use unum_common::clock;
 use unum_proto::fallback;
-use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, ValueRef};
+use unum_proto::model::{ChangeId, FeatureLevel, NodeKey};
 use unum_proto::stored::change::Kind;
-use unum_proto::stored::{RolloutAction, RolloutStage, RolloutState, RolloutStep, StartRollout};
-use unum_sql::configure::{Canary, ConfigOperation, Configure, RolloutClause};
+use unum_proto::stored::{RolloutAction, RolloutState, RolloutStep, StartRollout};
+use unum_sql::configure::{ConfigOperation, Configure, RolloutClause};
 
 use super::config_outcome::CommittedChange;
 use super::{Author, TRIES_MAX, catalog};
 use crate::service::error::Error;
 use crate::service::pushed_rows::rows;
-use crate::service::rollout::TABLES;
+use crate::service::rollout::{TABLES, stages};
 
 /// The minimum number of history samples that the rollout guard needs from before the change.
 const SAMPLES_MIN: u64 = 3;
@@ -60,16 +60,9 @@ impl Plan {
                 "rule {ALERT_RULE} is missing or disabled, so a rollback sends no alert; see RESTORE DEFAULT RULES"
             ));
         }
-        let is_standby =
-            |node: &NodeKey| rows(draft, node, "replication", ["role"]).any(|[role]| role == ValueRef::Text("replica"));
-        let is_up = |node: &NodeKey| draft.nodes.get(node).is_some_and(|node| node.status == NodeStatus::Up);
-        let mut nodes = Vec::from_iter(nodes);
-        nodes.sort_by_cached_key(|node| (!is_standby(node), !is_up(node)));
-        let bounds = stage_bounds(&clause.sizes, nodes.len(), nodes.partition_point(|node| is_standby(node)));
-        let names = bounds.windows(2).map(|pair| nodes[pair[0]..pair[1]].iter().map(ToString::to_string).collect());
         Ok(Some(Self(StartRollout {
             proposal: Vec::new(),
-            stages: names.map(|nodes| RolloutStage { nodes, ..RolloutStage::default() }).collect(),
+            stages: stages(draft, change, &nodes, &clause.sizes),
             bake_s: clause.bake.as_secs(),
             guards: clause.guards.clone(),
             roles: session_roles(author),
@@ -102,12 +95,6 @@ impl Plan {
             None => refused("an earlier rollout has used this change key; use another one"),
         }
     }
-}
-
-/// The positions at which stages start and end. No stage is empty, or has both standbys and primaries.
-fn stage_bounds(sizes: &[Canary], nodes: usize, standbys: usize) -> Vec<usize> {
-    let ends = sizes.iter().map(|size| (size.of(nodes) as usize).min(nodes));
-    ends.chain([0, standbys]).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Rejects a rollout if the rollout guard would lack the data to evaluate its first stage.
@@ -192,18 +179,4 @@ pub(super) async fn step(
         state = author.group.read_barrier(author.deadline).await?;
     }
     refused(format!("rollout {id} kept changing; retry"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn stages_are_not_empty_and_separate_standbys_from_primaries() {
-        let sizes = [Canary::Nodes(1), Canary::Percent(25), Canary::Percent(100)];
-        assert_eq!(stage_bounds(&sizes, 6, 0), [0, 1, 2, 6]);
-        assert_eq!(stage_bounds(&sizes, 6, 3), [0, 1, 2, 3, 6]);
-        assert_eq!(stage_bounds(&sizes, 3, 3), [0, 1, 3]);
-        assert_eq!(stage_bounds(&[Canary::Nodes(5), Canary::Percent(100)], 1, 0), [0, 1]);
-    }
 }

@@ -1,5 +1,6 @@
 //! The leader's guard for rollouts. Its decisions depend only on the catalog and the history, so any leader can continue.
 //!
+//! - `plan`: divides the nodes into stages.
 //! - `guard`: chooses the next step.
 //! - `stage`: the changed nodes, their health, and the nodes to compare them with.
 //! - `findings`: evidence from rules.
@@ -10,6 +11,7 @@ mod counters;
 mod findings;
 mod guard;
 mod observation;
+mod plan;
 mod stage;
 mod tables;
 mod workload;
@@ -29,6 +31,7 @@ use unum_raft::Group;
 
 use self::counters::Reader;
 use self::guard::{Decision, Guard};
+pub(super) use self::plan::stages;
 use self::stage::Stage;
 pub(super) use self::tables::TABLES;
 use crate::service::audit;
