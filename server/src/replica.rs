@@ -245,8 +245,9 @@ impl Replica {
         let logs = (queries.clone(), audit.clone());
         let query = QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads, history.clone());
         tasks.spawn("queries", query.oversee());
-        tasks.spawn("rollout guard", crate::service::rollout::run(group.clone(), query.clone()));
-        rules::start_evaluation(&tasks, &group, query.clone(), history.clone());
+        let guards = crate::service::rollout::Rounds::default();
+        tasks.spawn("rollout guard", crate::service::rollout::run(group.clone(), query.clone(), guards.clone()));
+        rules::start_evaluation(&tasks, &group, query.clone(), history.clone(), guards);
 
         let admin = AdminService::new(group.clone(), audit.clone());
         let (heartbeat, certificates) = (consensus.timing.heartbeat_interval, options.certificates.clone());

@@ -54,7 +54,7 @@ pub enum AlarmKind {
     RuleFailing,
     /// Some rules returned more rows than they can record. Value: the number of rules.
     RuleTruncated,
-    /// Some enabled rules have missed two evaluations. Value: the number of rules.
+    /// Some enabled rules or rollout guards have missed two evaluations. Value: their number.
     RuleStalled,
     /// This replica lacks alert destinations that other members have. Value: the number of missing destinations.
     NotificationsDiffer,
@@ -274,8 +274,8 @@ impl fmt::Display for Alarm {
             ),
             AlarmKind::RuleStalled => write!(
                 f,
-                "{value} of the rules have not run for two sample intervals; check the leader's load and log, and \
-                 `unum upgrade status`"
+                "{value} of the rules and rollout guards have not run for two sample intervals; check the leader's \
+                 load and log, and `unum upgrade status`"
             ),
             AlarmKind::NotificationsDiffer => write!(
                 f,

@@ -7,6 +7,7 @@ use arrow::array::{AsArray, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float64Type};
 use arrow::error::ArrowError;
+use tokio::sync::Semaphore;
 use unum_catalog::State;
 use unum_catalog::rbac::{Denied, Rights};
 use unum_proto::model::{NodeKey, Principal, Query, SqlSession, Who};
@@ -36,6 +37,7 @@ type Row<const N: usize> = (String, String, [f64; N]);
 
 pub(super) struct Reader<'a> {
     queries: &'a QueryService,
+    slots: &'a Semaphore,
     state: &'a State,
     pub(super) who: Principal,
     pub(super) session: SqlSession,
@@ -44,7 +46,11 @@ pub(super) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// Fails if the author can no longer configure all nodes of the rollout.
-    pub(super) fn of_author(queries: &'a QueryService, stage: &Stage<'a>) -> Result<Self, Denied> {
+    pub(super) fn of_author(
+        queries: &'a QueryService,
+        slots: &'a Semaphore,
+        stage: &Stage<'a>,
+    ) -> Result<Self, Denied> {
         let (state, author) = (stage.state, &stage.rollout.author);
         let who = match author.parse() {
             _ if author.is_empty() => Principal::Anybody,
@@ -57,7 +63,7 @@ impl<'a> Reader<'a> {
         if !stage.targets().all(|(setting, _)| rights.configures(&setting.node)) {
             return Err(Denied(format!("the author {author} may no longer configure these nodes")));
         }
-        Ok(Self { queries, state, who, session, rights })
+        Ok(Self { queries, slots, state, who, session, rights })
     }
 
     fn has_rows(&self, node: &NodeKey, table: &str) -> bool {
@@ -170,6 +176,7 @@ impl<'a> Reader<'a> {
         (query.user, query.session) =
             (self.who.user().map(ToString::to_string).unwrap_or_default(), self.session.clone());
         let requester = Requester { who: self.who.clone(), host: HOST.to_owned(), connection: None };
+        let _slot = self.slots.acquire().await.map_err(|error| Error::internal(error.to_string()))?;
         let (_, mut parts) = self.queries.execute(query, requester).await?.head().await?;
         let mut rows = Vec::new();
         while let Part::Rows(batch) = parts.next().await? {

@@ -2,7 +2,7 @@
 //!
 //! - `builtin`: installs the built-in rules.
 //! - `evaluator`: runs the rules on each sample and commits their results.
-//! - `monitor`: raises alarms for rules that fail or do not run.
+//! - `monitor`: raises alarms for rules that fail or do not run, and for late rollout guards.
 
 mod builtin;
 mod evaluator;
@@ -29,6 +29,7 @@ use crate::service::cluster::peer_monitor::PeerMonitor;
 use crate::service::history::HistoryService;
 use crate::service::proposal::try_commit;
 use crate::service::query::QueryService;
+use crate::service::rollout::Rounds;
 
 /// How often to poll for changes to the leader and the findings.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -42,14 +43,20 @@ pub fn start(
     history: HistoryService,
     alertmanager: watch::Receiver<alertmanager::Settings>,
 ) {
-    start_evaluation(tasks, group, queries, history);
+    start_evaluation(tasks, group, queries, history, Rounds::default());
     tasks.spawn("alerts", alerts::run(group.clone(), PeerMonitor::default(), None, alertmanager));
 }
 
 /// Starts the tasks, which run as long as the replica.
-pub(crate) fn start_evaluation(tasks: &TaskGroup, group: &Group, queries: Arc<QueryService>, history: HistoryService) {
+pub(crate) fn start_evaluation(
+    tasks: &TaskGroup,
+    group: &Group,
+    queries: Arc<QueryService>,
+    history: HistoryService,
+    guards: Rounds,
+) {
     tasks.spawn("rule evaluator", evaluator::run(group.clone(), queries, history));
-    tasks.spawn("rule monitor", monitor::run(group.clone()));
+    tasks.spawn("rule monitor", monitor::run(group.clone(), guards));
 }
 
 /// Whether a rule runs the analysis of incidents.

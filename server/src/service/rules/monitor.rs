@@ -1,4 +1,4 @@
-//! Alarms and metrics for rules that fail, are truncated or do not run.
+//! Alarms and metrics for rules that fail, are truncated or do not run, and for rollout guards that are late.
 //!
 //! This is a task of its own, so that it also notices an evaluator that hangs.
 
@@ -12,8 +12,9 @@ use unum_raft::{AlarmKind, Group};
 
 use super::{POLL_INTERVAL, follows_incidents};
 use crate::service::alerts::alarm_of;
+use crate::service::rollout::{self, Rounds};
 
-/// A rule counts as stalled if it has not been evaluated for two sampling intervals plus this grace period.
+/// A rule or rollout guard counts as stalled if it has not run for two sampling intervals plus this grace period.
 const STALL_GRACE: Duration = Duration::from_secs(30);
 
 /// The grace period for incident analysis, which can run for two minutes and then pauses for as long.
@@ -32,7 +33,7 @@ impl Progress {
     }
 }
 
-pub(super) async fn run(group: Group) {
+pub(super) async fn run(group: Group, guards: Rounds) {
     let mut progress = Progress::default();
     let kinds = [
         (AlarmKind::RuleFailing, "error"),
@@ -47,12 +48,17 @@ pub(super) async fn run(group: Group) {
         let state = group.state_reader().newest();
         let enabled: Vec<_> = state.rules().all().map(|(_, rule)| rule).filter(|rule| !rule.is_disabled).collect();
         let interval = Duration::from_secs(state.history().policy().interval_s);
+        let late = guards.late(&rollout::active_ids(&group), 2 * interval + STALL_GRACE, Instant::now());
+        let details: Vec<_> = late.iter().map(|id| format!("the guard of rollout {id} is late")).collect();
+        group.set_alarm_detail(AlarmKind::RuleStalled, details.join("; "));
         for (kind, gauge) in &gauges {
             let count = match kind {
                 AlarmKind::RuleStalled => progress.count_stalled(&enabled, interval, Instant::now()),
                 _ => enabled.iter().filter(|rule| alarm_of(rule) == Some(*kind)).count(),
             };
             gauge.set(count as f64);
+            // `AlarmKind` is exhaustive and released, so late guards share the alarm of stalled rules.
+            let count = if *kind == AlarmKind::RuleStalled { count + late.len() } else { count };
             group.raise(*kind, (count > 0 && group.leads()).then_some(count as u64));
         }
     }
