@@ -11,7 +11,7 @@ use unum_raft::Group;
 use super::counters::Reader;
 use super::observation::{Effect, Observation};
 use super::stage::Stage;
-use super::{findings, workload};
+use super::{findings, health, workload};
 
 /// Sampling counts as stopped if there is no sample for two intervals plus this grace period.
 const SAMPLE_GRACE: Duration = Duration::from_secs(10);
@@ -71,7 +71,7 @@ pub(super) struct Guard {
 
 impl Guard {
     pub(super) async fn decide(&mut self, group: &Group, stage: &Stage<'_>, reader: &Reader<'_>) -> Option<Decision> {
-        let mut observations = stage.health();
+        let mut observations = health::observe(stage);
         observations.extend(findings::observe(stage, &reader.rights));
         if observations.iter().any(|observation| observation.effect == Effect::Harm) {
             return Decision::of(observations, stage.rollout);
@@ -100,7 +100,7 @@ impl Guard {
                 // A node may have failed during the queries.
                 let state = group.state_reader().newest();
                 let stage = Stage::of(&state, stage.id, stage.rollout);
-                observations = stage.health();
+                observations = health::observe(&stage);
                 observations.extend(findings::observe(&stage, &reader.rights));
             }
         }

@@ -2,7 +2,8 @@
 //!
 //! - `plan`: divides the nodes into stages.
 //! - `guard`: chooses the next step.
-//! - `stage`: the changed nodes, their health, and the nodes to compare them with.
+//! - `stage`: the changed nodes, and the nodes to compare them with.
+//! - `health`: evidence from the nodes' reports and status.
 //! - `findings`: evidence from rules.
 //! - `workload`: evidence from the nodes' counters, which `counters` reads and `compare` judges.
 //! - `rounds`: tells which guards are late.
@@ -11,6 +12,7 @@ mod compare;
 mod counters;
 mod findings;
 mod guard;
+mod health;
 mod observation;
 mod plan;
 mod rounds;

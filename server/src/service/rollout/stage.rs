@@ -3,18 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use unum_catalog::config::{Setting, Target, TargetState, config_row};
+use unum_catalog::config::{Setting, Target, TargetState};
 use unum_catalog::{NodeStatus, State};
-use unum_common::clock;
-use unum_proto::model::{ChangeId, ConfigOutcome, NodeKey, NodeName, ValueRef};
+use unum_proto::model::{ChangeId, ConfigOutcome, NodeKey, NodeName};
 use unum_proto::stored::{Rollout, RolloutStage};
-
-use super::observation::{Effect, Observation};
-use super::tables::{TABLES, condition};
-use crate::service::pushed_rows::rows;
-
-/// How long nodes may take to apply and publish a value before the rollout counts as paused.
-const APPLY_GRACE_US: i64 = 120_000_000;
 
 /// The maximum number of comparison nodes per node type.
 const CONTROLS_MAX: usize = 10;
@@ -55,6 +47,17 @@ impl<'a> Stage<'a> {
             .into_iter()
             .flatten()
             .map(|(setting, target)| (setting, target.as_ref()))
+    }
+
+    /// The nodes of all stages.
+    pub(super) fn nodes(&self) -> impl Iterator<Item = &NodeKey> {
+        self.indexes.keys().copied()
+    }
+
+    /// The nodes that have reported `outcome`, once for each such setting.
+    pub(super) fn nodes_with(&self, outcome: ConfigOutcome) -> impl Iterator<Item = &'a NodeKey> + use<'a> {
+        let wanted = TargetState::Decided(outcome);
+        self.targets().filter(move |(_, target)| target.state == wanted).map(|(setting, _)| &setting.node)
     }
 
     /// The stage that changes a node, whether or not it has started.
@@ -109,72 +112,5 @@ impl<'a> Stage<'a> {
             (of_type[0].node_type.clone(), chosen.cloned().collect::<Vec<_>>())
         };
         peers.chunk_by(|a, b| a.node_type == b.node_type).map(choose).collect()
-    }
-
-    /// Checks that the changed nodes have the new values and are up.
-    pub(super) fn health(&self) -> Vec<Observation> {
-        let observe = |(setting, target): (&Setting, &Target)| {
-            let stage = self.stage_of(&setting.node).filter(|stage| stage.started_at_us.is_some())?;
-            self.check(setting, target).filter(|observation| observation.effect == Effect::Harm || !stage.is_forced)
-        };
-        self.targets().filter_map(observe).collect()
-    }
-
-    fn check(&self, setting: &Setting, target: &Target) -> Option<Observation> {
-        let Setting { node, key } = setting;
-        let of_target = |effect: Effect, summary: String| {
-            Some(effect.on(node, summary, format!("SELECT * FROM config_change_nodes WHERE change_id = {}", self.id)))
-        };
-        let is_overdue = self.current().started_at_us.is_some_and(|at_us| clock::now_us() - at_us > APPLY_GRACE_US);
-        let delay = if is_overdue { Effect::Gap } else { Effect::Applying };
-        let is_published = || config_row(self.state, node, key)?.has(&self.state.config.desired_of(setting)?.value);
-        match &target.state {
-            TargetState::Waiting | TargetState::Cancelled(_) => None,
-            // The node has not applied the change, so the change cannot have caused an outage. Report `Gap` instead of
-            // `Harm`.
-            TargetState::Pending => self
-                .check_node(node, Effect::Gap)
-                .or_else(|| of_target(delay, format!("the node has not applied {key}"))),
-            TargetState::Decided(ConfigOutcome::Failed(_)) => of_target(Effect::Harm, format!("setting {key} failed")),
-            TargetState::Decided(ConfigOutcome::Rejected(_)) => of_target(Effect::Harm, format!("{key} was rejected")),
-            TargetState::Decided(ConfigOutcome::NeedsRestart) => {
-                of_target(Effect::Untested, format!("{key} takes effect only after a restart"))
-            }
-            _ if self.state.is_superseded(self.id, setting, target) => {
-                of_target(Effect::Untested, format!("{key} has been changed again"))
-            }
-            TargetState::Decided(ConfigOutcome::Applied) => self.check_node(node, Effect::Harm).or_else(|| {
-                is_published().filter(|is_published| !is_published)?;
-                of_target(delay, format!("the node does not publish the new value of {key}"))
-            }),
-        }
-    }
-
-    fn check_node(&self, key: &NodeKey, outage: Effect) -> Option<Observation> {
-        let node = self.state.nodes.get(key)?;
-        let is_failing =
-            rows(self.state, key, "sources", ["kind", "state", "failures"]).any(|[kind, state, failures]| {
-                !matches!(kind, ValueRef::Text("command" | "file" | "prometheus"))
-                    && state == ValueRef::Text("failing")
-                    && !matches!(failures, ValueRef::UInt64(..=1))
-            });
-        let has_rows = |table: &str| rows(self.state, key, table, []).next().is_some();
-        let stale = TABLES.into_iter().find(|table| node.status_of(Some(table)) != NodeStatus::Up && has_rows(table));
-        let since = format!("sample_id >= {}", self.rollout.reference_sample);
-        let status = || {
-            format!(
-                "SELECT sampled_at, status FROM history.nodes WHERE {since} AND node_type = '{}' AND id = '{}'",
-                key.node_type, key.id
-            )
-        };
-        let sources = || {
-            format!("SELECT sampled_at, state, message FROM history.sources WHERE {since} AND {}", condition(&[key]))
-        };
-        match node.status {
-            NodeStatus::Down => Some(outage.on(key, "the node is down", status())),
-            _ if is_failing => Some(outage.on(key, "the database does not respond", sources())),
-            NodeStatus::Stale => Some(Effect::Gap.on(key, "the node is stale", status())),
-            _ => stale.map(|table| Effect::Gap.on(key, format!("cluster_{table} is stale"), sources())),
-        }
     }
 }

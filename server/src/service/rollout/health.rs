@@ -1,0 +1,133 @@
+//! Evidence from the catalog: whether the changed nodes have the new values and are up.
+//!
+//! An outage is harm only on a node that runs with the new values. Elsewhere, it pauses the rollout.
+
+use std::collections::BTreeSet;
+
+use unum_catalog::NodeStatus;
+use unum_catalog::config::{Setting, Target, TargetState, config_row};
+use unum_common::clock;
+use unum_proto::model::{ConfigOutcome, NodeKey, ValueRef};
+use unum_proto::stored::RolloutState;
+
+use super::observation::{Effect, Observation};
+use super::stage::Stage;
+use super::tables::{TABLES, condition};
+use crate::service::pushed_rows::rows;
+
+/// How long nodes may take to apply and publish a value before the rollout counts as paused.
+const APPLY_GRACE_US: i64 = 120_000_000;
+
+pub(super) fn observe(stage: &Stage<'_>) -> Vec<Observation> {
+    let restarting: BTreeSet<_> = stage.nodes_with(ConfigOutcome::NeedsRestart).collect();
+    let observe = |(setting, target): (&Setting, &Target)| {
+        let own = stage.stage_of(&setting.node).filter(|own| own.started_at_us.is_some())?;
+        // A planned restart is an outage too, and the guard cannot tell how long it should take.
+        let outage = if restarting.contains(&setting.node) { Effect::Gap } else { Effect::Harm };
+        check(stage, setting, target, outage).filter(|observation| observation.effect == Effect::Harm || !own.is_forced)
+    };
+    let mut observations: Vec<_> = stage.targets().filter_map(observe).collect();
+    // Ask for a restart only while all nodes are up, because an earlier restart may have broken one.
+    if restarting.iter().any(|node| stage.stage_of(node).is_some_and(|own| !own.is_forced)) {
+        let mut outages: Vec<_> = stage.nodes().filter_map(|node| check_outage(stage, node, Effect::Gap)).collect();
+        for outage in &mut outages {
+            outage.evidence.summary += "; restart no other node until it is back";
+        }
+        if !outages.is_empty() {
+            outages.extend(observations.into_iter().filter(|observation| observation.effect != Effect::Untested));
+            observations = outages;
+        }
+    }
+    observations
+}
+
+/// `outage` is the effect of an outage of a node that has applied the value.
+fn check(stage: &Stage<'_>, setting: &Setting, target: &Target, outage: Effect) -> Option<Observation> {
+    let (state, Setting { node, key }) = (stage.state, setting);
+    let of_target = |effect: Effect, summary: String| {
+        Some(effect.on(node, summary, format!("SELECT * FROM config_change_nodes WHERE change_id = {}", stage.id)))
+    };
+    let is_overdue = stage.current().started_at_us.is_some_and(|at_us| clock::now_us() - at_us > APPLY_GRACE_US);
+    let delay = if is_overdue { Effect::Gap } else { Effect::Applying };
+    let not_applied =
+        || check_node(stage, node, Effect::Gap).or_else(|| of_target(delay, format!("the node has not applied {key}")));
+    let is_published = || config_row(state, node, key)?.has(&state.config.desired_of(setting)?.value);
+    match &target.state {
+        TargetState::Waiting | TargetState::Cancelled(_) => None,
+        TargetState::Pending => not_applied(),
+        // An agent also reports a failure if its database is unreachable, and may do so before a poll has noticed.
+        TargetState::Decided(ConfigOutcome::Failed(_)) => {
+            let databases = databases(stage, node);
+            if databases.iter().any(|database| database.answered_at_us <= target.reported_at_us) {
+                return not_applied();
+            }
+            // The failure outlasts such an outage, and must not trip the guard when the database returns.
+            let was_doubted = stage.rollout.state() == RolloutState::Suspended
+                || stage.stage_of(node).is_some_and(|own| own.is_forced);
+            let effect = if was_doubted && !databases.is_empty() { Effect::Gap } else { Effect::Harm };
+            of_target(effect, format!("setting {key} failed"))
+        }
+        TargetState::Decided(ConfigOutcome::Rejected(_)) => of_target(Effect::Harm, format!("{key} was rejected")),
+        TargetState::Decided(ConfigOutcome::NeedsRestart) => {
+            of_target(Effect::Untested, format!("{key} takes effect only after a restart"))
+        }
+        _ if state.is_superseded(stage.id, setting, target) => {
+            of_target(Effect::Untested, format!("{key} has been changed again"))
+        }
+        TargetState::Decided(ConfigOutcome::Applied) => check_node(stage, node, outage).or_else(|| {
+            is_published().filter(|is_published| !is_published)?;
+            of_target(delay, format!("the node does not publish the new value of {key}"))
+        }),
+    }
+}
+
+/// The polls of one database source.
+struct Polls {
+    /// Whether at least the last two failed.
+    is_failing: bool,
+    /// The time of the last successful one, by the agent's clock.
+    answered_at_us: Option<i64>,
+}
+
+fn databases(stage: &Stage<'_>, node: &NodeKey) -> Vec<Polls> {
+    let polls = |[kind, state, failures, last_success]: [ValueRef<'_>; 4]| {
+        let is_failing = state == ValueRef::Text("failing") && !matches!(failures, ValueRef::UInt64(..=1));
+        let answered_at_us = if let ValueRef::Timestamp(at_us) = last_success { Some(at_us) } else { None };
+        let is_database = !matches!(kind, ValueRef::Text("command" | "file" | "prometheus"));
+        is_database.then_some(Polls { is_failing, answered_at_us })
+    };
+    rows(stage.state, node, "sources", ["kind", "state", "failures", "last_success"]).filter_map(polls).collect()
+}
+
+fn check_outage(stage: &Stage<'_>, key: &NodeKey, effect: Effect) -> Option<Observation> {
+    if stage.state.nodes.get(key)?.status == NodeStatus::Down {
+        return Some(effect.on(key, "the node is down", status_query(stage, key)));
+    }
+    let is_failing = databases(stage, key).iter().any(|database| database.is_failing);
+    is_failing.then(|| effect.on(key, "the database does not respond", sources_query(stage, key)))
+}
+
+/// Reports an outage with the effect `outage`, or else stale data.
+fn check_node(stage: &Stage<'_>, key: &NodeKey, outage: Effect) -> Option<Observation> {
+    check_outage(stage, key, outage).or_else(|| {
+        let node = stage.state.nodes.get(key)?;
+        if node.status == NodeStatus::Stale {
+            return Some(Effect::Gap.on(key, "the node is stale", status_query(stage, key)));
+        }
+        let has_rows = |table: &str| rows(stage.state, key, table, []).next().is_some();
+        let stale = TABLES.into_iter().find(|table| node.status_of(Some(table)) != NodeStatus::Up && has_rows(table));
+        stale.map(|table| Effect::Gap.on(key, format!("cluster_{table} is stale"), sources_query(stage, key)))
+    })
+}
+
+fn status_query(stage: &Stage<'_>, NodeKey { node_type, id }: &NodeKey) -> String {
+    let first = stage.rollout.reference_sample;
+    format!(
+        "SELECT sampled_at, status FROM history.nodes WHERE sample_id >= {first} AND node_type = '{node_type}' AND id = '{id}'"
+    )
+}
+
+fn sources_query(stage: &Stage<'_>, key: &NodeKey) -> String {
+    let (first, node) = (stage.rollout.reference_sample, condition(&[key]));
+    format!("SELECT sampled_at, state, message FROM history.sources WHERE sample_id >= {first} AND {node}")
+}
