@@ -65,7 +65,7 @@ typed_rows! {
     "stages": UInt64, "Number of stages" => rollout.stages.len() as u64;
     "changed_nodes": UInt64, "Number of nodes in the stages that have started" => sizes().take(rollout.stage as usize + 1).sum::<u64>();
     "nodes": UInt64, "Number of nodes in all stages" => sizes().sum::<u64>();
-    "reason": Text, "Why the guard stopped the rollout; NULL if it has not" => nullable(reason_of(rollout));
+    "reason": Text, "Why the guard stopped the rollout, and any nodes that joined too late for it; NULL if neither applies" => nullable(reason_of(rollout));
     "bake_s": UInt64, "Observation time per stage in seconds" => rollout.bake_s;
     "guards": Text, "Rules in the GUARD clause" => nullable(&guards);
     "author": Text, "User whose privileges it acts with; NULL without authentication" => nullable(&rollout.author);

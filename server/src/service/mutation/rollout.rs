@@ -18,7 +18,7 @@ use super::config_outcome::CommittedChange;
 use super::{Author, TRIES_MAX, catalog};
 use crate::service::error::Error;
 use crate::service::pushed_rows::rows;
-use crate::service::rollout::{TABLES, stages};
+use crate::service::rollout::{TABLES, is_inconclusive, stages};
 
 /// The minimum number of history samples that the rollout guard needs from before the change.
 const SAMPLES_MIN: u64 = 3;
@@ -167,6 +167,12 @@ pub(super) async fn step(
             (RolloutAction::Resume, RolloutState::Untested) => {
                 let reason = &rollout.reason;
                 return refused(format!("rollout {id} is untested ({reason}); to go on, run RESUME CHANGE {id} FORCE"));
+            }
+            (RolloutAction::Resume, _) if is_inconclusive(rollout) => {
+                let reason = &rollout.reason;
+                return refused(format!(
+                    "rollout {id} needs a decision ({reason}); run ROLLBACK CHANGE {id}, or RESUME CHANGE {id} FORCE"
+                ));
             }
             (RolloutAction::Force, RolloutState::Applying | RolloutState::Baking) => {
                 return refused(format!("rollout {id} is running; to skip its stage, run PAUSE CHANGE {id} first"));

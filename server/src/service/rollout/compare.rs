@@ -4,6 +4,9 @@
 //! and have a minimum impact, which keeps rare and tiny statements from tripping the guard by chance.
 
 use std::collections::BTreeMap;
+use std::mem::discriminant;
+
+use unum_proto::schemas::measures;
 
 /// The minimum number of earlier executions needed to establish a statement's baseline cost.
 const EXECUTIONS_MIN: f64 = 3.0;
@@ -13,6 +16,18 @@ const ACTIVE_STATEMENTS_MIN: f64 = 10.0;
 
 /// The idle threshold for a node without statement statistics. Its request count includes the agent's own requests.
 const ACTIVE_REQUESTS_PER_S_MIN: f64 = 20.0;
+
+/// The log-likelihood ratios above which a rise in failures is suspect, and certain. Chance exceeds them about once in
+/// 1,000 and once in 250,000 comparisons.
+const SIGNIFICANCE_SUSPECT: f64 = 5.0;
+const SIGNIFICANCE_CERTAIN: f64 = 10.0;
+
+/// The smallest loss that is certain without lasting. Failures come in clusters, which overstates their significance.
+const CERTAIN_LOSS_MIN: f64 = 20.0;
+
+/// Added latency is certain if it exceeds what a stall of the host explains: this time, or this share of a short period.
+const STALL_S_MAX: f64 = 2.0;
+const STALL_SHARE_MAX: f64 = 0.2;
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Statement {
@@ -51,6 +66,19 @@ pub(super) enum Measure<'a> {
 }
 
 impl Measure<'_> {
+    pub(super) fn is_eviction(self) -> bool {
+        matches!(self, Self::Failures(_, name) if measures::Measure::Evictions.variables().contains(&name))
+    }
+
+    pub(super) fn is_timing(self) -> bool {
+        !matches!(self, Self::Failures(..) | Self::Work(_))
+    }
+
+    /// Whether two measures are the same, except for their statement.
+    pub(super) fn is_like(self, other: Self) -> bool {
+        if matches!(self, Self::Failures(..)) { self == other } else { discriminant(&self) == discriminant(&other) }
+    }
+
     fn factor(self) -> f64 {
         match self {
             Self::Latency(_) | Self::MeanLatency | Self::TimeBetweenRequests => 2.0,
@@ -108,6 +136,10 @@ pub(super) struct Comparison<'a> {
     pub(super) own: (f64, f64),
     /// The median comparison node's cost before and after.
     pub(super) others: Option<(f64, f64)>,
+    /// The node's whole cost in the later period, such as its number of failures.
+    pub(super) total: f64,
+    /// Whether this is a regression that noise does not explain.
+    pub(super) is_certain: bool,
     /// The excess cost as a multiple of the minimum for a regression; 0 if the cost grew by less than the required
     /// factor.
     impact: f64,
@@ -137,10 +169,47 @@ impl<'a> Series<'a> {
         // If no comparison node runs this statement, use their mean latency, which still reveals a fleet-wide slowdown.
         let trend = others.or_else(|| matches!(measure, Measure::Latency(_)).then(|| median(Measure::MeanLatency))?);
         let expected = trend.map_or(before, predict);
-        let excess = (after - expected) * self.after.cost(measure, 1.0)?.1;
+        let count = self.after.cost(measure, 1.0)?.1;
+        let excess = (after - expected) * count;
         let is_worse = after > measure.factor() * expected;
         let impact = if is_worse { excess / measure.impact_min(self.after, expected) } else { 0.0 };
-        Some(Comparison { measure, own: (before, after), others, impact })
+        Some(Comparison { measure, own: (before, after), others, total: after * count, is_certain: false, impact })
+    }
+
+    /// The number of failures and of requests, before and after.
+    fn counts(&self, measure: Measure<'_>) -> [(f64, f64); 2] {
+        let sum = |loads: &[&Load]| {
+            let costs = loads.iter().filter_map(|load| load.cost(measure, 1.0));
+            costs.fold((0.0, 0.0), |(failures, requests), (cost, count)| (failures + cost * count, requests + count))
+        };
+        [sum(self.before.as_slice()), sum(std::slice::from_ref(&self.after))]
+    }
+
+    /// The log-likelihood ratio of two Poisson failure rates against one. It allows for a baseline that was low by chance.
+    fn significance(&self, measure: Measure<'_>) -> f64 {
+        let [before, after] = self.counts(measure);
+        let rate = (before.0 + after.0) / (before.1 + after.1);
+        let failing = [before, after].into_iter().filter(|(failures, _)| *failures > 0.0);
+        failing.map(|(failures, requests)| failures * (failures / (rate * requests)).ln()).sum()
+    }
+
+    /// Returns a regression in a kind of failures that needs no second period to confirm it. It must exceed all such
+    /// failures of the baseline, or a regular burst would look large in a short period.
+    pub(super) fn loss(&self, measure: Measure<'a>, controls: &[Series<'_>]) -> Option<Comparison<'a>> {
+        let comparison = self.compare(measure, controls).filter(|comparison| comparison.impact >= 1.0)?;
+        let ([(before, _), (after, _)], significance) = (self.counts(measure), self.significance(measure));
+        let is_certain = significance >= SIGNIFICANCE_CERTAIN && after >= CERTAIN_LOSS_MIN;
+        (after > before && significance >= SIGNIFICANCE_SUSPECT).then_some(Comparison { is_certain, ..comparison })
+    }
+
+    fn is_certain(&self, measure: Measure<'_>, impact: f64) -> bool {
+        match measure {
+            Measure::Failures(..) => self.significance(measure) >= SIGNIFICANCE_CERTAIN,
+            Measure::Latency(_) => {
+                impact * measure.impact_min(self.after, 0.0) >= STALL_S_MAX.min(STALL_SHARE_MAX * self.after.seconds)
+            }
+            _ => true,
+        }
     }
 
     /// Returns the worst regression for each kind of measure. The impacts of all statements are summed to decide
@@ -157,7 +226,8 @@ impl<'a> Series<'a> {
         let worst = |measures: Vec<Measure<'a>>| {
             let all: Vec<_> = measures.into_iter().filter_map(|measure| self.compare(measure, controls)).collect();
             let impact: f64 = all.iter().map(|one| one.impact).sum();
-            all.into_iter().max_by(|a, b| a.impact.total_cmp(&b.impact)).filter(|_| impact >= 1.0)
+            let worst = all.into_iter().max_by(|a, b| a.impact.total_cmp(&b.impact)).filter(|_| impact >= 1.0)?;
+            Some(Comparison { is_certain: self.is_certain(worst.measure, impact), ..worst })
         };
         kinds.filter_map(worst).collect()
     }
@@ -183,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn regression_is_blamed_on_the_rollout_unless_most_other_nodes_also_regress() {
+    fn regression_survives_the_correction_unless_most_other_nodes_also_regress() {
         let normal = load(100.0, 1.0, 10.0, 0.0);
         for (name, bad) in [
             ("all statements are a little slower", load(100.0, 2.5, 10.0, 0.0)),

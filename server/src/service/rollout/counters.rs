@@ -7,6 +7,7 @@ use arrow::array::{AsArray, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float64Type};
 use arrow::error::ArrowError;
+use async_trait::async_trait;
 use tokio::sync::Semaphore;
 use unum_catalog::State;
 use unum_catalog::rbac::{Denied, Rights};
@@ -34,6 +35,21 @@ pub(super) type Readings = BTreeMap<u64, f64>;
 
 /// A result row: a node ID, a label and `N` numbers. NULL becomes an empty string or 0.
 type Row<const N: usize> = (String, String, [f64; N]);
+
+/// A source of counter increases. `nodes` have the same type.
+#[async_trait]
+pub(super) trait Counters: Sync {
+    /// The readings of each node's request table, by node ID.
+    async fn readings(&self, nodes: &[&NodeKey], samples: &Range<u64>) -> Result<BTreeMap<String, Readings>, Error>;
+
+    /// The work between two samples, by node ID. Nodes without a reading in that period are left out.
+    async fn loads(
+        &self,
+        nodes: &[&NodeKey],
+        samples: &Range<u64>,
+        readings: &BTreeMap<String, Readings>,
+    ) -> Result<BTreeMap<String, Load>, Error>;
+}
 
 pub(super) struct Reader<'a> {
     queries: &'a QueryService,
@@ -75,12 +91,37 @@ impl<'a> Reader<'a> {
         [STATEMENTS, STATUS].into_iter().find(|table| self.has_rows(node, table))
     }
 
-    /// The readings of each node's request table, by node ID.
-    pub(super) async fn readings(
+    async fn select<const N: usize>(
         &self,
+        (function, table): (&str, &str),
         nodes: &[&NodeKey],
         samples: &Range<u64>,
-    ) -> Result<BTreeMap<String, Readings>, Error> {
+        (columns, filter): (&str, &str),
+    ) -> Result<Vec<Row<N>>, Error> {
+        let is_sampled = self.state.history().tables_at(samples.end).any(|(name, _)| name.as_str() == table);
+        if samples.is_empty() || !is_sampled || !nodes.iter().any(|node| self.has_rows(node, table)) {
+            return Ok(Vec::new());
+        }
+        let (Range { start, end }, nodes) = (samples, condition(nodes));
+        let sql =
+            format!("SELECT node_id, {columns} FROM {function}('{table}', {start}, {end}) WHERE {nodes} AND {filter}");
+        let mut query = Query::new(sql, QUERY_TIMEOUT_MS).map_err(|error| Error::internal(error.to_string()))?;
+        (query.user, query.session) =
+            (self.who.user().map(ToString::to_string).unwrap_or_default(), self.session.clone());
+        let requester = Requester { who: self.who.clone(), host: HOST.to_owned(), connection: None };
+        let _slot = self.slots.acquire().await.map_err(|error| Error::internal(error.to_string()))?;
+        let (_, mut parts) = self.queries.execute(query, requester).await?.head().await?;
+        let mut rows = Vec::new();
+        while let Part::Rows(batch) = parts.next().await? {
+            rows.extend(rows_of(&batch).map_err(|error| Error::internal(error.to_string()))?);
+        }
+        Ok(rows)
+    }
+}
+
+#[async_trait]
+impl Counters for Reader<'_> {
+    async fn readings(&self, nodes: &[&NodeKey], samples: &Range<u64>) -> Result<BTreeMap<String, Readings>, Error> {
         let mut all = BTreeMap::<String, Readings>::new();
         for table in [STATEMENTS, STATUS] {
             let own: Vec<_> = nodes.iter().copied().filter(|node| self.request_table(node) == Some(table)).collect();
@@ -94,8 +135,7 @@ impl<'a> Reader<'a> {
         Ok(all)
     }
 
-    /// The work between two samples, by node ID. Nodes without a reading in that period are left out.
-    pub(super) async fn loads(
+    async fn loads(
         &self,
         nodes: &[&NodeKey],
         samples: &Range<u64>,
@@ -156,33 +196,6 @@ impl<'a> Reader<'a> {
         }
         loads.retain(|_, load| load.seconds > 0.0);
         Ok(loads)
-    }
-
-    async fn select<const N: usize>(
-        &self,
-        (function, table): (&str, &str),
-        nodes: &[&NodeKey],
-        samples: &Range<u64>,
-        (columns, filter): (&str, &str),
-    ) -> Result<Vec<Row<N>>, Error> {
-        let is_sampled = self.state.history().tables_at(samples.end).any(|(name, _)| name.as_str() == table);
-        if samples.is_empty() || !is_sampled || !nodes.iter().any(|node| self.has_rows(node, table)) {
-            return Ok(Vec::new());
-        }
-        let (Range { start, end }, nodes) = (samples, condition(nodes));
-        let sql =
-            format!("SELECT node_id, {columns} FROM {function}('{table}', {start}, {end}) WHERE {nodes} AND {filter}");
-        let mut query = Query::new(sql, QUERY_TIMEOUT_MS).map_err(|error| Error::internal(error.to_string()))?;
-        (query.user, query.session) =
-            (self.who.user().map(ToString::to_string).unwrap_or_default(), self.session.clone());
-        let requester = Requester { who: self.who.clone(), host: HOST.to_owned(), connection: None };
-        let _slot = self.slots.acquire().await.map_err(|error| Error::internal(error.to_string()))?;
-        let (_, mut parts) = self.queries.execute(query, requester).await?.head().await?;
-        let mut rows = Vec::new();
-        while let Part::Rows(batch) = parts.next().await? {
-            rows.extend(rows_of(&batch).map_err(|error| Error::internal(error.to_string()))?);
-        }
-        Ok(rows)
     }
 }
 

@@ -23,27 +23,29 @@ fn node_of(finding: &Finding) -> Option<NodeKey> {
 }
 
 pub(super) fn observe(stage: &Stage<'_>, rights: &Rights) -> Vec<Observation> {
-    let open = stage.state.rules().open();
-    let relevant = open.filter(|(id, finding)| is_visible(&finding.reads, rights) && is_relevant(stage, *id, finding));
+    let visible = stage.state.rules().open().filter(|(_, finding)| is_visible(&finding.reads, rights));
     let observe = |(id, finding): (u64, &Finding)| {
-        let effect = if finding.fired_at_us.is_some() { Effect::Harm } else { Effect::Undecided };
+        let effect = effect_of(stage, id, finding)?;
+        let effect = if finding.fired_at_us.is_some() { effect } else { Effect::Undecided };
         let node = node_of(finding).map(|node| node.to_string()).unwrap_or_default();
-        let summary = format!("rule {} raised finding {id}", finding.rule);
-        effect.on(node, summary, format!("SELECT * FROM inspection.findings WHERE id = {id}"))
+        let remark = if effect == Effect::Doubt { "; inconclusive, because other nodes have it too" } else { "" };
+        let summary = format!("rule {} raised finding {id}{remark}", finding.rule);
+        Some(effect.on(node, summary, format!("SELECT * FROM inspection.findings WHERE id = {id}")))
     };
-    relevant.map(observe).chain(coverage(stage, rights)).collect()
+    visible.filter_map(observe).chain(coverage(stage, rights)).collect()
 }
 
-fn is_relevant(stage: &Stage<'_>, id: u64, finding: &Finding) -> bool {
+/// What a finding means for the stage once it fires.
+fn effect_of(stage: &Stage<'_>, id: u64, finding: &Finding) -> Option<Effect> {
     let node = node_of(finding);
     let own_stage = node.as_ref().and_then(|node| stage.stage_of(node));
     if own_stage.is_some_and(|own| own.started_at_us.is_none()) {
-        return false;
+        return None;
     }
     if stage.rollout.guards.contains(&finding.rule) {
-        return true;
+        return Some(Effect::Harm);
     }
-    let (Some(node), Some(own_stage), Some(row)) = (node, own_stage, &finding.row) else { return false };
+    let (node, own_stage, row) = (node?, own_stage?, finding.row.as_ref()?);
     let rules = stage.state.rules();
     let is_incident = rules.rule(&finding.rule).is_some_and(follows_incidents);
     if id <= own_stage.last_finding
@@ -51,15 +53,28 @@ fn is_relevant(stage: &Stage<'_>, id: u64, finding: &Finding) -> bool {
         || CHECKED_DIRECTLY.contains(&finding.rule.as_str())
         || (is_incident && !INCIDENT_KINDS.contains(&row.item.as_str()))
     {
-        return false;
+        return None;
     }
-    // A problem that has also appeared on half of the other nodes is not an effect of the change.
     let new = rules.open_of(&finding.rule).filter(|(other, _)| *other > stage.rollout.stages[0].last_finding);
     let alike = new.filter(|(_, other)| !is_incident || other.row.as_ref().is_some_and(|other| other.item == row.item));
-    let affected: Vec<_> = alike.filter_map(|(_, other)| node_of(other)).collect();
-    let mut controls = stage.controls(&node);
-    controls.retain(|control| **control != node);
-    2 * controls.iter().filter(|control| affected.contains(control)).count() < controls.len().max(1)
+    let others = alike.filter_map(|(other_id, other)| Some((other_id, node_of(other)?)));
+    let others: Vec<_> = others.filter(|(_, other)| other.node_type == node.node_type && *other != node).collect();
+    // An earlier stage has accepted a shared finding. The nodes that shared it may have been changed since.
+    let was_unchanged = |(other_id, other): &(u64, NodeKey)| {
+        stage.stage_of(other).is_none_or(|own| own.started_at_us.is_none() || *other_id <= own.last_finding)
+    };
+    if id <= stage.current().last_finding && others.iter().any(was_unchanged) {
+        return None;
+    }
+    let controls = stage.controls().get(&stage.class_of(&node)).cloned().unwrap_or_default();
+    let is_affected = |control: &NodeKey| *control == node || others.iter().any(|(_, other)| other == control);
+    let affected = controls.nodes.iter().filter(|control| is_affected(control)).count();
+    if others.is_empty() || 2 * affected < controls.nodes.len().max(1) {
+        Some(Effect::Harm)
+    } else {
+        // A warning that half of the unchanged nodes share is too common to hold up a rollout.
+        (controls.are_changed() || finding.severity() == Severity::Critical).then_some(Effect::Doubt)
+    }
 }
 
 /// Reports whether the rollout's rules have run successfully since the change. Until they have, the absence of findings

@@ -1,20 +1,28 @@
-//! Decides a rollout's next action. A regression takes precedence over missing evidence, and missing evidence over
-//! success.
+//! Decides a rollout's next action. Harm takes precedence over doubt and missing evidence, and those over success.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 use unum_catalog::config::rollout::EVIDENCE_MAX;
-use unum_proto::stored::{Rollout, RolloutAction, RolloutEvidence, RolloutState};
+use unum_catalog::rbac::Rights;
+use unum_proto::stored::{EvidenceVerdict, Rollout, RolloutAction, RolloutEvidence, RolloutState};
 use unum_raft::Group;
 
 use super::counters::Reader;
 use super::observation::{Effect, Observation};
 use super::stage::Stage;
-use super::{findings, health, workload};
+use super::workload::Workload;
+use super::{findings, health, verdict};
 
 /// Sampling counts as stopped if there is no sample for two intervals plus this grace period.
 const SAMPLE_GRACE: Duration = Duration::from_secs(10);
+
+/// Whether the guard has paused a rollout because a node got worse. Unlike a pause for missing evidence, this one lasts
+/// until a user ends it or the guard trips.
+pub(in crate::service) fn is_inconclusive(rollout: &Rollout) -> bool {
+    let decisive = rollout.stages[rollout.stage as usize].evidence.first();
+    rollout.state() == RolloutState::Suspended && decisive.is_some_and(|own| own.verdict() == EvidenceVerdict::Worse)
+}
 
 pub(super) struct Decision {
     pub(super) action: RolloutAction,
@@ -33,7 +41,8 @@ impl Decision {
         let reason = if node.is_empty() { summary.clone() } else { format!("{node}: {summary}") };
         let (action, reason) = match effect {
             Effect::Harm => (RolloutAction::Trip, reason),
-            Effect::Gap => (RolloutAction::Suspend, reason),
+            _ if is_inconclusive(rollout) => return None,
+            Effect::Doubt | Effect::Gap => (RolloutAction::Suspend, reason),
             Effect::Applying => return None,
             Effect::Untested => (RolloutAction::MarkUntested, reason),
             Effect::Caveat | Effect::Healthy if !rollout.is_paused => (RolloutAction::Advance, String::new()),
@@ -60,51 +69,55 @@ impl Decision {
     }
 }
 
-/// The guard's state for one rollout. It caches the workload observations between samples.
+/// The guard's state for one rollout. It caches the workload between samples.
 #[derive(Default)]
 pub(super) struct Guard {
-    /// The cache key of `workload` (stage, sample and revision of the last node report), and when this leader first saw
-    /// it.
-    evaluated: Option<((u32, u64, u64), Instant)>,
-    workload: Vec<Observation>,
+    /// The stage and the sample that `workload` describes, and when this leader evaluated them.
+    evaluated: Option<((u32, u64), Instant)>,
+    workload: Workload,
 }
 
 impl Guard {
     pub(super) async fn decide(&mut self, group: &Group, stage: &Stage<'_>, reader: &Reader<'_>) -> Option<Decision> {
-        let mut observations = health::observe(stage);
-        observations.extend(findings::observe(stage, &reader.rights));
-        if observations.iter().any(|observation| observation.effect == Effect::Harm) {
-            return Decision::of(observations, stage.rollout);
-        }
-        let Some(first_sample) = stage.current().first_sample else {
-            // One unreachable node must not keep the others from being watched.
-            let has_gap = observations.iter().any(|observation| observation.effect == Effect::Gap);
-            if has_gap && stage.rollout.state() == RolloutState::Suspended && stage.has_taken_effect() {
-                observations.clear();
-            }
-            observations.push(Effect::Undecided.on("", "the bake has not started", ""));
-            return Decision::of(observations, stage.rollout);
-        };
-        let history = stage.state.history();
-        let position = (stage.rollout.stage, history.latest_id(), stage.last_report());
-        match self.evaluated {
-            Some((evaluated, at)) if evaluated == position => {
-                if at.elapsed() > 2 * Duration::from_secs(history.policy().interval_s) + SAMPLE_GRACE {
-                    let query = "SELECT * FROM information_schema.history_policy";
-                    observations.push(Effect::Gap.on("", "history takes no samples", query));
+        let mut observations = observe_catalog(stage, &reader.rights);
+        let (history, rollout) = (stage.state.history(), stage.rollout);
+        let position = (rollout.stage, history.latest_id());
+        if observations.iter().all(|observation| observation.effect != Effect::Harm) {
+            match self.evaluated {
+                Some((evaluated, at)) if evaluated == position => {
+                    if at.elapsed() > 2 * Duration::from_secs(history.policy().interval_s) + SAMPLE_GRACE {
+                        let query = "SELECT * FROM information_schema.history_policy";
+                        observations.push(Effect::Gap.on("", "history takes no samples", query));
+                    }
+                }
+                _ => {
+                    self.workload = Workload::observe(stage, reader).await;
+                    self.evaluated = Some((position, Instant::now()));
+                    // A node may have failed during the queries.
+                    let state = group.state_reader().newest();
+                    observations = observe_catalog(&Stage::of(&state, stage.id, rollout), &reader.rights);
                 }
             }
-            _ => {
-                self.workload = workload::observe(stage, reader, first_sample).await;
-                self.evaluated = Some((position, Instant::now()));
-                // A node may have failed during the queries.
-                let state = group.state_reader().newest();
-                let stage = Stage::of(&state, stage.id, stage.rollout);
-                observations = health::observe(&stage);
-                observations.extend(findings::observe(&stage, &reader.rights));
-            }
+            observations.extend(self.workload.observations.iter().cloned());
+            observations.push(self.workload.coverage(stage));
         }
-        observations.extend(self.workload.iter().cloned());
-        Decision::of(observations, stage.rollout)
+        let mut decision = Decision::of(observations, rollout)?;
+        let notes = match decision.action {
+            RolloutAction::Trip => [self.workload.lost.note(), verdict::left_out(stage)],
+            RolloutAction::Advance if rollout.stage as usize + 1 == rollout.stages.len() => {
+                [None, verdict::left_out(stage)]
+            }
+            _ => [None, None],
+        };
+        for note in notes.into_iter().flatten() {
+            decision.reason = if decision.reason.is_empty() { note } else { format!("{}; {note}", decision.reason) };
+        }
+        Some(decision)
     }
+}
+
+fn observe_catalog(stage: &Stage<'_>, rights: &Rights) -> Vec<Observation> {
+    let mut observations = health::observe(stage);
+    observations.extend(findings::observe(stage, rights));
+    observations
 }

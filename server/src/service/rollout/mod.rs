@@ -2,22 +2,31 @@
 //!
 //! - `plan`: divides the nodes into stages.
 //! - `guard`: chooses the next step.
-//! - `stage`: the changed nodes, and the nodes to compare them with.
+//! - `stage`: the changed nodes. `controls` chooses the nodes to compare them with.
 //! - `health`: evidence from the nodes' reports and status.
 //! - `findings`: evidence from rules.
-//! - `workload`: evidence from the nodes' counters, which `counters` reads and `compare` judges.
+//! - `workload`: evidence from the nodes' counters. A `batch` reads them through `counters`, `compare` finds
+//!   regressions, `judge` weighs them, and `evidence` describes them.
+//! - `verdict`: what a rollback cannot undo, and the nodes that were left out.
 //! - `rounds`: tells which guards are late.
 
+mod batch;
 mod compare;
+mod controls;
 mod counters;
+mod evidence;
 mod findings;
 mod guard;
 mod health;
+mod judge;
 mod observation;
 mod plan;
 mod rounds;
 mod stage;
 mod tables;
+#[cfg(test)]
+mod tests;
+mod verdict;
 mod workload;
 
 use std::collections::BTreeSet;
@@ -37,6 +46,7 @@ use unum_proto::stored::{Rollout, RolloutAction, RolloutStep};
 use unum_raft::Group;
 
 use self::counters::Reader;
+pub(super) use self::guard::is_inconclusive;
 use self::guard::{Decision, Guard};
 pub(super) use self::plan::stages;
 pub(crate) use self::rounds::Rounds;

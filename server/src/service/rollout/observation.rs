@@ -6,6 +6,8 @@ use unum_proto::stored::{EvidenceVerdict, RolloutEvidence};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Effect {
     Harm,
+    /// A node got worse, but the change may not be the cause.
+    Doubt,
     /// Evidence is missing or stale.
     Gap,
     /// A node has not applied the change yet.
@@ -29,7 +31,7 @@ impl Effect {
     /// An observation about `node`, which may be empty.
     pub(super) fn on(self, node: impl ToString, summary: impl Into<String>, query: impl Into<String>) -> Observation {
         let verdict = match self {
-            Self::Harm => EvidenceVerdict::Worse,
+            Self::Harm | Self::Doubt => EvidenceVerdict::Worse,
             Self::Healthy => EvidenceVerdict::Ok,
             _ => EvidenceVerdict::Untested,
         };

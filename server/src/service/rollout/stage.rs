@@ -5,11 +5,30 @@ use std::sync::OnceLock;
 
 use unum_catalog::config::{Setting, Target, TargetState};
 use unum_catalog::{NodeStatus, State};
-use unum_proto::model::{ChangeId, ConfigOutcome, NodeKey, NodeName};
+use unum_proto::model::{ChangeId, ConfigOutcome, NodeKey, ValueRef};
 use unum_proto::stored::{Rollout, RolloutStage};
 
-/// The maximum number of comparison nodes per node type.
-const CONTROLS_MAX: usize = 10;
+use super::batch::Timeline;
+use super::controls::{self, Controls};
+use super::plan::{Class, Role};
+use crate::service::pushed_rows::rows;
+
+/// The state of a changed node's stage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Standing {
+    Current,
+    Passed,
+    /// A user has accepted the doubts about the node, so only harm counts.
+    Forced,
+}
+
+/// A node that runs with a new value. Subjects sort by class, and then those of the current stage first.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Subject {
+    pub(super) class: Class,
+    pub(super) standing: Standing,
+    pub(super) node: NodeKey,
+}
 
 pub(super) struct Stage<'a> {
     pub(super) state: &'a State,
@@ -17,8 +36,8 @@ pub(super) struct Stage<'a> {
     pub(super) rollout: &'a Rollout,
     /// The stage index of each node that still exists.
     indexes: BTreeMap<&'a NodeKey, u32>,
-    /// The comparison nodes by type. Choosing them scans all nodes.
-    controls: OnceLock<BTreeMap<NodeName, Vec<NodeKey>>>,
+    /// The comparison nodes. Choosing them scans all nodes.
+    controls: OnceLock<BTreeMap<Class, Controls>>,
 }
 
 impl<'a> Stage<'a> {
@@ -50,7 +69,7 @@ impl<'a> Stage<'a> {
     }
 
     /// The nodes of all stages.
-    pub(super) fn nodes(&self) -> impl Iterator<Item = &NodeKey> {
+    pub(super) fn nodes(&self) -> impl Iterator<Item = &'a NodeKey> {
         self.indexes.keys().copied()
     }
 
@@ -65,52 +84,69 @@ impl<'a> Stage<'a> {
         self.indexes.get(node).map(|index| &self.rollout.stages[*index as usize])
     }
 
-    pub(super) fn follows_passed_stage(&self) -> bool {
-        self.rollout.stages[..self.rollout.stage as usize].iter().any(|stage| !stage.is_forced)
+    pub(super) fn next_nodes(&self) -> impl Iterator<Item = &'a NodeKey> {
+        self.indexes.iter().filter(|(_, index)| **index == self.rollout.stage + 1).map(|(node, _)| *node)
     }
 
-    fn current_targets(&self) -> impl Iterator<Item = &Target> {
-        let own = self.targets().filter(|(setting, _)| self.indexes.get(&setting.node) == Some(&self.rollout.stage));
-        own.map(|(_, target)| target)
-    }
-
-    /// Whether some node of the current stage runs with a new value.
-    pub(super) fn has_taken_effect(&self) -> bool {
-        self.current_targets().any(|target| target.state == TargetState::Decided(ConfigOutcome::Applied))
+    pub(super) fn class_of(&self, node: &NodeKey) -> Class {
+        (node.node_type.clone(), Role::of(self.state, node))
     }
 
     /// The revision of the last report from a node of the current stage.
     pub(super) fn last_report(&self) -> u64 {
-        self.current_targets().filter_map(|target| target.reported_at).max().unwrap_or(0)
+        let own = self.targets().filter(|(setting, _)| self.indexes.get(&setting.node) == Some(&self.rollout.stage));
+        own.filter_map(|(_, target)| target.reported_at).max().unwrap_or(0)
     }
 
-    /// The changed nodes whose workload is checked for regressions. In the last stage, the nodes of earlier stages
-    /// serve as comparison nodes instead.
-    pub(super) fn subjects(&self) -> Vec<&'a NodeKey> {
-        let (current, stages) = (self.rollout.stage, &self.rollout.stages);
-        let first = if current as usize + 1 == stages.len() { current } else { 0 };
-        let is_subject = |index: u32| (first..=current).contains(&index) && !stages[index as usize].is_forced;
-        self.indexes.iter().filter(|(_, index)| is_subject(**index)).map(|(node, _)| *node).collect()
-    }
-
-    /// Nodes of the same type to compare with: those of later stages, else of earlier ones, else those outside the rollout.
-    pub(super) fn controls(&self, like: &NodeKey) -> Vec<&'a NodeKey> {
-        let chosen = self.controls.get_or_init(|| self.choose_controls()).get(&like.node_type);
-        let nodes = chosen.into_iter().flatten().filter_map(|key| self.state.nodes.get(key));
-        nodes.map(|node| &node.description.key).collect()
-    }
-
-    fn choose_controls(&self) -> BTreeMap<NodeName, Vec<NodeKey>> {
-        let subjects: BTreeSet<_> = self.subjects().into_iter().collect();
-        let peers =
-            self.state.nodes.iter().filter(|(key, node)| node.status == NodeStatus::Up && !subjects.contains(key));
-        let peers: Vec<&NodeKey> = peers.map(|(key, _)| key).collect();
-        let rank = |node: &NodeKey| self.indexes.get(node).map(|index| *index > self.rollout.stage);
-        let choose = |of_type: &[&NodeKey]| {
-            let best = of_type.iter().map(|node| rank(node)).max();
-            let chosen = of_type.iter().copied().filter(|node| Some(rank(node)) == best).take(CONTROLS_MAX);
-            (of_type[0].node_type.clone(), chosen.cloned().collect::<Vec<_>>())
+    /// The changed nodes of all stages so far, sorted.
+    pub(super) fn subjects(&self) -> Vec<Subject> {
+        let subject = |node: &NodeKey| {
+            let index = *self.indexes.get(node).filter(|index| **index <= self.rollout.stage)?;
+            let standing = if index == self.rollout.stage {
+                Standing::Current
+            } else if self.rollout.stages[index as usize].is_forced {
+                Standing::Forced
+            } else {
+                Standing::Passed
+            };
+            Some(Subject { class: self.class_of(node), standing, node: node.clone() })
         };
-        peers.chunk_by(|a, b| a.node_type == b.node_type).map(choose).collect()
+        let subjects: BTreeSet<_> = self.nodes_with(ConfigOutcome::Applied).filter_map(subject).collect();
+        subjects.into_iter().collect()
+    }
+
+    pub(super) fn controls(&self) -> &BTreeMap<Class, Controls> {
+        self.controls.get_or_init(|| {
+            let up = self.state.nodes.iter().filter(|(_, node)| node.status == NodeStatus::Up);
+            let order = |node: &NodeKey| self.indexes.get(node).map(|index| index.cmp(&self.rollout.stage));
+            controls::choose(up.map(|(node, _)| (node, Role::of(self.state, node), order(node))))
+        })
+    }
+
+    pub(super) fn timeline(&self) -> Timeline {
+        let (history, current, reference) = (self.state.history(), self.current(), self.rollout.reference_sample);
+        let (latest, last_report) = (history.latest_id(), self.last_report());
+        let started_at_us = current.started_at_us.unwrap_or_default();
+        // Search only before the bake, because the leader's clock can go backwards.
+        let mut earlier = history.samples_in(reference..=current.first_sample.map_or(latest, |first| first - 1));
+        let start = earlier.rfind(|sample| sample.at_us <= started_at_us).map_or(reference, |sample| sample.id);
+        // The bake waits for all nodes of the stage, but those that have the value are judged meanwhile.
+        let reported = history.samples_in(start + 1..=latest).find(|sample| sample.revision > last_report);
+        let settled = current.first_sample.or(reported.map(|sample| sample.id)).unwrap_or(latest).min(latest);
+        let has_restarted = |node: &NodeKey| {
+            rows(self.state, node, "node_info", ["started_at"])
+                .any(|[started_at]| matches!(started_at, ValueRef::Timestamp(at_us) if at_us > started_at_us))
+        };
+        Timeline {
+            oldest: history.samples().next().map_or(1, |sample| sample.id),
+            reference,
+            start,
+            settled,
+            latest,
+            interval_s: history.policy().interval_s,
+            bake_s: self.rollout.bake_s,
+            has_restarts: self.nodes_with(ConfigOutcome::NeedsRestart).next().is_some()
+                || self.nodes_with(ConfigOutcome::Applied).any(has_restarted),
+        }
     }
 }
