@@ -17,8 +17,8 @@ use unum_sql::warnings::coded;
 
 use crate::service::error::Error;
 use crate::service::pushed_rows::rows;
+use crate::service::rollout::{abbreviate_nodes, is_inconclusive};
 
-const NODES_NAMED_MAX: usize = 3;
 const NOTES_MAX: usize = 10;
 
 fn targets(state: &State, change: ChangeId) -> impl Iterator<Item = (&Setting, &Target)> {
@@ -32,7 +32,7 @@ fn targets(state: &State, change: ChangeId) -> impl Iterator<Item = (&Setting, &
 /// take linear time.
 pub(super) fn is_awaited(state: &State, change: ChangeId, pending: &mut Option<Setting>) -> bool {
     if let Some(rollout) = state.active_rollout(change) {
-        return !rollout.is_paused && rollout.state() != RolloutState::Untested;
+        return !rollout.is_paused && rollout.state() != RolloutState::Untested && !is_inconclusive(rollout);
     }
     let change = state.rollout(change).and_then(|rollout| rollout.rollback).map_or(change, ChangeId::from);
     let Some(targets) = state.config.targets.get(&change) else { return false };
@@ -102,6 +102,8 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
         _ => None,
     });
     notes.extend(kept_after_cancel(state, configure));
+    let completed = rollout.filter(|rollout| rollout.state() == RolloutState::Completed && !rollout.reason.is_empty());
+    notes.extend(completed.map(|rollout| rollout.reason.clone()));
     let failed = (!failures.is_empty()).then(|| format!("{CHANGE_FAILED}{}", failures.join("; ")));
     failed
         .map(|message| coded(Diagnostic::new(DiagnosticCode::ChangeFailed, message)))
@@ -181,13 +183,6 @@ fn by_node(state: &State, change: ChangeId, note: impl Fn(&Setting, &Target) -> 
         format!("{}: {note}", abbreviate_nodes(&nodes))
     });
     lines.chain(omitted).collect()
-}
-
-fn abbreviate_nodes(nodes: &[String]) -> String {
-    match nodes.split_at(nodes.len().min(NODES_NAMED_MAX)) {
-        (all, []) => all.join(", "),
-        (named, rest) => format!("{} and {} more", named.join(", "), rest.len()),
-    }
 }
 
 /// A committed change, or the result of a dry run.

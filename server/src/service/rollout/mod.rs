@@ -52,6 +52,7 @@ pub(super) use self::plan::stages;
 pub(crate) use self::rounds::Rounds;
 use self::stage::Stage;
 pub(super) use self::tables::TABLES;
+pub(super) use self::verdict::abbreviate_nodes;
 use crate::service::audit;
 use crate::service::proposal::try_commit;
 use crate::service::query::QueryService;
