@@ -47,6 +47,7 @@ mod revocation;
 mod robustness;
 mod rollback;
 mod rollouts;
+mod rollouts_guard;
 mod rules;
 mod sdk;
 mod sdk_node;

@@ -15,11 +15,11 @@ use crate::analysis::table;
 
 const PUSH_INTERVAL: Duration = Duration::from_millis(250);
 
-async fn start(client: &Client, value: &str, options: &str) -> anyhow::Result<u64> {
+pub(super) async fn start(client: &Client, value: &str, options: &str) -> anyhow::Result<u64> {
     first(client, &format!("SET CONFIG app mode = '{value}' ROLLOUT 1, 100% {options}"), "change_id").await
 }
 
-async fn reaches(client: &Client, id: u64, expected: &str) -> anyhow::Result<()> {
+pub(super) async fn reaches(client: &Client, id: u64, expected: &str) -> anyhow::Result<()> {
     let reached = until_state(client, id, &[expected]).await?;
     assert!(reached.starts_with(expected), "{reached}");
     Ok(())
