@@ -52,10 +52,15 @@ fn check(stage: &Stage<'_>, setting: &Setting, target: &Target, outage: Effect) 
     let not_applied =
         || check_node(stage, node, Effect::Gap).or_else(|| of_target(delay, format!("the node has not applied {key}")));
     let is_published = || config_row(state, node, key)?.has(&state.config.desired_of(setting)?.value);
+    let is_verified = state.target_details(stage.id, setting).is_some_and(|details| details.is_verified);
     match &target.state {
         TargetState::Waiting | TargetState::Cancelled(_) => None,
         TargetState::Pending => not_applied(),
-        // An agent also reports a failure if its database is unreachable, and may do so before a poll has noticed.
+        // A node that verifies changes waits for an unreachable database, so its failures are real.
+        TargetState::Decided(ConfigOutcome::Failed(_)) if is_verified => {
+            of_target(Effect::Harm, format!("setting {key} failed"))
+        }
+        // Other agents also report a failure if the database is unreachable, and may do so before a poll has noticed.
         TargetState::Decided(ConfigOutcome::Failed(_)) => {
             let databases = databases(stage, node);
             if databases.iter().any(|database| database.answered_at_us <= target.reported_at_us) {

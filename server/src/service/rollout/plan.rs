@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use unum_catalog::config::rollout::STAGES_MAX;
-use unum_catalog::config::{Database, Setting, Target};
+use unum_catalog::config::{Database, Setting, Target, config_row};
 use unum_catalog::{NodeStatus, State};
 use unum_proto::model::{ChangeId, NodeKey, NodeName, ValueRef};
 use unum_proto::stored::RolloutStage;
@@ -48,9 +48,18 @@ pub(in crate::service) fn stages(
     sizes: &[Canary],
 ) -> Vec<RolloutStage> {
     let mut nodes: Vec<_> = nodes.iter().map(|node| (*node, Role::of(state, node))).collect();
-    nodes.sort_by_cached_key(|(node, _)| state.nodes.get(*node).is_none_or(|node| node.status != NodeStatus::Up));
-    let targets = state.config.targets.get(&change).into_iter().flatten();
-    let directions: BTreeSet<_> = targets.filter_map(|(setting, target)| direction(state, setting, target)).collect();
+    let targets = || state.config.targets.get(&change).into_iter().flatten();
+    // A node that only has to persist its running value would be a canary that tests nothing.
+    let changing: BTreeSet<&NodeKey> = targets()
+        .filter(|(setting, target)| {
+            config_row(state, &setting.node, &setting.key).and_then(|row| row.has(&target.value)) != Some(true)
+        })
+        .map(|(setting, _)| &setting.node)
+        .collect();
+    nodes.sort_by_cached_key(|(node, _)| {
+        (!changing.contains(*node), state.nodes.get(*node).is_none_or(|node| node.status != NodeStatus::Up))
+    });
+    let directions: BTreeSet<_> = targets().filter_map(|(setting, target)| direction(state, setting, target)).collect();
     let is_lowered = directions.contains(&Ordering::Less) && !directions.contains(&Ordering::Greater);
     let stage = |nodes: Vec<&NodeKey>| RolloutStage {
         nodes: nodes.iter().map(ToString::to_string).collect(),

@@ -24,8 +24,8 @@ const BAKE_DEFAULT: Duration = Duration::from_secs(10 * 60);
 const BAKE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 const GUARDS_MAX: usize = 20;
 
-/// The maximum number of stage sizes in a ROLLOUT clause. It leaves room for the extra stage that separating standbys
-/// from primaries can add.
+/// The maximum number of stage sizes in a ROLLOUT clause. The sizes apply to each node type and role, and stages
+/// beyond `STAGES_MAX` are merged.
 const SIZES_MAX: usize = STAGES_MAX - 1;
 
 /// A parser for configuration statements.
