@@ -4,7 +4,18 @@ export type Tone = 'good' | 'warning' | 'critical' | 'info' | 'neutral';
 
 const STATES: Record<Tone, string[]> = {
   good: ['up', 'ok', 'done', 'applied', 'resolved'],
-  warning: ['warning', 'stale', 'partial', 'canary', 'needs restart', 'unknown', 'truncated', 'restart', 'deadlock'],
+  warning: [
+    'warning',
+    'stale',
+    'partial',
+    'canary',
+    'held',
+    'needs restart',
+    'unknown',
+    'truncated',
+    'restart',
+    'deadlock',
+  ],
   critical: ['critical', 'down', 'failing', 'failed', 'rejected', 'error', 'fatal', 'crash', 'outage'],
   info: ['info', 'leader', 'running', 'pending'],
   neutral: [],

@@ -41,7 +41,9 @@ export function ChangeButtons({ id, state, isOpen }: { id: string; state: string
     body:
       state === 'paused'
         ? 'The guard goes on with your privileges, once it has evidence.'
-        : 'The nodes that are waiting for the canaries apply the change.',
+        : state === 'held'
+          ? 'The nodes apply and enforce the values of the restored backup.'
+          : 'The nodes that are waiting for the canaries apply the change.',
     statement: sql`RESUME CHANGE ${integer(id)}`.text,
     verb: 'Resume',
     done: `Change ${id} was resumed.`,
@@ -70,7 +72,7 @@ export function ChangeButtons({ id, state, isOpen }: { id: string; state: string
           Pause
         </ChangeButton>
       )}
-      {['canary', 'paused'].includes(state) && (
+      {['canary', 'held', 'paused'].includes(state) && (
         <ChangeButton privilege="CONFIG" class="small primary" confirmation={resume}>
           Resume
         </ChangeButton>
@@ -80,7 +82,7 @@ export function ChangeButtons({ id, state, isOpen }: { id: string; state: string
           Force
         </ChangeButton>
       )}
-      {(isAdvancing || isHeld || ['canary', 'running'].includes(state)) && (
+      {(isAdvancing || isHeld || ['canary', 'held', 'running'].includes(state)) && (
         <ChangeButton privilege="CONFIG" confirmation={cancel}>
           Stop
         </ChangeButton>
