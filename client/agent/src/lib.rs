@@ -5,6 +5,7 @@
 //! - [`sources`] reads databases and other programs.
 //! - [`parsers`] converts text to tables.
 //! - [`config`] applies configuration changes through files and hook commands.
+//! - [`transaction`] records, checks and undoes those changes, and those of databases.
 //! - [`runtime`] schedules collection and pushes the results.
 //! - [`setup`] adds databases to the configuration file.
 
@@ -13,6 +14,7 @@ pub mod released;
 pub mod runtime;
 pub mod setup;
 pub mod sources;
+pub mod transaction;
 
 pub use unum_parsers as parsers;
 
