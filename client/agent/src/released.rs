@@ -1,4 +1,5 @@
-//! The source API that `unum-client` exports. Its types are exhaustive, so they cannot carry the codes of the agent's own.
+//! The source API that `unum-client` exports. Its types are exhaustive, so they cannot carry the codes of the agent's
+//! own.
 
 use std::fmt;
 
@@ -78,7 +79,7 @@ struct WithoutCodes(Box<dyn sources::Source>);
 #[async_trait]
 impl Source for WithoutCodes {
     async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
-        let sources::Reading { tables, config, missing, process, version, cluster } = self.0.read(wanted).await?;
+        let sources::Reading { tables, config, missing, process, version, cluster, .. } = self.0.read(wanted).await?;
         let missing = missing.into_iter().map(|gap| Missing { table: gap.table, why: gap.why, remedy: gap.remedy });
         Ok(Reading { tables, config, missing: missing.collect(), process, version, cluster })
     }

@@ -55,6 +55,7 @@ const ALLOWED: &[&str] = &[
     "client/agent/src/sources/postgres/log/messages.rs",
     "client/agent/src/sources/postgres/log/stderr.rs",
     "client/agent/src/sources/postgres/session.rs",
+    "client/agent/src/sources/postgres/settings/reload_log.rs",
     "client/agent/src/sources/redact/replication.rs",
     "client/agent/src/sources/redis/gaps.rs",
     "client/agent/src/sources/redis/log.rs",

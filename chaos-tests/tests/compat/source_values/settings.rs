@@ -12,6 +12,10 @@ use super::{Monitor, node};
 /// A key, a value for `SET CONFIG`, and the same value for the server's own client.
 type Case = (&'static str, &'static str, &'static str);
 
+/// The warnings that depend on the account and on the server's files, and not on the value.
+const CAVEATS: &str =
+    "the value will be lost|the value is already in effect|not checked|an override with the earlier value";
+
 const MYSQL: &[Case] = &[
     ("long_query_time", "2", "2"),
     ("sql_mode", "no_zero_date,STRICT_TRANS_TABLES", "'NO_ZERO_DATE,STRICT_TRANS_TABLES'"),
@@ -94,6 +98,13 @@ async fn mysql_8_settings_are_validated_and_applied() -> anyhow::Result<()> {
     subject.restart_agent(&format!("{}/bin", subject.show("basedir")?))?;
     subject.spellings().await?;
     subject.mysql_values().await?;
+    // The rollback also restores a side effect, and a persisted value that differs from the running one.
+    subject.server.query("SET PERSIST sync_binlog = 1; SET GLOBAL sync_binlog = 0")?;
+    let before = subject.overrides()?;
+    subject.sets("super_read_only = 'ON', sync_binlog = 100", "applied", "").await?;
+    subject.rollback().await?;
+    assert_eq!(subject.server.query("SELECT @@read_only, @@sync_binlog")?, "0\t0");
+    assert_eq!(subject.overrides()?, before);
     subject.rejects("innodb_read_io_threads = 1000", "adjusted to 64").await?;
     subject.sets("ft_stopword_file = 'none'", "needs restart", "not validated").await?;
     subject.rollback().await?;
@@ -124,6 +135,8 @@ async fn postgres(is_current: bool) -> anyhow::Result<()> {
     subject.sets("statement_timeout = 0", "applied", "").await?;
     subject.rejects("work_mem = '100000B'", "round the value to 98kB").await?;
     subject.rejects("autovacuum_work_mem = '32kB'", "adjusted the value to").await?;
+    subject.rejects("ssl = 'on'", "could not load server certificate").await?;
+    subject.rejects("work_mem = 64, temp_file_limit = 10", "temporary file size").await?;
     subject.rejects("session_preload_libraries = 'no_such_library'", "previous value was restored").await?;
     subject
         .rejects("shared_preload_libraries = 'auto_explain,pg_stat_statments'", "no library pg_stat_statments;")
@@ -169,6 +182,13 @@ async fn redis(is_current: bool) -> anyhow::Result<()> {
     subject.sets("maxmemory = '1g'", "applied", "").await?;
     assert_eq!(subject.show("maxmemory")?, "1000000000");
     subject.rejects("hz = 1000", "adjusted the value to 500").await?;
+    subject.rejects("maxclients = 1", "a new connection failed").await?;
+    // A change is persisted without somebody's temporary value.
+    set_natively(Kind::Redis, &subject.server, "save", "900 1").await?;
+    subject.sets("hz = 20", "applied", "").await?;
+    let file = std::fs::read_to_string(subject.server.path("redis.conf"))?;
+    assert!(file.contains("\nhz 20\n") && !file.contains("900 1"), "{file}");
+    set_natively(Kind::Redis, &subject.server, "save", "").await?;
     subject.rejects("timeout = '5m'", "integer").await?;
     subject.rejects("databases = 'many'", "use a number").await?;
     subject.sets("tcp-backlog = 99", "needs restart", "not validated").await?;
@@ -349,7 +369,7 @@ impl Subject {
              AND NOT (state = '{state}' AND {})",
             self.last_change,
             if error.is_empty() {
-                "(error IS NULL OR error LIKE 'the value will be lost%')".to_owned()
+                format!("(error IS NULL OR error REGEXP '^({CAVEATS})')")
             } else {
                 format!("IFNULL(error, '') LIKE '%{error}%'")
             }
@@ -518,7 +538,8 @@ impl Subject {
         let entries: Vec<_> = entries.into_iter().filter(|entry| entry.value.is_some() && !entry.is_secret()).collect();
         let value = |entry: &ConfigEntry| entry.value.clone().unwrap();
 
-        // The catalog does not send a value that the node already has, so this calls the source.
+        // The catalog does not send a value that the node already runs with and has persisted, so this calls the
+        // source.
         let tried: Vec<_> = entries.iter().filter(|entry| entry.dynamic || self.kind != Kind::Postgres).collect();
         let update = |entry: &&ConfigEntry| {
             ConfigUpdate::from(ConfigRequest {

@@ -47,8 +47,8 @@ pub(super) async fn publish(
             running.remove(&number);
             continue;
         };
+        let Some(source) = sources.iter().find(|source| source.number == number) else { continue };
         if running.get(&number).is_none_or(|cluster| cluster.key != key || cluster.task.is_finished()) {
-            let Some(source) = sources.iter().find(|source| source.number == number) else { continue };
             match Cluster::begin(&key, source, &common) {
                 Ok(cluster) => drop(running.insert(number, cluster)),
                 Err(error) => {
@@ -59,7 +59,7 @@ pub(super) async fn publish(
         }
         if let Some(cluster) = running.get(&number) {
             if let Some(entries) = config {
-                cluster.shared.set_config(number, entries).await;
+                cluster.shared.set_config(source, entries, sources::Facts::new()).await;
             }
             cluster.feeder.push(FeedUpdate { tables, ..FeedUpdate::default() }).await;
         }
@@ -91,7 +91,7 @@ impl Cluster {
             keys: common.config_keys.clone(),
             is_cluster: true,
         };
-        settings::start(&mut node, of, &common.program).map_err(Error::Refused)?;
+        settings::start(&mut node, of, common).map_err(Error::Refused)?;
         let end = CancellationToken::new();
         let ended = end.clone();
         let task = common.clusters.spawn(async move {

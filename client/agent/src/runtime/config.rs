@@ -1,7 +1,7 @@
 //! Configuration of the agent's node: reads its keys and applies changes to them.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,19 +9,33 @@ use clap::Args;
 use serde::Deserialize;
 use tokio::sync::Mutex;
 use unum_host::Program;
+use unum_proto::model::limits::PUSH_BYTES_MAX;
 use unum_proto::model::secrets::{is_secret, is_secret_value, redacted};
 use unum_sdk::config::{
-    CONFIG_TABLE, ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, PushRequest, PushRequests, config_table,
-    push_requests,
+    CONFIG_TABLE, ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, PushRequest, PushRequests, SettingFacts,
+    config_table, config_table_with_facts, push_requests,
 };
-use unum_sdk::{Error, TableSnapshot};
+use unum_sdk::{Error, Invalid, TableSnapshot};
 
+use super::config_file;
 use super::feed::Feeder;
 use super::push_loop::Node;
 use super::update::FeedUpdate;
 use crate::config::command::Commands;
 use crate::config::file::{Changed, ConfigFile, Format};
 use crate::config::{SettableKeys, hook};
+
+/// The size above which `config` is published without its facts. A push must also have room for its other contents.
+const WITH_FACTS_BYTES_MAX: usize = PUSH_BYTES_MAX / 4 * 3;
+
+/// The `config` table with its facts, unless they would make it too large for one push.
+pub(super) fn table_with_facts(settings: Vec<(ConfigEntry, SettingFacts)>) -> Result<TableSnapshot, Invalid> {
+    let table = config_table_with_facts(settings.iter().cloned())?;
+    match table.rows.iter().map(TableSnapshot::row_wire_bytes_at_most).sum::<usize>() <= WITH_FACTS_BYTES_MAX {
+        true => Ok(table),
+        false => config_table(settings.into_iter().map(|(entry, _)| entry)),
+    }
+}
 
 /// The flags for a node's configuration.
 #[derive(Debug, Args)]
@@ -82,8 +96,14 @@ struct AgentConfig {
 
 /// Publishes the node's configuration, if one is specified, every interval and after each change. Invalid arguments
 /// fail at startup.
-pub fn start(args: ConfigArgs, program: &Program, every: Duration, node: &mut Node) -> Result<(), Error> {
-    if let Some(config) = AgentConfig::new(args, program, node)? {
+pub fn start(
+    args: ConfigArgs,
+    program: &Program,
+    every: Duration,
+    state_dir: Option<&Path>,
+    node: &mut Node,
+) -> Result<(), Error> {
+    if let Some(config) = AgentConfig::new(args, program, state_dir, node)? {
         let feeder = node.feeder();
         node.feed(config.feed(every, feeder));
     }
@@ -92,7 +112,12 @@ pub fn start(args: ConfigArgs, program: &Program, every: Duration, node: &mut No
 
 impl AgentConfig {
     /// Returns `None` if no configuration source is specified.
-    fn new(args: ConfigArgs, program: &Program, node: &mut Node) -> Result<Option<Self>, Error> {
+    fn new(
+        args: ConfigArgs,
+        program: &Program,
+        state_dir: Option<&Path>,
+        node: &mut Node,
+    ) -> Result<Option<Self>, Error> {
         let ConfigArgs { config_file, config_format, config_from, on_config, config_timeout: timeout, config_keys } =
             args;
         if config_keys.is_some() && config_file.is_none() && config_from.is_none() {
@@ -101,6 +126,7 @@ impl AgentConfig {
             );
         }
         let keys = config_keys.unwrap_or_default();
+        let path = config_file.clone();
         let source = match (config_file, config_from) {
             (Some(path), _) => {
                 let file = ConfigFile::new(program, path, config_format).map_err(Error::Refused)?;
@@ -121,6 +147,10 @@ impl AgentConfig {
         let commands = Commands::default();
         let known = KnownEntries::default();
         let setter = Setter { commands: commands.clone(), file, hook: on_config, timeout, known: known.clone() };
+        if let Some(path) = path {
+            config_file::start(node, setter, &path, keys, ask, state_dir);
+            return Ok(Some(Self { source, timeout, commands, known, published: None, asked }));
+        }
         let apply = move |requests: Vec<ConfigRequest>| {
             let (setter, ask, keys) = (setter.clone(), ask.clone(), keys.clone());
             async move {
@@ -169,7 +199,11 @@ impl AgentConfig {
         };
         let entries = entries?;
         self.known.set(&entries).await;
-        config_table(entries).map_err(|e| e.to_string())
+        let table = match &self.source {
+            Source::File(_) => table_with_facts(entries.into_iter().map(config_file::with_facts).collect()),
+            Source::Command(_) => config_table(entries),
+        };
+        table.map_err(|e| e.to_string())
     }
 }
 
@@ -185,17 +219,17 @@ impl KnownEntries {
 
 /// Applies `SET CONFIG` requests through the file and the hook.
 #[derive(Debug, Clone)]
-struct Setter {
-    commands: Commands,
-    file: Option<Arc<Mutex<ConfigFile>>>,
-    hook: Option<String>,
-    timeout: Duration,
+pub(super) struct Setter {
+    pub commands: Commands,
+    pub file: Option<Arc<Mutex<ConfigFile>>>,
+    pub hook: Option<String>,
+    pub timeout: Duration,
     known: KnownEntries,
 }
 
 impl Setter {
     /// Applies one change. Returns the outcomes in request order, with secrets redacted.
-    async fn set(&self, requests: &[ConfigRequest]) -> Vec<ConfigOutcome> {
+    pub(super) async fn set(&self, requests: &[ConfigRequest]) -> Vec<ConfigOutcome> {
         let known = self.known.0.lock().await.clone();
         let secrets: Vec<String> = {
             let is_secret = |request: &&ConfigRequest| {
@@ -268,8 +302,9 @@ async fn take_back(
     }
     if let Err(error) = file.lock().await.take_back(changed, &back).await {
         for key in back {
-            if let Some(ConfigOutcome::Failed(why) | ConfigOutcome::Rejected(why)) = outcomes.get_mut(key) {
-                *why = format!("{why}; the file still contains the new value because the rollback failed: {error}");
+            if let Some(ConfigOutcome::Failed(why) | ConfigOutcome::Rejected(why)) = outcomes.remove(key) {
+                let why = format!("{why}; the file still contains the new value because the rollback failed: {error}");
+                outcomes.insert(key.to_owned(), ConfigOutcome::Failed(why));
             }
         }
     }
@@ -322,7 +357,7 @@ fn parse(line: &str) -> Result<ConfigEntry, String> {
         serde_json::Value::String(text) => Some(text),
         other => Some(other.to_string()),
     };
-    let data_type = data_type.parse().map_err(|e: unum_sdk::Invalid| e.to_string())?;
+    let data_type = data_type.parse().map_err(|e: Invalid| e.to_string())?;
     let dynamic = dynamic.unwrap_or(true);
     Ok(ConfigEntry { key, value, data_type, default: default_value, dynamic, secret, description })
 }

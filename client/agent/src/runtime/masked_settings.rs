@@ -14,11 +14,15 @@ fn matches(pattern: &str, key: &str) -> bool {
 }
 
 impl MaskedSettings {
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.0.iter().any(|pattern| matches(pattern, key))
+    }
+
     /// Marks the matching settings of the node and of its cluster as secrets.
     pub(super) fn apply(&self, reading: &mut Reading) {
         let of_cluster = reading.cluster.as_mut().and_then(|cluster| cluster.config.as_mut());
         for entry in reading.config.iter_mut().chain(of_cluster).flatten() {
-            entry.secret |= self.0.iter().any(|pattern| matches(pattern, &entry.key));
+            entry.secret |= self.has(&entry.key);
         }
     }
 

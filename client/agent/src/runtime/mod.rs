@@ -1,13 +1,14 @@
 //! The runtime of `unum agent`.
 //!
 //! `supervisor` runs the nodes declared in `agent.toml` (`manifest`). Each node holds a `lease` on its name and has a
-//! `push_loop` that publishes the tables its feeds collect (`host`, `source`, `command_table`). `config` and `settings`
-//! apply `SET CONFIG` changes, and `kill` handles `KILL … ON NODE`.
+//! `push_loop` that publishes the tables its feeds collect (`host`, `source`, `command_table`). `config`, `config_file`
+//! and `settings` apply `SET CONFIG` changes, and `kill` handles `KILL … ON NODE`.
 
 pub mod check;
 mod cluster;
 pub mod command_table;
 pub mod config;
+mod config_file;
 mod discovery;
 mod feed;
 pub mod host;

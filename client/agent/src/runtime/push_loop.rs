@@ -10,8 +10,8 @@ use unum_host::collect::host_ip;
 use unum_proto::model::FeatureLevel;
 use unum_proto::model::limits::PUSH_TABLES_MAX;
 use unum_proto::schemas::{current, statements_summary};
-use unum_sdk::config::Subscription;
-use unum_sdk::{Error, Publisher, TableName, TableRefusal, TableSnapshot};
+use unum_sdk::config::{CONFIG_TABLE, ConfigTransactions, Subscription};
+use unum_sdk::{Error, NodeKey, Publisher, TableName, TableRefusal, TableSnapshot};
 
 use super::feed::{Feeder, RefreshTrigger, feeds};
 use super::merge::Deliveries;
@@ -48,6 +48,8 @@ pub struct Node {
     refused: Refused,
     subscribe: Option<Subscribe>,
     subscription: Option<Subscription>,
+    /// The feature level at the last acknowledged push of `config`, which decided its columns.
+    config_level: Option<FeatureLevel>,
     /// Tasks that start once the agent holds the lease.
     deferred: Vec<Deferred>,
 }
@@ -82,6 +84,7 @@ impl Node {
             refused,
             subscribe,
             subscription,
+            config_level: None,
             deferred,
         }
     }
@@ -90,6 +93,16 @@ impl Node {
     /// answer for the node.
     pub fn set_with(&mut self, subscribe: impl FnOnce(&Publisher) -> Subscription + Send + 'static) {
         self.subscribe = Some(Box::new(subscribe));
+    }
+
+    /// Registers a configuration handler at once, so that it can revert changes while the cluster is unreachable. It
+    /// gets values only after an acknowledged push, and so only while this agent holds the lease.
+    pub(super) fn transact_with(&mut self, handler: impl ConfigTransactions) {
+        self.subscription = Some(self.publisher.on_config_transactions(handler));
+    }
+
+    pub(super) fn key(&self) -> &NodeKey {
+        &self.publisher.node().key
     }
 
     /// Runs a task from the moment the agent holds the node's lease until the node stops.
@@ -168,8 +181,11 @@ impl Node {
             self.publisher.set_label(name, value);
         }
         failed.iter().for_each(|(table, why)| self.refused.add(table, why));
-        tables
-            .extend(unchanged.into_iter().filter(|table| self.refused.tables.contains_key(table.schema.name.as_str())));
+        let level = self.publisher.feature_level();
+        tables.extend(unchanged.into_iter().filter(|table| {
+            let name = table.schema.name.as_str();
+            self.refused.tables.contains_key(name) || (name == CONFIG_TABLE && self.config_level < Some(level))
+        }));
         unread.into_iter().for_each(|unread| self.refused.read(unread));
         if tables.is_empty() && failed.is_empty() {
             return Ok(true);
@@ -193,6 +209,9 @@ impl Node {
             Ok(ack) => {
                 tracing::debug!(revision = ack.revision, duplicate = ack.duplicate, "pushed");
                 self.refused.record_rejections(&names, &ack.refused);
+                if names.iter().any(|name| name.as_str() == CONFIG_TABLE) {
+                    self.config_level = Some(level);
+                }
                 if !ack.notes.is_empty() {
                     self.adjusted_at = Some(Instant::now());
                 }

@@ -13,15 +13,17 @@ use unum_host::process::CpuMeter;
 use unum_proto::schemas;
 use unum_proto::schemas::current::SOURCE_PROBLEMS;
 use unum_sdk::config::{ConfigEntry, config_table};
-use unum_sdk::{Table, TableSnapshot, Value};
+use unum_sdk::{Invalid, Table, TableSnapshot, Value};
 
+use super::config::table_with_facts;
 use super::feed::Feeder;
 use super::lifecycle::Lifecycle;
 use super::outages::Outages;
 use super::poll::{self, Numbered, Poll, supervised};
+use super::settings::add_option_values;
 use super::update::FeedUpdate;
 use crate::setup::remedies;
-use crate::sources::{Cluster, Missing, ProcessFacts, Reading, SAMPLE_INTERVAL, TableSelection, now_us};
+use crate::sources::{Cluster, Facts, Missing, ProcessFacts, Reading, SAMPLE_INTERVAL, TableSelection, now_us};
 
 /// Maximum backoff before a failing source is retried.
 const BACK_OFF_MAX: Duration = Duration::from_secs(60);
@@ -43,6 +45,7 @@ struct Known {
     process: BTreeMap<usize, ProcessFacts>,
     versions: BTreeMap<usize, String>,
     config: BTreeMap<usize, Vec<ConfigEntry>>,
+    facts: BTreeMap<usize, Facts>,
     /// Additional messages about each source's settings.
     notes: BTreeMap<usize, String>,
 }
@@ -97,8 +100,29 @@ impl Shared {
     }
 
     /// Replaces a source's cached settings.
-    pub(super) async fn set_config(&self, source: usize, entries: Vec<ConfigEntry>) {
-        self.0.lock().await.config.insert(source, entries);
+    pub(super) async fn set_config(&self, source: &Numbered, entries: Vec<ConfigEntry>, mut facts: Facts) {
+        add_option_values(source, &entries, &mut facts).await;
+        let mut known = self.0.lock().await;
+        known.config.insert(source.number, entries);
+        known.facts.insert(source.number, facts);
+    }
+
+    pub(super) async fn facts(&self, source: usize) -> Facts {
+        self.0.lock().await.facts.get(&source).cloned().unwrap_or_default()
+    }
+
+    /// The node's `config` table.
+    pub(super) async fn config_table(&self) -> Result<TableSnapshot, Invalid> {
+        let merged = self.config().await;
+        let known = self.0.lock().await;
+        if known.facts.values().all(Facts::is_empty) {
+            return config_table(merged.into_values().map(|(_, entry)| entry));
+        }
+        let with_facts = merged.into_values().map(|(source, entry)| {
+            let facts = known.facts.get(&source).and_then(|facts| facts.get(&entry.key));
+            (entry, facts.cloned().unwrap_or_default())
+        });
+        table_with_facts(with_facts.collect())
     }
 
     /// Sets or clears the message about a source's settings.
@@ -142,8 +166,8 @@ impl Shared {
 
 impl State {
     /// Adds the `config` table to `tables`, or reports why it is invalid.
-    fn add_config(&mut self, entries: impl IntoIterator<Item = ConfigEntry>, tables: &mut Vec<TableSnapshot>) {
-        match config_table(entries) {
+    fn add_config(&mut self, table: Result<TableSnapshot, Invalid>, tables: &mut Vec<TableSnapshot>) {
+        match table {
             Ok(table) => tables.push(table),
             Err(error) => {
                 self.problems.push(Missing::new("config", error, ""));
@@ -334,7 +358,7 @@ async fn take(
     reading: Reading,
     clusters: &Clusters,
 ) -> Vec<TableSnapshot> {
-    let Reading { mut tables, config, missing, process, version, mut cluster } = reading;
+    let Reading { mut tables, config, facts, missing, process, version, mut cluster } = reading;
     wanted.names().iter().for_each(|table| drop(state.missing.remove(table)));
     for missing in missing.into_iter().filter(|missing| wanted.has(missing.table)) {
         state.missing.entry(missing.table).or_default().push(missing);
@@ -344,21 +368,21 @@ async fn take(
     (state.failures, state.next_try_us, state.last_success_us) = (0, None, Some(now_us()));
     state.version.clone_from(&version);
     if let Some(Cluster { tables, config: Some(entries), .. }) = &mut cluster {
-        state.add_config(entries.clone(), tables);
+        state.add_config(config_table(entries.clone()), tables);
     }
     if source.has_clusters() {
         // Sending fails only during shutdown.
         let _ = clusters.send((source.number, cluster)).await;
     }
-    let changed = {
+    {
         let mut known = shared.0.lock().await;
         known.process.insert(source.number, process);
         known.versions.extend(version.map(|version| (source.number, version)));
-        config.map(|entries| known.config.insert(source.number, entries)).is_some()
-    };
-    if changed {
-        let merged = shared.config().await.into_values().map(|(_, entry)| entry);
-        state.add_config(merged, &mut tables);
+    }
+    if let Some(entries) = config {
+        shared.set_config(source, entries, facts).await;
+        let table = shared.config_table().await;
+        state.add_config(table, &mut tables);
     }
     state.tables.extend(tables.iter().map(|table| {
         let bytes = table.rows.iter().flatten().map(|value| value.bytes() as u64).sum();

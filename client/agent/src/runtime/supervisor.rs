@@ -210,7 +210,7 @@ fn begin(spec: &NodeSpec, sources: &[Numbered], common: &Common, again: &Refresh
         let (shared, feeder) = (shared.clone(), feeder.clone());
         let of =
             Settings { sources: sources.to_vec(), shared, feeder, keys: common.config_keys.clone(), is_cluster: false };
-        settings::start(&mut node, of, &common.program).map_err(Error::Refused)?;
+        settings::start(&mut node, of, common).map_err(Error::Refused)?;
     }
     kill::start(&mut node, spec, &common.program).map_err(Error::Refused)?;
     let (others, clusters) = mpsc::channel(1);

@@ -11,7 +11,8 @@ pub struct FeedUpdate {
     pub tables: Vec<TableSnapshot>,
     /// Tables that cannot be read, and why.
     pub failed: Vec<(String, String)>,
-    /// Tables that have not changed since the last push. One is pushed again only if it was rejected or unreadable.
+    /// Tables that have not changed since the last push. One is pushed again only if it was rejected or unreadable, or
+    /// if it is `config` and the feature level has risen.
     pub unchanged: Vec<TableSnapshot>,
     /// Errors from reading the host. `None` if this feed does not read it.
     pub unread: Option<Vec<String>>,

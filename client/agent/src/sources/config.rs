@@ -1,7 +1,9 @@
 //! What the sources share to read and change settings: outcomes, and JSON documents flattened into keys.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value as Json};
-use unum_proto::model::config::parse_boolean;
+use unum_proto::model::config::{parse_boolean, parse_size};
 use unum_proto::model::{ConfigOutcome, ConfigType};
 use unum_sdk::config::{ConfigEntry, ConfigRequest};
 
@@ -25,6 +27,28 @@ pub(super) fn is_adjusted(sent: &str, actual: &str) -> bool {
         .or_else(|| differ(|text| text.parse::<f64>().ok().filter(|number| number.is_finite()), sent, actual))
         .or_else(|| differ(parse_boolean, sent, actual))
         .unwrap_or(false)
+}
+
+/// The value that a file gives a setting: `running` if it may be another spelling of that, and otherwise `written`.
+///
+/// Servers reorder, expand and qualify lists and names, so a text counts as the same if `running` has all of its words.
+/// A missed difference costs a warning, while a false one would hold up harmless changes.
+pub(crate) fn spelled_like(running: &str, written: &str) -> String {
+    let words = |text: &str| -> BTreeSet<String> {
+        let joined = text.to_lowercase().replace(['-', '_'], "");
+        joined.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).map(str::to_owned).collect()
+    };
+    let is_numeric = running.parse::<f64>().is_ok();
+    let has_unit = is_numeric && written.ends_with(|c: char| c.is_ascii_alphabetic());
+    let written =
+        parse_size(written).filter(|_| has_unit).map_or_else(|| written.to_owned(), |bytes| bytes.to_string());
+    let is_scalar = (is_numeric && written.parse::<f64>().is_ok())
+        || (parse_boolean(running).is_some() && parse_boolean(&written).is_some());
+    let is_same = match is_scalar {
+        true => !is_adjusted(&written, running),
+        false => written.is_empty() == running.is_empty() && words(&written).is_subset(&words(running)),
+    };
+    if is_same { running.to_owned() } else { written }
 }
 
 /// Integers below this are exactly representable as `f64`.
@@ -108,6 +132,23 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn file_value_differs_only_if_it_cannot_be_a_spelling_of_the_running_one() {
+        for (running, written, expected) in [
+            ("2.500000", "2.5", "2.500000"),
+            ("8388608", "8M", "8388608"),
+            ("8388608", "16M", "16777216"),
+            ("ON", "1", "ON"),
+            ("ON", "false", "false"),
+            ("pg_catalog.english", "english", "pg_catalog.english"),
+            ("index_merge=on,mrr=off", "MRR=off", "index_merge=on,mrr=off"),
+            ("O_DIRECT_NO_FSYNC", "O_DIRECT", "O_DIRECT"),
+            ("s1", "", ""),
+        ] {
+            assert_eq!(spelled_like(running, written), expected, "{running} {written}");
+        }
+    }
 
     #[test]
     fn new_value_keeps_the_existing_json_type() {

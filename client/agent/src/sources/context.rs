@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 use unum_host::Program;
@@ -15,6 +15,9 @@ use super::logs::{LogFile, LogFormat, Record};
 use super::source::{Missing, Reading, TableSelection};
 use super::spec::SourceSpec;
 use crate::parsers::Columns;
+
+/// The time limit for reading a local server's configuration files or log.
+const FILES_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Source options that cannot be added to [`SourceSpec`], because that struct is already part of the released API.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -84,6 +87,8 @@ struct Shared {
     named: Vec<String>,
     state: Mutex<State>,
     log_file: tokio::sync::Mutex<Option<LogFile>>,
+    /// Held by the thread that runs [`Context::read_files`].
+    reading_files: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Debug)]
@@ -109,7 +114,13 @@ impl Context {
             periods: BTreeMap::new(),
         });
         let named = spec.tables.clone().unwrap_or_default();
-        Self(Arc::new(Shared { options, named, state, log_file: tokio::sync::Mutex::default() }))
+        Self(Arc::new(Shared {
+            options,
+            named,
+            state,
+            log_file: tokio::sync::Mutex::default(),
+            reading_files: Arc::default(),
+        }))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -165,6 +176,27 @@ impl Context {
     /// Sets the log file or directory that is read after each poll, even while the database is down.
     pub(crate) fn follow(&self, path: PathBuf, format: &'static LogFormat) {
         self.state().log = Some((path, format));
+    }
+
+    /// The log file or directory that is followed.
+    pub(crate) fn log_path(&self) -> Option<PathBuf> {
+        self.state().log.as_ref().map(|(path, _)| path.clone())
+    }
+
+    /// Runs a blocking read of the server's files. Returns `None` if it does not finish in time. A hung mount holds at
+    /// most one thread per source.
+    pub(crate) async fn read_files<T: Send + 'static>(&self, read: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+        let turn = Arc::clone(&self.0.reading_files);
+        let run = async move {
+            let turn = turn.lock_owned().await;
+            let thread = tokio::task::spawn_blocking(move || {
+                let result = read();
+                drop(turn);
+                result
+            });
+            thread.await.ok()
+        };
+        tokio::time::timeout(FILES_TIMEOUT, run).await.ok().flatten()
     }
 
     /// Sets the time zone of the log.

@@ -13,7 +13,11 @@ use super::error::SourceError;
 use super::redact::{self, Dialect};
 use super::rows::{Named, Rows};
 use super::spec::{Kind, SourceSpec};
-use unum_sdk::config::{ConfigEntry, ConfigRequest, ConfigUpdate};
+use crate::transaction::Target;
+use unum_sdk::config::{ConfigEntry, ConfigRequest, ConfigUpdate, SettingFacts};
+
+/// The facts of a source's settings, by key.
+pub(crate) type Facts = BTreeMap<String, SettingFacts>;
 
 /// The result of reading a source once.
 #[derive(Debug, Default)]
@@ -22,6 +26,8 @@ pub struct Reading {
     pub tables: Vec<TableSnapshot>,
     /// The source's settings, if requested. They are published as the node's `config` table.
     pub config: Option<Vec<ConfigEntry>>,
+    /// What else is known about the settings in `config`. Empty unless their changes are transactions.
+    pub(crate) facts: Facts,
     /// Tables that are missing or incomplete.
     pub missing: Vec<Missing>,
     /// The resource usage of the source's process.
@@ -84,6 +90,7 @@ impl Reading {
         self.tables.append(&mut later.tables);
         self.missing.append(&mut later.missing);
         self.config = later.config.take().or(self.config.take());
+        self.facts.append(&mut later.facts);
         self.version.clone_from(&later.version);
         self.process.clone_from(&later.process);
     }
@@ -161,6 +168,11 @@ pub trait Source: fmt::Debug + Send + Sync {
         let requests: Vec<_> = updates.iter().map(|update| update.request.clone()).collect();
         self.set(&requests).await.into_iter().map(Into::into).collect()
     }
+
+    /// The source as the target of transactions, if it has an adapter.
+    fn target(&self) -> Option<&dyn Target> {
+        None
+    }
 }
 
 /// The result of setting one key.
@@ -198,17 +210,6 @@ impl SetOutcome {
     /// The same rejection for each of `keys` requests, for sources that cannot change settings.
     pub(super) fn rejected(why: &str, keys: usize) -> Vec<Self> {
         vec![ConfigOutcome::Rejected(why.to_owned()).into(); keys]
-    }
-}
-
-/// The message for a value that the server adjusted.
-pub(super) fn adjusted_message(made: &str, is_back: bool) -> String {
-    match is_back {
-        true => format!(
-            "the server adjusted the value to {made}, so the previous value was restored; check the \
-             setting's range, step and unit (a size without a unit is often in bytes)"
-        ),
-        false => format!("the server adjusted the value to {made}, and the previous value could not be restored"),
     }
 }
 

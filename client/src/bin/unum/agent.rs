@@ -217,11 +217,12 @@ async fn publish_host(
         );
     }
     let follows_route = args.identity.finds_ip();
+    let state_dir = args.identity.state_dir().map(Path::to_owned);
     let publisher = args.identity.publisher(client, Kind::Agent, host_ip(), ttl)?;
     tracing::info!(node = %publisher.node().key, ip = publisher.node().ip, interval = ?args.interval, "agent started");
     let described = publisher.node().clone();
     let mut node = Node::new(publisher, follows_route);
-    config::start(args.settings, program, args.interval, &mut node)?;
+    config::start(args.settings, program, args.interval, state_dir.as_deref(), &mut node)?;
     command_table::start(args.tables, program, &mut node)?;
     let feeder = node.feeder();
     node.feed(host::feed(tables, described, follows_route, None, args.interval, feeder));

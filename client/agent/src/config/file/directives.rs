@@ -122,6 +122,23 @@ pub(super) fn parse(text: &str, kind: Kind) -> Result<Scalars, String> {
     Ok(found.numbered())
 }
 
+/// One name for a Redis directive and its aliases, such as `slave-read-only` and `replica-read-only`.
+pub(crate) fn redis_name(name: &str) -> String {
+    let renamed = [
+        ("slave", "replica"),
+        ("master", "primary"),
+        ("ziplist", "listpack"),
+        ("lua-time-limit", "busy-reply-threshold"),
+    ];
+    renamed.into_iter().fold(name.to_lowercase(), |name, (old, new)| name.replace(old, new))
+}
+
+/// The words of each directive in a `redis.conf`, in order. `None` if the server would reject a line.
+pub(crate) fn redis_directives(text: &str) -> Option<Vec<Vec<String>>> {
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    lines.map(|line| Some(split(line, Kind::Redis)?.into_iter().map(|word| word.text).collect())).collect()
+}
+
 /// Recognizes a commented-out setting such as `#Port 22`, as opposed to prose.
 fn template(comment: &str) -> Option<(&str, &str)> {
     let (name, value) = comment.split_once([' ', '\t'])?;

@@ -28,6 +28,7 @@ use unum_sdk::config::ConfigEntry;
 #[allow(deprecated)]
 pub use self::deprecated::Former;
 use self::directives::Kind;
+pub(crate) use self::directives::{redis_directives, redis_name};
 use self::encoding::Encoded;
 use self::scalar::{Scalar, Scalars};
 

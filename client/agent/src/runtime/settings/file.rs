@@ -1,90 +1,99 @@
 //! A source's `config_file`, which holds the settings that the database cannot persist itself.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
 
 use unum_host::Program;
-use unum_sdk::config::{ConfigOutcome, ConfigUpdate};
+use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigUpdate};
 
-use super::Known;
 use super::option_files::{self, OptionFiles, Placement, Server};
-use crate::config::file::{ConfigFile, Format};
-use crate::sources::{Kind, Persistence, SourceSpec, Updated, is_redis_startup_setting};
+use crate::config::file::{ConfigFile, Format, redis_name};
+use crate::runtime::poll::Numbered;
+use crate::sources::context::Context;
+use crate::sources::{Facts, Kind, Persistence, Updated, spelled_like};
+use crate::transaction::{Goal, Remarks, Settings, Value};
 
-/// The time limit for reading all option files of a MySQL server.
-const OPTION_FILES_TIMEOUT: Duration = Duration::from_secs(5);
+/// The running values of a source's settings.
+pub(super) type Running = BTreeMap<String, String>;
 
 #[derive(Debug)]
 pub(super) struct DatabaseFile {
     file: ConfigFile,
     path: PathBuf,
     kind: Kind,
+    context: Context,
+}
+
+/// The options that a MySQL server reads at startup.
+async fn option_files(context: &Context, path: &Path, running: &Running) -> Result<OptionFiles, &'static str> {
+    let setting = |key: &str| running.get(key).cloned().unwrap_or_default();
+    let (version, variables, path) = (setting("version"), running.keys().cloned().collect(), path.to_owned());
+    let pid_file = PathBuf::from(setting("datadir")).join(setting("pid_file"));
+    let read = context.read_files(move || {
+        let arguments = option_files::arguments(&pid_file).unwrap_or_default();
+        OptionFiles::read(Server { version, variables, arguments }, &path)
+    });
+    read.await.ok_or("reading the server's option files did not finish; check their file system")
+}
+
+pub(super) fn running_values<'a>(entries: impl IntoIterator<Item = &'a ConfigEntry>) -> Running {
+    entries.into_iter().map(|entry| (entry.key.clone(), entry.value.clone().unwrap_or_default())).collect()
+}
+
+/// Adds the values of a MySQL source's option files to the facts that have no persisted value, if it has a
+/// `config_file`.
+pub(in crate::runtime) async fn add_option_values(source: &Numbered, entries: &[ConfigEntry], facts: &mut Facts) {
+    let Some(path) = &source.spec.config_file else { return };
+    if source.spec.kind != Kind::Mysql || facts.is_empty() {
+        return;
+    }
+    let running = running_values(entries);
+    match option_files(&source.context, path, &running).await {
+        Ok(files) => {
+            for (name, value) in files.values() {
+                if let Some((facts, running)) = facts.get_mut(&name).zip(running.get(&name)) {
+                    facts.persisted.get_or_insert_with(|| spelled_like(running, value));
+                }
+            }
+        }
+        Err(why) => tracing::debug!(why, "publishing the settings without their persisted values"),
+    }
 }
 
 impl DatabaseFile {
     /// The file of a source, if it has one. A database's format does not depend on the file name.
-    pub(super) fn of(spec: &SourceSpec, program: &Program) -> Option<Result<Self, String>> {
-        let format = match spec.kind {
+    pub(super) fn of(source: &Numbered, program: &Program) -> Option<Result<Self, String>> {
+        let kind = source.spec.kind;
+        let format = match kind {
             Kind::Mysql => Some(Format::MySql),
             Kind::Postgres => Some(Format::PostgreSql),
             Kind::Redis => Some(Format::Redis),
             _ => None,
         };
-        let path = spec.config_file.clone()?;
+        let path = source.spec.config_file.clone()?;
         let file = ConfigFile::new(program, path.clone(), format);
-        Some(file.map(|file| Self { file: file.adding(), path, kind: spec.kind }))
+        Some(file.map(|file| Self { file: file.adding(), path, kind, context: source.context.clone() }))
     }
 
     pub(super) async fn check(mut self) -> Result<(), String> {
         self.file.read().await.map(drop)
     }
 
-    /// Runs the source's `update`, and then writes the settings that it did not persist.
-    pub(super) async fn update(
-        &mut self,
-        updates: &[ConfigUpdate],
-        known: &Known,
-        update: impl Future<Output = Vec<Updated>>,
-    ) -> Vec<Updated> {
-        // `CONFIG REWRITE` replaces the values that wait for a restart with the running ones.
-        let mut overwritten = self.startup_settings().await;
-        let mut results = update.await;
-        let after = self.startup_settings().await;
-        overwritten.retain(|setting| {
-            !after.contains(setting) && known.get(&setting.0).is_some_and(|(_, entry)| !entry.dynamic)
-        });
-        if !overwritten.is_empty() {
-            match self.file.set_all(&overwritten).await {
-                Ok((_, refused)) if refused.is_empty() => {}
-                result => {
-                    let error = result.map(|(_, refused)| refused);
-                    tracing::warn!(?error, "cannot restore restart-only settings after CONFIG REWRITE; set them again");
-                }
-            }
-        }
-        let mut open: Vec<_> = updates.iter().zip(&mut results).collect();
+    /// Writes the settings that the source did not persist, and updates their results.
+    pub(super) async fn persist(&mut self, updates: &[ConfigUpdate], results: &mut [Updated], running: &Running) {
+        let mut open: Vec<_> = updates.iter().zip(results).collect();
         open.retain(|(_, result)| result.settled.lasting != Persistence::Kept && result.is_startup_option);
-        if !open.is_empty() {
-            self.persist(open, known).await;
+        if open.is_empty() {
+            return;
         }
-        results
-    }
-
-    async fn persist(&mut self, open: Vec<(&ConfigUpdate, &mut Updated)>, known: &Known) {
-        let option_files = self.option_files(known).await;
+        let option_files = self.option_files(running).await;
         let is_ignored = matches!(&option_files, Some(Ok(files)) if files.is_ignored);
-        let placement = |update: &ConfigUpdate| match &option_files {
-            None => Placement::Key(update.request.key.clone()),
-            Some(Ok(files)) => files.placement(&update.request.key),
-            Some(Err(why)) => Placement::Overridden((*why).to_owned()),
-        };
         let value = |update: &ConfigUpdate, result: &Updated| {
             result.details.canonical.clone().unwrap_or_else(|| update.request.value.clone())
         };
         let values: Vec<_> = open
             .iter()
-            .filter_map(|(update, result)| match placement(update) {
+            .filter_map(|(update, result)| match placement(option_files.as_ref(), &update.request.key) {
                 Placement::Key(key) if !update.removes_override => Some((key, value(update, result))),
                 _ => None,
             })
@@ -92,11 +101,8 @@ impl DatabaseFile {
         let written = self.write(&values).await;
         for (update, result) in open {
             let (name, value) = (&update.request.key, value(update, result));
-            let is_added = match (placement(update), &written) {
-                _ if update.removes_override => {
-                    let group = if self.kind == Kind::Mysql { "mysqld." } else { "" };
-                    self.file.remove(&format!("{group}{name}")).await.map(|()| false).map_err(ConfigOutcome::Failed)
-                }
+            let is_added = match (placement(option_files.as_ref(), name), &written) {
+                _ if update.removes_override => self.remove(name).await.map(|()| false).map_err(ConfigOutcome::Failed),
                 (Placement::Key(key), Ok((existing, refused))) => {
                     refused.get(&key).cloned().map_or(Ok(!existing.contains(&folded(&key))), Err)
                 }
@@ -106,10 +112,11 @@ impl DatabaseFile {
                 }
                 (Placement::Overridden(why), _) => Err(ConfigOutcome::Rejected(why)),
             };
-            let running = known.get(name).and_then(|(_, entry)| entry.value.as_ref());
             match (is_added, result.settled.lasting) {
                 (Ok(is_added), lasting) => {
-                    let is_applied = lasting == Persistence::Lost || running == Some(&value);
+                    let is_applied = lasting == Persistence::Lost || running.get(name) == Some(&value);
+                    // The source has explained why it could not persist the value itself.
+                    result.details.warning.take_if(|_| lasting == Persistence::Lost);
                     result.settled =
                         if is_applied { ConfigOutcome::Applied } else { ConfigOutcome::NeedsRestart }.into();
                     if is_ignored && !update.removes_override {
@@ -133,27 +140,67 @@ impl DatabaseFile {
         }
     }
 
-    /// The options that a MySQL server reads at startup. `None` for other databases.
-    async fn option_files(&mut self, known: &Known) -> Option<Result<OptionFiles, &'static str>> {
+    /// Adds the file's lines for `keys`, and on MySQL their values at the next start.
+    pub(super) async fn add_lines(&mut self, keys: &[String], settings: &mut Settings, running: &Running) {
+        let option_files = self.option_files(running).await;
+        let entries = self.file.read().await;
+        let values = option_files.iter().flatten().flat_map(OptionFiles::values).collect::<BTreeMap<_, _>>();
+        for key in keys {
+            let Some(setting) = settings.get_mut(key) else { continue };
+            setting.line = match (&entries, placement(option_files.as_ref(), key)) {
+                (Err(_), _) => Value::Unknown,
+                (Ok(entries), Placement::Key(name)) => line(self.kind, entries, &name),
+                (Ok(_), _) if matches!(option_files, Some(Err(_))) => Value::Unknown,
+                (Ok(_), Placement::End | Placement::Overridden(_)) => Value::Absent,
+            };
+            if setting.entry == Value::Absent
+                && let Some((value, running)) = values.get(key).zip(running.get(key))
+            {
+                setting.persisted = Some(spelled_like(running, value));
+            }
+        }
+    }
+
+    /// Writes or removes the lines that differ from the recorded ones. `CONFIG REWRITE` may just have changed them.
+    pub(super) async fn restore(&mut self, goals: &[Goal], running: &Running, remarks: &mut Remarks) {
+        let mut now = Settings::new();
+        for goal in goals {
+            now.extend(goal.is_requested.then(|| (goal.key.clone(), goal.now.clone())));
+        }
+        let keys = Vec::from_iter(now.keys().cloned());
+        self.add_lines(&keys, &mut now, running).await;
+        let option_files = self.option_files(running).await;
+        for Goal { key, wanted, .. } in goals {
+            if now.get(key).is_none_or(|now| now.line == wanted.line || now.line == Value::Unknown) {
+                continue;
+            }
+            let restored = match (&wanted.line, placement(option_files.as_ref(), key)) {
+                (Value::Unknown, _) => Ok(()),
+                (Value::Absent, _) => self.remove(key).await.map_err(ConfigOutcome::Rejected),
+                (Value::Text(value), Placement::Key(name)) => self.file.set(&name, value).await.map(drop),
+                (Value::Text(value), Placement::End) => {
+                    self.file.append_server_option(key, value).await.map_err(ConfigOutcome::Rejected)
+                }
+                (Value::Text(_), Placement::Overridden(why)) => Err(ConfigOutcome::Rejected(why)),
+            };
+            if let Err(ConfigOutcome::Rejected(why) | ConfigOutcome::Failed(why)) = restored {
+                remarks.insert(key.clone(), ConfigOutcome::Rejected(why));
+            }
+        }
+    }
+
+    /// Removes the line that [`Self::persist`] has added for a setting.
+    async fn remove(&mut self, name: &str) -> Result<(), String> {
+        let group = if self.kind == Kind::Mysql { "mysqld." } else { "" };
+        self.file.remove(&format!("{group}{name}")).await
+    }
+
+    /// `None` for other databases than MySQL.
+    async fn option_files(&mut self, running: &Running) -> Option<Result<OptionFiles, &'static str>> {
         if self.kind != Kind::Mysql {
             return None;
         }
-        let setting = |key: &str| known.get(key).and_then(|(_, entry)| entry.value.clone()).unwrap_or_default();
-        let (version, variables, path) = (setting("version"), known.keys().cloned().collect(), self.path.clone());
-        let pid_file = PathBuf::from(setting("datadir")).join(setting("pid_file"));
-        let read = tokio::task::spawn_blocking(move || {
-            let arguments = option_files::arguments(&pid_file).unwrap_or_default();
-            OptionFiles::read(Server { version, variables, arguments }, &path)
-        });
-        let read = tokio::time::timeout(OPTION_FILES_TIMEOUT, read).await.ok().and_then(Result::ok);
-        Some(read.ok_or("reading the server's option files did not finish; check their file system"))
-    }
-
-    /// Redis's restart-only settings in the file. An unreadable file has none; writing to it reports the error.
-    async fn startup_settings(&mut self) -> Vec<(String, String)> {
-        let entries = if self.kind == Kind::Redis { self.file.read().await.unwrap_or_default() } else { Vec::new() };
-        let entries = entries.into_iter().filter(|entry| is_redis_startup_setting(&entry.key));
-        entries.filter_map(|entry| Some((entry.key, entry.value?))).collect()
+        Some(option_files(&self.context, &self.path, running).await)
     }
 
     /// Writes values in one step. Returns the [`folded`] keys that the file set before, and the refusals by key.
@@ -168,6 +215,27 @@ impl DatabaseFile {
         let existing = entries.iter().filter(|entry| entry.value.is_some()).map(|entry| folded(&entry.key)).collect();
         Ok((existing, self.file.set_all(values).await?.1))
     }
+}
+
+fn placement(option_files: Option<&Result<OptionFiles, &'static str>>, name: &str) -> Placement {
+    match option_files {
+        None => Placement::Key(name.to_owned()),
+        Some(Ok(files)) => files.placement(name),
+        Some(Err(why)) => Placement::Overridden((*why).to_owned()),
+    }
+}
+
+/// The value of the line `name`. A directive with several lines, such as `save`, is not edited.
+fn line(kind: Kind, entries: &[ConfigEntry], name: &str) -> Value {
+    if entries.iter().any(|entry| entry.key.strip_suffix("[0]") == Some(name)) {
+        return Value::Unknown;
+    }
+    let find = |spelled: fn(&str) -> String| {
+        let name = spelled(name);
+        entries.iter().filter(|entry| spelled(&entry.key) == name).find_map(|entry| entry.value.clone())
+    };
+    // `CONFIG REWRITE` renames the line of an alias.
+    find(folded).or_else(|| find(redis_name).filter(|_| kind == Kind::Redis)).into()
 }
 
 /// MySQL's option files treat `-` and `_` alike.

@@ -1,7 +1,9 @@
 //! `SET CONFIG` for a node's databases.
 //!
-//! Each key is set by the source that owns it. It is reported as applied only after its new value is in the catalog.
+//! Each key is set by the source that owns it, as a transaction if the source supports that (`database`). It is
+//! reported as applied only after its new value is in the catalog.
 
+mod database;
 mod file;
 mod option_files;
 
@@ -10,21 +12,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Mutex;
-use unum_host::Program;
 use unum_proto::model::secrets::{is_secret, is_secret_value, redacted};
-use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigRequest, ConfigUpdate, ReportDetails, config_table};
+use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigRequest, ConfigUpdate, ReportDetails};
 
-use self::file::DatabaseFile;
+use self::database::{Database, Handler};
+pub(super) use self::file::add_option_values;
+use self::file::{DatabaseFile, running_values};
+use super::cluster::Common;
 use super::feed::Feeder;
 use super::poll::Numbered;
 use super::push_loop::Node;
 use super::source::{Shared, read};
 use super::update::FeedUpdate;
 use crate::config::SettableKeys;
-use crate::sources::{Kind, Persistence, TableSelection, Updated};
+use crate::sources::{Facts, Kind, Persistence, TableSelection, Updated};
+use crate::transaction::{Outcomes, deferred};
 
-/// The base time limit for one source to apply the keys of a change. `SET_LIMIT_PER_4_KEYS` is added for every four
-/// keys.
+/// The base time limit for a source without transactions to apply the keys of a change. `SET_LIMIT_PER_4_KEYS` is added
+/// for every four keys.
 const SET_LIMIT: Duration = Duration::from_secs(30);
 const SET_LIMIT_PER_4_KEYS: Duration = Duration::from_secs(1);
 
@@ -41,11 +46,12 @@ pub(super) struct Settings {
 }
 
 /// Sets the settings of one node.
-#[derive(Debug)]
 struct Setter {
     of: Settings,
     /// The files that persist settings across database restarts, by source index.
-    files: BTreeMap<usize, Mutex<DatabaseFile>>,
+    files: BTreeMap<usize, Arc<Mutex<DatabaseFile>>>,
+    /// The sources that have an adapter, by index.
+    databases: BTreeMap<usize, Arc<Database>>,
     /// The keys whose new values will not survive a restart, each with the cause if known, by source index.
     lost: Mutex<BTreeMap<usize, BTreeMap<String, Option<String>>>>,
     /// For each key, the last applied request whose value the source normalized, and the resulting canonical spelling.
@@ -57,25 +63,50 @@ type Known = BTreeMap<String, (usize, ConfigEntry)>;
 
 /// Fails if the source's `config_file` cannot be read or parsed.
 pub(super) async fn check_file(source: &Numbered) -> Result<(), String> {
-    match DatabaseFile::of(&source.spec, &source.program) {
+    match DatabaseFile::of(source, &source.program) {
         Some(file) => file?.check().await,
         None => Ok(()),
     }
 }
 
 /// Routes the node's `SET CONFIG` requests to its sources while this agent holds the lease.
-pub(super) fn start(node: &mut Node, of: Settings, program: &Program) -> Result<(), String> {
-    let file = |source: &Numbered| {
-        Some(DatabaseFile::of(&source.spec, program)?.map(|file| (source.number, Mutex::new(file))))
-    };
-    let files = of.sources.iter().filter_map(file).collect::<Result<_, _>>()?;
-    let setter = Arc::new(Setter { of, files, lost: Mutex::default(), respelled: Mutex::default() });
+pub(super) fn start(node: &mut Node, of: Settings, common: &Common) -> Result<(), String> {
+    let (mut files, mut databases) = (BTreeMap::new(), BTreeMap::new());
+    for source in &of.sources {
+        let file = DatabaseFile::of(source, &common.program).transpose()?.map(|file| Arc::new(Mutex::new(file)));
+        if source.source.target().is_some() && source.wanted.has("config") {
+            let database = Arc::new(Database::new(source, file.clone(), common.state_dir.as_deref()));
+            node.feed(Arc::clone(&database).keep_recovering());
+            databases.insert(source.number, database);
+        }
+        files.extend(file.map(|file| (source.number, file)));
+    }
+    let setter = Arc::new(Setter { of, files, databases, lost: Mutex::default(), respelled: Mutex::default() });
+    if !setter.databases.is_empty() {
+        node.transact_with(Handler(setter));
+        return Ok(());
+    }
     let apply = move |updates: Vec<ConfigUpdate>| {
         let setter = Arc::clone(&setter);
         async move { setter.set(&updates).await }
     };
     node.set_with(move |publisher| publisher.on_config_updates(apply));
     Ok(())
+}
+
+/// Turns the rejection of a value that is already in effect into a warning, unless the next start is known to replace
+/// it. The cluster sends such a value only so that it is persisted.
+fn accept_if_in_effect(update: &ConfigUpdate, result: &mut Updated, known: &Known, facts: &Facts) {
+    let ConfigRequest { key, value, .. } = &update.request;
+    let is_running = known.get(key).is_some_and(|(_, entry)| entry.value.as_ref() == Some(value) && !entry.is_secret());
+    let stays = facts.get(key).is_some_and(|facts| facts.persisted.as_ref().is_none_or(|persisted| persisted == value));
+    if let ConfigOutcome::Rejected(why) = &result.settled.outcome
+        && is_running
+        && stays
+    {
+        result.details.warning = Some(format!("the value is already in effect, but was not persisted: {why}"));
+        result.settled = ConfigOutcome::Applied.into();
+    }
 }
 
 fn has_secret(request: &ConfigRequest, known: &Known) -> bool {
@@ -89,27 +120,47 @@ impl Setter {
     async fn set(&self, updates: &[ConfigUpdate]) -> Vec<(ConfigOutcome, ReportDetails)> {
         let mut known = self.of.shared.config().await;
         // After a start or an outage, a source may not have listed its settings yet.
-        let mut silent = None;
+        let mut silent: Option<Updated> = None;
         if updates.iter().any(|update| !known.contains_key(&update.request.key)) {
             for source in self.of.sources.iter().filter(|source| source.wanted.has("config")) {
-                silent = silent.or(self.publish(source).await.err().map(|why| format!("{}: {why}", source.name)));
+                if let Err(why) = self.publish(source).await {
+                    let why = format!("{}: {why}", source.name);
+                    let waits = self.databases.contains_key(&source.number);
+                    silent = silent.or(Some(if waits { deferred(why) } else { ConfigOutcome::Failed(why).into() }));
+                }
             }
             known = self.of.shared.config().await;
         }
         let mut results: BTreeMap<String, Updated> = BTreeMap::new();
         let mut by_source: BTreeMap<usize, Vec<ConfigUpdate>> = BTreeMap::new();
         for update in updates {
-            match self.source_for(&update.request, known.get(&update.request.key), silent.as_deref()).await {
-                Ok(source) => by_source.entry(source).or_default().push(update.clone()),
-                Err(outcome) => drop(results.insert(update.request.key.clone(), outcome.into())),
+            let key = &update.request.key;
+            match (known.get(key), &silent) {
+                (None, Some(result)) if self.of.keys.refusal(key).is_none() => {
+                    results.insert(key.clone(), result.clone());
+                }
+                (entry, _) => match self.source_for(&update.request, entry).await {
+                    Ok(source) => by_source.entry(source).or_default().push(update.clone()),
+                    Err(outcome) => drop(results.insert(key.clone(), outcome.into())),
+                },
             }
         }
         for (number, wanted) in by_source {
             let Some(source) = self.of.sources.iter().find(|source| source.number == number) else { continue };
             let set = self.set_at(source, &wanted, &known).await;
+            let is_deferred = set.iter().all(|result| result.details.is_deferred);
             results.extend(wanted.into_iter().map(|update| update.request.key).zip(set));
-            if let Err(why) = self.publish(source).await {
+            if !is_deferred && let Err(why) = self.publish(source).await {
                 tracing::warn!(node = %source.node, source = source.name, why, "cannot read back the changed settings; they will be published after the next collection");
+            }
+        }
+        let now = self.of.shared.config().await;
+        for source in &self.of.sources {
+            let facts = self.of.shared.facts(source.number).await;
+            for update in updates {
+                if let Some(result) = results.get_mut(&update.request.key) {
+                    accept_if_in_effect(update, result, &now, &facts);
+                }
             }
         }
         let mut respelled = self.respelled.lock().await;
@@ -118,7 +169,7 @@ impl Setter {
         let requests = || updates.iter().map(|update| &update.request);
         let secrets = requests().filter(|request| has_secret(request)).map(|request| request.value.as_str());
         let secrets: Vec<&str> = secrets.collect();
-        let report = |request: &ConfigRequest| {
+        let report = |ConfigUpdate { request, undoes, confirm_within, .. }: &ConfigUpdate| {
             let nothing = || ConfigOutcome::Failed("no outcome was reported for this key".into()).into();
             let Updated { settled, mut details, .. } = results.remove(&request.key).unwrap_or_else(nothing);
             details
@@ -127,13 +178,16 @@ impl Setter {
             if let (ConfigOutcome::Applied, Some(canonical), Some(entry)) =
                 (&settled.outcome, &details.canonical, entry(request))
                 && !entry.data_type.same(canonical, &request.value)
+                // These imply a cluster that stores the spelling, and that has other reasons to send a value again.
+                && undoes.is_none()
+                && confirm_within.is_none()
             {
                 respelled.insert(request.key.clone(), (request.clone(), canonical.clone()));
             }
             details.warning = details.warning.map(|warning| redacted(&warning, secrets.iter().copied()));
             (settled.outcome.map_why(|why| redacted(&why, secrets.iter().copied())), details)
         };
-        requests().map(report).collect()
+        updates.iter().map(report).collect()
     }
 
     /// Returns the index of the source that should apply `request`, or the final outcome if the request is not passed
@@ -142,19 +196,15 @@ impl Setter {
         &self,
         request: &ConfigRequest,
         known: Option<&(usize, ConfigEntry)>,
-        silent: Option<&str>,
     ) -> Result<usize, ConfigOutcome> {
         let ConfigRequest { change, key, value, .. } = request;
         if let Some(refusal) = self.of.keys.refusal(key) {
             return Err(refusal);
         }
         let Some((number, ConfigEntry { data_type, .. })) = known else {
-            return Err(match silent {
-                Some(why) => ConfigOutcome::Failed(why.to_owned()),
-                None => {
-                    ConfigOutcome::Rejected(format!("no source of the node has the setting {key}; see SHOW CONFIG"))
-                }
-            });
+            return Err(ConfigOutcome::Rejected(format!(
+                "no source of the node has the setting {key}; see SHOW CONFIG"
+            )));
         };
         // Reject a repeat of a request whose value the source normalized. A cluster that had stored the canonical
         // spelling would have sent that spelling, so this cluster did not store it and would repeat the request
@@ -180,22 +230,43 @@ impl Setter {
     }
 
     async fn set_at(&self, source: &Numbered, updates: &[ConfigUpdate], known: &Known) -> Vec<Updated> {
+        // A TiDB server has the adapter of MySQL, but shares its variables with the other servers and publishes no
+        // facts.
+        let has_facts = !self.of.shared.facts(source.number).await.is_empty();
+        let mut outcomes = match self.databases.get(&source.number).filter(|_| has_facts) {
+            Some(database) => database.apply(updates).await,
+            None => Outcomes::from(self.set_unrecorded(source, updates, known).await),
+        };
+        self.warn_of_restarts(source, updates, &mut outcomes.results, known).await;
+        outcomes.annotated()
+    }
+
+    async fn set_unrecorded(&self, source: &Numbered, updates: &[ConfigUpdate], known: &Known) -> Vec<Updated> {
         let limit = SET_LIMIT + SET_LIMIT_PER_4_KEYS * (updates.len() / 4) as u32;
-        let update = async {
-            tokio::time::timeout(limit, source.source.update(updates)).await.unwrap_or_else(|_| {
-                let why =
-                    format!("no answer within {}; check the value with SHOW CONFIG", humantime::format_duration(limit));
-                vec![ConfigOutcome::Failed(why).into(); updates.len()]
-            })
-        };
-        let mut results = match self.files.get(&source.number) {
-            Some(file) => file.lock().await.update(updates, known, update).await,
-            None => update.await,
-        };
+        let mut results = tokio::time::timeout(limit, source.source.update(updates)).await.unwrap_or_else(|_| {
+            let why =
+                format!("no answer within {}; check the value with SHOW CONFIG", humantime::format_duration(limit));
+            vec![ConfigOutcome::Failed(why).into(); updates.len()]
+        });
+        if let Some(file) = self.files.get(&source.number) {
+            let running = running_values(known.values().map(|(_, entry)| entry));
+            file.lock().await.persist(updates, &mut results, &running).await;
+        }
+        results
+    }
+
+    /// Reports the values that a restart will lose, in their results and in the source's status.
+    async fn warn_of_restarts(
+        &self,
+        source: &Numbered,
+        updates: &[ConfigUpdate],
+        results: &mut [Updated],
+        known: &Known,
+    ) {
         let mut lost = self.lost.lock().await;
         let lost = lost.entry(source.number).or_default();
         for (ConfigUpdate { request, removes_override, .. }, Updated { settled, details, .. }) in
-            updates.iter().zip(&mut results)
+            updates.iter().zip(results)
         {
             match (settled.lasting, &settled.outcome) {
                 (Persistence::Lost, outcome) => {
@@ -223,7 +294,6 @@ impl Setter {
              that the database reads last, or edit the database's configuration"
         );
         self.of.shared.note(source.number, (!lost.is_empty()).then_some(note)).await;
-        results
     }
 
     /// Republishes the settings, so that a reader who sees "applied" also sees the new value.
@@ -232,15 +302,9 @@ impl Setter {
         let reading = read(source, &wanted).await?;
         let config = if self.of.is_cluster { reading.cluster.and_then(|of| of.config) } else { reading.config };
         if let Some(entries) = config {
-            self.of.shared.set_config(source.number, entries).await;
-            let merged = self.of.shared.config().await.into_values().map(|(_, entry)| entry);
-            self.of
-                .feeder
-                .push(FeedUpdate {
-                    tables: vec![config_table(merged).map_err(|e| e.to_string())?],
-                    ..FeedUpdate::default()
-                })
-                .await;
+            self.of.shared.set_config(source, entries, reading.facts).await;
+            let table = self.of.shared.config_table().await.map_err(|e| e.to_string())?;
+            self.of.feeder.push(FeedUpdate { tables: vec![table], ..FeedUpdate::default() }).await;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Finds the assignment of a variable that MySQL or MariaDB uses at startup. The last one that it reads wins: option
 //! files in order, each included file at its directive, and then the command line.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use unum_host::shared_file::look;
@@ -118,13 +118,33 @@ pub(super) enum Placement {
     Overridden(String),
 }
 
+/// One line of an option file, or one command-line argument.
+#[derive(Debug)]
+struct Assignment {
+    /// `None` stands for an unreadable file, which may set anything.
+    name: Option<String>,
+    /// `None` for a bare flag. Escapes are not decoded.
+    value: Option<String>,
+    origin: Origin,
+}
+
+impl Assignment {
+    fn new(line: &str, origin: Origin) -> Self {
+        let name = line.split(['=', '#']).next().unwrap_or_default();
+        let value = line[name.len()..].strip_prefix('=').map(str::trim).map(|value| match value.chars().next() {
+            Some(quote @ ('"' | '\'')) => value[1..].rsplit_once(quote).map_or(value, |(quoted, _)| quoted),
+            _ => value.split('#').next().unwrap_or_default().trim_end(),
+        });
+        Self { name: Some(name.trim().to_owned()), value: value.map(str::to_owned), origin }
+    }
+}
+
 /// A server's options in the order in which it reads them.
 #[derive(Debug)]
 pub(super) struct OptionFiles {
     server: Server,
     config_file: PathBuf,
-    /// An option without a name stands for an unreadable file, which may set anything.
-    options: Vec<(Option<String>, Origin)>,
+    options: Vec<Assignment>,
     files: usize,
     is_past_config_file: bool,
     /// Whether the server's command line excludes `config_file`.
@@ -155,32 +175,51 @@ impl OptionFiles {
         if !found.is_ignored {
             let options = found.server.arguments.iter().filter_map(|argument| argument.strip_prefix("--"));
             let origin = Origin::Later("the server's command line".into());
-            found.options.extend(options.map(|option| (Some(option_name(option)), origin.clone())));
+            found.options.extend(options.map(|option| Assignment::new(option, origin.clone())));
         }
         found
     }
 
-    pub(super) fn placement(&self, variable: &str) -> Placement {
-        let last = self.options.iter().rfind(|(name, origin)| match name {
+    /// The assignment of a variable that wins.
+    fn last(&self, variable: &str) -> Option<&Assignment> {
+        self.options.iter().rfind(|Assignment { name, origin, .. }| match name {
             Some(name) => self.server.sets(name, variable),
             None => !matches!(origin, Origin::Later(_)),
-        });
-        match last {
+        })
+    }
+
+    pub(super) fn placement(&self, variable: &str) -> Placement {
+        match self.last(variable) {
             None => Placement::Key(format!("mysqld.{variable}")),
-            Some((Some(name), Origin::Own(group))) if plain(name) == variable => {
+            // A bare flag is overridden instead of edited, so that a rollback can bring it back.
+            Some(Assignment { name: Some(name), value: Some(_), origin: Origin::Own(group) })
+                if plain(name) == variable =>
+            {
                 Placement::Key(format!("{group}.{name}"))
             }
-            Some((Some(name), Origin::Later(place))) => {
+            Some(Assignment { name: Some(name), origin: Origin::Later(place), .. }) => {
                 Placement::Overridden(format!("{place} overrides config_file; remove {name} there"))
             }
             Some(_) => Placement::End,
         }
     }
 
+    /// The values at the next start, for the variables whose last assignment has their own name and a value.
+    pub(super) fn values(&self) -> BTreeMap<String, &str> {
+        let names: BTreeSet<String> =
+            self.options.iter().filter_map(|option| option.name.as_deref().map(plain)).collect();
+        let values = names.into_iter().filter(|_| !self.is_ignored).filter_map(|variable| {
+            let last =
+                self.last(&variable).filter(|last| last.name.as_deref().map(plain).as_ref() == Some(&variable))?;
+            Some((variable, last.value.as_deref()?))
+        });
+        values.collect()
+    }
+
     /// A warning if the agent cannot read a file that the server reads after `config_file`.
     pub(super) fn possible_override(&self) -> Option<String> {
         self.options.iter().find_map(|option| match option {
-            (None, Origin::Later(place)) => Some(format!(
+            Assignment { name: None, origin: Origin::Later(place), .. } => Some(format!(
                 "{place} may override config_file, but the agent cannot read it; check it for this setting"
             )),
             _ => None,
@@ -193,7 +232,7 @@ impl OptionFiles {
 
     fn add_unreadable(&mut self, path: &Path) {
         if path.try_exists().unwrap_or(true) {
-            self.options.push((None, self.origin_of_other(path)));
+            self.options.push(Assignment { name: None, value: None, origin: self.origin_of_other(path) });
         }
     }
 
@@ -214,7 +253,7 @@ impl OptionFiles {
                 group = header.split(']').next().map(str::trim_end).filter(|group| self.server.reads_group(group));
             } else if let Some(group) = group {
                 let origin = if is_own { Origin::Own(group.to_owned()) } else { self.origin_of_other(path) };
-                self.options.push((Some(option_name(line)), origin));
+                self.options.push(Assignment::new(line, origin));
             }
         }
         self.is_past_config_file |= is_own;
@@ -228,10 +267,6 @@ impl OptionFiles {
             self.read_file(file, depth);
         }
     }
-}
-
-fn option_name(line: &str) -> String {
-    line.split(['=', '#']).next().unwrap_or_default().trim().to_owned()
 }
 
 #[cfg(test)]
@@ -248,6 +283,20 @@ mod tests {
         let files = OptionFiles::read(Server { arguments, ..Server::default() }, &own);
         assert_eq!(files.placement("port"), Placement::Key("server.port".into()));
         assert!(files.possible_override().unwrap().contains("may override"));
+    }
+
+    #[test]
+    fn last_plain_assignment_is_the_value_and_a_bare_flag_is_not_edited() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("my.cnf");
+        let text = "[mysqld]\nmax-connections = 1\nmax_connections = 2 # a\ninit_connect = 'a # b'\nlocal_infile = 1\n\
+                    skip-local-infile\nlog_bin\nport = 3\n";
+        std::fs::write(&path, text).unwrap();
+        let arguments = vec![format!("--defaults-file={}", path.display()), "--port=4".into()];
+        let files = OptionFiles::read(Server { arguments, ..Server::default() }, &path);
+        let values: Vec<_> = files.values().into_iter().map(|(name, value)| format!("{name}={value}")).collect();
+        assert_eq!(values[1..], ["init_connect=a # b", "max_connections=2", "port=4"]);
+        assert_eq!(files.placement("log_bin"), Placement::End);
     }
 
     /// The precedence itself is tested against a restarted server, in `source_values::mysql_restrictions`.

@@ -61,6 +61,19 @@ pub(super) async fn connect(spec: &SourceSpec) -> Result<Conn, SourceError> {
     conn.map_err(SourceError::from)
 }
 
+/// Logs in without TLS, as another client may. `None` if the URL requires TLS, or does not use it anyway.
+pub(super) async fn connect_plain(spec: &SourceSpec) -> Result<Option<Conn>, SourceError> {
+    let (opts, allows_plain) = url::parse(spec)?;
+    if !allows_plain {
+        return Ok(None);
+    }
+    let mut opts = OptsBuilder::from_opts(opts).ssl_opts(None);
+    if let Some(password) = spec.password().await? {
+        opts = opts.pass(Some(password));
+    }
+    Ok(Some(log_in(opts).await??))
+}
+
 /// Whether the server offers no TLS, or may have broken off the handshake.
 fn is_tls_failure(error: &Error) -> bool {
     match error {

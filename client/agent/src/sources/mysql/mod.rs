@@ -43,7 +43,7 @@ use async_trait::async_trait;
 use mysql_async::prelude::Queryable;
 use tokio::sync::Mutex;
 use unum_host::Program;
-use unum_sdk::config::{ConfigOutcome, ConfigRequest, ConfigUpdate};
+use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use self::connection::{connect, retry_tls};
 pub(super) use self::grants::MysqlAccounts;
@@ -54,6 +54,7 @@ use super::context::Context;
 use super::error::SourceError;
 use super::source::{Reading, SetOutcome, Source, TableSelection, Updated};
 use super::spec::SourceSpec;
+use crate::transaction::{Target, apply_once};
 
 /// A source that reads MySQL, MariaDB or TiDB over the MySQL protocol.
 #[derive(Debug)]
@@ -117,16 +118,10 @@ impl Source for Mysql {
     }
 
     async fn update(&self, updates: &[ConfigUpdate]) -> Vec<Updated> {
-        let has_file = self.spec.config_file.is_some();
-        let why = match self.open().await {
-            Ok(mut session) => return settings::update(&mut session, updates, has_file).await,
-            Err(why) => why.text,
-        };
-        // The polling connection can still undo a setting that locks out new ones, such as `max_connections`.
-        let (slot, _) = &mut *self.state.lock().await;
-        let Some(mut session) = slot.take() else { return vec![ConfigOutcome::Failed(why).into(); updates.len()] };
-        let results = settings::update(&mut session, updates, has_file).await;
-        *slot = Some(session);
-        results
+        apply_once(self, updates).await
+    }
+
+    fn target(&self) -> Option<&dyn Target> {
+        Some(self)
     }
 }

@@ -176,7 +176,9 @@ impl Collectors {
                 reading.missing.push(gaps::no_performance_schema(table, server));
             }
             "config" => {
-                reading.config = Some(settings::read(&mut session.conn, server).await?);
+                let entries = settings::read(&mut session.conn, server).await?;
+                reading.facts = settings::facts(&mut session.conn, server, &entries).await?;
+                reading.config = Some(entries);
                 let missing = settings::missing_privilege(&mut session.conn, server).await?;
                 missing.into_iter().for_each(|gap| self.context.unavailable(gap));
             }

@@ -35,7 +35,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use unum_host::Program;
 use unum_host::process::ProcessSelector;
 use unum_proto::schemas;
-use unum_sdk::config::{ConfigOutcome, ConfigRequest, ConfigUpdate};
+use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use self::crashes::Crashes;
 use self::databases::Databases;
@@ -59,6 +59,7 @@ use super::spec::{SourceSpec, Tls};
 use super::statements::Statements;
 use super::status::{Counters, Names};
 use super::tls;
+use crate::transaction::{Target, apply_once};
 
 #[derive(Debug)]
 pub(super) struct Postgres {
@@ -242,18 +243,10 @@ impl Source for Postgres {
     }
 
     async fn update(&self, updates: &[ConfigUpdate]) -> Vec<Updated> {
-        match self.open(None).await {
-            Ok(session) => {
-                let settled = settings::update(self, &session, updates).await;
-                // Reconnect, because the open session may still have the old settings.
-                *self.session.lock().await = None;
-                settled
-            }
-            // The polling connection can still undo a setting that locks out new ones.
-            Err(why) => match &*self.session.lock().await {
-                Some(session) => settings::update(self, session, updates).await,
-                None => vec![ConfigOutcome::Failed(why.to_string()).into(); updates.len()],
-            },
-        }
+        apply_once(self, updates).await
+    }
+
+    fn target(&self) -> Option<&dyn Target> {
+        Some(self)
     }
 }

@@ -33,7 +33,8 @@ impl Postgres {
             }
             "session_samples" if !memory.samples.is_running() => self.sample_with(session, &mut memory.samples).await?,
             "config" => {
-                reading.config = Some(settings::read(session).await?);
+                let (entries, facts) = settings::read(session).await?;
+                (reading.config, reading.facts) = (Some(entries), facts);
                 settings::missing_privilege(session).await?.into_iter().for_each(|gap| self.context.unavailable(gap));
             }
             "slow_query" => {

@@ -4,7 +4,9 @@
 //! (`ACL SETUSER unum on >… +info +client|list +slowlog|get +config|get`). `SET CONFIG` also needs
 //! `+config|set +config|rewrite`, and latency events need `+latency|latest`.
 
+mod adapter;
 mod errors;
+mod files;
 mod gaps;
 mod grants;
 mod kill;
@@ -25,12 +27,12 @@ use async_trait::async_trait;
 use tokio::sync::Mutex;
 use unum_host::Program;
 use unum_host::process::{ProcessFacts, ProcessSelector};
-use unum_proto::model::{ConfigOutcome, DiagnosticCode, TableSnapshot, Value};
+use unum_proto::model::{DiagnosticCode, TableSnapshot, Value};
 use unum_proto::schemas;
 use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use self::errors::Errors;
-pub(crate) use self::settings::is_read_at_startup_only;
+use self::files::Files;
 use super::config::set_by_update;
 use super::context::Context;
 use super::error::{Cause, SourceError};
@@ -42,6 +44,7 @@ use super::spec::{SourceSpec, Tls};
 use super::statements::Statements;
 use super::status::{Counters, Names, started_at_us};
 use crate::setup::remedies;
+use crate::transaction::{Target, apply_once};
 
 /// The time without traffic from the primary after which a replica counts as lagging. An idle primary pings its
 /// replicas every 10 s by default.
@@ -159,7 +162,11 @@ impl Redis {
     ) -> Result<(), RedisError> {
         let SourceSpec { rows_max, redact, .. } = self.spec;
         match table {
-            "config" => reading.config = Some(settings::read(connection, info).await?),
+            "config" => {
+                let entries = settings::read(connection, info).await?;
+                reading.facts = settings::facts(&entries, Files::read(self, info.get("config_file")).await.as_ref());
+                reading.config = Some(entries);
+            }
             "status" => {
                 let mut pairs = status::pairs(info, &self.latency_events(connection, &mut reading.missing).await?);
                 pairs.retain(|(name, _)| !redact || !errors::is_free_text(name.trim_end_matches(".count")));
@@ -349,10 +356,11 @@ impl Source for Redis {
     }
 
     async fn update(&self, updates: &[ConfigUpdate]) -> Vec<Updated> {
-        match self.open().await {
-            Ok(mut connection) => settings::update(&mut connection, self.user(), updates).await,
-            Err(why) => vec![ConfigOutcome::Failed(why.text).into(); updates.len()],
-        }
+        apply_once(self, updates).await
+    }
+
+    fn target(&self) -> Option<&dyn Target> {
+        Some(self)
     }
 }
 

@@ -1,14 +1,16 @@
-//! Reading and changing the settings of Redis and Valkey.
+//! Reading the settings of Redis and Valkey, and the rules for setting one.
 
 use ::redis::aio::MultiplexedConnection;
 use ::redis::{RedisError, Value as Reply, cmd};
 use unum_proto::model::config::{parse_boolean, parse_size};
 use unum_proto::model::{ConfigOutcome, ConfigType};
-use unum_sdk::config::{ConfigEntry, ConfigRequest, ConfigUpdate};
+use unum_sdk::config::{ConfigEntry, SettingFacts};
 
+use super::files::Files;
 use super::{Info, error_text, gaps, is_refusal, text};
 use crate::sources::config::is_adjusted;
-use crate::sources::source::{Persistence, Updated, adjusted_message};
+use crate::sources::source::{Facts, Persistence, Updated};
+use crate::transaction::Written;
 
 /// Settings that `CONFIG SET` refuses as immutable. No command lists them.
 const IMMUTABLE: [&str; 38] = [
@@ -56,10 +58,14 @@ const IMMUTABLE: [&str; 38] = [
 const PROTECTED: [&str; 2] = ["dbfilename", "dir"];
 
 /// Settings that only the `REPLICAOF` command changes.
-const REPLICATION: [&str; 2] = ["replicaof", "slaveof"];
+pub(super) const REPLICATION: [&str; 2] = ["replicaof", "slaveof"];
+
+/// The endings of the names of settings that count bytes.
+const BYTES: [&str; 7] =
+    ["maxmemory", "maxmemory-clients", "-bytes", "backlog-size", "min-size", "buffer-limit", "bulk-len"];
 
 /// Whether a setting can be changed only in the configuration file.
-pub(crate) fn is_read_at_startup_only(key: &str) -> bool {
+fn is_read_at_startup_only(key: &str) -> bool {
     IMMUTABLE.contains(&key.replace('_', "-").as_str())
 }
 
@@ -107,29 +113,20 @@ pub(super) async fn read(
     Ok(pairs.into_iter().map(entry).collect())
 }
 
-/// Runs `CONFIG SET` for each setting, and then `CONFIG REWRITE`.
-pub(super) async fn update(
-    connection: &mut MultiplexedConnection,
-    user: &str,
-    updates: &[ConfigUpdate],
-) -> Vec<Updated> {
-    let mut results = Vec::with_capacity(updates.len());
-    for ConfigUpdate { request: ConfigRequest { key, value, .. }, .. } in updates {
-        results.push(set(connection, key, value).await.unwrap_or_else(|error| match is_refusal(&error) {
-            true => Updated::rejected(refusal(&error, user)),
-            false => ConfigOutcome::Failed(error_text(&error)).into(),
-        }));
-    }
-    let applied: Vec<_> =
-        results.iter_mut().filter(|result| result.settled.outcome == ConfigOutcome::Applied).collect();
-    // This fails without a configuration file or without the permission.
-    if !applied.is_empty() && text(connection, &["CONFIG", "REWRITE"]).await.is_err() {
-        applied.into_iter().for_each(|result| result.settled.lasting = Persistence::Lost);
-    }
-    results
+/// `files` is `None` if the server's configuration files cannot be read.
+pub(super) fn facts(entries: &[ConfigEntry], files: Option<&Files>) -> Facts {
+    let facts = entries.iter().map(|entry| {
+        let mut facts = SettingFacts::default();
+        facts.persisted = files.and_then(|files| files.persisted(entry));
+        facts.unit = BYTES.iter().any(|ending| entry.key.ends_with(ending)).then(|| "bytes".to_owned());
+        facts.has_pending_edit = files.is_some_and(|files| files.differs(entry));
+        facts.is_transactional = true;
+        (entry.key.clone(), facts)
+    });
+    facts.collect()
 }
 
-fn refusal(error: &RedisError, user: &str) -> String {
+pub(super) fn refusal(error: &RedisError, user: &str) -> String {
     match error_text(error) {
         why if error.code() == Some("NOPERM") => {
             format!("{why}; run on the database: ACL SETUSER {user} +config|get +config|set +config|rewrite")
@@ -141,30 +138,38 @@ fn refusal(error: &RedisError, user: &str) -> String {
     }
 }
 
-async fn set(connection: &mut MultiplexedConnection, key: &str, value: &str) -> Result<Updated, RedisError> {
+/// Sets the running value. The inner error is the server's refusal of it; after the outer one, it may have changed.
+pub(super) async fn set(
+    connection: &mut MultiplexedConnection,
+    key: &str,
+    value: &str,
+) -> Result<Result<Written, RedisError>, RedisError> {
     if REPLICATION.contains(&key) {
-        return Ok(Updated::rejected(format!("{key} cannot be set as a setting; run REPLICAOF on the server")));
+        let why = format!("{key} cannot be set as a setting; run REPLICAOF on the server");
+        return Ok(Ok(Written::Done(Updated::rejected(why))));
     }
-    let before = get(connection, key).await?;
     let mut sent = value.to_owned();
     if let Err(error) = text(connection, &["CONFIG", "SET", key, value]).await {
+        if !is_refusal(&error) {
+            return Err(error);
+        }
         let why = error_text(&error);
         // The second message is that of Redis 6.
         if why.contains("immutable") || why.contains("Unsupported CONFIG parameter") {
-            return Ok(for_file(&why, value, &before));
+            return Ok(Ok(Written::Done(for_file(&why, value, &get(connection, key).await?))));
         }
-        let Some(native) = translated(value).filter(|_| is_refusal(&error)) else { return Err(error) };
+        let Some(native) = translated(value) else { return Ok(Err(error)) };
         match text(connection, &["CONFIG", "SET", key, &native]).await {
             Ok(_) => sent = native,
-            Err(second) => return Err(if is_refusal(&second) { error } else { second }),
+            Err(second) if is_refusal(&second) => return Ok(Err(error)),
+            Err(second) => return Err(second),
         }
     }
     let actual = get(connection, key).await?;
-    if is_adjusted(&bytes(&sent).map_or(sent, |bytes| bytes.to_string()), &actual) {
-        let is_back = text(connection, &["CONFIG", "SET", key, &before]).await.is_ok();
-        return Ok(Updated::rejected(adjusted_message(&actual, is_back)));
-    }
-    Ok(Updated::new(ConfigOutcome::Applied, Persistence::Kept, Some(actual)))
+    Ok(Ok(match is_adjusted(&bytes(&sent).map_or(sent, |bytes| bytes.to_string()), &actual) {
+        true => Written::adjusted(&actual),
+        false => Written::Done(Updated::new(ConfigOutcome::Applied, Persistence::Kept, Some(actual))),
+    }))
 }
 
 /// Prepares the value of an immutable setting for the configuration file.
@@ -191,7 +196,7 @@ fn translated(value: &str) -> Option<String> {
 }
 
 /// A size with a unit, as the server reads it: `1k` is 1,000 and `1kb` is 1,024.
-fn bytes(value: &str) -> Option<u128> {
+pub(super) fn bytes(value: &str) -> Option<u128> {
     let (number, unit) = value.split_at(value.find(|c: char| !c.is_ascii_digit())?);
     let factor = match unit.to_ascii_lowercase().as_str() {
         "b" => 1,

@@ -1,4 +1,4 @@
-//! Changing MySQL system variables. The server interprets each value, and the result is read back from it.
+//! The rules for setting one MySQL system variable. The server interprets each value.
 
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -6,13 +6,12 @@ use unum_proto::model::config::{parse_boolean, parse_size};
 use unum_proto::model::{ConfigOutcome, ConfigType};
 use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
-use super::{is_valid_name, startup, variables};
-use crate::sources::config::is_adjusted;
+use super::{is_valid_name, persisted, startup, variables};
 use crate::sources::mysql::flavor::Flavor;
-use crate::sources::mysql::session::{Server, Session, error_text, is_refusal, rows};
+use crate::sources::mysql::session::{Server, error_text, is_refusal};
 use crate::sources::mysql::tidb;
 use crate::sources::rows::text;
-use crate::sources::source::{Persistence, Updated, adjusted_message};
+use crate::sources::source::{Persistence, Updated};
 
 /// The error codes for a read-only variable, a missing privilege, and a wrong value, type or storage engine.
 const READ_ONLY: u16 = 1238;
@@ -25,38 +24,33 @@ const TRANSIENT: [u16; 6] = [1053, 1205, 1213, 1317, 1969, 3024];
 /// Substrings that identify duration variables by name. For these, `5m` must not become 5 MiB.
 const DURATIONS: [&str; 9] = ["time", "interval", "sec", "delay", "days", "period", "wait", "sleep", "heartbeat"];
 
-/// Sets variables one by one. `has_file` tells whether the caller can write read-only ones to the option file.
-pub(in crate::sources::mysql) async fn update(
-    session: &mut Session,
-    updates: &[ConfigUpdate],
-    has_file: bool,
-) -> Vec<Updated> {
-    let Session { conn, server, .. } = session;
-    let mut results = Vec::with_capacity(updates.len());
-    for update in updates {
-        results.push(set(conn, server, update, has_file).await.unwrap_or_else(|error| refused(&error, server).into()));
-    }
-    results
+/// A value that `SET GLOBAL` has accepted.
+pub(super) struct Sent {
+    pub value: String,
+    /// Its form in the statement.
+    pub literal: String,
 }
 
-async fn set(
+/// Sets the running value. An error means that it is unchanged, unless the connection was lost. `has_file` tells
+/// whether the caller can write a read-only variable to the option file.
+pub(super) async fn set(
     conn: &mut Conn,
     server: &Server,
     update: &ConfigUpdate,
     has_file: bool,
-) -> Result<Updated, mysql_async::Error> {
+) -> Result<(Updated, Option<Sent>), mysql_async::Error> {
     let ConfigRequest { key, value, .. } = &update.request;
     let before = if is_valid_name(key) { variables(conn, server, Some(key)).await?.pop() } else { None };
-    let Some(before) = before else { return Ok(Updated::rejected(format!("unknown variable {key}"))) };
+    let Some(before) = before else { return Ok((Updated::rejected(format!("unknown variable {key}")), None)) };
     let rule = match server.flavor {
         Flavor::Tidb => match tidb::check_change(conn, key).await? {
             Ok(rule) => Some(rule),
-            Err(why) => return Ok(Updated::rejected(why)),
+            Err(why) => return Ok((Updated::rejected(why), None)),
         },
         _ => None,
     };
     let old = text(&before, "value").unwrap_or_default();
-    let name = key.split('.').map(|part| format!("`{part}`")).collect::<Vec<_>>().join(".");
+    let name = quoted_name(key);
     let value = without_unit(key, value, &old);
     let is_startup_option = startup::is_option(server.flavor, key, &before);
     // Skip `SET` if the value is unchanged. Some MariaDB defaults are outside the settable range, such as
@@ -65,58 +59,41 @@ async fn set(
         && old.parse::<i128>().is_ok()
         && ConfigType::Integer.same(&old, &value)
     {
-        return Ok(Updated { is_startup_option, ..Updated::new(ConfigOutcome::Applied, Persistence::Lost, Some(old)) });
+        let updated = Updated::new(ConfigOutcome::Applied, Persistence::Lost, Some(old));
+        return Ok((Updated { is_startup_option, ..updated }, None));
     }
-    let literal = match set_global(conn, &name, &value).await {
+    let literal = match assign(conn, "GLOBAL", &name, &value).await {
         // MariaDB uses the same code for session variables, which need not be startup options.
         Err(error) if error_text(&error).contains("SESSION") && text(&before, "argument").is_none() => {
             return Err(error);
         }
         Err(error) if server.provider.is_some() => return Err(error),
         Err(error) if code(&error) == Some(READ_ONLY) && has_file && !update.removes_override => {
-            if server.flavor == Flavor::Mysql && is_persisted(conn, key).await == Some(true) {
+            if persisted(conn, server).await?.is_some_and(|entries| entries.contains_key(key)) {
                 let why = format!("mysqld-auto.cnf overrides config_file; run on the database: RESET PERSIST {name};");
-                return Ok(Updated::rejected(why));
+                return Ok((Updated::rejected(why), None));
             }
-            return Ok(startup::prepare(server, key, &value, &before, &error_text(&error)).await);
+            return Ok((startup::prepare(server, key, &value, &before, &error_text(&error)).await, None));
         }
-        Err(error) if code(&error) == Some(READ_ONLY) => return Ok(Updated::only_in_file(&error_text(&error), value)),
+        Err(error) if code(&error) == Some(READ_ONLY) => {
+            return Ok((Updated::only_in_file(&error_text(&error), value), None));
+        }
         literal => literal?,
     };
-    let actual = current(conn, server, key).await?;
-    if let Some(actual) = actual.as_deref().filter(|actual| is_adjusted(&value, actual)) {
-        let is_back = set_global(conn, &name, &old).await.is_ok() && current(conn, server, key).await? == Some(old);
-        return Ok(Updated::rejected(adjusted_message(actual, is_back)));
-    }
     let lasting = if server.flavor == Flavor::Mariadb { Persistence::Lost } else { Persistence::Kept };
-    let mut updated = Updated { is_startup_option, ..Updated::new(ConfigOutcome::Applied, lasting, actual) };
-    if server.flavor == Flavor::Mysql && update.removes_override {
-        conn.query_drop(format!("RESET PERSIST IF EXISTS {name}")).await?;
-    } else if server.flavor == Flavor::Mysql {
-        // If the persisted variables cannot be read, treat the override as pre-existing, so that a rollback keeps it.
-        let is_new = is_persisted(conn, key).await == Some(false);
-        match conn.query_drop(format!("SET PERSIST {name} = {literal}")).await {
-            Ok(()) => updated.details.added_override = is_new,
-            Err(error) if is_refusal(&error) => updated.settled.lasting = Persistence::Lost,
-            Err(error) => return Err(error),
-        }
-        if !rows(conn, "SELECT 1 FROM DUAL WHERE NOT @@GLOBAL.persisted_globals_load").await?.is_empty() {
-            (updated.settled.lasting, updated.is_startup_option) = (Persistence::Lost, false);
-        }
-    }
+    let mut updated = Updated { is_startup_option, ..Updated::new(ConfigOutcome::Applied, lasting, None) };
     if let Some(rule) = rule {
         rule.describe(&mut updated);
     }
-    Ok(updated)
+    Ok((updated, Some(Sent { value, literal })))
 }
 
-/// Whether MySQL has the variable in `mysqld-auto.cnf`. `None` if that cannot be read.
-async fn is_persisted(conn: &mut Conn, key: &str) -> Option<bool> {
-    let sql = format!("SELECT 1 FROM performance_schema.persisted_variables WHERE VARIABLE_NAME = '{key}'");
-    rows(conn, &sql).await.ok().map(|rows| !rows.is_empty())
+/// The name of a variable in a statement. `key` must be a valid name.
+pub(super) fn quoted_name(key: &str) -> String {
+    key.split('.').map(|part| format!("`{part}`")).collect::<Vec<_>>().join(".")
 }
 
-async fn current(conn: &mut Conn, server: &Server, key: &str) -> Result<Option<String>, mysql_async::Error> {
+pub(super) async fn current(conn: &mut Conn, server: &Server, key: &str) -> Result<Option<String>, mysql_async::Error> {
     Ok(variables(conn, server, Some(key)).await?.pop().and_then(|row| text(&row, "value")))
 }
 
@@ -128,13 +105,18 @@ fn without_unit(key: &str, value: &str, current: &str) -> String {
     parse_size(value).filter(|_| has_unit).map_or_else(|| value.to_owned(), |bytes| bytes.to_string())
 }
 
-/// Runs `SET GLOBAL` and returns the literal that the server accepted. MySQL does not publish the types of variables,
-/// so this tries each literal that the value can stand for.
-async fn set_global(conn: &mut Conn, name: &str, value: &str) -> Result<String, mysql_async::Error> {
+/// Runs `SET` with a `scope` such as `GLOBAL`, and returns the literal that the server accepted. MySQL does not publish
+/// the types of variables, so this tries each literal that the value can stand for.
+pub(super) async fn assign(
+    conn: &mut Conn,
+    scope: &str,
+    name: &str,
+    value: &str,
+) -> Result<String, mysql_async::Error> {
     let quoted = format!("'{}'", value.replace('\\', "\\\\").replace('\'', "''"));
     let is_number = value.parse::<f64>().is_ok_and(f64::is_finite);
     let first = if is_number { value.to_owned() } else { quoted.clone() };
-    let error = match conn.query_drop(format!("SET GLOBAL {name} = {first}")).await {
+    let error = match conn.query_drop(format!("SET {scope} {name} = {first}")).await {
         Err(error) if code(&error).is_some_and(|code| WRONG_VALUE.contains(&code)) => error,
         result => return result.map(|()| first),
     };
@@ -142,7 +124,7 @@ async fn set_global(conn: &mut Conn, name: &str, value: &str) -> Result<String, 
     for literal in
         [is_number.then_some(quoted), switch, value.is_empty().then(|| "NULL".to_owned())].into_iter().flatten()
     {
-        match conn.query_drop(format!("SET GLOBAL {name} = {literal}")).await {
+        match conn.query_drop(format!("SET {scope} {name} = {literal}")).await {
             Err(other) if is_refusal(&other) => {}
             result => return result.map(|()| literal),
         }
@@ -150,14 +132,14 @@ async fn set_global(conn: &mut Conn, name: &str, value: &str) -> Result<String, 
     Err(error)
 }
 
-fn code(error: &mysql_async::Error) -> Option<u16> {
+pub(super) fn code(error: &mysql_async::Error) -> Option<u16> {
     match error {
         mysql_async::Error::Server(error) => Some(error.code),
         _ => None,
     }
 }
 
-fn refused(error: &mysql_async::Error, server: &Server) -> ConfigOutcome {
+pub(super) fn refused(error: &mysql_async::Error, server: &Server) -> ConfigOutcome {
     let why = error_text(error);
     if let Some(provider) = &server.provider
         && code(error).is_some_and(|code| code == READ_ONLY || NOT_PERMITTED.contains(&code))

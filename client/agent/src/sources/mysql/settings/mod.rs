@@ -1,28 +1,41 @@
-//! Reading MySQL system variables. `change` sets them, and `startup` validates those that need a restart.
+//! Reading MySQL system variables.
+//!
+//! `adapter` changes them, with `change` for the rules of single values and `startup` for those that need a restart.
 
+mod adapter;
 mod change;
 mod startup;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use mysql_async::Conn;
 use unum_proto::fallback::READ_ONLY_ACCOUNT;
 use unum_proto::model::{ConfigType, Value};
 use unum_sdk::DiagnosticCode;
-use unum_sdk::config::ConfigEntry;
+use unum_sdk::config::{ConfigEntry, SettingFacts};
 
-pub(super) use self::change::update;
 use super::flavor::Flavor;
-use super::session::{Server, rows};
+use super::session::{Server, is_refusal, rows};
+use crate::sources::config::spelled_like;
 use crate::sources::rows::{Named, text};
-use crate::sources::source::Missing;
+use crate::sources::source::{Facts, Missing};
 
 /// The variables that `SET GLOBAL` refuses in MySQL 8.0, 8.4 or 9.6. MySQL has no table that lists them.
 static READ_ONLY: LazyLock<BTreeSet<&str>> = LazyLock::new(|| include_str!("read_only.txt").lines().collect());
 
+/// The variable that is `OFF` if MySQL ignores `mysqld-auto.cnf`.
+const LOADS_PERSISTED: &str = "persisted_globals_load";
+
 /// Variables that MariaDB lists as global and writable, but that `SET GLOBAL` refuses.
 const MARIADB_SESSION_ONLY: [&str; 2] = ["sql_log_bin", "tcp_nodelay"];
+
+/// The endings of names that tell a variable's unit. The server does not publish units, and `_size` can be a count.
+const UNITS: [(&str, &[&str]); 3] = [
+    ("bytes", &["_buffer_size", "_buffer_pool_size", "_table_size", "_log_size", "_file_size", "_packet", "_bytes"]),
+    ("s", &["_seconds", "wait_timeout", "_read_timeout", "_write_timeout", "interactive_timeout", "_query_time"]),
+    ("ms", &["_ms", "max_execution_time"]),
+];
 
 /// `SHOW VARIABLES` truncates values to this many bytes.
 const SHOWN_BYTES_MAX: usize = 1024;
@@ -56,18 +69,57 @@ pub(super) async fn read(conn: &mut Conn, server: &Server) -> Result<Vec<ConfigE
             "" => guessed(value.as_deref().unwrap_or_default()),
             _ => ConfigType::Text,
         };
-        let dynamic = match server.flavor {
-            Flavor::Mysql => !READ_ONLY.contains(name.as_str()),
-            Flavor::Mariadb if MARIADB_SESSION_ONLY.contains(&name.as_str()) => false,
-            _ => text(&row, "fixed").as_deref() != Some("YES"),
-        };
+        let dynamic = is_dynamic(server.flavor, &name, &row);
         let (default, description) = (text(&row, "standard"), text(&row, "comment").unwrap_or_default());
         Some(ConfigEntry { value, default, dynamic, description, ..ConfigEntry::new(name, "", data_type) })
     };
     Ok(found.into_iter().filter_map(entry).collect())
 }
 
-/// The `variable_name` and `value` of all global variables or of one, and MariaDB's metadata. `only` must be a valid name.
+fn is_dynamic(flavor: Flavor, name: &str, variable: &Named) -> bool {
+    match flavor {
+        Flavor::Mysql => !READ_ONLY.contains(name),
+        Flavor::Mariadb if MARIADB_SESSION_ONLY.contains(&name) => false,
+        _ => text(variable, "fixed").as_deref() != Some("YES"),
+    }
+}
+
+/// The facts of a MySQL or MariaDB server's variables. The runtime adds the values of the option files.
+pub(super) async fn facts(
+    conn: &mut Conn,
+    server: &Server,
+    entries: &[ConfigEntry],
+) -> Result<Facts, mysql_async::Error> {
+    let loads = !entries.iter().any(|entry| entry.key == LOADS_PERSISTED && entry.value.as_deref() == Some("OFF"));
+    let persisted = persisted(conn, server).await?.filter(|_| loads).unwrap_or_default();
+    let facts = entries.iter().map(|ConfigEntry { key, value, .. }| {
+        let unit = UNITS.iter().find(|(_, endings)| endings.iter().any(|ending| key.ends_with(ending)));
+        let mut facts = SettingFacts::default();
+        facts.persisted = persisted.get(key).map(|entry| spelled_like(value.as_deref().unwrap_or_default(), entry));
+        facts.unit = unit.map(|(unit, _)| (*unit).to_owned());
+        facts.is_transactional = true;
+        (key.clone(), facts)
+    });
+    Ok(facts.collect())
+}
+
+/// The entries of MySQL's `mysqld-auto.cnf`, or `None` if they cannot be read. The other flavors have no such file.
+async fn persisted(conn: &mut Conn, server: &Server) -> Result<Option<BTreeMap<String, String>>, mysql_async::Error> {
+    if server.flavor != Flavor::Mysql {
+        return Ok(Some(BTreeMap::new()));
+    }
+    let sql = "SELECT VARIABLE_NAME, VARIABLE_VALUE FROM performance_schema.persisted_variables";
+    let entry = |row: &Named| Some((text(row, "variable_name")?, text(row, "variable_value").unwrap_or_default()));
+    match rows(conn, sql).await {
+        Err(error) if is_refusal(&error) => Ok(None),
+        // Without the Performance Schema, an empty table proves nothing.
+        Ok(found) if found.is_empty() && !server.has_performance_schema => Ok(None),
+        found => Ok(Some(found?.iter().filter_map(entry).collect())),
+    }
+}
+
+/// The `variable_name` and `value` of all global variables or of one, and MariaDB's metadata. `only` must be a valid
+/// name.
 async fn variables(conn: &mut Conn, server: &Server, only: Option<&str>) -> Result<Vec<Named>, mysql_async::Error> {
     let filter = |word: &str| only.map(|name| format!(" {word} VARIABLE_NAME = '{name}'")).unwrap_or_default();
     if server.flavor == Flavor::Mariadb {

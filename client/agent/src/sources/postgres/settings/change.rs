@@ -1,248 +1,120 @@
-//! Changing PostgreSQL settings: runs `ALTER SYSTEM`, reloads the configuration and reads the result back.
-
-use std::time::{Duration, Instant};
+//! The rules for changing one PostgreSQL setting: what is rejected before the write, and what the result means.
 
 use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
 use unum_proto::model::ConfigOutcome;
-use unum_proto::model::config::parse_boolean;
 use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
+use super::files::Access;
+use super::parameter::Parameter;
 use super::published;
-use super::values::{elements, number, shown, shown_list};
-use crate::sources::config::is_adjusted;
-use crate::sources::postgres::Postgres;
+use super::values::elements;
+use crate::sources::postgres::quoting::literal;
 use crate::sources::postgres::session::{Server, Session, error_text};
-use crate::sources::rows::{Named, text};
-use crate::sources::source::{Persistence, Updated, adjusted_message};
+use crate::sources::source::{Persistence, Updated};
+use crate::transaction::Written;
 
-/// How long to wait for a reload, and the pause between checks.
-const RELOAD_TIMEOUT: Duration = Duration::from_secs(5);
-const RELOAD_PAUSE: Duration = Duration::from_millis(10);
+/// A standby does not start if one of these is lower than on its primary, whose values SQL does not show here.
+const HOT_STANDBY_LIMITS: [&str; 5] = [
+    "max_connections",
+    "max_locks_per_transaction",
+    "max_prepared_transactions",
+    "max_wal_senders",
+    "max_worker_processes",
+];
 
-/// `pg_settings` prints real numbers with six significant digits.
-const REAL_PRECISION: f64 = 1e-5;
-
-/// The list-valued settings whose elements are quoted separately, other than library lists. The server does not expose
-/// which settings these are.
-const LISTS: [&str; 3] = ["search_path", "temp_tablespaces", "unix_socket_directories"];
-
-/// Sets the settings one by one.
-pub(in crate::sources::postgres) async fn update(
-    source: &Postgres,
-    session: &Session,
-    updates: &[ConfigUpdate],
-) -> Vec<Updated> {
-    let mut results = Vec::with_capacity(updates.len());
-    for update in updates {
-        let result = set(source, session, update).await;
-        results.push(result.unwrap_or_else(|error| refused(&error, session, &update.request.key).into()));
-    }
-    results
+/// A value that is ready to be written.
+pub(super) struct Plan {
+    /// In the server's notation.
+    pub native: String,
+    number: Option<f64>,
+    is_validated: bool,
+    unit_warning: Option<String>,
+    removes_override: bool,
 }
 
-/// A setting's row of `pg_settings`.
-#[derive(Clone)]
-struct Parameter(Named);
-
-impl Parameter {
-    async fn read(session: &Session, key: &str) -> Result<Option<Self>, Error> {
-        Self::read_if(session, key, "true").await
-    }
-
-    async fn read_if(session: &Session, key: &str, condition: &str) -> Result<Option<Self>, Error> {
-        let sql = format!(
-            "SELECT pg_catalog.current_setting(name) AS value, reset_val, unit, \
-             vartype, min_val, context, source, pending_restart, name, sourcefile, \
-             pg_catalog.array_to_string(enumvals, ',') AS choices, \
-             pg_catalog.has_function_privilege('pg_catalog.pg_reload_conf()', 'EXECUTE') AS reloads \
-             FROM pg_catalog.pg_settings WHERE pg_catalog.lower(name) OPERATOR(pg_catalog.=) pg_catalog.lower({}) AND {condition}",
-            quoted(key)
-        );
-        Ok(session.settings(&sql).await?.pop().map(Self))
-    }
-
-    fn get(&self, column: &str) -> String {
-        text(&self.0, column).unwrap_or_default()
-    }
-
-    fn is_list(&self) -> bool {
-        let name = self.get("name");
-        name.ends_with("_libraries") || LISTS.contains(&name.as_str())
-    }
-
-    /// Whether `postgresql.auto.conf` may have an entry. A pending value does not show its file.
-    fn may_have_override(&self) -> bool {
-        self.get("sourcefile").ends_with("postgresql.auto.conf") || self.get("pending_restart") == "t"
-    }
-
-    /// Whether the value is an empty list that `ALTER SYSTEM` cannot write: it would become one file with an empty name.
-    fn needs_reset(&self, value: &str) -> bool {
-        self.is_list()
-            && elements(value).is_empty()
-            && !matches!(self.get("name").as_str(), "search_path" | "temp_tablespaces")
-    }
-
-    /// Converts `value` to the server's notation, and also to a number if it is numeric. Fails if the server would
-    /// round the value.
-    fn native(&self, value: &str) -> Result<(String, Option<f64>), String> {
-        let (kind, unit) = (self.get("vartype"), text(&self.0, "unit"));
-        let number = number(value, unit.as_deref(), kind == "integer").filter(|_| kind == "integer" || kind == "real");
-        let native = match number {
-            Some(number) if kind == "real" && unit.is_some() => number.to_string(),
-            Some(number) if kind == "integer" => {
-                let rounded = match self.get("name").ends_with("_permissions") || self.get("name") == "log_file_mode" {
-                    true => format!("0{:03o}", number.round() as i64),
-                    false => shown(number.round() as i64, unit.as_deref()),
-                };
-                if (number - number.round()).abs() > 1e-6 {
-                    return Err(format!(
-                        "the server would round the value to {rounded}; set the rounded value instead"
-                    ));
-                }
-                rounded
-            }
-            _ => value.to_owned(),
+impl Plan {
+    /// The inner error is the reason for a rejection.
+    pub(super) async fn new(
+        session: &Session,
+        access: &Access,
+        before: &Parameter,
+        update: &ConfigUpdate,
+    ) -> Result<Result<Self, String>, Error> {
+        let ConfigRequest { key, value, .. } = &update.request;
+        let (native, number) = match before.native(value) {
+            Ok(parsed) => parsed,
+            Err(why) => return Ok(Err(why)),
         };
-        Ok((native, number))
-    }
-
-    /// The warning for a size without a unit that is so large that it was probably meant in bytes.
-    fn unit_warning(&self, value: &str, native: &str) -> Option<String> {
-        let unit = text(&self.0, "unit").filter(|unit| unit.ends_with("kB") || unit == "MB")?;
-        // That is about 4 GB in kilobytes, and 128 GB in pages.
-        let unusual = if unit == "8kB" { 16_000_000 } else { 4_000_000 };
-        value.parse::<u64>().is_ok_and(|number| number >= unusual).then(|| {
-            format!("a plain number counts units of {unit}, so {value} is {native}; add a unit, as in '512MB'")
-        })
-    }
-
-    /// What `SHOW` will print for an accepted value after the restart, except for case.
-    fn after_restart(&self, native: &str) -> String {
-        let lower = native.to_ascii_lowercase();
-        match (self.get("vartype").as_str(), parse_boolean(native)) {
-            ("bool", _) => if lower.starts_with(['t', 'y', '1']) || lower == "on" { "on" } else { "off" }.to_owned(),
-            ("enum", Some(on)) => if on { "on" } else { "off" }.to_owned(),
-            ("enum", _) if matches!(lower.as_str(), "archive" | "hot_standby") => "replica".to_owned(),
-            _ if self.is_list() => shown_list(&elements(native)),
-            _ => native.to_owned(),
-        }
-    }
-
-    /// Whether the server changed the value, as opposed to its spelling.
-    fn is_adjusted(&self, native: &str, number: Option<f64>) -> bool {
-        // Unlike the displayed value, `reset_val` is always a plain number.
-        match (number.zip(self.get("reset_val").parse::<f64>().ok()), self.get("vartype").as_str()) {
-            (Some((sent, actual)), "real") => (sent - actual).abs() > sent.abs() * REAL_PRECISION,
-            (Some((sent, actual)), _) => sent.round() != actual,
-            (None, "bool" | "enum") => is_adjusted(native, &self.get("value")),
-            // A list that is missing from `LISTS` has become a single name.
-            (None, _) if !self.is_list() => native.contains(',') && self.get("value") == format!("\"{native}\""),
-            (None, _) => self.needs_reset(native) && !self.get("value").is_empty(),
-        }
-    }
-}
-
-/// A literal that does not depend on `standard_conforming_strings`.
-fn quoted(value: &str) -> String {
-    format!("E'{}'", value.replace('\\', "\\\\").replace('\'', "''"))
-}
-
-async fn set(source: &Postgres, session: &Session, update: &ConfigUpdate) -> Result<Updated, Error> {
-    let ConfigRequest { key, value, .. } = &update.request;
-    let Some(before) = Parameter::read(session, key).await? else {
-        return Ok(Updated::rejected(format!("unknown setting {key}")));
-    };
-    let (native, number) = match before.native(value) {
-        Ok(parsed) => parsed,
-        Err(why) => return Ok(Updated::rejected(why)),
-    };
-    let mut is_validated = before.get("vartype") != "string";
-    if before.get("name") == "shared_preload_libraries" {
-        match missing_libraries(session, &native).await? {
-            Some(missing) if !missing.is_empty() => {
-                return Ok(Updated::rejected(format!(
+        let mut is_validated = before.get("vartype") != "string";
+        if before.get("name") == "shared_preload_libraries" {
+            let missing = missing_libraries(session, &native).await?;
+            if let Some(missing) = missing.as_ref().filter(|missing| !missing.is_empty()) {
+                return Ok(Err(format!(
                     "the server has no library {}; check the name or install it",
                     missing.join(", ")
                 )));
             }
-            checked => is_validated = checked.is_some(),
+            is_validated = missing.is_some();
+        }
+        if before.is_overridden() {
+            return Ok(Err(format!(
+                "the current value {} (source: {}) overrides the server's configuration files; remove the override first",
+                before.get("value"),
+                before.get("source")
+            )));
+        }
+        if !access.reloads {
+            return Ok(Err(format!(
+                "permission denied to reload the server's configuration; {}",
+                grants(key, session)
+            )));
+        }
+        let unit_warning = before.unit_warning(value, &native);
+        Ok(Ok(Self { native, number, is_validated, unit_warning, removes_override: update.removes_override }))
+    }
+
+    /// The outcome if `ALTER SYSTEM` fails.
+    pub(super) fn refused(&self, error: &Error, session: &Session, key: &str) -> ConfigOutcome {
+        match &self.unit_warning {
+            Some(hint) if error.code() == Some(&SqlState::INVALID_PARAMETER_VALUE) => {
+                ConfigOutcome::Rejected(format!("{}; {hint}", error_text(error)))
+            }
+            _ => refused(error, session, key),
         }
     }
-    let origin = before.get("source");
-    if !matches!(origin.as_str(), "default" | "environment variable" | "configuration file" | "override") {
-        return Ok(Updated::rejected(format!(
-            "the current value {} (source: {origin}) overrides the server's configuration files; remove the override first",
-            before.get("value")
-        )));
-    }
-    if before.get("reloads") != "t" {
-        return Ok(Updated::rejected(format!(
-            "permission denied to reload the server's configuration; {}",
-            grants(key, session)
-        )));
-    }
-    let unit_warning = before.unit_warning(value, &native);
-    let mut now = Some(before.clone());
-    // Removing an entry does not clear `pending_restart`, so a rollback first writes the old value.
-    if !update.removes_override || before.get("context") == "postmaster" {
-        now = match (write(session, &before, Some(&native)).await, &unit_warning) {
-            (Err(error), Some(warning)) if error.code() == Some(&SqlState::INVALID_PARAMETER_VALUE) => {
-                return Ok(Updated::rejected(format!("{}; {warning}", error_text(&error))));
-            }
-            (written, _) => written?,
+
+    /// The result, given the setting before the write and after the reload.
+    pub(super) fn result(self, before: &Parameter, now: &Parameter, server: &Server) -> Written {
+        let Self { native, number, is_validated, unit_warning, removes_override } = self;
+        let (name, is_pending) = (now.get("name"), now.get("pending_restart") == "t");
+        // After a rollback, the value is the one from the remaining files.
+        if !is_pending && !removes_override && now.is_adjusted(&native, number) {
+            return match before.needs_reset(&native) {
+                true => Written::Wrong {
+                    why: "ALTER SYSTEM cannot set an empty list".into(),
+                    remedy: "remove the setting from postgresql.conf",
+                },
+                false => Written::adjusted(&now.get("value")),
+            };
+        }
+        let (outcome, value) = match is_pending {
+            true => (ConfigOutcome::NeedsRestart, now.after_restart(&native)),
+            false => (ConfigOutcome::Applied, now.get("value")),
         };
-    }
-    if let Some(current) = now.as_ref().filter(|_| update.removes_override) {
-        now = write(session, current, None).await?;
-    }
-    let Some(mut now) = now else {
-        restore(session, &before).await?;
-        let why = "the server did not reload its configuration; check its configuration files for errors";
-        return Ok(ConfigOutcome::Failed(why.into()).into());
-    };
-    // These settings take effect only in new sessions, and an invalid value can prevent logins, so verify with a new
-    // connection.
-    if now.get("context").ends_with("backend")
-        || (now.get("context") != "postmaster" && key.ends_with("_preload_libraries"))
-    {
-        match source.open(None).await {
-            Ok(new) => {
-                now = Parameter::read(&new, key).await?.unwrap_or(now);
-                new.close().await;
-            }
-            Err(why) => {
-                let restored = if restore(session, &before).await? { "was restored" } else { "could not be restored" };
-                return Ok(Updated::rejected(format!(
-                    "a new connection failed with this value: {why}; the previous value {restored}"
-                )));
-            }
+        let mut updated = Updated::new(outcome, Persistence::Kept, Some(published(&now.0, value)));
+        if is_pending && !is_validated && !removes_override {
+            updated = updated.not_validated("PostgreSQL checks it fully only at startup");
         }
+        let sets_libraries = name.ends_with("_preload_libraries") && !removes_override;
+        let dropped = if sets_libraries { dropped_libraries(&before.get("value"), &native) } else { None };
+        let is_lowered = number.zip(now.get("reset_val").parse::<f64>().ok()).is_some_and(|(new, old)| new < old);
+        let standby = (server.is_standby && is_lowered && HOT_STANDBY_LIMITS.contains(&name.as_str()))
+            .then(|| format!("this standby will not start until its primary runs with {native} or less"));
+        let warnings = [unit_warning, dropped, standby, updated.details.warning.take()];
+        updated.details.warning = warnings.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"));
+        Written::Done(updated)
     }
-    let is_pending = now.get("pending_restart") == "t";
-    // After a rollback, the value is the one from the remaining files.
-    if !is_pending && !update.removes_override && now.is_adjusted(&native, number) {
-        let is_back = restore(session, &before).await?;
-        return Ok(Updated::rejected(match before.needs_reset(&native) && is_back {
-            true => "ALTER SYSTEM cannot set an empty list; remove the setting from postgresql.conf".to_owned(),
-            false => adjusted_message(&now.get("value"), is_back),
-        }));
-    }
-    let (outcome, value) = match is_pending {
-        true => (ConfigOutcome::NeedsRestart, now.after_restart(&native)),
-        false => (ConfigOutcome::Applied, now.get("value")),
-    };
-    let mut updated = Updated::new(outcome, Persistence::Kept, Some(published(&now.0, value)));
-    updated.details.added_override =
-        !update.removes_override && !before.may_have_override() && !before.needs_reset(&native);
-    if is_pending && !is_validated && !update.removes_override {
-        updated = updated.not_validated("PostgreSQL checks it fully only at startup");
-    }
-    let sets_libraries = before.get("name").ends_with("_preload_libraries") && !update.removes_override;
-    let dropped = if sets_libraries { dropped_libraries(&before.get("value"), &native) } else { None };
-    let warnings = [unit_warning, dropped, updated.details.warning.take()];
-    updated.details.warning = warnings.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"));
-    Ok(updated)
 }
 
 /// The warning for a new list that omits libraries which are loaded.
@@ -266,9 +138,9 @@ async fn missing_libraries(session: &Session, list: &str) -> Result<Option<Vec<S
         // `LOAD` would run the library's code, which may expect to run in the postmaster.
         let path = match name.strip_prefix("$libdir/").or((!name.contains('/')).then_some(name.as_str())) {
             Some(file) => {
-                format!("(SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR') || '/' || {}", quoted(file))
+                format!("(SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR') || '/' || {}", literal(file))
             }
-            None => quoted(&name),
+            None => literal(&name),
         };
         let exists = format!(
             "SELECT 1 FROM unnest(ARRAY['', '.so', '.dylib', '.dll']) suffix WHERE NOT (pg_stat_file({path} || suffix, true)).isdir"
@@ -278,42 +150,6 @@ async fn missing_libraries(session: &Session, list: &str) -> Result<Option<Vec<S
         }
     }
     Ok(Some(missing))
-}
-
-/// Puts back the entry that `postgresql.auto.conf` had, or removes the new one. Returns whether the server reloaded.
-async fn restore(session: &Session, before: &Parameter) -> Result<bool, Error> {
-    let old = before.may_have_override().then(|| before.get("value"));
-    Ok(write(session, before, old.as_deref()).await?.is_some())
-}
-
-/// Writes or removes the entry in `postgresql.auto.conf`. Returns the setting after the reload, or `None` if there was none.
-async fn write(session: &Session, before: &Parameter, value: Option<&str>) -> Result<Option<Parameter>, Error> {
-    let key = before.get("name");
-    let name = key.split('.').map(|part| format!("\"{}\"", part.replace('"', "\"\""))).collect::<Vec<_>>().join(".");
-    let change = match value.filter(|value| !before.needs_reset(value)) {
-        Some(list) if before.is_list() && !elements(list).is_empty() => {
-            let literals: Vec<_> = elements(list).iter().map(|element| quoted(element)).collect();
-            format!("SET {name} = {}", literals.join(", "))
-        }
-        Some(_) if before.is_list() => format!("SET {name} = ''"),
-        Some(value) => format!("SET {name} = {}", quoted(value)),
-        None => format!("RESET {name}"),
-    };
-    session.alter_system(&change).await?;
-    let reload = session.rows("SELECT extract(epoch FROM now()) AS at, pg_reload_conf()").await?.concat();
-    // Each server process reloads on its own, and a pooler may use another one for each query.
-    let has_reloaded = format!(
-        "pg_catalog.pg_conf_load_time() OPERATOR(pg_catalog.>=) pg_catalog.to_timestamp({})",
-        text(&reload, "at").unwrap_or_default()
-    );
-    let deadline = Instant::now() + RELOAD_TIMEOUT;
-    while Instant::now() < deadline {
-        match Parameter::read_if(session, &key, &has_reloaded).await? {
-            Some(now) => return Ok(Some(now)),
-            None => tokio::time::sleep(RELOAD_PAUSE).await,
-        }
-    }
-    Ok(None)
 }
 
 /// The SQL that grants the privileges needed to set `key`.
@@ -328,13 +164,15 @@ fn grants(key: &str, session: &Session) -> String {
     format!("GRANT ALTER SYSTEM ON PARAMETER {key} TO {user}; GRANT EXECUTE ON FUNCTION pg_reload_conf TO {user};")
 }
 
-fn refused(error: &Error, session: &Session, key: &str) -> ConfigOutcome {
+/// The outcome for an error that the server has returned.
+pub(super) fn refused(error: &Error, session: &Session, key: &str) -> ConfigOutcome {
     let why = error_text(error);
     match error.code() {
         Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => {
             ConfigOutcome::Rejected(format!("{why}; {}", grants(key, session)))
         }
-        Some(_) => ConfigOutcome::Rejected(why),
-        None => ConfigOutcome::Failed(why),
+        // The timeout may have struck after the write.
+        Some(code) if *code == SqlState::QUERY_CANCELED => ConfigOutcome::Failed(why),
+        _ => ConfigOutcome::Rejected(why),
     }
 }

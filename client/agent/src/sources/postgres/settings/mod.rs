@@ -1,6 +1,13 @@
-//! Reading PostgreSQL settings. `change` sets them, and `values` parses their units and lists.
+//! Reading PostgreSQL settings.
+//!
+//! `adapter` changes them, with `change` for the rules of single values and `reload_log` for the server's complaints.
+//! `parameter` and `files` describe their running and persisted values, and `values` parses units and lists.
 
+mod adapter;
 mod change;
+mod files;
+mod parameter;
+mod reload_log;
 mod values;
 
 use unum_proto::fallback::READ_ONLY_ACCOUNT;
@@ -8,12 +15,14 @@ use unum_proto::model::ConfigType;
 use unum_sdk::DiagnosticCode;
 use unum_sdk::config::ConfigEntry;
 
-pub(super) use self::change::update;
+use self::files::{Access, Files};
+use self::parameter::Parameter;
 use super::session::Session;
 use crate::sources::rows::{Named, text, text_ref};
-use crate::sources::source::Missing;
+use crate::sources::source::{Facts, Missing};
 
 const SETTINGS: &str = "SELECT name, pg_catalog.current_setting(name) AS value, unit, vartype, context, source, min_val, short_desc, \
+    reset_val, boot_val, sourcefile, pending_restart, \
     pg_catalog.array_to_string(enumvals, ',') AS choices FROM pg_catalog.pg_settings ORDER BY name";
 
 /// Values of `pg_settings.source` that apply to the agent's session only. They hide the server's value.
@@ -23,10 +32,14 @@ const SESSION_SOURCES: [&str; 6] = ["user", "database", "database user", "global
 const PER_TRANSACTION: [&str; 3] = ["transaction_deferrable", "transaction_isolation", "transaction_read_only"];
 
 /// All settings, formatted as by `SHOW`.
-pub(super) async fn read(session: &Session) -> Result<Vec<ConfigEntry>, tokio_postgres::Error> {
+pub(super) async fn read(session: &Session) -> Result<(Vec<ConfigEntry>, Facts), tokio_postgres::Error> {
     let mut rows = session.settings(SETTINGS).await?;
     PER_TRANSACTION.into_iter().for_each(|name| follow_default(&mut rows, name));
-    Ok(rows.iter().filter_map(entry).collect())
+    let files = Files::read(session, &Access::read(session).await?).await?;
+    let entries = rows.iter().filter_map(entry).collect();
+    let facts =
+        rows.into_iter().map(Parameter).map(|parameter| (parameter.get("name"), parameter.facts(files.as_ref())));
+    Ok((entries, facts.collect()))
 }
 
 /// Reports which settings the role cannot change. Replicas and reports of earlier releases parse the text.
