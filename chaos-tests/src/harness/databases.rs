@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 
-use crate::harness::cluster::{Process, ports, until};
+use crate::harness::cluster::{Process, WAIT_TIMEOUT, ports, until};
 use crate::harness::host;
 
 /// The UID under which databases run if the test runs as root. Most databases refuse to run as root.
@@ -236,6 +236,16 @@ impl Database {
     /// Kills the server with SIGKILL.
     pub fn kill(&mut self) -> anyhow::Result<()> {
         self.process.take().context("the database is not running")?.kill()
+    }
+
+    /// Shuts the server down cleanly, without waiting for its clients.
+    pub fn stop(&mut self) -> anyhow::Result<()> {
+        let process = self.process.take().context("the database is not running")?;
+        if self.kind == Kind::Postgres {
+            // SIGTERM alone starts a smart shutdown.
+            process.signal("INT")?;
+        }
+        process.terminate(WAIT_TIMEOUT).map(drop)
     }
 
     /// Runs a statement with the database's own CLI and returns tab-separated rows.

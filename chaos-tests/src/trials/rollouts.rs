@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use unum_client::Client;
 
 use super::trial::{Trial, cannot_run, case};
-use crate::harness::cluster::{Cluster, Process, binary, signal, until};
+use crate::harness::cluster::{Cluster, Process, binary};
 use crate::harness::databases::{self, Database, Kind, Running};
 use crate::harness::host::print_line;
 use crate::harness::query::first;
@@ -224,13 +224,9 @@ impl Fleet {
         Ok(())
     }
 
-    /// Restarts PostgreSQL with a fast shutdown.
     async fn restart_canary(&mut self) -> anyhow::Result<()> {
-        let server = &mut self.servers[0];
-        signal(server.process_id().context("the server is not running")?, "INT")?;
-        let pid_file = server.path("data/postmaster.pid");
-        until("the server has stopped", async || (!std::fs::exists(&pid_file).ok()?).then_some(())).await?;
-        server.serve(self.engine.options).await
+        self.servers[0].stop()?;
+        self.servers[0].serve(self.engine.options).await
     }
 }
 
