@@ -9,6 +9,7 @@
 mod alerts;
 mod aliases;
 mod chaos;
+mod config;
 mod disk;
 mod disk_use;
 mod failover;
@@ -58,6 +59,10 @@ pub const ALL: &[Trial] = &[
     alerts::TRIAL,
     rollouts::TRIAL,
     rollout_chaos::TRIAL,
+    config::faults::TRIAL,
+    config::sweep::TRIAL,
+    config::crashes::TRIAL,
+    config::harmless::TRIAL,
     incidents::TRIAL,
 ];
 
