@@ -124,7 +124,25 @@ impl ConfigWatch {
         let (revision, values) = self.service.next(&self.node, &mut self.cursor).await;
         // Permission may have been revoked while the stream was idle.
         self.service.permit(&self.who, &self.node).await?;
-        let desired = self.service.message(&self.node, revision, values, &self.cursor);
+        let values = values.into_iter().map(|value| {
+            let undone = self.service.undone_by(&self.node, &value);
+            wire::ConfigDesiredValue {
+                removes_override: self.service.removes_override(&self.node, &value),
+                undoes: undone.map(|(change, _)| change.into()),
+                may_be_unapplied: undone.is_some_and(|(_, was_reported)| !was_reported),
+                ..value.into()
+            }
+        });
+        let settled = self.cursor.settled();
+        let desired = wire::ConfigDesired {
+            revision,
+            values: values.collect(),
+            settled: settled.unwrap_or_default().iter().cloned().map(Into::into).collect(),
+            complete: settled.is_some(),
+            feature_level: self.service.feature_level().get(),
+            unconfirmed: self.cursor.unconfirmed().iter().copied().map(u64::from).collect(),
+            confirm_within_s: self.service.confirm_within_s(&self.node),
+        };
         Ok(Some((desired, self)))
     }
 }

@@ -8,7 +8,6 @@ use unum_catalog::{Proposal, State, TTLS_UNTIL_DOWN};
 use unum_common::clock;
 use unum_proto::model::{ChangeId, ConfigReports, DesiredValue, FeatureLevel, NodeKey, Principal, ReportDetails};
 use unum_proto::pki::sealed_secret::SealingKey;
-use unum_proto::wire;
 use unum_raft::{Group, NodeUpdates, ProposeError};
 
 use crate::service::auth::principal::speaks_for;
@@ -116,7 +115,7 @@ impl ConfigService {
         reports: ConfigReports,
         mut details: Vec<ReportDetails>,
     ) -> Result<(), ProposeError> {
-        let level = self.group.state_reader().newest().level();
+        let level = self.feature_level();
         details.iter_mut().for_each(|details| details.is_verified &= level >= FeatureLevel::V4);
         let is_plain = details.iter().all(|details| *details == ReportDetails::default());
         if is_plain || level < FeatureLevel::V2 {
@@ -127,36 +126,28 @@ impl ConfigService {
         self.group.propose_for_node(&proposal).await.map(drop)
     }
 
-    /// The stream's message for the result of [`ConfigService::next`].
-    pub(crate) fn message(
-        &self,
-        node: &NodeKey,
-        revision: u64,
-        values: Vec<DesiredValue>,
-        cursor: &WatchCursor,
-    ) -> wire::ConfigDesired {
+    /// Whether a value from [`ConfigService::next`] rolls back a change that added an override.
+    pub(crate) fn removes_override(&self, node: &NodeKey, value: &DesiredValue) -> bool {
         let state = self.group.state_reader().newest();
-        let pending = |value: DesiredValue| {
-            let setting = Setting::new(node, &value.key);
-            let undone = state.undone_by(value.change, &setting);
-            wire::ConfigDesiredValue {
-                removes_override: state.target_details(value.change, &setting).is_some_and(|own| own.removes_override),
-                undoes: undone.map(|(change, _)| change.into()),
-                may_be_unapplied: undone.is_some_and(|(_, was_reported)| !was_reported),
-                ..value.into()
-            }
-        };
+        let details = state.target_details(value.change, &Setting::new(node, &value.key));
+        details.is_some_and(|details| details.removes_override)
+    }
+
+    /// The change whose record the node must restore for such a value, and whether it has reported an effect of it.
+    pub(crate) fn undone_by(&self, node: &NodeKey, value: &DesiredValue) -> Option<(ChangeId, bool)> {
+        self.group.state_reader().newest().undone_by(value.change, &Setting::new(node, &value.key))
+    }
+
+    /// The time without contact after which a node reverts an unconfirmed value.
+    pub(crate) fn confirm_within_s(&self, node: &NodeKey) -> u32 {
+        let state = self.group.state_reader().newest();
         let ttl_s = state.nodes.get(node).map_or(0, |node| node.description.ttl_ms.div_ceil(1_000));
-        wire::ConfigDesired {
-            revision,
-            values: values.into_iter().map(pending).collect(),
-            settled: cursor.settled.iter().flatten().cloned().map(Into::into).collect(),
-            complete: cursor.settled.is_some(),
-            feature_level: state.level().get(),
-            unconfirmed: cursor.unconfirmed.iter().flatten().map(|change| u64::from(*change)).collect(),
-            // Pushes are the contact, so a node that pushes rarely gets as long as it takes to go down.
-            confirm_within_s: CONFIRM_WITHIN_MIN_S.max(ttl_s * TTLS_UNTIL_DOWN),
-        }
+        // Pushes are the contact, so a node that pushes rarely gets as long as it takes to go down.
+        CONFIRM_WITHIN_MIN_S.max(ttl_s * TTLS_UNTIL_DOWN)
+    }
+
+    pub(crate) fn feature_level(&self) -> FeatureLevel {
+        self.group.state_reader().newest().level()
     }
 }
 
@@ -183,9 +174,19 @@ impl WatchCursor {
         Self { settled: Some(Vec::new()), ..self }
     }
 
+    /// The settled values as of the last call of [`ConfigService::next`].
+    pub(crate) fn settled(&self) -> Option<&[DesiredValue]> {
+        self.settled.as_deref()
+    }
+
     /// Also follows which changes are unconfirmed.
     pub(crate) fn with_unconfirmed(self) -> Self {
         Self { unconfirmed: Some(Vec::new()), ..self }
+    }
+
+    /// The unconfirmed changes as of the last call of [`ConfigService::next`].
+    pub(crate) fn unconfirmed(&self) -> &[ChangeId] {
+        self.unconfirmed.as_deref().unwrap_or_default()
     }
 }
 
