@@ -134,6 +134,18 @@ impl Shared {
         }
     }
 
+    /// Records that a failing source has answered between its polls, and returns the new `sources` table. `None` if the
+    /// source was not failing.
+    pub(super) async fn end_failure(&self, source: usize) -> Option<TableSnapshot> {
+        {
+            let mut known = self.0.lock().await;
+            let state = known.states.get_mut(&source).filter(|state| state.failures > 0)?;
+            (state.failures, state.message, state.next_try_us) = (0, None, None);
+            state.last_success_us = Some(now_us());
+        }
+        self.table().await
+    }
+
     async fn table(&self) -> Option<TableSnapshot> {
         let known = self.0.lock().await;
         let mut table = Table::new(schemas::SOURCES.name, schemas::current::SOURCES.columns).ok()?;

@@ -303,8 +303,11 @@ impl Setter {
         let config = if self.of.is_cluster { reading.cluster.and_then(|of| of.config) } else { reading.config };
         if let Some(entries) = config {
             self.of.shared.set_config(source, entries, reading.facts).await;
-            let table = self.of.shared.config_table().await.map_err(|e| e.to_string())?;
-            self.of.feeder.push(FeedUpdate { tables: vec![table], ..FeedUpdate::default() }).await;
+            let mut tables = vec![self.of.shared.config_table().await.map_err(|e| e.to_string())?];
+            // After an outage, the next poll can be a minute away. Until then, a rollout's guard would take the old
+            // failure for harm from the new value.
+            tables.extend(self.of.shared.end_failure(source.number).await);
+            self.of.feeder.push(FeedUpdate { tables, ..FeedUpdate::default() }).await;
         }
         Ok(())
     }
