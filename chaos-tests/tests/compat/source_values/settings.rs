@@ -13,8 +13,7 @@ use super::{Monitor, node};
 type Case = (&'static str, &'static str, &'static str);
 
 /// The warnings that depend on the account and on the server's files, and not on the value.
-const CAVEATS: &str =
-    "the value will be lost|the value is already in effect|not checked|an override with the earlier value";
+const CAVEATS: &str = "the value will be lost|the value is already in effect";
 
 const MYSQL: &[Case] = &[
     ("long_query_time", "2", "2"),

@@ -245,7 +245,7 @@ impl Machine {
             return Err(Setback::Complaints(complaints));
         }
         if !complaints.is_empty() {
-            self.note(format!("with or without this change, the server logs: {}", listed(&complaints, "; ")));
+            self.note_unchecked("the reload (the server logs failures even without this change; see its log)");
         }
         self.journal.records[at].may_have_persisted = true;
         self.save().await;

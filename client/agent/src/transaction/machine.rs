@@ -34,6 +34,8 @@ pub(super) struct Machine {
     is_masked: IsMasked,
     /// What the current call has to say about all of its keys.
     notes: Vec<String>,
+    /// Whether the current call lacks a check or an exact record.
+    is_unverified: bool,
 }
 
 /// The results of a change in request order, and the warnings that concern all of its keys.
@@ -86,12 +88,14 @@ pub(super) fn listed(items: &[String], separator: &str) -> String {
 
 impl Machine {
     pub(super) fn new(journal: Journal, disk: Option<Box<dyn Disk>>, is_masked: IsMasked) -> Self {
-        Self { unconfirmed: watch::Sender::new(journal.listed()), journal, disk, is_masked, notes: Vec::new() }
+        let unconfirmed = watch::Sender::new(journal.listed());
+        Self { unconfirmed, journal, disk, is_masked, notes: Vec::new(), is_unverified: false }
     }
 
     /// Applies or rolls back the settings of one change.
     pub(super) async fn apply(&mut self, target: &dyn Target, updates: &[ConfigUpdate]) -> Outcomes {
         self.notes.clear();
+        self.is_unverified = false;
         let mut results = match self.results(target, updates).await {
             Ok(results) => results,
             Err(Unreachable(why)) => return vec![deferred(why); updates.len()].into(),
@@ -100,6 +104,11 @@ impl Machine {
             self.settle(of).await;
         }
         stop_if_planted("unreported");
+        for result in results.values_mut() {
+            // The guard needs to know that a failure is no outage.
+            result.details.is_verified &=
+                !self.is_unverified || matches!(result.settled.outcome, ConfigOutcome::Failed(_));
+        }
         let result = |update: &ConfigUpdate| {
             let nothing = || ConfigOutcome::Failed("no outcome was reported for this key".into()).into();
             results.remove(&update.request.key).unwrap_or_else(nothing)
@@ -124,7 +133,7 @@ impl Machine {
         let unrecorded = changes.first().and_then(|update| update.undoes);
         let mut results = self.roll_back(adapter, &undos).await?;
         for (key, mut result) in self.change(adapter, changes).await? {
-            result.details.is_verified = unrecorded.is_none();
+            result.details.is_verified = true;
             results.insert(key, result);
         }
         if let Some(of) = unrecorded {
@@ -217,7 +226,7 @@ impl Machine {
         };
         if let Err(why) = saved {
             tracing::warn!(why, "cannot store the record of a configuration change; pass a writable --state-dir");
-            self.note(format!("the record of the earlier state will be lost when the agent restarts: {why}"));
+            self.is_unverified = true;
         }
     }
 
@@ -231,7 +240,9 @@ impl Machine {
         }
     }
 
+    /// This is no warning, because it would come with every harmless change, and strict drivers fail on warnings.
     pub(super) fn note_unchecked(&mut self, what: &str) {
-        self.note(format!("not checked: {what}"));
+        tracing::warn!(what, "cannot verify a configuration change");
+        self.is_unverified = true;
     }
 }

@@ -133,7 +133,9 @@ impl Machine {
                 previous.clone_from(&due);
             }
             if is_blind && self.journal.records[at].may_have_persisted {
-                guess_entries(&mut due, rollback, &mut undone.notes);
+                for key in guess_entries(&mut due, rollback) {
+                    self.note_unchecked(&format!("the earlier persisted value of {key} (no access)"));
+                }
             }
             if !due.is_empty() {
                 remarks.retain(|key, _| due.iter().all(|goal| goal.key != *key));
@@ -153,6 +155,9 @@ impl Machine {
         match &now {
             Ok(now) => self.describe(at, &goals, rollback, now, &remarks, &mut undone),
             Err(why) => undone.problems.push(format!("the settings cannot be read back: {why}")),
+        }
+        for Goal { key, .. } in goals.iter().filter(|goal| goal.has_leftover()) {
+            self.note_unchecked(&format!("the persisted value of {key} (an override with the earlier value remains)"));
         }
         self.journal.records[at].end_undo(&goals, undone.problems.is_empty());
         Ok(undone)
@@ -240,10 +245,6 @@ impl Machine {
             let value = value.filter(|value| !self.is_secret(key, value)).map(str::to_owned);
             undone.values.insert(key.clone(), (needs_restart, value));
         }
-        let leftovers: Vec<_> = goals.iter().filter(|goal| goal.has_leftover()).map(|goal| goal.key.clone()).collect();
-        if !leftovers.is_empty() {
-            undone.notes.push(format!("an override with the earlier value remains for {}", listed(&leftovers, ", ")));
-        }
         if let Some((then, now)) = self.journal.records[at].evicted_keys.zip(now.evicted_keys)
             && now > then
         {
@@ -253,15 +254,13 @@ impl Machine {
 }
 
 /// Replaces each entry that could not be recorded with the likeliest one: the cluster's value, or the running one.
-fn guess_entries(goals: &mut [Goal], rollback: &[ConfigUpdate], notes: &mut Vec<String>) {
+/// Returns their keys.
+fn guess_entries(goals: &mut [Goal], rollback: &[ConfigUpdate]) -> Vec<String> {
     let mut guessed = Vec::new();
     for goal in goals.iter_mut().filter(|goal| goal.wanted.entry == Value::Unknown) {
         let guess = former_value(rollback, &goal.key).or(goal.wanted.running.text()).map(str::to_owned);
         goal.wanted.entry = guess.into();
         guessed.push(goal.key.clone());
     }
-    let note = format!("not checked: the earlier persisted value of {} (no access)", listed(&guessed, ", "));
-    if !guessed.is_empty() && !notes.contains(&note) {
-        notes.push(note);
-    }
+    guessed
 }

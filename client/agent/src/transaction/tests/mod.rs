@@ -27,7 +27,7 @@ async fn rollback_restores_side_effects_temporary_values_and_entries_after_an_ag
     let undo = rollback(&updates, &after.0, false);
     let results = agent.apply(&undo).await;
     assert_eq!(text(&results[1]), "applied: 12 keys were evicted since the change, and are lost");
-    assert_eq!(results[1].details.canonical.as_deref(), Some("0"));
+    assert_eq!((results[1].details.canonical.as_deref(), results[1].details.is_verified), (Some("0"), true));
     assert_eq!(agent.state(), before);
 
     assert_eq!(agent.texts(&rollback(&undo, &before.0, false)).await, ["applied", "applied"]);
@@ -99,11 +99,11 @@ async fn repeated_request_is_not_rejected_while_its_unreported_attempt_is_in_eff
 }
 
 #[tokio::test]
-async fn complaint_that_the_change_did_not_cause_is_only_a_warning() {
+async fn complaint_that_the_change_did_not_cause_only_leaves_it_unverified() {
     let mut agent = Agent::new();
     agent.server.world().standing_complaints.push("invalid line".into());
-    let expected = "applied: with or without this change, the server logs: invalid line";
-    assert_eq!(agent.texts(&change(1, &[("plain", "2")])).await, [expected]);
+    let results = agent.apply(&change(1, &[("plain", "2")])).await;
+    assert_eq!((text(&results[0]).as_str(), results[0].details.is_verified), ("applied", false));
     let expected = "rejected: the server logged: could not load the certificate, so the previous value was restored";
     assert_eq!(agent.texts(&change(2, &[("ssl", "on")])).await, [expected]);
 }
@@ -134,8 +134,7 @@ async fn rollback_without_a_record_does_nothing_or_is_unverified() {
     assert_eq!(text(&agent.try_apply(&rollback(&updates, &before.0, true)).await.unwrap()[0]), "applied");
 
     let results = agent.apply(&rollback(&updates, &before.0, false)).await;
-    assert_eq!(text(&results[0]), "applied: not checked: the state before change 1 (no record of it)");
-    assert!(!results[0].details.is_verified);
+    assert_eq!((text(&results[0]).as_str(), results[0].details.is_verified), ("applied", false));
 }
 
 #[tokio::test]
@@ -152,7 +151,7 @@ async fn secrets_are_not_stored_so_only_the_same_process_can_revert_them() {
 }
 
 #[tokio::test]
-async fn records_survive_in_a_private_file_and_an_unusable_directory_is_only_a_warning() {
+async fn records_survive_in_a_private_file_and_an_unusable_directory_only_leaves_a_change_unverified() {
     use std::os::unix::fs::PermissionsExt;
 
     let (dir, server) = (tempfile::tempdir().unwrap(), Agent::new().server);
@@ -169,5 +168,5 @@ async fn records_survive_in_a_private_file_and_an_unusable_directory_is_only_a_w
     assert!(open(dir.path()).unconfirmed()[0].is_expired);
 
     let results = open(&file).apply(&server, &change(2, &[("plain", "3")])).await.annotated();
-    assert!(text(&results[0]).starts_with("applied: the record of the earlier state will be lost"), "{results:?}");
+    assert_eq!((text(&results[0]).as_str(), results[0].details.is_verified), ("applied", false));
 }
