@@ -115,8 +115,8 @@ impl DatabaseFile {
             match (is_added, result.settled.lasting) {
                 (Ok(is_added), lasting) => {
                     let is_applied = lasting == Persistence::Lost || running.get(name) == Some(&value);
-                    // The source has explained why it could not persist the value itself.
-                    result.details.warning.take_if(|_| lasting == Persistence::Lost);
+                    // The source has explained why it could not persist or validate a value that it is running with.
+                    result.details.warning.take_if(|_| is_applied);
                     result.settled =
                         if is_applied { ConfigOutcome::Applied } else { ConfigOutcome::NeedsRestart }.into();
                     if is_ignored && !update.removes_override {

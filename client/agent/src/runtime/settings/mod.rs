@@ -94,8 +94,8 @@ pub(super) fn start(node: &mut Node, of: Settings, common: &Common) -> Result<()
     Ok(())
 }
 
-/// Turns the rejection of a value that is already in effect into a warning, unless the next start is known to replace
-/// it. The cluster sends such a value only so that it is persisted.
+/// Accepts a rejected value that is already in effect, unless the next start is known to replace it. The cluster sends
+/// such a value only so that it is persisted.
 fn accept_if_in_effect(update: &ConfigUpdate, result: &mut Updated, known: &Known, facts: &Facts) {
     let ConfigRequest { key, value, .. } = &update.request;
     let is_running = known.get(key).is_some_and(|(_, entry)| entry.value.as_ref() == Some(value) && !entry.is_secret());
@@ -104,7 +104,11 @@ fn accept_if_in_effect(update: &ConfigUpdate, result: &mut Updated, known: &Know
         && is_running
         && stays
     {
-        result.details.warning = Some(format!("the value is already in effect, but was not persisted: {why}"));
+        // The server has read a restart-only value from its files or its command line, and will do so again.
+        let may_be_lost = known.get(key).is_some_and(|(_, entry)| entry.dynamic)
+            && facts.get(key).is_some_and(|facts| facts.persisted.is_none());
+        result.details.warning =
+            may_be_lost.then(|| format!("the value is already in effect, but was not persisted: {why}"));
         result.settled = ConfigOutcome::Applied.into();
     }
 }
