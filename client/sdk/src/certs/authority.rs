@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use rcgen::{Issuer, KeyPair};
+use rcgen::{Issuer, KeyPair, PKCS_ECDSA_P256_SHA256, SignatureAlgorithm};
 use unum_proto::io_error;
 use unum_proto::model::{AuthorityId, Identity, Invalid, Who};
 use unum_proto::pki::issuer::{self, IssuerKind};
@@ -12,6 +12,9 @@ use unum_proto::pki::tls::{
 };
 
 use super::private_files::{make_dir, write};
+
+/// Replicas renew only such keys. rcgen's default, P-384, also makes a handshake several times as costly.
+const KEY_ALGORITHM: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
 
 /// Contains the CA id.
 const ID_FILE: &str = "authority";
@@ -104,7 +107,7 @@ pub fn create(dir: &Path, id: AuthorityId) -> Result<String, String> {
         (IssuerKind::Replicas, REPLICAS_KEY_FILE, REPLICAS_AUTHORITY_FILE),
         (IssuerKind::Clients, CLIENTS_KEY_FILE, CLIENTS_AUTHORITY_FILE),
     ] {
-        let key = KeyPair::generate().map_err(of_rcgen)?;
+        let key = KeyPair::generate_for(KEY_ALGORITHM).map_err(of_rcgen)?;
         let certificate = issuer::authority(signs_for, id).self_signed(&key).map_err(of_rcgen)?;
         files.extend([(key_file, key.serialize_pem()), (file, certificate.pem())]);
     }
@@ -154,9 +157,7 @@ pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16
     };
     let (of_replicas, of_clients) =
         (signer(IssuerKind::Replicas, REPLICAS_KEY_FILE)?, signer(IssuerKind::Clients, CLIENTS_KEY_FILE)?);
-    // A replica renews its certificate with the same key, and replicas sign only P-256 keys.
-    let key = if is_replica { KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256) } else { KeyPair::generate() };
-    let key = key.map_err(of_rcgen)?;
+    let key = KeyPair::generate_for(KEY_ALGORITHM).map_err(of_rcgen)?;
     let mut params = issuer::owner(&identity, days).map_err(|e| e.to_string())?;
     issuer::add_hosts(&mut params, &hosts).map_err(|e| e.to_string())?;
     let certificate = params.signed_by(&key, if is_replica { &of_replicas } else { &of_clients }).map_err(of_rcgen)?;
@@ -166,7 +167,7 @@ pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16
     if is_replica {
         files.push((CLIENTS_AUTHORITY_FILE, read(CLIENTS_AUTHORITY_FILE)?));
         for (signs_for, authority) in [(IssuerKind::Replicas, &of_replicas), (IssuerKind::Clients, &of_clients)] {
-            let key = KeyPair::generate().map_err(of_rcgen)?;
+            let key = KeyPair::generate_for(KEY_ALGORITHM).map_err(of_rcgen)?;
             let issuer = issuer::issuer(&identity, signs_for).map_err(|e| e.to_string())?;
             let issuer = issuer::holding(issuer, issuer::ISSUER_DAYS).signed_by(&key, authority).map_err(of_rcgen)?;
             let [file, key_file] = signs_for.issuer_files();
