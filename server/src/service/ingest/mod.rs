@@ -34,6 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use unum_catalog::{Proposal, reworded};
@@ -100,20 +101,21 @@ pub struct IngestService {
 }
 
 impl IngestService {
-    /// Returns the service and its background loop, which the caller must run.
+    /// Returns the service and its background loop, which the caller must run. The loop may share Raft's thread: it
+    /// leaves large pushes to the runtime of this call.
     pub fn new(group: Group, disk: DiskSpace, limits: Tunable<Limits>) -> (Self, impl Future<Output = ()> + Send) {
         let shed = ShedPushes::default();
         let [(own, own_waiting), (relayed, relayed_waiting)] = queue::two(group.replica(), &shed);
         let (group_of_run, limits_of_run) = (group.clone(), limits.clone());
         let (rates, repeats) = Default::default();
         let service = Self { group, own, relayed, disk, limits, rates, repeats };
-        let of_repeats = service.clone();
+        let (of_repeats, for_large) = (service.clone(), Handle::current());
         let run = async move {
             let (group, quotas) = (group_of_run, Arc::new(Quotas::new(limits_of_run)));
             tokio::join!(
                 shed.watch(group.clone()),
-                run(group.clone(), Arc::clone(&quotas), Origin::Here, own_waiting),
-                run(group, quotas, Origin::Relay, relayed_waiting),
+                run(group.clone(), Arc::clone(&quotas), Origin::Here, own_waiting, &for_large),
+                run(group, quotas, Origin::Relay, relayed_waiting, &for_large),
                 of_repeats.write_repeats()
             );
         };
@@ -267,7 +269,7 @@ impl IngestService {
     }
 }
 
-async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue) {
+async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue, for_large: &Handle) {
     let places = Arc::new(Semaphore::new(BATCHES_IN_FLIGHT));
     // Relayed pushes have already waited at the replica that received them.
     let mut linger = (origin == Origin::Here).then(Linger::default);
@@ -286,8 +288,10 @@ async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue
         let deltas = batch.iter().map(|waiting| waiting.push.deltas.len() as u64).sum();
         metrics::counter!("unum_push_deltas_total").increment(deltas);
         let (group, quotas) = (group.clone(), Arc::clone(&quotas));
+        // Padding and encoding a large push can take longer than an election timeout.
+        let runtime = if batch.iter().any(Waiting::is_large) { for_large.clone() } else { Handle::current() };
         // The task always ends: every path through `decide` is bounded, and dropping Raft ends its waits.
-        tokio::spawn(async move {
+        runtime.spawn(async move {
             route_batch(&group, &quotas, origin, batch).await;
             drop((place, in_flight));
         });

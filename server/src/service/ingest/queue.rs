@@ -50,6 +50,11 @@ pub(super) struct Waiting {
 }
 
 impl Waiting {
+    /// Whether the push exceeds the size of a batch, and therefore has one to itself.
+    pub(super) fn is_large(&self) -> bool {
+        self.bytes > BATCH_BYTES
+    }
+
     /// Sends the outcome. A client that has disconnected will retry with the same sequence number.
     pub(super) fn answer(self, outcome: Outcome) {
         let _ = self.answer.send(outcome);
