@@ -72,10 +72,13 @@ async fn an_interrupted_snapshot_transfer_resumes() -> anyhow::Result<()> {
     let mut value = 0;
     let again = async || {
         value += 1;
-        small.push(counter_with(value, 0)).await.ok()?;
-        (built(&cluster) >= before + 2.0).then_some(())
+        let ack = small.push(counter_with(value, 0)).await.ok()?;
+        (built(&cluster) >= before + 2.0).then_some(ack.revision)
     };
-    until("a newer raft snapshot is built", again).await?;
+    let asked_at = until("a newer raft snapshot is due", again).await?;
+    // A snapshot that is finished during the transfer would replace the one that is being sent.
+    let purged = format!("SELECT 1 FROM cluster_raft_status WHERE first_log + {SNAPSHOT_ENTRIES} / 2 > {asked_at}");
+    until("it is built", async || client.query(&purged).await.ok().filter(|rows| rows.row_count() == 1)).await?;
     let file = cluster.dir().join("backup").display().to_string();
     let operator = authority.issue("user/root")?.display().to_string();
     let endpoint = ["--endpoints", &cluster.member(1).addr, "--certs", &operator];
