@@ -74,6 +74,7 @@ async fn mariadb_10_settings_are_validated_and_applied() -> anyhow::Result<()> {
     subject.spellings().await?;
     subject.mysql_values().await?;
     subject.rejects("innodb_ft_min_token_size = 99", "use an integer from 1 to 16").await?;
+    subject.rejects("wsrep_debug = 'SERVER'", "has no effect").await?;
     subject.sets("ft_stopword_file = ''", "needs restart", "not validated").await?;
     // The server would not start with these in its option file.
     let unpersisted = "time_zone = '+02:00', foreign_key_checks = 0";

@@ -159,9 +159,15 @@ impl Adapter for Connection<'_> {
             let result = answered(change::set(conn, server, update, has_file).await)?;
             let (mut updated, sent) = result.unwrap_or_else(|error| (refused(&error, server).into(), None));
             if let Some(Sent { value, literal }) = sent {
+                let objection = change::objection(conn).await.map_err(|error| fault(&error))?;
                 let actual = current(conn, server, key).await.map_err(|error| fault(&error))?;
                 if let Some(actual) = actual.as_deref().filter(|actual| is_adjusted(&value, actual)) {
                     results.push(Written::adjusted(actual));
+                    continue;
+                }
+                let differs = actual.as_deref().is_some_and(|actual| !actual.eq_ignore_ascii_case(&value));
+                if let Some(why) = objection.filter(|_| differs) {
+                    results.push(Written::Wrong { why, remedy: "" });
                     continue;
                 }
                 updated.details.canonical = actual;

@@ -8,7 +8,7 @@ use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use super::{is_valid_name, persisted, startup, variables};
 use crate::sources::mysql::flavor::Flavor;
-use crate::sources::mysql::session::{Server, error_text, is_refusal};
+use crate::sources::mysql::session::{Server, error_text, is_refusal, rows};
 use crate::sources::mysql::tidb;
 use crate::sources::rows::text;
 use crate::sources::source::{Persistence, Updated};
@@ -86,6 +86,16 @@ pub(super) async fn set(
         rule.describe(&mut updated);
     }
     Ok((updated, Some(Sent { value, literal })))
+}
+
+/// The last statement's warning about a wrong value, if any. The server has then ignored or replaced the value.
+pub(super) async fn objection(conn: &mut Conn) -> Result<Option<String>, mysql_async::Error> {
+    if conn.get_warnings() == 0 {
+        return Ok(None);
+    }
+    let is_wrong_value = |code: String| code.parse().is_ok_and(|code| WRONG_VALUE.contains(&code));
+    let warnings = rows(conn, "SHOW WARNINGS").await?;
+    Ok(warnings.iter().find(|row| text(row, "code").is_some_and(is_wrong_value)).and_then(|row| text(row, "message")))
 }
 
 /// The name of a variable in a statement. `key` must be a valid name.
