@@ -105,6 +105,8 @@ async fn mysql_8_settings_are_validated_and_applied() -> anyhow::Result<()> {
     subject.rollback().await?;
     assert_eq!(subject.server.query("SELECT @@read_only, @@sync_binlog")?, "0\t0");
     assert_eq!(subject.overrides()?, before);
+    // The temporary value would show as drift after the restart below.
+    subject.monitor.client.query("RESET CONFIG 'n' sync_binlog").await?;
     subject.rejects("innodb_read_io_threads = 1000", "adjusted to 64").await?;
     subject.sets("ft_stopword_file = 'none'", "needs restart", "not validated").await?;
     subject.rollback().await?;
