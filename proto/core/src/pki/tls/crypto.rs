@@ -20,8 +20,6 @@ pub fn provider() -> Arc<CryptoProvider> {
     let mut provider = rustls::crypto::ring::default_provider();
     // Prefer AES-128: brute force is infeasible for either key size, and it costs a fifth less than AES-256.
     provider.cipher_suites.sort_by_key(|suite| suite.suite() != rustls::CipherSuite::TLS13_AES_128_GCM_SHA256);
-    // A key exchange on P-384 would cost more than the rest of a handshake.
-    provider.kx_groups.sort_by_key(|group| group.name() == rustls::NamedGroup::secp384r1);
     Arc::new(provider)
 }
 
