@@ -126,7 +126,7 @@ pub(in crate::trials) const TRIAL: Trial = Trial {
             Set("work_mem = '8MB' ROLLOUT 1, 100% BAKE 1h"), Reaches("baking"),
             Set("geqo_threshold = 13 ROLLOUT 1, 100% BAKE 1h"), Reaches("baking"),
             Set("join_collapse_limit = 9 ROLLOUT 1, 100% BAKE 1h"), Reaches("baking"),
-            RollOut(READ_ONLY), StopsAfter(1),
+            OverloadUnum, RollOut(READ_ONLY), StopsAfter(1),
         ]),
     ],
 };

@@ -37,6 +37,8 @@ pub(super) enum Step {
     Control(&'static str),
     /// Rolls the change back, and checks that the servers have their earlier settings.
     RollBack,
+    /// From now on, the replica is frozen for three quarters of the time.
+    OverloadUnum,
     KillUnum,
     StartUnum,
     BackUp,
@@ -61,6 +63,8 @@ pub(super) enum Step {
 }
 
 struct Run {
+    /// The script that keeps freezing the replica.
+    overload: Option<Process>,
     /// The replica of a restored cluster.
     restored: Option<Process>,
     fleet: Fleet,
@@ -74,8 +78,15 @@ struct Run {
 
 pub(super) async fn run(layout: Layout, steps: &[Step]) -> anyhow::Result<()> {
     let fleet = Fleet::start(layout).await?;
-    let mut run =
-        Run { restored: None, fleet, change: 0, key: String::new(), before: Vec::new(), state: String::new() };
+    let mut run = Run {
+        overload: None,
+        restored: None,
+        fleet,
+        change: 0,
+        key: String::new(),
+        before: Vec::new(),
+        state: String::new(),
+    };
     for step in steps {
         run.take(*step).await.with_context(|| format!("at {step:?}"))?;
     }
@@ -111,6 +122,12 @@ impl Run {
                 self.note(outcome.to_string());
                 ensure!(outcome.state == "applied" || outcome.state == "needs restart", "the rollback is {outcome}");
                 self.verify_restored().await?;
+            }
+            Step::OverloadUnum => {
+                let (replica, log) =
+                    (self.fleet.cluster.process(1)?.id(), self.fleet.cluster.dir().join("overload.log"));
+                let script = format!("while kill -STOP {replica}; do sleep 0.3; kill -CONT {replica}; sleep 0.1; done");
+                self.overload = Some(Process::spawn("sh".as_ref(), &["-c".to_owned(), script], &log)?);
             }
             Step::KillUnum => self.fleet.cluster.kill(1)?,
             Step::StartUnum => self.fleet.start_replica(1).await?,
