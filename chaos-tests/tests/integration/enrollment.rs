@@ -80,6 +80,12 @@ async fn replica_enrolls_and_joins_with_only_a_token() -> anyhow::Result<()> {
         let (here, there) = tokio::io::duplex(64 * 1024);
         let answers = certificates.accept(Callers::Replicas, there).expect("a replica certificate");
         let (connected, _) = tokio::join!(caller.connect(Some(4.into()), here), answers);
+        if let Ok(stream) = &connected {
+            // The cheap key exchange, without a second round trip.
+            let (_, tls) = stream.get_ref();
+            let group = tls.negotiated_key_exchange_group().map(|group| group.name());
+            assert_eq!(format!("{group:?} {:?}", tls.handshake_kind()), "Some(X25519) Some(Full)");
+        }
         let refused = connected.err().map(|error| error.to_string());
         assert_eq!(refused.is_some_and(|why| why.contains("that was revoked")), is_revoked);
     }

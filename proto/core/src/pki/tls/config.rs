@@ -6,7 +6,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::version::TLS13;
-use rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
+use rustls::{ClientConfig, Error, NamedGroup, RootCertStore, ServerConfig};
 
 use super::identity_map::IdentityMap;
 use super::verifier::{ClientVerifier, ServerVerifier};
@@ -20,8 +20,8 @@ pub(super) fn client_config(
     verifier: &Arc<ServerVerifier>,
     shown: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
 ) -> Result<ClientConfig, Error> {
-    let client =
-        ClientConfig::builder_with_provider(Arc::clone(&verifier.provider)).with_protocol_versions(&[&TLS13])?;
+    let provider = without_costly_key_exchange(&verifier.provider);
+    let client = ClientConfig::builder_with_provider(provider).with_protocol_versions(&[&TLS13])?;
     let client = client.dangerous().with_custom_certificate_verifier(Arc::clone(verifier) as _);
     let mut client = match shown {
         Some((chain, key)) => client.with_client_auth_cert(chain, key)?,
@@ -30,6 +30,16 @@ pub(super) fn client_config(
     client.alpn_protocols = vec![HTTP2.to_vec()];
     client.enable_sni = false;
     Ok(client)
+}
+
+/// A rustls server chooses P-384 whenever the client lists it, which would take most of a handshake's CPU time. X25519 and
+/// P-256, which every replica accepts, match the strength of the certificates and the cipher.
+fn without_costly_key_exchange(provider: &CryptoProvider) -> Arc<CryptoProvider> {
+    let mut provider = provider.clone();
+    if provider.kx_groups.iter().any(|group| matches!(group.name(), NamedGroup::X25519 | NamedGroup::secp256r1)) {
+        provider.kx_groups.retain(|group| group.name() != NamedGroup::secp384r1);
+    }
+    Arc::new(provider)
 }
 
 pub(super) fn server_config(
