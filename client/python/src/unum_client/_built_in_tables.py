@@ -45,6 +45,7 @@ _NAMES = {
     "session_activity",
     "session_samples",
     "slow_query",
+    "source_costs",
     "source_problems",
     "sources",
     "statement_plans",

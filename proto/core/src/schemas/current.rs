@@ -4,7 +4,7 @@
 //! them and replicas pad pushes to them. Later columns are appended here.
 
 use super::{PublishedTable, evidence, statements_summary, workload};
-use crate::model::DataType::{self, Bool, Float64, Int64, Text, UInt64};
+use crate::model::DataType::{self, Bool, Float64, Int64, Text, Timestamp, UInt64};
 use crate::model::{CONFIG_COLUMNS, CONFIG_TABLE};
 
 type Column = (&'static str, DataType, &'static str);
@@ -93,8 +93,28 @@ pub const STATEMENTS_SUMMARY_HISTORY: PublishedTable = PublishedTable {
 /// The status of an agent's sources.
 pub const SOURCES: PublishedTable = extended!(
     super::SOURCES,
-    &[("unavailable", Text, "Optional data that this server or configuration does not provide, and how to enable it")]
+    &[
+        ("unavailable", Text, "Optional data that this server or configuration does not provide, and how to enable it"),
+        ("login_error", Text, "Why the last new connection failed, although the agent's open one works"),
+        ("login_failing_since", Timestamp, "Time since which new connections have failed (agent clock)"),
+        ("capabilities", Text, "Which of kill, config, plans and logs the agent allows; NULL if unknown"),
+    ]
 );
+
+/// What the collectors of database sources cost their servers. Agents publish it from feature level 4 on.
+pub const SOURCE_COSTS: PublishedTable = PublishedTable {
+    name: "source_costs",
+    comment: "Time that each collector of a database source takes on the server, and how often it runs",
+    columns: &[
+        ("source", Text, "Source name, as in sources"),
+        ("collector", Text, "Table that the collector reads, or sampler, connection or login"),
+        ("runs", UInt64, "Number of runs since the agent started"),
+        ("server_time_s", Float64, "Total time on the server in seconds, without network delay"),
+        ("last_time_s", Float64, "Time of the last run on the server in seconds"),
+        ("interval_s", Float64, "Current time between runs in seconds"),
+        ("is_slowed", Bool, "Whether it runs less often to stay within cost_budget"),
+    ],
+};
 
 /// The problems that `sources` describes in prose. Agents publish it from feature level 4 on.
 pub const SOURCE_PROBLEMS: PublishedTable = PublishedTable {
@@ -132,6 +152,19 @@ pub const LOCK_WAITS: PublishedTable = extended!(
         ("key", Text, "Locked key, with redact = false (TiDB)"),
         ("key_info", Text, "Details of the key, with redact = false (TiDB)"),
         ("blocking_instance", Text, "SQL address of the blocking session's server, if it is another one (TiDB)"),
+        ("head_id", UInt64, "ID of the session at the head of the chain, which is not waiting; NULL if unknown"),
+        ("head_waiters", UInt64, "Number of sessions in that chain, including those beyond rows_max"),
+        ("is_truncated", Bool, "Whether waiters or blockers may be missing, so that the head is uncertain"),
+    ]
+);
+
+/// Open transactions.
+pub const TRANSACTIONS: PublishedTable = extended!(
+    super::TRANSACTIONS,
+    &[
+        ("backend_xid", UInt64, "Transaction ID; NULL until the transaction writes (PostgreSQL)"),
+        ("backend_xmin", UInt64, "Oldest transaction ID that its snapshot keeps from vacuum (PostgreSQL)"),
+        ("xmin_age", UInt64, "Age of the older of those two IDs, in transactions (PostgreSQL)"),
     ]
 );
 
@@ -150,13 +183,14 @@ pub const PD_STORES: PublishedTable = extended!(
 pub const ALL: &[PublishedTable] = &[
     SOURCES,
     SOURCE_PROBLEMS,
+    SOURCE_COSTS,
     super::processlist::TABLE,
     super::slow_query::TABLE,
     STATEMENTS_SUMMARY,
     STATEMENTS_SUMMARY_HISTORY,
     STATUS,
     super::REPLICATION,
-    super::TRANSACTIONS,
+    TRANSACTIONS,
     LOCK_WAITS,
     super::TABLE_SIZES,
     workload::SESSION_SAMPLES,

@@ -70,7 +70,11 @@ pub const EVENTS: PublishedTable = PublishedTable {
     comment: "Recent events that agents detected or users recorded",
     columns: &[
         ("time", Timestamp, "Start time"),
-        ("kind", Text, "outage, restart, crash, promotion, demotion, deadlock, ddl, plan_change, or a user's kind"),
+        (
+            "kind",
+            Text,
+            "outage, restart, crash, promotion, demotion, server_change, deadlock, ddl, plan_change, or a user's kind",
+        ),
         ("message", Text, "Description"),
         ("duration_s", Float64, "Duration in seconds; NULL while an outage lasts"),
         ("object", Text, "Table or other object concerned"),

@@ -79,6 +79,16 @@ impl Measure {
     }
 }
 
+/// The PostgreSQL settings that a standby must have at least as high as its primary, or it stops replaying.
+#[doc(hidden)]
+pub const HOT_STANDBY_LIMITS: [&str; 5] = [
+    "max_connections",
+    "max_locks_per_transaction",
+    "max_prepared_transactions",
+    "max_wal_senders",
+    "max_worker_processes",
+];
+
 // Macros, because `concat!` accepts only literals. The pattern has no quote or backslash, so SQL can quote it as it is.
 macro_rules! monitoring_pattern {
     () => {

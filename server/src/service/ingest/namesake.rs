@@ -4,7 +4,7 @@
 
 use unum_catalog::State;
 use unum_proto::model::{CLUSTER_PREFIX, Push, TableSchema, TableSnapshot};
-use unum_proto::schemas::{PublishedTable, current};
+use unum_proto::schemas::{self, PublishedTable, current};
 
 use crate::service::builtin_tables;
 
@@ -18,12 +18,13 @@ pub(super) fn notes(state: &State, push: &Push) -> Vec<String> {
     push.tables.iter().filter(is_first).filter_map(|pushed| note(&pushed.schema)).collect()
 }
 
-/// A table is unrelated to the built-in one if it adds columns and has fewer than half of the built-in ones. That leaves
-/// out sources of other versions, and publishers that fill a few columns or extend the table.
+/// A table is unrelated to the built-in one if it adds columns and has fewer than half of the built-in ones, as first
+/// released. That leaves out sources of other versions, and publishers that fill a few columns or extend the table.
 fn note(pushed: &TableSchema) -> Option<String> {
     let PublishedTable { name, comment, columns } = current::table(pushed.name.as_str())?;
     let shared = columns.iter().filter(|(column, ..)| pushed.position(column).is_some()).count();
-    let is_unrelated = shared < pushed.columns.len() && 2 * shared < columns.len();
+    let released = schemas::ALL.iter().find(|table| table.name == *name).map_or(*columns, |table| table.columns);
+    let is_unrelated = shared < pushed.columns.len() && 2 * shared < released.len();
     (is_unrelated && !builtin_tables::has_fixed_columns(name)).then(|| {
         format!(
             "{name} is a built-in table ({comment}), so {CLUSTER_PREFIX}{name} mixes the rows and columns of this name \
@@ -35,7 +36,6 @@ fn note(pushed: &TableSchema) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use unum_proto::model::DataType;
-    use unum_proto::schemas;
 
     use super::*;
 
