@@ -11,6 +11,12 @@ AS SELECT node_type, node_id, source AS item, COALESCE(message, state) AS value,
 FROM cluster_sources
 WHERE status = 'up' AND state = 'failing' AND kind NOT IN ('command', 'file', 'prometheus');
 
+CREATE RULE logins_failing SEVERITY CRITICAL FOR '30s'
+HINT 'The database serves open connections, but rejects a new login of the agent. If applications cannot connect either, check its access rules and connection limit. Otherwise check the account of the agent.'
+AS SELECT node_type, node_id, source AS item, COALESCE(login_error, 'rejected') AS value, 'accepted' AS reference
+FROM cluster_sources
+WHERE status = 'up' AND state <> 'failing' AND login_failing_since IS NOT NULL;
+
 -- The placeholder stands for `NodeDescription::expects_pushes_sql`.
 CREATE RULE node_down SEVERITY CRITICAL
 HINT 'The node has stopped pushing. Check its host, its agent and the network. If it was retired, remove it with DROP NODE.'
@@ -237,6 +243,18 @@ HINT 'Redis cannot save its data, and by default rejects writes until it can. Se
 AS SELECT node_type, node_id, name AS item, value, 'ok' AS reference
 FROM cluster_status
 WHERE status = 'up' AND name IN ('rdb_last_bgsave_status', 'aof_last_write_status') AND value = 'err';
+
+-- A member that has not joined a cluster yet reports the same state, but knows of no slots.
+CREATE RULE redis_cluster_down SEVERITY CRITICAL FOR '30s'
+HINT 'This member of a Redis Cluster rejects commands, because a slot is not served or most primaries are unreachable. Run CLUSTER NODES and redis-cli --cluster check.'
+AS SELECT node_type, node_id, 'cluster_state' AS item,
+  CONCAT_WS(', ', 'fail', CONCAT(MAX(IF(name = 'cluster_slots_ok', value, NULL)), ' of 16384 slots served')) AS value,
+  'ok' AS reference
+FROM cluster_status
+WHERE status = 'up' AND name IN ('cluster_state', 'cluster_slots_ok', 'cluster_slots_assigned')
+GROUP BY node_type, node_id
+HAVING SUM(IF(name = 'cluster_state' AND cluster_status.value = 'fail', 1, 0)) > 0
+  AND SUM(IF(name = 'cluster_slots_assigned' AND cluster_status.value = '0', 1, 0)) = 0;
 
 CREATE RULE tikv_store_down SEVERITY CRITICAL FOR '1m'
 HINT 'PD receives no heartbeat from this store. Check its process, its host and the network.'

@@ -31,5 +31,9 @@ pub fn follows_incidents(rule: &RuleDefinition) -> bool {
 
 /// The feature level that introduced a built-in rule. A cluster gets the rule when it reaches that level.
 pub fn level_of(rule: &RuleDefinition) -> FeatureLevel {
-    if follows_incidents(rule) || rule.name == "rollout_stopped" { FeatureLevel::V3 } else { FeatureLevel::V2 }
+    match rule.name.as_str() {
+        "logins_failing" | "redis_cluster_down" => FeatureLevel::V4,
+        name if name == "rollout_stopped" || follows_incidents(rule) => FeatureLevel::V3,
+        _ => FeatureLevel::V2,
+    }
 }

@@ -30,6 +30,8 @@ type Columns = &'static [(&'static str, DataType, &'static str)];
 /// The tables that agents push, with the columns of feature level 1 if they existed then.
 fn built_in() -> BTreeMap<&'static str, Columns> {
     let tables = schemas::current::ALL.iter().chain(schemas::ALL).chain(PUBLISHED_TABLES.iter());
+    // Rules must work with the columns of earlier agents, except that only this version's check logins.
+    let tables = tables.chain([&schemas::current::SOURCES]);
     tables.map(|table| (table.name, table.columns)).chain([(CONFIG_TABLE, CONFIG_COLUMNS)]).collect()
 }
 
