@@ -26,6 +26,12 @@ const SILENT_LIMIT_ROWS: usize = 1000;
 /// How far a database's clock may be behind its agent's.
 const CLOCK_SKEW_US: i64 = 60_000_000;
 
+/// The Prometheus metric with the start time of the process that is scraped.
+const PROCESS_START: &str = "process_start_time_seconds";
+
+/// How much that start time varies within one run, because exporters compute it from the host's boot time.
+const PROCESS_START_JITTER_S: f64 = 2.0;
+
 /// The rows that share a key in one sample.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Slot {
@@ -53,6 +59,8 @@ struct Interval<'a> {
     /// The rows of the previous step, and the names of their variables.
     before: &'a [RowId],
     names_before: OnceCell<HashSet<&'a str>>,
+    /// The two readings may come from different servers.
+    is_replaced: bool,
     /// All counters are known to have restarted.
     was_reset: bool,
     /// Some counters may have restarted.
@@ -148,10 +156,12 @@ impl Deltas {
         // If several rows lack a digest, choose the remainder row independently of their order in the file.
         let candidates = after.iter().copied().filter(|row| interval.is_remainder(*row));
         let chosen = candidates.min_by_key(|row| timeline.encode(rules.key.iter().copied(), *row));
+        let is_replaced = interval.is_replaced || interval.is_other_process(after);
         for slots in slots {
             match slots {
                 (Slot::Empty, Slot::Empty) => {}
                 (Slot::One(old) | Slot::Several(old), Slot::Empty) => interval.vanished(old, events),
+                (_, Slot::One(new)) if is_replaced => interval.without_values(None, Some(new), "unknown", events),
                 (Slot::Empty, Slot::One(new)) if Some(new) == chosen => {
                     remainder = Some((None, new));
                 }
@@ -196,7 +206,12 @@ impl<'a> Interval<'a> {
         let previous = &timeline.steps[step - 1];
         let (start_us, end_us) = (previous.collected_at_us(), timeline.steps[step].collected_at_us());
         let happened = |cause: Cause| {
-            let is_inside = |at_us| start_us.zip(end_us).is_some_and(|(start, end)| start < at_us && at_us <= end);
+            let is_inside = |at_us: i64| match start_us.zip(end_us) {
+                // Any reading before that of `status` may still be the old server's, whenever the next one was made.
+                Some((start, end)) if cause == Cause::Replacement => start < at_us && start != end,
+                Some((start, end)) => start < at_us && at_us <= end,
+                None => false,
+            };
             let is_known = |reset: &&Reset| reset.is_known_between(&previous.sample, &timeline.steps[step].sample);
             resets.iter().filter(is_known).any(|reset| reset.cause == cause && is_inside(reset.at_us))
         };
@@ -207,6 +222,7 @@ impl<'a> Interval<'a> {
             step,
             before,
             names_before: OnceCell::new(),
+            is_replaced: happened(Cause::Replacement),
             was_reset: happened(Cause::Restart) || (is_statements && happened(Cause::StatementsReset)),
             is_uncertain: !is_statements && happened(Cause::PartialReset),
             new_after_us: start_us.unwrap_or(previous.sample.at_us),
@@ -242,6 +258,22 @@ impl<'a> Interval<'a> {
     /// Whether this is the row that sums up the statements that are not listed.
     fn is_remainder(&self, row: RowId) -> bool {
         self.rules.statements.is_some() && self.digest(row).is_none()
+    }
+
+    /// Whether the metrics in `after` come from another process that was already running at the previous reading.
+    fn is_other_process(&self, after: &[RowId]) -> bool {
+        let Some(columns) = self.rules.variables.as_ref().filter(|columns| columns.is_prometheus) else { return false };
+        // An endpoint with several start times relays the metrics of other processes.
+        let started_s = |rows: &[RowId]| {
+            let mut found = rows.iter().filter(|row| text(self.timeline, columns.name, **row) == PROCESS_START);
+            match (self.get(self.rules.main, *found.next()?), found.next()) {
+                (ValueRef::Float64(seconds), None) => Some(seconds),
+                _ => None,
+            }
+        };
+        let read_at_s = self.new_after_us.saturating_sub(CLOCK_SKEW_US) as f64 / 1e6;
+        let starts = started_s(self.before).zip(started_s(after));
+        starts.is_some_and(|(old, new)| (new - old).abs() > PROCESS_START_JITTER_S && new < read_at_s)
     }
 
     /// Whether a row that was absent from the previous sample accumulated all of its counts in this interval.

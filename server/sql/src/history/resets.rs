@@ -1,4 +1,4 @@
-//! Detects restarts and statistics resets of a database server from its `status` table.
+//! Detects restarts, statistics resets and replacements of a database server from its `status` table.
 //!
 //! A counter that was reset can overtake its old value between two samples, so a decrease alone is not enough.
 
@@ -25,6 +25,12 @@ const LOOKBACK_SAMPLES: u64 = BLOCK_SAMPLES;
 /// these counters while the server runs.
 const REDIS_TOTALS: [&str; 3] = ["total_commands_processed", "total_connections_received", "total_net_output_bytes"];
 
+/// The rows in which the agent identifies the server. The baseline changes when the agent sees another server, and the
+/// run with every start. The start time is by the node's clock.
+const BASELINE: &str = "agent.baseline";
+const RUN: &str = "agent.server_run";
+const STARTED_AT: &str = "agent.server_started_at_us";
+
 /// What happened to a server's counters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cause {
@@ -35,12 +41,14 @@ pub(super) enum Cause {
     StatementsReset,
     /// Some other statistics were reset.
     PartialReset,
+    /// Another server began to answer at the node's address. Its counters started neither at zero nor at the old values.
+    Replacement,
 }
 
 /// An event that reset a server's counters.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reset {
-    /// The estimated time of the reset, by the node's clock.
+    /// The estimated time of the reset, by the node's clock. For a replacement, it is the latest possible time.
     pub(super) at_us: i64,
     pub(super) cause: Cause,
     /// The IDs of the two samples between which the reset was detected.
@@ -63,10 +71,15 @@ struct Markers {
     statements_reset: Option<String>,
     other_resets: Vec<(String, String)>,
     redis_totals: [Option<u64>; REDIS_TOTALS.len()],
+    baseline: Option<String>,
+    run: Option<String>,
+    started_at_us: Option<i64>,
 }
 
 fn is_marker(name: &str) -> bool {
-    matches!(name, "Uptime" | "uptime_in_seconds") || name.ends_with(".stats_reset") || REDIS_TOTALS.contains(&name)
+    matches!(name, "Uptime" | "uptime_in_seconds" | BASELINE | RUN | STARTED_AT)
+        || name.ends_with(".stats_reset")
+        || REDIS_TOTALS.contains(&name)
 }
 
 fn markers(item: &NodeHistory) -> impl Iterator<Item = Markers> {
@@ -85,11 +98,17 @@ fn markers(item: &NodeHistory) -> impl Iterator<Item = Markers> {
             statements_reset: None,
             other_resets: Vec::new(),
             redis_totals: Default::default(),
+            baseline: None,
+            run: None,
+            started_at_us: None,
         };
         for &(_, name, value) in versions.iter().filter(|(samples, ..)| samples.contains(&reading.sample)) {
             match name {
                 "Uptime" | "uptime_in_seconds" => markers.uptime_s = value.parse().ok(),
                 "statements.stats_reset" => markers.statements_reset = Some(value.to_owned()),
+                BASELINE => markers.baseline = Some(value.to_owned()),
+                RUN => markers.run = Some(value.to_owned()),
+                STARTED_AT => markers.started_at_us = value.parse().ok(),
                 _ => match REDIS_TOTALS.iter().position(|total| *total == name) {
                     Some(position) => markers.redis_totals[position] = value.parse().ok(),
                     None => markers.other_resets.push((name.to_owned(), value.to_owned())),
@@ -101,7 +120,20 @@ fn markers(item: &NodeHistory) -> impl Iterator<Item = Markers> {
     })
 }
 
+/// Whether a marker is present in both readings, with different values.
+fn has_changed(old: &Option<String>, new: &Option<String>) -> bool {
+    old.is_some() && new.is_some() && old != new
+}
+
 impl Markers {
+    fn is_other_server_than(&self, before: &Self) -> bool {
+        // An agent that has just started cannot tell two identical containers apart. But a run that had already begun
+        // at the previous reading is not a restart of the one that was read.
+        let read_at_us = before.reading.came.collected_at_us.saturating_sub((UPTIME_ERROR_S * 1e6) as i64);
+        let was_running = self.started_at_us.is_some_and(|started_at_us| started_at_us < read_at_us);
+        has_changed(&before.baseline, &self.baseline) || (was_running && has_changed(&before.run, &self.run))
+    }
+
     fn resets_since(&self, before: &Self) -> impl Iterator<Item = Reset> + use<> {
         let (start, end) = (before.reading.came, self.reading.came);
         let samples = (before.reading.sample, self.reading.sample);
@@ -121,13 +153,13 @@ impl Markers {
         // Use the middle of the interval, because the reported reset times come from the database's clock, not the
         // node's.
         let at_us = start.collected_at_us.midpoint(end.collected_at_us);
-        let times = before.statements_reset.as_ref().zip(self.statements_reset.as_ref());
         let mut totals = before.redis_totals.iter().zip(&self.redis_totals);
         let is_redis_reset = restart.is_none() && totals.any(|(old, new)| new.is_some() && new < old);
         let reset = |cause, happened: bool| (happened || is_redis_reset).then_some(Reset { at_us, cause, samples });
-        let statements = reset(Cause::StatementsReset, times.is_some_and(|(old, new)| old != new));
+        let statements = reset(Cause::StatementsReset, has_changed(&before.statements_reset, &self.statements_reset));
         let others = reset(Cause::PartialReset, before.other_resets != self.other_resets);
-        [restart, statements, others].into_iter().flatten()
+        let replacement = Reset { at_us: end.collected_at_us, cause: Cause::Replacement, samples };
+        [restart, statements, others, self.is_other_server_than(before).then_some(replacement)].into_iter().flatten()
     }
 }
 

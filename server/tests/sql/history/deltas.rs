@@ -1,6 +1,6 @@
 //! The counter rules of `deltas()`. Readings are 60 s apart, starting at second 0.
 
-use super::Replica;
+use super::{Replica, START_US};
 
 const STATEMENTS: &str =
     "statements_summary(digest text, exec_count uint, sum_latency uint, first_seen time, is_top_level bool)";
@@ -115,6 +115,79 @@ async fn counter_resets_are_detected_from_status_variables_even_if_the_counters_
             replica.sample();
         }
         assert_eq!(statements(&mut replica).await, expected, "{case}");
+    }
+}
+
+/// The `status` rows that identify a server which started at this second.
+fn identity(baseline: &str, run: &str, started_s: i64) -> String {
+    let started_at_us = START_US + started_s * 1_000_000;
+    format!("agent.baseline,{baseline},,; agent.server_run,{run},,; agent.server_started_at_us,{started_at_us},,")
+}
+
+#[tokio::test]
+async fn another_server_is_a_new_baseline_but_a_restart_is_not() {
+    const UNKNOWN: &str = ",,,unknown,true; a,,,unknown,true; gone,,,vanished,true; young,,,unknown,true";
+    const EXACT: &str = ",74,740,other,true; a,190,800,growth,false; gone,,,vanished,true; young,7,70,new,false";
+    let first = identity("a", "1", -900);
+    for (case, before, after, expected) in [
+        ("another server", first.clone(), identity("b", "2", -900), UNKNOWN),
+        ("a switch and its reversal", first.clone(), identity("a-30", "1", -900), UNKNOWN),
+        ("an identical container that a new agent sees", first.clone(), identity("a", "2", -500), UNKNOWN),
+        ("a restart that keeps the counters", first.clone(), identity("a", "2", 30), EXACT),
+        ("a new agent", first.clone(), identity("a", "1", -901), EXACT),
+        ("an upgraded agent", "other,1,,".to_owned(), first.clone(), EXACT),
+    ] {
+        for is_stored in [false, true] {
+            let mut replica = Replica::new();
+            for (status, rows) in [
+                (&before, "a,10,100,-9,1; gone,1,10,-9,1; ,5,50,,1"),
+                (&after, "a,200,900,-9,1; young,7,70,30,1; ,80,800,,1"),
+                (&after, "a,203,930,-9,1; young,7,70,30,1; ,80,800,,1"),
+            ] {
+                replica.push("db/a", STATUS, status);
+                replica.push("db/a", STATEMENTS, rows);
+                replica.sample();
+                if is_stored {
+                    replica.derive_sample();
+                }
+            }
+            assert_eq!(statements(&mut replica).await, format!("{expected}; a,3,30,growth,false"), "{case}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_table_that_is_read_seldom_gets_its_new_baseline_when_it_is_read() {
+    const TABLE: &str = "table_activity(schema_name text, table_name text, rows_read uint)";
+    let mut replica = Replica::new();
+    for (server, rows_read) in
+        [("a", Some(1)), ("a", Some(3)), ("b", None), ("b", None), ("b", Some(900)), ("b", Some(905))]
+    {
+        replica.push("db/a", STATUS, &identity(server, server, -900));
+        if let Some(rows_read) = rows_read {
+            replica.push("db/a", TABLE, &format!("app,t,{rows_read}"));
+        }
+        replica.sample();
+    }
+    let deltas = |from: u64| {
+        format!("SELECT sample_id, rows_read, delta_kind FROM deltas('table_activity', {from}, 6) ORDER BY sample_id")
+    };
+    replica.check(&deltas(1), "2,2,growth; 5,,unknown; 6,5,growth").await;
+    replica.check(&deltas(4), "5,,unknown; 6,5,growth").await;
+    replica.check("SELECT rows_read, is_lower_bound FROM totals('table_activity', 1, 6)", "7,true").await;
+    replica.check("SELECT rows_read, is_lower_bound FROM rates('table_activity', 4, 5)", ",true").await;
+}
+
+#[tokio::test]
+async fn metrics_of_another_running_process_are_a_new_baseline() {
+    let reading = |started_s: i64, requests: u64| {
+        format!("process_start_time_seconds,,{},gauge; req,,{requests},counter", START_US / 1_000_000 + started_s)
+    };
+    for (started_s, requests, expected) in [(-901, 500, "490.0,growth"), (30, 4, "4.0,reset"), (-500, 500, ",unknown")]
+    {
+        let (before, after) = (reading(-900, 10), reading(started_s, requests));
+        let mut replica = sampled("metrics(name text, labels text, value double, type text)", &[&before, &after]);
+        replica.check("SELECT value, delta_kind FROM deltas('metrics', 1, 2)", expected).await;
     }
 }
 

@@ -21,7 +21,7 @@ use crate::history::files;
 
 /// The format version of derived files. Increment it when the layout, the labels or the computation of increases
 /// changes. Replicas then rebuild their files.
-pub(super) const VERSION: u32 = 2;
+pub(super) const VERSION: u32 = 3;
 
 // The indexes of the record series in a derived file.
 const READINGS: usize = 0;
