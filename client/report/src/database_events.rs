@@ -58,7 +58,7 @@ pub(crate) fn describe(row: &Record) -> Option<String> {
     let (kind, message) = (row.text("kind")?, row.text("message")?.trim_end_matches('.'));
     match kind {
         _ if row.text("origin") == Some("user") => Some(format!("Recorded {kind}: {message}.")),
-        "crash" | "promotion" | "demotion" | "plan_change" => Some(format!("{message}.")),
+        "crash" | "promotion" | "demotion" | "server_change" | "plan_change" => Some(format!("{message}.")),
         // The statement may have run on another server of the cluster.
         "ddl" => Some("A DDL job finished:".into()),
         _ => None,

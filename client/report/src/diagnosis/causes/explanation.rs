@@ -74,10 +74,11 @@ impl Explanation {
     }
 
     /// Advises ending a session, if `seen` is a row of the last sample. A session ID from an earlier sample may have
-    /// been reused.
+    /// been reused, and the head of a truncated lock chain may be only a waiter.
     pub(super) fn kill(mut self, case: Case<'_>, session_id: u64, seen: &Record, query_only: bool) -> Self {
         if session_id > 0
             && seen.count("sample_id") == case.history.range.last_sample
+            && seen.count("is_truncated") == 0
             && seen.text("status").is_none_or(|status| status == "up")
         {
             let (verb, text) = match query_only {

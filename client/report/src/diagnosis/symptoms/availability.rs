@@ -30,6 +30,7 @@ pub(super) fn outages(case: Case<'_>) -> Outcome<Vec<Symptom>> {
             ("restart", _) => (Class::Restart, "The database restarted, which ended all sessions.".into()),
             ("promotion", _) => (Class::Failover, "The replica was promoted to primary.".into()),
             ("demotion", _) => (Class::Failover, "The primary became a replica.".into()),
+            ("server_change", _) => (Class::Failover, "Another server began to answer at the address.".into()),
             ("outage", Some(length)) => {
                 (Class::Down, format!("The database was down or unreachable for up to {}.", seconds(length)))
             }

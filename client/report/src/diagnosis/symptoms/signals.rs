@@ -184,7 +184,7 @@ impl Feed {
             Self::Sources => format!("history.sources WHERE {samples} AND kind IN ({DATABASE_KINDS})"),
             Self::Events => format!(
                 "{} WHERE change_type = 'added' AND node_type <> 'unum'
-    AND kind IN ('outage', 'crash', 'restart', 'promotion', 'demotion')",
+    AND kind IN ('outage', 'crash', 'restart', 'promotion', 'demotion', 'server_change')",
                 range.call("changes", "database_events")
             ),
             Self::Status => format!("{} WHERE interval_s > 0 AND {metrics}", range.call("deltas", "status")),
