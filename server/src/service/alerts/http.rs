@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
-use chrono::DateTime;
-use reqwest::header::{CONTENT_TYPE, DATE};
+use chrono::{DateTime, NaiveDateTime};
+use reqwest::header::{CONTENT_TYPE, DATE, HeaderMap, HeaderName, RETRY_AFTER};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde_json::Value;
 use tokio::time::Instant;
 use tokio_rustls::rustls;
 use tokio_rustls::rustls::CertificateError::{ExpiredContext, NotValidYetContext};
+use unum_common::clock;
 use unum_host::terminal;
 use unum_proto::io_error;
 use url::Url;
@@ -23,6 +24,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long to wait for the body of a successful response, which only serves as a diagnostic.
 const BODY_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The longest pause that a destination can request. A mistaken header must not hold back alerts for hours.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 
 /// The maximum number of characters of an error response that are logged.
 const RESPONSE_CHARS_MAX: usize = 200;
@@ -68,6 +72,31 @@ pub(super) enum Credentials {
 pub(super) struct Rejected {
     pub(super) status: StatusCode,
     body: String,
+    /// How long the destination asks to wait before the next request.
+    pub(super) retry_after: Option<Duration>,
+}
+
+/// The time in a header, in microseconds. HTTP has one current date format and two obsolete ones.
+fn date_us(headers: &HeaderMap, name: HeaderName) -> Option<i64> {
+    let text = headers.get(name)?.to_str().ok()?;
+    let obsolete = || {
+        let formats = ["%A, %d-%b-%y %H:%M:%S GMT", "%a %b %e %H:%M:%S %Y"];
+        formats.into_iter().find_map(|format| NaiveDateTime::parse_from_str(text, format).ok())
+    };
+    let time = DateTime::parse_from_rfc2822(text).ok().map(|time| time.naive_utc()).or_else(obsolete)?;
+    Some(time.and_utc().timestamp_micros())
+}
+
+/// The pause in `Retry-After`. A date is compared with the response's `Date`, because the clocks may differ.
+fn retry_after(headers: &HeaderMap, now_us: i64) -> Option<Duration> {
+    let text = headers.get(RETRY_AFTER)?.to_str().ok()?;
+    let pause = if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
+        text.parse().map_or(Duration::MAX, Duration::from_secs)
+    } else {
+        let pause_us = date_us(headers, RETRY_AFTER)?.saturating_sub(date_us(headers, DATE).unwrap_or(now_us));
+        Duration::from_micros(u64::try_from(pause_us).ok()?)
+    };
+    Some(pause.min(RETRY_AFTER_MAX))
 }
 
 fn status_remedy(status: StatusCode) -> &'static str {
@@ -260,11 +289,11 @@ impl Client {
         if !status.is_success() {
             let start = response.chunk().await.ok().flatten().unwrap_or_default();
             let body = without_tokens(&String::from_utf8_lossy(&start), response.url());
-            return Err(Rejected { status, body: format!("{:.RESPONSE_CHARS_MAX$}", body.trim()) }.into());
+            let body = format!("{:.RESPONSE_CHARS_MAX$}", body.trim());
+            return Err(Rejected { status, body, retry_after: retry_after(response.headers(), clock::now_us()) }.into());
         }
-        let date = response.headers().get(DATE).and_then(|date| DateTime::parse_from_rfc2822(date.to_str().ok()?).ok());
-        self.clock =
-            date.map(|date| RemoteClock::new(date.timestamp_micros(), started.elapsed() + Duration::from_secs(1)));
+        let sent_at_us = date_us(response.headers(), DATE);
+        self.clock = sent_at_us.map(|at_us| RemoteClock::new(at_us, started.elapsed() + Duration::from_secs(1)));
         self.has_responded = true;
         Ok(response)
     }
@@ -280,6 +309,30 @@ fn without_tokens(text: &str, url: &Url) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn retry_after_is_a_bounded_number_of_seconds_or_a_date() {
+        // 1994-11-06 08:49:00 UTC.
+        let now_us = 784_111_740_000_000;
+        for (text, date, expected_s) in [
+            ("30", None, Some(30)),
+            ("99999999999999999999999", None, Some(600)),
+            ("Sun, 06 Nov 1994 08:49:37 GMT", None, Some(37)),
+            ("Sunday, 06-Nov-94 08:49:37 GMT", None, Some(37)),
+            ("Sun Nov  6 08:49:37 1994", None, Some(37)),
+            ("Sun, 06 Nov 1994 09:00:05 GMT", Some("Sun, 06 Nov 1994 09:00:00 GMT"), Some(5)),
+            ("Sun, 06 Nov 1994 08:00:00 GMT", None, None),
+            ("-1", None, None),
+            ("", None, None),
+        ] {
+            let mut headers = HeaderMap::new();
+            headers.insert(RETRY_AFTER, text.parse().unwrap());
+            if let Some(date) = date {
+                headers.insert(DATE, str::parse(date).unwrap());
+            }
+            assert_eq!(retry_after(&headers, now_us), expected_s.map(Duration::from_secs), "{text}");
+        }
+    }
 
     #[test]
     fn disguised_failures_are_reported_without_the_token() {

@@ -16,7 +16,7 @@ use super::alarms::{self, Recent, Scope};
 use super::alert::Origin;
 use super::alertmanager::Alertmanager;
 use super::health::Health;
-use super::http::Client;
+use super::http::{Client, Rejected};
 use super::outbox::{Current, Outbox};
 use super::settings::{AlertsSection, Destination, Format, Kind};
 use super::webhook::Webhook;
@@ -50,6 +50,8 @@ struct Sender {
     /// Consecutive failures.
     failures: u32,
     retry_at: Instant,
+    /// Whether the destination has requested the pause until `retry_at`.
+    is_throttled: bool,
 }
 
 impl Stream<'_> {
@@ -151,11 +153,16 @@ impl Stream<'_> {
             }
             Kind::Webhook(format) => Protocol::Webhook(Webhook::new(format)),
         };
-        Sender { protocol, client: Client::new(&self.destination.endpoint), failures: 0, retry_at: Instant::now() }
+        let client = Client::new(&self.destination.endpoint);
+        Sender { protocol, client, failures: 0, retry_at: Instant::now(), is_throttled: false }
     }
 
     async fn send(&self, sender: &mut Sender, current: Current<'_>, outbox: &mut Outbox) {
         if Instant::now() < sender.retry_at {
+            if sender.is_throttled {
+                // The recorded failure would expire during a long pause, and clear the alarm.
+                self.health.record(self.destination, true, None);
+            }
             return;
         }
         let (origin, client, destination) = (|| self.origin(), &mut sender.client, self.destination.name.as_str());
@@ -183,6 +190,12 @@ impl Stream<'_> {
                 if sender.failures == 0 {
                     tracing::warn!(destination, error = format!("{error:#}"), "cannot deliver alerts; retrying");
                 }
+                // Alertmanager resolves the alerts that are not repeated in time, so only webhooks can ask for a pause.
+                let rejected =
+                    error.downcast_ref::<Rejected>().filter(|_| matches!(sender.protocol, Protocol::Webhook(_)));
+                let requested = rejected.and_then(|rejected| rejected.retry_after).unwrap_or_default();
+                sender.is_throttled = requested > pause;
+                let pause = pause.max(requested);
                 (sender.failures, sender.retry_at) = (sender.failures.saturating_add(1), Instant::now() + pause);
             }
         }
