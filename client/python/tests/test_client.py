@@ -53,6 +53,11 @@ def test_pushed_values_are_read_back_unchanged(client):
         ("UNHEX(?)", ["00ff"], b"\0\xff"),
         ("?", ["' OR 1 -- ?"], "' OR 1 -- ?"),
         ("?", [None], None),
+        ("?", [dbapi.Binary(b"\0'\xff")], b"\0'\xff"),
+        ("LENGTH(?) + LENGTH(?)", [b"", bytearray(2)], 2),
+        ("IF(? > ?, 'yes', 'no')", [Decimal(10), Decimal(9)], "yes"),
+        ("?-?", [Decimal("0.1"), Decimal("-0.2")], Decimal("0.3")),
+        ("CONCAT('\\'?', ?, /* ? */ ?) -- ?\n", ["a", Decimal("1.50")], "'?a1.50"),
     ],
 )
 def test_parameters_and_results_keep_their_types(client, expression, parameters, expected):
@@ -112,7 +117,8 @@ def test_untrusted_server_is_rejected(endpoint):
         (lambda _: Client([]), "no endpoints"),
         (lambda _: Client("a", certs=PACKAGE), "replicas-authority.pem"),
         (lambda client: client.query("SELECT ?", "a"), "list or tuple"),
-        (lambda client: client.query("SELECT ?", [b"a"]), "UNHEX"),
+        (lambda client: client.query("SELECT '?'", [b"a"]), "0 parameters"),
+        (lambda client: client.push("a/b", "t", [{"n": b"a"}]), "UNHEX"),
         (lambda client: client.query("SELECT ?, ?", {2, 1}), "list or tuple"),
         (lambda client: client.query("SELECT ?", [Decimal("NaN")]), "cannot send"),
         (lambda client: next(client.watch("SELECT 1", interval=-20)), "invalid interval"),

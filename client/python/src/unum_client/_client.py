@@ -16,6 +16,7 @@ from urllib.parse import urlencode
 
 from ._attempts import Attempts
 from ._diagnostic import Diagnostic, decode_warnings
+from ._literals import inline
 from ._records import decode_records
 from ._transport import Transport, read_json
 from ._usage import AttributeHint
@@ -210,7 +211,8 @@ class Client(AttributeHint):
 
     def _statement(self, sql: str, parameters: Sequence[object], **options: object) -> bytes:
         options |= {"min_revision": self._transport.revision, "timeout_ms": math.ceil(self._timeout * 1000)}
-        return encode({"sql": sql, "params": list(parameters), "bigint": "string", **options})
+        sql, values = inline(sql, parameters)
+        return encode({"sql": sql, "params": values, "bigint": "string", **options})
 
 
 def _stack_level() -> int:

@@ -1,0 +1,57 @@
+"""Binds the parameters that JSON cannot represent, by writing them into the statement as literals.
+
+A literal is built only from digits, so a value cannot add anything else to the statement.
+"""
+
+import re
+from collections.abc import Iterable
+from decimal import Decimal
+
+from .errors import ProgrammingError
+
+# Strings, quoted names and comments are matched so that the question marks in them are skipped.
+_TOKEN = re.compile(
+    r"""'(?:[^'\\]|\\.)*+'?|"(?:[^"\\]|\\.)*+"?|`[^`]*+`?|(?:--\s|\#)(?:(?<=\n)|[^\n]*+)|/\*.*?(?:\*/|\Z)|\?\d*+""",
+    re.DOTALL,
+)
+
+# The limits of SQL's DECIMAL.
+_DIGITS_MAX = 65
+_SCALE_MAX = 30
+
+
+def _literal(value: object) -> str | None:
+    if isinstance(value, bytes | bytearray | memoryview):
+        return f"X'{memoryview(value).hex()}'"
+    if not isinstance(value, Decimal) or not value.is_finite() or abs(value.adjusted()) > _DIGITS_MAX:
+        return None
+    digits = f"{Decimal(value).copy_abs():f}"
+    whole, _, fraction = digits.partition(".")
+    if len(whole + fraction) > _DIGITS_MAX or len(fraction) > _SCALE_MAX:
+        return None
+    return f"(-{digits})" if value < 0 else digits
+
+
+def inline(sql: str, parameters: Iterable[object]) -> tuple[str, list[object]]:
+    """Returns the statement with its binary and decimal parameters in place, and the other parameters."""
+    values = list(parameters)
+    literals = [_literal(value) for value in values]
+    if not any(literals):
+        return sql, values
+    places = [token.start() for token in _TOKEN.finditer(sql) if token[0] == "?"]
+    if len(places) != len(values):
+        if any(isinstance(value, bytes | bytearray | memoryview) for value in values):
+            raise ProgrammingError(
+                f"the statement has {len(places)} parameters (?) but {len(values)} values were supplied; "
+                "write one ? for each value, outside quotes and comments"
+            )
+        # The server reports the wrong count, or binds a parameter in an executable comment as a string.
+        return sql, values
+    parts, start = [], 0
+    for place, literal in zip(places, literals, strict=True):
+        if literal:
+            # A `?` may be adjacent to a word.
+            parts.append(f"{sql[start:place]} {literal} ")
+            start = place + 1
+    others = [value for value, literal in zip(values, literals, strict=True) if not literal]
+    return "".join(parts) + sql[start:], others
