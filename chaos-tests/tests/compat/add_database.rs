@@ -59,6 +59,29 @@ impl Host {
         Ok(())
     }
 
+    /// Turns on the capabilities of the node `admin`, whose agent is running.
+    async fn allows(&self, node_type: &str, admin: &str) -> Result<()> {
+        let file = || std::fs::read_to_string(self.state.path().join("agent.toml"));
+        let before = file()?;
+        let script = self.succeeds("database allow admin config", "")?;
+        assert!(!script.is_empty() && self.succeeds("database allow admin config", "")? == script, "{script}");
+        let rejected = self.run("database allow admin kill --admin absent", "")?;
+        ensure!(rejected.code == Some(1) && file()? == before, "{rejected:?}");
+
+        let plans = if node_type == "redis" { "" } else { " plans" };
+        let allow = format!("database allow {node_type}/admin kill config{plans} --admin {admin}");
+        assert_eq!(self.succeeds(&allow, "")?, "", "no privilege is missing");
+        let after = file()?;
+        assert_eq!(after.replace("plans = true\n", "").replace("allow_kill = true\n", ""), before);
+        let repeated = self.run(&allow, "")?;
+        ensure!(repeated.stderr.starts_with("Nothing was changed") && file()? == after, "{repeated:?}");
+        let expected = format!("kill config{plans}").replace(' ', ", ");
+        self.awaits(&format!(
+            "SELECT 1 FROM cluster_sources WHERE node_id = 'admin' AND capabilities LIKE '{expected}%'"
+        ))
+        .await
+    }
+
     /// Adds the database twice: first with the unprivileged account `bare` and the script that `unum database add`
     /// prints, then with the account `admin`. Each query in `proofs` returns a row only if the granted privileges are
     /// sufficient.
@@ -108,8 +131,14 @@ impl Host {
         assert_eq!(self.succeeds(&add, "hush'\\\"new")?, "");
         is_complete("admin").await?;
         self.rejects(&format!("{node_type}://unum@{address} --allow-kill"), "", "set allow_kill = true")?;
-        for entry in std::fs::read_dir(state)? {
+        self.allows(node_type, admin).await?;
+        let mut entries = Vec::from_iter(std::fs::read_dir(state)?);
+        while let Some(entry) = entries.pop() {
             let path = entry?.path();
+            if path.is_dir() {
+                entries.extend(path.read_dir()?);
+                continue;
+            }
             let is_private = path.metadata()?.mode() & 0o077 == 0 && path.extension().unwrap() == "password";
             assert!(is_private || !std::fs::read_to_string(&path)?.contains("hush"), "{path:?}");
         }
@@ -327,6 +356,18 @@ async fn agent_user_never_gets_the_credentials_of_root() -> Result<()> {
     let visible = visible?;
     ensure!(!visible.contains("hush"), "{visible}");
     ensure!(added.status.success() && added.stdout.is_empty(), "{added:?}");
+
+    // The agent's user could have changed the entry's URL, so root does not send it a password unattended.
+    let url = format!("redis://unum@127.0.0.1:{}", database.port);
+    let listed = host.succeeds(&format!("database list --config {}", state.join("agent.toml").display()), "")?;
+    for (node, is_accepted) in [(listed.split(' ').next().unwrap(), false), (url.as_str(), true)] {
+        let mut allow = Command::new(&program);
+        allow.args(["database", "allow", node, "kill", "--admin", "default"]).env_clear();
+        let output = allow.env("UNUM_STATE_DIR", state).env("UNUM_ADMIN_PASSWORD", "hush").output()?;
+        let expected = if is_accepted { "+client|kill" } else { url.as_str() };
+        let is_explained = String::from_utf8_lossy(&output.stderr).contains(expected);
+        ensure!(output.status.success() == is_accepted && is_explained && output.stdout.is_empty(), "{output:?}");
+    }
     for entry in state.read_dir()? {
         let path = entry?.path();
         assert!(path == program || path.metadata()?.uid() == AGENT_USER, "{path:?}");

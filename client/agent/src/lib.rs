@@ -19,3 +19,4 @@ pub mod transaction;
 pub use unum_parsers as parsers;
 
 pub use self::sources::logs::check::{check_logs, log_examples};
+pub use self::sources::postgres::login::password_file::{check_password_file, password_file_examples};

@@ -87,6 +87,8 @@ pub(super) fn read(text: &str, schema: Option<&Columns>, options: &Options, shee
             let trimmed = text.trim();
             match () {
                 () if trimmed.is_empty() => {}
+                // MariaDB encloses the plan in the header with such lines.
+                () if entry.statement.is_empty() && trimmed == "#" => {}
                 () if entry.statement.is_empty() && is_use(trimmed) => {
                     database = Some(trimmed[4..].trim_end_matches(';').trim_matches('`').to_owned());
                 }

@@ -44,6 +44,7 @@ const ALLOWED: &[&str] = &[
     "proto/core/src/fallback.rs",
     "server/console/src/lib/fallback.ts",
     // Logs and errors of databases and their drivers.
+    "client/agent/src/runtime/logins.rs",
     "client/agent/src/setup/remedies.rs",
     "client/agent/src/sources/error.rs",
     "client/agent/src/sources/mysql/error_log/parser.rs",
@@ -56,6 +57,7 @@ const ALLOWED: &[&str] = &[
     "client/agent/src/sources/postgres/log/stderr.rs",
     "client/agent/src/sources/postgres/session.rs",
     "client/agent/src/sources/postgres/settings/reload_log.rs",
+    "client/agent/src/sources/redact/known.rs",
     "client/agent/src/sources/redact/replication.rs",
     "client/agent/src/sources/redis/gaps.rs",
     "client/agent/src/sources/redis/log.rs",

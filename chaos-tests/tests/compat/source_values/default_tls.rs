@@ -1,5 +1,7 @@
-//! Encryption when the URL names no TLS mode. The servers' own rules and views show whether a login was encrypted.
+//! Encryption when the URL names no TLS mode, and libpq's other settings. The servers' own rules and views show whether
+//! a login was encrypted.
 
+use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
@@ -108,6 +110,42 @@ async fn pgsslmode_applies_as_in_psql() -> Result<()> {
     assert!(connects(&named, &format!("tls.ca = '{root}'"), &[("PGSSLMODE", "disable")])?);
     configure(&server, "host all all all trust", &["ssl = off"]).await?;
     assert!(!connects(&url, &format!("tls.ca = '{root}'"), &[("PGSSLMODE", "disable")])?, "tls requires encryption");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn url_parameters_and_passwords_apply_as_in_psql() -> Result<()> {
+    let Some((server, url)) = postgres::start(&[]).await? else { return Ok(()) };
+    server.query("ALTER ROLE unum PASSWORD 'a:b'; ALTER ROLE unum SET default_transaction_read_only = on")?;
+    configure(&server, "host all all all scram-sha-256", &[]).await?;
+    let (home, port) = (tempfile::tempdir()?, server.port.to_string());
+    let write = |name: &str, host: &str, mode: u32| -> Result<String> {
+        let path = home.path().join(name);
+        std::fs::write(&path, format!("*:1:*:*:wrong\n{host}:{port}:postgres:unum:a\\:b\n"))?;
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode))?;
+        Ok(path.display().to_string())
+    };
+    let (private, public) = (write(".pgpass", "127.0.0.1", 0o600)?, write("public", "127.0.0.1", 0o644)?);
+    let (other_host, home_path) = (write("other", "other", 0o600)?, home.path().display().to_string());
+    let with_home = [("HOME", home_path.as_str())];
+    let named = [("PGPASSWORD", "a:b"), ("PGHOST", "127.0.0.1"), ("PGPORT", port.as_str())];
+    let compare = |query: &str, variables: &[(&str, &str)], expected: bool| -> Result<()> {
+        let url = format!("{url}?{query}");
+        let mut psql = Command::new("psql");
+        psql.args(["-Xw", url.as_str(), "-c", "SELECT 1"]).envs(variables.iter().copied());
+        assert_eq!([psql.output()?.status.success(), connects(&url, "", variables)?], [expected; 2], "{url}");
+        Ok(())
+    };
+    compare("gssencmode=disable&client_encoding=LATIN1&keepalives_count=3", &with_home, true)?;
+    compare("gssencmode=require", &with_home, false)?;
+    for (role, expected) in [("primary", true), ("standby", false), ("prefer-standby", true), ("read-write", false)] {
+        compare(&format!("target_session_attrs={role}"), &with_home, expected)?;
+    }
+    for (path, expected) in [(&private, true), (&public, false), (&other_host, false)] {
+        compare(&format!("passfile={path}"), &[], expected)?;
+    }
+    compare(&format!("port={port}"), &named, true)?;
+    assert!(!connects(&url, "", &named[..1])?, "PGPASSWORD alone names no server");
     Ok(())
 }
 

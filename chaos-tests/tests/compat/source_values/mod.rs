@@ -1,6 +1,8 @@
 //! Database sources against current servers, with only the documented grants. Expected values come from the servers.
 
+mod budget;
 mod default_tls;
+mod failover;
 mod idle;
 mod kill;
 mod mysql;

@@ -83,8 +83,19 @@ async fn activity(kind: Kind) -> anyhow::Result<()> {
     monitor.expect(&waits, "app.t 1").await;
     let ages = "SELECT DISTINCT seconds BETWEEN 0 AND 300 AND ABS(TIMESTAMPDIFF(SECOND, started_at, NOW())) < 300 AS recent FROM cluster_transactions";
     monitor.expect(ages, "1").await;
+
+    // The queue is too long for the server's table of pairs.
+    let _queue: Vec<_> =
+        (0..59).map(|_| server.begin("UPDATE app.t SET v = 'e' WHERE id = 1")).collect::<Result<_, _>>()?;
+    let chains =
+        "SELECT blocking_id, head_id, head_waiters, is_truncated, COUNT(*) FROM cluster_lock_waits GROUP BY 1, 2, 3, 4";
+    monitor.expect(chains, &format!("{holder} {holder} 60 false 60")).await;
     let _alter = server.begin("ALTER TABLE app.t COMMENT 'x'")?;
     monitor.expect(&format!("{waits} AND waiting_query LIKE 'ALTER%'"), "app.t 1").await;
+    let _insert = server.begin("INSERT INTO app.t VALUES (0, 'f')")?;
+    let insert = "SELECT blocking_query LIKE 'ALTER%' AS behind_alter, head_id, head_waiters FROM cluster_lock_waits \
+        WHERE waiting_query LIKE 'INSERT%'";
+    monitor.expect(insert, &format!("1 {holder} 62")).await;
     monitor.finish()
 }
 

@@ -69,8 +69,13 @@ async fn mysql_source_keeps_publishing_when_queries_fail_or_a_managed_service_re
     let Some((server, _)) = start(Kind::Mysql, &[]).await? else { return Ok(()) };
     named_grants_are_sufficient(&server)?;
 
+    // Locks are read only while a session waits.
+    let contend = "SET innodb_lock_wait_timeout = 600; BEGIN; UPDATE app.t SET v = 'b'; DO SLEEP(600) + 1";
+    let _sessions = [server.begin(contend)?, server.begin(contend)?];
+    let waits = "SELECT 1 FROM performance_schema.data_lock_waits";
+    until("a session waits", async || server.query(waits).ok().filter(|rows| !rows.is_empty())).await?;
     let unsupported =
-        &[("INNODB_METRICS", "absent"), ("prepared_statements_instances", "absent"), ("metadata_locks", "absent")];
+        &[("INNODB_METRICS", "absent"), ("prepared_statements_instances", "absent"), ("data_lock_waits", "absent")];
     let report = check(&proxy(&server, unsupported).await?.0, "").unwrap();
     for table in ["status", "statements_summary", "lock_waits"] {
         assert_contains(&report, &[&format!("{table} of db/n: "), &format!("missing {table}: ")]);

@@ -37,7 +37,8 @@ async fn published_activity_matches_the_postgres_server() -> anyhow::Result<()> 
 
     server.query_in("app", "BEGIN; LOCK TABLE t; INSERT INTO t VALUES (2); PREPARE TRANSACTION 'x'")?;
     let prepared = server.query("SELECT transaction FROM pg_prepared_xacts")?;
-    monitor.expect("SELECT id FROM cluster_transactions WHERE state = 'prepared'", &prepared).await;
+    let transaction = "SELECT id, backend_xid FROM cluster_transactions WHERE state = 'prepared'";
+    monitor.expect(transaction, &format!("{prepared} {prepared}")).await;
     let _waiter = server.begin_in("app", "SELECT 7 AS Müller FROM t")?;
     let waits = "SELECT blocking_id, object, waiting_query FROM cluster_lock_waits";
     monitor.expect(waits, "0 app.public.t SELECT ? AS M\u{fffd}ller FROM t").await;
@@ -95,6 +96,49 @@ async fn replication_slots_are_published_and_standby_lag_excludes_idle_time() ->
          FROM cluster_replication WHERE node_id = 'r'"
     );
     monitor.expect(&lag, "1").await;
+
+    // The subscription's slot does not exist, so its worker fails at every start.
+    server.query(&format!(
+        "CREATE SUBSCRIPTION s CONNECTION 'host=127.0.0.1 port={} user=postgres' PUBLICATION p WITH (connect = false)",
+        server.port
+    ))?;
+    let subscription = "SELECT node_id, role, state, is_running, error IS NOT NULL AS has_error \
+        FROM cluster_replication WHERE channel = 's' AND role = 'replica'";
+    monitor.expect(subscription, "n replica subscription disabled NULL 0").await;
+    server.query("ALTER SUBSCRIPTION s ENABLE")?;
+    monitor.expect(subscription, "n replica subscription stopped false 1").await;
+    monitor.finish()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lock_chains_lead_through_a_waiting_alter_to_the_holder() -> anyhow::Result<()> {
+    let Some((server, url)) = start(&["-c", "autovacuum=off"]).await? else { return Ok(()) };
+    server.query("CREATE TABLE t (n INT); INSERT INTO t VALUES (1)")?;
+    let pid_when = async |sql: &str| until(sql, async || server.query(sql).ok().filter(|pid| !pid.is_empty())).await;
+    let _holder = server.begin("BEGIN; UPDATE t SET n = 2; SELECT pg_sleep(600)")?;
+    let holder = pid_when("SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'").await?;
+    let _writers = (0..10).map(|_| server.begin("UPDATE t SET n = 3")).collect::<anyhow::Result<Vec<_>>>()?;
+    pid_when("SELECT min(pid) FROM pg_locks WHERE NOT granted HAVING count(*) = 10").await?;
+    let _alter = server.begin("ALTER TABLE t ADD m INT")?;
+    let alter = pid_when("SELECT pid FROM pg_locks WHERE NOT granted AND mode = 'AccessExclusiveLock'").await?;
+    let _reader = server.begin("SELECT n FROM t")?;
+    let reader = pid_when("SELECT pid FROM pg_locks WHERE NOT granted AND mode = 'AccessShareLock'").await?;
+    let mut monitor =
+        Monitor::start(&node("n", &url, "tables = ['processlist', 'transactions', 'lock_waits']")).await?;
+
+    let heads = "SELECT head_id, head_waiters, is_truncated, COUNT(*) AS n FROM cluster_lock_waits GROUP BY 1, 2, 3";
+    monitor.expect(heads, &format!("{holder} 12 false 12")).await;
+    let blocker = format!("SELECT blocking_id, blocking_query FROM cluster_lock_waits WHERE waiting_id = {reader}");
+    monitor.expect(&blocker, &format!("{alter} ALTER TABLE t ADD m INT")).await;
+    monitor.expect(&format!("SELECT blocked_by FROM cluster_processlist WHERE id = {reader}"), &alter).await;
+    for wait in monitor.text("SELECT waiting_id, blocking_id FROM cluster_lock_waits").await.lines() {
+        let (waiter, blocker) = wait.split_once(' ').unwrap();
+        assert_eq!(server.query(&format!("SELECT {blocker} = ANY (pg_blocking_pids({waiter}))"))?, "t", "{wait}");
+    }
+    let ids = format!("SELECT backend_xid, backend_xmin, age(backend_xmin) FROM pg_stat_activity WHERE pid = {holder}");
+    let published =
+        format!("SELECT backend_xid, backend_xmin, xmin_age FROM cluster_transactions WHERE session_id = {holder}");
+    monitor.expect(&published, &server.query(&ids)?.replace('\t', " ")).await;
     monitor.finish()
 }
 

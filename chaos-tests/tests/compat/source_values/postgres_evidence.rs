@@ -1,6 +1,6 @@
 //! PostgreSQL's errors, events, plans, session samples and topology.
 
-use unum_chaos_tests::harness::cluster::until;
+use unum_chaos_tests::harness::cluster::{WAIT_TIMEOUT, until};
 use unum_chaos_tests::harness::databases::Database;
 use unum_chaos_tests::harness::host::sh;
 use unum_chaos_tests::harness::markers::assert_absent;
@@ -198,5 +198,48 @@ async fn log_is_followed_to_a_new_file_unless_the_source_is_not_local() -> anyho
         fail();
         monitor.expect("SELECT node_id, error_count FROM cluster_database_errors WHERE code = '22012'", expected).await;
     }
+    monitor.finish()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn log_is_read_by_the_servers_settings_across_copytruncate_and_a_restart_of_the_agent() -> anyhow::Result<()> {
+    let settings = [
+        "--logging_collector=on",
+        "--log_filename=server.log",
+        "--log_timezone=UTC+3",
+        "--log_line_prefix=%m %p %q%u@%d/%a ",
+    ];
+    let Some((server, url)) = start(&settings).await? else { return Ok(()) };
+    let nodes = node("n", &url, "tables = ['database_log', 'database_errors']");
+    let mut monitor = Monitor::start(&nodes).await?;
+    monitor.expect("SELECT state FROM cluster_sources", "ok").await;
+
+    let fail = || assert!(server.query("SELECT 1 / 0").unwrap_err().to_string().contains("division by zero"));
+    let log = server.path("data/log/server.log");
+    let copytruncate = async |copy: &str, errors: usize| -> anyhow::Result<()> {
+        let is_written =
+            || std::fs::read_to_string(&log).unwrap().matches("STATEMENT:  SELECT 1 / 0").count() == errors;
+        until("the collector has written the errors", async || is_written().then_some(())).await?;
+        std::fs::copy(&log, format!("{log}.{copy}"))?;
+        Ok(std::fs::write(&log, "")?)
+    };
+    let counts = "SELECT `user`, schema_name, error_count FROM cluster_database_errors WHERE code = '22012'";
+    fail();
+    copytruncate("1", 1).await?;
+    fail();
+    // Another server's file in the same directory.
+    std::fs::write(server.path("data/log/other.log"), "[1] ERROR:  division by zero\n")?;
+    monitor.expect(counts, "postgres postgres 2").await;
+    let recent = "SELECT DISTINCT code FROM cluster_database_log WHERE code = '22012' \
+        AND time BETWEEN NOW() - INTERVAL 5 MINUTE AND NOW(6)";
+    monitor.expect(recent, "22012").await;
+
+    // The next agent counts only the three errors that this one does not see, although the server is down by then.
+    monitor.agent.take().unwrap().terminate(WAIT_TIMEOUT)?;
+    (0..3).for_each(|_| fail());
+    copytruncate("2", 4).await?;
+    stop(&server, "-INT").await?;
+    monitor.restart(&nodes)?;
+    monitor.expect(counts, "postgres postgres 3").await;
     monitor.finish()
 }

@@ -110,6 +110,35 @@ async fn published_workload_statistics_match_the_postgres_server() -> anyhow::Re
     monitor.finish()
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn statement_texts_cause_no_temporary_files_and_an_unreadable_one_costs_no_counters() -> anyhow::Result<()> {
+    let more = ["-c", "pg_stat_statements.track=all", "-c", "work_mem=64kB", "-c", "log_temp_files=0"];
+    let Some((server, url)) = start(&more).await? else { return Ok(()) };
+    server.query("CREATE DATABASE legacy ENCODING 'SQL_ASCII' LC_COLLATE 'C' LC_CTYPE 'C' TEMPLATE template0")?;
+    server.query(
+        "DO $$ BEGIN FOR i IN 1..100 LOOP EXECUTE 'SELECT 1 AS wide' || repeat(' ', 2000) || repeat(', 1', i); END LOOP; END $$",
+    )?;
+    let mut monitor = Monitor::start(&node("n", &url, "tables = ['statements_summary']")).await?;
+    let summary = "FROM cluster_statements_summary WHERE node_id = 'n'";
+    let wide = format!("SELECT COUNT(*) {summary} AND stmt_type = 'SELECT' AND digest_text LIKE '%AS wide%'");
+    monitor.expect(&wide, "100").await;
+
+    // The server now fails every call that returns texts.
+    let invalid = "DO $$ BEGIN EXECUTE 'SELECT 1 AS m' || chr(252); END $$";
+    for count in 1..=2 {
+        server.query_in("legacy", invalid)?;
+        let counted = format!("SELECT DISTINCT exec_count, digest_text {summary} AND schema_name = 'legacy'");
+        monitor.expect(&counted, &format!("{count} NULL")).await;
+    }
+    monitor.expect(&wide, "100").await;
+    monitor
+        .expect("SELECT state FROM cluster_sources WHERE message LIKE '%pg_stat_statements_reset%'", "partial")
+        .await;
+    let log = std::fs::read_to_string(server.path("log"))?;
+    assert_eq!((log.matches("ERROR:").count(), log.matches("temporary file").count()), (1, 0), "{log}");
+    monitor.finish()
+}
+
 /// A replica of version 0.1.0 would reject `statements_summary` with the added columns.
 #[tokio::test(flavor = "multi_thread")]
 async fn newer_columns_are_published_only_from_feature_level_2() -> anyhow::Result<()> {

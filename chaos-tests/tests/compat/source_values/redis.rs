@@ -1,9 +1,11 @@
 //! Redis and Valkey.
 
 use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 
+use unum_chaos_tests::harness::cluster::ports;
 use unum_chaos_tests::harness::databases::{Database, Kind};
+use unum_chaos_tests::harness::host;
 
 use super::{Monitor, check, node};
 
@@ -82,14 +84,66 @@ async fn latencies_are_published_in_seconds_and_keyspace_statistics_as_numbers()
     monitor.expect(older, "partial 1").await;
     let polls = "FROM cluster_statements_summary WHERE node_id = 'older' AND digest = 'info'";
     let before = monitor.text(&format!("SELECT exec_count {polls}")).await;
-    monitor.expect(&format!("SELECT status {polls} AND exec_count > {before} + 6"), "up").await;
+    monitor.expect(&format!("SELECT status {polls} AND exec_count > {before} + 14"), "up").await;
     monitor
         .expect(
-            "SELECT status, number FROM cluster_status WHERE node_id = 'older' AND name = 'acl_access_denied_cmd'",
+            "SELECT status, number IN (1, 2) AS is_rare FROM cluster_status \
+             WHERE node_id = 'older' AND name = 'acl_access_denied_cmd'",
             "up 1",
         )
         .await;
     monitor.finish()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_cluster_slot_is_published_and_many_clients_are_listed_in_part() -> anyhow::Result<()> {
+    if let Some(why) = host::too_few_files(2_000) {
+        host::skip(&why);
+        return Ok(());
+    }
+    let bus_ports = [ports::free()?.to_string(), ports::free()?.to_string()];
+    let [more, more_of_7_0] = bus_ports.each_ref().map(|port| ["--cluster-enabled", "yes", "--cluster-port", port]);
+    let Some(server) = Database::start_current(Kind::Redis, &more).await? else { return Ok(()) };
+    // Unlike Valkey 9, Redis 7.0 has the state only in `CLUSTER INFO`.
+    let redis_7_0 = Database::start(Kind::Redis, &more_of_7_0).await?;
+    let documented = "on >hush +info +client|list +slowlog|get +config|get";
+    for member in [&server, &redis_7_0] {
+        member.query("CLUSTER ADDSLOTSRANGE 0 16383")?;
+        member.query(&format!("ACL SETUSER unum {documented} +cluster|info"))?;
+    }
+    redis_7_0.query(&format!("ACL SETUSER older {documented}"))?;
+    let url = |user, member: &Database| format!("redis://{user}:hush@127.0.0.1:{}", member.port);
+    let nodes = node("n", &url("unum", &server), "rows_max = 1050")
+        + &node("o", &url("unum", &redis_7_0), "tables = ['status']")
+        + &node("older", &url("older", &redis_7_0), "tables = ['status']");
+    let mut monitor = Monitor::start(&nodes).await?;
+    let state = "SELECT value FROM cluster_status \
+        WHERE name IN ('cluster_is_down', 'cluster_slots_ok', 'cluster_state') ORDER BY node_id, name";
+    monitor.expect(state, "0\n16384\nok\n0\n16384\nok").await;
+    server.query("CLUSTER DELSLOTS 0")?;
+    redis_7_0.query("CLUSTER DELSLOTS 0")?;
+    monitor.expect(state, "1\n16383\nfail\n1\n16383\nfail").await;
+    let older = "SELECT state, unavailable LIKE '%ACL SETUSER older +cluster|info%' AS remedy FROM cluster_sources \
+        WHERE node_id = 'older'";
+    monitor.expect(older, "ok 1").await;
+
+    let mut clients =
+        (0..1_100).map(|_| TcpStream::connect(("127.0.0.1", server.port))).collect::<Result<Vec<_>, _>>()?;
+    clients[0].write_all(b"CLIENT SETNAME oldest\r\n")?;
+    clients[1_099].write_all(b"CLIENT SETNAME newest\r\n")?;
+    let source = "SELECT state, message LIKE '%would stall the server%' AS is_marked FROM cluster_sources \
+        WHERE node_id = 'n'";
+    monitor.expect(source, "partial 1").await;
+    // With more candidates than rows, the most recently active clients are published.
+    for index in [0, 1_099] {
+        clients[index].write_all(b"PING\r\n")?;
+    }
+    let named = "SELECT session_alias FROM cluster_processlist WHERE session_alias IS NOT NULL ORDER BY 1";
+    monitor.expect(named, "newest\noldest").await;
+    monitor.finish()?;
+    let denied = server.query("ACL LOG")?;
+    assert!(!denied.lines().any(|line| line == "unum"), "{denied}");
+    Ok(())
 }
 
 #[test]

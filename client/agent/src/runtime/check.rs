@@ -11,6 +11,7 @@ use super::discovery::Membership;
 use super::manifest::Manifest;
 use super::poll::{self, Abort, Numbered};
 use super::{settings, warnings};
+use crate::setup::capability::Capability;
 use crate::setup::remedies;
 use crate::sources::grants::native_client;
 use crate::sources::{Reading, SourceError, accounts};
@@ -24,7 +25,7 @@ pub type Print = fn(&str) -> Result<(), Error>;
 
 /// Reads every source once. Prints the tables that it would publish, the missing ones, and finally the grant scripts.
 pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result<(), Error> {
-    let mut sources = Vec::new();
+    let mut sources: Vec<Numbered> = Vec::new();
     let mut failing = 0;
     if manifest.file.nodes.is_empty() {
         let path = manifest.shared.path().display();
@@ -41,14 +42,13 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
             print(&format!("{}/{} discovery: FAILS: {why}", declared.node_type, declared.id))?;
         }
         for node in membership.nodes(declared) {
-            let numbered = node.numbered(Some(program)).map_err(|why| manifest.error(&why))?;
-            sources.extend(numbered.into_iter().zip(node.sources.iter().map(|entry| entry.allow_kill)));
+            sources.extend(node.numbered(Some(program)).map_err(|why| manifest.error(&why))?);
         }
     }
     // Read concurrently, so that the timeouts of hung sources overlap.
-    let readings = join_all(sources.iter().map(|(source, _)| read(source))).await;
-    let mut incomplete = Vec::new();
-    for ((source, allow_kill), reading) in sources.iter().zip(readings) {
+    let readings = join_all(sources.iter().map(read)).await;
+    let mut incomplete: Vec<&Numbered> = Vec::new();
+    for (source, reading) in sources.iter().zip(readings) {
         let title = format!("{} {} {}", source.node, source.name, source.spec.address());
         if let Err(why) = settings::check_file(source).await {
             tracing::warn!("{title}: cannot use config_file, which must be the database's own settings file: {why}");
@@ -56,7 +56,7 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
         match reading {
             Err(why) => {
                 failing += 1;
-                incomplete.extend(remedies::is_denied(&why).then_some((source, *allow_kill)));
+                incomplete.extend(remedies::is_denied(&why).then_some(source));
                 print(&format!("{title}: FAILS: {}", remedies::after_probing(&source.spec, why).await))?;
             }
             Ok(reading) => {
@@ -65,7 +65,7 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
                 if let Some(warning) = warnings::of_server(&reading) {
                     tracing::warn!("{title}: {warning}");
                 }
-                incomplete.extend((*allow_kill || !reading.missing.is_empty()).then_some((source, *allow_kill)));
+                incomplete.extend((source.allow_kill || !reading.missing.is_empty()).then_some(source));
                 for missing in source.context.unavailable_data() {
                     print(&format!("  unavailable {missing}"))?;
                 }
@@ -78,8 +78,8 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
             }
         }
     }
-    for (source, allow_kill) in incomplete {
-        show_script(source, allow_kill, print).await?;
+    for source in incomplete {
+        show_script(source, print).await?;
     }
     match failing {
         0 => Ok(()),
@@ -94,10 +94,11 @@ pub(crate) async fn within<T>(
     tokio::time::timeout(limit, call).await.map_err(|_| SourceError::from(Abort::Timeout(limit)))?
 }
 
-async fn show_script(source: &Numbered, allow_kill: bool, print: Print) -> Result<(), Error> {
+async fn show_script(source: &Numbered, print: Print) -> Result<(), Error> {
     let Some(client) = native_client(source.spec.kind) else { return Ok(()) };
+    let capabilities = Vec::from_iter(source.allow_kill.then_some(Capability::Kill));
     let missing =
-        async { accounts(&source.spec, source.context.options(), &source.program)?.missing(allow_kill).await };
+        async { accounts(&source.spec, source.context.options(), &source.program)?.missing(&capabilities).await };
     let script = match within(SCRIPT_TIMEOUT, missing).await {
         Ok(script) => script,
         Err(why) => return print(&format!("{}: cannot list the missing privileges: {why}", source.node)),

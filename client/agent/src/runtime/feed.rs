@@ -75,6 +75,14 @@ impl Feeder {
         Rounds { interval, times: self.times_from_now(interval), due: self.schedule.add(), feeder }
     }
 
+    /// Waits for `pause` or a refresh request, and returns whether it was the request.
+    pub(super) async fn pause(&mut self, pause: Duration) -> bool {
+        tokio::select! {
+            () = tokio::time::sleep(pause) => false,
+            Ok(()) = self.again.changed() => true,
+        }
+    }
+
     fn times_from_now(&self, interval: Duration) -> schedule::Schedule {
         schedule::Schedule::new(interval, self.offset, tokio::time::Instant::now())
     }
@@ -92,10 +100,7 @@ pub struct Rounds {
 impl Rounds {
     /// Waits for `pause` or a refresh request, and makes the next collection due immediately.
     pub async fn wait(&mut self, pause: Duration) {
-        tokio::select! {
-            () = tokio::time::sleep(pause) => {}
-            Ok(()) = self.feeder.again.changed() => {}
-        }
+        self.feeder.pause(pause).await;
         self.times = self.feeder.times_from_now(self.interval);
     }
 

@@ -12,13 +12,14 @@ use super::update::FeedUpdate;
 
 /// Reads the host every interval.
 pub async fn feed(
-    mut tables: HostTables,
+    tables: HostTables,
     mut node: NodeDescription,
     follows_route: bool,
     mut database: Option<Database>,
     every: Duration,
     feeder: Feeder,
 ) {
+    let mut tables = tables.with_paced_processes();
     let mut rounds = feeder.rounds(every);
     loop {
         rounds.next().await;

@@ -15,16 +15,18 @@ pub(super) fn start(node: &mut Node, spec: &NodeSpec, program: &Program) -> Resu
     // At most one source of a node publishes `processlist`.
     let Some(source) = spec.sources.iter().find(|source| source.has_sessions()) else { return Ok(()) };
     let database = Arc::new(if source.allow_kill { open(&source.spec, program)? } else { None });
+    let refusal = format!(
+        "its agent does not allow it; to set allow_kill = true, run on the agent's host: unum database allow {}/{} kill \
+         --admin USER",
+        spec.node_type, spec.id
+    );
     let handle = move |request, deadline| {
-        let database = Arc::clone(&database);
+        let (database, refusal) = (Arc::clone(&database), refusal.clone());
         // A separate task, so that a panic in a driver does not end the subscription.
         let task = AbortOnDropHandle::new(tokio::spawn(async move {
             match database.as_deref() {
                 Some(database) => kill(database, &request, deadline).await,
-                None => KillOutcome::Failed(
-                    "its agent does not allow it; set allow_kill = true in the [[node.source]] section of agent.toml"
-                        .into(),
-                ),
+                None => KillOutcome::Failed(refusal),
             }
         }));
         async {

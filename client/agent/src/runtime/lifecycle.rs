@@ -1,4 +1,5 @@
-//! Detects outages, restarts and role changes from successive polls, because history samples can miss them.
+//! Reports outages, restarts, role changes and server changes from successive polls, because history samples can miss
+//! them.
 
 use std::time::{Duration, Instant};
 
@@ -39,6 +40,14 @@ impl Lifecycle {
             self.outage = Some((began, Event { time_us, kind: EventKind::Outage, message, ..Event::default() }));
         }
         self.outage.as_ref().map(|(_, event)| event.clone())
+    }
+
+    /// Records that another server began to answer. Call it before [`Self::succeeded`], so that the other server's
+    /// start time and role do not look like a restart or a role change.
+    pub(super) fn replaced(&mut self, time_us: i64) -> Event {
+        (self.run, self.is_primary) = (None, None);
+        let message = "Another server began to answer at the database's address".into();
+        Event { time_us, kind: EventKind::ServerChange, message, ..Event::default() }
     }
 
     pub(super) fn succeeded(&mut self, reading: &Reading, began: Instant) -> Vec<Event> {
@@ -86,7 +95,7 @@ mod tests {
     use crate::sources::ProcessFacts;
 
     #[test]
-    fn an_outage_and_a_restart_are_events_but_a_clock_step_is_not() {
+    fn outages_and_restarts_are_events_but_a_clock_step_or_another_server_is_no_restart() {
         let (mut lifecycle, start) = (Lifecycle::default(), Instant::now());
         let at = |second| start + Duration::from_secs(second);
         let started = |second: i64| {
@@ -101,5 +110,7 @@ mod tests {
         let events = lifecycle.succeeded(&started(148), at(120));
         let events: Vec<_> = events.iter().map(|event| (event.kind, event.duration_s)).collect();
         assert_eq!(events, [(EventKind::Outage, Some(10.0)), (EventKind::Restart, None)]);
+        assert_eq!(lifecycle.replaced(1).kind, EventKind::ServerChange);
+        assert_eq!(lifecycle.succeeded(&started(160), at(125)), []);
     }
 }

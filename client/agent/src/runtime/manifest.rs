@@ -16,7 +16,8 @@ use super::poll::Numbered;
 use super::source_entry::SourceEntry;
 use crate::setup::remedies;
 use crate::sources;
-use crate::sources::context::{Context, Scope};
+use crate::sources::budget::Budget;
+use crate::sources::context::{Context, Options, Scope};
 use crate::sources::{Kind, TableSelection, Tls};
 
 /// Size limit for the agent's configuration file.
@@ -214,6 +215,15 @@ impl NodeSpec {
 
     /// Validates the node's sources, and opens them if `program` is given. Fails if two publish the same table.
     pub(crate) fn numbered(&self, program: Option<&Program>) -> Result<Vec<Numbered>, String> {
+        self.numbered_with_state(program, None)
+    }
+
+    /// Like [`Self::numbered`], but the sources keep their progress in `state_dir`. Only the running agent may do so.
+    pub(super) fn numbered_with_state(
+        &self,
+        program: Option<&Program>,
+        state_dir: Option<&Path>,
+    ) -> Result<Vec<Numbered>, String> {
         let key = self.key()?;
         // Tables that the agent itself publishes for the node.
         let own = ["sources", "node_info"].iter().copied();
@@ -238,7 +248,8 @@ impl NodeSpec {
                 spec.tables.is_none() && is_taken && !is_released
             };
             let wanted = TableSelection::of(spec.kind, spec.tables.as_deref()).map_err(to_error)?.without(yields);
-            let context = Context::new(spec, entry.options.clone());
+            let state_dir = state_dir.map(|dir| dir.join(format!("agent-{}-{}-{name}.source", key.node_type, key.id)));
+            let context = Context::new(spec, Options { state_dir, ..entry.options.clone() });
             if context.is_requested(PLANS.name) && !(entry.options.plans && wanted.has(PLANS.name)) {
                 return Err(to_error(
                     "plans require a mysql or postgres source with both plans = true and the table statement_plans; \
@@ -246,9 +257,7 @@ impl NodeSpec {
                         .into(),
                 ));
             }
-            if entry.options.error_log.is_some() && !spec.kind.tables().contains(&LOG.name) {
-                return Err(to_error(format!("a {} source reads no log; remove error_log", spec.kind)));
-            }
+            validate_log(spec.kind, &entry.options).map_err(to_error)?;
             let wanted = wanted.without(|table| table == PLANS.name && !entry.options.plans);
             let wanted = wanted.without(|table| is_out_of_scope(entry.options.scope, table));
             if entry.allow_kill && !entry.has_sessions() {
@@ -289,11 +298,25 @@ impl NodeSpec {
                 wanted,
                 context,
                 program: program.clone(),
+                budget: Arc::new(Budget::new(entry.options.cost_budget, spec)),
+                allow_kill: entry.allow_kill,
                 mask_settings: entry.mask_settings.clone(),
             });
         }
         Ok(numbered)
     }
+}
+
+/// Checks the options that locate a source's log.
+fn validate_log(kind: Kind, options: &Options) -> Result<(), String> {
+    let key = match (&options.error_log, options.journal_unit.as_deref()) {
+        (None, None) => return Ok(()),
+        (Some(_), Some(_)) => return Err("error_log and journal_unit both name the log; remove one".into()),
+        (None, Some("")) => return Err("journal_unit is empty; specify the server's systemd unit, or remove it".into()),
+        (None, Some(_)) => "journal_unit",
+        (Some(_), None) => "error_log",
+    };
+    if kind.tables().contains(&LOG.name) { Ok(()) } else { Err(format!("a {kind} source reads no log; remove {key}")) }
 }
 
 /// The tables that all servers of a cluster share.
@@ -317,6 +340,7 @@ fn validate_discovery(node: &NodeSpec) -> Result<(), &'static str> {
         _ if !node.discover => Ok(()),
         [SourceEntry { spec, options, .. }] if spec.kind == Kind::Mysql => {
             let has_file = [&spec.slow_log, &spec.config_file, &options.error_log].iter().any(|path| path.is_some());
+            let has_file = has_file || options.journal_unit.is_some();
             if has_file || options.scope.is_some() || spec.url.as_ref().is_some_and(|url| url.contains("socket=")) {
                 return Err(
                     "with discover, the source is used for every server; remove its file paths, socket and scope",
@@ -390,6 +414,12 @@ mod tests {
             ("kind = 'redis'\nplans = true", "plans require"),
             ("kind = 'mysql'\ntables = ['statement_plans']", "plans require"),
             ("kind = 'prometheus'\nerror_log = 'a.log'", "reads no log"),
+            ("kind = 'prometheus'\njournal_unit = 'a'", "reads no log; remove journal_unit"),
+            ("kind = 'redis'\njournal_unit = ''", "journal_unit is empty"),
+            ("kind = 'redis'\njournal_unit = 'a'\nerror_log = 'a.log'", "remove one"),
+            ("kind = 'redis'\ncost_budget = 0", "cost_budget is 0"),
+            ("kind = 'redis'\ncost_budget = nan", "cost_budget is NaN"),
+            ("kind = 'redis'\ncost_budget = '2%'", "line 6: invalid type"),
             ("kind = 'tikv'\nallow_kill = true", "allow_kill requires"),
             ("kind = 'mysql'\nallow_kill = true\ntables = ['status']", "allow_kill requires"),
         ] {

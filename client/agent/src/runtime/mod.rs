@@ -15,6 +15,7 @@ pub mod host;
 mod kill;
 pub mod lease;
 mod lifecycle;
+mod logins;
 pub mod manifest;
 mod masked_settings;
 mod merge;

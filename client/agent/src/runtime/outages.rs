@@ -13,6 +13,13 @@ use crate::sources::{Kind, Reading, SourceSpec, TableSelection};
 /// The table name that denotes an outage of the whole monitored program.
 const WHOLE_NODE: &str = "";
 
+/// The outage of a table that the cost budget has deferred since `due_at`. There is none for a table that is read
+/// infrequently anyway, because readers do not take its rows for current.
+pub(super) fn overdue(table: &str, due_at: Instant) -> Option<Outage> {
+    let why = "it is read less often to stay within cost_budget; see cluster_source_costs".to_owned();
+    TableSelection::pause(table).is_zero().then(|| Outage { table: table.to_owned(), why, since: Some(due_at) })
+}
+
 /// The current outages of one source.
 #[derive(Debug, Default)]
 pub(super) struct Outages {

@@ -12,6 +12,7 @@ use unum_proto::schemas::workload::SESSION_SAMPLES;
 use unum_sdk::{DiagnosticCode, NodeKey, TableSnapshot};
 
 use super::masked_settings::MaskedSettings;
+use crate::sources::budget::{self, Budget};
 use crate::sources::context::{Context, Progress};
 use crate::sources::{Cause, Kind, Missing, Reading, Source, SourceError, SourceSpec, TableSelection, URGENT};
 
@@ -58,8 +59,9 @@ pub(super) async fn supervised<T>(source: &Numbered, call: impl Future<Output = 
 
 /// Polls once. A timeout is a failure only if no table was read before it.
 pub(super) async fn run(source: &Numbered, wanted: &TableSelection) -> Result<Poll, SourceError> {
-    let (result, Progress { mut reading, begun }) =
-        source.context.observe(wanted, supervised(source, source.source.read(wanted))).await;
+    let read = budget::measured(supervised(source, source.source.read(wanted)));
+    let ((result, requests), Progress { mut reading, begun }) = source.context.observe(wanted, read).await;
+    source.budget.charge_poll(&requests, &begun, |table| source.period(table));
     let mut interrupted_at = None;
     match (result, begun.last()) {
         (Ok(rest), _) => {
@@ -127,10 +129,17 @@ pub(crate) struct Numbered {
     pub wanted: TableSelection,
     pub context: Context,
     pub program: Program,
+    pub(super) budget: Arc<Budget>,
+    pub(super) allow_kill: bool,
     pub(super) mask_settings: MaskedSettings,
 }
 
 impl Numbered {
+    /// The time between two reads of `table`, unless the budget extends it.
+    pub(super) fn period(&self, table: &str) -> Duration {
+        self.context.period(table, &self.spec)
+    }
+
     /// Whether the source can report cluster-wide tables.
     pub(super) fn has_clusters(&self) -> bool {
         self.spec.kind == Kind::Pd

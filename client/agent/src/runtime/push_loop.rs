@@ -191,11 +191,12 @@ impl Node {
             return Ok(true);
         }
         if self.publisher.feature_level() < FeatureLevel::V4 {
-            // Until the upgrade is final, other nodes may use the name for a table of their own.
-            let problems = current::SOURCE_PROBLEMS.name;
-            tables.retain(|table| {
-                table.schema.name.as_str() != problems || table.schema.position("is_optional").is_none()
-            });
+            // Until the upgrade is final, other nodes may use these names for tables of their own.
+            for (name, column) in
+                [(current::SOURCE_PROBLEMS.name, "is_optional"), (current::SOURCE_COSTS.name, "is_slowed")]
+            {
+                tables.retain(|table| table.schema.name.as_str() != name || table.schema.position(column).is_none());
+            }
         }
         if self.publisher.feature_level() < FeatureLevel::V3 {
             crate::sources::evidence::withhold_restricted(&mut tables);

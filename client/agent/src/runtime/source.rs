@@ -1,7 +1,7 @@
 //! Polling of a node's database sources.
 //!
 //! Each source is polled independently, with a timeout. One that fails or hangs backs off without affecting the others.
-//! The node's tables `sources` and `source_problems` report their status.
+//! The node's tables `sources`, `source_problems` and `source_costs` report their status.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,19 +10,22 @@ use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 use tokio::time::MissedTickBehavior;
 use unum_host::process::CpuMeter;
+use unum_proto::model::Row;
 use unum_proto::schemas;
-use unum_proto::schemas::current::SOURCE_PROBLEMS;
+use unum_proto::schemas::current::{SOURCE_COSTS, SOURCE_PROBLEMS};
 use unum_sdk::config::{ConfigEntry, config_table};
 use unum_sdk::{Invalid, Table, TableSnapshot, Value};
 
 use super::config::table_with_facts;
 use super::feed::Feeder;
 use super::lifecycle::Lifecycle;
-use super::outages::Outages;
+use super::logins::{self, Logins};
+use super::outages::{self, Outages};
 use super::poll::{self, Numbered, Poll, supervised};
 use super::settings::add_option_values;
 use super::update::FeedUpdate;
-use crate::setup::remedies;
+use crate::setup::{capability, remedies};
+use crate::sources::budget::{self, SAMPLER};
 use crate::sources::{Cluster, Facts, Missing, ProcessFacts, Reading, SAMPLE_INTERVAL, TableSelection, now_us};
 
 /// Maximum backoff before a failing source is retried.
@@ -48,6 +51,15 @@ struct Known {
     facts: BTreeMap<usize, Facts>,
     /// Additional messages about each source's settings.
     notes: BTreeMap<usize, String>,
+    /// Only for sources whose last poll succeeded.
+    logins: BTreeMap<usize, Logins>,
+}
+
+impl Known {
+    /// Whether a command or file source publishes `table`. It may have had the name before the agent did.
+    fn is_taken(&self, table: &str) -> bool {
+        self.states.values().any(|state| state.tables.contains_key(table))
+    }
 }
 
 /// A source's status, as published in the `sources` table.
@@ -72,6 +84,10 @@ struct State {
     /// The CPU usage between the last two polls, in percent of one core.
     cpu_percent: Option<f64>,
     unavailable: Vec<Missing>,
+    /// The `capabilities` column as of the last successful poll.
+    capabilities: Option<Value>,
+    /// The source's rows of `source_costs`.
+    costs: Vec<Row>,
 }
 
 impl Shared {
@@ -146,19 +162,40 @@ impl Shared {
         self.table().await
     }
 
+    /// The result of a source's recent logins. `None` unless its last poll succeeded.
+    pub(super) async fn logins(&self, source: usize) -> Option<Logins> {
+        self.0.lock().await.logins.get(&source).cloned()
+    }
+
+    pub(super) async fn set_logins(&self, source: usize, logins: Logins) {
+        if let Some(known) = self.0.lock().await.logins.get_mut(&source) {
+            *known = logins;
+        }
+    }
+
+    /// Records a source's state after a poll. A failed poll supersedes the result of its logins.
+    async fn set_state(&self, source: usize, state: State) {
+        let mut known = self.0.lock().await;
+        if state.failures == 0 {
+            known.logins.entry(source).or_default();
+        } else {
+            known.logins.remove(&source);
+        }
+        known.states.insert(source, state);
+    }
+
     async fn table(&self) -> Option<TableSnapshot> {
         let known = self.0.lock().await;
         let mut table = Table::new(schemas::SOURCES.name, schemas::current::SOURCES.columns).ok()?;
         for (number, state) in &known.states {
-            table = table.row(state.row(known.notes.get(number)));
+            table = table.row(state.row(known.notes.get(number), known.logins.get(number)));
         }
         Some(table.snapshot())
     }
 
     async fn problems(&self) -> Option<TableSnapshot> {
         let known = self.0.lock().await;
-        // A command or file source may have had this name before the agent did.
-        if known.states.values().any(|state| state.tables.contains_key(SOURCE_PROBLEMS.name)) {
+        if known.is_taken(SOURCE_PROBLEMS.name) {
             return None;
         }
         let mut table = Table::new(SOURCE_PROBLEMS.name, SOURCE_PROBLEMS.columns).ok()?;
@@ -174,6 +211,17 @@ impl Shared {
         }
         Some(table.snapshot())
     }
+
+    /// The `source_costs` table, if any source measures its costs.
+    async fn costs(&self) -> Option<TableSnapshot> {
+        let known = self.0.lock().await;
+        let rows: Vec<Row> = known.states.values().flat_map(|state| &state.costs).cloned().collect();
+        if rows.is_empty() || known.is_taken(SOURCE_COSTS.name) {
+            return None;
+        }
+        let table = Table::new(SOURCE_COSTS.name, SOURCE_COSTS.columns).ok()?;
+        Some(rows.into_iter().fold(table, Table::row).snapshot())
+    }
 }
 
 impl State {
@@ -188,7 +236,7 @@ impl State {
         }
     }
 
-    fn row(&self, note: Option<&String>) -> Vec<Value> {
+    fn row(&self, note: Option<&String>, logins: Option<&Logins>) -> Vec<Value> {
         let texts = self.message.iter().chain(note).map(String::as_str).collect::<Vec<_>>().join("; ");
         let message: String = texts.chars().take(MESSAGE_CHARS_MAX).collect();
         let state = match (self.failures, &self.message) {
@@ -197,6 +245,7 @@ impl State {
             _ => "failing",
         };
         let time = |at: Option<i64>| at.map_or(Value::Null, Value::Timestamp);
+        let login_error = logins.and_then(|logins| logins.error.as_deref()).unwrap_or_default();
         vec![
             self.name.as_str().into(),
             self.kind.as_str().into(),
@@ -212,6 +261,9 @@ impl State {
             self.tables.values().map(|(_, bytes)| bytes).sum::<u64>().into(),
             ((self.duration.as_secs_f64() * 1e4).round() / 1e4).into(),
             text(&listed(&self.unavailable)),
+            text(&login_error[..login_error.floor_char_boundary(MESSAGE_CHARS_MAX)]),
+            time(logins.and_then(|logins| logins.failing_since_us)),
+            self.capabilities.clone().unwrap_or(Value::Null),
         ]
     }
 }
@@ -235,9 +287,10 @@ pub(super) async fn read(source: &Numbered, wanted: &TableSelection) -> Result<R
     Ok(reading)
 }
 
-/// Polls and samples a source until the future is dropped.
+/// Polls and samples a source, and checks its logins, until the future is dropped.
 pub(super) async fn feed(source: Numbered, shared: Shared, feeder: Feeder, clusters: Clusters) {
-    tokio::join!(sample(source.clone()), poll(source, shared, feeder, clusters));
+    let log_in = logins::check(source.clone(), shared.clone(), feeder.clone());
+    tokio::join!(sample(source.clone()), log_in, poll(source, shared, feeder, clusters));
 }
 
 /// Samples the active sessions, also while a push waits for the cluster.
@@ -250,10 +303,19 @@ async fn sample(source: Numbered) {
     let period = SAMPLE_INTERVAL.mul_f64(0.9817);
     let mut ticks = tokio::time::interval_at(tokio::time::Instant::now() + period / 2, period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    // A source with a longer interval of its own lets some chances pass.
+    let mut chances = 0;
     loop {
-        ticks.tick().await;
-        if let Err(why) = supervised(&source, source.source.sample()).await {
+        for _ in 0..source.budget.slowdown(SAMPLER) {
+            ticks.tick().await;
+        }
+        let (result, requests) = budget::measured(supervised(&source, source.source.sample())).await;
+        if let Err(why) = result {
             tracing::warn!(node = %source.node, source = source.name, %why, "cannot sample sessions");
+        }
+        chances += 1;
+        if !requests.is_empty() {
+            source.budget.charge(SAMPLER, &requests, SAMPLE_INTERVAL * std::mem::take(&mut chances));
         }
     }
 }
@@ -274,9 +336,13 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
     loop {
         rounds.next().await;
         paused_at.retain(|_, at| at.elapsed() < SLOW_TABLE_PAUSE);
-        let mut wanted =
-            source.context.due(&source.wanted, &read_at, &source.spec).without(|table| paused_at.contains_key(table));
         let began = Instant::now();
+        let due =
+            source.context.due(&source.wanted, &read_at, &source.spec).without(|table| paused_at.contains_key(table));
+        // Allow for polls that start slightly early.
+        let mut wanted =
+            due.clone().without(|table| source.budget.defers(table, &read_at, began + source.spec.interval / 2));
+        let deferred = due.without(|table| wanted.has(table) || !outages.was_read(table));
         let publish = |tables| feeder.push(FeedUpdate { tables, ..FeedUpdate::default() });
         let (read, published) = poll::run_publishing(&source, &wanted, publish).await;
         state.duration = began.elapsed();
@@ -284,6 +350,14 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
         let mut news = FeedUpdate::default();
         let pause = match read {
             Ok(Poll { mut reading, interrupted_at, slow }) => {
+                if let Some(time_us) = source.context.servers().take_change() {
+                    source.context.event(lifecycle.replaced(time_us));
+                    // The stored tables describe the previous server. Read them all again, and empty those that
+                    // cannot be read.
+                    read_at.clear();
+                    paused_at.clear();
+                    outages = Outages::default();
+                }
                 paused_at.extend(slow.into_iter().map(|table| (table, began)));
                 lifecycle.succeeded(&reading, began).into_iter().for_each(|event| source.context.event(event));
                 source.context.add_evidence(&source.program, &wanted, interrupted_at.is_none(), &mut reading).await;
@@ -336,10 +410,20 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
             }
         };
         state.unavailable = source.context.unavailable_data();
-        shared.0.lock().await.states.insert(source.number, state.clone());
+        if state.failures == 0 {
+            let gaps: Vec<_> = state.problems.iter().chain(&state.unavailable).collect();
+            state.capabilities = Some(capability::column(source.spec.kind, source.allow_kill, &source.wanted, &gaps));
+        }
+        state.costs = source.budget.rows(&source.name);
+        shared.set_state(source.number, state.clone()).await;
         news.tables.extend(shared.table().await);
         news.tables.extend(shared.problems().await);
-        news.outages = vec![(source.number, outages.all())];
+        news.tables.extend(shared.costs().await);
+        let overdue = deferred
+            .names()
+            .iter()
+            .filter_map(|table| outages::overdue(table, *read_at.get(table)? + source.period(table)));
+        news.outages = vec![(source.number, overdue.chain(outages.all()).collect())];
         rounds.push(news).await;
         if let Some(pause) = pause {
             rounds.wait(pause).await;

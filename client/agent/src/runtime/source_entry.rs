@@ -78,6 +78,9 @@ const EXTRA_KEYS: &[&str] = &[
     "schema",
     "compatibility",
     "search_path",
+    "cost_budget",
+    "redact_logs",
+    "journal_unit",
 ];
 
 impl<'de, A: MapAccess<'de>> Filter<A> {
@@ -96,6 +99,17 @@ impl<'de, A: MapAccess<'de>> Filter<A> {
             "local" => self.options.local = self.map.next_value()?,
             "compatibility" => self.options.compatibility = self.map.next_value()?,
             "search_path" => self.options.search_path = self.map.next_value()?,
+            "cost_budget" => {
+                let percent: f64 = self.map.next_value()?;
+                if !(f64::MIN_POSITIVE..=100.0).contains(&percent) {
+                    return Err(serde::de::Error::custom(format!(
+                        "cost_budget is {percent}, but must be a percentage of one core above 0 and at most 100"
+                    )));
+                }
+                self.options.cost_budget = Some(percent);
+            }
+            "redact_logs" => self.options.redact_logs = self.map.next_value()?,
+            "journal_unit" => self.options.journal_unit = self.map.next_value()?,
             _ => return Err(serde::de::Error::unknown_field(key, EXTRA_KEYS)),
         }
         Ok(())

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use unum_host::collect::{HostTables, PROCESSES_DEFAULT, host_ip};
 use unum_host::{Program, signal};
-use unum_sdk::{Client, Error, NodeDescription, NodeKey};
+use unum_sdk::{Client, Error, NodeDescription, NodeKey, state_directory};
 
 use super::cluster::{self, Common};
 use super::discovery::Discoveries;
@@ -143,11 +143,13 @@ fn log_failure(applied: Result<(), String>, path: &Path) {
 
 /// Stops removed nodes, restarts changed ones and starts new ones. Changes nothing if one is invalid.
 async fn apply(specs: &[NodeSpec], common: &Common, nodes: &mut BTreeMap<NodeKey, Running>) -> Result<(), String> {
+    let state_dir = common.state_dir.clone().unwrap_or_else(state_directory);
     let mut wanted = BTreeMap::new();
     for spec in specs {
         let key = spec.key()?;
         let known = nodes.get(&key).is_some_and(|running| running.spec == *spec && !running.task.is_finished());
-        let sources = if known { None } else { Some(spec.numbered(Some(&common.program))?) };
+        let sources =
+            if known { None } else { Some(spec.numbered_with_state(Some(&common.program), Some(&state_dir))?) };
         wanted.insert(key, (spec.clone(), sources));
     }
     let gone: Vec<_> =

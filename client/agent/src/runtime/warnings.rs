@@ -39,8 +39,10 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
         ("config_file", spec.config_file.is_some(), &[Mysql, Postgres, Redis, Tidb, Pd, Tikv]),
         ("slow_log", spec.slow_log.is_some(), &[Mysql]),
         ("exclude_databases", !options.exclude_databases.is_empty(), &[Mysql, Postgres]),
-        ("compatibility", options.compatibility.is_some(), &[Postgres]),
+        ("compatibility", options.compatibility.is_some(), &[Mysql, Postgres]),
         ("search_path", !options.search_path.is_empty(), &[Postgres]),
+        ("cost_budget", options.cost_budget.is_some(), &[Mysql, Postgres, Redis]),
+        ("redact_logs", options.redact_logs.is_some(), &[Mysql, Postgres, Redis, Pd, Tikv]),
         ("allow", spec.allow.is_some(), METRICS),
         ("deny", !spec.deny.is_empty(), METRICS),
         ("table", spec.table.is_some(), TEXT),
@@ -59,13 +61,11 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
     let omits = |tables: &[&str]| {
         spec.tables.as_ref().is_some_and(|named| !named.iter().any(|name| tables.contains(&name.as_str())))
     };
+    let omits_log = omits(&["database_log", "database_errors", "database_events", "statement_plans"]);
     let url = spec.url.as_deref().unwrap_or_default().to_lowercase();
     let others = applicable([
-        (
-            options.error_log.is_some()
-                && omits(&["database_log", "database_errors", "database_events", "statement_plans"]),
-            "error_log is ignored; add database_log to tables",
-        ),
+        (options.error_log.is_some() && omits_log, "error_log is ignored; add database_log to tables"),
+        (options.journal_unit.is_some() && omits_log, "journal_unit is ignored; add database_log to tables"),
         (spec.slow_log.is_some() && omits(&["slow_query"]), "slow_log is ignored; add slow_query to tables"),
         (
             spec.tls != Default::default() && url.contains("ssl-mode=disabled"),
@@ -143,6 +143,7 @@ mod tests {
             ("source = [{ kind = 'redis', slow_log = 'a' }]", "ignores slow_log"),
             ("source = [{ kind = 'redis', error_log = 'a', tables = ['status'] }]", "add database_log"),
             ("source = [{ kind = 'redis', url = 'redis://:a@db', password = { env = 'A' } }]", "overrides"),
+            ("source = [{ kind = 'file', cost_budget = 2 }]", "ignores cost_budget"),
             ("source = [{ kind = 'file', config_file = 'a' }]", "ignores config_file"),
         ] {
             let found = warnings(&format!("[[node]]\ntype = 'redis'\nid = 'a'\n{keys}"));

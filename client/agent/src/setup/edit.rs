@@ -1,4 +1,4 @@
-//! Adds nodes to `agent.toml` and removes them. All other lines keep their bytes.
+//! Adds nodes to `agent.toml`, changes and removes them. All other lines keep their bytes.
 
 use std::io::{self, Write};
 use std::ops::Range;
@@ -71,7 +71,7 @@ impl AgentFile {
         self.path.parent().unwrap_or(Path::new("/"))
     }
 
-    fn error(&self, why: impl std::fmt::Display) -> Error {
+    pub(super) fn error(&self, why: impl std::fmt::Display) -> Error {
         Error::Refused(format!("{}: {why}", self.path.display()))
     }
 
@@ -116,13 +116,19 @@ impl AgentFile {
 
     /// Removes the node named by `ID` or `TYPE/ID`, and returns its sources.
     pub fn remove(&self, wanted: &str) -> Result<Vec<Entry>, Error> {
+        let node = self.find(wanted)?;
+        self.edit(|text| without_node(text, &node)).map(|()| entries(&node))
+    }
+
+    /// The node named by `ID` or `TYPE/ID`.
+    pub(super) fn find(&self, wanted: &str) -> Result<NodeSpec, Error> {
         let mut nodes = self.read()?.nodes;
         nodes.retain(|node| !node.sources.is_empty() && (node.id == wanted || name(node) == wanted));
         match &nodes[..] {
-            [node] => self.edit(|text| without_node(text, node)).map(|()| entries(node)),
+            [node] => Ok(node.clone()),
             // Do not echo the argument, because a URL may contain a password.
             [] if wanted.contains([':', '@']) => {
-                Err(self.error("a database is removed by its ID, not its address; see `unum database list`"))
+                Err(self.error("specify the database by its ID, not its address; see `unum database list`"))
             }
             [] => Err(self.error(format!("no database has the ID {wanted:?}; see `unum database list`"))),
             [first, ..] => Err(self.error(format!("several nodes have this ID; add the type, as in {}", name(first)))),
@@ -131,8 +137,13 @@ impl AgentFile {
 
     /// Fails if the file's layout or permissions would prevent appending `section`.
     pub(super) fn check_append(&self, section: &str) -> Result<(), Error> {
+        self.check_edit(|text| with_section(text, section))
+    }
+
+    /// Fails if [`Self::edit`] would.
+    pub(super) fn check_edit(&self, change: impl FnOnce(&str) -> Result<String, String>) -> Result<(), Error> {
         look(&self.path, FILE_BYTES_MAX)
-            .and_then(|before| with_section(&String::from_utf8_lossy(&before.bytes), section))
+            .and_then(|before| change(&String::from_utf8_lossy(&before.bytes)))
             .and_then(|_| check_replaceable(&self.path))
             .map_err(|why| self.error(why))
     }
@@ -184,7 +195,7 @@ impl AgentFile {
         Ok(directory)
     }
 
-    fn edit(&self, change: impl FnOnce(&str) -> Result<String, String>) -> Result<(), Error> {
+    pub(super) fn edit(&self, change: impl FnOnce(&str) -> Result<String, String>) -> Result<(), Error> {
         let _lock = self.lock().map_err(|error| self.error(io_error::explain(&error)))?;
         let edited = look(&self.path, FILE_BYTES_MAX).and_then(|before| {
             let text = change(std::str::from_utf8(&before.bytes).map_err(|error| error.to_string())?)?;
@@ -206,7 +217,7 @@ fn sections<'a>(document: &'a Document<&str>) -> Result<Vec<&'a Table>, String> 
     }
 }
 
-fn parse(text: &str) -> Result<Document<&str>, String> {
+pub(super) fn parse(text: &str) -> Result<Document<&str>, String> {
     Document::parse(text).map_err(|error| error.message().to_owned())
 }
 

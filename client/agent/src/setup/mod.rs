@@ -1,12 +1,19 @@
 //! Setting up database sources: `unum database`, and the remedies for failed connections.
 
 mod add;
+mod administrator;
+mod advice;
+mod allow;
+pub(crate) mod capability;
 mod detect;
 mod edit;
 pub(crate) mod remedies;
+mod source_edit;
 mod target;
 
-pub use self::add::{ADMIN_PASSWORD_VARIABLE, AddArgs, Administrator, Environment, add, parse_label};
+pub use self::add::{AddArgs, Environment, add, parse_label};
+pub use self::administrator::{ADMIN_PASSWORD_VARIABLE, Administrator};
+pub use self::allow::{AllowArgs, Terminal, allow};
 pub use self::edit::{AgentFile, Entry};
 pub(crate) use self::target::malformed_query;
 pub use self::target::{check_url, system_host_name, url_examples};

@@ -133,6 +133,25 @@ impl Target {
         }
     }
 
+    /// The server and account of an entry's URL, and the password that it contains, if any.
+    pub(super) fn of_entry(text: &str) -> Result<(Self, Option<String>), Invalid> {
+        let (scheme, rest) = text.split_once("://").ok_or_else(|| invalid_url("it has no scheme"))?;
+        let (base, query) = rest.split_once('?').unwrap_or((rest, ""));
+        let (authority, path) = base.split_at(base.find('/').unwrap_or(base.len()));
+        let (login, host) = authority.rsplit_once('@').unwrap_or(("", authority));
+        let (user, inline) = login.split_once(':').map_or((login, None), |(user, password)| (user, Some(password)));
+        let (secrets, others): (Vec<_>, Vec<_>) =
+            query.split('&').partition(|pair| pair.starts_with("password=") || pair.starts_with("pass="));
+        let password = inline.or_else(|| Some(secrets.first()?.split_once('=')?.1));
+        let login = if user.is_empty() { String::new() } else { format!("{user}@") };
+        let mut target = Self::parse(scheme, &format!("{login}{host}{path}?{}", others.join("&")), false)?;
+        // Unlike `unum database add`, the driver defaults to the database that has the user's name.
+        if target.kind == Kind::Postgres && path.len() <= 1 {
+            target.url.set_path(&format!("/{}", target.user));
+        }
+        Ok((target, password.map(|text| percent_decode_str(text).decode_utf8_lossy().into_owned())))
+    }
+
     fn parse(scheme: &str, rest: &str, creates_account: bool) -> Result<Self, Invalid> {
         let (kind, scheme) = match scheme.to_lowercase().trim_start_matches("jdbc:") {
             "postgres" | "postgresql" => (Kind::Postgres, "postgres"),
@@ -157,7 +176,7 @@ impl Target {
             return Err(invalid);
         }
         let mut url = Url::parse(&text).map_err(invalid_url)?;
-        if url.query_pairs().any(|(name, _)| name.to_lowercase().contains("pass")) {
+        if url.query_pairs().any(|(name, _)| name != "passfile" && name.to_lowercase().contains("pass")) {
             return Err(inline_password());
         }
         if url.fragment().is_some() {
@@ -221,7 +240,7 @@ impl Target {
 
     /// The URL parameters that name a file relative to the working directory.
     pub(super) fn relative_paths(&self) -> impl Iterator<Item = &'static str> {
-        ["sslrootcert", "sslcert", "sslkey", "socket"].into_iter().filter(|name| {
+        ["sslrootcert", "sslcert", "sslkey", "passfile", "socket"].into_iter().filter(|name| {
             parameter(&self.url, &[name]).is_some_and(|path| path != "system" && Path::new(&path).is_relative())
         })
     }
@@ -307,6 +326,21 @@ mod tests {
         }
         for rest in ["db/r&d", "db?a=1&b=2,3", "db?options=-c a=1", "u:a?b?c=@db", "db?password=a;b="] {
             assert!(malformed_query(&format!("postgres://{rest}")).is_none(), "{rest}");
+        }
+    }
+
+    #[tokio::test]
+    async fn entry_urls_are_separated_from_their_passwords() {
+        for (text, expected, password) in [
+            ("postgres://ann:a%40b@db:1", "postgres://ann@db:1/ann", Some("a@b")),
+            ("postgres:///app?host=/run&password=x&user=ann", "postgres:///app?host=/run&user=ann", Some("x")),
+            ("mysql://ann@localhost?socket=/run/a.sock", "mysql://ann@localhost?socket=/run/a.sock", None),
+            ("redis://:x@db", "redis://db", Some("x")),
+        ] {
+            let (target, found) = Target::of_entry(text).unwrap();
+            assert_eq!((target.url(&target.user, None).as_str(), found.as_deref()), (expected, password));
+            let argument = Target::resolve(expected, false).await.unwrap();
+            assert_eq!(argument.url(&argument.user, None), expected);
         }
     }
 

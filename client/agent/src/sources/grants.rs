@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use super::error::SourceError;
 use super::postgres;
 use super::spec::Kind;
+use crate::setup::capability::Capability;
 
 /// Starts a MariaDB statement that contains semicolons.
 pub(super) const COMPOUND: &str = "BEGIN NOT ATOMIC";
@@ -32,6 +33,11 @@ pub(crate) struct Script {
 }
 
 impl Script {
+    /// Whether `--admin` would run a statement.
+    pub(crate) fn has_work_for_admin(&self) -> bool {
+        self.statements.iter().any(|statement| !statement.needs_consent)
+    }
+
     /// The input for `psql`, `mysql` or `redis-cli`.
     pub(crate) fn lines(&self) -> Vec<String> {
         let (mut lines, mut current) = (Vec::new(), None);
@@ -55,8 +61,8 @@ impl Script {
 pub(crate) trait Accounts: Send + Sync {
     async fn log_in(&self) -> Result<(), SourceError>;
 
-    /// The privileges that the logged-in account lacks. Changes nothing.
-    async fn missing(&self, allow_kill: bool) -> Result<Script, SourceError>;
+    /// The privileges that the logged-in account lacks for monitoring and for `capabilities`. Changes nothing.
+    async fn missing(&self, capabilities: &[Capability]) -> Result<Script, SourceError>;
 
     async fn exists(&self, user: &str) -> Result<bool, SourceError>;
 

@@ -10,6 +10,7 @@
 //! Sources wait on external systems, so the caller must apply a timeout. Dropping the future cancels the call. This
 //! module does not push.
 
+pub(crate) mod budget;
 mod config;
 pub(crate) mod context;
 mod digest;
@@ -18,12 +19,14 @@ pub(crate) mod evidence;
 mod file;
 pub(crate) mod grants;
 mod http;
+pub(crate) mod identity;
 pub(crate) mod kill;
+mod lock_chains;
 pub(crate) mod logs;
 mod metrics;
 mod mysql;
 mod pd;
-mod postgres;
+pub(crate) mod postgres;
 mod prometheus;
 mod records;
 mod redact;

@@ -19,6 +19,7 @@ pub(crate) enum EventKind {
     Restart,
     Promotion,
     Demotion,
+    ServerChange,
     #[default]
     Outage,
     PlanChange,
@@ -33,6 +34,7 @@ impl EventKind {
             Self::Restart => "restart",
             Self::Promotion => "promotion",
             Self::Demotion => "demotion",
+            Self::ServerChange => "server_change",
             Self::Outage => "outage",
             Self::PlanChange => "plan_change",
         }
@@ -94,6 +96,8 @@ pub(crate) struct LogEntry {
     pub code: Option<String>,
     pub error_name: Option<String>,
     pub message: String,
+    /// Who wrote the message.
+    pub origin: super::redact::Origin,
     pub schema: Option<String>,
     pub user: Option<String>,
     pub application: Option<String>,

@@ -11,6 +11,7 @@ use unum_proto::schemas::PublishedTable;
 use unum_proto::schemas::evidence::SESSION_ACTIVITY;
 use unum_proto::schemas::workload::SESSION_SAMPLES;
 
+use super::budget::URGENT_SLOWDOWN_MAX;
 use super::redact::{self, Dialect};
 use super::rows::{Named, Rows, host_of, now_us, rounded, short_name, shortened, text, text_ref};
 use super::source::TableSelection;
@@ -18,8 +19,9 @@ use super::source::TableSelection;
 /// The time between two samples, unless a source sets a longer one.
 pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The maximum number of intervals credited to a late sample. Activity during a longer gap is unknown.
-const GAP_INTERVALS_MAX: u32 = 3;
+/// The maximum number of intervals credited to a late sample, which may also have been slowed by the cost budget.
+/// Activity during a longer gap is unknown.
+const GAP_INTERVALS_MAX: u32 = URGENT_SLOWDOWN_MAX + 2;
 
 /// The maximum number of active sessions in one sample.
 pub(super) const SESSIONS_MAX: usize = 10_000;
@@ -106,7 +108,7 @@ impl Samples {
         self.interval = interval;
     }
 
-    /// Whether to use this chance to sample. The runtime offers one about every [`SAMPLE_INTERVAL`].
+    /// Whether to use this chance to sample. The runtime offers at most about one per [`SAMPLE_INTERVAL`].
     pub(super) fn is_due(&self, now: Instant) -> bool {
         !self.is_running
             || self
@@ -288,6 +290,15 @@ mod tests {
         assert_eq!(rows(&mut samples), [["linked".into(), 6u64.into(), 8.0.into(), 2.0.into()]]);
         samples.add(&[], Dialect::MySql, 10, start + Duration::from_secs(101));
         assert_eq!(rows(&mut samples), [["linked".into(), 6u64.into(), 8.0.into(), 0.0.into()]]);
+    }
+
+    #[test]
+    fn slowed_sampling_still_credits_the_elapsed_time() {
+        let (mut samples, start) = (Samples::default(), Instant::now());
+        for second in [0, 3, 7, 10] {
+            samples.add(&[session("digest", "a")], Dialect::MySql, 10, start + Duration::from_secs(second));
+        }
+        assert_eq!(rows(&mut samples), [["a".into(), 4u64.into(), 11.0.into(), 1.0.into()]]);
     }
 
     #[test]

@@ -115,7 +115,9 @@ impl Reading {
         spec: &SourceSpec,
     ) {
         let mut table = Rows::of(schema);
-        rows.into_iter().for_each(|row| table.add_named(&redact::row(row, dialect, spec.redact)));
+        // Redaction is expensive, and one extra row suffices to notice the truncation.
+        let rows = rows.into_iter().take(spec.rows_max.saturating_add(1));
+        rows.for_each(|row| table.add_named(&redact::row(row, dialect, spec.redact)));
         let mut table = table.snapshot();
         self.missing.extend(cut(&mut table, spec.rows_max));
         self.tables.push(table);
@@ -158,6 +160,12 @@ pub trait Source: fmt::Debug + Send + Sync {
     /// Samples the active sessions. The agent calls this once a second if it publishes `session_samples`. The next
     /// [`Source::read`] reports a lasting failure.
     async fn sample(&self) {}
+
+    /// Opens a new connection with the agent's account and closes it cleanly. Polls reuse their connection, so they do
+    /// not notice that the server refuses new ones. The agent calls this about once a minute.
+    async fn log_in(&self) -> Result<(), SourceError> {
+        Ok(())
+    }
 
     /// Applies one change and returns the outcomes in request order. A value counts as applied only once the source
     /// confirms it.
@@ -257,7 +265,7 @@ impl TableSelection {
         }
         tables.sort_by_key(|table| {
             let urgency = URGENT.iter().chain(&["status"]).position(|urgent| urgent == table);
-            (urgency.unwrap_or(usize::MAX), SELDOM.iter().find(|(seldom, _)| seldom == table).map(|(_, pause)| *pause))
+            (urgency.unwrap_or(usize::MAX), Self::pause(table))
         });
         Ok(Self(tables))
     }
@@ -265,12 +273,12 @@ impl TableSelection {
     /// The tables that are due, given when each was last read.
     #[must_use]
     pub fn due(&self, read: &BTreeMap<&'static str, Instant>) -> Self {
-        let is_due = |table: &&&'static str| {
-            let pause =
-                SELDOM.iter().find(|(seldom, _)| *seldom == **table).map_or(Duration::ZERO, |(_, pause)| *pause);
-            read.get(**table).is_none_or(|at| at.elapsed() >= pause)
-        };
-        Self(self.0.iter().filter(is_due).copied().collect())
+        self.clone().without(|table| read.get(table).is_some_and(|at| at.elapsed() < Self::pause(table)))
+    }
+
+    /// The minimum time between two reads of `table`.
+    pub(crate) fn pause(table: &str) -> Duration {
+        SELDOM.iter().find(|(seldom, _)| *seldom == table).map_or(Duration::ZERO, |(_, pause)| *pause)
     }
 
     /// These tables, except the ones that `is_omitted` selects.

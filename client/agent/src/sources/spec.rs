@@ -328,7 +328,7 @@ impl SourceSpec {
     }
 
     /// Reads the `password` setting. It is not cached, because the password may be rotated.
-    pub(super) async fn password(&self) -> Result<Option<String>, String> {
+    pub(crate) async fn password(&self) -> Result<Option<String>, String> {
         match self.password.clone() {
             Some(secret) => secret.now().await.map(Some),
             None => Ok(None),

@@ -101,7 +101,8 @@ pub(super) struct Poll {
     elapsed: Option<Duration>,
 }
 
-fn key(row: &Named) -> String {
+/// Identifies the statement of a row.
+pub(super) fn key(row: &Named) -> String {
     // `entry` has PostgreSQL's database and user OIDs.
     let scope = text_ref(row, "entry").or_else(|| text_ref(row, "schema_name")).unwrap_or_default();
     KEY.iter().fold(scope.to_owned(), |key, column| key + "\0" + text_ref(row, column).unwrap_or_default())
@@ -134,6 +135,12 @@ impl Statements {
         let selected = select(&statements, rows_max);
         Poll { statements, selected, read_at: now, elapsed }
     }
+
+    /// The digests of the published statements that have run since the first poll, and so are likely to run again.
+    pub(super) fn active_digests(&self) -> BTreeSet<&str> {
+        let active = self.known.values().filter(|statement| statement.score > 0.0 && !statement.rows.is_empty());
+        active.filter_map(|statement| statement.digest.as_deref()).collect()
+    }
 }
 
 /// Whether the text is safe to put between quotes in a statement.
@@ -159,10 +166,41 @@ fn select(statements: &HashMap<String, Statement>, rows_max: usize) -> Vec<Strin
 }
 
 impl Poll {
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.statements.contains_key(key)
+    }
+
+    pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
+        self.statements.keys().map(String::as_str)
+    }
+
+    /// The key and digest of each statement to publish.
+    pub(super) fn selected(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.selected.iter().filter_map(|key| Some((key.as_str(), self.statements[key].digest.as_deref()?)))
+    }
+
+    /// The part of [`Self::selected`] that must be read in full.
+    pub(super) fn outdated(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.selected().filter(|(key, _)| self.statements[*key].rows.is_empty())
+    }
+
+    /// The key and digest of each statement that has run since the first poll, by descending recent load.
+    pub(super) fn active(&self) -> impl Iterator<Item = (&str, &str)> {
+        let mut active: Vec<_> = self.statements.iter().filter(|(_, statement)| statement.score > 0.0).collect();
+        active.sort_unstable_by(|a, b| b.1.score.total_cmp(&a.1.score));
+        active.into_iter().filter_map(|(key, statement)| Some((key.as_str(), statement.digest.as_deref()?)))
+    }
+
+    /// Makes a statement outdated although its totals have not changed.
+    pub(super) fn discard_rows(&mut self, key: &str) {
+        if let Some(statement) = self.statements.get_mut(key) {
+            statement.rows.clear();
+        }
+    }
+
     /// A condition on the digest `column` for the rows that must be read in full; none if all are up to date.
     pub(super) fn filter(&self, column: &str) -> Option<String> {
-        let outdated = self.selected.iter().map(|key| &self.statements[key]).filter(|known| known.rows.is_empty());
-        let digests: BTreeSet<&str> = outdated.filter_map(|statement| statement.digest.as_deref()).collect();
+        let digests: BTreeSet<&str> = self.outdated().map(|(_, digest)| digest).collect();
         match digests.len() {
             0 => None,
             1..=FILTER_DIGESTS_MAX => Some(format!("{column} IN ('{}')", Vec::from_iter(digests).join("', '"))),

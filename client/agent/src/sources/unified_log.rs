@@ -14,7 +14,7 @@ use unum_proto::schemas::evidence::LOG;
 
 use super::context::Context;
 use super::evidence::{Event, EventKind, LogEntry, LogTime, Severity};
-use super::logs::{LogFormat, LogParser, Record};
+use super::logs::{Location, Log, LogFormat, LogParser, Record};
 use super::source::{Missing, Reading, TableSelection};
 use super::spec::SourceSpec;
 
@@ -105,9 +105,9 @@ pub(super) struct ServerLog {
 }
 
 impl ServerLog {
-    /// Follows `error_log` at once, since the server may be down.
+    /// Follows a configured log at once, since the server may be down.
     pub(super) fn new(spec: &SourceSpec, context: Context) -> Self {
-        context.options().error_log.iter().for_each(|path| context.follow(path.clone(), &FORMAT));
+        context.follow_configured(&FORMAT);
         Self { is_local: context.options().is_local(spec), context, file: Mutex::default() }
     }
 
@@ -122,11 +122,11 @@ impl ServerLog {
     }
 }
 
-/// Follows the source's `error_log` or else the server's local file, or reports that there is neither.
+/// Follows the source's configured log or else the server's local file, or reports that there is neither.
 pub(super) fn follow(context: &Context, local_file: Option<PathBuf>, reading: &mut Reading) {
     let missing = Missing::new(LOG.name, "no log file is known on this host", "run the agent there, and set error_log");
-    match context.options().error_log.clone().or(local_file) {
-        Some(path) => context.follow(path, &FORMAT),
+    match context.options().log_location(&FORMAT).or(local_file.map(|path| Location::of(path, &FORMAT))) {
+        Some(location) => context.follow_log(Log::new(location, &FORMAT)),
         None if context.is_requested(LOG.name) => reading.missing.push(missing),
         None => context.unavailable(missing),
     }

@@ -1,12 +1,13 @@
 //! Collection and push schedule of the host tables.
 //!
-//! `node_info`, `load` and `processes` change constantly and are read every time. `hardware` and `systeminfo` rarely
-//! change: they are read once a minute and sent until a push that contains them is acknowledged. After that they are
-//! sent on change, and every ten minutes in case the catalog was restored to an earlier state.
+//! `node_info`, `load` and `processes` change constantly and are read every time, unless the process list is paced.
+//! `hardware` and `systeminfo` rarely change: they are read once a minute and sent until a push that contains them is
+//! acknowledged. After that they are sent on change, and every ten minutes in case the catalog was restored to an
+//! earlier state.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use unum_proto::model::{Invalid, NodeDescription, Row, TableSnapshot};
+use unum_proto::model::{Invalid, NodeDescription, Row, TableSnapshot, Value};
 use unum_proto::schemas::PublishedTable;
 use unum_sdk::Table;
 
@@ -14,6 +15,7 @@ use super::disk_space::Spaces;
 use super::host;
 use super::reader::{Busiest, HostReader, HostRequest, HostResponse, ProcessReader, Tables, Wanted};
 use super::tables::{hardware, load, processes, systeminfo};
+use crate::process::scan_pause;
 use crate::subprocess::{Helper, HelperError, Program};
 
 /// Read interval for tables that rarely change.
@@ -41,6 +43,8 @@ pub struct HostTables {
     processes: Helper<ProcessReader>,
     spaces: Spaces,
     busiest: Busiest,
+    paces_processes: bool,
+    processes_read: Option<Instant>,
     whole: bool,
     started_at_us: i64,
     statics: [Static; 2],
@@ -79,6 +83,8 @@ impl HostTables {
             processes: Helper::new(program),
             spaces: Spaces::new(program),
             busiest: Busiest { most: processes.min(PROCESSES_MAX), command_lines: false },
+            paces_processes: false,
+            processes_read: None,
             whole: false,
             started_at_us: started.as_micros().try_into().unwrap_or(i64::MAX),
             statics: [empty(hardware::TABLE), empty(systeminfo::TABLE)],
@@ -99,6 +105,12 @@ impl HostTables {
         self
     }
 
+    /// Collects `processes` less often on a host with more than 100 processes, to bound the cost of listing them.
+    #[must_use]
+    pub fn with_paced_processes(self) -> Self {
+        Self { paces_processes: true, ..self }
+    }
+
     /// Collects the tables that are due for `node`.
     ///
     /// # Errors
@@ -112,13 +124,19 @@ impl HostTables {
         }
         let mut unread = Vec::new();
         let read = self.read(node, wanted, &mut unread).await;
+        let pause = if self.paces_processes { scan_pause(process_count(&read.info)) } else { Duration::ZERO };
         let mut tables = vec![snapshot(&host::TABLE, vec![read.info])?];
         if let Some(rows) = read.load {
             tables.push(snapshot(&load::TABLE, rows)?);
         }
-        match self.busiest().await {
-            Ok(rows) => tables.push(snapshot(&processes::TABLE, rows)?),
-            Err(silence) => unread.push(format!("processes: {silence}")),
+        if self.processes_read.is_none_or(|at| at.elapsed() >= pause) {
+            let rows = self.busiest().await;
+            // A failure is retried, and so reported, in every collection.
+            self.processes_read = rows.is_ok().then(Instant::now);
+            match rows {
+                Ok(rows) => tables.push(snapshot(&processes::TABLE, rows)?),
+                Err(silence) => unread.push(format!("processes: {silence}")),
+            }
         }
         if let (Some(hardware), Some(systeminfo)) = (read.hardware, read.systeminfo) {
             self.statics[0].rows = Some(hardware);
@@ -193,6 +211,14 @@ impl HostTables {
             0 => Ok(Vec::new()),
             _ => self.processes.ask(&self.busiest, RESPONSE_TIMEOUT).await,
         }
+    }
+}
+
+/// The number of processes according to a row of `node_info`, or 0 if it is unknown.
+fn process_count(info: &[Value]) -> u64 {
+    match host::TABLE.columns.iter().zip(info).find(|((name, ..), _)| *name == "processes") {
+        Some((_, Value::UInt64(count))) => *count,
+        _ => 0,
     }
 }
 

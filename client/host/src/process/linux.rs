@@ -1,12 +1,14 @@
 //! Resource usage of a process and its children, from `/proc`.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use procfs::process::{FDTarget, Process, Status};
+use procfs::process::{FDTarget, Process, Stat, Task};
 use procfs::{CurrentSI, KernelStats};
 
 use super::facts::{ProcessFacts, ProcessSelector};
+use super::scan_pause;
 
 /// How long the result of a search by port is reused. The search reads every socket and open file on the host.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(300);
@@ -14,6 +16,7 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(300);
 #[derive(Debug, Default)]
 pub(super) struct Reader {
     listener: Option<Listener>,
+    family: Option<Family>,
 }
 
 #[derive(Debug)]
@@ -33,7 +36,27 @@ impl Reader {
             }
             ProcessSelector::PidFile(path, port) => in_file(&path).or_else(|| self.listening(port))?,
         };
-        facts(pid)
+        self.facts(pid)
+    }
+
+    fn facts(&mut self, pid: i32) -> Option<ProcessFacts> {
+        let main = Process::new(pid).ok()?;
+        let stat = main.stat().ok()?;
+        self.family.take_if(|family| !family.is_current(&stat));
+        let family = self.family.get_or_insert_with(|| Family::read(&stat));
+        let ticks = procfs::ticks_per_second() as f64;
+        // The CPU time of reaped children is accounted to their parent.
+        let of_ended = (stat.cutime + stat.cstime).max(0) as f64;
+        let of_living = (stat.utime + stat.stime + family.descendants_ticks(&main)) as f64;
+        Some(ProcessFacts {
+            cpu_s: Some((of_living + of_ended) / ticks),
+            memory: Some(family.memory),
+            heap: None,
+            open_files: family.open_files,
+            threads: Some(family.threads),
+            started_at_us: started_at_us(stat.starttime as f64 / ticks),
+            found_by: None,
+        })
     }
 
     fn listening(&mut self, port: u16) -> Option<i32> {
@@ -82,34 +105,84 @@ fn started_at_us(seconds: f64) -> Option<i64> {
     Some(i64::try_from(booted).ok()? * 1_000_000 + (seconds * 1e6) as i64)
 }
 
-fn facts(pid: i32) -> Option<ProcessFacts> {
-    let main = Process::new(pid).ok()?;
-    let stat = main.stat().ok()?;
-    let ticks = procfs::ticks_per_second() as f64;
-    let mut all = vec![main];
-    let mut looked = 0;
-    // Include descendants: PostgreSQL backends are children of the listener.
-    while let Some(process) = all.get(looked) {
-        looked += 1;
-        let children = process.tasks().into_iter().flatten().flatten().filter_map(|task| task.children().ok());
-        let children: Vec<u32> = children.flatten().collect();
-        all.extend(children.into_iter().filter_map(|child| Process::new(i32::try_from(child).ok()?).ok()));
+/// The children that the process's threads have started.
+fn children(process: &Process) -> impl Iterator<Item = i32> {
+    process.tasks().into_iter().flatten().flatten().flat_map(|task| children_of_thread(&task))
+}
+
+fn children_of_thread(task: &Task) -> Vec<i32> {
+    task.children().into_iter().flatten().filter_map(|child| i32::try_from(child).ok()).collect()
+}
+
+/// What only a walk over all threads and descendants of a process reveals. PostgreSQL has a child for each connection,
+/// and MySQL a thread.
+#[derive(Debug)]
+struct Family {
+    /// The main process's ID and start time.
+    main: (i32, u64),
+    /// Includes the main process.
+    members: BTreeSet<i32>,
+    memory: u64,
+    open_files: Option<u64>,
+    threads: u64,
+    read_at: Instant,
+}
+
+impl Family {
+    fn read(main: &Stat) -> Self {
+        let (mut members, mut unvisited) = (BTreeSet::new(), vec![main.pid]);
+        let (mut own_kib, mut shared_kib, mut threads, mut open_files) = (0u64, 0u64, 0u64, Some(0u64));
+        while let Some(pid) = unvisited.pop() {
+            let Ok(process) = Process::new(pid) else { continue };
+            let Ok(status) = process.status() else { continue };
+            if !members.insert(pid) {
+                continue;
+            }
+            unvisited.extend(children(&process));
+            own_kib += status.rssanon.unwrap_or(0);
+            // Count shared memory once, using the largest value among the processes.
+            shared_kib = shared_kib.max(status.rssshmem.unwrap_or(0) + status.rssfile.unwrap_or(0));
+            threads += status.threads;
+            open_files = open_files.zip(process.fd_count().ok()).map(|(sum, count)| sum + count as u64);
+        }
+        let memory = (own_kib + shared_kib) * 1024;
+        Self { main: (main.pid, main.starttime), members, memory, open_files, threads, read_at: Instant::now() }
     }
-    // The CPU time of reaped children is accounted to their parent.
-    let of_ended = (stat.cutime + stat.cstime).max(0) as f64;
-    let cpu = all.iter().filter_map(|process| process.stat().ok()).map(|stat| (stat.utime + stat.stime) as f64);
-    let states: Vec<Status> = all.iter().filter_map(|process| process.status().ok()).collect();
-    let own: u64 = states.iter().filter_map(|status| status.rssanon).sum();
-    // Count shared memory once, using the largest value among the processes.
-    let shared = |status: &Status| Some(status.rssshmem? + status.rssfile?);
-    let files: Vec<usize> = all.iter().filter_map(|process| process.fd_count().ok()).collect();
-    Some(ProcessFacts {
-        cpu_s: Some((cpu.sum::<f64>() + of_ended) / ticks),
-        memory: Some((own + states.iter().filter_map(shared).max().unwrap_or(0)) * 1024),
-        heap: None,
-        open_files: (files.len() == all.len()).then(|| files.iter().sum::<usize>() as u64),
-        threads: Some(states.iter().map(|status| status.threads).sum()),
-        started_at_us: started_at_us(stat.starttime as f64 / ticks),
-        found_by: None,
-    })
+
+    fn is_current(&self, main: &Stat) -> bool {
+        // The walk reads about twice as many files per process as the host's process list.
+        self.main == (main.pid, main.starttime) && self.read_at.elapsed() < scan_pause(self.threads) * 2
+    }
+
+    /// The CPU time of the main process's living descendants, in ticks. Includes connections opened since the walk.
+    fn descendants_ticks(&self, main: &Process) -> u64 {
+        let mut pids = self.members.clone();
+        pids.extend(main.task_main_thread().iter().flat_map(children_of_thread));
+        pids.remove(&main.pid);
+        let stats = pids.into_iter().filter_map(|pid| Process::new(pid).ok()?.stat().ok());
+        // An unrelated process may have reused a member's ID.
+        stats.filter(|stat| self.members.contains(&stat.ppid)).map(|stat| stat.utime + stat.stime).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+
+    use super::*;
+
+    #[test]
+    fn server_with_many_threads_is_not_walked_at_every_read() {
+        let (mut reader, pid, end) = (Reader::default(), i32::try_from(std::process::id()).unwrap(), Barrier::new(501));
+        let first = std::thread::scope(|scope| {
+            for _ in 0..500 {
+                scope.spawn(|| end.wait());
+            }
+            let first = reader.facts(pid);
+            end.wait();
+            first
+        });
+        let (first, second) = (first.unwrap(), reader.facts(pid).unwrap());
+        assert!(first.threads > Some(500) && second.threads == first.threads, "{first:?} {second:?}");
+    }
 }

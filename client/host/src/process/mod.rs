@@ -7,12 +7,16 @@ mod linux;
 #[cfg(all(feature = "full", not(target_os = "linux")))]
 mod other;
 #[cfg(feature = "full")]
+mod pace;
+#[cfg(feature = "full")]
 mod watch;
 
 pub use self::cpu::CpuMeter;
 pub use self::facts::{ProcessFacts, ProcessSelector};
 #[cfg(all(feature = "full", not(target_os = "linux")))]
 use self::other as linux;
+#[cfg(feature = "full")]
+pub(crate) use self::pace::scan_pause;
 #[cfg(feature = "full")]
 pub(crate) use self::watch::ProcessInspector;
 #[cfg(feature = "full")]

@@ -1,4 +1,4 @@
-//! `unum database`: adds, lists and removes the databases of this host's agent.
+//! `unum database`: adds, changes, lists and removes the databases of this host's agent.
 //!
 //! Standard output carries only the grant script or the list, so that it can be piped.
 
@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use unum_agent::setup::{self, AddArgs, Administrator, AgentFile, Environment};
+use unum_agent::setup::{self, AddArgs, Administrator, AgentFile, AllowArgs, Environment, Terminal};
 use unum_host::{Program, terminal};
 use unum_sdk::{Error, state_directory};
 
@@ -24,6 +24,16 @@ pub(crate) enum DatabaseCommand {
     /// The password is read from UNUM_DB_PASSWORD or prompted for, and saved in a private file. Without --admin, the
     /// database is not changed, and missing privileges are printed as a script. The command can be repeated.
     Add(Box<Add>),
+    /// Turn on KILL, SET CONFIG, plans or logs for a database of this host's agent.
+    ///
+    /// The command edits the agent's file, which a running agent reloads. Without --admin, the database is not changed,
+    /// and missing privileges are printed as a script. Server settings are never changed. The command can be repeated.
+    Allow {
+        #[command(flatten)]
+        args: AllowArgs,
+        #[command(flatten)]
+        location: Location,
+    },
     /// List the databases of this host's agent.
     List(Location),
     /// Stop monitoring a database. Its account and its published rows are kept.
@@ -94,8 +104,20 @@ pub(crate) async fn run(command: DatabaseCommand, program: &Program) -> Result<E
     {
         return owner::serve_child(&args.location.state_dir(), &administrator).await;
     }
+    let terminal = Terminal { prompt, print, note };
+    if let DatabaseCommand::Allow { args, location } = &command
+        && location.config.is_none()
+        && owner::must_keep_admin(&location.state_dir())
+    {
+        let file = AgentFile::new(&location.state_dir().join(CONFIG_FILE))?;
+        let is_interactive = std::io::stdin().is_terminal();
+        if let Some(administrator) = args.root_administrator(&file, program, &terminal, is_interactive).await? {
+            return owner::serve_child(&location.state_dir(), &administrator).await;
+        }
+    }
     let result = match command {
         DatabaseCommand::Add(args) => add(*args, program).await,
+        DatabaseCommand::Allow { args, location } => allow(&args, &location, program, &terminal).await,
         DatabaseCommand::List(Location { config: Some(path), .. }) if matches!(path.try_exists(), Ok(false)) => {
             note(&format!("{} does not exist; check the path, or omit --config.", path.display()))
         }
@@ -148,6 +170,19 @@ async fn add(Add { database, location, enroll, connection }: Add, program: &Prog
             format!("Unless it is running, start the agent as the file's owner: {start}")
         }
         None => format!("No agent is running for this file. Start it with: {start}"),
+    })
+}
+
+async fn allow(args: &AllowArgs, location: &Location, program: &Program, terminal: &Terminal) -> Result<(), Error> {
+    let file = location.open()?;
+    let channel = owner::root_process()?;
+    if !setup::allow(args, &file, program, channel.as_ref(), terminal).await? {
+        return Ok(());
+    }
+    note(if location.config.is_some() || RunningAgent::find(&location.state_dir())?.is_some() {
+        "A running agent picks up a changed file within seconds, and new privileges within ten minutes."
+    } else {
+        "No agent is running for this file. The change applies when one starts."
     })
 }
 

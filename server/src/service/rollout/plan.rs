@@ -9,19 +9,11 @@ use unum_catalog::config::rollout::STAGES_MAX;
 use unum_catalog::config::{Database, Setting, Target, config_row};
 use unum_catalog::{NodeStatus, State};
 use unum_proto::model::{ChangeId, NodeKey, NodeName, ValueRef};
+use unum_proto::schemas::measures::HOT_STANDBY_LIMITS;
 use unum_proto::stored::RolloutStage;
 use unum_sql::configure::Canary;
 
 use crate::service::pushed_rows::rows;
-
-/// A PostgreSQL standby does not start if one of these is lower than on its primary.
-const HOT_STANDBY_LIMITS: [&str; 5] = [
-    "max_connections",
-    "max_locks_per_transaction",
-    "max_prepared_transactions",
-    "max_wal_senders",
-    "max_worker_processes",
-];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
@@ -32,7 +24,12 @@ pub(super) enum Role {
 
 impl Role {
     pub(super) fn of(state: &State, node: &NodeKey) -> Self {
-        let replicates = rows(state, node, "replication", ["role"]).any(|[role]| role == ValueRef::Text("replica"));
+        // A primary can have a logical subscription.
+        let is_standby_link = |[role, link]: [ValueRef<'_>; 2]| {
+            role == ValueRef::Text("replica")
+                && !matches!(link, ValueRef::Text(text) if text.starts_with("subscription "))
+        };
+        let replicates = rows(state, node, "replication", ["role", "state"]).any(is_standby_link);
         if replicates { Self::Standby } else { Self::Primary }
     }
 }

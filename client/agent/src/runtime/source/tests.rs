@@ -6,6 +6,7 @@ use unum_sdk::NodeKey;
 use super::*;
 use crate::runtime::feed::{RefreshTrigger, feeds};
 use crate::runtime::masked_settings::MaskedSettings;
+use crate::sources::budget::Budget;
 use crate::sources::context::{Context, Options};
 use crate::sources::{Kind, SetOutcome, Source, SourceError, SourceSpec};
 
@@ -43,6 +44,8 @@ fn faulty(tables: [&str; 3]) -> Numbered {
         name: String::new(),
         source: Arc::new(Faulty(context.clone(), AtomicUsize::new(0))),
         wanted: TableSelection::of(spec.kind, Some(&tables.map(String::from))).unwrap(),
+        budget: Arc::new(Budget::new(None, &spec)),
+        allow_kill: false,
         spec,
         context,
         program: Program::at("unused"),

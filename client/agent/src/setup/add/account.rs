@@ -6,9 +6,10 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use unum_sdk::Error;
 
-use super::administrator::{ADMIN_PASSWORD_VARIABLE, Access, Admin, Administrator, PasswordFacts, Request};
 use super::{Addition, Environment, SHELL_QUOTING, entry_without_password};
 use crate::runtime::check::{SCRIPT_TIMEOUT, within};
+use crate::setup::administrator::{ADMIN_PASSWORD_VARIABLE, Access, Admin, Administrator, PasswordFacts, Request};
+use crate::setup::capability::Capability;
 use crate::setup::remedies;
 use crate::setup::target::REDIS_DEFAULT_USER;
 use crate::sources::context::Options;
@@ -107,10 +108,10 @@ impl Addition<'_> {
         let Environment { note, program, .. } = self.environment;
         let account = self.explained(spec, accounts(spec, options, program)).await?;
         self.explained(spec, within(spec.timeout, account.log_in()).await).await?;
-        let missing = async || self.explained(spec, within(SCRIPT_TIMEOUT, account.missing(allow_kill)).await).await;
+        let capabilities = Vec::from_iter(allow_kill.then_some(Capability::Kill));
+        let missing = async || self.explained(spec, within(SCRIPT_TIMEOUT, account.missing(&capabilities)).await).await;
         let script = missing().await?;
-        let has_work = script.statements.iter().any(|statement| !statement.needs_consent);
-        let Some(admin) = admin.filter(|_| has_work) else { return Ok(script) };
+        let Some(admin) = admin.filter(|_| script.has_work_for_admin()) else { return Ok(script) };
         let exclude_databases = options.exclude_databases.clone();
         let request = Request::Grant { access: Access::of(spec), password, exclude_databases, allow_kill };
         if let Err(why) = admin.ask::<()>(request).await {

@@ -1,9 +1,7 @@
 //! `unum database add`: logs in, finds or grants the missing privileges, reads the database once and saves the entry.
 
 mod account;
-mod administrator;
 
-use std::collections::BTreeMap;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -14,25 +12,23 @@ use toml_edit::{InlineTable, Value};
 use unum_host::Program;
 use unum_proto::io_error::{HIDDEN_NAME, may_be_secret};
 use unum_proto::model::HostName;
-use unum_proto::schemas::evidence::SESSION_ACTIVITY;
-use unum_sdk::{DiagnosticCode, Error, NodeKey, NodeName};
+use unum_sdk::{Error, NodeKey, NodeName};
 
-use self::administrator::Request;
-pub use self::administrator::{ADMIN_PASSWORD_VARIABLE, Administrator};
+use super::administrator::{Prompt, Request, login, variable};
+use super::advice::advise;
 use super::edit::{AgentFile, name};
-use super::target::{REDIS_DEFAULT_USER, Target, sanitize};
+use super::target::{Target, sanitize};
 use super::{identity_warnings, remedies};
 use crate::runtime::check::{self, Print};
 use crate::runtime::manifest::{File, NodeSpec};
 use crate::runtime::warnings;
-use crate::sources::grants::{Script, native_client};
-use crate::sources::{Kind, Missing, Secret, SourceError, SourceSpec};
+use crate::sources::{Kind, Secret, SourceError, SourceSpec};
 
 const PASSWORD_VARIABLE: &str = "UNUM_DB_PASSWORD";
 
 const SHELL_QUOTING: &str = "with export, and in single quotes, since a shell expands $ even in double quotes";
 
-const ALLOW_KILL: &str = "allow_kill = true below its [[node.source]]";
+const ALLOW_KILL: &str = "allow_kill = true";
 
 /// Paths that name an open file of the current process, as the shell's `<(command)` does.
 const DESCRIPTOR_PATHS: [&str; 3] = ["/dev/fd", "/dev/stdin", "/proc/self"];
@@ -42,11 +38,11 @@ const DESCRIPTOR_PATHS: [&str; 3] = ["/dev/fd", "/dev/stdin", "/proc/self"];
 pub struct AddArgs {
     /// postgres://, mysql:// or redis://USER@HOST:PORT, without a password. Without a scheme, the engine is detected.
     /// The default user is unum.
-    url: String,
+    pub(super) url: String,
     /// Log in as this database administrator to create the monitoring account and grant its privileges. The password
     /// is read from UNUM_ADMIN_PASSWORD or prompted for, and is not stored.
     #[arg(long, value_name = "USER")]
-    admin: Option<String>,
+    pub(super) admin: Option<String>,
     /// File from which the agent reads the monitoring account's password.
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
@@ -64,7 +60,7 @@ pub struct AddArgs {
     allow_kill: bool,
     /// Require TLS, and verify the database's certificate with this CA.
     #[arg(long, value_name = "FILE")]
-    tls_ca: Option<PathBuf>,
+    pub(super) tls_ca: Option<PathBuf>,
 }
 
 /// Parses the value of `--label`.
@@ -74,9 +70,6 @@ pub fn parse_label(text: &str) -> Result<(String, String), String> {
         _ => Err(format!("invalid label {text:?}; use NAME=VALUE, for example zone=eu-1")),
     }
 }
-
-/// Asks for a user's password. Returns `None` without a terminal or an answer.
-type Prompt = fn(&str) -> Result<Option<String>, Error>;
 
 /// The agent and the terminal that [`add`] works with.
 pub struct Environment<'a> {
@@ -88,7 +81,7 @@ pub struct Environment<'a> {
     pub authorize: &'a dyn Fn(&NodeKey) -> Result<(), Error>,
     /// Starts helper processes.
     pub program: &'a Program,
-    /// The channel to the process that [serves](Administrator::serve) `--admin`, unless this one does.
+    /// The channel to the process that [serves](super::Administrator::serve) `--admin`, unless this one does.
     pub root_process: Option<&'a UnixStream>,
     /// Asks for a user's password.
     pub prompt: Prompt,
@@ -122,23 +115,6 @@ fn how_to_change(file: &AgentFile, keys: &str) -> String {
     )
 }
 
-fn variable(name: &str) -> Result<Option<String>, Error> {
-    match std::env::var(name) {
-        Err(std::env::VarError::NotPresent) => Ok(None),
-        Ok(value) if !value.contains(['\r', '\n']) => Ok(Some(value).filter(|value| !value.is_empty())),
-        _ => Err(Error::Refused(format!("{name} must be one line of UTF-8 text; remove any final line break"))),
-    }
-}
-
-/// The source with these credentials. `None` if the user needs a password.
-fn login(target: &Target, spec: &SourceSpec, user: &str, password: Option<&str>) -> Option<SourceSpec> {
-    // The driver would skip authentication, and act as the default user.
-    if spec.kind == Kind::Redis && user != REDIS_DEFAULT_USER && password.is_none() {
-        return None;
-    }
-    Some(SourceSpec { url: Some(target.url(user, password)), password: None, ..spec.clone() })
-}
-
 fn entry_without_password() -> Error {
     Error::Refused(format!(
         "this database was added without a password; omit {PASSWORD_VARIABLE} and --admin, or to give it a password, \
@@ -146,14 +122,14 @@ fn entry_without_password() -> Error {
     ))
 }
 
-fn path_value(path: &Path) -> Result<Value, Error> {
+pub(super) fn path_value(path: &Path) -> Result<Value, Error> {
     let absolute = std::path::absolute(path).ok().and_then(|path| path.to_str().map(Value::from));
     absolute.ok_or_else(|| Error::Refused(format!("cannot save the path {path:?}; use an absolute UTF-8 path")))
 }
 
 impl Addition<'_> {
     async fn run(&self) -> Result<(), Error> {
-        let Environment { file, note, program, .. } = self.environment;
+        let Environment { file, note, print, program, .. } = self.environment;
         let is_descriptor = |path: &&PathBuf| DESCRIPTOR_PATHS.iter().any(|prefix| path.starts_with(prefix));
         if let Some(path) = [&self.args.password_file, &self.args.tls_ca].into_iter().flatten().find(is_descriptor) {
             return Err(Error::Refused(format!(
@@ -264,7 +240,7 @@ impl Addition<'_> {
             appended.map_err(|error| file.discard_password(new_file.as_ref(), error))?;
             note(&format!("Added {node_type}/{id} to {}.", file.path().display()))?;
         }
-        self.advise(&script, &gaps)
+        advise(&script, &gaps, self.target.kind, self.args.admin.as_deref(), (*note, *print))
     }
 
     fn id(&self) -> Result<String, Error> {
@@ -344,6 +320,12 @@ impl Addition<'_> {
             return Ok(Some(node));
         }
         let (name, change) = (name(&node), how_to_change(file, &keys.join(", ")));
+        if keys == [ALLOW_KILL] {
+            return Err(Error::Refused(format!(
+                "{name} already monitors this server; to set {ALLOW_KILL} and grant its privileges, run: unum database \
+                 allow {name} kill --admin USER"
+            )));
+        }
         Err(Error::Refused(format!(
             "{name} already monitors this server, and one entry covers all its databases; {change}\nTo replace the \
              entry and all its options instead, first run: unum database remove {name}"
@@ -391,48 +373,5 @@ impl Addition<'_> {
         let spec = SourceSpec { url: Some(target.url(&target.user, None)), ..spec.clone() };
         let why = remedies::after_probing(&spec, why).await;
         Err(Error::Refused(format!("cannot add {}: {why}{advice}", target.server())))
-    }
-
-    fn advise(&self, script: &Script, gaps: &[Missing]) -> Result<(), Error> {
-        let Environment { note, print, .. } = self.environment;
-        let is_covered = |gap: &Missing| {
-            let is_grant = matches!(gap.code, DiagnosticCode::MissingPrivilege | DiagnosticCode::MissingExtension);
-            (is_grant && !script.statements.is_empty())
-                // It is missing only together with `session_samples`.
-                || gap.table == SESSION_ACTIVITY.name
-                || (!gap.remedy.is_empty() && script.notes.iter().any(|note| note.contains(&gap.remedy)))
-        };
-        let mut causes = BTreeMap::<_, Vec<_>>::new();
-        for gap in gaps.iter().filter(|gap| !is_covered(gap)) {
-            causes.entry((&gap.why, &gap.remedy)).or_default().push(gap.table);
-        }
-        for ((why, remedy), tables) in causes {
-            note(format!("warning: {}: {why}; {remedy}", tables.join(", ")).trim_end_matches("; "))?;
-        }
-        script.notes.iter().try_for_each(|text| note(&format!("warning: {text}")))?;
-        if let Some(client) = native_client(self.target.kind).filter(|_| !script.statements.is_empty()) {
-            // A grant on a MySQL replica can stop replication. Redis does not replicate its ACL.
-            let place = if self.target.kind == Kind::Redis { "" } else { " on the primary" };
-            if self.args.admin.is_some() && script.statements.iter().any(|statement| statement.needs_consent) {
-                note(
-                    "warning: --admin leaves access to closed databases and schemas to you, because the account could \
-                     then use all that PUBLIC may there, such as SECURITY DEFINER functions",
-                )?;
-            }
-            note(&match &self.args.admin {
-                Some(_) if script.statements.iter().all(|statement| statement.needs_consent) => {
-                    format!("To monitor them too, run this script in {client}{place} as a superuser:")
-                }
-                Some(admin) => {
-                    format!(
-                        "{admin} could not grant these privileges. Run this script in {client}{place} as a superuser:"
-                    )
-                }
-                None => format!(
-                    "Privileges are missing. Run this script in {client}{place} as an administrator, or pass --admin USER:"
-                ),
-            })?;
-        }
-        script.lines().iter().try_for_each(|line| print(line))
     }
 }

@@ -7,10 +7,11 @@ use unum_proto::model::{TableSnapshot, Value};
 use unum_proto::schemas::evidence::ERRORS;
 
 use super::LogEntry;
+use crate::sources::redact::hash;
 use crate::sources::rows::{Rows, now_us};
 use crate::sources::samples::{IDLE_MAX, IDLE_MIN};
 
-#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
     code: Option<String>,
     schema: Option<String>,
@@ -44,8 +45,18 @@ impl Errors {
     /// full, new errors share a row without a key.
     pub(super) fn count(&mut self, entry: &LogEntry) {
         let by_code = || Key { code: entry.code.clone(), ..Key::default() };
-        let full =
+        let mut full =
             Key { schema: entry.schema.clone(), user: entry.user.clone(), digest: entry.digest.clone(), ..by_code() };
+        // Without a code or a statement, only the message tells errors apart. History identifies a row by its key
+        // columns, so a further message needs a digest of its own.
+        if full.code.is_none() || full.digest.is_none() {
+            let digest = hash(&[full.digest.as_deref().unwrap_or_default(), &entry.message].join("\n"));
+            let by_message = Key { digest: Some(digest), ..full.clone() };
+            let is_taken = self.counts.get(&full).is_some_and(|row| row.message.as_ref() != Some(&entry.message));
+            if is_taken || self.counts.contains_key(&by_message) {
+                full = by_message;
+            }
+        }
         let fits = |key: &Key, rows_max: usize| self.counts.len() < rows_max || self.counts.contains_key(key);
         let is_detailed = fits(&full, self.rows_max / 2);
         let key = match is_detailed {

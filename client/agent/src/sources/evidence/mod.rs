@@ -8,6 +8,8 @@ mod recent;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+
 use chrono::Local;
 use unum_proto::model::{TableSnapshot, Value};
 use unum_proto::schemas::current::SOURCES;
@@ -18,7 +20,7 @@ use self::plans::Plans;
 use self::recent::Recent;
 use super::logs::{LogFormat, Record};
 pub(crate) use super::records::{Event, EventKind, LogEntry, LogTime, Plan, Severity};
-use super::redact::{self, Dialect};
+use super::redact::{self, Catalog, Dialect, Message, Origin};
 use super::rows::{Rows, host_of, now_us, rounded, short_name, shortened};
 use super::spec::{Kind, SourceSpec};
 
@@ -31,6 +33,12 @@ const EVENTS_MAX: usize = 50;
 
 /// Equal log entries within one such period share a row.
 const REPEAT_PERIOD_US: i64 = 60_000_000;
+
+/// The error numbers that MySQL and MariaDB give a `SIGNAL` which specifies none.
+const SIGNAL_CODES: [u64; 3] = [1642, 1643, 1644];
+
+/// `performance_schema` may have truncated a message of this length.
+const TRUNCATED_MESSAGE_BYTES: usize = 125;
 
 /// Removes the tables that replicas below feature level 3 would show to every reader, and reports that in `sources`.
 pub(crate) fn withhold_restricted(tables: &mut Vec<TableSnapshot>) {
@@ -79,7 +87,10 @@ struct LogRow {
 #[derive(Debug)]
 pub(super) struct Evidence {
     dialect: Dialect,
-    redacts: bool,
+    /// Whether messages are redacted. Statements always are.
+    pub redacts_logs: bool,
+    /// The server's message formats, once they have been looked for.
+    pub catalog: Option<Arc<Catalog>>,
     keeps_plans: bool,
     started_at_us: i64,
     /// The zone of [`LogTime::Local`], if it is not the agent's.
@@ -95,7 +106,8 @@ impl Evidence {
     pub(super) fn new(spec: &SourceSpec, keeps_plans: bool) -> Self {
         Self {
             dialect: if spec.kind == Kind::Postgres { Dialect::Postgres } else { Dialect::MySql },
-            redacts: spec.redact,
+            redacts_logs: spec.redact,
+            catalog: None,
             keeps_plans,
             started_at_us: now_us(),
             utc_offset_s: None,
@@ -105,6 +117,11 @@ impl Evidence {
             errors: Errors::new(spec.rows_max),
             plans: Plans::new(spec.rows_max),
         }
+    }
+
+    /// Errors in a later backlog are counted only if they were logged at or after `time_us`.
+    pub(super) fn count_since(&mut self, time_us: i64) {
+        self.started_at_us = self.started_at_us.max(time_us);
     }
 
     /// Adds a record of a log. Errors in the backlog are not counted, because an earlier agent may have counted them.
@@ -124,7 +141,7 @@ impl Evidence {
         let known_us = self.utc_us(raw.time);
         let time_us = known_us.unwrap_or_else(now_us);
         self.last_entry_us = time_us;
-        let message = if self.redacts { redact::message(&raw.message, format.templates) } else { raw.message };
+        let message = if self.redacts_logs { self.log_message(&raw, format) } else { raw.message };
         let entry = LogEntry {
             time: LogTime::Unknown,
             session_id: None,
@@ -132,6 +149,7 @@ impl Evidence {
             code: short_name(raw.code.as_deref()),
             error_name: short_name(raw.error_name.as_deref()),
             message: shortened(&message, TEXT_BYTES_MAX),
+            origin: raw.origin,
             schema: short_name(raw.schema.as_deref()),
             user: short_name(raw.user.as_deref()),
             application: short_name(raw.application.as_deref()),
@@ -150,6 +168,33 @@ impl Evidence {
             Some(row) => row.repeats += 1,
             None => self.log.insert(class, time_us, LogRow { entry, session_id: raw.session_id, repeats: 1 }),
         }
+    }
+
+    fn log_message(&self, entry: &LogEntry, format: &LogFormat) -> String {
+        if !format.templates.is_empty() {
+            return redact::message(&entry.message, format.templates);
+        }
+        let is_about_statement = match entry.severity {
+            Severity::Info => false,
+            Severity::Error => entry.statement.is_some() || entry.session_id.is_some(),
+            Severity::Warning | Severity::Fatal => entry.statement.is_some(),
+        };
+        self.redacted(Message { text: &entry.message, origin: entry.origin, is_cut: false, is_about_statement })
+    }
+
+    /// Prepares the message of a failed statement in `performance_schema` for publishing.
+    pub(super) fn error_message(&self, code: u64, statement: Option<&str>, text: &str) -> String {
+        if !self.redacts_logs {
+            return text.to_owned();
+        }
+        // A stored program can signal any error number, so no message is known to be the server's.
+        let is_signal = SIGNAL_CODES.contains(&code) || statement.is_some_and(|sql| sql.contains("SIGNAL "));
+        let origin = if is_signal { Origin::Application } else { Origin::Unknown };
+        self.redacted(Message { text, origin, is_cut: text.len() >= TRUNCATED_MESSAGE_BYTES, is_about_statement: true })
+    }
+
+    fn redacted(&self, message: Message<'_>) -> String {
+        message.redacted(self.catalog.as_deref().unwrap_or(&Catalog::default()))
     }
 
     /// Adds an event, or sets the duration of an otherwise equal one.

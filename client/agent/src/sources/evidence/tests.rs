@@ -27,6 +27,28 @@ fn equal_errors_share_a_row_and_errors_logged_before_startup_are_not_counted() {
 }
 
 #[test]
+fn errors_without_a_code_or_statement_are_counted_by_message() {
+    let (mut evidence, format) = (evidence(10), LogFormat { counts_errors: true, ..FORMAT });
+    for (message, count) in [("no login for role ann", 1), ("unknown role bob", 2), ("unknown role eve", 3)] {
+        let entry = LogEntry { severity: Severity::Fatal, message: message.into(), ..LogEntry::default() };
+        (0..count).for_each(|_| evidence.add(Record::Log(entry.clone()), &format, false));
+    }
+    assert_eq!(column(&mut evidence, ERRORS.name, "error_count"), [1u64, 5].map(Value::from));
+    assert_eq!(column(&mut evidence, ERRORS.name, "message")[1], Value::from("unknown role ?"));
+}
+
+#[test]
+fn messages_have_their_own_switch_and_statements_stay_redacted() {
+    let mut evidence = evidence(10);
+    assert_eq!(evidence.error_message(1644, Some("CALL `p` ( )"), "invalid ann"), "?");
+    evidence.redacts_logs = false;
+    let entry = LogEntry { message: "invalid ann".into(), statement: Some("SELECT 1".into()), ..LogEntry::default() };
+    evidence.add(Record::Log(entry), &FORMAT, false);
+    assert_eq!(column(&mut evidence, LOG.name, "message"), ["invalid ann".into()]);
+    assert_eq!(column(&mut evidence, LOG.name, "digest_text"), ["SELECT ?".into()]);
+}
+
+#[test]
 fn error_flood_is_counted_in_full_and_does_not_evict_entries_of_other_severities() {
     let (mut evidence, format) = (evidence(2), LogFormat { counts_errors: true, ..FORMAT });
     evidence.add(Record::Log(LogEntry { time: LogTime::Utc(1), ..LogEntry::default() }), &format, false);

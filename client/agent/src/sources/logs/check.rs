@@ -2,20 +2,12 @@
 
 use unum_proto::schemas::evidence::RESTRICTED;
 
+use super::formats::FORMATS;
 use super::lines::Lines;
-use super::{LogFormat, Record};
+use super::{LogFormat, LogSettings, Record};
 use crate::sources::evidence::Evidence;
-use crate::sources::{Kind, SourceSpec, mysql};
-
-#[rustfmt::skip]
-static FORMATS: &[(Kind, &LogFormat)] = &[
-    (Kind::Mysql, &crate::sources::unified_log::FORMAT),
-    (Kind::Postgres, &crate::sources::postgres::log::STDERR),
-    (Kind::Postgres, &crate::sources::postgres::log::CSV),
-    (Kind::Postgres, &crate::sources::postgres::log::JSON),
-    (Kind::Mysql, &mysql::error_log::FORMAT),
-    (Kind::Redis, &crate::sources::redis::log::FORMAT),
-];
+use crate::sources::redact::{Catalog, Message, Origin};
+use crate::sources::{Kind, SourceSpec, mysql, postgres};
 
 /// A marker placed around each test value, to detect a value that leaks into a published table.
 const MARKER: &str = "zqmarkerqz";
@@ -42,6 +34,10 @@ fn publish(kind: Kind, format: &LogFormat, records: Vec<Record>) -> String {
 /// If the records depend on how the input is split, or if the value is published.
 pub fn check_logs(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
+    // The input is also a server's message file, and its last line a message.
+    let last = text.lines().last().unwrap_or_default();
+    Message { text: last, origin: Origin::Server, ..Message::default() }.redacted(&Catalog::new([input.to_vec()]));
+
     let deadlock = mysql::deadlocks::parse(&text, 3600).map(Record::Event);
     publish(Kind::Mysql, &mysql::error_log::FORMAT, Vec::from_iter(deadlock));
 
@@ -50,6 +46,11 @@ pub fn check_logs(input: &[u8]) {
     // The format has no escapes, so a value can imitate a whole entry.
     let is_imitation = text.to_lowercase().contains("query");
     assert!(is_imitation || !statements.contains(MARKER), "the slow log published {value:?}: {statements}");
+    // The first line also serves as PostgreSQL's `log_line_prefix`.
+    let line_prefix = text.lines().next().map(|line| line.chars().take(40).collect());
+    let mut lines = Lines::new(&postgres::log::STDERR);
+    lines.configure(&LogSettings { line_prefix, ..LogSettings::default() });
+    lines.feed(input, &mut Vec::new());
     for (kind, format) in FORMATS {
         let records = parse(format, input, usize::MAX);
         assert_eq!(format!("{records:?}"), format!("{:?}", parse(format, input, 7)), "{}", format.name);
@@ -89,13 +90,47 @@ mod tests {
     }
 
     #[test]
-    fn every_format_skips_an_oversized_line_and_reads_the_entries_after_it() {
+    fn every_format_keeps_or_reports_an_oversized_line_and_reads_the_entries_after_it() {
         for (_, format) in FORMATS {
             let (mut lines, mut records, log) = (Lines::new(format), Vec::new(), (format.example)("value"));
             let oversized = log.lines().next().unwrap().to_owned() + &"a".repeat(LINE_BYTES_MAX);
             lines.feed(format!("{oversized}\n{log}").as_bytes(), &mut records);
             lines.idle(&mut records);
-            assert_eq!((lines.oversized, records), (1, parse(format, log.as_bytes(), usize::MAX)), "{}", format.name);
+            let usual = parse(format, log.as_bytes(), usize::MAX);
+            assert!(records.ends_with(&usual), "{}", format.name);
+            assert_eq!(records.len() + lines.oversized as usize, usual.len() + 1, "{}", format.name);
+        }
+    }
+
+    #[test]
+    fn a_postgresql_error_with_a_huge_value_is_kept_without_the_value() {
+        let one_line = format!("{MARKER} é\"").repeat(LINE_BYTES_MAX / MARKER.len());
+        let many_lines = format!("{MARKER}{}\n", " ".repeat(100)).repeat(LINE_BYTES_MAX / 100);
+        for (kind, format) in FORMATS.iter().filter(|(kind, _)| *kind == Kind::Postgres) {
+            let errors = |value: &str| {
+                let mut records = parse(format, (format.example)(value).as_bytes(), 64 * 1024);
+                records.retain(|record| matches!(record, Record::Log(_)));
+                records
+            };
+            for value in [&one_line, &many_lines] {
+                let mut records = errors(value);
+                assert_eq!(records.len(), errors("x").len(), "{}", format.name);
+                records.truncate(2);
+                assert!(!publish(*kind, format, records).contains(MARKER), "{}", format.name);
+            }
+        }
+    }
+
+    #[test]
+    fn line_endings_a_byte_order_mark_and_another_encoding_lose_no_record() {
+        for (_, format) in FORMATS {
+            let log = (format.example)("caf~");
+            let usual = parse(format, log.as_bytes(), usize::MAX);
+            for variant in [log.replace('\n', "\r\n"), format!("\u{feff}{log}")] {
+                assert_eq!(parse(format, variant.as_bytes(), 2), usual, "{}", format.name);
+            }
+            let latin1: Vec<u8> = log.bytes().map(|byte| if byte == b'~' { 0xe9 } else { byte }).collect();
+            assert_eq!(parse(format, &latin1, 2).len(), usual.len(), "{}", format.name);
         }
     }
 

@@ -1,28 +1,38 @@
 //! Splits a stream of bytes into lines for a parser, in bounded memory.
 
-use super::{LINE_BYTES_MAX, LogFormat, LogParser, Record};
+use super::{LINE_BYTES_MAX, LogFormat, LogParser, LogSettings, Record};
 
 #[derive(Debug)]
 pub(super) struct Lines {
     format: &'static LogFormat,
+    settings: LogSettings,
     parser: Box<dyn LogParser>,
     /// The start of the current line.
     pending: Vec<u8>,
     /// Whether the rest of the current line is discarded.
     is_skipping: bool,
-    /// The number of lines that exceeded the limit.
+    /// The number of lines that were skipped because they exceeded the limit.
     pub oversized: u64,
 }
 
 impl Lines {
     pub(super) fn new(format: &'static LogFormat) -> Self {
-        Self { format, parser: (format.parser)(), pending: Vec::new(), is_skipping: false, oversized: 0 }
+        let (settings, parser) = (LogSettings::default(), (format.parser)());
+        Self { format, settings, parser, pending: Vec::new(), is_skipping: false, oversized: 0 }
+    }
+
+    pub(super) fn configure(&mut self, settings: &LogSettings) {
+        self.settings.clone_from(settings);
+        self.parser.configure(settings);
     }
 
     /// Prepares for input that does not continue the previous input.
     pub(super) fn restart(&mut self, is_within_line: bool, out: &mut Vec<Record>) {
         self.parser.idle(out);
-        *self = Self { is_skipping: is_within_line, oversized: self.oversized, ..Self::new(self.format) };
+        self.parser = (self.format.parser)();
+        self.parser.configure(&self.settings);
+        self.pending.clear();
+        self.is_skipping = is_within_line;
     }
 
     pub(super) fn feed(&mut self, bytes: &[u8], out: &mut Vec<Record>) {
@@ -33,8 +43,13 @@ impl Lines {
                 piece = &piece[piece.iter().take_while(|byte| **byte == 0).count()..];
             }
             if !self.is_skipping && self.pending.len() + piece.len() > LINE_BYTES_MAX {
-                self.oversized += 1;
-                self.restart(true, out);
+                self.pending.extend_from_slice(&piece[..LINE_BYTES_MAX - self.pending.len()]);
+                let start = std::mem::take(&mut self.pending);
+                self.is_skipping = true;
+                if !self.parser.cut_line(String::from_utf8_lossy(&start).trim_start_matches('\u{feff}'), out) {
+                    self.oversized += 1;
+                    self.restart(true, out);
+                }
             }
             if !self.is_skipping {
                 self.pending.extend_from_slice(piece);
@@ -49,7 +64,7 @@ impl Lines {
 
     /// Completes the last entry, unless the writer is within a line.
     pub(super) fn idle(&mut self, out: &mut Vec<Record>) {
-        if self.pending.is_empty() {
+        if self.pending.is_empty() && !self.is_skipping {
             self.parser.idle(out);
         }
     }

@@ -1,21 +1,35 @@
-//! Reading of a database's log file. Each engine supplies a [`LogFormat`], and lists it in [`check`].
+//! Reading of a database's log. Each engine supplies a [`LogFormat`], and lists it in [`formats`].
 
 pub(crate) mod check;
-mod file;
+mod formats;
+mod journal;
 mod lines;
+mod location;
+mod reader;
+mod saved;
 
 use std::fmt;
 
-pub(super) use self::file::LogFile;
+pub(crate) use self::location::{Location, Log, LogSettings};
+pub(super) use self::reader::LogReader;
+pub(super) use self::saved::Saved;
 pub(crate) use super::records::Record;
 
-/// The maximum length of a log line. Longer lines are skipped. Parsers apply the same limit to multi-line entries.
+/// The maximum length of a log line. Longer lines are cut or skipped. Parsers apply the same limit to each field.
 pub(crate) const LINE_BYTES_MAX: usize = 256 * 1024;
 
 /// Converts lines to records. A new parser may start within an entry, and must ignore the rest of it.
 pub(crate) trait LogParser: fmt::Debug + Send {
     /// Parses a line, which has no line break.
     fn line(&mut self, line: &str, out: &mut Vec<Record>);
+
+    /// Parses the start of a line that exceeds [`LINE_BYTES_MAX`]. Returns false if the line's entry is lost.
+    fn cut_line(&mut self, _start: &str, _out: &mut Vec<Record>) -> bool {
+        false
+    }
+
+    /// Applies the server's settings to the following lines.
+    fn configure(&mut self, _settings: &LogSettings) {}
 
     /// Emits a pending entry, because the file has no more lines for now.
     fn idle(&mut self, _out: &mut Vec<Record>) {}

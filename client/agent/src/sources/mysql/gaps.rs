@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use mysql_async::{Conn, Error};
 
 use super::flavor::Flavor;
+use super::refusals::UNSUPPORTED;
 use super::session::{Server, error_text, identifier, is_forbidden, is_refusal, rows};
 use crate::sources::rows::{Named, text};
 use crate::sources::source::Missing;
@@ -35,8 +36,7 @@ pub(super) fn grant(privilege: &str, server: &Server) -> String {
 fn remedy(error: &Error) -> &'static str {
     let Error::Server(error) = error else { return "" };
     match error.code {
-        // ER_BAD_FIELD_ERROR, ER_UNKNOWN_TABLE, ER_NO_SUCH_TABLE, ER_WRONG_NATIVE_TABLE_STRUCTURE
-        1054 | 1109 | 1146 | 1682 => {
+        code if UNSUPPORTED.contains(&code) => {
             "check that the version is supported (docs/SOURCES.md), and that its system tables were upgraded"
         }
         // ER_CRASHED_ON_USAGE
@@ -82,7 +82,8 @@ impl Parts<'_> {
     /// Runs `sql` and returns its rows. If the server rejects the query, returns no rows and reports the table as
     /// incomplete, using `what` to name the missing data.
     pub(super) async fn optional(&mut self, what: &str, sql: &str) -> Result<Vec<Named>, Error> {
-        let result = rows(self.conn, sql).await;
+        let name = format!("{}: {what}", self.table);
+        let result = self.server.refusals.attempt(&name, rows(self.conn, sql)).await;
         self.or_missing(what, result)
     }
 
@@ -117,16 +118,31 @@ pub(super) async fn disabled_consumers(parts: &mut Parts<'_>) -> Result<Option<M
 
 /// Reports the databases that `information_schema` hides from the agent. InnoDB's dictionary lists them regardless.
 pub(super) async fn hidden_databases(parts: &mut Parts<'_>, is_excluded: impl Fn(&str) -> bool) -> Result<(), Error> {
+    let visible = rows(parts.conn, "SELECT DISTINCT TABLE_SCHEMA AS name FROM information_schema.TABLES").await?;
+    databases_besides(parts, &names(&visible), is_excluded).await
+}
+
+fn names(rows: &[Named]) -> BTreeSet<String> {
+    rows.iter().filter_map(|row| text(row, "name")).collect()
+}
+
+/// Like [`hidden_databases`], given the databases whose tables are `visible`.
+pub(super) async fn databases_besides(
+    parts: &mut Parts<'_>,
+    visible: &BTreeSet<String>,
+    is_excluded: impl Fn(&str) -> bool,
+) -> Result<(), Error> {
     let (name, dictionary) = match parts.server.flavor {
-        Flavor::Mariadb => ("CONVERT(CAST(SUBSTRING_INDEX(NAME, '/', 1) AS BINARY) USING filename)", "SYS_TABLES"),
+        // Without a bound on the length, `DISTINCT` needs a temporary table on disk.
+        Flavor::Mariadb => {
+            ("LEFT(CONVERT(CAST(SUBSTRING_INDEX(NAME, '/', 1) AS BINARY) USING filename), 64)", "SYS_TABLES")
+        }
         _ => ("SUBSTRING_INDEX(NAME, '/', 1)", "TABLESPACES_BRIEF"),
     };
     let all =
         format!("SELECT DISTINCT {name} AS name FROM information_schema.INNODB_{dictionary} WHERE NAME LIKE '%/%'");
-    let names = |rows: Vec<Named>| rows.iter().filter_map(|row| text(row, "name")).collect::<BTreeSet<_>>();
-    let all = names(parts.optional("databases without a grant", &all).await?);
-    let visible = names(rows(parts.conn, "SELECT DISTINCT TABLE_SCHEMA AS name FROM information_schema.TABLES").await?);
-    let hidden: Vec<&str> = (all.difference(&visible).map(String::as_str))
+    let all = names(&parts.optional("databases without a grant", &all).await?);
+    let hidden: Vec<&str> = (all.difference(visible).map(String::as_str))
         .filter(|name| !matches!(*name, "mysql" | "sys") && !is_excluded(name))
         .collect();
     if !hidden.is_empty() {

@@ -7,8 +7,10 @@ use mysql_async::{Conn, Error};
 use super::connection::connect;
 use super::flavor::Flavor;
 use super::gaps::{Parts, grant, hidden_databases};
+use super::provider::Provider;
 use super::sequences::sequences;
 use super::session::{Server, Session, identifier, is_forbidden, is_refusal, literal, one, rows};
+use crate::setup::capability::Capability;
 use crate::sources::SourceError;
 use crate::sources::context::Options;
 use crate::sources::grants::{Accounts, COMPOUND, Script, Statement};
@@ -23,6 +25,9 @@ const METADATA: &str = "REFERENCES ON *.*";
 
 /// The host from which the server sees this client connect.
 const CLIENT_HOST: &str = "SELECT SUBSTRING_INDEX(USER(), '@', -1)";
+
+const APPLICATION_DATABASES: &str = "SELECT SCHEMA_NAME FROM information_schema.SCHEMATA \
+    WHERE SCHEMA_NAME NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys') ORDER BY 1";
 
 pub(in crate::sources) struct MysqlAccounts {
     pub spec: SourceSpec,
@@ -66,6 +71,50 @@ fn grant_all_sequences(server: &Server) -> String {
     )
 }
 
+/// The privileges that the lines of `SHOW GRANTS` list for `scope`, such as `*.*`.
+fn granted<'a>(grants: &'a [String], scope: &str) -> Vec<&'a str> {
+    let separator = format!(" ON {scope} TO ");
+    let lists = grants.iter().filter_map(|grant| grant.strip_prefix("GRANT ")?.split_once(separator.as_str()));
+    lists.flat_map(|(list, _)| list.split(',')).map(str::trim).collect()
+}
+
+fn has_any(granted: &[&str], names: &[&str]) -> bool {
+    granted.iter().any(|name| *name == "ALL PRIVILEGES" || names.contains(name))
+}
+
+/// The privileges for `KILL` and `SET CONFIG` that are not among the `global` ones.
+fn administrative(server: &Server, global: &[&str], capabilities: &[Capability]) -> Vec<String> {
+    let (kill, config) = match server.flavor {
+        Flavor::Mariadb => ("CONNECTION ADMIN", "SUPER"),
+        _ => ("CONNECTION_ADMIN", "SYSTEM_VARIABLES_ADMIN"),
+    };
+    // From MariaDB 11.0, SUPER includes no other privilege.
+    let superior = if server.flavor == Flavor::Mariadb && server.number >= 1100 { kill } else { "SUPER" };
+    let lacks_kill = capabilities.contains(&Capability::Kill) && !has_any(global, &[kill, superior]);
+    let lacks_config =
+        capabilities.contains(&Capability::Config) && server.provider.is_none() && !has_any(global, &[config, "SUPER"]);
+    let lacking = [(kill, lacks_kill), (config, lacks_config)].into_iter().filter(|(_, is_missing)| *is_missing);
+    lacking.map(|(privilege, _)| format!("{privilege} ON *.*")).collect()
+}
+
+/// The privileges that `EXPLAIN` lacks in the application's databases. A global grant would expose password hashes.
+async fn for_plans(conn: &mut Conn, grants: &[String], options: &Options) -> Result<Vec<String>, Error> {
+    let databases: Vec<String> = conn.query(APPLICATION_DATABASES).await?;
+    // With this MySQL setting, a grant's database name is not a pattern.
+    let literal_names = "SHOW GLOBAL VARIABLES WHERE Variable_name = 'partial_revokes' AND Value = 'ON'";
+    let has_patterns = rows(conn, literal_names).await?.is_empty();
+    let mut privileges = Vec::new();
+    for name in databases.iter().filter(|name| !options.excludes(name)) {
+        let pattern = name.replace('\\', "\\\\").replace('_', "\\_").replace('%', "\\%");
+        let [plain, escaped] = [name, &pattern].map(|name| format!("{}.*", identifier(name)));
+        let held = ["*.*", plain.as_str(), escaped.as_str()].map(|scope| granted(grants, scope)).concat();
+        if !has_any(&held, &["SELECT"]) || !has_any(&held, &["SHOW VIEW"]) {
+            privileges.push(format!("SELECT, SHOW VIEW ON {}", if has_patterns { escaped } else { plain }));
+        }
+    }
+    Ok(privileges)
+}
+
 async fn is_denied(conn: &mut Conn, sql: &str) -> Result<bool, Error> {
     match conn.query_drop(sql).await {
         Err(error) if is_refusal(&error) => Ok(is_forbidden(&error)),
@@ -89,26 +138,37 @@ impl MysqlAccounts {
         Ok(session)
     }
 
-    async fn missing_grants(&self, session: &mut Session, allow_kill: bool) -> Result<Vec<String>, Error> {
+    /// What `SET CONFIG` needs besides privileges.
+    fn config_note(&self, server: &Server) -> Option<String> {
+        let managed =
+            |provider: &Provider| format!("SET CONFIG is unsupported here; {}", provider.how_to_set("values"));
+        let is_temporary = server.flavor == Flavor::Mariadb && self.spec.config_file.is_none();
+        server.provider.as_ref().map(managed).or_else(|| {
+            is_temporary
+                .then(|| "to keep the changes of SET CONFIG across a restart, set the source's config_file".into())
+        })
+    }
+
+    async fn missing_grants(&self, session: &mut Session, capabilities: &[Capability]) -> Result<Vec<String>, Error> {
         let Session { conn, server, .. } = session;
         let grants: Vec<String> = conn.query("SHOW GRANTS").await?;
-        let has_global = |names: &[&str]| {
-            let mut lists = grants.iter().filter_map(|grant| grant.strip_prefix("GRANT ")?.split_once(" ON *.* "));
-            lists.any(|(list, _)| list == "ALL PRIVILEGES" || list.split(',').any(|name| names.contains(&name.trim())))
-        };
+        let global = granted(&grants, "*.*");
         let mut privileges = Vec::from_iter((!server.sees_all).then(|| "PROCESS ON *.*".to_owned()));
         for (privilege, probe) in probes(server) {
             privileges.extend(is_denied(conn, &probe).await?.then_some(privilege));
         }
-        if server.flavor != Flavor::Tidb && !has_global(&["SELECT", "REFERENCES"]) {
+        if server.flavor != Flavor::Tidb && !has_any(&global, &["SELECT", "REFERENCES"]) {
             let mut hidden = Vec::new();
             let is_excluded = |name: &str| self.options.excludes(name);
             hidden_databases(&mut Parts { conn, server, table: "table_sizes", missing: &mut hidden }, is_excluded)
                 .await?;
             privileges.extend((!server.sees_all || !hidden.is_empty()).then(|| METADATA.to_owned()));
         }
-        let kill = if server.flavor == Flavor::Mariadb { "CONNECTION ADMIN" } else { "CONNECTION_ADMIN" };
-        privileges.extend((allow_kill && !has_global(&[kill, "SUPER"])).then(|| format!("{kill} ON *.*")));
+        privileges.extend(administrative(server, &global, capabilities));
+        // TiDB records the plans of the statements that it runs.
+        if capabilities.contains(&Capability::Plans) && server.flavor != Flavor::Tidb {
+            privileges.extend(for_plans(conn, &grants, &self.options).await?);
+        }
         let mut statements: Vec<_> = privileges.iter().map(|privilege| grant(privilege, server)).collect();
         if server.flavor == Flavor::Mariadb {
             let mut denied = Vec::new();
@@ -155,11 +215,14 @@ impl Accounts for MysqlAccounts {
         finish(self.open().await?, Ok(())).await
     }
 
-    async fn missing(&self, allow_kill: bool) -> Result<Script, SourceError> {
+    async fn missing(&self, capabilities: &[Capability]) -> Result<Script, SourceError> {
         let mut session = self.open().await?;
-        let grants = self.missing_grants(&mut session, allow_kill).await;
+        let notes = Vec::from_iter(
+            capabilities.contains(&Capability::Config).then(|| self.config_note(&session.server)).flatten(),
+        );
+        let grants = self.missing_grants(&mut session, capabilities).await;
         let statements = grants.map(|all| all.into_iter().map(Statement::from).collect());
-        Ok(Script { statements: finish(session, statements).await?, notes: Vec::new() })
+        Ok(Script { statements: finish(session, statements).await?, notes })
     }
 
     /// Whether an account named `user` exists for any host. The host is ignored because a new account could shadow the

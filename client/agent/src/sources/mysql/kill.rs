@@ -108,7 +108,10 @@ impl Handle for Target {
             Err(Error::Server(refusal)) if refusal.code == ER_NO_SUCH_THREAD => ended(),
             Err(error) if is_denied(&error) => {
                 let (why, user) = (error_text(&error), account(conn).await.unwrap_or_else(|_| "unum".into()));
-                KillOutcome::Failed(format!("{why}; run on the database: GRANT {privilege} TO {user};{note}"))
+                KillOutcome::Failed(format!(
+                    "{why}; run on the database: GRANT {privilege} TO {user};{note} \
+                     (or on the agent's host: unum database allow ID kill --admin USER)"
+                ))
             }
             Err(error @ Error::Server(_)) => KillOutcome::Failed(format!("{}; {BY_HAND}", error_text(&error))),
             Err(error) => KillOutcome::Unknown(error_text(&error)),

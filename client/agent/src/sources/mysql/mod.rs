@@ -10,6 +10,7 @@
 //!
 //! A missing privilege is reported with the grant that fixes it.
 
+mod catalog;
 mod connection;
 pub(super) mod deadlocks;
 mod defaults;
@@ -18,12 +19,15 @@ mod errors;
 mod flavor;
 mod gaps;
 mod grants;
+mod identity;
 mod kill;
+mod locks;
 mod plans;
 mod poll;
 mod prepared;
+mod process_list;
 mod provider;
-mod queries;
+mod refusals;
 mod replication;
 mod sequences;
 mod session;
@@ -36,6 +40,7 @@ mod summary;
 mod tables;
 pub(super) mod tidb;
 mod topology;
+mod transactions;
 mod url;
 mod workload;
 
@@ -49,6 +54,7 @@ use self::connection::{connect, retry_tls};
 pub(super) use self::grants::MysqlAccounts;
 use self::poll::Collectors;
 use self::session::{Session, is_refusal};
+use super::budget::timed;
 use super::config::set_by_update;
 use super::context::Context;
 use super::error::SourceError;
@@ -67,9 +73,7 @@ pub(super) struct Mysql {
 impl Mysql {
     pub(super) fn new(spec: &SourceSpec, program: &Program, context: Context) -> Result<Self, String> {
         url::parse(spec)?;
-        if let Some(path) = &context.options().error_log {
-            context.follow(path.clone(), &error_log::FORMAT);
-        }
+        context.follow_configured(&error_log::FORMAT);
         Ok(Self { spec: spec.clone(), state: Mutex::new((None, Collectors::new(spec, program, context))) })
     }
 
@@ -86,7 +90,7 @@ impl Source for Mysql {
         let mut open = slot.take();
         // Servers close idle connections.
         if let Some(session) = &mut open
-            && session.conn.ping().await.is_err()
+            && timed(session.conn.ping()).await.is_err()
         {
             open = None;
         }
@@ -100,6 +104,10 @@ impl Source for Mysql {
                 self.open().await?
             }
         };
+        if collectors.is_another_server(&mut session).await? {
+            // A proxy may have kept the connection.
+            session = Session::open(session.conn, self.spec.timeout / 2).await?;
+        }
         let reading = collectors.poll(&mut session, wanted).await?;
         *slot = Some(session);
         Ok(reading)
@@ -111,6 +119,10 @@ impl Source for Mysql {
         if collectors.sample(&mut session).await.as_ref().err().is_none_or(is_refusal) {
             *slot = Some(session);
         }
+    }
+
+    async fn log_in(&self) -> Result<(), SourceError> {
+        Ok(connect(&self.spec).await?.disconnect().await?)
     }
 
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<SetOutcome> {

@@ -4,7 +4,7 @@
 //! transaction, with a time limit, on a connection that is closed afterwards. The examples that it needs contain
 //! literals; they stay in the agent's memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use mysql_async::prelude::Queryable;
@@ -58,9 +58,10 @@ const EXAMPLES_MYSQL: &str = "SELECT SCHEMA_NAME, DIGEST, QUERY_SAMPLE_TEXT AS q
     AND (DIGEST_TEXT LIKE 'SELECT %' OR DIGEST_TEXT LIKE 'WITH %') AND NOT SCHEMA_NAME <=> 'performance_schema' \
     AND SUM_ERRORS < COUNT_STAR ORDER BY SUM_TIMER_WAIT DESC LIMIT 100";
 
-const EXAMPLES_MARIADB: &str = "SELECT CURRENT_SCHEMA AS schema_name, DIGEST, MAX(SQL_TEXT) AS query \
+/// Has several rows for a statement, because grouping them would need a temporary table on disk.
+const EXAMPLES_MARIADB: &str = "SELECT CURRENT_SCHEMA AS schema_name, DIGEST, SQL_TEXT AS query \
     FROM performance_schema.events_statements_history WHERE EVENT_NAME = 'statement/sql/select' AND ERRORS = 0 \
-    AND NOT CURRENT_SCHEMA <=> 'performance_schema' GROUP BY 1, 2 ORDER BY SUM(TIMER_WAIT) DESC LIMIT 100";
+    AND NOT CURRENT_SCHEMA <=> 'performance_schema' ORDER BY TIMER_WAIT DESC LIMIT 1000";
 
 #[derive(Debug)]
 struct Example {
@@ -127,8 +128,11 @@ impl Plans {
         if context.options().plans && self.next_round.is_none_or(|next| Instant::now() >= next) {
             self.examples.retain(|_, example| example.added_at.elapsed() < EXAMPLE_AGE_MAX);
             let recent = if parts.server.flavor == Flavor::Mysql { EXAMPLES_MYSQL } else { EXAMPLES_MARIADB };
+            let mut seen = BTreeSet::new();
             for row in parts.optional("completed queries", recent).await? {
-                self.offer(&row, false, |_| None);
+                if seen.len() < EXAMPLES_MAX / 2 && seen.insert((text(&row, "schema_name"), text(&row, "digest"))) {
+                    self.offer(&row, false, |_| None);
+                }
             }
             self.next_round = Some(Instant::now() + spec.interval * ROUND_POLLS);
             self.failure =

@@ -1,6 +1,7 @@
 //! One poll of a server. Each table is passed to the runtime before the next is read, so a query that hangs loses no
 //! earlier one.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use mysql_async::Error;
@@ -9,24 +10,28 @@ use unum_host::process::{ProcessFacts, ProcessSelector};
 use unum_proto::model::TableSnapshot;
 use unum_proto::schemas::current;
 
+use super::catalog::{self, Catalog};
 use super::deadlocks::Deadlocks;
 use super::error_log::ErrorLog;
 use super::errors::Errors;
 use super::flavor::Flavor;
 use super::gaps::{self, Parts};
+use super::locks::{self, RowLocks};
 use super::plans::Plans;
-use super::session::{Session, is_refusal};
+use super::process_list::ProcessList;
+use super::session::{Session, is_refusal, rows};
 use super::sessions::{self, Applications};
 use super::slow::SlowQueries;
 use super::status::Status;
 use super::summary::Summary;
-use super::{replication, settings, tables, tidb, topology};
+use super::transactions::{LONG_QUEUE, LONG_QUEUE_POLLS, Transactions};
+use super::{identity, replication, settings, tables, tidb, topology, workload};
 use crate::sources::SourceError;
 use crate::sources::context::{Context, Scope};
 use crate::sources::digest::Digests;
 use crate::sources::redact::Dialect;
 use crate::sources::rows::{Named, text_ref};
-use crate::sources::samples::Samples;
+use crate::sources::samples::{SESSIONS_MAX, Samples};
 use crate::sources::source::{Missing, Reading, TableSelection};
 use crate::sources::spec::SourceSpec;
 
@@ -41,34 +46,46 @@ const OBJECT_TABLES: [&str; 4] = ["table_sizes", "table_activity", "index_usage"
 pub(super) struct Collectors {
     spec: SourceSpec,
     context: Context,
+    program: Program,
     applications: Applications,
+    catalog: Catalog,
     deadlocks: Deadlocks,
     digests: Digests,
     error_log: ErrorLog,
     errors: Errors,
     plans: Plans,
+    process_list: ProcessList,
+    row_locks: RowLocks,
     samples: Samples,
+    settings: settings::Described,
     slow: SlowQueries,
     summary: Summary,
     status: Status,
     tidb: tidb::Tidb,
+    transactions: Transactions,
 }
 
 impl Collectors {
     pub(super) fn new(spec: &SourceSpec, program: &Program, context: Context) -> Self {
         Self {
             spec: spec.clone(),
+            program: program.clone(),
             applications: Applications::default(),
+            catalog: Catalog::default(),
             deadlocks: Deadlocks::default(),
             digests: Digests::new(Dialect::MySql),
             error_log: ErrorLog::default(),
             errors: Errors::default(),
             plans: Plans::default(),
+            process_list: ProcessList::new(context.options().compatibility.is_some()),
+            row_locks: RowLocks::default(),
             samples: Samples::default(),
+            settings: settings::Described::default(),
             slow: SlowQueries::new(spec, program),
             summary: Summary::default(),
             status: Status::new(),
             tidb: tidb::Tidb::new(spec, program, context.clone()),
+            transactions: Transactions::default(),
             context,
         }
     }
@@ -78,7 +95,20 @@ impl Collectors {
         self.status.counters.restart();
         self.summary.connection_lost();
         self.tidb.connection_lost();
-        (self.applications, self.deadlocks) = Default::default();
+        (self.applications, self.catalog, self.deadlocks) = Default::default();
+        (self.row_locks, self.settings, self.transactions) = Default::default();
+    }
+
+    /// Whether another server answers than at the last poll. If so, forgets all but what the agent itself has counted.
+    pub(super) async fn is_another_server(&mut self, session: &mut Session) -> Result<bool, Error> {
+        let is_another = identity::read(session).await?.is_some_and(|found| self.context.servers().observe(found));
+        if is_another {
+            let fresh = Self::new(&self.spec, &self.program, self.context.clone());
+            let old = std::mem::replace(self, fresh);
+            (self.errors, self.samples) = (old.errors, old.samples);
+            self.errors.server_changed();
+        }
+        Ok(is_another)
     }
 
     /// Fails only if the connection fails.
@@ -87,10 +117,16 @@ impl Collectors {
         session: &mut Session,
         wanted: &TableSelection,
     ) -> Result<Reading, SourceError> {
+        // One TiDB table can fail because of another server, so its errors may not last.
+        if session.server.flavor != Flavor::Tidb {
+            session.server.refusals.interval = self.spec.interval;
+        }
         let server = &session.server.clone();
         let mut reading = Reading { version: Some(server.version.clone()), ..Reading::default() };
         reading.process = self.process(session);
         self.status.expire();
+        self.process_list.expire();
+        self.transactions.expire();
         self.samples.set_interval((server.flavor == Flavor::Tidb).then_some(tidb::SAMPLE_INTERVAL));
         let last_session_table = wanted.names().iter().rfind(|table| SESSION_TABLES.contains(table));
         let mut session_tables = Vec::new();
@@ -101,7 +137,9 @@ impl Collectors {
         for table in &order {
             self.context.begin(table, &mut reading);
             let began = Instant::now();
-            match self.read_table(session, table, wanted, &mut reading).await {
+            let read = Box::pin(self.read_table(session, table, wanted, &mut reading));
+            let result = server.refusals.attempt(table, read).await;
+            match result {
                 Ok(()) => {}
                 Err(error) if is_refusal(&error) => reading.missing.push(gaps::refused(table, &error, server)),
                 Err(error) => return Err(error.into()),
@@ -129,6 +167,12 @@ impl Collectors {
         }
         if server.flavor == Flavor::Tidb {
             self.tidb.end_poll();
+        } else {
+            let mut periods = BTreeMap::new();
+            if server.flavor == Flavor::Mariadb && self.transactions.waiters.len() > LONG_QUEUE {
+                periods.extend(SESSION_TABLES.map(|table| (table, LONG_QUEUE_POLLS)));
+            }
+            self.context.set_periods(periods);
         }
         Ok(reading)
     }
@@ -176,7 +220,7 @@ impl Collectors {
                 reading.missing.push(gaps::no_performance_schema(table, server));
             }
             "config" => {
-                let entries = settings::read(&mut session.conn, server).await?;
+                let entries = self.settings.read(&mut session.conn, server).await?;
                 reading.facts = settings::facts(&mut session.conn, server, &entries).await?;
                 reading.config = Some(entries);
                 let missing = settings::missing_privilege(&mut session.conn, server).await?;
@@ -193,9 +237,15 @@ impl Collectors {
                 let parts = &mut Parts { conn: &mut session.conn, server, table, missing: &mut reading.missing };
                 let mut found = None;
                 match table {
-                    "status" => reading.tables.push(self.status.read(parts).await?),
+                    "status" => reading.tables.push(self.status.read(parts, self.context.servers()).await?),
                     "statements_summary" => reading.tables.push(self.read_statements(parts).await?),
-                    "replication" => reading.tables.push(replication::read(parts, self.spec.redact).await?),
+                    "replication" => {
+                        let most = self.sessions_max();
+                        let found =
+                            self.process_list.current(parts.conn, server, &self.transactions.waiters, most).await;
+                        let sessions = parts.or_missing("replicas", found)?;
+                        reading.tables.push(replication::read(parts, sessions, self.spec.redact).await?);
+                    }
                     "database_log" => self.error_log.read(parts, &mut self.status, &self.context, is_local).await?,
                     "database_events" => self.deadlocks.read(parts, &mut self.status, &self.context).await?,
                     "statement_plans" => self.plans.read(parts, &self.spec, &self.context).await?,
@@ -209,21 +259,42 @@ impl Collectors {
     }
 
     async fn read_rows(&mut self, parts: &mut Parts<'_>) -> Result<Option<Vec<Named>>, Error> {
-        let rows_max = self.spec.rows_max;
+        Ok(Some(match parts.table {
+            "processlist" | "transactions" | "lock_waits" | "replication_topology" => {
+                return self.read_from_sessions(parts).await;
+            }
+            "database_errors" => self.errors.read(parts, &mut self.status, &self.spec, &self.context).await?,
+            "wait_events" => workload::wait_events(parts.conn, parts.server.flavor).await?,
+            "io_stats" => rows(parts.conn, workload::IO_STATS).await?,
+            table if catalog::TABLES.contains(&table) => {
+                self.catalog.read(parts, self.context.options(), self.spec.rows_max + 1).await?
+            }
+            _ => return Ok(None),
+        }))
+    }
+
+    /// The number of sessions and transactions to read. Lock chains need more of them than are published.
+    fn sessions_max(&self) -> usize {
+        SESSIONS_MAX.max(self.spec.rows_max + 1)
+    }
+
+    /// The rows of a table that is built on the process list.
+    async fn read_from_sessions(&mut self, parts: &mut Parts<'_>) -> Result<Option<Vec<Named>>, Error> {
+        let (most, sessions_max) = (self.spec.rows_max + 1, self.sessions_max());
+        let sessions =
+            self.process_list.current(parts.conn, parts.server, &self.transactions.waiters, sessions_max).await?;
         match parts.table {
             "processlist" => {
-                let mut found = tables::processlist(parts, rows_max + 1).await?;
+                let mut found: Vec<Named> = sessions.iter().take(most).cloned().collect();
                 let added = self.applications.add(parts.conn, parts.server, &mut found).await;
                 parts.or_missing("applications", added).map(|()| Some(found))
             }
-            "replication_topology" => topology::read(parts, &mut self.status).await.map(Some),
-            "database_errors" => self.errors.read(parts, &mut self.status, &self.spec).await.map(Some),
-            "table_sizes" => {
-                let sizes = tables::read(parts, rows_max + 1).await?;
-                let checked = gaps::hidden_databases(parts, |name| self.context.options().excludes(name)).await;
-                parts.or_missing("databases without a grant", checked).map(|()| sizes)
+            "transactions" => {
+                let snapshot = self.transactions.current(parts, sessions, sessions_max).await?;
+                Ok(snapshot.map(|snapshot| snapshot.rows(sessions, most)))
             }
-            _ => tables::read(parts, rows_max + 1).await,
+            "lock_waits" => locks::read(parts, sessions, &mut self.transactions, &mut self.row_locks, most).await,
+            _ => topology::read(parts, &mut self.status, sessions).await.map(Some),
         }
     }
 
@@ -255,7 +326,7 @@ impl Collectors {
         let Session { conn, server, .. } = session;
         let active = match server.flavor {
             Flavor::Tidb => self.tidb.active_sessions(conn).await?,
-            _ => sessions::active(conn, server, &mut self.applications).await?,
+            _ => sessions::active(conn, server, &mut self.applications, &self.transactions.waiters).await?,
         };
         if self.context.options().plans && server.flavor != Flavor::Tidb {
             self.plans.offer_running(&active, &mut self.digests);

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 
-use super::session::{integer, named, rows};
+use super::session::{id_list, integer, named, rows};
+use crate::sources::budget::timed;
 use crate::sources::redact::{self, Dialect};
 use crate::sources::rows::{Named, now_us, text};
 
@@ -80,7 +81,7 @@ impl Prepared {
         let sql = format!(
             "SELECT {HANDLE_ID}, CONCAT_WS(' ', {counters}) AS counts FROM {HANDLES} WHERE {IS_EXECUTED} LIMIT {HANDLES_MAX}"
         );
-        let open: HashMap<String, String> = conn.query::<(String, String), _>(sql).await?.into_iter().collect();
+        let open: HashMap<String, String> = timed(conn.query::<(String, String), _>(sql)).await?.into_iter().collect();
         let new = open.keys().filter(|id| !self.handles.contains_key(*id));
         let threads: BTreeSet<u64> = new.filter_map(|id| id.split(':').next()?.parse().ok()).collect();
         if !threads.is_empty() {
@@ -105,7 +106,7 @@ impl Prepared {
     }
 
     async fn add_handles(&mut self, conn: &mut Conn, threads: &BTreeSet<u64>) -> Result<(), Error> {
-        let list = threads.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+        let list = id_list(threads.iter().copied());
         let sql =
             format!("SELECT THREAD_ID, PROCESSLIST_DB FROM performance_schema.threads WHERE THREAD_ID IN ({list})");
         let schema = |row: &Named| (integer(row, "thread_id"), text(row, "processlist_db"));

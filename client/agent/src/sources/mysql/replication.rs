@@ -6,6 +6,7 @@ use unum_proto::schemas;
 
 use super::flavor::Flavor;
 use super::gaps::Parts;
+use super::process_list::replicas;
 use super::provider::Provider;
 use super::session::{Server, one, rows};
 use crate::sources::redact::without_values;
@@ -46,7 +47,7 @@ pub(super) fn is_aurora_writer(instance: &Named) -> bool {
     text_ref(instance, "session_id") == Some("MASTER_SESSION_ID")
 }
 
-pub(super) async fn read(parts: &mut Parts<'_>, redact: bool) -> Result<TableSnapshot, Error> {
+pub(super) async fn read(parts: &mut Parts<'_>, sessions: &[Named], redact: bool) -> Result<TableSnapshot, Error> {
     let mut table = Rows::of(&schemas::REPLICATION);
     for row in upstreams(parts.conn, parts.server).await? {
         let text = |wanted: &[&str]| field(&row, wanted);
@@ -80,10 +81,9 @@ pub(super) async fn read(parts: &mut Parts<'_>, redact: bool) -> Result<TableSna
         cells.extend(error.map(|error| ("error", error.into())));
         table.add(cells);
     }
-    let readers =
-        "SELECT HOST AS peer, STATE AS state FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
-    for row in parts.optional("replicas", readers).await? {
-        let cells = row.iter().map(|(name, value)| (name.as_str(), value.clone()));
+    for session in replicas(sessions) {
+        let cells =
+            [("peer", Value::from(text(session, "host"))), ("state", text(session, "state").into())].into_iter();
         table.add(cells.chain([("role", "source".into()), ("is_running", true.into())]));
     }
     if let Some(Provider::Aurora(own)) = &parts.server.provider {

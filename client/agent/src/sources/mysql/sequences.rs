@@ -1,31 +1,11 @@
 //! The headroom of auto-increment columns and of MariaDB's sequences.
 
-use mysql_async::{Conn, Error};
+use mysql_async::Error;
 
-use super::flavor::Flavor;
 use super::gaps::{Parts, grant};
-use super::session::{identifier, named, rows};
-use super::workload::{OBJECTS_MAX, SYSTEM_SCHEMAS, TABLE_KEY, join, tables, too_many_tables};
+use super::session::{identifier, named};
+use super::workload::{OBJECTS_MAX, SYSTEM_SCHEMAS};
 use crate::sources::rows::{Named, number, text_ref};
-
-/// Reads auto-increment columns and sequences, those closest to exhaustion first. Reads at most `most` sequences,
-/// because each needs a query.
-pub(super) async fn read(parts: &mut Parts<'_>, most: usize) -> Result<Vec<Named>, Error> {
-    let mut found = auto_increments(parts.conn).await?;
-    if found.len() == OBJECTS_MAX {
-        parts.missing.push(too_many_tables(parts.table));
-    }
-    if parts.server.flavor == Flavor::Mariadb {
-        found.extend(sequences(parts, most).await?);
-    }
-    Ok(fullest_first(found))
-}
-
-async fn auto_increments(conn: &mut Conn) -> Result<Vec<Named>, Error> {
-    let mut found = rows(conn, &format!("{} LIMIT {OBJECTS_MAX}", auto_increment_columns())).await?;
-    join(conn, &mut found, &TABLE_KEY, &tables("TABLE_NAME AS table_name, AUTO_INCREMENT AS next", "")).await?;
-    Ok(with_headroom(found))
-}
 
 /// Selects the auto-increment columns. The query ends with its `WHERE` clause.
 pub(super) fn auto_increment_columns() -> String {
@@ -41,6 +21,7 @@ pub(super) fn with_headroom(mut found: Vec<Named>) -> Vec<Named> {
     fullest_first(found)
 }
 
+/// Reads at most `most` sequences, because each needs a query.
 pub(super) async fn sequences(parts: &mut Parts<'_>, most: usize) -> Result<Vec<Named>, Error> {
     let listed = format!(
         "SELECT TABLE_SCHEMA AS schema_name, TABLE_NAME AS sequence_name FROM information_schema.TABLES \
@@ -109,7 +90,7 @@ fn integer(row: &Named, column: &str) -> Option<i128> {
     text_ref(row, column)?.parse().ok()
 }
 
-fn fullest_first(mut found: Vec<Named>) -> Vec<Named> {
+pub(super) fn fullest_first(mut found: Vec<Named>) -> Vec<Named> {
     // The bits of non-negative floats sort like their values.
     found.sort_by_cached_key(|row| std::cmp::Reverse(number(row, "used_ratio").map(f64::to_bits)));
     found

@@ -11,6 +11,8 @@ use unum_proto::model::Value;
 use super::defaults;
 use super::flavor::Flavor;
 use super::provider::Provider;
+use super::refusals::Refusals;
+use crate::sources::budget::timed;
 use crate::sources::rows::{self as cells, Named};
 use crate::sources::status::started_at_us;
 use crate::sources::{Cause, SourceError};
@@ -47,6 +49,7 @@ pub(super) struct Server {
     pub(super) user: String,
     /// Whether the account can see other users' sessions.
     pub(super) sees_all: bool,
+    pub(super) refusals: Refusals,
 }
 
 impl Server {
@@ -126,6 +129,7 @@ impl Session {
             pid_file,
             user,
             sees_all,
+            refusals: Refusals::default(),
         };
         Ok(Self { conn, server, lacks_grant: false, opened_at: Instant::now() })
     }
@@ -153,6 +157,11 @@ pub(super) fn integer(row: &Named, column: &str) -> u64 {
     cells::text_ref(row, column).and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
+/// The IDs as an SQL list.
+pub(super) fn id_list(ids: impl IntoIterator<Item = u64>) -> String {
+    ids.into_iter().map(|id| id.to_string()).collect::<Vec<_>>().join(", ")
+}
+
 pub(super) fn named<'a>(cells: impl IntoIterator<Item = (&'a str, Value)>) -> Named {
     cells.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
@@ -166,7 +175,7 @@ pub(super) async fn system_utc_offset_s(conn: &mut Conn) -> Result<i32, mysql_as
 
 /// Runs `sql` and returns the first column of the first row.
 pub(super) async fn one(conn: &mut Conn, sql: &str) -> Result<Option<String>, SourceError> {
-    let row: Option<mysql_async::Row> = conn.query_first(sql).await?;
+    let row: Option<mysql_async::Row> = timed(conn.query_first(sql)).await?;
     Ok(row.and_then(|row| text(row.as_ref(0)?)))
 }
 
@@ -208,7 +217,7 @@ pub(super) fn is_forbidden(error: &mysql_async::Error) -> bool {
 
 /// Runs `sql` and returns rows keyed by lowercase column name.
 pub(super) async fn rows(conn: &mut Conn, sql: &str) -> Result<Vec<Named>, mysql_async::Error> {
-    let rows: Vec<mysql_async::Row> = conn.query(sql).await?;
+    let rows: Vec<mysql_async::Row> = timed(conn.query(sql)).await?;
     let names = rows.first().map(mysql_async::Row::columns).unwrap_or_default();
     let names: Vec<String> = names.iter().map(|column| column.name_str().to_lowercase()).collect();
     let named = |row: mysql_async::Row| {

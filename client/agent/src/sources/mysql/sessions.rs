@@ -1,11 +1,13 @@
 //! Samples the active sessions, and finds each session's application.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use mysql_async::{Conn, Error};
 
 use super::flavor::Flavor;
-use super::session::{Server, integer, is_refusal, rows};
+use super::process_list::{is_running, is_shortened, shown};
+use super::session::{Server, id_list, integer, is_refusal, named, rows};
+use super::transactions::LONG_QUEUE;
 use super::workload::instrument_class;
 use crate::sources::rows::{Named, text, text_ref};
 use crate::sources::samples::{SESSIONS_MAX, STATEMENT_CHARS};
@@ -29,9 +31,9 @@ impl Applications {
             let sql = format!(
                 "SELECT PROCESSLIST_ID AS id, LEFT(ATTR_VALUE, 64) AS name FROM performance_schema.session_connect_attrs \
                  WHERE ATTR_NAME = 'program_name' AND PROCESSLIST_ID IN ({})",
-                new.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")
+                id_list(new.iter().copied())
             );
-            let found = rows(conn, &sql).await?;
+            let found = server.refusals.attempt("applications", rows(conn, &sql)).await?;
             self.0.extend(new.into_iter().map(|id| (id, None)));
             self.0.extend(found.iter().map(|row| (integer(row, "id"), text(row, "name"))));
         }
@@ -48,20 +50,33 @@ fn or_default<T: Default>(details: Result<T, Error>) -> Result<T, Error> {
     details.or_else(|error| if is_refusal(&error) { Ok(T::default()) } else { Err(error) })
 }
 
-/// The sessions that are running a statement, with their wait class.
+/// The sessions that are running a statement, with their wait class. `row_waiters` waited at the last poll.
 pub(super) async fn active(
     conn: &mut Conn,
     server: &Server,
     applications: &mut Applications,
+    row_waiters: &HashSet<u64>,
 ) -> Result<Vec<Named>, Error> {
-    let mut sessions = rows(conn, &active_sessions_query(server)).await?;
-    or_default(add_prepared_texts(conn, &mut sessions).await)?;
+    let shown = if server.has_performance_schema { None } else { shown_statements(conn, server).await? };
+    let mut sessions = match shown {
+        Some(sessions) => sessions,
+        None => rows(conn, &active_sessions_query(server)).await?,
+    };
+    or_default(add_prepared_texts(conn, server, &mut sessions).await)?;
     or_default(applications.add(conn, server, &mut sessions).await)?;
     // The thread state does not show a wait for a row lock.
-    let waiting = "SELECT trx_mysql_thread_id AS id FROM information_schema.INNODB_TRX WHERE trx_state = 'LOCK WAIT'";
-    let waiting = if sessions.is_empty() { Vec::new() } else { or_default(rows(conn, waiting).await)? };
+    let waiting: HashSet<u64> = match sessions.len() {
+        0 => HashSet::new(),
+        count if count > LONG_QUEUE && server.flavor == Flavor::Mariadb => row_waiters.clone(),
+        _ => {
+            let sql =
+                "SELECT trx_mysql_thread_id AS id FROM information_schema.INNODB_TRX WHERE trx_state = 'LOCK WAIT'";
+            let found = or_default(server.refusals.attempt("row waiters", rows(conn, sql)).await)?;
+            found.iter().map(|row| integer(row, "id")).collect()
+        }
+    };
     for session in &mut sessions {
-        let is_waiting = waiting.iter().any(|waiter| text_ref(waiter, "id") == text_ref(session, "id"));
+        let is_waiting = waiting.contains(&integer(session, "id"));
         let state = text(session, "state").unwrap_or_default();
         let (class, event) = match (state_class(&state), text(session, "instrument")) {
             _ if is_waiting => ("lock", "InnoDB row lock".to_owned()),
@@ -73,8 +88,29 @@ pub(super) async fn active(
     Ok(sessions)
 }
 
+/// The running statements without the temporary table of `information_schema.PROCESSLIST`. `None` if one is too long
+/// for that, or if the server is not MariaDB.
+async fn shown_statements(conn: &mut Conn, server: &Server) -> Result<Option<Vec<Named>>, Error> {
+    if server.flavor != Flavor::Mariadb {
+        return Ok(None);
+    }
+    let mut sessions = shown(conn).await?;
+    sessions.retain(is_running);
+    sessions.truncate(SESSIONS_MAX);
+    let columns = [
+        ("id", "id"),
+        ("schema_name", "db"),
+        ("query", "info"),
+        ("state", "state"),
+        ("user", "user"),
+        ("client", "host"),
+    ];
+    let renamed = |session: &Named| named(columns.map(|(own, shown)| (own, text(session, shown).into())));
+    Ok((!sessions.iter().any(is_shortened)).then(|| sessions.iter().map(renamed).collect()))
+}
+
 /// The Performance Schema of MariaDB and MySQL 8.0 has no text for a running prepared statement.
-async fn add_prepared_texts(conn: &mut Conn, sessions: &mut [Named]) -> Result<(), Error> {
+async fn add_prepared_texts(conn: &mut Conn, server: &Server, sessions: &mut [Named]) -> Result<(), Error> {
     let unknown: Vec<_> = sessions.iter_mut().filter(|session| text_ref(session, "query").is_none()).collect();
     if unknown.is_empty() {
         return Ok(());
@@ -83,8 +119,11 @@ async fn add_prepared_texts(conn: &mut Conn, sessions: &mut [Named]) -> Result<(
         "SELECT ID, LEFT(INFO, {STATEMENT_CHARS}) AS query FROM information_schema.PROCESSLIST \
          WHERE COMMAND = 'Execute' LIMIT {SESSIONS_MAX}"
     );
-    let mut texts: HashMap<_, _> =
-        rows(conn, &sql).await?.iter().map(|row| (integer(row, "id"), text(row, "query"))).collect();
+    let found = match shown_statements(conn, server).await? {
+        Some(found) => found,
+        None => rows(conn, &sql).await?,
+    };
+    let mut texts: HashMap<_, _> = found.iter().map(|row| (integer(row, "id"), text(row, "query"))).collect();
     for session in unknown {
         session.push(("query".into(), texts.remove(&integer(session, "id")).flatten().into()));
     }
@@ -122,7 +161,7 @@ fn active_sessions_query(server: &Server) -> String {
 }
 
 /// The wait class of a thread state. Waits that the server does not report count as `cpu`.
-fn state_class(state: &str) -> &'static str {
+pub(super) fn state_class(state: &str) -> &'static str {
     let state = state.to_ascii_lowercase();
     let has = |parts: &[&str]| parts.iter().any(|part| state.contains(part));
     match state.as_str() {

@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use unum_host::Program;
-use unum_host::tail::Followed;
 use unum_proto::model::{Row, TableSnapshot, Value};
 use unum_proto::schemas;
 use unum_proto::schemas::PublishedTable;
 
 use super::flavor::Flavor;
 use super::session::{Session, TEXT_CHARS, is_refusal, one, rows};
-use super::slow_file::{Entries, at_end_time};
+use super::slow_file::{SlowFile, at_end_time};
+use crate::sources::budget::timed;
 use crate::sources::redact::{self, Dialect};
 use crate::sources::rows::{Named, Rows, text};
 use crate::sources::source::Missing;
@@ -29,8 +29,8 @@ pub(super) struct SlowQueries {
     kept: VecDeque<Row>,
     /// Entries that were fetched but have no digest yet.
     new: VecDeque<Named>,
-    file: Option<Followed>,
-    entries: Entries,
+    file: Option<SlowFile>,
+    rows_max: usize,
     /// The number of `mysql.slow_log` rows already read.
     seen: Option<u64>,
     throttle: Throttle,
@@ -62,13 +62,13 @@ type Found = Result<(), Missing>;
 
 impl SlowQueries {
     pub(super) fn new(spec: &SourceSpec, program: &Program) -> Self {
-        let file = spec.slow_log.as_ref().map(|path| Followed::new(program, path));
+        let file = spec.slow_log.clone().map(|path| SlowFile::new(program, path, spec.rows_max));
         Self {
             program: program.clone(),
             kept: VecDeque::new(),
             new: VecDeque::new(),
             file,
-            entries: Entries::default(),
+            rows_max: spec.rows_max,
             seen: None,
             throttle: Throttle::default(),
         }
@@ -164,8 +164,7 @@ impl SlowQueries {
 
     pub(super) fn follow(&mut self, path: PathBuf) {
         if self.file.as_ref().is_none_or(|file| file.path() != path) {
-            self.file = Some(Followed::new(&self.program, path));
-            self.entries = Entries::default();
+            self.file = Some(SlowFile::new(&self.program, path, self.rows_max));
         }
     }
 
@@ -181,7 +180,7 @@ impl SlowQueries {
             return Ok(Ok(()));
         }
         let began = Instant::now();
-        let count: Option<u64> = conn.query_first("SELECT COUNT(*) FROM mysql.slow_log").await?;
+        let count: Option<u64> = timed(conn.query_first("SELECT COUNT(*) FROM mysql.slow_log")).await?;
         let (count, most) = (count.unwrap_or(0), spec.rows_max as u64);
         // A lower count means that the table was truncated.
         let seen = self.seen.filter(|seen| *seen <= count).unwrap_or(0).max(count.saturating_sub(most));
@@ -198,19 +197,7 @@ impl SlowQueries {
 
     pub(super) async fn read_file(&mut self, flavor: Flavor) -> Found {
         let Some(file) = &mut self.file else { return Ok(()) };
-        let missing = |why: String| {
-            Missing::new(
-                SLOW_QUERY.name,
-                why,
-                "give the agent read access to the file, or run SET GLOBAL log_output = 'FILE,TABLE';",
-            )
-        };
-        let bytes = file.news().await.map_err(missing)?;
-        let invalid = |error: unum_sdk::Invalid| {
-            Missing::new(SLOW_QUERY.name, format!("{}: {}", file.path().display(), error.what), error.remedy)
-        };
-        self.new.extend(self.entries.feed(&bytes, flavor).map_err(invalid)?);
-        Ok(())
+        file.read(flavor, &mut self.new).await
     }
 }
 

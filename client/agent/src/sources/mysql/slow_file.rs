@@ -1,17 +1,80 @@
-//! Splits a growing slow log file into entries, in bounded memory.
+//! Follows a slow log file and splits it into entries, in bounded memory.
 
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use unum_host::Program;
+use unum_host::tail::{Files, Followed};
 use unum_proto::model::{Invalid, Row, Value};
+use unum_proto::schemas::slow_query::TABLE;
 
 use super::flavor::Flavor;
 use crate::parsers::{Format, Options, Reading};
 use crate::sources::redact::{self, Dialect};
 use crate::sources::rows::{Named, as_type, text};
+use crate::sources::source::Missing;
 
 /// The maximum size of a slow log entry. Longer entries are skipped.
 const ENTRY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
+/// The time after which a poll leaves the rest of the file to the next one.
+const READ_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// The maximum number of lines between an imitated header and the end of its literal.
+const IMITATION_LINES_MAX: usize = 100;
+
+#[derive(Debug)]
+pub(super) struct SlowFile {
+    file: Followed,
+    entries: Entries,
+    rows_max: usize,
+}
+
+impl SlowFile {
+    /// Starts far enough back for `rows_max` entries.
+    pub(super) fn new(program: &Program, path: PathBuf, rows_max: usize) -> Self {
+        let file = Followed::new(program, Files { path, names: "*.log".to_owned() }, None);
+        Self { file: file.with_backlog_entries("\n# Query_time: ", rows_max), entries: Entries::default(), rows_max }
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        self.file.path()
+    }
+
+    /// Appends the new entries to `new`, and keeps the last `rows_max` of those.
+    pub(super) async fn read(&mut self, flavor: Flavor, new: &mut VecDeque<Named>) -> Result<(), Missing> {
+        let began = Instant::now();
+        loop {
+            let remedy = "give the agent read access to the file, or run SET GLOBAL log_output = 'FILE,TABLE';";
+            let batch = self.file.read().await.map_err(|why| Missing::new(TABLE.name, why, remedy))?;
+            let mut invalid = None;
+            for chunk in batch.chunks {
+                if chunk.skipped_bytes > 0 {
+                    self.entries = Entries::default();
+                }
+                match self.entries.feed(&chunk.bytes, flavor) {
+                    Ok(entries) => new.extend(entries),
+                    Err(error) => invalid = Some(error),
+                }
+                new.drain(..new.len().saturating_sub(self.rows_max));
+            }
+            if let Some(error) = invalid {
+                return Err(Missing::new(
+                    TABLE.name,
+                    format!("{}: {}", self.path().display(), error.what),
+                    error.remedy,
+                ));
+            }
+            if !batch.has_more || began.elapsed() >= READ_TIME_MAX {
+                return Ok(());
+            }
+        }
+    }
+}
+
 #[derive(Debug, Default)]
-pub(super) struct Entries {
+struct Entries {
     /// The last `use` line of the file, which MySQL writes only when the database changes.
     database: Option<String>,
     /// An incomplete entry at the end of the file.
@@ -20,7 +83,7 @@ pub(super) struct Entries {
 
 impl Entries {
     /// The entries that `bytes` complete. After an error, reading continues with the next entry.
-    pub(super) fn feed(&mut self, bytes: &[u8], flavor: Flavor) -> Result<Vec<Named>, Invalid> {
+    fn feed(&mut self, bytes: &[u8], flavor: Flavor) -> Result<Vec<Named>, Invalid> {
         self.rest.extend_from_slice(bytes);
         let whole: Vec<u8> = self.rest.drain(..whole_entries(&self.rest)).collect();
         if self.rest.len() > ENTRY_BYTES_MAX {
@@ -35,7 +98,12 @@ impl Entries {
         let is_first =
             |line: &str| line.starts_with("# Time: ") || (flavor != Flavor::Tidb && line.starts_with("# User@Host: "));
         let start: usize = whole.split_inclusive('\n').take_while(|line| !is_first(line)).map(str::len).sum();
-        if start == whole.len() { Ok(Vec::new()) } else { self.parse(&whole[start..], flavor) }
+        match flavor {
+            _ if start == whole.len() => Ok(Vec::new()),
+            // TiDB truncates statements, so an open quote is no sign of an imitation.
+            Flavor::Tidb => self.parse(&whole[start..], flavor),
+            _ => self.parse(&without_imitations(&whole[start..]), flavor),
+        }
     }
 
     fn parse(&mut self, log: &str, flavor: Flavor) -> Result<Vec<Named>, Invalid> {
@@ -62,6 +130,46 @@ impl Entries {
             entries.push(if flavor == Flavor::Tidb { entry } else { at_end_time(entry) });
         }
         Ok(entries)
+    }
+}
+
+/// Removes the rest of a multi-line literal or comment from the line that imitates the start of an entry.
+fn without_imitations(log: &str) -> String {
+    let lines: Vec<&str> = log.split_inclusive('\n').collect();
+    let (mut kept, mut open, mut at) = (String::with_capacity(log.len()), None, 0);
+    while let Some(line) = lines.get(at) {
+        if open.is_some() && (line.starts_with("# Time: ") || line.starts_with("# User@Host: ")) {
+            let mut ahead = open.take();
+            let last = lines[at..].iter().take(IMITATION_LINES_MAX).position(|line| {
+                ahead = open_after(line, ahead);
+                ahead.is_none() && line.ends_with(";\n")
+            });
+            // Otherwise the previous statement was unbalanced, and this entry is real.
+            if let Some(last) = last {
+                at += last + 1;
+                continue;
+            }
+        }
+        open = open_after(line, open);
+        kept.push_str(line);
+        at += 1;
+    }
+    kept
+}
+
+/// The quote that is open after `line`, or `*` within a comment.
+fn open_after(line: &str, mut open: Option<u8>) -> Option<u8> {
+    let mut rest = line.as_bytes();
+    loop {
+        (open, rest) = match (open, rest) {
+            (_, []) | (None, [b'#', ..] | [b'-', b'-', b' ', ..]) => return open,
+            (None, [b'/', b'*', rest @ ..]) => (Some(b'*'), rest),
+            (None, [quote @ (b'\'' | b'"' | b'`'), rest @ ..]) => (Some(*quote), rest),
+            (Some(b'*'), [b'*', b'/', rest @ ..]) => (None, rest),
+            (Some(b'\'' | b'"'), [b'\\', _, rest @ ..]) => (open, rest),
+            (Some(quote), [byte, rest @ ..]) if quote == *byte && quote != b'*' => (None, rest),
+            (_, [_, rest @ ..]) => (open, rest),
+        };
     }
 }
 
@@ -165,6 +273,25 @@ mod tests {
         let entries = Entries::default().feed(log.as_bytes(), Flavor::Mysql).unwrap();
         let redacted = redact::row(entries[0].clone(), Dialect::MySql, true);
         assert!(text(&redacted, "query").unwrap().ends_with("FROM t;"));
+    }
+
+    #[test]
+    fn mariadb_plan_lines_belong_to_the_header() {
+        let log = include_str!("slow-mariadb-10.11.txt");
+        for log in [log.to_owned(), log.replace("#\n", "#\r\n")] {
+            let entries = Entries::default().feed(log.as_bytes(), Flavor::Mariadb).unwrap();
+            let queries: Vec<_> = entries.iter().filter_map(|entry| text(entry, "query")).collect();
+            assert_eq!(queries, ["select sleep(.2), 'v' from t order by a;", "select sleep(.2);"]);
+        }
+    }
+
+    #[test]
+    fn an_entry_imitated_in_a_literal_is_dropped_and_one_after_an_unbalanced_quote_is_kept() {
+        let imitation = format!("SELECT 'it\\'s;\n{HEADER}use secret;\nDO secret';\n");
+        let log = format!("{HEADER}use app;\n{imitation}{HEADER}DO 1 /* ' */;\n{HEADER}DO ';\n{HEADER}DO 'a';\n");
+        let entries = Entries::default().feed(log.as_bytes(), Flavor::Mysql).unwrap();
+        assert_eq!(entries.len(), 4);
+        assert!(!format!("{entries:?}").contains("secret"), "{entries:?}");
     }
 
     #[test]

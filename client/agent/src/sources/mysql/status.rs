@@ -8,6 +8,7 @@ use unum_proto::model::TableSnapshot;
 use super::flavor::Flavor;
 use super::gaps::{self, Parts};
 use super::session::{is_refusal, rows};
+use crate::sources::identity::Servers;
 use crate::sources::rows::{Named, number, text};
 use crate::sources::status::{Counters, Names};
 
@@ -80,7 +81,7 @@ impl Status {
         Ok(self.current.insert(variables))
     }
 
-    pub(super) async fn read(&mut self, parts: &mut Parts<'_>) -> Result<TableSnapshot, Error> {
+    pub(super) async fn read(&mut self, parts: &mut Parts<'_>, servers: &Servers) -> Result<TableSnapshot, Error> {
         if self.binlog_bytes.1 <= Instant::now() {
             // Store the failure in advance, so that it remains if the query hangs and the poll is cancelled.
             self.binlog_bytes = ("unavailable: SHOW BINARY LOGS did not respond".into(), Instant::now() + BINLOG_PAUSE);
@@ -93,7 +94,7 @@ impl Status {
         }
         let mut variables = self.current(parts).await?.0.clone();
         variables.push(("Binlog_total_bytes".into(), self.binlog_bytes.0.clone()));
-        Ok(self.counters.table(variables))
+        Ok(self.counters.table(variables, servers))
     }
 }
 

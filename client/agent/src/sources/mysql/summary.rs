@@ -1,7 +1,8 @@
 //! Reads `statements_summary`. Scanning the digest table is the agent's most expensive query, whatever the filter.
-//! Most polls therefore scan it only once, for the statements that ran since the previous poll.
+//! Most polls therefore scan it only once, for the statements that ran since the previous poll. A statement's
+//! texts are read once.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use mysql_async::Error;
@@ -14,7 +15,7 @@ use super::session::{Server, integer, rows};
 use crate::sources::redact::Dialect;
 use crate::sources::rows::{Named, text_ref};
 use crate::sources::spec::SourceSpec;
-use crate::sources::statements::{Statements, TOTALS_MAX};
+use crate::sources::statements::{Poll, Statements, TOTALS_MAX, key as statement_key};
 
 /// All totals are read at least this often, in case the server's clock was set back.
 const TOTALS_AGE_MAX: Duration = Duration::from_secs(60);
@@ -52,8 +53,49 @@ impl Totals {
     }
 }
 
+const TEXT_COLUMNS: [&str; 2] = ["digest_text", "query_sample_text"];
+
+/// The [`TEXT_COLUMNS`] of recently published statements, by key.
+#[derive(Debug, Default)]
+struct Texts(HashMap<String, Named>);
+
+impl Texts {
+    /// Keeps the texts that the rows have, and adds them to the others. Drops rows whose texts are unknown.
+    fn complete(&mut self, mut details: Vec<Named>) -> Vec<Named> {
+        let is_text = |name: &str| TEXT_COLUMNS.contains(&name);
+        details.retain_mut(|row| {
+            let key = statement_key(row);
+            if integer(row, "has_texts") == 1 {
+                self.0.insert(key, row.iter().filter(|(name, _)| is_text(name)).cloned().collect());
+                return true;
+            }
+            let Some(texts) = self.0.get(&key) else { return false };
+            row.retain(|(name, _)| !is_text(name));
+            row.extend(texts.iter().cloned());
+            true
+        });
+        details
+    }
+
+    /// An SQL condition for the outdated statements whose texts are unknown.
+    fn condition(&self, poll: &Poll) -> String {
+        let unknown = poll.outdated().filter(|(key, _)| !self.0.contains_key(*key));
+        let digests: BTreeSet<&str> = unknown.map(|(_, digest)| digest).collect();
+        format!("DIGEST IN ('{}')", Vec::from_iter(digests).join("', '"))
+    }
+
+    /// Above `most` texts, keeps only those of the statements to publish.
+    fn evict(&mut self, poll: &Poll, most: usize) {
+        if self.0.len() > most {
+            let selected: HashSet<&str> = poll.selected().map(|(key, _)| key).collect();
+            self.0.retain(|key, _| selected.contains(key.as_str()));
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Summary {
+    texts: Texts,
     statements: Statements,
     prepared: Prepared,
     totals: Option<Totals>,
@@ -68,7 +110,8 @@ impl Summary {
     }
 
     pub(super) async fn read(&mut self, parts: &mut Parts<'_>, spec: &SourceSpec) -> Result<TableSnapshot, Error> {
-        let updated = self.prepared.update(parts.conn, spec.rows_max).await;
+        let update = self.prepared.update(parts.conn, spec.rows_max);
+        let updated = parts.server.refusals.attempt("prepared statements", update).await;
         parts.or_missing("prepared statements", updated)?;
         let prepared = self.prepared.rows();
         let (mut totals, changed) = self.read_totals(parts, spec.rows_max).await?;
@@ -77,11 +120,14 @@ impl Summary {
         let poll = self.statements.poll(&totals.rows, spec.rows_max, Instant::now());
         let mut details = totals.rows.split_off(digests);
         let prepared = details.len();
-        details.extend(changed);
+        details.extend(self.texts.complete(changed));
         if let Some(filter) = poll.filter("DIGEST").filter(|_| !poll.is_covered_by(&details)) {
             details.truncate(prepared);
-            details.extend(rows(parts.conn, &statement_details(parts.server, &filter)).await?);
+            let sql = statement_details(parts.server, &filter, &self.texts.condition(&poll));
+            let found = rows(parts.conn, &sql).await?;
+            details.extend(self.texts.complete(found));
         }
+        self.texts.evict(&poll, 2 * spec.rows_max);
         let table;
         (table, self.statements) = poll.finish(details, Dialect::MySql, spec.redact);
         self.totals = Some(totals);
@@ -97,7 +143,8 @@ impl Summary {
             && !self.crowded_at.is_some_and(is_recent)
         {
             let filter = format!("UNIX_TIMESTAMP(LAST_SEEN) >= {} LIMIT {}", totals.as_of_s, rows_max + 1);
-            let changed = rows(parts.conn, &statement_details(parts.server, &filter)).await?;
+            let is_new = format!("UNIX_TIMESTAMP(FIRST_SEEN) >= {}", totals.as_of_s);
+            let changed = rows(parts.conn, &statement_details(parts.server, &filter, &is_new)).await?;
             if changed.len() > rows_max {
                 self.crowded_at = Some(Instant::now());
             } else if totals.update(&changed) {
@@ -120,19 +167,20 @@ fn statement_totals() -> String {
     format!("SELECT {DIGEST_TOTALS} FROM {DIGESTS} LIMIT {TOTALS_MAX}")
 }
 
-/// All columns of the statements that match `filter`.
-fn statement_details(server: &Server, filter: &str) -> String {
+/// All columns of the statements that match `filter`. Only those that also match `with_texts` have their texts.
+fn statement_details(server: &Server, filter: &str, with_texts: &str) -> String {
     let mut more = String::new();
     if server.flavor == Flavor::Mysql {
-        more += ", QUERY_SAMPLE_TEXT AS query_sample_text, QUANTILE_95 DIV 1000 AS p95_latency, \
-                 QUANTILE_99 DIV 1000 AS p99_latency";
+        more += &format!(", IF({with_texts}, QUERY_SAMPLE_TEXT, NULL) AS query_sample_text");
+        more += ", QUANTILE_95 DIV 1000 AS p95_latency, QUANTILE_99 DIV 1000 AS p99_latency";
         if (server.number, server.patch) >= (800, 28) {
             // The CPU time is 0 unless the consumer events_statements_cpu is enabled.
             more += ", NULLIF(SUM_CPU_TIME, 0) DIV 1000 AS sum_cpu_time";
         }
     }
     format!(
-        "SELECT {DIGEST_TOTALS}, DIGEST_TEXT AS digest_text, SUBSTRING_INDEX(DIGEST_TEXT, ' ', 1) AS stmt_type, \
+        "SELECT {DIGEST_TOTALS}, {with_texts} AS has_texts, IF({with_texts}, DIGEST_TEXT, NULL) AS digest_text, \
+         SUBSTRING_INDEX(DIGEST_TEXT, ' ', 1) AS stmt_type, \
          SUM_ERRORS AS sum_errors, SUM_WARNINGS AS sum_warnings, MAX_TIMER_WAIT DIV 1000 AS max_latency, \
          MIN_TIMER_WAIT DIV 1000 AS min_latency, AVG_TIMER_WAIT DIV 1000 AS avg_latency, \
          SUM_LOCK_TIME DIV 1000 AS sum_lock_time, SUM_ROWS_EXAMINED AS sum_rows_examined, \

@@ -5,11 +5,12 @@ use unum_proto::model::Value;
 
 use super::flavor::Flavor;
 use super::gaps::Parts;
+use super::process_list::replicas;
 use super::provider::Provider;
 use super::replication::{aurora_instances, field, is_aurora_writer, upstreams};
 use super::session::{named, rows};
 use super::status::Status;
-use crate::sources::rows::{Named, text, text_ref};
+use crate::sources::rows::{Named, host_of, text, text_ref};
 
 /// Selects the connected replicas. A replica announces its UUID (MySQL only) and semi-synchronous replication in user
 /// variables of its connection.
@@ -18,9 +19,6 @@ const DOWNSTREAMS: &str = "SELECT t.PROCESSLIST_HOST AS peer_host, \
     MAX(v.VARIABLE_NAME IN ('rpl_semi_sync_slave', 'rpl_semi_sync_replica') AND v.VARIABLE_VALUE = '1') AS acknowledges \
     FROM performance_schema.threads t LEFT JOIN performance_schema.user_variables_by_thread v USING (THREAD_ID) \
     WHERE t.PROCESSLIST_COMMAND LIKE 'Binlog Dump%' GROUP BY t.THREAD_ID, t.PROCESSLIST_HOST";
-
-const DOWNSTREAM_HOSTS: &str = "SELECT REGEXP_REPLACE(HOST, ':[0-9]+$', '') AS peer_host \
-    FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
 
 fn link(direction: &str, is_synchronous: Option<bool>, is_connected: bool) -> Named {
     named([
@@ -32,7 +30,7 @@ fn link(direction: &str, is_synchronous: Option<bool>, is_connected: bool) -> Na
 }
 
 /// Fails if the upstream links are unreadable, because a replica would then appear to have been promoted.
-pub(super) async fn read(parts: &mut Parts<'_>, status: &mut Status) -> Result<Vec<Named>, Error> {
+pub(super) async fn read(parts: &mut Parts<'_>, status: &mut Status, sessions: &[Named]) -> Result<Vec<Named>, Error> {
     let server = parts.server;
     let variables = status.current(parts).await?;
     let is_on = |roles: [&str; 2]| {
@@ -52,9 +50,13 @@ pub(super) async fn read(parts: &mut Parts<'_>, status: &mut Status) -> Result<V
         ]);
         links.push([link("upstream", Some(acknowledges), is_connected), peer].concat());
     }
-    for row in
-        parts.optional("replicas", if server.has_performance_schema { DOWNSTREAMS } else { DOWNSTREAM_HOSTS }).await?
-    {
+    let host =
+        |session: &Named| named([("peer_host", text_ref(session, "host").map(|host| host_of(host).to_owned()).into())]);
+    let downstreams: Vec<Named> = match server.has_performance_schema {
+        true => parts.optional("replicas", DOWNSTREAMS).await?,
+        false => replicas(sessions).map(host).collect(),
+    };
+    for row in downstreams {
         let is_synchronous = if waits { text_ref(&row, "acknowledges").map(|flag| flag == "1") } else { Some(false) };
         links.push([link("downstream", is_synchronous, true), row].concat());
     }

@@ -2,13 +2,19 @@
 
 use tokio_postgres::Error;
 
-use super::session::Session;
+use super::activity::{self, WITHOUT_DATABASE};
+use super::session::{Server, Session};
 use crate::sources::evidence::{Event, EventKind};
 use crate::sources::rows::number;
 
-const TIMES: &str = "SELECT extract(epoch FROM now()) AS observed, extract(epoch FROM pg_postmaster_start_time()) AS postmaster, \
-    (SELECT extract(epoch FROM min(backend_start)) FROM pg_stat_get_activity(NULL) WHERE backend_type = 'checkpointer') AS checkpointer, \
-    extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()) AS stats_reset";
+fn times(server: &Server) -> String {
+    let processes = activity::sessions(server, WITHOUT_DATABASE);
+    format!(
+        "SELECT extract(epoch FROM now()) AS observed, extract(epoch FROM pg_postmaster_start_time()) AS postmaster, \
+         (SELECT extract(epoch FROM min(backend_start)) FROM {processes} WHERE backend_type = 'checkpointer') AS checkpointer, \
+         extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()) AS stats_reset"
+    )
+}
 
 /// Times of the previous poll, in seconds by the server's clock.
 #[derive(Debug, Default)]
@@ -20,7 +26,7 @@ pub(super) struct Crashes {
 
 impl Crashes {
     pub(super) async fn observe(&mut self, session: &Session) -> Result<Option<Event>, Error> {
-        let row = session.rows(TIMES).await?.concat();
+        let row = session.rows(&times(&session.server)).await?.concat();
         let [observed, postmaster, checkpointer, stats_reset] =
             ["observed", "postmaster", "checkpointer", "stats_reset"].map(|column| number(&row, column));
         let before = std::mem::replace(self, Self { observed, postmaster, checkpointer });

@@ -13,7 +13,7 @@ use super::gaps::Gap;
 use super::quoting::identifier;
 use super::session::{APPLICATION, OpenError, Server, Session};
 use super::{Postgres, queries, workload};
-use crate::sources::context::{Options, Release};
+use crate::sources::context::Release;
 use crate::sources::rows::{Named, number, text, text_ref};
 use crate::sources::source::{Missing, Reading};
 
@@ -47,18 +47,8 @@ const OWN: &str = "";
 const DATABASES: &str = "SELECT oid, datname, datname = current_database() AS is_own, \
     has_database_privilege(oid, 'CONNECT') AS may_connect FROM pg_database WHERE datallowconn AND NOT datistemplate";
 
-/// The query for one database's rows of `table`, by descending `rank`. `None` if the table is server-wide.
-pub(super) fn query(table: &str, version: u32, rows_max: usize, options: &Options) -> Option<String> {
-    let is_0_2 = options.compatibility == Some(Release::V0_2);
-    let sql = match table {
-        "table_sizes" => queries::table_sizes(is_0_2),
-        "table_activity" => workload::TABLE_ACTIVITY.to_owned(),
-        "index_usage" => workload::index_usage(version),
-        "sequence_usage" => workload::sequence_usage(is_0_2),
-        _ => return None,
-    };
-    Some(format!("{sql} LIMIT {}", rows_max + 1))
-}
+/// The tables that are read in each database. The others are server-wide.
+pub(super) const TABLES: [&str; 4] = ["table_sizes", "table_activity", "index_usage", "sequence_usage"];
 
 #[derive(Debug, Default)]
 pub(super) struct Databases {
@@ -110,6 +100,13 @@ struct Table {
 }
 
 impl Databases {
+    /// Forgets what was read from a server that another has replaced.
+    pub(super) fn forget(&mut self) {
+        self.others.clear();
+        self.connected.clear();
+        self.tables.values_mut().for_each(|table| *table = Table::default());
+    }
+
     /// Replaces one database's rows. Outside the agent's own database, their schema is `database.schema`.
     fn store(
         &mut self,
@@ -220,7 +217,7 @@ fn listed(names: &[&str]) -> String {
 }
 
 fn unreadable_sequences(rows: &[Named], server: &Server) -> Option<Missing> {
-    let schemas = text_ref(rows.first()?, "unreadable_schemas")?;
+    let schemas = rows.iter().find_map(|row| text_ref(row, "unreadable_schemas"))?;
     let grant = format!("GRANT SELECT ON ALL SEQUENCES IN SCHEMA {schemas} TO {};", server.user);
     Some(Missing::denied("sequence_usage", "permission denied for some sequences", grant))
 }
@@ -244,15 +241,30 @@ impl Postgres {
         Ok(rows)
     }
 
+    /// The highest-ranking rows of one of the [`TABLES`] in the session's database. `limit` applies to each query.
+    async fn top_rows(&self, session: &Session, table: &str, limit: Duration) -> Result<Vec<Named>, Error> {
+        let (is_0_2, most) = (self.context.options().compatibility == Some(Release::V0_2), self.spec.rows_max + 1);
+        let selects = match table {
+            "table_sizes" => vec![queries::table_sizes(is_0_2, most)],
+            "table_activity" => vec![workload::table_activity(session.server.number, most)],
+            "index_usage" => vec![workload::index_usage(session.server.number)],
+            _ => {
+                let ranges = session.rows_within(workload::SEQUENCE_RANGES, limit).await?;
+                let select = |row: &Named| Some(workload::sequence_usage(is_0_2, text_ref(row, "range")?));
+                ranges.iter().filter_map(select).collect()
+            }
+        };
+        let mut rows = Vec::new();
+        for select in selects {
+            rows.extend(session.rows_within(&format!("{select} LIMIT {most}"), limit).await?);
+        }
+        Ok(rows)
+    }
+
     /// Reads `table` in the session's database, and marks it as due in the others.
-    pub(super) async fn read_own_database(
-        &self,
-        session: &Session,
-        table: &'static str,
-        sql: &str,
-    ) -> Result<(), Error> {
+    pub(super) async fn read_own_database(&self, session: &Session, table: &'static str) -> Result<(), Error> {
         let (listed, connected) = (self.list_databases(session).await?, connected(session).await?);
-        let rows = session.rows(sql).await?;
+        let rows = self.top_rows(session, table, self.spec.timeout / 2).await?;
         let databases = &mut *self.databases.lock().await;
         databases.store(table, OWN, Ok(rows), &session.server, self.spec.rows_max);
         databases.connected = connected;
@@ -318,10 +330,7 @@ impl Postgres {
         let session = self.open(Some(name)).await?;
         databases.connected = connected(&session).await.map_err(|error| OpenError::Failed(error.into()))?;
         for table in due.clone() {
-            let Some(sql) = query(table, session.server.number, self.spec.rows_max, self.context.options()) else {
-                continue;
-            };
-            let result = match session.rows_within(&sql, self.spec.timeout / 4).await {
+            let result = match self.top_rows(&session, table, self.spec.timeout / 4).await {
                 Ok(rows) => Ok(rows),
                 Err(error) => match Gap::of(table, &error, &session) {
                     Some(Gap::Missing(missing) | Gap::Unavailable(missing)) => Err(missing),

@@ -74,6 +74,15 @@ impl Gap {
     }
 }
 
+/// Whether the query would fail again at once, as opposed to a timeout or a conflict. These are the classes for
+/// unsupported features, invalid data, and missing objects or privileges.
+pub(super) fn is_lasting(error: &Error) -> bool {
+    error.code().is_some_and(|code| {
+        *code == SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE
+            || ["0A", "22", "42"].iter().any(|class| code.code().starts_with(class))
+    })
+}
+
 fn grant_monitor(session: &Session) -> String {
     format!("GRANT pg_monitor TO {};", session.server.user)
 }

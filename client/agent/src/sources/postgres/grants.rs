@@ -8,6 +8,7 @@ use sha2::{Digest, Sha256};
 use super::Postgres;
 use super::quoting::{literal, quoted};
 use super::session::{OpenError, Session};
+use crate::setup::capability::Capability;
 use crate::sources::SourceError;
 use crate::sources::grants::{Accounts, Script, Statement, random_bytes};
 use crate::sources::rows::{text, text_ref};
@@ -29,6 +30,25 @@ const FACTS: &str = "SELECT pg_has_role('pg_signal_backend', 'USAGE') AS may_kil
 const UNREADABLE_SCHEMAS: &str = "SELECT string_agg(DISTINCT relnamespace::regnamespace::text, ', ') AS schemas \
     FROM pg_sequence JOIN pg_class c ON c.oid = seqrelid \
     WHERE relpersistence <> 't' AND NOT has_sequence_privilege(seqrelid, 'SELECT,USAGE')";
+
+/// Selects which privileges for `SET CONFIG` the role lacks. It covers only settings that tune performance: others can
+/// run a program on the server, or turn off authentication or durability. The server translates `category`, so the
+/// settings are chosen by name.
+const CONFIG_FACTS: &str = "SELECT has_function_privilege('pg_reload_conf()', 'EXECUTE') AS may_reload, \
+    has_function_privilege('pg_show_all_file_settings()', 'EXECUTE') AS may_list_files, \
+    has_table_privilege('pg_file_settings', 'SELECT') AS may_read_files, \
+    (SELECT string_agg(name, ', ' ORDER BY name) FROM pg_settings \
+        WHERE vartype <> 'string' AND context <> 'internal' AND name ~ '^[a-z_]+$' \
+        AND (name ~ '^(autovacuum|vacuum_|enable_|bgwriter_|checkpoint_|max_parallel_|track_|log_min_duration_)' \
+            OR name ~ '_(mem|cost|timeout|buffers|wal_size|io_concurrency|collapse_limit)$' \
+            OR name IN ('default_statistics_target', 'effective_cache_size', 'hash_mem_multiplier', 'jit', \
+                'log_autovacuum_min_duration', 'log_checkpoints', 'log_lock_waits', 'log_temp_files', \
+                'max_connections', 'plan_cache_mode', 'temp_file_limit')) \
+        AND NOT has_parameter_privilege(name, 'ALTER SYSTEM')) AS parameters";
+
+/// Selects whether `auto_explain` logs plans. Only a role with `pg_monitor` sees the libraries.
+const PLAN_FACTS: &str = "SELECT (SELECT setting FROM pg_settings WHERE name = 'session_preload_libraries') AS libraries, \
+    (SELECT reset_val <> '-1' FROM pg_settings WHERE name = 'auto_explain.log_min_duration') AS is_logging";
 
 /// The grant for all sequences, used when the role cannot list a database's schemas yet.
 fn grant_all_sequences(user: &str) -> String {
@@ -54,12 +74,53 @@ async fn is_harmless(session: &Session, schema: &str) -> bool {
     session.rows(&sql).await.is_ok_and(|rows| rows.is_empty())
 }
 
+/// Adds what `SET CONFIG` needs to `script`.
+async fn add_config(session: &Session, script: &mut Script) -> Result<(), OpenError> {
+    let (server, user) = (&session.server, &session.server.user);
+    if server.is_managed {
+        script.notes.push("SET CONFIG is unsupported here; use the service's parameter group or database flags".into());
+    } else if server.number < 150_000 {
+        script.notes.push(format!("before PostgreSQL 15, SET CONFIG works only if {user} is a superuser"));
+    } else {
+        let facts = session.rows(CONFIG_FACTS).await?.concat();
+        let parameters = text(&facts, "parameters").map(|names| format!("ALTER SYSTEM ON PARAMETER {names}"));
+        let objects = [
+            ("may_reload", "EXECUTE ON FUNCTION pg_catalog.pg_reload_conf()"),
+            ("may_list_files", "EXECUTE ON FUNCTION pg_catalog.pg_show_all_file_settings()"),
+            ("may_read_files", "SELECT ON pg_catalog.pg_file_settings"),
+        ];
+        let lacking = objects.into_iter().filter(|(fact, _)| text_ref(&facts, fact) != Some("t"));
+        for privilege in parameters.into_iter().chain(lacking.map(|(_, privilege)| privilege.to_owned())) {
+            // Each database has its own privileges on functions and views.
+            script.statements.push(statement(Some(&server.database), format!("GRANT {privilege} TO {user};")));
+        }
+    }
+    Ok(())
+}
+
+/// The server settings that plans still need, if any.
+async fn plan_settings(session: &Session) -> Result<Option<String>, OpenError> {
+    let facts = session.rows(PLAN_FACTS).await?.concat();
+    let load = match (text_ref(&facts, "is_logging"), text_ref(&facts, "libraries")) {
+        (Some("t"), _) => return Ok(None),
+        (Some(_), _) => String::new(),
+        (None, None) => "# Add auto_explain to session_preload_libraries.\n".to_owned(),
+        (None, Some("")) => "session_preload_libraries = 'auto_explain'\n".to_owned(),
+        (None, Some(others)) => format!("session_preload_libraries = '{}, auto_explain'\n", others.replace('\'', "''")),
+    };
+    Ok(Some(format!(
+        "plans need auto_explain; add these lines to the server's configuration, and reload it. They apply to new \
+         sessions:\n{load}auto_explain.log_min_duration = '250ms'\nauto_explain.log_verbose = on"
+    )))
+}
+
 impl Postgres {
-    async fn grant_script(&self, session: &Session, allow_kill: bool) -> Result<Script, OpenError> {
+    async fn grant_script(&self, session: &Session, capabilities: &[Capability]) -> Result<Script, OpenError> {
         let (server, user) = (&session.server, &session.server.user);
         let facts = session.rows(FACTS).await?.concat();
         let is = |fact| text_ref(&facts, fact) == Some("t");
         let (mut statements, mut notes) = (Vec::new(), Vec::new());
+        let allow_kill = capabilities.contains(&Capability::Kill);
         let lacks = [("pg_monitor", !server.sees_all), ("pg_signal_backend", allow_kill && !is("may_kill"))];
         for (role, _) in lacks.into_iter().filter(|(_, is_missing)| *is_missing) {
             let option = if !is("inherits") && server.number >= 160_000 { " WITH INHERIT TRUE" } else { "" };
@@ -109,10 +170,17 @@ impl Postgres {
                 statements.extend(grants.map(|grant| Statement { needs_consent: true, ..grant }));
             }
         }
-        if server.is_standby && !statements.is_empty() {
-            notes.push("this server is a standby; run the script on its primary".into());
+        let mut script = Script { statements, notes };
+        if capabilities.contains(&Capability::Config) {
+            add_config(session, &mut script).await?;
         }
-        Ok(Script { statements, notes })
+        if capabilities.contains(&Capability::Plans) {
+            script.notes.extend(plan_settings(session).await?);
+        }
+        if server.is_standby && !script.statements.is_empty() {
+            script.notes.push("this server is a standby; run the script on its primary".into());
+        }
+        Ok(script)
     }
 
     async fn unreadable_schemas(&self, database: &str) -> Result<Option<String>, OpenError> {
@@ -130,9 +198,9 @@ impl Accounts for Postgres {
         Ok(())
     }
 
-    async fn missing(&self, allow_kill: bool) -> Result<Script, SourceError> {
+    async fn missing(&self, capabilities: &[Capability]) -> Result<Script, SourceError> {
         let session = self.open(None).await?;
-        let script = self.grant_script(&session, allow_kill).await;
+        let script = self.grant_script(&session, capabilities).await;
         session.close().await;
         script.map_err(SourceError::from)
     }

@@ -79,7 +79,8 @@ impl Handle for Target {
                     ))
                 }
                 Some(&SqlState::INSUFFICIENT_PRIVILEGE) => KillOutcome::Failed(format!(
-                    "{}; run on the database: GRANT pg_signal_backend TO {};",
+                    "{}; run on the database: GRANT pg_signal_backend TO {}; \
+                     (or on the agent's host: unum database allow ID kill --admin USER)",
                     error_text(&error),
                     session.server.user
                 )),

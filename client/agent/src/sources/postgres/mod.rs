@@ -7,13 +7,17 @@
 //! - For `SET CONFIG`: superuser, or on 15+ `GRANT ALTER SYSTEM ON PARAMETER … TO unum` and
 //!   `GRANT EXECUTE ON FUNCTION pg_reload_conf TO unum`
 
+mod activity;
 mod connection;
 mod crashes;
 mod databases;
+mod failures;
 mod gaps;
 mod grants;
 mod kill;
+mod locks;
 pub(super) mod log;
+pub(crate) mod login;
 mod parts;
 mod queries;
 mod quoting;
@@ -23,6 +27,8 @@ mod session;
 mod settings;
 mod slow;
 mod status;
+mod subscriptions;
+mod summary;
 mod tables;
 mod url;
 mod workload;
@@ -30,8 +36,6 @@ mod workload;
 use async_trait::async_trait;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
-use tokio_postgres::Config;
-use tokio_postgres_rustls::MakeRustlsConnect;
 use unum_host::Program;
 use unum_host::process::ProcessSelector;
 use unum_proto::schemas;
@@ -39,14 +43,18 @@ use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use self::crashes::Crashes;
 use self::databases::Databases;
+use self::failures::Failures;
 use self::gaps::Gap;
 use self::log::LogLocation;
-use self::parts::Parts;
+use self::login::Login;
 pub(super) use self::quoting::connect_command;
+use self::relations::RelationNames;
 use self::replication::Standby;
-use self::session::{APPLICATION, OpenError, Server, Session};
+use self::session::{OpenError, Server, Session};
 use self::slow::SlowQueries;
 use self::status::DatabaseCounters;
+use self::subscriptions::Copies;
+use self::summary::Summary;
 use super::config::set_by_update;
 use super::context::Context;
 use super::digest::Digests;
@@ -55,16 +63,13 @@ use super::redact::Dialect;
 use super::rows::Named;
 use super::samples::Samples;
 use super::source::{Reading, SetOutcome, Source, TableSelection, Updated};
-use super::spec::{SourceSpec, Tls};
-use super::statements::Statements;
+use super::spec::SourceSpec;
 use super::status::{Counters, Names};
-use super::tls;
 use crate::transaction::{Target, apply_once};
 
 #[derive(Debug)]
 pub(super) struct Postgres {
-    config: Config,
-    tls: Option<(Tls, tls::Verify)>,
+    login: Login,
     spec: SourceSpec,
     context: Context,
     /// Locked during a poll or a sample. None before the first poll and after a failure.
@@ -79,61 +84,51 @@ pub(super) struct Postgres {
 struct Memory {
     counters: Counters,
     database_counters: DatabaseCounters,
-    statements: Statements,
+    summary: Summary,
     samples: Samples,
     digests: Digests,
     slow: SlowQueries,
     standby: Standby,
+    copies: Copies,
     crashes: Crashes,
-    parts: Parts,
+    failures: Failures,
+    relations: RelationNames,
     log: LogLocation,
+}
+
+impl Memory {
+    fn new(context: &Context, samples: Samples) -> Self {
+        Self {
+            counters: Counters::new(Names::Postgres),
+            database_counters: DatabaseCounters::default(),
+            summary: Summary::default(),
+            samples,
+            digests: Digests::new(Dialect::Postgres),
+            slow: SlowQueries::default(),
+            standby: Standby::default(),
+            copies: Copies::default(),
+            crashes: Crashes::default(),
+            failures: Failures::default(),
+            relations: RelationNames::default(),
+            log: LogLocation::new(context),
+        }
+    }
 }
 
 impl Postgres {
     pub(super) fn new(spec: &SourceSpec, _program: &Program, context: Context) -> Result<Self, String> {
-        let (mut config, tls) = url::parse(spec)?;
-        config.application_name(APPLICATION).connect_timeout(spec.timeout);
-        let memory = Mutex::new(Memory {
-            counters: Counters::new(Names::Postgres),
-            database_counters: DatabaseCounters::default(),
-            statements: Statements::default(),
-            samples: Samples::default(),
-            digests: Digests::new(Dialect::Postgres),
-            slow: SlowQueries::default(),
-            standby: Standby::default(),
-            crashes: Crashes::default(),
-            parts: Parts::default(),
-            log: LogLocation::new(&context),
-        });
         Ok(Self {
-            config,
-            tls,
+            login: Login::new(spec)?,
             spec: spec.clone(),
+            memory: Mutex::new(Memory::new(&context, Samples::default())),
             context,
             session: Mutex::new(None),
-            memory,
             databases: Mutex::default(),
         })
     }
 
-    /// Rereads the password and the certificates, which may have been rotated.
     async fn open(&self, database: Option<&str>) -> Result<Session, OpenError> {
-        let mut config = self.config.clone();
-        if let Some(database) = database {
-            config.dbname(database);
-        }
-        if let Some(password) = self.spec.password().await.map_err(|why| OpenError::Failed(why.into()))? {
-            config.password(password);
-        }
-        let tls = match self.tls.clone() {
-            Some((files, verify)) => {
-                let read = tokio::task::spawn_blocking(move || tls::client_config(&files, verify));
-                let read = read.await.unwrap_or_else(|error| Err(error.to_string()));
-                Some(MakeRustlsConnect::new(read.map_err(|why| OpenError::Failed(why.into()))?))
-            }
-            None => None,
-        };
-        Session::open(&config, tls, self.spec.timeout / 2, &self.context.options().search_path).await
+        self.login.open(database, &self.context.options().search_path).await
     }
 
     /// Replaces a connection that the server has closed.
@@ -146,6 +141,21 @@ impl Postgres {
         let session = self.open(None).await?;
         self.memory.lock().await.counters.restart();
         Ok(session)
+    }
+
+    /// Returns whether `server` has replaced another. If so, forgets that one, except for the samples, which the agent
+    /// counts itself.
+    async fn observe(&self, server: &Server) -> bool {
+        // Nothing is awaited after the observation, so a cancelled poll cannot leave the old server's state behind.
+        let memory = &mut *self.memory.lock().await;
+        let databases = &mut *self.databases.lock().await;
+        let is_replaced = self.context.servers().observe(server.identity());
+        if is_replaced {
+            *memory = Memory::new(&self.context, std::mem::take(&mut memory.samples));
+            databases.forget();
+        }
+        memory.failures.observe(server);
+        is_replaced
     }
 
     /// A managed server on a local address is behind a proxy.
@@ -162,16 +172,31 @@ impl Postgres {
     ) -> Result<Vec<&'static str>, tokio_postgres::Error> {
         let memory = &mut *self.memory.lock().await;
         let (mut per_database, mut unlinked) = (Vec::new(), Vec::new());
+        let mut waits = None;
         for &table in wanted.names() {
             self.context.begin(table, reading);
             self.report(Gap::hidden(table, session), reading);
-            let read = match databases::query(table, session.server.number, self.spec.rows_max, self.context.options())
-            {
-                Some(sql) => self.read_own_database(session, table, &sql).await.map(|()| per_database.push(table)),
-                None => self.read_table(session, memory, table, reading).await,
+            if memory.failures.is_paused(table, std::time::Instant::now()) {
+                self.report(memory.failures.gap(table), reading);
+                continue;
+            }
+            let read = if databases::TABLES.contains(&table) {
+                self.read_own_database(session, table).await.map(|()| per_database.push(table))
+            } else {
+                self.read_table(session, memory, &mut waits, table, reading).await
             };
+            if read.is_ok() {
+                memory.failures.clear(table);
+            }
             match (table, read) {
-                (_, Err(error)) => self.report([Gap::of(table, &error, session).ok_or(error)?], reading),
+                (_, Err(error)) => {
+                    let is_lasting = gaps::is_lasting(&error);
+                    let gap = Gap::of(table, &error, session).ok_or(error)?;
+                    if is_lasting || matches!(gap, Gap::Unavailable(_)) {
+                        memory.failures.record(table, gap.clone(), std::time::Instant::now());
+                    }
+                    self.report([gap], reading);
+                }
                 ("session_samples", _) => {
                     let digest_of = |schema: &str, statement: &str| memory.digests.find(schema, statement);
                     reading.tables.extend(memory.samples.tables(wanted, digest_of));
@@ -209,20 +234,32 @@ impl Source for Postgres {
         let deadline = Instant::now() + self.spec.timeout * 9 / 10;
         // The connection is put back only on success, so one that was interrupted in a response is never reused.
         let mut slot = self.session.lock().await;
-        let session = self.resume(slot.take()).await?;
+        let mut session = self.resume(slot.take()).await?;
         let server = session.server.clone();
+        self.observe(&server).await;
         let mut reading = Reading { version: Some(server.version.clone()), ..Reading::default() };
         reading.process.found_by =
             self.is_local(&server).then(|| ProcessSelector::Child(server.pid, "postgres".into()));
         reading.process.started_at_us = server.started_at_us;
         let per_database = self.read_with(&session, wanted, &mut reading).await?;
+        // A pooler can switch servers between two queries.
+        session.refresh().await?;
+        let is_replaced = self.observe(&session.server).await;
         *slot = Some(session);
         drop(slot);
+        if is_replaced {
+            return Err("another server began to answer during the poll".into());
+        }
         if let Some(first) = per_database.first() {
             self.context.begin(first, &mut reading);
             self.read_other_databases(&per_database, &server, deadline, &mut reading).await;
         }
         Ok(reading)
+    }
+
+    async fn log_in(&self) -> Result<(), SourceError> {
+        self.open(None).await?.close().await;
+        Ok(())
     }
 
     async fn sample(&self) {

@@ -5,23 +5,25 @@ use std::time::Instant;
 use unum_proto::model::Value;
 
 use super::session::Server;
+use super::{activity, subscriptions};
 use crate::sources::rows::{Named, number, text_ref};
 
 /// The server's WAL position.
 pub(super) const POSITION: &str =
     "CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END";
 
-/// Builds the queries for the `replication` table. They also cover a standby that has lost its primary, and inactive
-/// slots with the WAL that they retain.
+/// Builds the queries for the `replication` table. They also cover a standby that has lost its primary, inactive
+/// slots with the WAL that they retain, and logical subscriptions.
 pub(super) fn queries(server: &Server) -> Vec<String> {
+    let (senders, no_error) = (activity::senders(server), "NULL, NULL::bigint");
     let mut all = vec![
         format!(
             "SELECT 'source', application_name, coalesce(host(client_addr), 'local'), state, state = 'streaming', \
-             extract(epoch FROM replay_lag), pg_wal_lsn_diff({POSITION}, replay_lsn), replay_lsn FROM pg_stat_replication"
+             extract(epoch FROM replay_lag), pg_wal_lsn_diff({POSITION}, replay_lsn), replay_lsn, {no_error} FROM {senders}"
         ),
         format!(
             "SELECT 'source', slot_name::text, NULL, 'inactive ' || slot_type || ' slot', false, NULL::numeric, \
-             pg_wal_lsn_diff({POSITION}, restart_lsn), restart_lsn FROM pg_replication_slots WHERE NOT active"
+             pg_wal_lsn_diff({POSITION}, restart_lsn), restart_lsn, {no_error} FROM pg_replication_slots WHERE NOT active"
         ),
     ];
     if server.is_standby {
@@ -29,11 +31,13 @@ pub(super) fn queries(server: &Server) -> Vec<String> {
             coalesce(status = 'streaming', false), \
             CASE WHEN status = 'streaming' AND pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn() THEN 0 \
                 ELSE extract(epoch FROM now() - pg_last_xact_replay_timestamp()) END, \
-            greatest(pg_wal_lsn_diff(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()), 0), pg_last_wal_replay_lsn() \
-            FROM (SELECT) one LEFT JOIN pg_stat_wal_receiver ON true";
-        all.push(own.to_owned());
+            greatest(pg_wal_lsn_diff(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()), 0), pg_last_wal_replay_lsn()";
+        all.push(format!("{own}, {no_error} FROM (SELECT) one LEFT JOIN pg_stat_wal_receiver ON true"));
+    } else {
+        // A standby has a copy of its primary's subscriptions, but does not run them.
+        all.push(subscriptions::query(server));
     }
-    let columns = "role, channel, peer, state, is_running, lag_s, lag_bytes, position";
+    let columns = "role, channel, peer, state, is_running, lag_s, lag_bytes, position, error, copy_errors";
     all.iter().map(|select| format!("SELECT * FROM ({select}) r ({columns})")).collect()
 }
 
@@ -64,6 +68,7 @@ pub(super) fn topology_queries(server: &Server) -> Vec<String> {
     // After a promotion, the last checkpoint is still on the previous timeline.
     let timeline = "CASE WHEN pg_is_in_recovery() THEN (pg_control_checkpoint()).timeline_id \
         ELSE ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int END";
+    let senders = activity::senders(server);
     let standbys = [
         ("direction", "'downstream'"),
         ("channel", "application_name"),
@@ -88,7 +93,7 @@ pub(super) fn topology_queries(server: &Server) -> Vec<String> {
         topology_query(&[("timeline", timeline)], ""),
         topology_query(
             &standbys,
-            "FROM pg_stat_replication LEFT JOIN pg_replication_slots s ON s.active_pid = pid WHERE state <> 'backup'",
+            &format!("FROM {senders} LEFT JOIN pg_replication_slots s ON s.active_pid = pid WHERE state <> 'backup'"),
         ),
         topology_query(&inactive_slots, "FROM pg_replication_slots WHERE NOT active"),
     ];

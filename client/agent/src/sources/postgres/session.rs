@@ -16,8 +16,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::connection::connect;
 use super::quoting::{literal, quoted};
-use crate::sources::rows::{Named, text_ref};
-use crate::sources::{Cause, SourceError};
+use crate::sources::identity::Identity;
+use crate::sources::rows::{Named, number, text_ref};
+use crate::sources::{Cause, SourceError, budget};
 
 pub(super) const APPLICATION: &str = "unum agent";
 
@@ -29,6 +30,10 @@ pub(super) fn is_not_agent() -> String {
 
 /// The timeout for acquiring a lock.
 const LOCK_LIMIT: Duration = Duration::from_millis(500);
+
+/// The memory in which a query may keep a result before it writes a temporary file. It holds the texts of 5,000
+/// statements of 20 kB, and the server allocates only what a query needs.
+const WORK_MEM: &str = "128MB";
 
 /// Overrides the default isolation level. A serializable transaction fails on a standby, and a deferrable one waits for
 /// the application's transactions.
@@ -62,6 +67,11 @@ pub(super) struct Server {
     pub(super) is_standby: bool,
     /// Whether it has the administrator role of RDS, Aurora, Cloud SQL, AlloyDB or Azure.
     pub(super) is_managed: bool,
+    /// Whether the source's `search_path` may replace the catalog's views, so that queries must not bypass them.
+    pub(super) has_custom_views: bool,
+    /// Its address, cluster name and data directory. A primary and its standbys share the system identifier.
+    pub(super) place: String,
+    pub(super) uptime_s: Option<f64>,
 }
 
 impl Server {
@@ -69,13 +79,21 @@ impl Server {
     pub(super) fn has_query_ids(&self) -> bool {
         self.number >= 140_000
     }
+
+    pub(super) fn identity(&self) -> Identity {
+        let run = self.started_at_us.map(|at| at.to_string());
+        Identity { server: self.place.clone(), run, uptime_s: self.uptime_s }
+    }
 }
 
 const SERVER: &str = "SELECT current_setting('server_version') AS version, current_setting('server_version_num') AS number, \
     (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint AS started, pg_backend_pid() AS pid, \
     current_database() AS database, quote_ident(current_user) AS \"user\", pg_has_role('pg_monitor', 'USAGE') AS sees_all, \
     pg_is_in_recovery() AS is_standby, coalesce(to_regrole('rds_superuser'), to_regrole('cloudsqlsuperuser'), \
-        to_regrole('alloydbsuperuser'), to_regrole('azure_pg_admin')) IS NOT NULL AS is_managed";
+        to_regrole('alloydbsuperuser'), to_regrole('azure_pg_admin')) IS NOT NULL AS is_managed, \
+    concat_ws(' ', inet_server_addr(), current_setting('port'), current_setting('cluster_name'), \
+        CASE WHEN pg_has_role('pg_read_all_settings', 'USAGE') THEN current_setting('data_directory') END) AS place, \
+    extract(epoch FROM now() - pg_postmaster_start_time()) AS uptime_s";
 
 #[derive(Debug)]
 pub(super) enum OpenError {
@@ -136,7 +154,8 @@ impl Session {
         // Unless `pg_temp` is listed, the server searches it first.
         let search_path = literal(&format!("{listed}, pg_temp"));
         let (client, connection) = connect(config, tls).await?;
-        let mut session = Self { client, limit, search_path, connection, server: Server::default() };
+        let server = Server { has_custom_views: !schemas.is_empty(), ..Server::default() };
+        let mut session = Self { client, limit, search_path, connection, server };
         session.refresh().await?;
         Ok(session)
     }
@@ -156,6 +175,9 @@ impl Session {
             sees_all: text("sees_all") == "t",
             is_standby: text("is_standby") == "t",
             is_managed: text("is_managed") == "t",
+            has_custom_views: self.server.has_custom_views,
+            place: text("place").to_owned(),
+            uptime_s: number(&row, "uptime_s"),
         };
         Ok(())
     }
@@ -236,18 +258,27 @@ const HEX_SUFFIX: &str = "_hex";
 /// Builds a select-list item that fetches statement text as hexadecimal, for lossy decoding. The server returns such
 /// text unvalidated, in the encoding of the originating session's database.
 pub(super) fn lossy(expression: &str, column: &str) -> String {
-    format!("encode(textsend({expression}), 'hex') AS {column}{HEX_SUFFIX}")
+    format!("encode({}, 'hex') AS {column}{HEX_SUFFIX}", bytes_of(expression))
 }
 
-fn from_hex(hex: &str) -> String {
-    let bytes: Vec<u8> =
-        (0..hex.len()).step_by(2).filter_map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok()).collect();
+/// An expression for the bytes of a text. `textsend` validates them only in a `SQL_ASCII` database, and `convert_to`
+/// only in the others.
+pub(super) fn bytes_of(text: &str) -> String {
+    format!(
+        "CASE WHEN (SELECT getdatabaseencoding() = 'SQL_ASCII') THEN convert_to({text}, 'SQL_ASCII') ELSE textsend({text}) END"
+    )
+}
+
+pub(super) fn from_hex(hex: &str) -> String {
+    let digit = |byte: u8| char::from(byte).to_digit(16).unwrap_or(0) as u8;
+    let (pairs, _) = hex.as_bytes().as_chunks::<2>();
+    let bytes: Vec<u8> = pairs.iter().map(|[high, low]| (digit(*high) << 4) | digit(*low)).collect();
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// The rows of the last result, with all values as text.
 async fn rows(client: &Client, sql: &str) -> Result<Vec<Named>, tokio_postgres::Error> {
-    let messages = client.simple_query(sql).await?;
+    let messages = budget::timed(client.simple_query(sql)).await?;
     let row = |message: SimpleQueryMessage| match message {
         SimpleQueryMessage::Row(row) => {
             let cell = |(position, column): (usize, &tokio_postgres::SimpleColumn)| {
@@ -279,7 +310,7 @@ fn with_overrides(sql: &str, limit: Duration, search_path: &str) -> String {
         "{READ_COMMITTED}, READ ONLY; SET LOCAL statement_timeout = {limit_ms}; \
          SELECT pg_catalog.set_config('lock_timeout', '{lock_limit_ms}', true), \
          pg_catalog.set_config('search_path', {search_path}, true), \
-         pg_catalog.set_config('extra_float_digits', '1', true), \
+         pg_catalog.set_config('extra_float_digits', '1', true), pg_catalog.set_config('work_mem', '{WORK_MEM}', true), \
          CASE WHEN pg_catalog.current_setting('jit', true) IS NOT NULL THEN pg_catalog.set_config('jit', 'off', true) END, \
          pg_catalog.set_config('quote_all_identifiers', 'off', true); {sql}"
     )

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value as Json};
 
+use super::activity::{self, IN_TRANSACTION};
 use super::replication::POSITION;
 use super::session::Server;
 use crate::sources::rows::{Named, text, text_ref};
@@ -36,6 +37,8 @@ pub(super) fn queries(server: &Server) -> Vec<String> {
         )
     };
     let retained = format!("pg_wal_lsn_diff({POSITION}, restart_lsn)");
+    let is_sender = activity::is_among("SELECT pid FROM pg_stat_get_wal_senders()");
+    let with_snapshots = activity::sessions(server, &format!("{IN_TRANSACTION} OR {is_sender}"));
     let mut all = vec![
         "SELECT datname::text AS schema, NULL::text AS name, row_to_json(s)::text AS value FROM pg_stat_database s \
          WHERE datname IS NOT NULL"
@@ -44,14 +47,16 @@ pub(super) fn queries(server: &Server) -> Vec<String> {
         ages("multixact_age", "mxid_age(datminmxid)"),
         counters("bgwriter"),
         counters("archiver"),
-        variable("'connections'", "count(*)", "pg_stat_activity WHERE backend_type = 'client backend'"),
+        variable("'connections'", "count(*)", activity::clients(server)),
         // The oldest transaction ID that keeps VACUUM from removing rows.
         variable(
             "'oldest_xmin_age'",
             "coalesce(max(age(x)), 0)",
-            "(SELECT unnest(ARRAY[backend_xmin, backend_xid]) FROM pg_stat_activity \
-             UNION ALL SELECT unnest(ARRAY[xmin, catalog_xmin]) FROM pg_replication_slots \
-             UNION ALL SELECT transaction FROM pg_prepared_xacts) horizons (x)",
+            &format!(
+                "(SELECT unnest(ARRAY[backend_xmin, backend_xid]) FROM {with_snapshots} \
+                 UNION ALL SELECT unnest(ARRAY[xmin, catalog_xmin]) FROM pg_replication_slots \
+                 UNION ALL SELECT transaction FROM pg_prepared_xacts) horizons (x)"
+            ),
         ),
         variable("'slot.' || slot_name || '.retained_bytes'", &retained, "pg_replication_slots"),
     ];

@@ -3,32 +3,44 @@
 use std::time::Instant;
 
 use tokio_postgres::Error;
-use unum_sdk::DiagnosticCode;
+use unum_proto::schemas;
 
 use super::gaps::Gap;
+use super::locks::Waits;
 use super::session::Session;
-use super::workload::Extension;
-use super::{Memory, Postgres, queries, replication, settings, status, workload};
+use super::summary::Extension;
+use super::{Memory, Postgres, parts, queries, replication, settings, status, workload};
 use crate::sources::redact::Dialect;
-use crate::sources::rows::{Named, text};
+use crate::sources::rows::text_ref;
 use crate::sources::samples::Samples;
-use crate::sources::source::{Missing, Reading};
+use crate::sources::source::Reading;
+use crate::sources::spec::SourceSpec;
+
+/// The key in `Failures` for the read of `pg_locks` that `processlist` needs.
+const BLOCKERS: &str = "blockers";
 
 impl Postgres {
+    /// `waits` is filled by the first table of a poll that reads the lock waits.
     pub(super) async fn read_table(
         &self,
         session: &Session,
         memory: &mut Memory,
+        waits: &mut Option<Waits>,
         table: &'static str,
         reading: &mut Reading,
     ) -> Result<(), Error> {
-        let (version, most) = (session.server.number, self.spec.rows_max + 1);
+        let most = self.spec.rows_max + 1;
         match table {
-            "processlist" => self.add(table, session.rows(&queries::processlist(version, most)).await?, reading),
-            "transactions" => self.add(table, session.rows(&queries::transactions(most)).await?, reading),
+            "processlist" => *waits = self.read_sessions(session, memory, reading).await?,
+            "transactions" => {
+                self.add(table, session.rows(&queries::transactions(&session.server, most)).await?, reading)
+            }
             "lock_waits" => {
-                let mut rows = session.rows(&queries::lock_waits(version, most)).await?;
-                reading.missing.extend(self.name_relations(table, &mut rows).await);
+                let mut rows = match waits.take() {
+                    Some(waits) => waits.table(most),
+                    None => Waits::read(session).await?.table(most),
+                };
+                reading.missing.extend(self.name_relations(table, &mut rows, &mut memory.relations).await);
                 self.add(table, rows, reading);
             }
             "session_samples" if !memory.samples.is_running() => self.sample_with(session, &mut memory.samples).await?,
@@ -54,6 +66,35 @@ impl Postgres {
         Ok(())
     }
 
+    /// Reads `processlist`, and returns the lock waits unless they could not be read.
+    async fn read_sessions(
+        &self,
+        session: &Session,
+        memory: &mut Memory,
+        reading: &mut Reading,
+    ) -> Result<Option<Waits>, Error> {
+        let mut rows = session.rows(&queries::processlist(session.server.number, self.spec.rows_max + 1)).await?;
+        let may_wait = rows.len() > self.spec.rows_max
+            || rows.iter().any(|row| text_ref(row, "wait").is_some_and(|wait| wait.starts_with("Lock: ")));
+        let mut waits = (!may_wait).then(Waits::default);
+        if may_wait && !memory.failures.is_paused(BLOCKERS, Instant::now()) {
+            match Waits::read(session).await {
+                Ok(read) => {
+                    memory.failures.clear(BLOCKERS);
+                    read.mark(&mut rows);
+                    waits = Some(read);
+                }
+                Err(error) => {
+                    let gap = Gap::of("processlist", &error, session).ok_or(error)?;
+                    memory.failures.record(BLOCKERS, gap, Instant::now());
+                }
+            }
+        }
+        self.report(memory.failures.gap(BLOCKERS).filter(|_| may_wait), reading);
+        self.add("processlist", rows, reading);
+        Ok(waits)
+    }
+
     async fn read_in_parts(
         &self,
         session: &Session,
@@ -64,27 +105,39 @@ impl Postgres {
         let server = &session.server;
         let queries = match table {
             "status" => {
-                let info = extension(session).await?.and_then(|extension| extension.info());
+                let info = Extension::find(session).await?.ok().and_then(|extension| extension.info());
                 status::queries(server).into_iter().chain(info).collect()
             }
             "replication" => replication::queries(server),
             "replication_topology" => replication::topology_queries(server),
             "io_stats" => Vec::from_iter(workload::io_stats(server.number)),
-            "maintenance_progress" => vec![workload::maintenance_progress(server.number)],
+            "maintenance_progress" => vec![workload::maintenance_progress(server)],
             _ => return Ok(()),
         };
         // A slow query can run twice: first in a union with the others, and then alone.
-        let (rows, gaps) = memory.parts.read(session, table, &queries, self.spec.timeout / 5).await?;
+        let (rows, gaps) = parts::read(session, &mut memory.failures, table, &queries, self.spec.timeout / 5).await?;
         self.report(gaps, reading);
         let Some(mut rows) = rows else { return Ok(()) };
         match table {
             "status" => {
-                reading.tables.push(memory.counters.table(memory.database_counters.variables(&rows)));
+                let variables = memory.database_counters.variables(&rows);
+                reading.tables.push(memory.counters.table(variables, self.context.servers()));
                 return Ok(());
             }
-            "replication" => memory.standby.bound_lag(&mut rows),
+            "replication" if server.is_standby => memory.standby.bound_lag(&mut rows),
+            "replication" => {
+                memory.copies.mark_failing(&mut rows, Instant::now());
+                // Redaction would drop `error`, which has only the agent's own words here.
+                let spec = SourceSpec { redact: false, ..self.spec.clone() };
+                if let Some(schema) = schemas::current::table(table) {
+                    reading.add(schema, rows, Dialect::Postgres, &spec);
+                }
+                return Ok(());
+            }
             "replication_topology" => rows = memory.standby.topology(rows, server),
-            "maintenance_progress" => reading.missing.extend(self.name_relations(table, &mut rows).await),
+            "maintenance_progress" => {
+                reading.missing.extend(self.name_relations(table, &mut rows, &mut memory.relations).await)
+            }
             _ => {}
         }
         self.add(table, rows, reading);
@@ -116,22 +169,15 @@ impl Postgres {
         memory: &mut Memory,
         reading: &mut Reading,
     ) -> Result<(), Error> {
-        let Some(extension) = extension(session).await? else {
-            let why = "the extension pg_stat_statements is not installed in this database";
-            let place = if session.server.is_standby { "on the primary, run " } else { "" };
-            let missing =
-                Missing::new("statements_summary", why, format!("{place}CREATE EXTENSION pg_stat_statements;"));
-            reading.missing.push(missing.with_code(DiagnosticCode::MissingExtension));
-            return Ok(());
+        let extension = match Extension::find(session).await? {
+            Ok(extension) => extension,
+            Err(missing) => {
+                reading.missing.push(missing);
+                return Ok(());
+            }
         };
-        let totals = session.rows(&extension.totals()).await?;
-        let poll = memory.statements.poll(&totals, self.spec.rows_max, Instant::now());
-        let details = match poll.filter("s.queryid") {
-            Some(filter) => session.rows(&extension.details(&filter)).await?,
-            None => Vec::new(),
-        };
-        let table;
-        (table, memory.statements) = poll.finish(details, Dialect::Postgres, self.spec.redact);
+        let (table, gap) = memory.summary.read(session, &extension, &mut memory.failures, &self.spec).await?;
+        self.report(gap, reading);
         reading.tables.push(table);
         if !session.server.has_query_ids() {
             memory.digests.update(&reading.tables);
@@ -141,15 +187,8 @@ impl Postgres {
 
     pub(super) async fn sample_with(&self, session: &Session, samples: &mut Samples) -> Result<(), Error> {
         samples.begin();
-        let sessions = session.rows(&workload::active_sessions(session.server.number)).await?;
+        let sessions = session.rows(&workload::active_sessions(&session.server)).await?;
         samples.add(&sessions, Dialect::Postgres, self.spec.rows_max, Instant::now());
         Ok(())
     }
-}
-
-async fn extension(session: &Session) -> Result<Option<Extension>, Error> {
-    let found = session.rows(workload::EXTENSION).await?;
-    let extension =
-        |row: &Named| Some(Extension { schema: text(row, "schema")?, minor: text(row, "minor")?.parse().ok()? });
-    Ok(found.first().and_then(extension))
 }

@@ -1,6 +1,12 @@
 //! Redaction: removes the application's data from the rows that a source publishes.
 
+mod catalog;
+mod fallback;
+mod format;
+mod installation;
+mod known;
 mod message;
+mod names;
 mod replication;
 mod statement;
 #[cfg(test)]
@@ -9,7 +15,10 @@ mod tests;
 use sha2::{Digest as _, Sha256};
 use unum_proto::model::Value;
 
-pub(super) use self::message::message;
+pub(super) use self::catalog::Catalog;
+pub(super) use self::fallback::message;
+pub(super) use self::installation::Installation;
+pub(super) use self::message::{Message, Origin};
 pub(super) use self::replication::without_values;
 pub(super) use self::statement::{Dialect, without_literals};
 use super::rows::Named;
@@ -40,11 +49,16 @@ pub(super) fn row(mut row: Named, dialect: Dialect, redact: bool) -> Named {
     for (name, value) in &mut row {
         let Value::Text(text) = value else { continue };
         if STATEMENTS.contains(&name.as_str()) {
-            if !has_digest && matches!(name.as_str(), "info" | "query") {
-                own = Some(("digest".to_owned(), digest(text, dialect).into()));
+            let needs_digest = !has_digest && matches!(name.as_str(), "info" | "query");
+            if !needs_digest && !redact {
+                continue;
+            }
+            let redacted = without_literals(text, dialect);
+            if needs_digest {
+                own = Some(("digest".to_owned(), digest_of_redacted(&redacted).into()));
             }
             if redact {
-                *text = without_literals(text, dialect);
+                *text = redacted;
             }
         }
     }
@@ -54,7 +68,11 @@ pub(super) fn row(mut row: Named, dialect: Dialect, redact: bool) -> Named {
 
 /// A hash that is equal for statements that differ only in literals, case or white space.
 pub(super) fn digest(sql: &str, dialect: Dialect) -> String {
-    let words = without_literals(sql, dialect).to_lowercase();
+    digest_of_redacted(&without_literals(sql, dialect))
+}
+
+fn digest_of_redacted(sql: &str) -> String {
+    let words = sql.to_lowercase();
     let normal = words.split_whitespace().collect::<Vec<_>>().join(" ");
     hash(normal.trim_end_matches([';', ' ']))
 }

@@ -47,6 +47,40 @@ struct Syntax {
 /// The start and end of a part to hide, and its replacement.
 type Span = (usize, usize, &'static str);
 
+/// The position within PostgreSQL's `SET name = value`, whose value may be written as an identifier.
+#[derive(Clone, Copy, PartialEq)]
+enum Setting {
+    StatementStart,
+    /// In a statement that cannot set a parameter.
+    Absent,
+    /// In a statement that may have a `SET` clause.
+    Possible,
+    BeforeName,
+    AfterName,
+    Value,
+}
+
+impl Setting {
+    /// The position after a token that is neither white space nor a comment.
+    fn after(self, token: &str) -> Self {
+        let is = |words: &[&str]| words.iter().any(|word| token.eq_ignore_ascii_case(word));
+        match self {
+            _ if token == ";" => Self::StatementStart,
+            Self::StatementStart | Self::Possible | Self::AfterName if is(&["set"]) => Self::BeforeName,
+            Self::StatementStart if is(&["alter", "create"]) => Self::Possible,
+            Self::StatementStart => Self::Absent,
+            // The `SET` of a rule's or a function's `UPDATE` assigns columns.
+            Self::Possible if is(&["update"]) => Self::Absent,
+            // `SESSION` and `LOCAL` are keywords or the first part of the name.
+            Self::BeforeName | Self::AfterName if is(&["=", "to"]) => Self::Value,
+            Self::BeforeName | Self::AfterName if is(&["session", "local", "."]) => Self::BeforeName,
+            Self::BeforeName if token != "(" => Self::AfterName,
+            Self::BeforeName | Self::AfterName => Self::Possible,
+            Self::Absent | Self::Possible | Self::Value => self,
+        }
+    }
+}
+
 /// The statement with `?` for everything that is a literal under any syntax that it may have been written in.
 pub(crate) fn without_literals(sql: &str, dialect: Dialect) -> String {
     let sql = if dialect == Dialect::MySql { without_tidb_additions(sql) } else { sql };
@@ -105,6 +139,7 @@ fn hidden(sql: &str, syntax: Syntax) -> Vec<Span> {
     // In PostgreSQL, `@` is an operator.
     let is_word = |c: char| c.is_alphanumeric() || matches!(c, '_' | '$') || !c.is_ascii() || (c == '@' && is_mysql);
     let (mut spans, mut at, mut is_in_executable_comment) = (Vec::new(), 0, false);
+    let mut setting = Setting::StatementStart;
     while let Some(c) = sql[at..].chars().next() {
         let rest = &sql[at..];
         let (instead, length) = match c {
@@ -149,6 +184,14 @@ fn hidden(sql: &str, syntax: Syntax) -> Vec<Span> {
             c => (None, c.len_utf8()),
         };
         spans.extend(instead.map(|instead| (at, at + length, instead)));
+        let token = &rest[..length];
+        if !is_mysql && c > ' ' && !token.starts_with("--") && !token.starts_with("/*") {
+            let is_identifier = instead.is_none() && (c == '"' || (is_word(c) && c != '$'));
+            if setting == Setting::Value && is_identifier && !token.eq_ignore_ascii_case("default") {
+                spans.push((at, at + length, "?"));
+            }
+            setting = setting.after(token);
+        }
         at += length;
     }
     spans

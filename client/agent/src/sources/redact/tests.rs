@@ -41,6 +41,30 @@ fn literals_and_comments_are_removed() {
 }
 
 #[test]
+fn parameter_values_written_as_identifiers_are_removed() {
+    for (sql, expected) in [
+        ("SET app.token = abc", "SET app.token = ?"),
+        (r#"SET app.jwt TO "abc""#, "SET app.jwt TO ?"),
+        (r#"BEGIN; set/**/local "app".a=b, c; SELECT d"#, r#"BEGIN; setlocal "app".a=?, ?; SELECT d"#),
+        ("SET local.session TO abc", "SET local.session TO ?"),
+        ("ALTER ROLE a IN DATABASE b SET app.token = abc", "ALTER ROLE a IN DATABASE b SET app.token = ?"),
+        ("CREATE FUNCTION f() RETURNS int SET a.b = c RETURN 1", "CREATE FUNCTION f() RETURNS int SET a.b = ? ? ?"),
+    ] {
+        assert_eq!(without_literals(sql, Postgres), expected);
+    }
+    for sql in [
+        "UPDATE t SET a = b",
+        "SET work_mem TO DEFAULT",
+        "SET app.token = $1",
+        "SET TRANSACTION READ ONLY",
+        "ALTER TABLE t SET TABLESPACE a, OWNER TO b",
+        "CREATE RULE r AS ON INSERT TO t DO UPDATE u SET a = b",
+    ] {
+        assert_eq!(without_literals(sql, Postgres), sql);
+    }
+}
+
+#[test]
 fn tidb_arguments_are_dropped() {
     for (sql, expected) in [
         // From the slow log and the statement summary of TiDB 8.5.

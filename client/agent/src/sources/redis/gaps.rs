@@ -1,6 +1,14 @@
 //! Remedies for commands that the server refuses.
 
+use ::redis::RedisError;
+
 use super::{Info, field};
+use crate::sources::source::Missing;
+
+/// Data that is missing because the server refused a command.
+pub(super) fn refused(table: &'static str, error: &RedisError, why: String, remedy: String) -> Missing {
+    if error.code() == Some("NOPERM") { Missing::denied(table, why, remedy) } else { Missing::new(table, why, remedy) }
+}
 
 /// Whether the server lacks the command. It reports a renamed or disabled one in the same way.
 pub(super) fn is_unknown_command(why: &str) -> bool {

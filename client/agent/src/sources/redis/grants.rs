@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use sha2::{Digest, Sha256};
 
 use super::{Info, MultiplexedConnection, Redis, error_text, gaps, is_refusal, text};
+use crate::setup::capability::Capability;
 use crate::sources::SourceError;
 use crate::sources::grants::{Accounts, Script, Statement};
 
@@ -20,6 +21,15 @@ const READ: [(&str, &str); 5] = [
 /// The ACL rules needed to kill sessions, each with a harmless command that tests it. The server checks the ACL before
 /// it rejects the invalid ID.
 const KILL: [(&str, &str); 2] = [("+client|kill", "CLIENT KILL ID none"), ("+client|unblock", "CLIENT UNBLOCK none")];
+
+const CLUSTER: (&str, &str) = ("+cluster|info", "CLUSTER INFO");
+
+/// No setting has this name. `+config|rewrite` is left to the user, because it lets the agent replace the server's
+/// configuration file.
+const CONFIG: (&str, &str) = ("+config|set", "CONFIG SET unum-no-such-setting 0");
+
+const NOT_PERSISTED: &str = "to keep the changes of SET CONFIG across a restart, the source needs config_file, or the \
+    account needs +config|rewrite, with which the server replaces its whole configuration file";
 
 const TEMPORARY: &str = "ACL changes are lost when the server restarts, unless you copy the user's line from ACL LIST \
     to the server's ACL file or, if it has none, its configuration file";
@@ -58,26 +68,39 @@ impl Accounts for Redis {
         }
     }
 
-    async fn missing(&self, allow_kill: bool) -> Result<Script, SourceError> {
+    async fn missing(&self, capabilities: &[Capability]) -> Result<Script, SourceError> {
         let (mut connection, mut rules) = (self.open().await?, Vec::new());
-        for (rule, probe) in [&READ[..], if allow_kill { &KILL[..] } else { &[] }].concat() {
+        let may_be_cluster = match text(&mut connection, &["INFO", "cluster"]).await {
+            Ok(info) => Info::of(&info).get("cluster_enabled") == Some("1"),
+            // A new user may not run INFO yet.
+            Err(error) if is_refusal(&error) => true,
+            Err(error) => return Err(error.into()),
+        };
+        let mut probes = READ.to_vec();
+        probes.extend(may_be_cluster.then_some(CLUSTER));
+        probes.extend(KILL.into_iter().filter(|_| capabilities.contains(&Capability::Kill)));
+        probes.extend(capabilities.contains(&Capability::Config).then_some(CONFIG));
+        for (rule, probe) in probes {
             match run(&mut connection, probe).await {
                 Err(error) if error.code() == Some("NOPERM") => rules.push(rule),
                 Err(error) if error.code() == Some("NOAUTH") || !is_refusal(&error) => return Err(error.into()),
                 _ => {}
             }
         }
-        if rules.is_empty() {
-            return Ok(Script::default());
+        let mut script = Script::default();
+        if !rules.is_empty() {
+            script.statements.push(format!("ACL SETUSER {} {}", self.user(), rules.join(" ")).into());
+            script.notes.push(TEMPORARY.into());
         }
-        let user = self.user();
-        let statement = format!("ACL SETUSER {user} {}", rules.join(" "));
-        Ok(Script { statements: vec![statement.into()], notes: vec![TEMPORARY.into()] })
+        if capabilities.contains(&Capability::Config) && self.spec.config_file.is_none() {
+            script.notes.push(NOT_PERSISTED.into());
+        }
+        Ok(script)
     }
 
     async fn exists(&self, user: &str) -> Result<bool, SourceError> {
         // Recognize a Sentinel before an account is created on it.
-        self.log_in().await?;
+        Accounts::log_in(self).await?;
         let reply = cmd("ACL").arg("GETUSER").arg(user).query_async::<Reply>(&mut self.open().await?).await;
         Ok(reply? != Reply::Nil)
     }

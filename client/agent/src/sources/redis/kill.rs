@@ -24,8 +24,13 @@ fn field<'a>(client: &'a str, name: &str) -> &'a str {
 impl Database for Redis {
     async fn find(&self, id: u64) -> Result<Option<Found>, String> {
         let mut connection = self.open().await?;
-        // Redis 6.0 cannot filter by ID.
-        let clients = text(&mut connection, &["CLIENT", "LIST"]).await.map_err(|e| error_text(&e))?;
+        let wanted = id.to_string();
+        let clients = match text(&mut connection, &["CLIENT", "LIST", "ID", &wanted]).await {
+            // Redis 6.0 cannot filter by ID.
+            Err(error) if error.code() == Some("ERR") => text(&mut connection, &["CLIENT", "LIST"]).await,
+            reply => reply,
+        };
+        let clients = clients.map_err(|e| error_text(&e))?;
         let Some(client) = clients.lines().find(|client| field(client, "id").parse() == Ok(id)) else {
             return Ok(None);
         };
@@ -50,7 +55,8 @@ impl Handle for Target {
             Ok(0) => ended(),
             Ok(_) => KillOutcome::Killed,
             Err(error) if error.code() == Some("NOPERM") => KillOutcome::Failed(format!(
-                "{}; run on the database: ACL SETUSER {} +client|kill +client|unblock",
+                "{}; run on the database: ACL SETUSER {} +client|kill +client|unblock \
+                 (or on the agent's host: unum database allow ID kill --admin USER)",
                 error_text(&error),
                 self.user
             )),

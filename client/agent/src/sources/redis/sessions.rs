@@ -5,37 +5,27 @@ use std::time::Instant;
 use ::redis::RedisError;
 use ::redis::aio::MultiplexedConnection;
 
-use super::{Info, field, text};
+use super::refusals::Refusals;
+use super::{Info, clients, field, text};
 use crate::sources::redact::Dialect;
 use crate::sources::rows::Named;
 use crate::sources::samples::Samples;
-
-/// The maximum number of clients for session sampling. With more, `CLIENT LIST` blocks other commands for too long to
-/// be run every second.
-pub(super) const CLIENTS_MAX: u64 = 2_000;
 
 /// Clients that are blocked in these commands are idle consumers.
 const WAITS_FOR_DATA: [&str; 10] =
     ["blpop", "brpop", "brpoplpush", "blmove", "blmpop", "bzpopmin", "bzpopmax", "bzmpop", "xread", "xreadgroup"];
 
-fn count(info: &Info<'_>, name: &str) -> u64 {
-    info.get(name).and_then(|value| value.parse().ok()).unwrap_or(0)
-}
-
-pub(super) fn has_too_many_clients(info: &Info<'_>) -> bool {
-    count(info, "connected_clients") > CLIENTS_MAX
-}
-
 pub(super) async fn sample(
     connection: &mut MultiplexedConnection,
+    refusals: &Refusals,
     samples: &mut Samples,
     rows_max: usize,
 ) -> Result<(), RedisError> {
     samples.begin();
     let info = text(connection, &["INFO", "clients"]).await?;
     let info = Info::of(&info);
-    let list = match count(&info, "blocked_clients") > 0 && !has_too_many_clients(&info) {
-        true => text(connection, &["CLIENT", "LIST"]).await?,
+    let list = match info.count("blocked_clients") > 0 && !clients::are_too_many(&info, rows_max) {
+        true => clients::list_all(connection, refusals).await?,
         false => String::new(),
     };
     samples.add(&list.lines().filter_map(blocked).collect::<Vec<_>>(), Dialect::MySql, rows_max, Instant::now());

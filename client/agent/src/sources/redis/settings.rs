@@ -6,6 +6,7 @@ use unum_proto::model::config::{parse_boolean, parse_size};
 use unum_proto::model::{ConfigOutcome, ConfigType};
 use unum_sdk::config::{ConfigEntry, SettingFacts};
 
+use super::commands::query;
 use super::files::Files;
 use super::{Info, error_text, gaps, is_refusal, text};
 use crate::sources::config::is_adjusted;
@@ -71,7 +72,7 @@ fn is_read_at_startup_only(key: &str) -> bool {
 
 /// The settings that match a pattern.
 async fn matching(connection: &mut MultiplexedConnection, pattern: &str) -> Result<Vec<(String, String)>, RedisError> {
-    let pairs: Vec<(String, Reply)> = cmd("CONFIG").arg("GET").arg(pattern).query_async(connection).await?;
+    let pairs: Vec<(String, Reply)> = query(connection, cmd("CONFIG").arg("GET").arg(pattern)).await?;
     // KeyDB returns arrays for a few settings.
     let scalars = pairs.into_iter().filter_map(|(key, value)| match value {
         Reply::BulkString(bytes) => Some((key, String::from_utf8_lossy(&bytes).into_owned())),
@@ -129,7 +130,10 @@ pub(super) fn facts(entries: &[ConfigEntry], files: Option<&Files>) -> Facts {
 pub(super) fn refusal(error: &RedisError, user: &str) -> String {
     match error_text(error) {
         why if error.code() == Some("NOPERM") => {
-            format!("{why}; run on the database: ACL SETUSER {user} +config|get +config|set +config|rewrite")
+            format!(
+                "{why}; run on the database: ACL SETUSER {user} +config|get +config|set +config|rewrite \
+                 (or on the agent's host: unum database allow ID config --admin USER)"
+            )
         }
         why if gaps::is_unknown_command(&why) || why.contains("protected config") => {
             format!("{why}; change it in the server's configuration file, or with its provider")

@@ -40,3 +40,16 @@ pub(super) fn pairs(info: &Info<'_>, latency_events: &[Vec<Reply>]) -> Vec<(Stri
     }
     pairs
 }
+
+/// The state and the slot counts in a reply to `CLUSTER INFO`.
+pub(super) fn cluster_pairs(cluster: &Info<'_>) -> Vec<(String, String)> {
+    let is_published =
+        |name: &str| name.starts_with("cluster_slots_") || matches!(name, "cluster_state" | "cluster_known_nodes");
+    let fields = cluster.0.iter().filter(|(name, _)| is_published(name));
+    fields.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).chain(cluster_is_down(cluster)).collect()
+}
+
+/// The cluster's state as a number.
+pub(super) fn cluster_is_down(cluster: &Info<'_>) -> Option<(String, String)> {
+    cluster.get("cluster_state").map(|state| ("cluster_is_down".to_owned(), u8::from(state != "ok").to_string()))
+}

@@ -10,6 +10,7 @@ use unum_proto::schemas::current::STATUS;
 
 use self::names::Meaning;
 pub(super) use self::names::Names;
+use super::identity::{Markers, Servers};
 use super::rows::{Rows, now_us};
 
 /// A status variable.
@@ -33,11 +34,13 @@ pub(super) struct Counters {
     names: Names,
     before: HashMap<String, (f64, Meaning)>,
     at: Option<Instant>,
+    /// Identifies the run of the server that `before` was read from.
+    markers: Option<Markers>,
 }
 
 impl Counters {
     pub(super) fn new(names: Names) -> Self {
-        Self { names, before: HashMap::new(), at: None }
+        Self { names, before: HashMap::new(), at: None, markers: None }
     }
 
     /// Omits the rates of the next poll. Call it after reconnecting, because the server may have restarted.
@@ -45,9 +48,17 @@ impl Counters {
         self.at = None;
     }
 
-    /// The table `status` of these variables.
-    pub(super) fn table(&mut self, variables: impl IntoIterator<Item = impl Into<Variable>>) -> TableSnapshot {
-        let now = Instant::now();
+    /// The table `status` of these variables, which were read from the latest of `servers`.
+    pub(super) fn table(
+        &mut self,
+        variables: impl IntoIterator<Item = impl Into<Variable>>,
+        servers: &Servers,
+    ) -> TableSnapshot {
+        let (now, markers) = (Instant::now(), servers.markers());
+        // A proxy can keep the connection open across a restart or a failover.
+        if markers != self.markers {
+            self.restart();
+        }
         let seconds = self.at.map(|at| (now - at).as_secs_f64()).filter(|seconds| *seconds > 0.0);
         let mut rows = Rows::of(&STATUS);
         let mut after = HashMap::new();
@@ -75,7 +86,10 @@ impl Counters {
             ]);
             after.extend(number.map(|number| (name, (number, meaning))));
         }
-        (self.before, self.at) = (after, Some(now));
+        for (name, value) in markers.iter().flat_map(Markers::rows) {
+            rows.add([("name", name.into()), ("value", value.into()), ("metric", name.into())]);
+        }
+        (self.before, self.at, self.markers) = (after, Some(now), markers);
         rows.snapshot()
     }
 }
@@ -84,4 +98,27 @@ impl Counters {
 pub(super) fn started_at_us(uptime_s: &str) -> Option<i64> {
     let now_s = u64::try_from(now_us()).ok()? / 1_000_000;
     (now_s.checked_sub(uptime_s.parse().ok()?)? * 1_000_000).try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use unum_proto::model::Value;
+
+    use super::*;
+    use crate::sources::identity::Identity;
+
+    #[test]
+    fn the_counters_of_two_servers_give_no_rate() {
+        let (mut counters, servers) = (Counters::new(Names::Mysql), Servers::default());
+        let has_rates = [("a", 100), ("a", 110), ("b", 20_000), ("b", 20_010)].map(|(server, questions)| {
+            servers.observe(Identity { server: server.into(), run: None, uptime_s: None });
+            counters.at = counters.at.map(|at| at - Duration::from_millis(1));
+            let table = counters.table([("Questions".to_owned(), questions.to_string())], &servers);
+            assert_eq!(table.rows[1][table.schema.position("name").unwrap()], Value::from("agent.baseline"));
+            table.rows[0][table.schema.position("per_second").unwrap()] != Value::Null
+        });
+        assert_eq!(has_rates, [false, true, false, true]);
+    }
 }

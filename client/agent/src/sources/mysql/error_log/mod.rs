@@ -1,31 +1,36 @@
-//! The error log, from MySQL's `performance_schema.error_log` or from a local file.
+//! The error log, from MySQL's `performance_schema.error_log` from a local file or from the journal.
 
 mod parser;
-mod templates;
 
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use mysql_async::Error;
 
 pub(in crate::sources) use self::parser::FORMAT;
-use self::parser::{Crashes, entry};
+use self::parser::{Crashes, entry, message_in};
 use super::flavor::Flavor;
 use super::gaps::Parts;
 use super::session::{integer, rows, system_utc_offset_s};
 use super::status::Status;
 use crate::sources::context::Context;
-use crate::sources::evidence::{Event, LogTime};
+use crate::sources::evidence::{Event, LogEntry, LogTime};
+use crate::sources::redact::{Installation, Origin};
 use crate::sources::rows::text_ref;
 use crate::sources::source::Missing;
 
 /// The maximum number of entries that one poll reads from the table.
 const ENTRIES_MAX: usize = 2_000;
 
+/// How often the server's message files are looked up. An upgrade can replace them.
+const MESSAGES_INTERVAL: Duration = Duration::from_secs(60);
+
 #[derive(Debug, Default)]
 pub(super) struct ErrorLog {
     /// The time of the last entry that was read from the table. The server makes these times unique.
     latest_us: u64,
     crashes: Crashes,
+    messages_loaded_at: Option<Instant>,
 }
 
 impl ErrorLog {
@@ -39,7 +44,11 @@ impl ErrorLog {
         if parts.server.flavor == Flavor::Mariadb {
             context.set_utc_offset(system_utc_offset_s(parts.conn).await?);
         }
-        if context.options().error_log.is_some() {
+        if self.messages_loaded_at.is_none_or(|at| at.elapsed() >= MESSAGES_INTERVAL) {
+            let is_loaded = context.load_messages(installation(parts, is_local).await?).await;
+            self.messages_loaded_at = is_loaded.then(Instant::now);
+        }
+        if context.options().names_log() {
             return Ok(());
         }
         // MySQL has this variable and the table from 8.0.22 on.
@@ -70,15 +79,26 @@ impl ErrorLog {
         for row in found.iter().rev() {
             self.latest_us = integer(row, "time_us");
             let time_us = self.latest_us.cast_signed();
-            let [level, message] = ["prio", "data"].map(|column| text_ref(row, column).unwrap_or_default());
+            let [level, data] = ["prio", "data"].map(|column| text_ref(row, column).unwrap_or_default());
+            let message = message_in(data).unwrap_or_default();
             let entry =
-                entry(LogTime::Utc(time_us), integer(row, "thread_id"), level, text_ref(row, "error_code"), message);
+                entry(LogTime::Utc(time_us), integer(row, "thread_id"), level, text_ref(row, "error_code"), &message);
             let Some(entry) = entry else { continue };
             self.crashes.observe(&entry).into_iter().for_each(|crash| context.event(Event { time_us, ..crash }));
-            context.log(entry, &FORMAT);
+            // Unlike a line of the file, a row cannot be imitated by a value.
+            context.log(LogEntry { origin: Origin::Server, ..entry }, &FORMAT);
         }
         Ok(())
     }
+}
+
+async fn installation(parts: &mut Parts<'_>, is_local: bool) -> Result<Installation, Error> {
+    if !is_local {
+        return Ok(Installation::Unknown);
+    }
+    let row = rows(parts.conn, "SELECT @@GLOBAL.basedir AS directory").await?.concat();
+    let base_dir = PathBuf::from(text_ref(&row, "directory").unwrap_or_default());
+    Ok(Installation::Mysql { base_dir, is_mariadb: parts.server.flavor == Flavor::Mariadb })
 }
 
 async fn follow_file(parts: &mut Parts<'_>, context: &Context, is_local: bool) -> Result<(), Error> {
@@ -95,7 +115,11 @@ async fn follow_file(parts: &mut Parts<'_>, context: &Context, is_local: bool) -
         _ if !is_local => {
             Missing::new(parts.table, "the error log is a file on the server's host", "set error_log to a local copy")
         }
-        "" | "stderr" => Missing::new(parts.table, "the server logs to stderr", "set log_error and restart the server"),
+        "" | "stderr" => Missing::new(
+            parts.table,
+            "the server logs to stderr",
+            "set journal_unit, as with `unum database allow ID logs --journal-unit UNIT`, or set log_error and restart the server",
+        ),
         _ => {
             context.follow(PathBuf::from(directory).join(file), &FORMAT);
             return Ok(());

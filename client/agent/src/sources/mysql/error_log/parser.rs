@@ -1,4 +1,4 @@
-//! Parses the text error logs of MySQL and MariaDB, and recognizes crashes.
+//! Parses the error logs of MySQL and MariaDB, as text or from `log_sink_json`, and recognizes crashes.
 //!
 //! Only the first line of an entry is read. The other lines are stack traces, statements and dumps of records.
 
@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 
 use chrono::{DateTime, NaiveDateTime};
 use regex::Regex;
+use serde::Deserialize;
 
-use super::templates::TEMPLATES;
 use crate::sources::evidence::{Event, EventKind, LogEntry, LogTime, Severity};
 use crate::sources::logs::{LogFormat, LogParser, Record};
 
@@ -16,7 +16,7 @@ pub(in crate::sources) static FORMAT: LogFormat = LogFormat {
     extension: ".err",
     parser: || Box::<Crashes>::default(),
     counts_errors: false,
-    templates: TEMPLATES,
+    templates: &[],
     example,
 };
 
@@ -80,7 +80,38 @@ fn signal(message: &str) -> Option<u8> {
     message.split_once(' ')?.1.strip_prefix("got signal ")?.strip_suffix(" ;")?.parse().ok()
 }
 
+/// An entry of `log_sink_json`.
+#[derive(Debug, Deserialize)]
+struct JsonEntry {
+    time: String,
+    label: String,
+    msg: String,
+    err_code: Option<u32>,
+    #[serde(default)]
+    thread: u64,
+}
+
+/// The message in the `DATA` column of `performance_schema.error_log`, which has the format of the first log sink.
+/// `None` if that is JSON and the server has cut it before the end of the message.
+pub(super) fn message_in(data: &str) -> Option<String> {
+    if !data.starts_with("{ \"") {
+        return Some(data.to_owned());
+    }
+    let (_, rest) = data.split_once("\"msg\" : ")?;
+    serde_json::Deserializer::from_str(rest).into_iter::<String>().next()?.ok()
+}
+
+fn parse_json(line: &str) -> Option<LogEntry> {
+    let json: JsonEntry = serde_json::from_str(line).ok()?;
+    let time = LogTime::Utc(DateTime::parse_from_rfc3339(&json.time).ok()?.timestamp_micros());
+    let code = json.err_code.map(|code| format!("MY-{code:06}"));
+    entry(time, json.thread, &json.label, code.as_deref(), json.msg.lines().next()?)
+}
+
 fn parse(line: &str) -> Option<LogEntry> {
+    if line.starts_with('{') {
+        return parse_json(line);
+    }
     // The time, the session, the level, and MySQL's code and subsystem. Signal handlers write shorter prefixes.
     static PREFIX: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(
@@ -148,6 +179,20 @@ mod tests {
             let crashes: Vec<_> = records.into_iter().filter_map(message).collect();
             assert_eq!(crashes, ["the server started after an unclean shutdown", "the server got signal 11"]);
         }
+    }
+
+    /// MySQL 8.4 wrote this line to its file and to `performance_schema.error_log`.
+    #[test]
+    fn a_json_entry_gives_its_message() {
+        let line = r#"{ "prio" : 3, "err_code" : 10926, "component" : "sha256_password", "subsystem" : "Server", "source_file" : "sql_authentication.cc", "function" : "login_failed_error", "msg" : "Access denied for user 'nobody'@'localhost' (using password: NO)", "time" : "2026-12-31T12:32:05.986687Z", "ts" : 1798720325986, "thread" : 8, "err_symbol" : "ER_ACCESS_DENIED_ERROR_WITH_PASSWORD", "SQL_state" : "HY000", "label" : "Note" }"#;
+        let (entry, message) =
+            (parse(line).unwrap(), "Access denied for user 'nobody'@'localhost' (using password: NO)");
+        assert_eq!((entry.time, entry.session_id), (LogTime::Utc(1_798_720_325_986_687), Some(8)));
+        assert_eq!((entry.code.as_deref(), entry.message.as_str()), (Some("MY-010926"), message));
+        for data in [line, &line[..line.len() - 20], message] {
+            assert_eq!(message_in(data).as_deref(), Some(message));
+        }
+        assert_eq!(message_in(&line[..200]), None);
     }
 
     #[test]

@@ -50,13 +50,58 @@ pub(super) async fn missing_privilege(conn: &mut Conn, server: &Server) -> Resul
     let mut names = global.flat_map(|(list, _)| list.split(',')).map(str::trim);
     let can_set = names.any(|name| matches!(name, "ALL PRIVILEGES" | "SUPER" | "SYSTEM_VARIABLES_ADMIN"));
     let privilege = if server.flavor == Flavor::Mariadb { "SUPER" } else { "SYSTEM_VARIABLES_ADMIN" };
-    let remedy = format!("GRANT {privilege} ON *.* TO {}", server.user);
+    let remedy = format!(
+        "GRANT {privilege} ON *.* TO {} (or on the agent's host: unum database allow ID config --admin USER)",
+        server.user
+    );
     Ok((!can_set).then(|| Missing::new("config", READ_ONLY_ACCOUNT, remedy).with_code(DiagnosticCode::ReadOnlyAccount)))
 }
 
 /// All global variables.
 pub(super) async fn read(conn: &mut Conn, server: &Server) -> Result<Vec<ConfigEntry>, mysql_async::Error> {
     let found = variables(conn, server, None).await?;
+    entries(conn, server, found).await
+}
+
+/// Reads the variables at each poll. MariaDB's view with their descriptions needs a temporary table on disk, so it is
+/// read once, and later only the values.
+#[derive(Debug, Default)]
+pub(super) struct Described(Vec<Named>);
+
+impl Described {
+    pub(super) async fn read(
+        &mut self,
+        conn: &mut Conn,
+        server: &Server,
+    ) -> Result<Vec<ConfigEntry>, mysql_async::Error> {
+        if server.flavor != Flavor::Mariadb {
+            return read(conn, server).await;
+        }
+        if self.0.is_empty() || !self.update(&rows(conn, "SHOW GLOBAL VARIABLES").await?) {
+            self.0 = variables(conn, server, None).await?;
+        }
+        entries(conn, server, self.0.clone()).await
+    }
+
+    /// Returns false if the variables are not the same, or if one has become empty, which may mean NULL.
+    fn update(&mut self, shown: &[Named]) -> bool {
+        let pair = |row: &Named| Some((text(row, "variable_name")?.to_lowercase(), text(row, "value")?));
+        let mut values: BTreeMap<String, String> = shown.iter().filter_map(pair).collect();
+        for row in &mut self.0 {
+            let Some(value) = text(row, "variable_name").and_then(|name| values.remove(&name)) else { return false };
+            if text(row, "value").unwrap_or_default() != value {
+                if value.is_empty() {
+                    return false;
+                }
+                row.retain(|(name, _)| name != "value");
+                row.push(("value".into(), value.into()));
+            }
+        }
+        values.is_empty()
+    }
+}
+
+async fn entries(conn: &mut Conn, server: &Server, found: Vec<Named>) -> Result<Vec<ConfigEntry>, mysql_async::Error> {
     let booleans = if server.flavor == Flavor::Mysql { booleans(conn, &found).await? } else { Vec::new() };
     let entry = |row: Named| {
         let (name, value) = (text(&row, "variable_name")?, text(&row, "value"));

@@ -253,7 +253,7 @@ impl Tidb {
             true => variables.extend(self.status.get(conn, self.spec.period(schedule::GLOBAL_STATUS)).await?),
             false => reading.missing.push(storage::missing("status")),
         }
-        reading.tables.push(self.run.counters.table(variables));
+        reading.tables.push(self.run.counters.table(variables, self.context.servers()));
         Ok(())
     }
 

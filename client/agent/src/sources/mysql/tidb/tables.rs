@@ -6,7 +6,7 @@ use mysql_async::{Conn, Error};
 use unum_proto::schemas::PublishedTable;
 
 use super::views::{Views, is_published};
-use crate::sources::mysql::queries;
+use crate::sources::mysql::process_list::busiest_sessions;
 use crate::sources::mysql::session::rows;
 use crate::sources::rows::{Named, text};
 use crate::sources::spec::SourceSpec;
@@ -37,7 +37,7 @@ pub(super) async fn read(
     let most = spec.rows_max + 1;
     let limit = format!("LIMIT {most}");
     let found = match table.name {
-        "processlist" => view(conn, views, "PROCESSLIST", table, &queries::busiest_sessions(most)).await?,
+        "processlist" => view(conn, views, "PROCESSLIST", table, &busiest_sessions(most)).await?,
         "memory_usage" => view(conn, views, "MEMORY_USAGE", table, &limit).await?,
         "tidb_trx" => view(conn, views, "TIDB_TRX", table, &limit).await?,
         "deadlocks" => view(conn, views, "DEADLOCKS", table, &limit).await?,

@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::{messages, plan};
 use crate::sources::evidence::{Event, EventKind, LogEntry, LogTime, Plan, Severity};
-use crate::sources::logs::Record;
+use crate::sources::logs::{LINE_BYTES_MAX, Record};
 
 const SUCCESS: &str = "00000";
 const DEADLOCK: &str = "40P01";
@@ -46,17 +46,31 @@ pub(super) struct Entry {
     pub(super) statement: String,
     pub(super) application_name: String,
     pub(super) query_id: i64,
+    /// Whether a field has lost its end.
+    #[serde(skip)]
+    pub(super) is_cut: bool,
+    /// Whether `context` may be incomplete, or empty although the error had one.
+    #[serde(skip)]
+    pub(super) may_lack_context: bool,
 }
 
 impl Entry {
-    pub(super) fn emit(self, out: &mut Vec<Record>) {
+    /// Emits an entry whose later fields are missing. Returns false if even the message is.
+    pub(super) fn emit_start(self, time_zone: &str, out: &mut Vec<Record>) -> bool {
+        // The context precedes the statement.
+        let (has_message, may_lack_context) = (!self.message.is_empty(), self.statement.is_empty());
+        Self { is_cut: true, may_lack_context, ..self }.emit(time_zone, out);
+        has_message
+    }
+
+    pub(super) fn emit(self, time_zone: &str, out: &mut Vec<Record>) {
         let Some(severity) = self.severity().filter(|_| !self.message.is_empty()) else { return };
         if severity == Severity::Info && ROUTINE.iter().any(|start| self.message.starts_with(start)) {
             return out.push(self.plan().map_or(Record::Routine, Record::Plan));
         }
         let code = present(&self.state_code).filter(|code| is_sqlstate(code) && code != SUCCESS);
         let mut entry = LogEntry {
-            time: parse_time(&self.timestamp),
+            time: parse_time(&self.timestamp, time_zone),
             severity,
             error_name: code.as_deref().and_then(messages::name).map(str::to_owned),
             code,
@@ -68,6 +82,7 @@ impl Entry {
             session_id: self.pid,
             digest: self.digest().filter(|_| !self.statement.is_empty()),
             statement: present(self.redactable_statement()),
+            origin: messages::origin(&self.state_code, &self.context, self.may_lack_context),
         };
         if let Some(process) = self.crashed_process() {
             (entry.severity, entry.session_id) = (Severity::Fatal, Some(process));
@@ -115,7 +130,7 @@ impl Entry {
     fn may_name_a_value(&self) -> bool {
         let has_table = self.message.starts_with("column ")
             && (!self.message.contains('"') || self.message.contains("\" of relation \""));
-        let has_no_quotes = !self.statement.is_empty() && !self.statement.contains('"');
+        let has_no_quotes = !self.is_cut && !self.statement.is_empty() && !self.statement.contains('"');
         self.state_code == UNDEFINED_COLUMN && !has_table && !has_no_quotes
     }
 
@@ -155,7 +170,7 @@ impl Entry {
 
     fn plan(&self) -> Option<Plan> {
         let (duration, explained) = self.message.strip_prefix("duration: ")?.split_once(" ms  plan:\n")?;
-        duration.parse::<f64>().ok()?;
+        duration.parse::<f64>().ok().filter(|_| !self.is_cut)?;
         // The entry carries the session's current query ID, which may not be the plan's. For a nested statement it is
         // the caller's ID, and if the plan is logged when a BIND or COMMIT closes its portal, it is the next
         // statement's ID.
@@ -163,6 +178,13 @@ impl Entry {
         let plan = plan::parse(explained, self.digest().filter(|_| is_own))?;
         Some(Plan { schema: present(&self.dbname), ..plan })
     }
+}
+
+/// Appends as much of `text` as the size limit of a field allows. Returns whether that was all of it.
+pub(super) fn append_within_limit(field: &mut String, text: &str) -> bool {
+    let end = text.floor_char_boundary(LINE_BYTES_MAX.saturating_sub(field.len()));
+    field.push_str(&text[..end]);
+    end == text.len()
 }
 
 fn present(text: &str) -> Option<String> {
@@ -174,13 +196,15 @@ pub(super) fn is_sqlstate(text: &str) -> bool {
 }
 
 /// Parses the time at the start of `text`. Abbreviations of zones are ambiguous, and count as the log's zone.
-pub(super) fn parse_time(text: &str) -> LogTime {
+/// `time_zone` is that zone's name, if it is known.
+pub(super) fn parse_time(text: &str, time_zone: &str) -> LogTime {
     let Ok((time, rest)) = NaiveDateTime::parse_and_remainder(text, "%Y-%m-%d %H:%M:%S%.f") else {
         return LogTime::Unknown;
     };
     let zone = rest.trim_start().split(|c: char| !c.is_ascii_alphanumeric() && c != '+' && c != '-').next();
     let offset_s = match zone.unwrap_or_default() {
-        "UTC" | "GMT" => Some(0),
+        // The zone `UTC+3` is also abbreviated as `UTC`.
+        name @ ("UTC" | "GMT") => time_zone.strip_prefix(name).is_none_or(str::is_empty).then_some(0),
         "" | "+" | "-" => None,
         // `+03` or `+0545`.
         zone => format!("{zone:0<5}").parse::<FixedOffset>().ok().map(|offset| i64::from(offset.local_minus_utc())),

@@ -1,4 +1,6 @@
-//! Common server messages and their SQLSTATEs.
+//! Classifies a server's messages by SQLSTATE and origin.
+
+use crate::sources::redact::Origin;
 
 /// The SQLSTATE, its condition name, and how its messages start. The text after a `*` must occur later in the message.
 const CONDITIONS: &[(&str, &str, &[&str])] = &[
@@ -109,83 +111,18 @@ const CONDITIONS: &[(&str, &str, &[&str])] = &[
     ("XX002", "index_corrupted", &[]),
 ];
 
-/// Messages whose names and numbers are not the application's data.
-pub(super) const TEMPLATES: &[&str] = &[
-    r#"duplicate key value violates unique constraint "{name}""#,
-    r#"conflicting key value violates exclusion constraint "{name}""#,
-    r#"null value in column "{name}" violates not-null constraint"#,
-    r#"null value in column "{name}" of relation "{name}" violates not-null constraint"#,
-    r#"insert or update on table "{name}" violates foreign key constraint "{name}""#,
-    r#"update or delete on table "{name}" violates foreign key constraint "{name}" on table "{name}""#,
-    r#"new row for relation "{name}" violates check constraint "{name}""#,
-    r#"no partition of relation "{name}" found for row"#,
-    r#"nextval: reached maximum value of sequence "{name}" ({number})"#,
-    "integer out of range",
-    "smallint out of range",
-    "bigint out of range",
-    "numeric field overflow",
-    "division by zero",
-    r#"value "{value}" is out of range for type {name}"#,
-    "value too long for type character varying({number})",
-    "invalid input syntax for type {name}: {value}",
-    "syntax error at or near {value}",
-    r#"relation "{name}" does not exist"#,
-    r#"relation "{name}" already exists"#,
-    r#"column "{name}" does not exist"#,
-    "column {name} does not exist",
-    r#"column "{name}" of relation "{name}" does not exist"#,
-    r#"database "{name}" does not exist"#,
-    r#"role "{name}" does not exist"#,
-    "permission denied for table {name}",
-    "permission denied for view {name}",
-    "permission denied for sequence {name}",
-    "permission denied for schema {name}",
-    "permission denied for function {name}",
-    "cannot execute {name} in a read-only transaction",
-    "cached plan must not change result type",
-    "current transaction is aborted, commands ignored until end of transaction block",
-    "could not serialize access due to concurrent update",
-    "could not serialize access due to read/write dependencies among transactions",
-    r#"could not obtain lock on relation "{name}""#,
-    r#"could not obtain lock on row in relation "{name}""#,
-    "canceling statement due to statement timeout",
-    "canceling statement due to lock timeout",
-    "canceling statement due to user request",
-    "canceling statement due to conflict with recovery",
-    "terminating connection due to administrator command",
-    "terminating connection due to idle-in-transaction timeout",
-    "process {number} still waiting for {name} on {value} after {number} ms",
-    r#"password authentication failed for user "{name}""#,
-    r#"no pg_hba.conf entry for host "{name}", user "{name}", database "{name}", {value}"#,
-    r#"pg_hba.conf rejects connection for host "{name}", user "{name}", database "{name}", {value}"#,
-    "sorry, too many clients already",
-    r#"too many connections for role "{name}""#,
-    r#"too many connections for database "{name}""#,
-    "remaining connection slots are reserved for non-replication superuser connections",
-    "remaining connection slots are reserved for roles with the SUPERUSER attribute",
-    r#"could not extend file "{name}": No space left on device"#,
-    r#"could not write to file "{name}": No space left on device"#,
-    "invalid page in block {number} of relation {name}",
-    r#"invalid page in block {number} of relation "{name}""#,
-    r#"temporary file: path "{name}", size {number}"#,
-    "server process (PID {number}) was terminated by signal {number}: {value}",
-    "client backend (PID {number}) was terminated by signal {number}: {value}",
-    "all server processes terminated; reinitializing",
-    "database system was not properly shut down; automatic recovery in progress",
-    "database system is ready to accept connections",
-    "received promote request",
-    "selected new timeline ID: {number}",
-    r#"standby "{name}" is now a synchronous standby with priority {number}"#,
-    "requested WAL segment {name} has already been removed",
-    "archive command failed with exit code {number}",
-    "checkpoints are occurring too frequently ({number} seconds apart)",
-    "checkpoint complete: wrote {number} buffers {value}",
-    r#"automatic vacuum of table "{name}"{value}"#,
-    r#"automatic analyze of table "{name}"{value}"#,
-    r#"database "{name}" must be vacuumed within {number} transactions"#,
-    r#"parameter "{name}" changed to {value}"#,
-    r#"parameter "{name}" cannot be changed without restarting the server"#,
-];
+/// Who wrote a message. `RAISE` can give any code and text, but the first line of the context then names it.
+pub(super) fn origin(code: &str, context: &str, may_lack_context: bool) -> Origin {
+    let mut words = context.lines().next().unwrap_or_default().split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    if ["P0001", "P0004"].contains(&code) || words.any(|word| word == "RAISE" || word == "ASSERT") {
+        Origin::Application
+    } else if context.is_empty() && !may_lack_context {
+        Origin::Server
+    } else {
+        // Other procedural languages do not mark the errors that a function raises.
+        Origin::Unknown
+    }
+}
 
 pub(super) fn name(code: &str) -> Option<&'static str> {
     CONDITIONS.iter().find(|(known, ..)| *known == code).map(|(_, name, _)| *name)

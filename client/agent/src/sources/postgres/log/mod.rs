@@ -9,6 +9,8 @@ mod json;
 mod location;
 mod messages;
 mod plan;
+mod prefix;
+mod standard_error;
 mod stderr;
 #[cfg(test)]
 mod tests;
@@ -21,7 +23,7 @@ pub(in crate::sources) static STDERR: LogFormat = LogFormat {
     extension: ".log",
     parser: || Box::<stderr::Parser>::default(),
     counts_errors: true,
-    templates: messages::TEMPLATES,
+    templates: &[],
     example: example::stderr,
 };
 
@@ -30,15 +32,15 @@ pub(in crate::sources) static CSV: LogFormat = LogFormat {
     extension: ".csv",
     parser: || Box::<csv::Parser>::default(),
     counts_errors: true,
-    templates: messages::TEMPLATES,
+    templates: &[],
     example: example::csv,
 };
 
 pub(in crate::sources) static JSON: LogFormat = LogFormat {
     name: "PostgreSQL jsonlog",
     extension: ".json",
-    parser: || Box::new(json::Parser),
+    parser: || Box::<json::Parser>::default(),
     counts_errors: true,
-    templates: messages::TEMPLATES,
+    templates: &[],
     example: example::json,
 };

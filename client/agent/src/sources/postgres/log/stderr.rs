@@ -1,11 +1,9 @@
 //! The `stderr` format. Each part of an entry is a line `PREFIX LABEL:  text`, and further lines start with a tab.
-//!
-//! The log is also read while the server is down, so the fields of `log_line_prefix` are recognized by their usual
-//! notations instead of from the setting.
 
-use super::entry::{Entry, is_sqlstate};
+use super::entry::{Entry, append_within_limit};
 use super::messages;
-use crate::sources::logs::{LINE_BYTES_MAX, LogParser, Record};
+use super::prefix::{self, Prefix};
+use crate::sources::logs::{LogParser, LogSettings, Record};
 
 const SEVERITIES: [&str; 8] = ["LOG", "ERROR", "FATAL", "WARNING", "PANIC", "NOTICE", "INFO", "DEBUG"];
 const PARTS: [&str; 7] = ["STATEMENT", "DETAIL", "CONTEXT", "HINT", "QUERY", "LOCATION", "BACKTRACE"];
@@ -14,10 +12,11 @@ const PREFIX_BYTES_MAX: usize = 512;
 
 #[derive(Debug, Default)]
 pub(super) struct Parser {
+    settings: LogSettings,
+    prefix: Option<Prefix>,
     pending: Option<Entry>,
-    /// The label of the part that is being read.
-    label: &'static str,
-    bytes: usize,
+    /// The label of the part that is being read. `None` once that part has been cut.
+    label: Option<&'static str>,
 }
 
 impl LogParser for Parser {
@@ -27,20 +26,34 @@ impl LogParser for Parser {
             return self.append(more);
         }
         // Programs such as `archive_command` write to the same file.
-        let Some((prefix, label, mut text)) = split(line) else { return self.idle(out) };
+        let Some((head, label, mut text)) = split(line) else { return self.idle(out) };
+        let stated = self.prefix.as_ref().and_then(|prefix| prefix.read(head));
+        let mut entry = stated.unwrap_or_else(|| prefix::guess(head));
         if SEVERITIES.contains(&label) {
             self.idle(out);
-            let mut entry = Entry { error_severity: label.to_owned(), ..from_prefix(prefix) };
+            (entry.error_severity, entry.may_lack_context) = (label.to_owned(), !self.settings.logs_context);
             // `log_error_verbosity = verbose`.
-            if let Some((code, message)) = text.split_once(": ").filter(|(code, _)| messages::is_known(code)) {
+            let is_code = |code: &str| messages::is_known(code) || (!code.is_empty() && code == entry.state_code);
+            if let Some((code, message)) = text.split_once(": ").filter(|(code, _)| is_code(code)) {
                 (entry.state_code, text) = (code.to_owned(), message);
             }
-            (self.pending, self.bytes) = (Some(entry), 0);
-        } else if self.pending.as_ref().is_some_and(|entry| entry.pid != process_id(prefix)) {
+            self.pending = Some(entry);
+        } else if self.pending.as_ref().is_some_and(|pending| pending.pid != entry.pid) {
             return self.idle(out);
         }
-        self.label = label;
+        self.label = Some(label);
         self.append(text);
+    }
+
+    fn cut_line(&mut self, start: &str, out: &mut Vec<Record>) -> bool {
+        self.line(start, out);
+        self.cut_part();
+        self.pending.is_some()
+    }
+
+    fn configure(&mut self, settings: &LogSettings) {
+        self.settings.clone_from(settings);
+        self.prefix = settings.line_prefix.as_deref().and_then(Prefix::new);
     }
 
     fn idle(&mut self, out: &mut Vec<Record>) {
@@ -53,56 +66,42 @@ impl LogParser for Parser {
         if entry.state_code.is_empty() {
             entry.state_code = messages::code(&entry.message).unwrap_or_default().to_owned();
         }
-        entry.emit(out);
+        entry.emit(&self.settings.time_zone, out);
     }
 }
 
 impl Parser {
     fn append(&mut self, text: &str) {
-        let Some(entry) = &mut self.pending else { return };
-        self.bytes += text.len();
-        match self.label {
-            _ if self.bytes > LINE_BYTES_MAX => self.pending = None,
-            "STATEMENT" => entry.statement.push_str(text),
-            "DETAIL" => entry.detail.push_str(text),
-            "CONTEXT" => entry.context.push_str(text),
-            other if PARTS.contains(&other) => {}
-            _ => entry.message.push_str(text),
+        let (Some(entry), Some(label)) = (&mut self.pending, self.label) else { return };
+        let part = match label {
+            "STATEMENT" => &mut entry.statement,
+            "DETAIL" => &mut entry.detail,
+            "CONTEXT" => &mut entry.context,
+            other if PARTS.contains(&other) => return,
+            _ => &mut entry.message,
+        };
+        if !append_within_limit(part, text) {
+            self.cut_part();
         }
+    }
+
+    /// Ignores the rest of the current part. Text after a gap could have its quotes inverted.
+    fn cut_part(&mut self) {
+        if let Some(entry) = &mut self.pending {
+            entry.is_cut = true;
+            entry.may_lack_context |= self.label == Some("CONTEXT");
+        }
+        self.label = None;
     }
 }
 
-/// The prefix, the label and the text. Only the first separator counts, because later ones may be in data.
+/// The prefix, the label and the text. The first separator after a letter counts: earlier ones belong to the prefix,
+/// and later ones may be in data.
 fn split(line: &str) -> Option<(&str, &'static str, &str)> {
-    let (head, text) = line.split_once(":  ").filter(|(head, _)| head.len() <= PREFIX_BYTES_MAX)?;
+    let start = &line[..line.floor_char_boundary(PREFIX_BYTES_MAX)];
+    let mut separators = start.match_indices(":  ").map(|(at, _)| (&line[..at], &line[at + 3..]));
+    let found = separators.find(|(head, _)| head.ends_with(char::is_alphabetic));
+    // The journal removes trailing spaces, so a text that starts with a line break leaves only the colon.
+    let (head, text) = found.or_else(|| Some((line.strip_suffix(':').filter(|_| line == start)?, "")))?;
     SEVERITIES.into_iter().chain(PARTS).find_map(|label| Some((head.strip_suffix(label)?, label, text)))
-}
-
-/// Extracts the process ID from a log line prefix that contains `[%p]` or `[%p-%l]`.
-fn process_id(prefix: &str) -> Option<u64> {
-    prefix.split('[').skip(1).find_map(|rest| rest.split([']', '-']).next()?.parse().ok())
-}
-
-fn from_prefix(prefix: &str) -> Entry {
-    let timestamp = prefix.trim_start_matches(['<', '[', ' ']).to_owned();
-    let mut entry = Entry { timestamp, pid: process_id(prefix), ..Entry::default() };
-    for word in prefix.split([' ', ',']) {
-        match word.split_once('=') {
-            Some(("user", user)) => user.clone_into(&mut entry.user),
-            Some(("db", database)) => database.clone_into(&mut entry.dbname),
-            Some(("app", application)) => application.clone_into(&mut entry.application_name),
-            Some(("client" | "host", host)) => entry.remote_host = host.split('(').take(1).collect(),
-            Some(("code" | "sqlstate", code)) if is_sqlstate(code) => code.clone_into(&mut entry.state_code),
-            Some(("query_id" | "queryid", id)) => entry.query_id = id.parse().unwrap_or(0),
-            Some(_) => {}
-            // Without brackets, the process ID could be mistaken for a SQLSTATE.
-            None if entry.pid.is_some() && messages::is_known(word) => word.clone_into(&mut entry.state_code),
-            None => {
-                if let Some((user, database)) = word.split(':').find_map(|part| part.rsplit_once('@')) {
-                    (entry.user, entry.dbname) = (user.to_owned(), database.to_owned());
-                }
-            }
-        }
-    }
-    entry
 }

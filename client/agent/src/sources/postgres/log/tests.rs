@@ -5,12 +5,17 @@ use proptest::prelude::*;
 use super::*;
 use crate::sources::evidence::{LogEntry, LogTime, Severity};
 use crate::sources::logs::check::check_logs;
-use crate::sources::logs::{LINE_BYTES_MAX, Record};
+use crate::sources::logs::{LINE_BYTES_MAX, LogSettings, Record};
 
 static FORMATS: [&LogFormat; 3] = [&STDERR, &CSV, &JSON];
 
 fn parse(format: &LogFormat, log: &str) -> Vec<Record> {
+    parse_with(format, &LogSettings::default(), log)
+}
+
+fn parse_with(format: &LogFormat, settings: &LogSettings, log: &str) -> Vec<Record> {
     let (mut parser, mut records) = ((format.parser)(), Vec::new());
+    parser.configure(settings);
     log.lines().for_each(|line| parser.line(line, &mut records));
     parser.idle(&mut records);
     records
@@ -67,13 +72,61 @@ fn log_lines_embedded_in_a_value_are_not_parsed_as_log_entries() {
 }
 
 #[test]
-fn an_oversized_entry_is_dropped_and_the_next_is_read() {
+fn an_entry_with_a_huge_statement_is_kept_and_the_statement_is_cut() {
     for format in [&STDERR, &CSV] {
         let value = ("x".repeat(1023) + "\n").repeat(LINE_BYTES_MAX / 1024 + 1);
-        let messages: Vec<_> =
-            entries(format, &(format.example)(&value)).into_iter().map(|entry| entry.message).collect();
-        assert_eq!((messages.len(), messages[0].as_str()), (3, "integer out of range"), "{}", format.name);
+        let first = entries(format, &(format.example)(&value)).remove(0);
+        assert_eq!((first.code.as_deref(), first.statement.unwrap().len()), (Some("23505"), LINE_BYTES_MAX));
     }
+}
+
+/// Each group of lines has a setting, a line of the postmaster, the ID of a session, and that session's error.
+#[test]
+fn every_field_of_the_stated_prefix_is_read() {
+    let lines: Vec<_> = include_str!("recorded/prefixes.txt").lines().collect();
+    for group in lines.chunks(5) {
+        let (prefix, log) = (group[0].trim_matches('"'), [group[1], group[3], group[4]].join("\n"));
+        let settings = LogSettings { line_prefix: Some(prefix.to_owned()), ..LogSettings::default() };
+        let records = parse_with(&STDERR, &settings, &log);
+        let [Record::Log(postmaster), Record::Log(error)] = &records[..] else { panic!("{prefix}: {records:?}") };
+        let has = |escapes: &[&str]| escapes.iter().any(|escape| prefix.contains(escape));
+        assert_eq!((postmaster.session_id, postmaster.user.as_deref()), (Some(20578), None), "{prefix}");
+        assert_eq!(
+            [&error.user, &error.schema, &error.application, &error.client, &error.statement].map(Option::as_deref),
+            [
+                Some("ann@example.com"),
+                Some("shop"),
+                has(&["%a"]).then_some("web app"),
+                has(&["%h", "%r"]).then_some("127.0.0.1"),
+                Some("select 1/0"),
+            ],
+            "{prefix}"
+        );
+        let minute = if let LogTime::Utc(time_us) = error.time { Some(time_us / 60_000_000) } else { None };
+        assert_eq!(minute, has(&["%m", "%t", "%n"]).then_some(1_798_719_840 / 60), "{prefix}");
+        assert_eq!(error.session_id, group[2].parse().ok(), "{prefix}");
+    }
+}
+
+/// The abbreviations are those that PostgreSQL 15 prints for these zones.
+#[test]
+fn an_abbreviation_means_utc_unless_the_zone_adds_an_offset_to_it() {
+    let local = LogTime::Local("1970-01-01T03:00:00".parse().unwrap());
+    for (zone, abbreviation, expected) in [
+        ("UTC+3", "UTC", local),
+        ("+03", "", local),
+        ("<+03>-3", "+03", LogTime::Utc(0)),
+        ("Europe/London", "GMT", LogTime::Utc(10_800_000_000)),
+        ("UTC", "UTC", LogTime::Utc(10_800_000_000)),
+    ] {
+        assert_eq!(entry::parse_time(&format!("1970-01-01 03:00:00.000 {abbreviation}"), zone), expected, "{zone}");
+    }
+}
+
+#[test]
+fn a_statement_that_starts_with_a_line_break_is_read_from_the_journal() {
+    let entry = entries(&STDERR, "[7] ERROR:  division by zero\n[7] STATEMENT:\n\tSELECT 1/0").remove(0);
+    assert_eq!(entry.statement.as_deref(), Some("\nSELECT 1/0"));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
 use unum_proto::model::ConfigOutcome;
+use unum_proto::schemas::measures::HOT_STANDBY_LIMITS;
 use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use super::files::Access;
@@ -13,15 +14,6 @@ use crate::sources::postgres::quoting::literal;
 use crate::sources::postgres::session::{Server, Session, error_text};
 use crate::sources::source::{Persistence, Updated};
 use crate::transaction::Written;
-
-/// A standby does not start if one of these is lower than on its primary, whose values SQL does not show here.
-const HOT_STANDBY_LIMITS: [&str; 5] = [
-    "max_connections",
-    "max_locks_per_transaction",
-    "max_prepared_transactions",
-    "max_wal_senders",
-    "max_worker_processes",
-];
 
 /// A value that is ready to be written.
 pub(super) struct Plan {

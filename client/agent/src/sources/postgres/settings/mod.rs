@@ -51,7 +51,10 @@ pub(super) async fn missing_privilege(session: &Session) -> Result<Option<Missin
     let (granted, remedy) = match session.server.number >= 150_000 {
         true => (
             GRANTED,
-            format!("grant {user} ALTER SYSTEM ON PARAMETER <setting> and EXECUTE ON FUNCTION pg_reload_conf"),
+            format!(
+                "grant {user} ALTER SYSTEM ON PARAMETER <setting> and EXECUTE ON FUNCTION pg_reload_conf \
+                 (or on the agent's host: unum database allow ID config --admin USER)"
+            ),
         ),
         false => ("NULL::text", format!("before PostgreSQL 15, {user} must be a superuser")),
     };

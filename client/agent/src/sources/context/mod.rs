@@ -1,5 +1,7 @@
 //! What a source shares with the runtime besides the result of a poll: options, progress and evidence.
 
+mod log;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,14 +12,20 @@ use unum_host::Program;
 use unum_proto::model::TableSnapshot;
 use unum_proto::schemas::evidence::{ERRORS, EVENTS, LOG, PLANS};
 
+use self::log::{Following, KnownLogs};
 use super::evidence::{Event, Evidence, LogEntry, Plan};
-use super::logs::{LogFile, LogFormat, Record};
+use super::identity::Servers;
+use super::logs::{LogFormat, Record};
+use super::redact::{Catalog, Installation};
 use super::source::{Missing, Reading, TableSelection};
-use super::spec::SourceSpec;
+use super::spec::{Kind, SourceSpec};
 use crate::parsers::Columns;
 
 /// The time limit for reading a local server's configuration files or log.
 const FILES_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// After a poll, the log is read for up to half of the source's interval, or for this time if that is longer.
+const LOG_TIME_MIN: Duration = Duration::from_secs(2);
 
 /// Source options that cannot be added to [`SourceSpec`], because that struct is already part of the released API.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -33,16 +41,27 @@ pub(crate) struct Options {
     pub exclude_databases: Vec<String>,
     /// Overrides whether the database runs on this host, for misleading addresses such as that of a tunnel.
     pub local: Option<bool>,
-    /// An earlier release whose rows a PostgreSQL source publishes in `table_sizes` and `sequence_usage`.
+    /// An earlier release whose rows the source publishes in PostgreSQL's `table_sizes` and `sequence_usage`, and in
+    /// MariaDB's `processlist`.
     pub compatibility: Option<Release>,
     /// The trusted PostgreSQL schemas in which the agent's queries look up names. Empty means only `pg_catalog`.
     pub search_path: Vec<String>,
+    /// The server time that the source's collectors may use, in percent of one core.
+    pub cost_budget: Option<f64>,
+    /// Whether to redact log messages. Defaults to the source's `redact`.
+    pub redact_logs: Option<bool>,
+    /// A directory that only this source uses. It may not exist yet.
+    pub state_dir: Option<PathBuf>,
+    /// The systemd unit whose journal holds the database's log.
+    pub journal_unit: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 pub(crate) enum Release {
     #[serde(rename = "0.2")]
     V0_2,
+    #[serde(rename = "0.3")]
+    V0_3,
 }
 
 impl Options {
@@ -82,44 +101,77 @@ pub(crate) struct Context(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
+    kind: Kind,
     options: Options,
     /// The source's `tables` option.
     named: Vec<String>,
     state: Mutex<State>,
-    log_file: tokio::sync::Mutex<Option<LogFile>>,
+    servers: Servers,
+    following: tokio::sync::Mutex<Following>,
+    /// The configuration for which a saved log position is valid.
+    log_owner: String,
+    log_time_max: Duration,
     /// Held by the thread that runs [`Context::read_files`].
     reading_files: Arc<tokio::sync::Mutex<()>>,
+    /// Held by the thread that uses the state directory, which must not wait for the server's files.
+    using_state_dir: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Debug)]
 struct State {
     progress: Progress,
     evidence: Evidence,
-    log: Option<(PathBuf, &'static LogFormat)>,
+    logs: KnownLogs,
     /// The tables that have been built at least once from the collected log entries, events and plans.
     published: BTreeSet<&'static str>,
     unavailable: BTreeMap<&'static str, Vec<Missing>>,
     periods: BTreeMap<&'static str, u32>,
 }
 
+/// Runs `work` on a thread that holds `turn`. Returns `None` if it does not finish in time.
+async fn run_blocking<T: Send + 'static>(
+    turn: &Arc<tokio::sync::Mutex<()>>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    let turn = Arc::clone(turn);
+    let run = async move {
+        let turn = turn.lock_owned().await;
+        let thread = tokio::task::spawn_blocking(move || {
+            let result = work();
+            drop(turn);
+            result
+        });
+        thread.await.ok()
+    };
+    tokio::time::timeout(FILES_TIMEOUT, run).await.ok().flatten()
+}
+
 /// The methods that a source calls.
 impl Context {
     pub(crate) fn new(spec: &SourceSpec, options: Options) -> Self {
+        let mut evidence = Evidence::new(spec, options.plans);
+        evidence.redacts_logs = options.redact_logs.unwrap_or(spec.redact);
         let state = Mutex::new(State {
             progress: Progress::default(),
-            evidence: Evidence::new(spec, options.plans),
-            log: None,
+            evidence,
+            logs: KnownLogs::default(),
             published: BTreeSet::new(),
             unavailable: BTreeMap::new(),
             periods: BTreeMap::new(),
         });
         let named = spec.tables.clone().unwrap_or_default();
+        let log_owner = format!("{:?}", (spec.address(), options.local, &options.error_log, &options.journal_unit));
         Self(Arc::new(Shared {
+            kind: spec.kind,
             options,
             named,
             state,
-            log_file: tokio::sync::Mutex::default(),
+            servers: Servers::default(),
+            following: tokio::sync::Mutex::default(),
+            log_owner,
+            log_time_max: (spec.interval / 2).max(LOG_TIME_MIN),
             reading_files: Arc::default(),
+            using_state_dir: Arc::default(),
         }))
     }
 
@@ -132,11 +184,16 @@ impl Context {
         &self.0.options
     }
 
+    /// The servers that have answered at the source's address.
+    pub(crate) fn servers(&self) -> &Servers {
+        &self.0.servers
+    }
+
     /// Whether the configuration asks for this table explicitly.
     pub(crate) fn is_requested(&self, table: &str) -> bool {
         self.0.named.iter().any(|name| name == table)
             || (table == PLANS.name && self.options().plans)
-            || ([LOG.name, ERRORS.name].contains(&table) && self.options().error_log.is_some())
+            || ([LOG.name, ERRORS.name].contains(&table) && self.options().names_log())
     }
 
     /// Records that the poll is starting to read `table`, and moves the finished tables from `reading` to the runtime,
@@ -173,35 +230,24 @@ impl Context {
         self.state().periods = periods;
     }
 
-    /// Sets the log file or directory that is read after each poll, even while the database is down.
-    pub(crate) fn follow(&self, path: PathBuf, format: &'static LogFormat) {
-        self.state().log = Some((path, format));
+    /// Loads the server's message formats, which make redacted messages readable. Unchanged files are read only once.
+    /// Returns false after a timeout; a later call then finds the result.
+    pub(crate) async fn load_messages(&self, installation: Installation) -> bool {
+        let kind = self.0.kind;
+        let Some(catalog) = self.read_files(move || Catalog::load(kind, &installation)).await else { return false };
+        self.state().evidence.catalog = Some(catalog);
+        true
     }
 
-    /// The log file or directory that is followed.
-    pub(crate) fn log_path(&self) -> Option<PathBuf> {
-        self.state().log.as_ref().map(|(path, _)| path.clone())
+    /// Redacts the message of a failed statement, as MySQL's `performance_schema` reports it.
+    pub(crate) fn error_message(&self, code: u64, statement: Option<&str>, message: &str) -> String {
+        self.state().evidence.error_message(code, statement, message)
     }
 
     /// Runs a blocking read of the server's files. Returns `None` if it does not finish in time. A hung mount holds at
     /// most one thread per source.
     pub(crate) async fn read_files<T: Send + 'static>(&self, read: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-        let turn = Arc::clone(&self.0.reading_files);
-        let run = async move {
-            let turn = turn.lock_owned().await;
-            let thread = tokio::task::spawn_blocking(move || {
-                let result = read();
-                drop(turn);
-                result
-            });
-            thread.await.ok()
-        };
-        tokio::time::timeout(FILES_TIMEOUT, run).await.ok().flatten()
-    }
-
-    /// Sets the time zone of the log.
-    pub(crate) fn set_utc_offset(&self, seconds: i32) {
-        self.state().evidence.utc_offset_s = Some(seconds);
+        run_blocking(&self.0.reading_files, read).await
     }
 
     /// Reports optional data as missing if the configuration asks for it, and otherwise as unavailable.
@@ -235,6 +281,12 @@ impl Context {
         })
     }
 
+    /// The time between two reads of `table`, unless the cost budget extends it.
+    pub(crate) fn period(&self, table: &str, spec: &SourceSpec) -> Duration {
+        let polls = self.state().periods.get(table).copied();
+        polls.map_or_else(|| TableSelection::pause(table).max(spec.interval), |polls| spec.period(polls))
+    }
+
     /// Runs `poll` and returns its result with the progress that `begin` recorded. In other reads of the source, such
     /// as for `SET CONFIG`, `begin` leaves the tables in the caller's `Reading`.
     pub(crate) async fn observe<T>(&self, wanted: &TableSelection, poll: impl Future<Output = T>) -> (T, Progress) {
@@ -252,7 +304,7 @@ impl Context {
         self.state().unavailable.values().flatten().cloned().collect()
     }
 
-    /// Reads the log file, and adds the tables built from log entries, events and plans to `reading`. If `is_complete`
+    /// Reads the log, and adds the tables built from log entries, events and plans to `reading`. If `is_complete`
     /// is false, adds only the tables that do not depend on the database.
     pub(crate) async fn add_evidence(
         &self,
@@ -263,15 +315,16 @@ impl Context {
     ) {
         let mut tables = vec![EVENTS.name];
         tables.extend(is_complete.then_some(PLANS.name));
-        let log = self.state().log.clone();
+        let log = self.current_log(is_complete).await;
         match log.filter(|_| [LOG, ERRORS, EVENTS, PLANS].iter().any(|table| wanted.has(table.name))) {
-            Some((path, format)) => {
+            Some(log) => {
+                let format = log.format;
                 // The server may have stopped writing to a file that was found earlier.
                 let lost =
                     self.unavailable_data().iter().chain(&reading.missing).find(|gap| gap.table == LOG.name).cloned();
-                let (is_read, problem) = match lost.filter(|_| self.options().error_log.is_none()) {
+                let (is_read, problem) = match lost.filter(|_| !self.options().names_log()) {
                     Some(lost) => (false, Some(lost)),
-                    None => self.read_log(program, path, format).await,
+                    None => self.read_log(program, log).await,
                 };
                 let filled = [LOG.name].into_iter().chain(format.counts_errors.then_some(ERRORS.name));
                 for table in filled.filter(|table| wanted.has(table)) {
@@ -291,19 +344,5 @@ impl Context {
         tables.retain(|table| wanted.has(table) && !reading.has(table));
         reading.tables.extend(tables.iter().filter_map(|table| state.evidence.table(table)));
         state.published.extend(tables);
-    }
-
-    /// Returns whether the log was read, and what is missing from it.
-    async fn read_log(&self, program: &Program, path: PathBuf, format: &'static LogFormat) -> (bool, Option<Missing>) {
-        let mut slot = self.0.log_file.lock().await;
-        slot.take_if(|file| !file.is(&path, format));
-        let file = slot.get_or_insert_with(|| LogFile::new(program, path, format));
-        match file.read(|record, is_backlog| self.state().evidence.add(record, format, is_backlog)).await {
-            Ok(()) => (true, file.gap()),
-            Err(why) => {
-                let remedy = "error_log sets the path, and docs/EVIDENCE.md lists the server's log settings";
-                (false, Some(Missing::new(LOG.name, why, remedy)))
-            }
-        }
     }
 }

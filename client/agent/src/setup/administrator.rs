@@ -1,8 +1,8 @@
-//! The steps of `unum database add` that need the administrator's password.
+//! The steps of `unum database add` and `allow` that need the administrator's password.
 //!
 //! Under root, the command continues as the agent's user, whose other processes can read and control it. The password
-//! then stays in the root process, which answers [`Request`]s. It does not trust them: the server and the account come
-//! from its own arguments, and it chooses the statements itself.
+//! then stays in the root process, which answers [`Request`]s. It does not trust them: the server, the account and the
+//! capabilities come from its own arguments, and it chooses the statements itself.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -15,12 +15,13 @@ use serde_json::{Value, json};
 use unum_host::Program;
 use unum_sdk::Error;
 
-use super::{AddArgs, Prompt, login, variable};
+use super::add::AddArgs;
+use super::capability::Capability;
+use super::target::{REDIS_DEFAULT_USER, Target};
 use crate::runtime::check::{Print, SCRIPT_TIMEOUT, within};
-use crate::setup::target::Target;
 use crate::sources::context::Options;
 use crate::sources::grants::Accounts;
-use crate::sources::{SourceError, SourceSpec, Tls, accounts};
+use crate::sources::{Kind, SourceError, SourceSpec, Tls, accounts};
 
 /// The variable that holds the administrator's password.
 pub const ADMIN_PASSWORD_VARIABLE: &str = "UNUM_ADMIN_PASSWORD";
@@ -29,6 +30,26 @@ pub const ADMIN_PASSWORD_VARIABLE: &str = "UNUM_ADMIN_PASSWORD";
 const REQUESTS_MAX: usize = 8;
 
 const MESSAGE_BYTES_MAX: u64 = 1 << 20;
+
+/// Asks for a user's password. Returns `None` without a terminal or an answer.
+pub(super) type Prompt = fn(&str) -> Result<Option<String>, Error>;
+
+pub(super) fn variable(name: &str) -> Result<Option<String>, Error> {
+    match std::env::var(name) {
+        Err(std::env::VarError::NotPresent) => Ok(None),
+        Ok(value) if !value.contains(['\r', '\n']) => Ok(Some(value).filter(|value| !value.is_empty())),
+        _ => Err(Error::Refused(format!("{name} must be one line of UTF-8 text; remove any final line break"))),
+    }
+}
+
+/// The source with these credentials. `None` if the user needs a password.
+pub(super) fn login(target: &Target, spec: &SourceSpec, user: &str, password: Option<&str>) -> Option<SourceSpec> {
+    // The driver would skip authentication, and act as the default user.
+    if spec.kind == Kind::Redis && user != REDIS_DEFAULT_USER && password.is_none() {
+        return None;
+    }
+    Some(SourceSpec { url: Some(target.url(user, password)), password: None, ..spec.clone() })
+}
 
 /// A step for the administrator. The account is always the monitoring account.
 #[derive(Serialize, Deserialize)]
@@ -75,6 +96,8 @@ pub struct Administrator {
     password: Option<String>,
     target: Target,
     tls_ca: Option<PathBuf>,
+    /// What the account gets besides monitoring.
+    capabilities: Vec<Capability>,
     program: Program,
     prompt: Prompt,
     note: Print,
@@ -85,6 +108,18 @@ impl Administrator {
     pub async fn of(args: &AddArgs, program: &Program, prompt: Prompt, note: Print) -> Result<Option<Self>, Error> {
         let Some(name) = args.admin.clone() else { return Ok(None) };
         let target = Target::resolve(&args.url, true).await?;
+        let administrator = Self::new(name, target, Vec::new(), program, (prompt, note))?;
+        Ok(Some(Self { tls_ca: args.tls_ca.clone(), ..administrator }))
+    }
+
+    /// Reads the password, or prompts for it.
+    pub(super) fn new(
+        name: String,
+        target: Target,
+        capabilities: Vec<Capability>,
+        program: &Program,
+        (prompt, note): (Prompt, Print),
+    ) -> Result<Self, Error> {
         // The database would log the whole value as a user name.
         if name.contains(':') {
             return Err(Error::Refused(format!(
@@ -95,7 +130,7 @@ impl Administrator {
         if login(&target, &SourceSpec::new(target.kind), &name, password.as_deref()).is_none() {
             return Err(Error::Refused(format!("{name} needs a password; set {ADMIN_PASSWORD_VARIABLE}")));
         }
-        Ok(Some(Self { name, password, target, tls_ca: args.tls_ca.clone(), program: program.clone(), prompt, note }))
+        Ok(Self { name, password, target, tls_ca: None, capabilities, program: program.clone(), prompt, note })
     }
 
     /// Answers the process at the other end of `channel`, until that process closes it.
@@ -144,7 +179,9 @@ impl Administrator {
     async fn grant(&self, account: &dyn Accounts, access: &Access, allow_kill: bool) -> Result<(), String> {
         let note = |line: String| (self.note)(&line).map_err(|error| error.to_string());
         let admin = self.own_login(access)?;
-        let script = within(SCRIPT_TIMEOUT, account.missing(allow_kill)).await?;
+        let mut capabilities = self.capabilities.clone();
+        capabilities.extend(allow_kill.then_some(Capability::Kill));
+        let script = within(SCRIPT_TIMEOUT, account.missing(&capabilities)).await?;
         for statement in script.statements.iter().filter(|statement| !statement.needs_consent) {
             let place = statement.database.as_ref().map_or_else(String::new, |name| format!(" in {name}"));
             note(format!("Running{place}: {}", statement.text))?;

@@ -1,0 +1,60 @@
+//! Finds where the standard error of a local server goes. Without the logging collector, that is its log.
+
+use std::path::{Path, PathBuf};
+
+use super::STDERR;
+use crate::sources::logs::Location;
+
+/// `pid` is a process of the server. Blocks on the file system.
+pub(super) fn find(pid: u32, config_file: &Path) -> Option<Location> {
+    let process = PathBuf::from(format!("/proc/{pid}"));
+    let read = |name: &str| std::fs::read_to_string(process.join(name)).unwrap_or_default();
+    let file = |path: PathBuf| path.is_file().then(|| Location::of(path, &STDERR));
+    // A server in a container reports an ID that means another process on this host.
+    let is_server = matches!(read("comm").trim(), "postgres" | "postmaster");
+    let unit = service(&read("cgroup")).filter(|_| is_server);
+    // Only the server's user and root can read the link.
+    match std::fs::read_link(process.join("fd/2")).ok().filter(|_| is_server) {
+        Some(target) if target.is_absolute() => file(target),
+        Some(target) => unit.filter(|_| target.to_string_lossy().starts_with("socket:")).map(Location::Journal),
+        None => match unit.filter(|unit| !unit.starts_with("postgresql@")) {
+            Some(unit) => Some(Location::Journal(unit)),
+            None => file(debian_log(config_file)?),
+        },
+    }
+}
+
+/// The system service in the text of `/proc/PID/cgroup`.
+fn service(cgroups: &str) -> Option<String> {
+    let mut names = cgroups.lines().filter_map(|line| line.split_once(":/system.slice/")?.1.rsplit('/').next());
+    names.find(|name| name.ends_with(".service")).map(str::to_owned)
+}
+
+/// The file to which Debian's `pg_ctlcluster` redirects the server that has this configuration file.
+fn debian_log(config_file: &Path) -> Option<PathBuf> {
+    let directory = config_file.parent()?;
+    let (version, cluster) = directory.to_str()?.strip_prefix("/etc/postgresql/")?.split_once('/')?;
+    let by_default = || PathBuf::from(format!("/var/log/postgresql/postgresql-{version}-{cluster}.log"));
+    Some(std::fs::canonicalize(directory.join("log")).unwrap_or_else(|_| by_default()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_system_service_has_a_journal() {
+        let debian = "0::/system.slice/system-postgresql.slice/postgresql@15-main.service\n";
+        assert_eq!(service(debian).as_deref(), Some("postgresql@15-main.service"));
+        for other in ["0::/user.slice/user-0.slice/user@0.service", "0::/system.slice/docker-1f.scope", "0::/"] {
+            assert_eq!(service(other), None);
+        }
+    }
+
+    #[test]
+    fn a_debian_cluster_has_a_conventional_log_and_another_program_has_none() {
+        let log = debian_log(Path::new("/etc/postgresql/9.9/shop/postgresql.conf"));
+        assert_eq!(log, Some(PathBuf::from("/var/log/postgresql/postgresql-9.9-shop.log")));
+        assert_eq!(find(std::process::id(), Path::new("/srv/data/postgresql.conf")), None);
+    }
+}
