@@ -117,6 +117,8 @@ impl Database {
             ("kind", kind.into()),
             ("state", state.into()),
             ("message", self.text(message)),
+            // The other nodes stand for older agents.
+            ("capabilities", if self.id == "billing" { "logs".into() } else { Value::Null }),
         ];
         let sessions = [(HOLDER, "holder"), (2, "web"), (3, "web")];
         let settings = self.settings.iter().map(|(key, value)| ConfigEntry::new(key, value, ConfigType::Text));

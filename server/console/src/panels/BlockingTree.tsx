@@ -1,20 +1,32 @@
 // The sessions that wait for locks, below the sessions that hold them.
 
+import { useMemo } from 'preact/hooks';
+import { allowCommands } from '../components/AllowCommands';
 import { Badge } from '../components/Badge';
 import { Code, NodeLink } from '../components/cells';
 import { DataTable, type Column } from '../components/DataTable';
+import { Segmented } from '../components/inputs';
 import { Panel } from '../components/Panel';
-import { blockingTree, type TreeRow, type Wait } from '../lib/blocking';
+import { abridged, blockingTree, type Doubt, type TreeRow, type Wait } from '../lib/blocking';
 import { formatSeconds, plural } from '../lib/format';
 import { KillButtons } from './KillButtons';
 import { nodeCondition, nodeName } from '../sql/nodes';
 import { sql } from '../sql/template';
+import { useLacking, type Lacking } from '../state/capabilities';
+import { useChoice } from '../state/route';
 import { useTime } from '../state/time';
 import { useQuery } from '../state/useQuery';
 
 const WAITS_MAX = 1000;
 const BLOCKERS_SHOWN = 3;
 const INDENT_LEVELS_MAX = 6;
+const ROWS_PER_TREE = 7;
+const VIEWS = { summary: 'Summary', all: 'All' };
+
+const DOUBTS: Record<Doubt, string> = {
+  truncated: 'Some waits are missing, so this session may be waiting too. No kill is offered.',
+  'unknown blocker': 'The database did not identify the blocker. No kill is offered.',
+};
 
 type Side = 'waiting' | 'blocking';
 type LockWait = Wait &
@@ -25,7 +37,7 @@ type LockWait = Wait &
     blocking_info: string | null;
     blocking_instance?: string | null;
   };
-type Row = TreeRow<LockWait>;
+type Row = TreeRow<LockWait> & { omitted: number };
 
 function session({ wait, isWaiting }: Row) {
   // The process list is that of the waiter's server, where the same ID can be another session.
@@ -42,14 +54,16 @@ function session({ wait, isWaiting }: Row) {
   };
 }
 
-const COLUMNS: Column<Row>[] = [
+const columns = (lacking: Lacking): Column<Row>[] => [
   {
     label: 'Session',
     cell: (row) => (
       <span class="nowrap" style={{ paddingLeft: `${Math.min(row.depth, INDENT_LEVELS_MAX) * 16}px` }}>
         {row.depth > 0 && <span class="branch" />}
         <b>{row.id ?? 'unknown'}</b>{' '}
-        {row.blocks > 0 && <Badge tone={row.depth ? 'warning' : 'critical'}>{`blocks ${row.blocks}`}</Badge>}
+        {row.blocks > 0 && <Badge tone={row.depth ? 'warning' : 'critical'}>{`blocks ${row.blocks}`}</Badge>}{' '}
+        {row.depth === 0 && row.doubt === 'truncated' && <Badge>truncated</Badge>}
+        {row.omitted > 0 && <small>and {plural(row.omitted, 'more waiter')}</small>}
       </span>
     ),
   },
@@ -82,6 +96,7 @@ const COLUMNS: Column<Row>[] = [
             : session(row).state}
           {row.isWaiting && row.wait.object && ` on ${row.wait.object}`}
         </small>
+        {row.depth === 0 && row.doubt && <small>{DOUBTS[row.doubt]}</small>}
       </>
     ),
   },
@@ -89,7 +104,9 @@ const COLUMNS: Column<Row>[] = [
   {
     label: 'Actions',
     kind: 'actions',
-    cell: (row) => row.id !== null && <KillButtons target={{ ...row.wait, ...session(row), id: row.id }} />,
+    cell: (row) =>
+      row.id !== null &&
+      !row.doubt && <KillButtons target={{ ...row.wait, ...session(row), id: row.id }} lacking={lacking} />,
   },
 ];
 
@@ -104,12 +121,27 @@ FROM (SELECT * FROM ${time.table(sql`cluster_lock_waits`)} WHERE ${nodeCondition
 LEFT JOIN ${sessions} w ON w.node_type = l.node_type AND w.node_id = l.node_id AND w.id = l.waiting_id
 LEFT JOIN ${sessions} b ON b.node_type = l.node_type AND b.node_id = l.node_id AND b.id = l.blocking_id
 ORDER BY l.seconds DESC, l.waiting_id LIMIT ${WAITS_MAX}`);
-  const tree = blockingTree(query.answer?.rows ?? []);
+  const { answer } = query;
+  const isCut = answer?.isCut === true || answer?.rows.length === WAITS_MAX;
+  const tree = useMemo(() => blockingTree(answer?.rows ?? [], isCut), [answer, isCut]);
+  const [view, setView] = useChoice('waits', VIEWS, 'summary');
+  const summary = abridged(tree, ROWS_PER_TREE);
+  const lacking = useLacking('kill', nodes, tree.length > 0);
   const waiting = tree.filter((row) => row.isWaiting).length;
+  const isPartial = isCut || tree.some((row) => row.unlisted > 0 || row.doubt === 'truncated');
   return (
     <Panel
       title="Blocking tree"
-      subtitle={waiting > 0 && `${plural(waiting, 'session')} waiting`}
+      subtitle={waiting > 0 && `${isPartial ? 'At least ' : ''}${plural(waiting, 'session')} waiting`}
+      tools={
+        summary.length < tree.length && (
+          <Segmented label="Waiters to show" options={VIEWS} value={view} onChange={setView} />
+        )
+      }
+      note={allowCommands(
+        lacking,
+        tree.flatMap((row) => (row.doubt ? [] : nodeName(row.wait))),
+      )}
       table="lock_waits"
       query={query}
       limit={WAITS_MAX}
@@ -119,8 +151,8 @@ ORDER BY l.seconds DESC, l.waiting_id LIMIT ${WAITS_MAX}`);
       {() => (
         <DataTable
           label="Blocking tree"
-          columns={COLUMNS}
-          rows={tree}
+          columns={columns(lacking)}
+          rows={view === 'all' ? abridged(tree, Infinity) : summary}
           rowKey={(row) => `${nodeName(row.wait)} ${row.id ?? row.depth}`}
           pageSize={15}
         />

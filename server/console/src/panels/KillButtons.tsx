@@ -2,8 +2,10 @@
 
 import { Code } from '../components/cells';
 import { ChangeButton } from '../components/Confirm';
+import { allowCommand } from '../lib/capabilities';
 import { nodeName, REPLICA_TYPE, type NodeKey } from '../sql/nodes';
 import { integer, sql } from '../sql/template';
+import type { Lacking } from '../state/capabilities';
 
 export interface Target extends NodeKey {
   id: string;
@@ -16,12 +18,26 @@ export interface Target extends NodeKey {
   instance?: string | null;
 }
 
-/** With `only`, shows that button as the recommended action. */
-export function KillButtons({ target, only }: { target: Target; only?: 'query' | 'session' }) {
+function restrictionOf(target: Target, lacking: Lacking): string | undefined {
+  if (target.status !== 'up') return `The node's sessions are ${target.status}.`;
+  if (lacking.isLoading) return 'Checking whether the agent allows it.';
+  const source = lacking.nodes.get(nodeName(target));
+  return source && `The agent does not allow it. Run on its host: ${allowCommand(source, ['kill'])}`;
+}
+
+interface Props {
+  target: Target;
+  /** The nodes that do not allow `kill`. */
+  lacking: Lacking;
+  /** Shows only this button, as the recommended action. */
+  only?: 'query' | 'session';
+}
+
+export function KillButtons({ target, lacking, only }: Props) {
   const node = target.instance ?? nodeName(target);
   // Without ON NODE, KILL affects Unum's own queries.
   const onNode = target.node_type === REPLICA_TYPE ? sql`` : sql`ON NODE ${node}`;
-  const restriction = target.status === 'up' ? undefined : `The node's sessions are ${target.status}.`;
+  const restriction = restrictionOf(target, lacking);
   const body = (effect: string) => (
     <>
       <p>

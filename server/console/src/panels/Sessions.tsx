@@ -1,5 +1,6 @@
 // The sessions at the selected time.
 
+import { allowCommands } from '../components/AllowCommands';
 import { NodeLink, StatementLink } from '../components/cells';
 import { DataTable, numberColumn, textColumn, type Column } from '../components/DataTable';
 import { Segmented } from '../components/inputs';
@@ -7,6 +8,7 @@ import { Panel } from '../components/Panel';
 import { formatSeconds, plural } from '../lib/format';
 import { nodeCondition, nodeName } from '../sql/nodes';
 import { sql, type Sql } from '../sql/template';
+import { useLacking, type Lacking } from '../state/capabilities';
 import { useChoice } from '../state/route';
 import { useScope } from '../state/scope';
 import { useTime } from '../state/time';
@@ -27,7 +29,7 @@ interface Session extends Target {
   digest: string | null;
 }
 
-const columns = (nodes: string): Column<Session>[] => [
+const columns = (nodes: string, lacking: Lacking): Column<Session>[] => [
   {
     ...textColumn('ID', (row) => row.id),
     cell: (row) => (
@@ -58,7 +60,7 @@ const columns = (nodes: string): Column<Session>[] => [
     ),
   },
   numberColumn('Time', (row) => row.time, formatSeconds),
-  { label: 'Actions', kind: 'actions', cell: (row) => <KillButtons target={row} /> },
+  { label: 'Actions', kind: 'actions', cell: (row) => <KillButtons target={row} lacking={lacking} /> },
 ];
 
 export function Sessions({ condition = sql`TRUE` }: { condition?: Sql }) {
@@ -70,10 +72,13 @@ FROM ${useTime().table(sql`cluster_processlist`)}
 WHERE ${nodeCondition(nodes)} AND id IS NOT NULL AND ${condition} AND ${filter === 'all' ? sql`TRUE` : IS_ACTIVE}
 ORDER BY ${filter === 'all' ? sql`info IS NULL,` : sql``} time DESC, id
 LIMIT ${SESSIONS_MAX}`);
+  const sessions = query.answer?.rows ?? [];
+  const lacking = useLacking('kill', nodes, sessions.length > 0);
   return (
     <Panel
       title="Sessions"
-      subtitle={plural(query.answer?.rows.length ?? 0, 'session')}
+      subtitle={plural(sessions.length, 'session')}
+      note={allowCommands(lacking, sessions.map(nodeName))}
       tools={<Segmented label="Sessions to show" options={FILTERS} value={filter} onChange={setFilter} />}
       table="processlist"
       query={query}
@@ -84,7 +89,7 @@ LIMIT ${SESSIONS_MAX}`);
       {(rows) => (
         <DataTable
           label="Sessions"
-          columns={columns(nodes)}
+          columns={columns(nodes, lacking)}
           rows={rows}
           rowKey={(row) => `${nodeName(row)} ${row.id}`}
         />

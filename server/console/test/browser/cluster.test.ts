@@ -376,6 +376,14 @@ test("an alert's link shows its finding after a login, and after it has resolved
   await linked.page.context().close();
 });
 
+test('a node shows the commands for what its agent does not allow', async () => {
+  await tab.go('nodes/postgres/billing?tab=host');
+  await sees(tab.panel('Sources'), 'allows logs', 'unum database allow postgres/billing kill --admin postgres');
+  await tab.go('nodes/postgres/billing?tab=settings');
+  await sees(tab.panel('Settings'), 'unum database allow postgres/billing config --admin postgres');
+  assert.equal(await tab.panel('Settings').getByRole('link', { name: 'Change' }).count(), 0);
+});
+
 test('KILL asks first and then ends the blocking session', async () => {
   await tab.go('statements?nodes=mysql/shop_1');
   const sessions = await tab.rows('Blocking tree').locator('td:first-child b').allInnerTexts();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { blockingTree } from '../../src/lib/blocking';
+import { abridged, blockingTree } from '../../src/lib/blocking';
 import { seeded } from '../random';
 
 const wait = (waiting: number, blocking: number | null, node_id = 'a') => ({
@@ -36,4 +36,35 @@ test('every session of any graph is listed once, with its own row', () => {
     assert.deepEqual(tree.map((row) => row.id).sort(), [...sessions].sort());
     for (const row of tree) assert.equal(row.isWaiting ? row.wait.waiting_id : row.wait.blocking_id, row.id);
   }
+});
+
+const linked = (waiting: number, blocking: number | null, head: number | null, waiters: number | null) => ({
+  ...wait(waiting, blocking),
+  head_id: head?.toString() ?? null,
+  head_waiters: waiters?.toString() ?? null,
+  is_truncated: false,
+});
+
+test('a head counts the waiters that have no row', () => {
+  const [head] = blockingTree([linked(2, 1, 1, 5000)], true);
+  assert.deepEqual([head?.blocks, head?.unlisted, head?.doubt], [5000, 4999, undefined]);
+});
+
+test('a whole tree is in doubt unless its root is known to be the cause', () => {
+  const doubts = (...args: Parameters<typeof blockingTree>) => blockingTree(...args).map((row) => row.doubt);
+  assert.deepEqual(doubts([{ ...linked(2, 1, 1, 1), is_truncated: true }]), ['truncated', 'truncated']);
+  assert.deepEqual(doubts([linked(3, 2, 1, 2)]), ['truncated', 'truncated'], "the blocker's own wait is missing");
+  assert.deepEqual(doubts([linked(2, null, null, null)]), ['unknown blocker', 'unknown blocker']);
+  assert.deepEqual(doubts([linked(1, 2, null, null), linked(2, 1, null, null)]), [undefined, undefined], 'a deadlock');
+  assert.deepEqual(doubts([wait(2, 1)]), [undefined, undefined], 'an older agent');
+  assert.deepEqual(doubts([wait(2, 1)], true), ['truncated', 'truncated']);
+});
+
+test('500 waiters hide neither the ALTER that they wait for nor another holder', () => {
+  const queue = Array.from({ length: 500 }, (_, i) => linked(100 + i, 3, 1, 502));
+  const rows = abridged(blockingTree([linked(8, 7, 7, 1), linked(2, 1, 1, 502), ...queue, linked(3, 1, 1, 502)]), 3);
+  assert.deepEqual(
+    rows.map((row) => `${row.id} ${row.blocks} ${row.omitted}`),
+    ['1 502 0', '3 500 0', '100 0 500', '7 1 0', '8 0 0'],
+  );
 });

@@ -2,6 +2,7 @@
 
 import { useState } from 'preact/hooks';
 import { query, type Answer } from '../../api/query';
+import { allowCommands } from '../../components/AllowCommands';
 import { Card } from '../../components/Card';
 import { ChangeButton } from '../../components/Confirm';
 import { NodeSelect } from '../../components/inputs';
@@ -9,6 +10,7 @@ import { Notice, Warnings } from '../../components/messages';
 import { plural } from '../../lib/format';
 import { nodeCondition } from '../../sql/nodes';
 import { identifier, sql } from '../../sql/template';
+import { useLacking } from '../../state/capabilities';
 import { useRestriction } from '../../state/privileges';
 import { setParams } from '../../state/route';
 import { useAction } from '../../state/useAction';
@@ -74,6 +76,7 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
   };
 
   const { nodes, setting, value } = form;
+  const commands = allowCommands(useLacking('config', nodes, nodes !== ''));
   const isOneNode = nodes.includes('/');
   const rollout = ROLLOUTS[isOneNode ? 'all' : form.rollout];
   const change =
@@ -106,6 +109,7 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
       statements={isComplete ? [statement.text] : []}
     >
       {restriction && <Notice tone="neutral">{restriction}</Notice>}
+      {commands && <Notice tone="neutral">{commands}</Notice>}
       <form onSubmit={submit}>
         <fieldset class="form-row" disabled={restriction !== undefined}>
           <NodeSelect

@@ -1,5 +1,6 @@
 // A database's log messages in the range.
 
+import { allowCommands } from '../../components/AllowCommands';
 import { Badge } from '../../components/Badge';
 import { LongText, StatementLink, When } from '../../components/cells';
 import { numberColumn, textColumn, type Column } from '../../components/DataTable';
@@ -7,6 +8,7 @@ import { Segmented } from '../../components/inputs';
 import { TablePanel } from '../../components/TablePanel';
 import { nodeCondition } from '../../sql/nodes';
 import { sql } from '../../sql/template';
+import { useLacking } from '../../state/capabilities';
 import { useChoice } from '../../state/route';
 import { useScope } from '../../state/scope';
 import { ENTRIES_MAX, useLog, type Log } from '../../state/useLog';
@@ -48,10 +50,12 @@ export function DatabaseLog() {
   const { nodes } = useScope();
   const [level, setLevel] = useChoice('level', LEVELS, 'all');
   const log = useLog(LOG, sql`${nodeCondition(nodes)} AND ${level === 'all' ? sql`TRUE` : sql`severity <> 'info'`}`);
+  const lacking = useLacking('logs', nodes);
   return (
     <TablePanel
       title="Log"
       tools={<Segmented label="Messages to show" options={LEVELS} value={level} onChange={setLevel} />}
+      note={allowCommands(lacking)}
       table={LOG.table}
       {...log}
       limit={ENTRIES_MAX}

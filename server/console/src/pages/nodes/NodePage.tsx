@@ -26,7 +26,8 @@ import { NodeFacts } from './NodeFacts';
 import { PushedTables, PushProblems } from './PushedTables';
 import { Replication } from './Replication';
 import { Settings } from './Settings';
-import { Sources } from './Sources';
+import { SourceCosts } from './SourceCosts';
+import { FailingLogin, Sources, type Source } from './Sources';
 import { Tables } from './Tables';
 import { clusterOf, Topology } from './Topology';
 
@@ -39,18 +40,21 @@ export function NodePage({ type, id, tab, fleet }: { type: string; id: string; t
       .map(nodeName)
       .sort(),
   ].join(',');
-  const source = useQuery<{ engine: string }>(sql`
-SELECT IF(version LIKE '%TiDB%', 'tidb', kind) AS engine FROM ${useTime().table(sql`cluster_sources`)}
+  const source = useQuery<Source & { engine: string }>(sql`
+SELECT *, IF(version LIKE '%TiDB%', 'tidb', kind) AS engine FROM ${useTime().table(sql`cluster_sources`)}
 WHERE ${nodeCondition(node)} AND kind IN ('mysql', 'postgres', 'redis') LIMIT 1`);
   const tables = useTablesOfNode(node);
   if (!isSettled(source) || !isSettled(fleet.query) || !isSettled(tables.query)) return <Loading />;
-  const engine = source.answer?.rows[0]?.engine;
+  const database = source.answer?.rows[0];
+  const engine = database?.engine;
+  const hasCosts = engine !== undefined && tables.rows.some((table) => table.table_name === 'source_costs');
   const { isDatabase, hasStatus, tabs } = nodeKind({ engine, hasMembers: nodes !== node, tables: tables.rows });
   const hasTab = (wanted: string | null) => tabs.some(({ name }) => name === wanted);
   const current = hasTab(tab) ? tab : tabs[0]?.name;
   return (
     <Scope nodes={nodes}>
       <NodeFacts type={type} id={id} isDatabase={isDatabase} hasHostTab={hasTab('host')}>
+        {database && <FailingLogin source={database} />}
         {!isDatabase && <PushProblems node={node} tables={tables} />}
       </NodeFacts>
       <nav class="tabs" aria-label="Sections">
@@ -101,6 +105,7 @@ WHERE ${nodeCondition(node)} AND kind IN ('mysql', 'postgres', 'redis') LIMIT 1`
       {current === 'host' && (
         <>
           <Sources node={node} />
+          {hasCosts && <SourceCosts node={node} />}
           <HostCharts node={node} />
         </>
       )}

@@ -1,5 +1,6 @@
 // One node's settings.
 
+import { allowCommands } from '../../components/AllowCommands';
 import { LongText, SettingValue } from '../../components/cells';
 import { DataTable, type Column } from '../../components/DataTable';
 import { FilterInput } from '../../components/inputs';
@@ -7,6 +8,7 @@ import { Empty } from '../../components/messages';
 import { Panel } from '../../components/Panel';
 import { nodeCondition } from '../../sql/nodes';
 import { sql } from '../../sql/template';
+import { useLacking } from '../../state/capabilities';
 import { useRestriction } from '../../state/privileges';
 import { href, useParam } from '../../state/route';
 import { useTime } from '../../state/time';
@@ -25,7 +27,8 @@ const EMPTY = 'This node publishes no settings that you can read.';
 
 export function Settings({ node }: { node: string }) {
   const [filter, setFilter] = useParam('filter');
-  const canChange = useRestriction('CONFIG') === undefined;
+  const lacking = useLacking('config', node);
+  const canChange = useRestriction('CONFIG') === undefined && lacking.nodes.size === 0;
   const query = useQuery<Setting>(sql`
 SELECT \`key\`, value, default_value, description FROM ${useTime().table(sql`cluster_config`)}
 WHERE ${nodeCondition(node)} ORDER BY \`key\`
@@ -46,6 +49,7 @@ LIMIT ${SETTINGS_MAX}`);
     <Panel
       title="Settings"
       tools={<FilterInput label="Filter settings" value={filter} onChange={setFilter} />}
+      note={allowCommands(lacking)}
       query={query}
       limit={SETTINGS_MAX}
       empty={EMPTY}

@@ -3,15 +3,17 @@
 import { Badge } from '../../components/Badge';
 import { LongText } from '../../components/cells';
 import { DataTable, numberColumn, textColumn, type Column } from '../../components/DataTable';
+import { Notice } from '../../components/messages';
 import { Panel } from '../../components/Panel';
+import { allowCommand, CAPABILITIES, lacks, type DatabaseSource } from '../../lib/capabilities';
 import { formatTime } from '../../lib/format';
-import { nodeCondition, nodeName, type NodeKey } from '../../sql/nodes';
+import { nodeCondition, nodeName } from '../../sql/nodes';
 import { sql } from '../../sql/template';
 import { useScope } from '../../state/scope';
 import { useTime } from '../../state/time';
 import { useQuery } from '../../state/useQuery';
 
-interface Source extends NodeKey {
+export interface Source extends DatabaseSource {
   source: string | null;
   address: string | null;
   state: string | null;
@@ -19,6 +21,40 @@ interface Source extends NodeKey {
   last_success: string | null;
   failures: string | null;
   status: string;
+  /** Older agents lack these columns. */
+  login_error?: string | null;
+  login_failing_since?: string | null;
+}
+
+export function FailingLogin({ source: { login_error, login_failing_since } }: { source: Source }) {
+  if (!login_error) return null;
+  return (
+    <Notice tone="critical">
+      New connections with the agent's account have failed
+      {login_failing_since && ` since ${formatTime(login_failing_since)}`}: <LongText text={login_error} />
+    </Notice>
+  );
+}
+
+function Allowed({ source }: { source: Source }) {
+  const lacking = CAPABILITIES.filter((capability) => lacks(source, capability));
+  // Redis reveals what an account may do only by denying a command.
+  const isUnverified = source.kind === 'redis' && !lacking.includes('config');
+  const commands = [...lacking, ...(isUnverified ? (['config'] as const) : [])].map((one) =>
+    allowCommand(source, [one]),
+  );
+  return (
+    <div class="allow card-body">
+      The agent allows <b>{source.capabilities || `none of ${lacking.join(', ')}`}</b> for {source.source}.{' '}
+      {isUnverified && "It cannot tell whether the account's ACL permits config. "}
+      {commands.length > 0 && (
+        <>
+          To turn on more, run on its host:
+          <pre class="block">{commands.join('\n')}</pre>
+        </>
+      )}
+    </div>
+  );
 }
 
 function Unavailable({ row }: { row: Source }) {
@@ -66,7 +102,12 @@ SELECT * FROM ${useTime().table(sql`cluster_sources`)}
 WHERE ${nodeCondition(node)} ORDER BY source`);
   return (
     <Panel title="Sources" query={query} empty={EMPTY} missing={EMPTY}>
-      {(rows) => <DataTable label="Sources" columns={COLUMNS} rows={rows} />}
+      {(rows) => (
+        <>
+          <DataTable label="Sources" columns={COLUMNS} rows={rows} />
+          {rows.map((row) => typeof row.capabilities === 'string' && <Allowed key={row.source} source={row} />)}
+        </>
+      )}
     </Panel>
   );
 }

@@ -1,18 +1,22 @@
 // A statement's plans, with the steps that differ between them highlighted.
 
+import { allowCommands } from '../../components/AllowCommands';
 import { Badge } from '../../components/Badge';
 import { NodeLink } from '../../components/cells';
 import { Panel } from '../../components/Panel';
 import { formatTime } from '../../lib/format';
-import { nodeCondition } from '../../sql/nodes';
-import { sql, type Sql } from '../../sql/template';
+import { nodeCondition, nodeName, type NodeKey } from '../../sql/nodes';
+import { onlyIf, sql, type Sql } from '../../sql/template';
+import { useLacking } from '../../state/capabilities';
 import { useSampleRange } from '../../state/sampleRange';
 import { useScope } from '../../state/scope';
 import { useTime } from '../../state/time';
-import { useQuery } from '../../state/useQuery';
+import { isSettled, useQuery } from '../../state/useQuery';
 
 const PLANS_MAX = 20;
-const EMPTY = 'No plan was collected for this statement. Plans need plans = true in the source.';
+const RUNNERS_MAX = 1000;
+const EMPTY = 'No plan was collected for this statement.';
+const HINT = 'Plans need plans = true in the source.';
 
 interface Plan {
   plan: string;
@@ -26,6 +30,22 @@ interface Plan {
 }
 
 const steps = ({ plan }: Plan) => plan.split('\n');
+
+/** The commands that turn on plans for the nodes that ran the statement or, if none is known, for the selected nodes. */
+function useCommands(statement: Sql, isNeeded: boolean) {
+  const { nodes } = useScope();
+  const lacking = useLacking('plans', nodes, isNeeded);
+  const runners = useQuery<NodeKey>(
+    onlyIf(
+      lacking.nodes.size > 0,
+      sql`SELECT DISTINCT node_type, node_id FROM cluster_statements_summary
+WHERE ${nodeCondition(nodes)} AND ${statement} ORDER BY 1, 2 LIMIT ${RUNNERS_MAX}`,
+    ),
+    { pollMs: 30_000 },
+  );
+  const names = runners.answer?.rows.map(nodeName);
+  return isSettled(runners) ? allowCommands(lacking, names?.length ? names : undefined) : null;
+}
 
 export function Plans({ statement }: { statement: Sql }) {
   const { first, last } = useSampleRange();
@@ -43,8 +63,18 @@ FROM (
 ) p GROUP BY plan ORDER BY uses DESC, first_seen DESC LIMIT ${PLANS_MAX}`,
     { pollMs: 30_000 },
   );
+  const commands = useCommands(statement, isSettled(query) && !query.answer?.rows.length);
+  const empty = commands ? EMPTY : `${EMPTY} ${HINT}`;
   return (
-    <Panel title="Plans" table="statement_plans" query={query} limit={PLANS_MAX} empty={EMPTY} missing={EMPTY}>
+    <Panel
+      title="Plans"
+      table="statement_plans"
+      note={commands}
+      query={query}
+      limit={PLANS_MAX}
+      empty={empty}
+      missing={empty}
+    >
       {(plans) => {
         const sets = plans.map((plan) => new Set(steps(plan).map((step) => step.trim())));
         return (

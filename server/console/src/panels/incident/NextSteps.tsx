@@ -2,11 +2,13 @@
 
 import type { Action, Step } from '../../api/incident';
 import { isDenied } from '../../api/query';
+import { allowCommands } from '../../components/AllowCommands';
 import { NodeLink } from '../../components/cells';
 import { ChangeButton } from '../../components/Confirm';
 import { localizeTimes } from '../../lib/format';
 import { nodeCondition } from '../../sql/nodes';
 import { integer, sql } from '../../sql/template';
+import { useLacking } from '../../state/capabilities';
 import { href } from '../../state/route';
 import { useQuery } from '../../state/useQuery';
 import { KillButtons, type Target } from '../KillButtons';
@@ -16,6 +18,7 @@ function Kill({ node, session_id, query_only }: Extract<Action, { type: 'kill' }
   const { answer, error } = useQuery<Target>(sql`
 SELECT node_type, node_id, status, id, user, host, info FROM cluster_processlist
 WHERE ${nodeCondition(node)} AND id = ${integer(String(session_id))}`);
+  const lacking = useLacking('kill', node);
   if (error)
     return (
       <small>
@@ -24,10 +27,14 @@ WHERE ${nodeCondition(node)} AND id = ${integer(String(session_id))}`);
     );
   const target = answer?.rows[0];
   if (!target) return answer ? <small>Session {session_id} has ended.</small> : null;
-  return <KillButtons target={target} only={query_only ? 'query' : 'session'} />;
+  return (
+    allowCommands(lacking) ?? <KillButtons target={target} lacking={lacking} only={query_only ? 'query' : 'session'} />
+  );
 }
 
 function Perform({ text, action, statement }: { text: string; action: Action; statement: string }) {
+  const node = 'key' in action ? action.node : '';
+  const lacking = useLacking('config', node, node !== '');
   if (action.type === 'kill') return <Kill {...action} />;
   const isRollback = action.type === 'rollback_change';
   const verb = isRollback ? 'Roll back' : 'Change setting';
@@ -40,12 +47,14 @@ function Perform({ text, action, statement }: { text: string; action: Action; st
     done: 'The change was started. The Configuration page shows its progress.',
   });
   return (
-    <span class="buttons">
-      <ChangeButton privilege="CONFIG" class="danger" confirmation={confirmation}>
-        {verb}
-      </ChangeButton>
-      {isRollback && <a href={href('configuration', { change: String(action.change_id) })}>View the change</a>}
-    </span>
+    allowCommands(lacking) ?? (
+      <span class="buttons">
+        <ChangeButton privilege="CONFIG" class="danger" confirmation={confirmation}>
+          {verb}
+        </ChangeButton>
+        {isRollback && <a href={href('configuration', { change: String(action.change_id) })}>View the change</a>}
+      </span>
+    )
   );
 }
 

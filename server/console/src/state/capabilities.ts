@@ -1,0 +1,46 @@
+// The selected nodes whose agents do not allow a capability now.
+
+import { isDenied, isMissingData } from '../api/query';
+import { nodesWithout, type Capability, type DatabaseSource } from '../lib/capabilities';
+import { withoutCode } from '../lib/warnings';
+import { nodeCondition } from '../sql/nodes';
+import { onlyIf, sql } from '../sql/template';
+import { NODES_MAX } from './nodes';
+import { useWarnings } from './notes';
+import { isSettled, useQuery } from './useQuery';
+
+export interface Lacking {
+  capability: Capability;
+  isLoading: boolean;
+  /** By node name. Nodes with older agents are not listed. */
+  nodes: Map<string, DatabaseSource>;
+}
+
+/** Runs no query unless `isNeeded`. */
+export function useLacking(capability: Capability, nodes: string, isNeeded = true): Lacking {
+  const column = useQuery(
+    onlyIf(
+      isNeeded,
+      sql`SELECT 1 FROM information_schema.columns
+WHERE table_schema = 'unum' AND table_name = 'cluster_sources' AND column_name = 'capabilities'`,
+    ),
+    { pollMs: 60_000 },
+  );
+  const hasColumn = Boolean(column.answer?.rows.length);
+  const sources = useQuery<DatabaseSource>(
+    onlyIf(
+      hasColumn,
+      sql`SELECT node_type, node_id, kind, capabilities FROM cluster_sources
+WHERE ${nodeCondition(nodes)} AND kind IN ('mysql', 'postgres', 'redis') LIMIT ${NODES_MAX}`,
+    ),
+    { pollMs: 10_000 },
+  );
+  const error = column.error ?? sources.error;
+  const hasFailed = error && !isMissingData(error) && !isDenied(error);
+  useWarnings(hasFailed ? [withoutCode(`Cannot read what the agents allow: ${error.message}`)] : []);
+  return {
+    capability,
+    isLoading: !isSettled(column) || (hasColumn && !isSettled(sources)),
+    nodes: nodesWithout(sources.answer?.rows ?? [], capability),
+  };
+}
