@@ -18,13 +18,16 @@ mod history;
 mod history_cost;
 mod identities;
 mod incidents;
+mod large_servers;
 mod load;
+mod logs;
 mod mysql;
 mod planted;
 mod power_cut;
 mod rollout_chaos;
 mod rollouts;
 mod sandbox;
+mod session;
 mod sources;
 mod split_brain;
 mod starvation;
@@ -53,6 +56,8 @@ pub const ALL: &[Trial] = &[
     starvation::TRIAL,
     wan::TRIAL,
     sources::TRIAL,
+    large_servers::TRIAL,
+    logs::TRIAL,
     fleet::TRIAL,
     history::TRIAL,
     history_cost::TRIAL,

@@ -4,6 +4,7 @@
 //! the difference to a period without the agent. The agent's period covers one poll of the least frequent tables.
 //! Logs and plans are collected, and another session causes one error a second.
 
+use std::collections::HashMap;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -134,15 +135,20 @@ pub(super) async fn start_agent(cluster: &Cluster, kind: Kind, url: &str) -> any
 }
 
 /// Like `start_agent`, but appends the TOML lines in `keys` to the source's configuration.
-async fn start_agent_with(cluster: &Cluster, kind: Kind, url: &str, keys: &str) -> anyhow::Result<Process> {
+pub(super) async fn start_agent_with(cluster: &Cluster, kind: Kind, url: &str, keys: &str) -> anyhow::Result<Process> {
+    let agent = spawn_agent(cluster, kind, url, keys)?;
+    until("the source is read", async || rows(cluster, kind).await).await?;
+    Ok(agent)
+}
+
+/// Like `start_agent_with`, but does not wait.
+pub(super) fn spawn_agent(cluster: &Cluster, kind: Kind, url: &str, keys: &str) -> anyhow::Result<Process> {
     let (id, source) = (node_id(kind), url.split(':').next().unwrap_or_default());
     let (file, endpoints) = (cluster.dir().join(format!("{id}.toml")), cluster.endpoints());
     let node = format!("[[node]]\ntype = 'db'\nid = '{id}'\n[[node.source]]\nkind = '{source}'\nurl = '{url}'\n{keys}");
     std::fs::write(&file, format!("endpoints = {endpoints:?}\nstate_dir = {:?}\n{node}", cluster.dir().join(&id)))?;
     let args = ["agent".into(), "--config".into(), file.display().to_string()];
-    let agent = Process::spawn(&binary("unum")?, &args, &file.with_extension("log"))?;
-    until("the source is read", async || rows(cluster, kind).await).await?;
-    Ok(agent)
+    Process::spawn(&binary("unum")?, &args, &file.with_extension("log"))
 }
 
 async fn measure(cluster: &Cluster, kind: Kind, server: &Database, url: &str) -> anyhow::Result<()> {
@@ -164,25 +170,31 @@ async fn measure(cluster: &Cluster, kind: Kind, server: &Database, url: &str) ->
 }
 
 /// The share of a core that a process and its descendants use over a period.
-async fn percent(process: u32, period: Duration) -> anyhow::Result<f64> {
+pub(super) async fn percent(process: u32, period: Duration) -> anyhow::Result<f64> {
     let (before, start) = (ticks(process)?, Instant::now());
     tokio::time::sleep(period).await;
     // A clock tick is 10 ms, which is 1% of a second.
     Ok((ticks(process)? - before) / start.elapsed().as_secs_f64())
 }
 
-fn ticks(process: u32) -> anyhow::Result<f64> {
-    let stat = std::fs::read_to_string(format!("/proc/{process}/stat"))?;
-    // utime, stime, cutime and cstime.
-    let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ').skip(11).take(4);
-    let mut total = fields.map(str::parse::<f64>).sum::<Result<f64, _>>()?;
+/// The clock ticks of a process and its descendants, including those that have ended.
+fn ticks(root: u32) -> anyhow::Result<f64> {
+    let mut children: HashMap<u32, Vec<u32>> = HashMap::new();
+    let mut own = HashMap::new();
     for entry in std::fs::read_dir("/proc")? {
-        let Some(child) = entry?.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
+        let Some(process) = entry?.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
         // A process may exit at any moment.
-        let stat = std::fs::read_to_string(format!("/proc/{child}/stat")).unwrap_or_default();
-        if stat.rsplit(") ").next().and_then(|rest| rest.split(' ').nth(1)) == Some(&process.to_string()) {
-            total += ticks(child)?;
-        }
+        let Ok(stat) = std::fs::read_to_string(format!("/proc/{process}/stat")) else { continue };
+        let fields: Vec<&str> = stat.rsplit(") ").next().unwrap_or_default().split(' ').collect();
+        // The parent; and utime, stime, cutime and cstime.
+        let (Some(parent), Some(times)) = (fields.get(1), fields.get(11..15)) else { continue };
+        children.entry(parent.parse()?).or_default().push(process);
+        own.insert(process, times.iter().map(|ticks| ticks.parse::<f64>()).sum::<Result<f64, _>>()?);
+    }
+    let (mut total, mut pending) = (0.0, vec![root]);
+    while let Some(process) = pending.pop() {
+        total += own.get(&process).with_context(|| format!("process {process} has ended"))?;
+        pending.extend(children.remove(&process).unwrap_or_default());
     }
     Ok(total)
 }

@@ -7,11 +7,11 @@ use anyhow::Context;
 use tokio::task::JoinSet;
 use unum_client::Client;
 
-use super::session::Session;
 use super::settings::changed_file;
 use crate::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary};
 use crate::harness::databases::{self, Database, Kind};
 use crate::harness::rollouts::{sample_quickly, until_rows, until_sampled};
+use crate::trials::session::Session;
 use crate::trials::trial::cannot_run;
 
 const BAKE_S: u64 = 4;

@@ -3,13 +3,13 @@
 use anyhow::ensure;
 
 use super::fleet::{Fleet, Layout, guarded, harmless_key};
-use super::session::Session;
 use super::settings::running;
 use super::verdicts::until_verdict;
 use crate::harness::databases::Kind;
 use crate::harness::host::print_line;
 use crate::harness::query::first;
 use crate::harness::rollouts::until_state;
+use crate::trials::session::Session;
 use crate::trials::trial::{Trial, case};
 use crate::violation::Violation;
 

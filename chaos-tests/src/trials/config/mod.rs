@@ -11,7 +11,6 @@ pub(super) mod faults;
 mod fleet;
 pub(super) mod harmless;
 mod second_values;
-mod session;
 mod settings;
 mod steps;
 pub(super) mod sweep;

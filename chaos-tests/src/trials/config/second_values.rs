@@ -1,8 +1,8 @@
 //! Derives a second value for a server's dynamic settings from its own metadata.
 
-use super::session::Session;
 use super::settings::{Values, running};
 use crate::harness::databases::{Database, Kind};
+use crate::trials::session::Session;
 
 /// Each query returns a setting's name, value, choices, minimum, maximum and unit.
 const POSTGRES: &str = "SELECT name, setting, array_to_string(enumvals, ','), min_val, max_val, unit FROM pg_settings \

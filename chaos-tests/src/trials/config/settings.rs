@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::session::{Rows, Session};
 use crate::harness::databases::{Database, Kind};
+use crate::trials::session::{Rows, Session};
 use crate::violation::Violation;
 
 /// By lowercase name.

@@ -6,13 +6,13 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 
 use super::fleet::{Fleet, Layout, guarded, requests};
-use super::session::Session;
 use super::settings::{Settings, trace_of_writes};
 use super::verdicts::{Outcome, until_alerted, until_rolled_back};
 use crate::harness::cluster::{Process, WAIT_TIMEOUT, until_in};
 use crate::harness::host::print_line;
 use crate::harness::query::{first, reaches};
 use crate::harness::rollouts::{until_rows, until_state};
+use crate::trials::session::Session;
 
 /// A number identifies a server. The primaries come first, and the first one is the canary among them.
 #[derive(Debug, Clone, Copy)]
