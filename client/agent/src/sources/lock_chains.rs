@@ -87,7 +87,8 @@ fn shortest_links(waits: &[Wait]) -> Vec<Link> {
     links
 }
 
-fn id(row: &Named, column: &str) -> Option<u64> {
+/// The session ID in `column`, whether the row has it as a number or as text.
+pub(super) fn id(row: &Named, column: &str) -> Option<u64> {
     match &row.iter().rfind(|(name, _)| name == column)?.1 {
         Value::UInt64(id) => Some(*id),
         Value::Int64(id) => u64::try_from(*id).ok(),

@@ -9,7 +9,7 @@ use tokio_postgres::Error;
 
 use super::queries::relation_name;
 use super::session::{Session, lossy};
-use crate::sources::lock_chains;
+use crate::sources::lock_chains::{self, id};
 use crate::sources::rows::{Named, text_ref};
 
 /// The maximum number of held and requested locks that are read.
@@ -188,10 +188,6 @@ impl Waits {
         }
         rows
     }
-}
-
-fn id(row: &Named, column: &str) -> Option<u64> {
-    text_ref(row, column)?.parse().ok()
 }
 
 #[cfg(test)]

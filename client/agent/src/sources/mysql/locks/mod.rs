@@ -7,7 +7,6 @@ mod row_locks;
 use std::collections::{BTreeSet, HashMap};
 
 use mysql_async::Error;
-use unum_proto::model::Value;
 
 pub(super) use self::row_locks::RowLocks;
 use super::gaps::Parts;
@@ -69,13 +68,6 @@ pub(super) async fn read(
     Ok(Some(rows))
 }
 
-fn session_id(wait: &Named, column: &str) -> Option<u64> {
-    wait.iter().find_map(|(name, value)| match value {
-        Value::UInt64(id) if name == column => Some(*id),
-        _ => None,
-    })
-}
-
 /// Adds the statements of both sessions. An idle blocker gets its last one.
 async fn add_statements(
     parts: &mut Parts<'_>,
@@ -88,7 +80,7 @@ async fn add_statements(
     }
     let mut statements = texts(sessions, "id", "info");
     statements.extend(texts(transactions, "session_id", "query"));
-    let blockers = waits.iter().filter_map(|wait| session_id(wait, "blocking_id"));
+    let blockers = waits.iter().filter_map(|wait| lock_chains::id(wait, "blocking_id"));
     let idle: BTreeSet<u64> = blockers.filter(|id| !statements.contains_key(id)).collect();
     let mut last = Vec::new();
     if !idle.is_empty() && parts.server.has_performance_schema {
@@ -102,7 +94,7 @@ async fn add_statements(
     let last = texts(&last, "id", "query");
     for wait in waits {
         for (id, column) in [("waiting_id", "waiting_query"), ("blocking_id", "blocking_query")] {
-            let statement = session_id(wait, id).and_then(|id| statements.get(&id).or(last.get(&id)).copied());
+            let statement = lock_chains::id(wait, id).and_then(|id| statements.get(&id).or(last.get(&id)).copied());
             wait.push((column.into(), statement.map(str::to_owned).into()));
         }
     }
