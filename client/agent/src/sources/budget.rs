@@ -26,7 +26,7 @@ pub(crate) const LOGIN: &str = "login";
 pub(crate) const SAMPLER: &str = "sampler";
 
 /// Tables that complete each other, so that they must be read in the same poll.
-const SESSION_TABLES: [&str; 3] = ["processlist", "transactions", "lock_waits"];
+pub(super) const SESSION_TABLES: [&str; 3] = ["processlist", "transactions", "lock_waits"];
 
 /// The largest factor by which the interval of sessions and locks grows.
 pub(super) const URGENT_SLOWDOWN_MAX: u32 = 3;

@@ -27,6 +27,7 @@ use super::summary::Summary;
 use super::transactions::{LONG_QUEUE, LONG_QUEUE_POLLS, Transactions};
 use super::{identity, replication, settings, tables, tidb, topology, workload};
 use crate::sources::SourceError;
+use crate::sources::budget::SESSION_TABLES;
 use crate::sources::context::{Context, Scope};
 use crate::sources::digest::Digests;
 use crate::sources::redact::Dialect;
@@ -34,9 +35,6 @@ use crate::sources::rows::{Named, text_ref};
 use crate::sources::samples::{SESSIONS_MAX, Samples};
 use crate::sources::source::{Missing, Reading, TableSelection};
 use crate::sources::spec::SourceSpec;
-
-/// The tables that are combined in `processlist`.
-const SESSION_TABLES: [&str; 3] = ["processlist", "transactions", "lock_waits"];
 
 /// The tables that `exclude_databases` applies to.
 const OBJECT_TABLES: [&str; 4] = ["table_sizes", "table_activity", "index_usage", "sequence_usage"];
