@@ -15,7 +15,7 @@ use super::node_info::HostInfo;
 use super::poll::Numbered;
 use super::push_loop::{Node, ttl_of};
 use super::settings::{self, Settings};
-use super::source::Shared;
+use super::source_state::Shared;
 use super::update::FeedUpdate;
 use crate::config::SettableKeys;
 use crate::runtime::lease::{Kind, publisher};

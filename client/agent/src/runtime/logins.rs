@@ -9,7 +9,7 @@ use unum_sdk::DiagnosticCode;
 
 use super::feed::Feeder;
 use super::poll::{Numbered, supervised};
-use super::source::Shared;
+use super::source_state::Shared;
 use crate::sources::budget::{self, LOGIN};
 use crate::sources::{Cause, Kind, SourceError, now_us};
 

@@ -26,6 +26,7 @@ pub mod push_loop;
 mod settings;
 mod source;
 mod source_entry;
+mod source_state;
 pub mod supervisor;
 mod update;
 pub(crate) mod warnings;

@@ -10,7 +10,7 @@ use unum_sdk::{NodeDescription, NodeKey, TableSnapshot};
 
 use super::feed::Feeder;
 use super::push_loop::new_ip;
-use super::source::Shared;
+use super::source_state::Shared;
 use super::update::FeedUpdate;
 use crate::sources::ProcessWatch;
 

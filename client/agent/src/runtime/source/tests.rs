@@ -1,7 +1,8 @@
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use unum_host::Program;
-use unum_sdk::NodeKey;
+use unum_sdk::{NodeKey, Table};
 
 use super::*;
 use crate::runtime::feed::{RefreshTrigger, feeds};
@@ -77,14 +78,4 @@ async fn hung_table_does_not_block_other_tables() {
         assert_eq!([names.join(" "), outages.join(" ")], [tables, unread]);
         replies.into_iter().for_each(|reply| reply.send(true).unwrap());
     }
-}
-
-/// Replicas, reports and consoles before 0.4.0 split this text at `; table: `.
-#[test]
-fn problems_keep_their_released_text() {
-    let read_only = Missing::new("config", unum_proto::fallback::READ_ONLY_ACCOUNT, "GRANT SUPER ON *.* TO u");
-    assert_eq!(
-        listed(&[read_only, Missing::new("status", "denied", "")]),
-        "config: SET CONFIG lacks privileges; GRANT SUPER ON *.* TO u; status: denied"
-    );
 }
