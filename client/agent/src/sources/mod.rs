@@ -31,6 +31,7 @@ mod prometheus;
 mod records;
 mod redact;
 mod redis;
+mod retries;
 mod rows;
 mod samples;
 mod source;

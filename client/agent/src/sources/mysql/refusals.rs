@@ -1,12 +1,11 @@
 //! Remembers the queries that cannot succeed, because each attempt counts among the server's errors.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use mysql_async::{Error, ServerError};
 
 use super::session::is_forbidden;
+use crate::sources::retries::Retries;
 
 /// The number of polls after which a query is tried again, if it lacked a grant or if the server does not support it.
 const DENIED_POLLS: u32 = 12;
@@ -15,38 +14,30 @@ const UNSUPPORTED_POLLS: u32 = 120;
 /// ER_BAD_FIELD_ERROR, ER_UNKNOWN_TABLE, ER_NO_SUCH_TABLE and ER_WRONG_NATIVE_TABLE_STRUCTURE.
 pub(super) const UNSUPPORTED: [u16; 4] = [1054, 1109, 1146, 1682];
 
-/// Each error, with the time of the next attempt.
-type Known = HashMap<String, (ServerError, Instant)>;
-
 /// The lasting errors of one connection. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Refusals {
     /// The poll interval. While it is zero, every query is tried.
     pub(super) interval: Duration,
-    known: Arc<Mutex<Known>>,
+    known: Retries<ServerError>,
 }
 
 impl Refusals {
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Runs `request`, or returns the error with which the server recently refused the request of this name.
     pub(super) async fn attempt<T>(
         &self,
         name: &str,
         request: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        let recent = self.known().get(name).filter(|(_, retry_at)| Instant::now() < *retry_at).cloned();
-        if let Some((error, _)) = recent {
+        if let Some(error) = self.known.paused(name, Instant::now()) {
             return Err(Error::Server(error));
         }
         let result = request.await;
         if let Err(error @ Error::Server(refusal)) = &result
             && (is_forbidden(error) || UNSUPPORTED.contains(&refusal.code))
         {
-            let polls = if is_forbidden(error) { DENIED_POLLS } else { UNSUPPORTED_POLLS };
-            self.known().insert(name.to_owned(), (refusal.clone(), Instant::now() + self.interval * polls));
+            let pause = self.interval * if is_forbidden(error) { DENIED_POLLS } else { UNSUPPORTED_POLLS };
+            self.known.record(name, refusal.clone(), pause..=pause, Instant::now());
         }
         result
     }

@@ -1,10 +1,10 @@
 //! Remembers the queries that failed. Each attempt adds an error to the server's log and a rollback to its statistics.
 
-use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use super::gaps::Gap;
 use super::session::Server;
+use crate::sources::retries::Retries;
 
 /// The pause after a failure is as long as the query has been failing, within these limits.
 const PAUSE_MIN: Duration = Duration::from_secs(60);
@@ -16,16 +16,9 @@ const UNAVAILABLE_PAUSE: Duration = Duration::from_secs(3600);
 /// The current failures, by the name of a table or the text of a query.
 #[derive(Debug, Default)]
 pub(super) struct Failures {
-    failed: HashMap<String, Failure>,
+    failed: Retries<Gap>,
     /// The server's start time, whether it is a standby, and whether the role has `pg_monitor`.
     circumstances: (Option<i64>, bool, bool),
-}
-
-#[derive(Debug)]
-struct Failure {
-    gap: Gap,
-    first_at: Instant,
-    retry_at: Instant,
 }
 
 impl Failures {
@@ -38,25 +31,24 @@ impl Failures {
     }
 
     pub(super) fn record(&mut self, key: &str, gap: Gap, now: Instant) {
-        let first_at = self.failed.get(key).map_or(now, |failure| failure.first_at);
         let pause = match gap {
-            Gap::Missing(_) => (now - first_at).clamp(PAUSE_MIN, PAUSE_MAX),
-            Gap::Unavailable(_) => UNAVAILABLE_PAUSE,
+            Gap::Missing(_) => PAUSE_MIN..=PAUSE_MAX,
+            Gap::Unavailable(_) => UNAVAILABLE_PAUSE..=UNAVAILABLE_PAUSE,
         };
-        self.failed.insert(key.to_owned(), Failure { gap, first_at, retry_at: now + pause });
+        self.failed.record(key, gap, pause, now);
     }
 
     pub(super) fn clear(&mut self, key: &str) {
-        self.failed.remove(key);
+        self.failed.forget(key);
     }
 
     /// Why the last attempt failed.
     pub(super) fn gap(&self, key: &str) -> Option<Gap> {
-        self.failed.get(key).map(|failure| failure.gap.clone())
+        self.failed.error(key)
     }
 
     pub(super) fn is_paused(&self, key: &str, now: Instant) -> bool {
-        self.failed.get(key).is_some_and(|failure| now < failure.retry_at)
+        self.failed.paused(key, now).is_some()
     }
 }
 
