@@ -8,6 +8,8 @@ use std::path::Path;
 /// kilobytes.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
+const BUFFER_BYTES: usize = 4096;
+
 #[cfg(test)]
 thread_local! {
     /// Set by tests to make this thread collect as on a platform without `/proc` and `/sys`.
@@ -29,13 +31,14 @@ fn available(path: &Path) -> Option<&Path> {
 
 /// Reads a file, truncated to `FILE_BYTES_MAX`. Returns `None` on any error.
 pub(super) fn bytes(path: impl AsRef<Path>) -> Option<Vec<u8>> {
-    let mut bytes = Vec::new();
+    // These files report no size. An empty buffer would grow through several small reads.
+    let mut bytes = Vec::with_capacity(BUFFER_BYTES);
     File::open(available(path.as_ref())?).ok()?.take(FILE_BYTES_MAX).read_to_end(&mut bytes).ok()?;
     Some(bytes)
 }
 
 /// Reads a file as lossy UTF-8, so that one invalid device or user name does not lose the whole file.
-pub(super) fn text(path: impl AsRef<Path>) -> Option<String> {
+pub(crate) fn text(path: impl AsRef<Path>) -> Option<String> {
     bytes(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
@@ -46,7 +49,7 @@ pub(super) fn trimmed(path: impl AsRef<Path>) -> Option<String> {
 
 /// The sorted entry names of a directory, or an empty list if it is unreadable.
 #[cfg(feature = "full")]
-pub(super) fn names(dir: impl AsRef<Path>) -> Vec<String> {
+pub(crate) fn names(dir: impl AsRef<Path>) -> Vec<String> {
     let entries = available(dir.as_ref()).and_then(|dir| std::fs::read_dir(dir).ok()).into_iter().flatten().flatten();
     let mut names: Vec<String> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
     names.sort();

@@ -18,7 +18,7 @@ mod deprecated;
 pub(crate) mod disk_space;
 pub(crate) mod embedded;
 mod facts;
-mod files;
+pub(crate) mod files;
 mod host;
 #[cfg(feature = "full")]
 mod host_tables;
@@ -31,7 +31,7 @@ mod portable;
 #[cfg(target_os = "linux")]
 mod portable_tests;
 #[cfg_attr(not(feature = "full"), allow(dead_code, reason = "it also parses the files of the other host tables"))]
-mod proc;
+pub(crate) mod proc;
 #[cfg(feature = "full")]
 pub(crate) mod reader;
 #[cfg(feature = "full")]

@@ -157,23 +157,36 @@ pub(super) fn parse_passwd(text: &str) -> HashMap<String, String> {
     text.lines().rev().filter_map(user).collect()
 }
 
+/// `/proc/PID/status`: the number in the line `name`. Sizes are in KiB.
+pub(crate) fn parse_status_number(text: &str, name: &str) -> Option<u64> {
+    let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+    value.split_whitespace().next()?.parse().ok()
+}
+
 /// `/proc/PID/status`: how many threads the process has.
 pub(super) fn parse_threads(text: &str) -> Option<u64> {
-    text.lines().find_map(|line| line.strip_prefix("Threads:"))?.trim().parse().ok()
+    parse_status_number(text, "Threads")
 }
 
 /// `/proc/PID/status`: the process's resident memory in bytes.
 pub(super) fn parse_resident_bytes(text: &str) -> Option<u64> {
-    let kib = text.lines().find_map(|line| line.strip_prefix("VmRSS:"))?.split_whitespace().next()?;
-    kib.parse::<u64>().ok()?.checked_mul(1024)
+    parse_status_number(text, "VmRSS")?.checked_mul(1024)
+}
+
+/// `/proc/PID/stat`: a field after the second, numbered as in proc(5).
+fn stat_field(text: &str, number: usize) -> Option<u64> {
+    // The second field is the name in parentheses, which can contain any character.
+    text.rsplit_once(')')?.1.split_ascii_whitespace().nth(number - 3)?.parse().ok()
 }
 
 /// `/proc/PID/stat`: the process's CPU time and its start time since boot, both in clock ticks.
-pub(super) fn parse_process_times(text: &str) -> Option<(u64, u64)> {
-    // The second field is the name in parentheses, which can contain any character.
-    let from_third: Vec<&str> = text.rsplit_once(')')?.1.split_whitespace().collect();
-    let field = |number: usize| from_third.get(number - 3)?.parse::<u64>().ok();
-    Some((field(14)?.saturating_add(field(15)?), field(22)?))
+pub(crate) fn parse_process_times(text: &str) -> Option<(u64, u64)> {
+    Some((stat_field(text, 14)?.saturating_add(stat_field(text, 15)?), stat_field(text, 22)?))
+}
+
+/// `/proc/PID/stat`: the ID of the process's parent.
+pub(crate) fn parse_parent(text: &str) -> Option<i32> {
+    stat_field(text, 4)?.try_into().ok()
 }
 
 /// `/sys/class/net/*/flags`: each flag by its name in TiDB, from the bits of `SIOCGIFFLAGS`.
@@ -246,6 +259,7 @@ eth0:1:186560278    9922    1    2    3     0          0         0   701038    6
     fn process_times_are_read_past_a_name_with_spaces_and_parentheses() {
         let stat = "7 (a) b (c) S 1 7 7 0 -1 4194304 102 0 0 0 250 31 8 9 20 0 4 0 1525086 3133440 413\n";
         assert_eq!(parse_process_times(stat), Some((281, 1_525_086)));
+        assert_eq!(parse_parent(stat), Some(1));
         assert_eq!(parse_process_times("7 (a) S 1 7"), None);
         assert_eq!(parse_resident_bytes("VmHWM:\t    9000 kB\nVmRSS:\t    1652 kB\n"), Some(1_691_648));
     }

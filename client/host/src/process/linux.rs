@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use procfs::process::{FDTarget, Process, Stat, Task};
+use procfs::process::{FDTarget, Process, Stat};
 use procfs::{CurrentSI, KernelStats};
 
 use super::facts::{ProcessFacts, ProcessSelector};
 use super::scan_pause;
+use crate::collect::{files, proc};
 
 /// How long the result of a search by port is reused. The search reads every socket and open file on the host.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(300);
@@ -40,14 +41,13 @@ impl Reader {
     }
 
     fn facts(&mut self, pid: i32) -> Option<ProcessFacts> {
-        let main = Process::new(pid).ok()?;
-        let stat = main.stat().ok()?;
+        let stat = Process::new(pid).ok()?.stat().ok()?;
         self.family.take_if(|family| !family.is_current(&stat));
         let family = self.family.get_or_insert_with(|| Family::read(&stat));
         let ticks = procfs::ticks_per_second() as f64;
         // The CPU time of reaped children is accounted to their parent.
         let of_ended = (stat.cutime + stat.cstime).max(0) as f64;
-        let of_living = (stat.utime + stat.stime + family.descendants_ticks(&main)) as f64;
+        let of_living = (stat.utime + stat.stime + family.descendants_ticks()) as f64;
         Some(ProcessFacts {
             cpu_s: Some((of_living + of_ended) / ticks),
             memory: Some(family.memory),
@@ -90,8 +90,8 @@ fn find_listener(port: u16) -> Option<Listener> {
         return None;
     }
     let has = |process: &Process| {
-        let mut files = process.fd().into_iter().flatten().flatten();
-        files.any(|file| matches!(file.target, FDTarget::Socket(inode) if inodes.contains(&inode)))
+        let mut open = process.fd().into_iter().flatten().flatten();
+        open.any(|file| matches!(file.target, FDTarget::Socket(inode) if inodes.contains(&inode)))
     };
     let found = procfs::process::all_processes().ok()?.flatten().find(has);
     // docker-proxy only forwards to the real server in a container.
@@ -105,17 +105,14 @@ fn started_at_us(seconds: f64) -> Option<i64> {
     Some(i64::try_from(booted).ok()? * 1_000_000 + (seconds * 1e6) as i64)
 }
 
-/// The children that the process's threads have started.
-fn children(process: &Process) -> impl Iterator<Item = i32> {
-    process.tasks().into_iter().flatten().flatten().flat_map(|task| children_of_thread(&task))
-}
-
-fn children_of_thread(task: &Task) -> Vec<i32> {
-    task.children().into_iter().flatten().filter_map(|child| i32::try_from(child).ok()).collect()
+/// The children that one thread of a process has started.
+fn children(pid: i32, thread: &str) -> Vec<i32> {
+    let list = files::text(format!("/proc/{pid}/task/{thread}/children")).unwrap_or_default();
+    list.split_whitespace().filter_map(|child| child.parse().ok()).collect()
 }
 
 /// What only a walk over all threads and descendants of a process reveals. PostgreSQL has a child for each connection,
-/// and MySQL a thread.
+/// and MySQL a thread. Their files are read directly, because `procfs` parses every field and opens each directory.
 #[derive(Debug)]
 struct Family {
     /// The main process's ID and start time.
@@ -133,16 +130,19 @@ impl Family {
         let (mut members, mut unvisited) = (BTreeSet::new(), vec![main.pid]);
         let (mut own_kib, mut shared_kib, mut threads, mut open_files) = (0u64, 0u64, 0u64, Some(0u64));
         while let Some(pid) = unvisited.pop() {
+            let Some(status) = files::text(format!("/proc/{pid}/status")) else { continue };
             let Ok(process) = Process::new(pid) else { continue };
-            let Ok(status) = process.status() else { continue };
             if !members.insert(pid) {
                 continue;
             }
-            unvisited.extend(children(&process));
-            own_kib += status.rssanon.unwrap_or(0);
+            let number = |name: &str| proc::parse_status_number(&status, name).unwrap_or(0);
+            let own_threads = number("Threads");
+            let ids = if own_threads == 1 { vec![pid.to_string()] } else { files::names(format!("/proc/{pid}/task")) };
+            unvisited.extend(ids.iter().flat_map(|thread| children(pid, thread)));
+            own_kib += number("RssAnon");
             // Count shared memory once, using the largest value among the processes.
-            shared_kib = shared_kib.max(status.rssshmem.unwrap_or(0) + status.rssfile.unwrap_or(0));
-            threads += status.threads;
+            shared_kib = shared_kib.max(number("RssShmem") + number("RssFile"));
+            threads += own_threads;
             open_files = open_files.zip(process.fd_count().ok()).map(|(sum, count)| sum + count as u64);
         }
         let memory = (own_kib + shared_kib) * 1024;
@@ -155,21 +155,43 @@ impl Family {
     }
 
     /// The CPU time of the main process's living descendants, in ticks. Includes connections opened since the walk.
-    fn descendants_ticks(&self, main: &Process) -> u64 {
-        let mut pids = self.members.clone();
-        pids.extend(main.task_main_thread().iter().flat_map(children_of_thread));
-        pids.remove(&main.pid);
-        let stats = pids.into_iter().filter_map(|pid| Process::new(pid).ok()?.stat().ok());
-        // An unrelated process may have reused a member's ID.
-        stats.filter(|stat| self.members.contains(&stat.ppid)).map(|stat| stat.utime + stat.stime).sum()
+    fn descendants_ticks(&self) -> u64 {
+        let (main, mut pids) = (self.main.0, self.members.clone());
+        pids.extend(children(main, &main.to_string()));
+        pids.remove(&main);
+        let ticks = |pid: i32| {
+            let stat = files::text(format!("/proc/{pid}/stat"))?;
+            // An unrelated process may have reused a member's ID.
+            let is_member = self.members.contains(&proc::parse_parent(&stat)?);
+            proc::parse_process_times(&stat).filter(|_| is_member).map(|(ticks, _)| ticks)
+        };
+        pids.into_iter().filter_map(ticks).sum()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::Read;
+    use std::process::{Command, Stdio};
     use std::sync::Barrier;
 
     use super::*;
+
+    #[test]
+    fn usage_includes_the_descendants() {
+        // The inner shell works, reports that, and waits until its input closes.
+        let script = "sh -c 'i=0; while [ $i -lt 100000 ]; do i=$((i + 1)); done; echo; read line'; true";
+        let mut shell =
+            Command::new("sh").args(["-c", script]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        shell.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        let family = Family::read(&Process::new(i32::try_from(shell.id()).unwrap()).unwrap().stat().unwrap());
+        let child = Process::new(*family.members.iter().find(|pid| **pid != family.main.0).unwrap()).unwrap();
+        let ticks_of_child = || child.stat().map(|stat| stat.utime + stat.stime).unwrap();
+        let (before, ticks, after) = (ticks_of_child(), family.descendants_ticks(), ticks_of_child());
+        shell.wait().unwrap();
+        assert!(before > 0 && (before..=after).contains(&ticks), "{before} {ticks} {after}");
+        assert!(family.threads == 2 && family.memory > 0, "{family:?}");
+    }
 
     #[test]
     fn server_with_many_threads_is_not_walked_at_every_read() {
