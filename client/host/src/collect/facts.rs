@@ -5,7 +5,7 @@ use sysinfo::System;
 use super::mounts::Space;
 use super::network::DeviceClasses;
 
-/// The agent reads these anew for each row. An embedded collector keeps them. Unavailable ones are `None`.
+/// Collectors keep these between rows, and update `disk` and `processes`. Unavailable ones are `None`.
 #[derive(Debug)]
 pub(super) struct HostFacts {
     pub(super) physical_cores: Option<u64>,

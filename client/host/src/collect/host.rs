@@ -108,6 +108,9 @@ pub(super) struct HostCollector {
     cpus: Option<CpuBound>,
     io_wait: IoWait,
     refreshed: Instant,
+    /// The facts that [`HostCollector::read`] reuses, and when they were read.
+    #[cfg(feature = "full")]
+    facts: Option<(HostFacts, Instant)>,
 }
 
 impl HostCollector {
@@ -121,6 +124,8 @@ impl HostCollector {
             cpus: cgroup::read().cpus,
             io_wait: IoWait::new(),
             refreshed: Instant::now(),
+            #[cfg(feature = "full")]
+            facts: None,
         }
     }
 
@@ -184,7 +189,7 @@ impl HostCollector {
 
 #[cfg(feature = "full")]
 impl HostCollector {
-    /// Like [`HostCollector::read_with`], with nothing cached.
+    /// Like [`HostCollector::read_with`], with facts that are at most a minute old.
     pub(super) fn read(
         &mut self,
         node: &NodeDescription,
@@ -192,9 +197,14 @@ impl HostCollector {
         whole: bool,
         spaces: &[super::disk_space::MountSpace],
     ) -> Row {
-        let disk = super::mounts::total(spaces.iter().filter_map(|space| Some((&space.mount, space.space?))));
-        let mut facts = HostFacts { disk, processes: super::platform::processes(), ..HostFacts::read() };
-        self.read_with(node, started_at_us, whole, &mut facts)
+        const FACTS_AGE_MAX: std::time::Duration = std::time::Duration::from_secs(60);
+        let recent = self.facts.take().filter(|(_, read_at)| read_at.elapsed() < FACTS_AGE_MAX);
+        let (mut facts, read_at) = recent.unwrap_or_else(|| (HostFacts::read(), Instant::now()));
+        facts.disk = super::mounts::total(spaces.iter().filter_map(|space| Some((&space.mount, space.space?))));
+        facts.processes = super::platform::processes();
+        let row = self.read_with(node, started_at_us, whole, &mut facts);
+        self.facts = Some((facts, read_at));
+        row
     }
 
     /// CPU and memory state at the last reading. `None` on unsupported platforms.
