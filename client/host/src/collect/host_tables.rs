@@ -45,6 +45,8 @@ pub struct HostTables {
     busiest: Busiest,
     paces_processes: bool,
     processes_read: Option<Instant>,
+    /// Why the last read of `processes` failed.
+    processes_error: Option<String>,
     whole: bool,
     started_at_us: i64,
     statics: [Static; 2],
@@ -85,6 +87,7 @@ impl HostTables {
             busiest: Busiest { most: processes.min(PROCESSES_MAX), command_lines: false },
             paces_processes: false,
             processes_read: None,
+            processes_error: None,
             whole: false,
             started_at_us: started.as_micros().try_into().unwrap_or(i64::MAX),
             statics: [empty(hardware::TABLE), empty(systeminfo::TABLE)],
@@ -131,13 +134,14 @@ impl HostTables {
         }
         if self.processes_read.is_none_or(|at| at.elapsed() >= pause) {
             let rows = self.busiest().await;
-            // A failure is retried, and so reported, in every collection.
-            self.processes_read = rows.is_ok().then(Instant::now);
-            match rows {
-                Ok(rows) => tables.push(snapshot(&processes::TABLE, rows)?),
-                Err(silence) => unread.push(format!("processes: {silence}")),
+            // Pause after a failure too. On an overloaded host, each attempt scans until its timeout.
+            self.processes_read = Some(Instant::now());
+            self.processes_error = rows.as_ref().err().map(|silence| format!("processes: {silence}"));
+            if let Ok(rows) = rows {
+                tables.push(snapshot(&processes::TABLE, rows)?);
             }
         }
+        unread.extend(self.processes_error.clone());
         if let (Some(hardware), Some(systeminfo)) = (read.hardware, read.systeminfo) {
             self.statics[0].rows = Some(hardware);
             self.statics[1].rows = Some(systeminfo);
