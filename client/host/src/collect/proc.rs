@@ -185,6 +185,7 @@ pub(crate) fn parse_process_times(text: &str) -> Option<(u64, u64)> {
 }
 
 /// `/proc/PID/stat`: the ID of the process's parent.
+#[cfg(any(test, target_os = "linux"))]
 pub(crate) fn parse_parent(text: &str) -> Option<i32> {
     stat_field(text, 4)?.try_into().ok()
 }
