@@ -105,7 +105,9 @@ pub(super) struct Poll {
 pub(super) fn key(row: &Named) -> String {
     // `entry` has PostgreSQL's database and user OIDs.
     let scope = text_ref(row, "entry").or_else(|| text_ref(row, "schema_name")).unwrap_or_default();
-    KEY.iter().fold(scope.to_owned(), |key, column| key + "\0" + text_ref(row, column).unwrap_or_default())
+    let mut parts = [scope; KEY.len() + 1];
+    parts[1..].copy_from_slice(&KEY.map(|column| text_ref(row, column).unwrap_or_default()));
+    parts.join("\0")
 }
 
 impl Statements {
@@ -155,9 +157,13 @@ fn select(statements: &HashMap<String, Statement>, rows_max: usize) -> Vec<Strin
     // Reserve a row for the sum of the statements that are not selected.
     let slots = if statements.len() > rows_max { rows_max.saturating_sub(1) } else { rows_max };
     if ranked.len() > slots {
-        ranked.sort_unstable_by(|a, b| b.1.score.total_cmp(&a.1.score));
-        let recent = ranked.iter().take(slots.div_ceil(2)).take_while(|(_, statement)| statement.score > 0.0).count();
-        ranked[recent..].sort_unstable_by_key(|(key, statement)| (u64::MAX - statement.totals.latency_ns, *key));
+        let by_load = |a: &(&String, &Statement), b: &(&String, &Statement)| b.1.score.total_cmp(&a.1.score);
+        let (busiest, ..) = ranked.select_nth_unstable_by(slots.div_ceil(2), by_load);
+        busiest.sort_unstable_by(by_load);
+        let recent = busiest.iter().take_while(|(_, statement)| statement.score > 0.0).count();
+        ranked[recent..].select_nth_unstable_by_key(slots - recent, |(key, statement)| {
+            (u64::MAX - statement.totals.latency_ns, *key)
+        });
         ranked.truncate(slots);
     }
     let mut keys: Vec<String> = ranked.into_iter().map(|(key, _)| key.clone()).collect();
@@ -247,7 +253,7 @@ impl Poll {
         }
         let (mut is_truncated, mut total, mut grown) = (false, (0, 0), (0, 0));
         for (key, statement) in &mut self.statements {
-            if !is_selected(&self.selected, key) {
+            if !statement.rows.is_empty() && !is_selected(&self.selected, key) {
                 statement.rows.clear();
             }
             is_truncated |= statement.rows.is_empty();
