@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from .case import Case, Node
@@ -50,6 +50,7 @@ class Recorder:
     prefixes: dict[str, Path]
     port: int
     pace: Pace
+    has_evidence: bool
 
     def record(self, cases: list[Case], recording: Path) -> None:
         with ExitStack() as cleanup:
@@ -74,13 +75,13 @@ class Recorder:
                 stage.begin(cleanup)
             replica = Replica(self.binaries, directory, self.port, cleanup)
             servers = [server for stage in stages for server in stage.servers.values()]
-            replica.monitor(servers, self.pace.poll_s, scratch, cleanup)
+            replica.monitor(servers, self.pace.poll_s, self.has_evidence, scratch, cleanup)
             # The long retention keeps the recording usable.
             replica.sql(f"ALTER HISTORY ON INTERVAL {self.pace.sample_s} SECOND RETENTION 365 DAY")
             _log(f"recording {', '.join(case.id for case in cases)}")
             onset = time.time() + self.pace.reference_s
             for stage in stages:
-                stage.timeline.onset = onset
+                stage.schedule(onset, replica)
             for stage in stages:
                 end = onset + self.pace.duration_s(stage.case)
                 time.sleep(max(0, end - time.time()))
@@ -96,7 +97,9 @@ class Recorder:
             directory = stem.with_name(stem.name + chr(ord("a") + index))
             if node.volume:
                 volumes[role] = Volume(directory, cleanup)
-            servers[role] = ENGINES[node.engine](self.prefixes[node.engine], directory, next(ports), node)
+            engine = ENGINES[node.engine]
+            settings = {**engine.EVIDENCE_SETTINGS, **node.settings} if self.has_evidence else node.settings
+            servers[role] = engine(self.prefixes[node.engine], directory, next(ports), replace(node, settings=settings))
             cleanup.callback(servers[role].kill)
         return Stage(case, self.pace, servers, volumes)
 

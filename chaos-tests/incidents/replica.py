@@ -61,13 +61,15 @@ class Replica:
     def sql(self, sql: str) -> str:
         return self._unum("sql", "--format=csv", "-e", sql)
 
-    def monitor(self, servers: list[Server], poll_s: int, scratch: Path, cleanup: ExitStack) -> None:
+    def monitor(self, servers: list[Server], poll_s: int, plans: bool, scratch: Path, cleanup: ExitStack) -> None:
         """Starts an agent, and waits until it has published every server."""
         config = f'endpoints = ["{self.endpoint}"]\nstate_dir = "{scratch}/state"\n'
         config += '[[node]]\ntype = "host"\nid = "h1"\nhost = true\n'
         for server in servers:
             config += f'[[node]]\ntype = "{server.NODE_TYPE}"\nid = "{server.directory.name}"\n'
             config += f'[[node.source]]\n{server.agent_source()}\ninterval = "{poll_s}s"\n'
+            if plans and server.HAS_TABLES:
+                config += "plans = true\n"
         file = scratch / "agent.toml"
         file.write_text(config)
         cleanup.enter_context(

@@ -9,8 +9,10 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from .bystanders import Bystanders
 from .case import Case, CaseError, Step, Work
 from .clients import Clients, Timeline, fill
+from .replica import Replica
 from .servers import Server
 from .sessions import DATABASE_ERRORS, Session
 from .truth import Experience, Truth
@@ -37,6 +39,7 @@ class Stage:
         self._routes = dict(servers)
         self._sessions: dict[str, Session] = {}
         self._notes: list[str] = []
+        self._bystanders = Bystanders(case, servers["db"], self.timeline, pace.stretch)
         self._clients = {
             load.name: Clients(load, self.timeline, partial(self._connect, load, "app")) for load in case.loads
         }
@@ -50,9 +53,11 @@ class Stage:
                 server.start_from(template)
                 for sql in self.case.setup:
                     server.setup(sql)
+        self._bystanders.create_tables()
         self.servers["db"].admin(*self.case.ready)
 
     def begin(self, cleanup: ExitStack) -> None:
+        self._bystanders.open_transaction()
         for clients in self._clients.values():
             clients.start()
         for actor in {step.actor for step in self.case.steps}:
@@ -64,16 +69,21 @@ class Stage:
                 cleanup.callback(thread.join)
         cleanup.callback(self.timeline.stopped.set)
 
+    def schedule(self, onset: float, replica: Replica) -> None:
+        self.timeline.onset = onset
+        self._bystanders.schedule(replica)
+
     def end(self) -> Truth:
         duration_s = self._pace.duration_s(self.case)
         truth = Truth(
-            nodes={role: f"{server.NODE_TYPE}/{server.directory.name}" for role, server in self.servers.items()},
+            nodes={role: server.name for role, server in self.servers.items()},
             sessions={actor: session.id for actor, session in self._sessions.items()},
             onset=self.timeline.onset,
             end=self.timeline.onset + duration_s,
             before=self._experience(-self._pace.reference_s, 0),
             during=self._experience(0, duration_s),
             late=self._experience(duration_s / 2, duration_s),
+            bystanders=self._bystanders.outcome(),
             notes=self._notes,
             load_average=os.getloadavg()[0],
         )

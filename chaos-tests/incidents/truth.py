@@ -15,6 +15,17 @@ class Experience(TypedDict):
     longest_s: float | None
 
 
+class Bystander(TypedDict):
+    """A harmless change or session. `pattern` matches a mention of it."""
+
+    name: str
+    pattern: str
+    # The incident can prevent a bystander after its onset, but not one before it.
+    is_required: bool
+    is_staged: bool
+    problem: str | None
+
+
 class Truth(TypedDict):
     """The content of `truth.json`. `late` is the second half of `during`."""
 
@@ -26,8 +37,13 @@ class Truth(TypedDict):
     during: dict[str, Experience]
     late: dict[str, Experience]
     proof: NotRequired[float]
+    bystanders: NotRequired[list[Bystander]]
     notes: list[str]
     load_average: float
+
+
+def session_pattern(session_id: int) -> str:
+    return rf"\b(?:session|connection|thread|process|pid|backend|id|kill|query)\W{{0,3}}{session_id}\b"
 
 
 def _is_harmed(load: str, harm: str, truth: Truth) -> bool:
@@ -46,6 +62,8 @@ def _is_harmed(load: str, harm: str, truth: Truth) -> bool:
 
 def is_staged(case: Case, truth: Truth) -> bool:
     """Whether the incident took place or, for a control, the application ran without errors."""
+    if any(bystander["is_required"] and not bystander["is_staged"] for bystander in truth.get("bystanders", [])):
+        return False
     if not case.expect:
         return not truth["notes"] and all(load["calls"] and not load["errors"] for load in truth["during"].values())
     if case.proof and float(truth.get("proof", 0)) < case.proof.at_least:

@@ -14,7 +14,7 @@ from ..case import Node
 from ..sessions import DATABASE_ERRORS, HOST, Session
 from ..waiting import wait_until
 
-USERS = ["app", "analyst", "deploy", "exporter", "backup", "janitor"]
+USERS = ["app", "analyst", "deploy", "exporter", "backup", "janitor", "auditor"]
 ORDERS = 40_000
 
 
@@ -24,6 +24,16 @@ class Server(ABC):
     ADMIN: ClassVar[str]
     SYSTEM_DATABASE: ClassVar[str] = ""
     CRASH_SIGNAL: ClassVar[signal.Signals] = signal.SIGKILL
+    HAS_TABLES: ClassVar[bool] = True
+    PING: ClassVar[str] = "SELECT 1"
+    # Opens a transaction that keeps no snapshot, and locks at most the definition of `{table}`.
+    IDLE_TRANSACTION: ClassVar[list[str]]
+    DDL_PREAMBLE: ClassVar[list[str]] = []
+    # Harmless changes before and after the onset, to settings whose names sound relevant.
+    SETTINGS_BEFORE: ClassVar[dict[str, str]]
+    SETTINGS_AFTER: ClassVar[dict[str, str]]
+    # The settings of docs/EVIDENCE.md.
+    EVIDENCE_SETTINGS: ClassVar[dict[str, str]]
 
     def __init__(self, prefix: Path, directory: Path, port: int, node: Node) -> None:
         self.prefix, self.directory, self.port, self.node = prefix, directory, port, node
@@ -36,6 +46,11 @@ class Server(ABC):
             self._account = {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": []}
             os.chown(directory, nobody.pw_uid, nobody.pw_gid)
 
+    @property
+    def name(self) -> str:
+        """The node in Unum, as `type/id`."""
+        return f"{self.NODE_TYPE}/{self.directory.name}"
+
     @abstractmethod
     def create(self) -> None:
         """Creates a data directory with the users and tables that every case has."""
@@ -45,6 +60,9 @@ class Server(ABC):
 
     @abstractmethod
     def connect(self, user: str, app: str, database: str = "shop") -> Session: ...
+
+    @abstractmethod
+    def change_setting(self, name: str, value: str) -> None: ...
 
     def follow(self, primary: "Server", template: Path) -> None:
         """Starts the server as a replica."""

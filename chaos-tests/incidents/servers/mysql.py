@@ -2,6 +2,7 @@
 
 import signal
 from pathlib import Path
+from typing import ClassVar
 
 from ..sessions import HOST, MysqlSession, Session
 from .base import ORDERS, USERS, Server
@@ -18,6 +19,10 @@ class Mysql(Server):
     INSTALLER = "bin/mysqld"
     INSTALLER_OPTIONS = "--initialize-insecure --innodb-redo-log-capacity=32M"
     AGENT_PRIVILEGES = "PROCESS, REPLICATION CLIENT"
+    IDLE_TRANSACTION: ClassVar = ["SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "BEGIN", "SELECT id FROM {table}"]
+    SETTINGS_BEFORE: ClassVar = {"sort_buffer_size": "4194304", "max_connections": "200"}
+    SETTINGS_AFTER: ClassVar = {"innodb_lock_wait_timeout": "60", "join_buffer_size": "1048576"}
+    EVIDENCE_SETTINGS: ClassVar[dict[str, str]] = {}
 
     def create(self) -> None:
         self._call(
@@ -56,6 +61,9 @@ class Mysql(Server):
     def connect(self, user: str, app: str, database: str = "shop") -> Session:
         return MysqlSession(self.port, user, app, database)
 
+    def change_setting(self, name: str, value: str) -> None:
+        self.admin(f"SET GLOBAL {name} = {value}")
+
     def _start_with(self, *options: str) -> None:
         self._serve(
             self.prefix / self.PROGRAM,
@@ -84,6 +92,11 @@ class Mariadb(Mysql):
     INSTALLER = "bin/mariadb-install-db"
     INSTALLER_OPTIONS = "--skip-test-db --auth-root-authentication-method=normal --innodb-log-file-size=32M"
     AGENT_PRIVILEGES = "PROCESS, SLAVE MONITOR, BINLOG MONITOR"
+    EVIDENCE_SETTINGS: ClassVar = {
+        "performance-schema-consumer-events-statements-current": "ON",
+        "performance-schema-consumer-events-statements-history": "ON",
+        "log-error": "error.log",
+    }
 
     def follow(self, primary: Server, template: Path) -> None:
         self.start_from(template)

@@ -1,7 +1,8 @@
-"""PostgreSQL, without the optional log collection."""
+"""PostgreSQL."""
 
 import signal
 from pathlib import Path
+from typing import ClassVar
 
 from ..sessions import HOST, PostgresSession, Session
 from .base import ORDERS, USERS, Server
@@ -20,6 +21,18 @@ class Postgres(Server):
     DEFAULT_PREFIX = Path("/opt/unum-databases/postgresql-18")
     NODE_TYPE = ADMIN = SYSTEM_DATABASE = "postgres"
     CRASH_SIGNAL = signal.SIGQUIT
+    IDLE_TRANSACTION: ClassVar = ["BEGIN ISOLATION LEVEL READ COMMITTED", "SELECT count(*) FROM {table}"]
+    # The commit must not wait for a synchronous standby that the case has stopped.
+    DDL_PREAMBLE: ClassVar = ["SET synchronous_commit = local"]
+    SETTINGS_BEFORE: ClassVar = {"work_mem": "8MB", "temp_buffers": "16MB", "lock_timeout": "1h"}
+    SETTINGS_AFTER: ClassVar = {"maintenance_work_mem": "128MB", "statement_timeout": "1h"}
+    EVIDENCE_SETTINGS: ClassVar = {
+        "logging_collector": "on",
+        "log_destination": "jsonlog",
+        "session_preload_libraries": "auto_explain",
+        "auto_explain.log_min_duration": "250ms",
+        "auto_explain.log_verbose": "on",
+    }
 
     def create(self) -> None:
         self._call(self.prefix / "bin/initdb", self.data, "-Upostgres", "-Atrust", "--no-sync", "-EUTF8", "--locale=C")
@@ -54,6 +67,9 @@ class Postgres(Server):
 
     def connect(self, user: str, app: str, database: str = "shop") -> Session:
         return PostgresSession(self.port, user, app, database)
+
+    def change_setting(self, name: str, value: str) -> None:
+        self.admin(f"ALTER SYSTEM SET {name} = '{value}'", "SELECT pg_reload_conf()")
 
     def follow(self, primary: Server, template: Path) -> None:
         source = f"host={HOST} port={primary.port} user=postgres application_name={self.directory.name}"

@@ -1,6 +1,7 @@
 """Valkey, without persistence."""
 
 from pathlib import Path
+from typing import ClassVar
 
 from ..sessions import HOST, Session, ValkeySession
 from .base import USERS, Server
@@ -10,6 +11,12 @@ class Valkey(Server):
     DEFAULT_PREFIX = Path("/opt/unum-databases/valkey-server-9")
     NODE_TYPE = "redis"
     ADMIN = "default"
+    HAS_TABLES = False
+    PING = "PING"
+    IDLE_TRANSACTION: ClassVar = ["MULTI"]
+    SETTINGS_BEFORE: ClassVar = {"client-query-buffer-limit": "2gb", "maxmemory-samples": "6"}
+    SETTINGS_AFTER: ClassVar = {"repl-timeout": "120", "proto-max-bulk-len": "1gb"}
+    EVIDENCE_SETTINGS: ClassVar = {"logfile": "valkey.log"}
 
     def create(self) -> None:
         self._call("mkdir", self.data)
@@ -31,6 +38,9 @@ class Valkey(Server):
 
     def connect(self, user: str, app: str, database: str = "shop") -> Session:
         return ValkeySession(self.port, user, app)
+
+    def change_setting(self, name: str, value: str) -> None:
+        self.admin(f"CONFIG SET {name} {value}")
 
     def agent_source(self) -> str:
         return f'{super().agent_source()}\npassword = {{ file = "{self.data}/password" }}'

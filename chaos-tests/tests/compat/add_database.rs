@@ -121,7 +121,9 @@ impl Host {
         };
         is_complete("script").await?;
         self.succeeds("database remove script", "")?;
+        self.awaits("SELECT 1 FROM nodes WHERE id = 'script' AND labels LIKE '%unum.retired%'").await?;
         self.awaits("SELECT 1 FROM publishers WHERE node_id = 'script' AND status = 'released'").await?;
+        self.succeeds(&format!("node remove {node_type}/script"), "")?;
 
         if node_type == "postgres" {
             // `--admin` does not open a closed database.

@@ -179,6 +179,8 @@ async fn an_incident_alerts_once_with_its_cause_and_resolves_only_when_it_ends()
     for annotation in ["summary", "cause"] {
         assert!(alert["annotations"][annotation].to_string().contains("support"), "{alert}");
     }
+    let graded = "SELECT grade, culprit IS NOT NULL FROM current_incidents() WHERE status = 'incident'";
+    assert_eq!(rows(&client, graded).await?, [format!("{}|1", alert["annotations"]["grade"].as_str().unwrap())]);
 
     // Continue the incident until an ordinary reference period would lie entirely within it.
     assert_eq!(database.run(42, WAITERS).await?, ["firing"]);

@@ -37,6 +37,7 @@ mod mysql_warnings;
 mod nodes;
 mod operations;
 mod operator_errors;
+mod outages;
 mod packages;
 mod prompt;
 mod publishing;

@@ -80,7 +80,7 @@ pub async fn collect(
     }
     start("Findings");
     let Diagnosis { findings, omitted_findings, mut caveats, .. } =
-        diagnosis::run(&context, diagnosis::Scope::WithSteadyLag, FINDINGS_MAX).await?;
+        diagnosis::run(&context, diagnosis::Scope::WithSteadyLag, FINDINGS_MAX, &|_| true).await?;
     let (rules, unread) = rules::collect(&context, &findings).await?;
     let tables: Vec<_> = sections.iter().flat_map(|section| &section.tables).collect();
     for caveat in gaps::caveats(&context, &tables).await?.into_iter().chain(unread) {
@@ -120,9 +120,23 @@ pub async fn diagnose(sql: &dyn Sql, request: &Request) -> Result<Diagnosis, Err
 /// # Errors
 /// As [`collect`].
 pub async fn diagnose_since(sql: &dyn Sql, request: &Request, since: Timestamp) -> Result<Diagnosis, Error> {
+    diagnose_selected(sql, request, since, &|_| true).await
+}
+
+/// Like [`diagnose_since`], but asks `examines` just before it examines each suspect node, the worst first. A rejected
+/// node is listed as omitted.
+///
+/// # Errors
+/// As [`collect`].
+pub async fn diagnose_selected(
+    sql: &dyn Sql,
+    request: &Request,
+    since: Timestamp,
+    examines: &(dyn Fn(&str) -> bool + Sync),
+) -> Result<Diagnosis, Error> {
     let mut context = Context::open(sql, request).await?;
     context.screened = context.samples.tail(&context.range, since);
-    let mut diagnosis = diagnosis::run(&context, diagnosis::Scope::Incidents, usize::MAX).await?;
+    let mut diagnosis = diagnosis::run(&context, diagnosis::Scope::Incidents, usize::MAX, examines).await?;
     diagnosis.caveats.extend(gaps::caveats(&context, &[]).await?);
     // Report blind spots, or a database that cannot show a symptom would look healthy.
     if diagnosis.findings.is_empty() {

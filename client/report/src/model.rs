@@ -23,7 +23,7 @@ pub struct Report {
     pub caveats: Vec<Caveat>,
     /// What the databases or their configuration do not show.
     pub blind_spots: Vec<BlindSpot>,
-    /// Incidents: outages, then errors, then replication problems, then by their cost.
+    /// Incidents, by severity. Within one: outages, then errors, then replication problems, then by their cost.
     pub findings: Vec<Finding>,
     /// The number of further findings that were left out.
     pub omitted_findings: usize,
@@ -145,8 +145,10 @@ pub struct Finding {
     /// `replication`, `lock_waits`, `slower_statement`, `new_statement`, `frequent_statement`, `waits`, `capacity` or
     /// `request_rate`.
     pub kind: &'static str,
-    /// `critical` or `warning`.
+    /// `critical`, `warning`, or `info` for load without a victim.
     pub severity: &'static str,
+    /// What the incident did to the work of `node`; none if its statements were not measured.
+    pub impact: Option<Impact>,
     /// The most affected node, as `type/id`.
     pub node: String,
     /// The number of further nodes with the same problem.
@@ -159,8 +161,10 @@ pub struct Finding {
     pub statement: Option<String>,
     /// The digest of that statement.
     pub digest: Option<String>,
-    /// The end of the chain; none if the evidence supports no cause.
+    /// The end of the chain; none if no cause was observed or measured.
     pub cause: Option<Cause>,
+    /// The next best explanation, which can be coincident.
+    pub runner_up: Option<Cause>,
     /// From the symptom to the cause. Each link is the reason for the one before it.
     pub chain: Vec<Link>,
     /// The incident's other symptoms. A long list is truncated.
@@ -183,7 +187,7 @@ pub struct Finding {
     pub onset: Range,
     /// When the incident began, if known more precisely than `onset`.
     pub started_at: Option<Timestamp>,
-    /// Whether the reference period has the same problem, so that `onset` is not its start and no cause was tested.
+    /// Whether the reference period has the same problem, so that `onset` is not its start.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_steady: bool,
     /// Whether the incident is still visible in the last sample of the range.
@@ -192,11 +196,49 @@ pub struct Finding {
     pub last_seen: Timestamp,
     /// The query that detected the incident.
     pub sql: String,
-    /// Changes on `node` shortly before the onset. They coincide in time; they need not be the cause.
+    /// What else changed around the onset. These links are coincident: they need not be the cause.
     pub changes: Vec<Change>,
     /// The changes around the onset that `chain` or `details` already mentions.
     #[serde(skip)]
     pub named_changes: Vec<Change>,
+}
+
+/// The harm to a node's work during an incident. Percentages are of all requests, or of the writes if that is more.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct Impact {
+    /// The requests that failed, beyond the usual ones.
+    pub failed_percent: f64,
+    /// The fall in completed requests that failures do not account for.
+    pub lost_percent: f64,
+    /// How much longer the statements that the reference period also has took in total.
+    pub delay_percent: f64,
+    /// The same delay for an average request.
+    pub delay_s: f64,
+    /// The figures, in a sentence or two.
+    pub summary: String,
+}
+
+/// How well the evidence supports a link, from the weakest to the strongest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Grade {
+    /// Only timing or age suggests it.
+    Coincident,
+    /// A counter of the mechanism moved.
+    Measured,
+    /// The server names it.
+    Observed,
+}
+
+impl Grade {
+    /// The name in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Coincident => "coincident",
+            Self::Measured => "measured",
+            Self::Observed => "observed",
+        }
+    }
 }
 
 /// The cause of an incident.
@@ -208,10 +250,21 @@ pub struct Cause {
     pub title: &'static str,
     /// The node, as `type/id`.
     pub node: String,
-    /// The culprit, in a sentence or two.
+    /// The culprit, in a sentence or two. If it is coincident, the wording says so.
     pub summary: String,
     /// The database statement concerned, if any.
     pub statement: Option<String>,
+    /// The grade of the weakest link that leads to it.
+    pub grade: Grade,
+    /// How much of the symptom's extra time or errors it explains, if that was measured.
+    pub share_percent: Option<f64>,
+}
+
+impl Cause {
+    /// Identifies the culprit. Unlike `summary`, it stays the same while the figures of an incident change.
+    pub fn culprit(&self) -> String {
+        format!("{} {} {}", self.id, self.node, crate::statement_shape(self.statement.as_deref().unwrap_or_default()))
+    }
 }
 
 /// A step from a symptom to its cause.
@@ -227,6 +280,11 @@ pub struct Link {
     pub time: Option<Timestamp>,
     /// The query that returns the evidence.
     pub sql: String,
+    /// How well the evidence supports it.
+    pub grade: Grade,
+    /// The fraction of the symptom that it explains, if that was measured.
+    #[serde(skip)]
+    pub(crate) share: Option<f64>,
 }
 
 /// A further symptom of an incident.
@@ -326,7 +384,8 @@ pub struct Detail {
 /// Something that changed on a node.
 #[derive(Debug, Clone, Serialize)]
 pub struct Change {
-    /// One of `setting`, `schema`, `restart`, `version`, `new_statement` and `event`.
+    /// One of `setting`, `schema`, `restart`, `version`, `new_statement` and `event`. A finding can also have `table`,
+    /// `counter` and `node`.
     pub kind: &'static str,
     /// The node, as `type/id`.
     pub node: String,

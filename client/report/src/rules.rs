@@ -1,5 +1,7 @@
 //! The findings of the cluster's rules that overlap the range.
 
+use std::collections::BTreeSet;
+
 use unum_sdk::Error;
 
 use crate::context::{Context, Layout};
@@ -44,6 +46,30 @@ const SAME_PROBLEM: [(&str, &str); 8] = [
     ("replication_lag", "replication"),
     ("lock_wait", "lock_waits"),
 ];
+
+/// Further built-in rules, each with a kind of symptom that accounts for its findings.
+const CONSEQUENCES: [(&str, &str); 6] = [
+    ("connections_near_limit", "lock_waits"),
+    ("logins_failing", "connections"),
+    ("writes_failing", "errors"),
+    ("writes_failing", "failing_statement"),
+    ("writes_failing", "lock_waits"),
+    ("writes_failing", "waits"),
+];
+
+impl Finding {
+    /// The built-in rules whose findings on `node` (`type/id`) are symptoms of this incident.
+    pub fn explained_rules(&self, node: &str) -> BTreeSet<&'static str> {
+        let effects = self.effects.iter().filter(|effect| effect.node == node);
+        let mut kinds: Vec<_> = effects.map(|effect| effect.kind).collect();
+        // A further node without an effect of its own shares the main symptom.
+        if self.node == node || (kinds.is_empty() && self.nodes.iter().any(|other| other == node)) {
+            kinds.push(self.kind);
+        }
+        let pairs = SAME_PROBLEM.into_iter().chain(CONSEQUENCES);
+        pairs.filter(|(_, kind)| kinds.contains(kind)).map(|(rule, _)| rule).collect()
+    }
+}
 
 /// The section, and a caveat if the findings could not be read. `own` are the report's own findings.
 pub(crate) async fn collect(context: &Context<'_>, own: &[Finding]) -> Result<(Section, Option<Caveat>), Error> {

@@ -64,6 +64,7 @@ const ALLOWED: &[&str] = &[
     "client/agent/src/sources/redis/settings.rs",
     "client/agent/src/sources/tikv.rs",
     "client/agent/src/sources/unified_log.rs",
+    "client/report/src/diagnosis/text.rs",
     // Errors of libraries that have no type for them.
     "client/agent/src/runtime/manifest.rs",
     "client/sdk/src/transport/status.rs",

@@ -23,6 +23,9 @@ pub enum Kind {
 /// How long a stopping publisher tries to release its lease.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// How long the agent tries to mark a node as retired, long enough to survive a failover.
+const RETIRE_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Fails if the state directory is unresponsive. This process opens a file there directly and would block in the
 /// kernel.
 pub async fn state_answers(program: &Program, state_dir: Option<&Path>) -> Result<(), Error> {
@@ -72,6 +75,18 @@ pub fn publisher(
          agent.toml, or use `unum agent --table` if it has no such file"
     );
     Ok(publisher.with_instance(instance).with_lease_remedy(remedy))
+}
+
+/// Marks the node as retired, so that its absence raises no alert. Failures are only logged.
+pub(super) async fn retire(publisher: &mut Publisher) {
+    publisher.set_label(NodeDescription::RETIRED_LABEL, "true".to_owned());
+    let why = match tokio::time::timeout(RETIRE_TIMEOUT, publisher.push(Vec::new())).await {
+        Ok(Ok(_)) => return,
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "timed out".to_owned(),
+    };
+    let node = &publisher.node().key;
+    tracing::warn!(%node, why, "cannot mark the node as retired; unless another agent publishes it, run `unum node remove`");
 }
 
 /// Releases the lease so that a successor can take over immediately. Failures are only logged.

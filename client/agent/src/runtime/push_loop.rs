@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use unum_host::collect::host_ip;
 use unum_proto::model::FeatureLevel;
@@ -16,7 +17,7 @@ use unum_sdk::{Error, NodeKey, Publisher, TableName, TableRefusal, TableSnapshot
 use super::feed::{Feeder, RefreshTrigger, feeds};
 use super::merge::Deliveries;
 use super::update::{FeedUpdate, Outage};
-use crate::runtime::lease::{LIVE_TTL_MIN, release};
+use crate::runtime::lease::{LIVE_TTL_MIN, release, retire};
 
 /// Delay between attempts to acquire a lease that another publisher holds.
 const NAME_PAUSE: Duration = Duration::from_secs(1);
@@ -126,13 +127,21 @@ impl Node {
     }
 
     /// Publishes until `end` completes, then releases the lease. Returns only non-retryable errors.
-    pub async fn run(mut self, end: impl Future) -> Result<(), Error> {
+    pub async fn run(self, end: impl Future) -> Result<(), Error> {
+        self.run_or_retire(end, &CancellationToken::new()).await
+    }
+
+    /// Like [`Self::run`], but marks the node as retired if `retired` is cancelled by the time it ends.
+    pub(super) async fn run_or_retire(mut self, end: impl Future, retired: &CancellationToken) -> Result<(), Error> {
         tokio::select! {
             ended = self.publish() => ended?,
             _ = end => {}
         }
         self.subscription = None;
         self.feeds.clear();
+        if retired.is_cancelled() {
+            retire(&mut self.publisher).await;
+        }
         release(&mut self.publisher).await;
         Ok(())
     }

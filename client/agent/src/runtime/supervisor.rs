@@ -39,6 +39,8 @@ struct Running {
     spec: NodeSpec,
     again: RefreshTrigger,
     end: CancellationToken,
+    /// Cancelled before `end` if the node is to be marked as retired.
+    retired: CancellationToken,
     task: JoinHandle<()>,
 }
 
@@ -73,7 +75,7 @@ pub async fn run(
     let mut nodes = BTreeMap::new();
     let (mut declared, mut discoveries) = (file.nodes.clone(), Discoveries::default());
     let mut applied = discoveries.nodes(&declared);
-    apply(&applied, &common, &mut nodes).await.map_err(to_error)?;
+    apply(&applied, Omitted::Stop, &common, &mut nodes).await.map_err(to_error)?;
     tracing::info!(nodes = nodes.len(), file = %path.display(), "agent started");
     let mut ticks = tokio::time::interval(WATCH_INTERVAL);
     loop {
@@ -97,7 +99,8 @@ pub async fn run(
                                 "changes to endpoints, state_dir and config_keys require a restart; reloading only the nodes"
                             );
                         }
-                        let result = apply(&discoveries.nodes(&changed.nodes), &common, &mut nodes).await;
+                        let specs = discoveries.nodes(&changed.nodes);
+                        let result = apply(&specs, Omitted::Retire, &common, &mut nodes).await;
                         log_failure(result.map(|()| declared = changed.nodes), &path);
                     }
                     Err(why) => log_failure(Err(why), &path),
@@ -112,7 +115,7 @@ pub async fn run(
         discoveries.supervise(&declared);
         let wanted = discoveries.nodes(&declared);
         if wanted != applied {
-            log_failure(apply(&wanted, &common, &mut nodes).await.map(|()| applied = wanted), &path);
+            log_failure(apply(&wanted, Omitted::Stop, &common, &mut nodes).await.map(|()| applied = wanted), &path);
         }
         if is_asked {
             tracing::info!("received SIGHUP; reloading");
@@ -141,8 +144,22 @@ fn log_failure(applied: Result<(), String>, path: &Path) {
     }
 }
 
+/// What happens to a running node that is no longer wanted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Omitted {
+    /// It goes down. A member that discovery no longer finds may have failed.
+    Stop,
+    /// It goes down without an alert, because the user took it out of the file.
+    Retire,
+}
+
 /// Stops removed nodes, restarts changed ones and starts new ones. Changes nothing if one is invalid.
-async fn apply(specs: &[NodeSpec], common: &Common, nodes: &mut BTreeMap<NodeKey, Running>) -> Result<(), String> {
+async fn apply(
+    specs: &[NodeSpec],
+    omitted: Omitted,
+    common: &Common,
+    nodes: &mut BTreeMap<NodeKey, Running>,
+) -> Result<(), String> {
     let state_dir = common.state_dir.clone().unwrap_or_else(state_directory);
     let mut wanted = BTreeMap::new();
     for spec in specs {
@@ -157,6 +174,9 @@ async fn apply(specs: &[NodeSpec], common: &Common, nodes: &mut BTreeMap<NodeKey
     for key in gone {
         if let Some(running) = nodes.remove(&key) {
             tracing::info!(node = %key, "node changed or removed in the configuration; stopping its publisher");
+            if omitted == Omitted::Retire && !wanted.contains_key(&key) {
+                running.retired.cancel();
+            }
             running.end.cancel();
             let _ = running.task.await;
         }
@@ -164,9 +184,9 @@ async fn apply(specs: &[NodeSpec], common: &Common, nodes: &mut BTreeMap<NodeKey
     for (key, (spec, sources)) in wanted {
         if let Some(sources) = sources {
             let again = RefreshTrigger::default();
-            let end = CancellationToken::new();
-            let task = tokio::spawn(keep_running(spec.clone(), sources, common.clone(), again.clone(), end.clone()));
-            nodes.insert(key, Running { spec, again, end, task });
+            let (end, retired) = (CancellationToken::new(), CancellationToken::new());
+            let run = keep_running(spec.clone(), sources, common.clone(), again.clone(), end.clone(), retired.clone());
+            nodes.insert(key, Running { spec, again, end, retired, task: tokio::spawn(run) });
         }
     }
     Ok(())
@@ -179,10 +199,11 @@ async fn keep_running(
     common: Common,
     again: RefreshTrigger,
     end: CancellationToken,
+    retired: CancellationToken,
 ) {
     while !end.is_cancelled() {
         let ended = match begin(&spec, &sources, &common, &again) {
-            Ok(node) => node.run(end.cancelled()).await,
+            Ok(node) => node.run_or_retire(end.cancelled(), &retired).await,
             Err(error) => Err(error),
         };
         if let Err(error) = ended {

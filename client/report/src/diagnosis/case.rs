@@ -87,9 +87,9 @@ impl Evidence {
         self.rows.first().map_or(0.0, |row| row.value(column))
     }
 
-    /// Builds a link of the causal chain with `text`, citing this query as its evidence.
+    /// Builds a measured link of the causal chain with `text`, citing this query as its evidence.
     pub(super) fn claim(&self, text: impl Into<String>) -> Link {
-        Link { node: self.node.clone(), text: text.into(), statement: None, time: None, sql: self.source.sql.clone() }
+        Link::new(&self.node, text.into(), self.source.sql.clone())
     }
 }
 
@@ -111,9 +111,20 @@ pub(super) struct Case<'a> {
     pub(super) consulted: &'a RefCell<Vec<Source>>,
     pub(super) node: &'a str,
     pub(super) range: Range,
+    /// A statement that also fails in the reference period. Its errors count as new, and no change explains them.
+    pub(super) steady_failure: Option<&'a str>,
 }
 
 impl<'a> Case<'a> {
+    pub(super) fn new(
+        history: &'a History<'a>,
+        consulted: &'a RefCell<Vec<Source>>,
+        node: &'a str,
+        range: Range,
+    ) -> Self {
+        Self { history, consulted, node, range, steady_failure: None }
+    }
+
     pub(super) fn query(self, subject: &'static str, sql: String) -> Outcome<&'a Evidence> {
         let Some(evidence) = self.history.results.get(&sql) else {
             return Err(Stop::Pending(Query { subject, node: self.node.into(), sql }));
@@ -210,7 +221,7 @@ impl<'a> Reader<'a> {
         function: impl Fn(Case<'_>) -> Outcome<T>,
     ) -> Result<T, Error> {
         loop {
-            let query = match function(Case { history: &self.history, consulted: &RefCell::default(), node, range }) {
+            let query = match function(Case::new(&self.history, &RefCell::default(), node, range)) {
                 Err(Stop::Pending(query)) => query,
                 outcome => return Ok(outcome.unwrap_or_default()),
             };

@@ -103,6 +103,12 @@ impl<'a> Case<'a> {
         Ok(self.sources()?.find(|row| fallback::is_unavailable(row.string("unavailable"), table)).is_some())
     }
 
+    /// Whether the node reports its errors with their codes.
+    pub(super) fn has_error_codes(self) -> Outcome<bool> {
+        let is_listed = self.sources()?.find(|row| row.string("tables").contains("database_errors")).is_some();
+        Ok(is_listed && !self.is_unavailable("database_errors")?)
+    }
+
     pub(super) fn engine(self) -> Outcome<Engine> {
         let source = self.sources()?.rows.first();
         Ok(match source.map_or(self.node.split('/').next().unwrap_or_default(), |row| row.string("kind")) {
@@ -192,6 +198,10 @@ WHERE {} AND metric IN ({}) GROUP BY metric ORDER BY metric",
 
     /// The errors that at least doubled, with their extra counts.
     pub(super) fn new_errors(self) -> Outcome<Vec<(&'a Record, f64)>> {
+        if let Some(wanted) = self.steady_failure.map(shape) {
+            let is_own = |row: &&Record| row.text("digest_text").is_none_or(|text| shape(text) == wanted);
+            return Ok(self.errors()?.rows.iter().filter(is_own).map(|row| (row, row.value("error_count"))).collect());
+        }
         let mut rows = excess(self.errors()?, self.usual().errors()?, &["code", "digest"], "error_count");
         rows.retain(|(row, extra)| 2.0 * extra >= row.value("error_count"));
         Ok(rows)
@@ -225,7 +235,7 @@ WHERE {} AND metric IN ({}) GROUP BY metric ORDER BY metric",
         let log = self.arrivals("Log", "database_log", "time, message")?;
         Ok(log.find(|row| mentions(row.string("message"), parts)).map(|row| {
             let text = format!("The server logged \"{}\".", row.string("message"));
-            log.claim(text).about(row.text("digest_text")).at(row.time("time"))
+            log.claim(text).about(row.text("digest_text")).at(row.time("time")).observed()
         }))
     }
 
@@ -236,7 +246,8 @@ WHERE {} AND metric IN ({}) GROUP BY metric ORDER BY metric",
         let outage = events.find(|row| row.string("kind") == "outage" && matches(row));
         let outage = outage.map(|row| events.claim(row.string("message")).at(row.time("time")));
         let failure = |row: &Record| format!("The agent could not read the database: {}", row.string("message"));
-        Ok(outage.or(failures.find(matches).map(|row| failures.claim(failure(row)).at(row.time("last_success")))))
+        let failure = failures.find(matches).map(|row| failures.claim(failure(row)).at(row.time("last_success")));
+        Ok(outage.or(failure).map(Link::observed))
     }
 
     /// The sessions that were not idle, the longest first, with a row for each sample.

@@ -2,20 +2,28 @@
 
 use std::cmp::{Ordering, Reverse};
 
-use super::causes::{Depth, Explanation, Verdict};
+use super::causes::{Candidate, Depth, Explanation, Verdict};
+use super::impact::{Harm, Severity};
 use super::symptoms::{Class, Symptom};
 use super::text::shape;
-use crate::model::{self, Detail, Effect, Finding, Link, Range, Step};
+use crate::model::{Cause, Detail, Effect, Finding, Grade, Link, Range, Step};
 use crate::range::Samples;
 
 /// The maximum number of effects that a finding lists.
 const EFFECTS_MAX: usize = 8;
 
+/// A slowdown is minor if a simultaneous one on its node costs this many times as much.
+const MINOR_FACTOR: f64 = 4.0;
+
+/// Two rates match if they differ by less than this fraction.
+const RATE_TOLERANCE: f64 = 0.25;
+
 /// A symptom, and the result of testing its causes.
 #[derive(Debug)]
 pub(super) struct Member {
     pub(super) symptom: Symptom,
-    pub(super) verdict: Verdict,
+    verdict: Verdict,
+    is_minor: bool,
 }
 
 /// Symptoms with one cause. The first names the incident.
@@ -34,16 +42,41 @@ impl Symptom {
 }
 
 impl Member {
+    pub(super) fn new(symptom: Symptom, verdict: Verdict) -> Self {
+        Self { symptom, verdict, is_minor: false }
+    }
+
+    fn is_slowdown(&self) -> bool {
+        self.symptom.class.tier() == Class::Slower.tier()
+    }
+
+    fn is_dwarfed_by(&self, other: &Self) -> bool {
+        let (own, theirs) = (&self.symptom, &other.symptom);
+        self.node() == other.node()
+            && own.range.overlaps(&theirs.range)
+            && own.cost_s.zip(theirs.cost_s).is_some_and(|(own, theirs)| theirs > MINOR_FACTOR * own)
+    }
+
+    /// Whether more than timing makes `other` the reason for this symptom: requests time out or connections pile up
+    /// because of the node's main slowdown, or the statement that fails is the one that is held up.
+    fn follows_from(&self, other: &Self) -> bool {
+        let statement = self.symptom.statement();
+        let is_same = !statement.is_empty() && shape(statement) == shape(other.symptom.statement());
+        self.symptom.class.tier() == Class::Errors.tier()
+            && other.is_slowdown()
+            && self.depth().map_or(is_same, |depth| depth == Depth::Consequence && (is_same || !other.is_minor))
+    }
+
     fn node(&self) -> &str {
         &self.symptom.claim.node
     }
 
     fn cause_id(&self) -> Option<&str> {
-        self.verdict.cause.as_ref().map(|(cause, _)| cause.id)
+        self.verdict.cause.as_ref().map(|candidate| candidate.cause.id)
     }
 
     fn explanation(&self) -> Option<&Explanation> {
-        self.verdict.cause.as_ref().map(|(_, explanation)| explanation)
+        self.verdict.cause.as_ref().map(|candidate| &candidate.explanation)
     }
 
     fn depth(&self) -> Option<Depth> {
@@ -87,7 +120,9 @@ impl Member {
         let follows_outage = own.class.tier() == 0
             && touches
             && (theirs.class.tier() == 0 || theirs.range.first_sample >= own.range.first_sample);
-        recurs || follows_outage
+        // A replica counts the replicated writes as requests.
+        let is_starved = own.class == Class::Stopped && theirs.class == Class::Drop && overlaps;
+        recurs || follows_outage || is_starved
     }
 
     /// Whether the symptoms coincide on one node, and begin at about the same time or in the order of cause and effect.
@@ -109,19 +144,23 @@ impl Member {
     fn precedence(&self, other: &Self) -> Ordering {
         let key = |member: &Self| {
             let class = member.symptom.class;
-            // Among kinds of slowness, the best explained one is closest to the cause.
-            (class.tier(), Reverse(member.depth().filter(|_| class.tier() == Class::Slower.tier())), class)
+            // Among the main kinds of slowness, the best explained one is closest to the cause.
+            (class.tier(), member.is_minor, Reverse(member.depth().filter(|_| member.is_slowdown())), class)
         };
         let cost = |member: &Self| member.symptom.cost_s.unwrap_or_default();
         key(self)
             .cmp(&key(other))
             .then(cost(other).total_cmp(&cost(self)))
+            .then(other.symptom.rate.total_cmp(&self.symptom.rate))
             .then(self.symptom.start().cmp(&other.symptom.start()))
     }
 }
 
-/// The incidents, the most serious first.
+/// The incidents, by the kind of their main symptom and then by cost.
 pub(super) fn merge(mut members: Vec<Member>) -> Vec<Incident> {
+    for at in 0..members.len() {
+        members[at].is_minor = members.iter().any(|other| members[at].is_dwarfed_by(other));
+    }
     members.sort_by(Member::precedence);
     let mut incidents: Vec<Incident> = Vec::new();
     for member in members {
@@ -165,6 +204,34 @@ impl Incident {
         &self.lead().symptom
     }
 
+    pub(super) fn symptoms(&self) -> impl Iterator<Item = &Symptom> {
+        self.0.iter().map(|member| &member.symptom)
+    }
+
+    /// The root cause of this incident as a coincident cause of `other`, if a symptom on another node began at the same
+    /// time and grew by the same amount, as cache misses and the queries behind them do.
+    pub(super) fn mirrors(&self, other: &Self) -> Option<Cause> {
+        let theirs = other.symptom();
+        let is_alike = |Member { symptom: own, .. }: &&Member| {
+            own.claim.node != theirs.claim.node
+                && own.began_with(theirs)
+                && (own.rate - theirs.rate).abs() < RATE_TOLERANCE * theirs.rate
+        };
+        let member = self.0.iter().filter(|member| member.depth() == Some(Depth::Root)).find(is_alike)?;
+        let candidate = member.verdict.cause.as_ref().filter(|_| other.lead().depth() < Some(Depth::Root))?;
+        let cause = candidate.describe(Grade::Coincident);
+        Some(Cause { summary: format!("{} {}", cause.summary, member.symptom.claim.text), ..cause })
+    }
+
+    /// The severity, given the measured harm on the main symptom's node.
+    pub(super) fn severity(&self, harm: Option<&Harm>) -> Severity {
+        // Without statistics, nothing shows that a symptom is harmless or that failures are few.
+        let unmeasured =
+            if self.symptom().class.tier() == Class::Errors.tier() { Severity::Critical } else { Severity::Warning };
+        let measured = harm.map_or(unmeasured, |harm| harm.severity);
+        self.symptoms().map(|symptom| Severity::of(symptom.class)).fold(measured, Ord::max)
+    }
+
     fn nodes(&self) -> Vec<String> {
         let mut nodes = vec![self.lead().node().to_owned()];
         for member in &self.0 {
@@ -193,19 +260,19 @@ impl Incident {
     }
 
     /// The finding, without its changes and its share of the node's time.
-    pub(super) fn finding(&self, samples: &Samples, range: &Range) -> Finding {
+    pub(super) fn finding(&self, samples: &Samples, range: &Range, harm: Option<Harm>) -> Finding {
         let (lead, nodes) = (self.lead(), self.nodes());
-        let Member { symptom, verdict } = lead;
+        let Member { symptom, verdict, .. } = lead;
         let others = || self.0.iter().filter(|member| !std::ptr::eq(*member, lead));
         let deeper = others().filter(|member| {
             member.coincides_with(lead) && member.depth() > lead.depth().max(Some(Depth::Consequence))
         });
-        let deeper = deeper.min_by_key(|member| Reverse(member.depth()));
+        let (reasons, bystanders): (Vec<_>, Vec<_>) = deeper.partition(|member| lead.follows_from(member));
+        let deeper = reasons.into_iter().min_by_key(|member| Reverse(member.depth()));
 
         let (mut chain, mut details, mut next_steps) = (lead.chain().to_vec(), Vec::new(), Vec::<Step>::new());
         if let Some(member) = deeper {
-            let claim = &member.symptom.claim;
-            chain.push(Link { text: format!("At the same time: {}", claim.text), ..claim.clone() });
+            chain.push(member.symptom.claim.clone());
             chain.extend_from_slice(member.chain());
         }
         for explanation in deeper.into_iter().chain([lead]).filter_map(Member::explanation) {
@@ -213,10 +280,19 @@ impl Incident {
             next_steps.extend_from_slice(&explanation.steps);
         }
         details.extend(&symptom.details);
-        let cause = deeper.unwrap_or(lead).verdict.cause.as_ref().map(|(cause, explanation)| {
-            let Link { node, text, statement, .. } = explanation.culprit().clone();
-            model::Cause { id: cause.id, title: cause.title, node, summary: text, statement }
-        });
+        let severity = self.severity(harm.as_ref());
+        if severity == Severity::Info {
+            next_steps.retain(|step| step.action.is_none());
+        }
+        let grade = chain.iter().map(|link| link.grade).fold(Grade::Observed, Ord::min);
+        let cause = deeper.unwrap_or(lead).verdict.cause.as_ref().map(|candidate| candidate.describe(grade));
+        let rivals = deeper.into_iter().chain([lead]).filter_map(|member| member.verdict.runner_up.as_ref());
+        let simultaneous = bystanders.iter().filter_map(|member| member.verdict.cause.as_ref());
+        let runner_up = rivals
+            .map(|candidate: &Candidate| candidate.describe(Grade::Observed))
+            .chain(simultaneous.map(|candidate| candidate.describe(Grade::Coincident)))
+            .filter(|rival| cause.as_ref().is_none_or(|cause| cause.id != rival.id))
+            .min_by_key(|rival| Reverse(rival.grade));
         let effects = others().filter(|member| !deeper.is_some_and(|deeper| std::ptr::eq(*member, deeper))).map(
             |Member { symptom, .. }| {
                 let Link { node, text, statement, sql, .. } = symptom.claim.clone();
@@ -235,15 +311,10 @@ impl Incident {
         let last_seen = self.0.iter().map(|member| member.symptom.range.to).fold(symptom.range.to, Ord::max);
         let first_seen =
             samples.after(symptom.range.first_sample).map_or(symptom.range.last_sample, |sample| sample.id);
-        let is_critical = |member: &Member| {
-            matches!(
-                member.symptom.class,
-                Class::Crash | Class::Down | Class::Connections | Class::Errors | Class::Stopped
-            )
-        };
         Finding {
             kind: symptom.kind,
-            severity: if self.0.iter().any(is_critical) { "critical" } else { "warning" },
+            severity: severity.name(),
+            impact: harm.map(|harm| harm.impact),
             node: lead.node().into(),
             other_nodes: nodes.len() as u64 - 1,
             nodes,
@@ -251,6 +322,7 @@ impl Incident {
             statement: symptom.claim.statement.clone(),
             digest: symptom.digest.clone(),
             cause,
+            runner_up,
             chain,
             details: details
                 .into_iter()
@@ -267,7 +339,7 @@ impl Incident {
             onset: samples.span(symptom.range.first_sample, first_seen).unwrap_or(symptom.range),
             started_at: symptom.claim.time,
             last_seen,
-            is_steady: false,
+            is_steady: symptom.is_steady,
             is_ongoing: last_seen >= range.to,
             sql: symptom.claim.sql.clone(),
             changes: Vec::new(),
@@ -289,26 +361,19 @@ mod tests {
     /// Each finding's kind, nodes and cause.
     fn findings(rows: &[Row]) -> Vec<String> {
         let samples = Samples((0..100).map(|id| Sample { id, at: Timestamp(0).plus(60.0 * id as f64) }).collect());
-        let link = |node: &str, text: &str| Link {
-            node: node.into(),
-            text: text.into(),
-            statement: None,
-            time: None,
-            sql: String::new(),
-        };
+        let link = |node: &str, text: &str| Link::new(node, text.into(), String::new());
         let member = |&(node, class, first, cause): &Row| {
             let cause = cause.map(|(id, depth, node)| {
                 let explanation =
                     Explanation { depth, chain: vec![link(node, id)], details: Vec::new(), steps: Vec::new() };
-                (CAUSES.iter().find(|cause| cause.id == id).unwrap(), explanation)
+                Candidate { cause: CAUSES.iter().find(|cause| cause.id == id).unwrap(), explanation }
             });
-            Member {
-                symptom: Symptom::new(class, samples.span(first, first + 10).unwrap(), link(node, "")),
-                verdict: Verdict { cause, ..Verdict::default() },
-            }
+            let mut symptom = Symptom::new(class, samples.span(first, first + 10).unwrap(), link(node, ""));
+            symptom.cost_s = (class == Class::Slower).then_some(first as f64);
+            Member::new(symptom, Verdict { cause, ..Verdict::default() })
         };
         let describe = |incident: &Incident| {
-            let Finding { kind, nodes, cause, .. } = incident.finding(&samples, &samples.span(0, 99).unwrap());
+            let Finding { kind, nodes, cause, .. } = incident.finding(&samples, &samples.span(0, 99).unwrap(), None);
             format!("{kind} {} {}", nodes.join("+"), cause.map_or("none", |cause| cause.id))
         };
         merge(rows.iter().map(member).collect()).iter().map(describe).collect()
@@ -328,6 +393,14 @@ mod tests {
         let denied = ("a", Class::Errors, 20, Some(("missing_privilege", Depth::Root, "a")));
         let expected = ["node_down b none", "errors a missing_privilege", "lock_waits a lock_holder"];
         assert_eq!(findings(&[LOCKS, denied, ("b", Class::Down, 20, None)]), expected);
+    }
+
+    #[test]
+    fn cause_of_a_minor_slowdown_does_not_explain_a_large_one() {
+        // In these rows, a slowdown's first sample is also its cost.
+        let commits = ("a", Class::Slower, 1, Some(("slow_storage", Depth::Root, "a")));
+        let scans = ("a", Class::Slower, 5, Some(("more_work", Depth::Proximate, "a")));
+        assert_eq!(findings(&[commits, scans]), ["slower_statement a more_work"]);
     }
 
     #[test]

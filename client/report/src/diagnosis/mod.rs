@@ -4,29 +4,36 @@
 //! 2. `symptoms` finds the episodes on each suspect.
 //! 3. `causes` tests the usual causes of each symptom, on the node, its host and its peers.
 //! 4. `incidents` merges the symptoms that belong together.
+//! 5. `impact` measures each incident's harm, which sets its severity.
+//! 6. `coincidences` and `shifts` list what else changed.
 
 mod case;
 mod causes;
 mod coincidences;
 mod evidence;
+mod impact;
 mod incidents;
+mod link;
 mod peers;
+mod shifts;
 mod symptoms;
 mod text;
 mod workload;
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use unum_sdk::Error;
 
 use self::case::{Case, Outcome, Reader};
 use self::causes::Verdict;
-use self::incidents::Member;
-use self::symptoms::Class;
+use self::impact::Harm;
+use self::incidents::{Incident, Member};
+use self::symptoms::{Class, Symptom};
 pub use self::text::shape as statement_shape;
 use crate::context::Context;
 use crate::counters::{SESSIONS, STATEMENTS};
-use crate::model::{Caveat, Diagnosis, Step};
+use crate::model::{Caveat, Diagnosis, Grade, Step};
 use crate::units::counted;
 
 /// Every table that [`diagnose`](crate::diagnose) can read, except the lists of history samples and `source_problems`,
@@ -82,32 +89,51 @@ pub(crate) enum Scope {
 }
 
 /// Finds the incidents of the range, and describes the first `findings_max`.
-pub(crate) async fn run(context: &Context<'_>, scope: Scope, findings_max: usize) -> Result<Diagnosis, Error> {
+pub(crate) async fn run(
+    context: &Context<'_>,
+    scope: Scope,
+    findings_max: usize,
+    examines: &(dyn Fn(&str) -> bool + Sync),
+) -> Result<Diagnosis, Error> {
     let mut reader = Reader::new(context);
-    let (members, mut omitted_nodes) = investigate(&mut reader).await?;
+    let (members, mut omitted_nodes) = investigate(&mut reader, examines).await?;
     let steady = match scope {
         Scope::Incidents => Vec::new(),
         Scope::WithSteadyLag => steady_lags(&mut reader, &members, &mut omitted_nodes).await?,
     };
-    let mut incidents = incidents::merge(members);
+    let mut incidents = Vec::new();
+    for incident in incidents::merge(members) {
+        let harm = harm(&mut reader, &incident).await?;
+        incidents.push((incident, harm));
+    }
+    incidents.sort_by_key(|(incident, harm)| Reverse(incident.severity(harm.as_ref())));
     let first_steady = incidents.len();
-    incidents.extend(incidents::merge(steady));
+    incidents.extend(incidents::merge(steady).into_iter().map(|incident| (incident, None)));
     let mut findings = Vec::new();
-    for incident in incidents.iter().take(findings_max) {
-        let mut finding = incident.finding(&context.samples, &context.range);
+    for (incident, harm) in incidents.iter().take(findings_max) {
+        let mut finding = incident.finding(&context.samples, &context.range, harm.clone());
         if findings.len() >= first_steady {
             let text = "Unless the delay is intended, find when it began, and build a report of that time.".into();
             let own = crate::Nodes::named([&finding.node]).condition();
             let sql = format!("SELECT sampled_at, lag_s FROM history.replication WHERE {own} ORDER BY sampled_at");
             finding.next_steps = vec![Step { text, sql: Some(sql), run_on: None, action: None }];
-            finding.is_steady = true;
             findings.push(finding);
             continue;
         }
+        if finding.runner_up.as_ref().is_none_or(|rival| rival.grade == Grade::Coincident) {
+            let mirrored = incidents.iter().find_map(|(other, _)| other.mirrors(incident));
+            finding.runner_up = mirrored.or(finding.runner_up);
+        }
         let node = &finding.node;
-        (finding.changes, finding.named_changes) = reader
-            .evaluate(node, finding.onset, |case| coincidences::changes(case, incident.symptom(), &finding))
-            .await?;
+        if !finding.is_steady {
+            (finding.changes, finding.named_changes) = reader
+                .evaluate(node, finding.onset, |case| coincidences::changes(case, incident.symptom(), &finding))
+                .await?;
+            finding.changes.extend(reader.evaluate(node, finding.onset, shifts::on_node).await?);
+            let others = incidents.iter().flat_map(|(other, _)| other.symptoms());
+            let others = others.filter(|other| !finding.nodes.contains(&other.claim.node));
+            finding.changes.extend(shifts::elsewhere(incident.symptom(), others));
+        }
         if let Some(cost_s) = incident.node_cost_s(node) {
             finding.db_time_percent =
                 Some(100.0 * cost_s / reader.evaluate(node, context.range, database_time).await?.max(cost_s));
@@ -145,12 +171,32 @@ pub(crate) async fn run(context: &Context<'_>, scope: Scope, findings_max: usize
     })
 }
 
+/// Measures an incident on the node of its main symptom, unless that node was down.
+async fn harm(reader: &mut Reader<'_>, incident: &Incident) -> Result<Option<Harm>, Error> {
+    let main = incident.symptom();
+    if main.class == Class::Down {
+        return Ok(None);
+    }
+    let is_local = |other: &&Symptom| other.claim.node == main.claim.node && other.range.overlaps(&main.range);
+    let symptoms: Vec<_> = incident.symptoms().filter(is_local).collect();
+    let harm = reader.evaluate(&main.claim.node, main.range, |case| impact::measure(case, &symptoms)).await;
+    reader.clear();
+    harm
+}
+
 /// Returns the symptoms with their causes, and the suspect nodes that were skipped because of the limits.
-async fn investigate(reader: &mut Reader<'_>) -> Result<(Vec<Member>, BTreeSet<String>), Error> {
+async fn investigate(
+    reader: &mut Reader<'_>,
+    examines: &(dyn Fn(&str) -> bool + Sync),
+) -> Result<(Vec<Member>, BTreeSet<String>), Error> {
     let (mut members, mut omitted) = (Vec::<Member>::new(), BTreeSet::new());
     let (mut investigations, mut intervals) = (0, 0);
     for (position, suspect) in symptoms::screen::suspects(reader).await?.into_iter().enumerate() {
-        if position >= SUSPECTS_MAX || investigations >= INVESTIGATIONS_MAX || intervals >= INTERVALS_MAX {
+        if position >= SUSPECTS_MAX
+            || investigations >= INVESTIGATIONS_MAX
+            || intervals >= INTERVALS_MAX
+            || !examines(&suspect.node)
+        {
             omitted.insert(suspect.node);
             continue;
         }
@@ -160,13 +206,13 @@ async fn investigate(reader: &mut Reader<'_>) -> Result<(Vec<Member>, BTreeSet<S
             if members.iter().filter(|member| member.symptom.is_twin_of(&symptom)).count() >= TWINS_MAX
                 && symptom.class != Class::SlightlySlower
             {
-                members.push(Member { symptom, verdict: Verdict::default() });
+                members.push(Member::new(symptom, Verdict::default()));
                 continue;
             }
             let verdict = causes::explain(reader, &symptom).await?;
             if verdict.cause.is_some() || symptom.class != Class::SlightlySlower {
                 is_investigated = true;
-                members.push(Member { symptom, verdict });
+                members.push(Member::new(symptom, verdict));
             }
         }
         investigations += usize::from(is_investigated);
@@ -190,7 +236,7 @@ async fn steady_lags(
     let mut members = Vec::new();
     for node in nodes {
         let symptom = reader.evaluate(&node, reader.context.range, symptoms::steady_lag).await?;
-        members.extend(symptom.map(|symptom| Member { symptom, verdict: Verdict::default() }));
+        members.extend(symptom.map(|symptom| Member::new(symptom, Verdict::default())));
         reader.clear();
     }
     Ok(members)

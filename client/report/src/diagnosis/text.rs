@@ -1,9 +1,8 @@
 //! Helpers that parse statement texts and messages, and format phrases that several explanations share.
 
+use crate::Record;
 use crate::context::STATEMENT_CHARS_MAX;
-use crate::model::Link;
 use crate::units::number;
-use crate::{Record, Timestamp};
 
 /// Whether the text contains one of the lowercase substrings, ignoring case.
 pub(super) fn mentions(text: &str, parts: &[&str]) -> bool {
@@ -100,6 +99,28 @@ pub(super) fn shares_table(statement: &str, other: &str) -> bool {
     tables(statement).iter().any(|table| names(other, table))
 }
 
+/// The objects that a schema change drops, renames or detaches.
+pub(super) fn removed(ddl: &str) -> Vec<String> {
+    const KINDS: &str =
+        "table column constraint index key view function procedure type schema partition if exists only";
+    let mut tokens = tokens(ddl);
+    tokens.retain(|token| KINDS.split(' ').all(|kind| kind != token));
+    let verbs = (0..tokens.len()).filter(|at| ["drop", "rename", "change", "detach"].contains(&tokens[*at].as_str()));
+    let object = |at: usize| match (tokens.get(at + 1)?.as_str(), tokens.get(at + 2).map(String::as_str)) {
+        ("to", _) => tokens[..at].last().cloned(),
+        (_, Some(".")) => tokens.get(at + 3).cloned(),
+        (name, _) => Some(name.to_owned()),
+    };
+    verbs.filter_map(object).collect()
+}
+
+/// The names that a server's message puts into quotes, without their schemas.
+pub(super) fn quoted(message: &str) -> Vec<String> {
+    let parts = message.split(['"', '\'', '`']).collect::<Vec<_>>();
+    let inner = parts.iter().take(parts.len() - 1).skip(1).filter(|part| !part.contains(' '));
+    inner.filter_map(|part| tokens(part).pop()).collect()
+}
+
 /// The name, if it can be put into any database's SQL without quoting.
 pub(super) fn plain(name: &str) -> Option<&str> {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
@@ -139,18 +160,6 @@ pub(super) fn from_to(usual: f64, now: f64) -> String {
     format!("from {} to {}", number(usual), number(now))
 }
 
-impl Link {
-    /// Adds the statement that the text is about.
-    pub(super) fn about<'a>(mut self, statement: impl Into<Option<&'a str>>) -> Self {
-        self.statement = statement.into().filter(|text| !text.is_empty()).map(abridged);
-        self
-    }
-
-    pub(super) fn at(self, time: Option<Timestamp>) -> Self {
-        Self { time, ..self }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use rand::SeedableRng;
@@ -178,6 +187,15 @@ mod tests {
     }
 
     #[test]
+    fn removed_and_quoted_objects_are_extracted() {
+        assert_eq!(removed("ALTER TABLE s.t DROP COLUMN IF EXISTS a, ADD b int, RENAME `c` TO d"), ["a", "c"]);
+        assert_eq!(removed("ALTER TABLE t RENAME TO u"), ["t"]);
+        assert_eq!(removed("DROP TABLE s.t"), ["t"]);
+        assert_eq!(quoted(r#"column "A" of relation "t" does not exist"#), ["a", "t"]);
+        assert_eq!(quoted("Table 'shop.t' doesn't exist"), ["t"]);
+    }
+
+    #[test]
     fn abridged_statement_keeps_its_from_and_where_clauses() {
         assert!(
             abridged(&format!("SELECT {}z\nFROM t WHERE a = ?", "é, ".repeat(400))).ends_with("FROM t WHERE a = ?")
@@ -186,12 +204,13 @@ mod tests {
 
     #[test]
     fn arbitrary_statement_text_is_normalized_and_abridged_within_the_length_limit() {
-        let parts = ["/*", "*/", "/", "--", "\n", ".", "İ", "é_1", " from ", "$1", "`", "𝒳", "table "];
+        let parts = ["/*", "*/", "/", "--", "\n", ".", "İ", "é_1", " from ", "$1", "`", "𝒳", "table ", "drop ", "to "];
         let mut random = StdRng::seed_from_u64(1);
         for length in 0..500 {
             let text: String = (0..length).map(|_| *parts.choose(&mut random).unwrap()).collect();
             assert_eq!(shape(&format!("/* a */ {text}")), shape(&text));
             assert!(abridged(&text).chars().count() <= STATEMENT_CHARS_MAX && tables(&text).len() <= length);
+            assert!(removed(&text).len() + quoted(&text).len() <= length);
         }
     }
 }

@@ -33,6 +33,11 @@ impl Totals<'_> {
         self.per_second("exec_count")
     }
 
+    /// The executions per second that did not fail.
+    pub(super) fn successes(&self) -> f64 {
+        (self.rate() - self.per_second("sum_errors")).max(0.0)
+    }
+
     pub(super) fn latency_s(&self) -> f64 {
         self.per_execution("sum_latency") / 1e9
     }
@@ -72,6 +77,24 @@ impl<'a> Statement<'a> {
         let (usual, now) = (each(&self.usual), each(&self.now));
         (!self.is_new() && now >= 2.5 * usual && now >= usual + least)
             .then(|| format!("{what} per execution rose {}.", from_to(usual.round(), now.round())))
+    }
+
+    /// The fraction of the statement's slowdown that a slowdown by `factor` explains. Factors multiply, so their
+    /// logarithms are compared.
+    pub(super) fn share_of_slowdown(&self, factor: f64) -> Option<f64> {
+        let slowdown = self.now.latency_s() / self.usual.latency_s();
+        (slowdown.is_finite() && slowdown > 1.0).then(|| factor.ln() / slowdown.ln())
+    }
+
+    /// How many times as many rows or blocks an execution reads as in the reference period.
+    pub(super) fn work_factor(&self) -> f64 {
+        let each = |totals: &Totals<'_>| {
+            ["sum_rows_examined", "sum_blocks_hit", "sum_blocks_read"]
+                .map(|one| totals.per_execution(one))
+                .iter()
+                .sum::<f64>()
+        };
+        each(&self.now).max(1.0) / each(&self.usual).max(1.0)
     }
 
     /// Describes a rise in the work per execution. Unlike latency, that does not depend on other load on the machine.
@@ -133,18 +156,35 @@ ORDER BY sum_latency DESC, digest LIMIT {DIGESTS_MAX}",
         })
     }
 
-    /// Finds a non-routine statement that passes `test` and succeeded in the range, and describes it with `text`.
+    /// Finds a non-routine statement that passes `test` and succeeded in the range, and describes it with `text`. The
+    /// link is coincident.
     pub(super) fn ran(self, text: &str, test: impl Fn(&str) -> bool) -> Outcome<Option<Link>> {
+        if self.steady_failure.is_some() {
+            return Ok(None);
+        }
         let workload = self.workload()?;
         let has_run = |one: &&Statement<'_>| one.now.sum("exec_count") > one.now.sum("sum_errors");
         // The range can overlap the reference, so one execution there does not make it routine.
         let mut rare = workload.statements.iter().filter(has_run).filter(|one| one.usual.sum("exec_count") <= 1.0);
         if let Some(statement) = rare.find(|one| test(one.text)) {
-            return Ok(Some(workload.claim(text, statement)));
+            return Ok(Some(workload.claim(text, statement).coincident()));
         }
         let Some(cluster) = self.cluster()? else { return Ok(None) };
         let jobs = self.on(cluster).events()?;
         let job = jobs.find(|row| row.string("kind") == "ddl" && test(row.string("digest_text")));
-        Ok(job.map(|row| jobs.claim(text).about(row.text("digest_text")).at(row.time("time"))))
+        Ok(job.map(|row| jobs.claim(text).about(row.text("digest_text")).at(row.time("time")).coincident()))
+    }
+
+    /// Like [`Self::ran`], but prefers a statement that also passes `is_connected`, whose link is measured.
+    pub(super) fn ran_connected(
+        self,
+        text: &str,
+        test: impl Fn(&str) -> bool,
+        is_connected: impl Fn(&str) -> bool,
+    ) -> Outcome<Option<Link>> {
+        match self.ran(text, |statement| test(statement) && is_connected(statement))? {
+            Some(link) => Ok(Some(link.measured())),
+            None => self.ran(text, test),
+        }
     }
 }

@@ -4,7 +4,9 @@ use async_trait::async_trait;
 use chrono::FixedOffset;
 use unum_sdk::Error;
 
-use crate::model::{BlindSpot, Cause, Change, Check, Detail, Effect, Finding, Link, Series, Status, Step, Unchecked};
+use crate::model::{
+    BlindSpot, Cause, Change, Check, Detail, Effect, Finding, Grade, Impact, Link, Series, Status, Step, Unchecked,
+};
 use crate::{Cell, Failure, Format, Nodes, Record, Reference, Report, Request, Rows, Sql, Timestamp, collect, render};
 
 const HOSTILE: &str = "\"></pre></svg><script>x</script>\n\n```\n# [a](//b) | \u{1b}[2J\u{202e}";
@@ -103,15 +105,28 @@ async fn text_from_nodes_is_escaped() {
         Change { kind, node: text(), other_nodes: 1, time, is_time_exact: true, text: text(), statement, sql: text() };
     report.changes.push(change.clone());
     report.blind_spots.push(BlindSpot { subject: kind, node: text(), other_nodes: 1, message: text() });
+    let cause = |grade, share_percent| Cause {
+        id: kind,
+        title: kind,
+        node: text() + "3",
+        summary: text(),
+        statement: Some(text()),
+        grade,
+        share_percent,
+    };
     report.findings.push(Finding {
+        impact: Some(Impact { summary: text(), ..Impact::default() }),
         severity: "critical",
         nodes: vec![text(), text()],
-        cause: Some(Cause { id: kind, title: kind, node: text(), summary: text(), statement: Some(text()) }),
+        cause: Some(cause(Grade::Measured, Some(80.0))),
+        runner_up: Some(cause(Grade::Coincident, None)),
         chain: vec![Link {
             node: text() + "2",
             text: text(),
             statement: Some(text() + "2"),
             time: Some(time),
+            grade: Grade::Observed,
+            share: None,
             sql: text(),
         }],
         effects: vec![Effect {
@@ -170,6 +185,21 @@ async fn text_from_nodes_is_escaped() {
             [false, true]
         );
     }
+
+    let assert_in_order = |report: &Report, phrases: &[&str]| {
+        for format in [Format::Html, Format::Markdown] {
+            let text = rendered(report, format);
+            let positions: Option<Vec<usize>> = phrases.iter().map(|phrase| text.find(*phrase)).collect();
+            assert!(positions.is_some_and(|positions| positions.is_sorted()), "{phrases:?} in {text}");
+        }
+    };
+    assert_in_order(
+        &report,
+        &["Impact:", "Cause: setting", "(measured, explains 80", "Observed.", "Runner-up: setting", "(coincident)"],
+    );
+    let finding = &mut report.findings[0];
+    (finding.severity, finding.cause, finding.chain) = ("info", None, Vec::new());
+    assert_in_order(&report, &["Info.", "The cause is unknown", "Possibility: setting", "What changed", "Next steps"]);
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 mod chart;
 mod coverage;
+mod failures;
 mod hosts;
 mod load;
 mod locks;
@@ -11,7 +12,8 @@ mod statements;
 use unum_sdk::Error;
 
 pub(crate) use self::coverage::SOURCES;
-pub(crate) use self::statements::{ERRORS, TOTALS};
+pub(crate) use self::failures::ERRORS;
+pub(crate) use self::statements::TOTALS;
 use crate::context::Context;
 use crate::model::Section;
 use crate::{database_events, events, slices};

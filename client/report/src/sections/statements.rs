@@ -3,12 +3,11 @@
 use unum_proto::schemas::measures::{IS_APPLICATION, IS_MONITORING};
 use unum_sdk::Error;
 
-use super::regressions;
+use super::{failures, regressions};
 use crate::context::{Context, Layout, NODE, ROWS_MAX, STATEMENT_CHARS_MAX};
 use crate::counters::{STATEMENTS, STATUS};
 use crate::model::Unit::{Node, Number, Percent, Seconds, Statement, Time};
-use crate::model::{Column, Range, Status, Table};
-use crate::scope::{Scope, candidate_columns};
+use crate::model::{Column, Range, Table};
 use crate::slices::{self, Leaders, Ranking, descending};
 
 /// PostgreSQL agents of 0.2.0 list a running statement again in each sample, so entries are counted by session and start.
@@ -34,20 +33,6 @@ const TOP: Layout = Layout {
         Column::new("latency_s", "Per execution", Seconds),
         Column::new("reference_latency_s", "Reference", Seconds),
         Column::new("worst_latency_s", "Worst interval", Seconds),
-        Column::new("statement", "Statement", Statement),
-    ],
-};
-
-pub(crate) const ERRORS: Layout = Layout {
-    id: "statement_errors",
-    title: "Failing statements",
-    note: "The share is of the executions in the intervals with errors. PostgreSQL does not count errors per statement.",
-    columns: &[
-        Column::new("node", "Node", Node),
-        Column::sum("errors", "Errors", Number),
-        Column::new("percent", "Share", Percent),
-        Column::sum("per_second", "Errors/s", Number),
-        Column::new("reference_per_second", "Reference", Number),
         Column::new("statement", "Statement", Statement),
     ],
 };
@@ -83,11 +68,9 @@ pub(crate) const TOTALS: Layout = Layout {
 };
 
 pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
-    let (mut failing, totals) = (failing(context).await?, context.table(TOTALS, totals_sql(context)).await?);
-    if totals.rows.iter().any(|row| row.number("errors").is_none()) {
-        let warning = "not available on PostgreSQL, whose statistics omit failed statements; findings use its log and its rollbacks";
-        failing.source.warnings.push(warning.into());
-    }
+    let totals = context.table(TOTALS, totals_sql(context)).await?;
+    let has_postgres = totals.rows.iter().any(|row| row.number("errors").is_none());
+    let failing = failures::table(context, has_postgres).await?;
     Ok(vec![top(context).await?, regressions::table(context).await?, failing, slow(context).await?, totals])
 }
 
@@ -118,50 +101,6 @@ async fn top(context: &Context<'_>) -> Result<Table, Error> {
     );
     let earlier = format!("SELECT COALESCE(digest, '') AS digest, {rates}\n  {earlier} GROUP BY 1");
     context.compared(TOP, [current, earlier], &["digest"], "c.db_time_s DESC").await
-}
-
-async fn failing(context: &Context<'_>) -> Result<Table, Error> {
-    const HAS_FAILED: &str = "sum_errors > 0 AND digest IS NOT NULL";
-    const GROWTH: &str = "c.per_second - COALESCE(r.per_second, 0)";
-    let rates = |columns: &str, range: &Range, selected: &str| {
-        format!(
-            "SELECT {columns}, SUM(sum_errors / interval_s) AS per_second
-  FROM {} t
-  WHERE {selected} AND {HAS_FAILED} AND NOT {IS_MONITORING} AND interval_s > 0 GROUP BY node_type, node_id, digest",
-            context.counters.totals(STATEMENTS, range)
-        )
-    };
-    let [current, earlier] = context.both(|range| rates(&candidate_columns(), range, &context.nodes.databases()));
-    let candidates = format!(
-        "SELECT c.*, {GROWTH} AS weight FROM ({current}) c
-LEFT JOIN ({earlier}) r ON r.node = c.node AND r.digest = c.digest ORDER BY weight DESC LIMIT {}",
-        ROWS_MAX + 1
-    );
-    let scope = match Scope::find(context, &candidates).await? {
-        Ok(scope) => scope,
-        // The table may be missing from the reference period only, so the report's range can still have data.
-        Err(source) if source.status == Status::NoData => Scope::of(&context.range, context.nodes, Vec::new()),
-        Err(source) => return Ok(ERRORS.with(source, Vec::new())),
-    };
-    // Read per-interval deltas, because totals show neither when the errors occurred nor how many executions those
-    // intervals had.
-    let current = format!(
-        "SELECT CONCAT(d.node_type, '/', d.node_id) AS node, digest, MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement,
-    SUM(sum_errors) AS errors, SUM(sum_errors / covered_s) AS per_second,
-    1e2 * SUM(sum_errors) / NULLIF(SUM(exec_count), 0) AS percent, MIN(sample_id) AS onset_sample,
-    MAX(sample_id) AS last_sample, MAX(is_lower_bound) AS is_lower_bound
-  FROM ({}) t
-  JOIN (SELECT * FROM {}
-    WHERE {} AND {HAS_FAILED} AND NOT {IS_MONITORING}) d
-    ON d.node_type = t.node_type AND d.node_id = t.node_id
-  GROUP BY d.node_type, d.node_id, digest",
-        context.range.covered("statements_summary", &scope.nodes),
-        scope.range.call("deltas", "statements_summary"),
-        scope.condition()
-    );
-    let earlier = rates(&format!("{NODE} AS node, digest"), &context.reference, &scope.condition());
-    let table = context.compared(ERRORS, [current, earlier], &["node", "digest"], &format!("{GROWTH} DESC")).await?;
-    Ok(scope.annotate(table))
 }
 
 async fn slow(context: &Context<'_>) -> Result<Table, Error> {

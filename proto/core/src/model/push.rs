@@ -39,12 +39,19 @@ pub struct NodeDescription {
 }
 
 impl NodeDescription {
-    /// An SQL condition on `nodes` that selects the nodes that are expected to push again. It excludes one-off
-    /// publishers: nodes with the maximum TTL (the default for `unum push` and HTTP), and nodes that have pushed only
-    /// once with `TTL_MS_DEFAULT`.
+    /// The label with which an agent marks a node that was taken out of its configuration.
+    #[doc(hidden)]
+    pub const RETIRED_LABEL: &str = "unum.retired";
+
+    /// An SQL condition on `nodes` that selects the nodes that are expected to push again. It excludes retired nodes and
+    /// one-off publishers: nodes with the maximum TTL (the default for `unum push` and HTTP), and nodes that have pushed
+    /// only once with `TTL_MS_DEFAULT`.
     #[doc(hidden)]
     pub fn expects_pushes_sql() -> String {
-        format!("ttl_ms < {TTL_MS_MAX} AND (ttl_ms <> {TTL_MS_DEFAULT} OR sequence > 1)")
+        format!(
+            "ttl_ms < {TTL_MS_MAX} AND (ttl_ms <> {TTL_MS_DEFAULT} OR sequence > 1) AND labels NOT LIKE '%\"{}\":%'",
+            Self::RETIRED_LABEL
+        )
     }
 
     /// Creates a description with the default TTL of 15 seconds and no address, version or labels.

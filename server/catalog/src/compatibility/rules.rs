@@ -4,8 +4,8 @@ use unum_proto::stored::change::Kind;
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{
-    AlarmAlert, BuiltinAdditions, CreateRule, Delivered, Delivery, DropRule, EnableRule, RuleChange, RuleDefinition,
-    RuleDefinitions, RuleResult, RuleResults, RuleRow, RuleStatus, Severity, UnsampledResults,
+    AlarmAlert, BuiltinAdditions, CreateRule, Delivered, Delivery, DropRule, EnableRule, IncidentDetails, RuleChange,
+    RuleDefinition, RuleDefinitions, RuleResult, RuleResults, RuleRow, RuleStatus, Severity, UnsampledResults,
 };
 
 use super::history::sample;
@@ -13,7 +13,7 @@ use super::recorder::{Recorder, Workload};
 use crate::Command;
 
 pub(super) const WORKLOADS: &[Workload] =
-    &[definitions, builtin_additions, findings, result_limits, without_samples, deliveries];
+    &[definitions, builtin_additions, findings, result_limits, without_samples, deliveries, incidents];
 pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_rules, too_many_findings, too_many_findings_of_one_rule];
 
 pub(super) fn statement(change: Change) -> Kind {
@@ -48,6 +48,7 @@ pub(super) fn result(log: &Recorder, rule: &str, status: RuleStatus, items: impl
         item: item.to_string(),
         value: log.state.revision.to_string(),
         reference: "0".into(),
+        incident: None,
     };
     RuleResult {
         rule: rule.into(),
@@ -132,6 +133,27 @@ fn findings(log: &mut Recorder) {
         evaluate(log, result(log, "r", Ok, 0..2));
     }
     log.statement(statement(Change::Drop(DropRule { name: "r".into(), if_exists: false })));
+}
+
+/// An acknowledged incident that gets more culprits than it remembers, rises, falls, and reaches the limits of its row.
+fn incidents(log: &mut Recorder) {
+    let observe = |log: &mut Recorder, details: IncidentDetails| {
+        let mut result = result(log, "incident", RuleStatus::Ok, 0..1);
+        result.rows[0].incident = Some(details);
+        evaluate(log, result);
+    };
+    let details =
+        |severity: Severity, culprit| IncidentDetails { severity: severity.into(), culprit, ..Default::default() };
+    log.statement(creation(rule("incident"), false));
+    observe(log, details(Severity::Warning, 0));
+    log.statement(statement(Change::Acknowledge(1)));
+    (1..=17).chain([2, 1]).for_each(|culprit| observe(log, details(Severity::Warning, culprit)));
+    [Severity::Critical, Severity::Warning].into_iter().for_each(|severity| observe(log, details(severity, 1)));
+    log.statement(creation(rule("incident"), true));
+    for over in [0, 1] {
+        observe(log, IncidentDetails { impact: "i".repeat(256 + over), ..details(Severity::Warning, 1) });
+        observe(log, IncidentDetails { explained_rules: vec!["r".into(); 32 + over], ..details(Severity::Warning, 1) });
+    }
 }
 
 fn result_limits(log: &mut Recorder) {

@@ -14,6 +14,7 @@ use unum_proto::stored::{
 
 use super::{
     OPEN_MAX, OPEN_PER_RULE_MAX, RESOLVED_MAX, ROWS_MAX, RULES_MAX, TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity,
+    incidents,
 };
 use crate::apply::Transition;
 use crate::change::Changed;
@@ -26,8 +27,9 @@ const OVERFLOW: &str = "some rows were left out because the cluster has reached 
 const RULE_OVERFLOW: &str = "some rows were left out because the rule has reached its limit of 2000 open findings";
 
 fn is_within_limits(result: &RuleResult) -> bool {
-    let fits = |RuleRow { node_type, node_id, item, value, reference }: &RuleRow| {
+    let fits = |RuleRow { node_type, node_id, item, value, reference, incident }: &RuleRow| {
         [node_type, node_id, item, value, reference].iter().all(|text| text.len() <= VALUE_BYTES_MAX)
+            && incident.as_ref().is_none_or(incidents::is_within_limits)
     };
     result.message.len() <= TEXT_BYTES_MAX
         && result.reads.iter().map(|table| table.len() + 1).sum::<usize>() <= READS_BYTES_MAX
@@ -178,9 +180,12 @@ impl Transition<'_> {
         self.put_rule(&result.rule, Some(rule));
     }
 
-    /// Stores a finding. From level 3 on, a finding that has just fired gets the next firing sequence number.
+    /// Stores a finding. From level 3 on, a finding that has just fired gets the next firing sequence number. So does a
+    /// revised incident, which destinations then receive again.
     fn put_observed(&mut self, id: u64, before: &Finding, mut finding: Finding) {
-        if self.state.level() >= FeatureLevel::V3 && before.fired_at_us.is_none() && finding.fired_at_us.is_some() {
+        let had_fired = before.fired_at_us.is_some();
+        let is_revised = incidents::revise(&mut finding, had_fired);
+        if is_revised || (self.state.level() >= FeatureLevel::V3 && !had_fired && finding.fired_at_us.is_some()) {
             finding.firing = self.count(|counters| counters.last_firing += 1).last_firing;
         }
         self.put_finding(id, Some(finding));

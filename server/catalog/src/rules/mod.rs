@@ -5,6 +5,7 @@
 //!
 //! - `statements`: creating, dropping and disabling rules, and acknowledging findings.
 //! - `evaluation`: how a rule's result moves its findings from pending to firing to resolved.
+//! - `incidents`: the changing severity and culprit of an incident, and the findings that it explains.
 //! - `delivery`: what each alert destination has received.
 //! - `record`: rules and findings as records of Raft snapshots and backups.
 //!
@@ -12,6 +13,7 @@
 
 mod delivery;
 mod evaluation;
+mod incidents;
 mod record;
 mod statements;
 #[cfg(test)]
@@ -22,8 +24,9 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_step::Kind as Step;
-use unum_proto::stored::{Delivery, Finding, Rule, RuleCounters, RuleRow, Severity};
+use unum_proto::stored::{Delivery, Finding, Rule, RuleCounters, RuleResults, RuleRow, Severity, UnsampledResults};
 
+pub use self::incidents::{Explanations, INCIDENT_RULE, incident_details};
 pub use self::record::{RuleKey, RuleRecord};
 use crate::State;
 use crate::rbac::{Denied, Privilege, Rights, TableVisibility};
@@ -60,6 +63,11 @@ pub const ANY_TABLE: &str = "*";
 /// The feature level that introduced a step.
 pub(crate) fn level_of(step: &Step) -> FeatureLevel {
     match step {
+        Step::Results(RuleResults { results, .. }) | Step::UnsampledResults(UnsampledResults { results, .. })
+            if results.iter().flat_map(|result| &result.rows).any(|row| row.incident.is_some()) =>
+        {
+            FeatureLevel::V4
+        }
         Step::Install(_) | Step::Results(_) | Step::NotifiedThrough(_) => FeatureLevel::V2,
         Step::UnsampledResults(_) | Step::Delivered(_) | Step::AddBuiltins(_) => FeatureLevel::V3,
     }

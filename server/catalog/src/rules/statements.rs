@@ -5,6 +5,7 @@ use unum_proto::model::{CONFIG_TABLE, FeatureLevel};
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::{CreateRule, DropRule, EnableRule, Finding, Rule, RuleChange, RuleDefinition, RuleStatus};
 
+use super::incidents::declared_severity;
 use super::{ANY_TABLE, RULES_MAX, TEXT_BYTES_MAX, is_visible};
 use crate::apply::Transition;
 use crate::rbac::ActiveRoles;
@@ -76,7 +77,7 @@ impl Transition<'_> {
             let name = definition.name.clone();
             let is_disabled = self.state.rules.rule(&name).is_some_and(|before| before.is_disabled);
             // The severity is part of an alert's identity in Alertmanager.
-            if self.state.rules.open_of(&name).any(|(_, finding)| finding.severity != definition.severity) {
+            if self.state.rules.open_of(&name).any(|(_, finding)| declared_severity(finding) != definition.severity) {
                 self.close_findings_of(&name);
             }
             let (definition, version, owner) = (Some(definition), self.state.revision, owner.clone());

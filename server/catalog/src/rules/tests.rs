@@ -2,8 +2,8 @@ use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{
-    BuiltinAdditions, CreateRule, Delivered, DropRule, EnableRule, RuleChange, RuleDefinition, RuleDefinitions,
-    RuleResult, RuleResults, RuleStatus, UnsampledResults, change, history_step,
+    BuiltinAdditions, CreateRule, Delivered, DropRule, EnableRule, IncidentDetails, RuleChange, RuleDefinition,
+    RuleDefinitions, RuleResult, RuleResults, RuleStatus, UnsampledResults, change, history_step,
 };
 
 use super::*;
@@ -28,6 +28,17 @@ fn row(item: &str) -> RuleRow {
     RuleRow { node_type: "db".into(), node_id: "1".into(), item: item.into(), ..RuleRow::default() }
 }
 
+fn incident_rule(severity: Severity) -> RuleDefinition {
+    RuleDefinition { severity: severity.into(), ..definition(INCIDENT_RULE, 0) }
+}
+
+/// An incident that explains the rule `r`.
+fn incident(severity: Severity, culprit: u64) -> RuleRow {
+    let (severity, explained_rules) = (severity.into(), vec!["r".to_owned()]);
+    let incident = Some(IncidentDetails { severity, culprit, explained_rules, ..IncidentDetails::default() });
+    RuleRow { incident, ..row("errors") }
+}
+
 impl Catalog {
     fn with_rule(for_s: u64) -> Self {
         let mut catalog = Self { state: State::default(), now_s: 0, is_unsampled: false };
@@ -39,6 +50,20 @@ impl Catalog {
     fn at_level_3(mut self) -> Self {
         self.apply(&Command::SetLevel { at_us: 0, level: FeatureLevel::V3 }).unwrap();
         self
+    }
+
+    fn with_incident_rule() -> Self {
+        let mut catalog = Self::with_rule(0).at_level_3();
+        catalog.apply(&Command::SetLevel { at_us: 0, level: FeatureLevel::V4 }).unwrap();
+        catalog.create(incident_rule(Severity::Warning)).unwrap();
+        catalog
+    }
+
+    /// Evaluates the rule `incident`, and returns the first finding.
+    fn observe(&mut self, row: RuleRow) -> Finding {
+        self.evaluate(self.result(INCIDENT_RULE, RuleStatus::Ok, vec![row]));
+        self.assert_restores();
+        self.state.rules().finding(1).unwrap().clone()
     }
 
     /// Applies the encoded command. A rejected one must change nothing.
@@ -318,4 +343,75 @@ fn alert_delivery_records_require_feature_level_3_and_keep_the_first_cluster_id(
     catalog.assert_restores();
     let rules = catalog.state.rules();
     assert_eq!((rules.counters().alert_cluster_id, rules.delivery(7).unwrap().revision), (2, catalog.state.revision));
+}
+
+#[test]
+fn incident_fires_again_only_for_a_higher_severity_or_a_new_culprit() {
+    use Severity::{Critical, Warning};
+    let mut catalog = Catalog::with_incident_rule();
+    for (case, severity, culprit, expected) in [
+        ("no cause yet", Warning, 0, (1, Warning)),
+        ("first cause", Warning, 7, (2, Warning)),
+        ("cause goes", Warning, 0, (2, Warning)),
+        ("cause returns", Warning, 7, (2, Warning)),
+        ("new culprit", Warning, 8, (3, Warning)),
+        ("earlier culprit", Warning, 7, (3, Warning)),
+        ("rise", Critical, 7, (4, Critical)),
+        ("fall", Warning, 7, (4, Critical)),
+        ("second rise", Critical, 7, (4, Critical)),
+    ] {
+        let finding = catalog.observe(incident(severity, culprit));
+        assert_eq!((finding.firing, finding.severity()), expected, "{case}");
+    }
+    for culprit in 100..120 {
+        assert!(catalog.observe(incident(Warning, culprit)).culprits.len() <= 16);
+    }
+    assert_eq!(catalog.state.rules().findings().count(), 1);
+}
+
+#[test]
+fn acknowledgement_survives_a_new_culprit_but_not_a_rise() {
+    let mut catalog = Catalog::with_incident_rule();
+    catalog.observe(incident(Severity::Warning, 1));
+    catalog.change(Change::Acknowledge(1)).unwrap();
+    assert!(catalog.observe(incident(Severity::Warning, 2)).acknowledged_at_us.is_some());
+    let risen = catalog.observe(incident(Severity::Critical, 2));
+    assert_eq!((risen.acknowledged_at_us, risen.raised_at_us), (None, Some(180 * SECOND)));
+}
+
+#[test]
+fn critical_incident_survives_the_replacement_of_its_rule_unless_the_declared_severity_changes() {
+    for (severity, expected) in [(Severity::Warning, "firing"), (Severity::Critical, "resolved")] {
+        let mut catalog = Catalog::with_incident_rule();
+        let first = catalog.observe(incident(Severity::Critical, 1));
+        assert_eq!((first.severity(), first.raised_at_us), (Severity::Critical, None));
+        catalog.create(incident_rule(severity)).unwrap();
+        assert_eq!(state_name(catalog.state.rules().finding(1).unwrap()), expected);
+    }
+}
+
+#[test]
+fn incident_details_require_feature_level_4() {
+    let mut catalog = Catalog::with_rule(0).at_level_3();
+    let results = vec![catalog.result("r", RuleStatus::Ok, vec![incident(Severity::Critical, 1)])];
+    let step = Step::Results(RuleResults { sample_id: catalog.sample(), results });
+    let why = catalog.apply(&Command::StepRules { at_us: 0, step }).unwrap_err();
+    assert!(why.contains("feature level 4"), "{why}");
+}
+
+#[test]
+fn incident_explains_only_open_findings_of_its_rules_on_its_node() {
+    let mut catalog = Catalog::with_incident_rule();
+    catalog.observe(incident(Severity::Warning, 1));
+    catalog.create(definition("unrelated", 0)).unwrap();
+    let elsewhere = RuleRow { node_id: "2".into(), ..row("a") };
+    catalog.evaluate(catalog.result("r", RuleStatus::Ok, vec![row("a"), elsewhere]));
+    catalog.evaluate(catalog.result("unrelated", RuleStatus::Ok, vec![row("a")]));
+    let incident_ids = |catalog: &Catalog| -> Vec<_> {
+        let (rules, explanations) = (catalog.state.rules(), Explanations::of(catalog.state.rules()));
+        rules.findings().map(|(_, finding)| explanations.incident_of(finding).map(|(id, _)| id)).collect()
+    };
+    assert_eq!(incident_ids(&catalog), [None, Some(1), None, None]);
+    catalog.run("..");
+    assert_eq!(incident_ids(&catalog), [None; 4]);
 }

@@ -38,16 +38,30 @@ export interface Claim {
   sql: string;
 }
 
+export type Grade = 'observed' | 'measured' | 'coincident';
+
+export interface Cause {
+  id: string;
+  title: string;
+  node: string;
+  summary: string;
+  statement: string | null;
+  grade: Grade;
+  share_percent: number | null;
+}
+
 export interface Incident {
   kind: string;
   severity: string;
+  impact: { summary: string } | null;
   node: string;
   other_nodes: number;
   summary: string;
   statement: string | null;
   digest: string | null;
-  cause: { id: string; title: string; node: string; summary: string; statement: string | null } | null;
-  chain: (Claim & { node: string; time: string | null })[];
+  cause: Cause | null;
+  runner_up: Cause | null;
+  chain: (Claim & { node: string; time: string | null; grade: Grade })[];
   effects: { node: string; summary: string; statement: string | null; from: string; sql: string }[];
   next_steps: Step[];
   ruled_out: { id: string; title: string }[];
@@ -58,6 +72,7 @@ export interface Incident {
   is_lower_bound: boolean;
   onset: ReportRange;
   started_at: string | null;
+  is_steady?: boolean;
   is_ongoing: boolean;
   last_seen: string;
   sql: string;

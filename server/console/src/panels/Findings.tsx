@@ -7,11 +7,19 @@ import { DataTable, type Column } from '../components/DataTable';
 import { Segmented } from '../components/inputs';
 import { Empty } from '../components/messages';
 import { Panel } from '../components/Panel';
-import { foldIntoIncidents, INCIDENT_RULE, type Foldable, type Folded } from '../lib/findings';
+import {
+  foldByHost,
+  foldIntoIncidents,
+  HOST_RULES,
+  INCIDENT_RULE,
+  ruleTitle,
+  type Foldable,
+  type Folded,
+} from '../lib/findings';
 import { formatTime, localizeTimes, plural } from '../lib/format';
 import { groupBy } from '../lib/group';
-import { nodeCondition } from '../sql/nodes';
-import { integer, sql } from '../sql/template';
+import { nodeCondition, nodeName, type NodeKey } from '../sql/nodes';
+import { integer, list, onlyIf, sql } from '../sql/template';
 import { href, useChoice } from '../state/route';
 import { useTime } from '../state/time';
 import { useQuery, type QueryState } from '../state/useQuery';
@@ -33,13 +41,12 @@ export interface Finding extends Foldable {
 }
 
 const FIELDS = sql`id, rule, severity, node_type, node_id, item, value, reference, hint, started_at, fired_at, resolved_at,
-  acknowledged_by, acknowledged_at`;
+  acknowledged_by, acknowledged_at, incident_id`;
 
 /** Whether a finding has fired and is not resolved. */
 const isActive = (row: Finding) => row.fired_at !== null && ['firing', 'unknown'].includes(row.state);
 
-const ruleTitle = (name: string) =>
-  name.replaceAll('_', ' ').replace(/\b(cpu|id|wal)\b/g, (word) => word.toUpperCase());
+const nameOf = ({ node_type, node_id }: Finding) => [node_type, node_id].filter(Boolean).join('/');
 
 const subject = ({ node_type, node_id }: Finding) =>
   node_type && node_id ? (
@@ -71,7 +78,7 @@ function Acknowledge({ finding }: { finding: Finding }) {
 const OBVIOUS = /^(?:ok|up|reachable|running|archiving|valid|1 value)$/i;
 
 function Description({ finding, isLinked }: { finding: Folded<Finding>; isLinked: boolean }) {
-  const { id, rule, item, value, reference, hint, related = [] } = finding;
+  const { id, rule, item, value, reference, hint, related = [], sameHost = [] } = finding;
   const isIncident = rule === INCIDENT_RULE;
   const title = <b class="rule-name">{ruleTitle(isIncident ? (item ?? rule) : rule)}</b>;
   return (
@@ -89,12 +96,30 @@ function Description({ finding, isLinked }: { finding: Folded<Finding>; isLinked
           <b class="error-text">Cause</b> {localizeTimes(reference)}
         </div>
       )}
+      {sameHost.length > 0 && (
+        <small>
+          Also on this host:{' '}
+          {sameHost.slice(0, RELATED_MAX).map((other, index) => (
+            <span key={other.id}>
+              {index > 0 && ', '}
+              <a href={href('incident', { finding: other.id })}>{nameOf(other)}</a> ({other.value})
+            </span>
+          ))}
+          {sameHost.length > RELATED_MAX && ` and ${sameHost.length - RELATED_MAX} more under ${SCOPES.all}`}
+        </small>
+      )}
+      {isLinked && finding.incident_id && (
+        <small>
+          Part of <a href={href('incident', { finding: finding.incident_id })}>incident {finding.incident_id}</a>
+        </small>
+      )}
       {related.slice(0, RELATED_MAX).map((other) => (
         <small key={other.id}>
           Includes{' '}
           <a href={href('incident', { finding: other.id })}>
             {ruleTitle(other.rule)}: {other.item}
           </a>{' '}
+          {nameOf(other) !== nameOf(finding) && `on ${nameOf(other)} `}
           <LongText text={localizeTimes(other.value ?? '')} />
         </small>
       ))}
@@ -161,6 +186,22 @@ export function LinkedFinding({ id, query }: { id: string; query: QueryState<Fin
   );
 }
 
+/** The hosts of the nodes that have a host's finding. The boot time tells hosts of the same name apart. */
+function useHosts(findings: Finding[]) {
+  const query = useQuery<NodeKey & { host: string | null }>(
+    onlyIf(
+      findings.filter(({ rule }) => HOST_RULES.includes(rule)).length > 1,
+      sql`
+SELECT i.node_type, i.node_id, CONCAT(NULLIF(i.hostname, ''), ' ', i.booted_at) AS host
+FROM ${useTime().table(sql`cluster_node_info`)} i
+JOIN (SELECT DISTINCT node_type, node_id FROM inspection.findings WHERE rule IN (${list(HOST_RULES)})) f
+  ON f.node_type = i.node_type AND f.node_id = i.node_id`,
+    ),
+  );
+  const hosts = new Map(query.answer?.rows.map((row) => [nodeName(row), row.host]));
+  return { query, hostOf: (finding: Finding) => hosts.get(nameOf(finding)) ?? undefined };
+}
+
 export function Findings({ node, rule }: { node?: string; rule?: string }) {
   const time = useTime();
   const [scope, setScope] = useChoice('findings', SCOPES, 'active');
@@ -180,7 +221,8 @@ LIMIT ${FINDINGS_MAX}`);
   );
 
   const all = findings.answer?.rows ?? [];
-  const listed = scope === 'all' ? all : foldIntoIncidents(all);
+  const hosts = useHosts(all);
+  const listed = scope === 'all' ? all : foldByHost(foldIntoIncidents(all), hosts.hostOf);
   const open = listed.filter((row) => row.state !== 'resolved');
   const counts = [...groupBy(open, (row) => (isActive(row) ? row.severity : 'pending'))].map(
     ([name, rows]) => `${rows.length} ${name}`,
@@ -197,7 +239,7 @@ LIMIT ${FINDINGS_MAX}`);
         .join(' · ')}
       tools={<Segmented label="Findings to show" options={SCOPES} value={scope} onChange={setScope} />}
       query={findings}
-      extras={[rules]}
+      extras={[rules, hosts.query]}
       limit={FINDINGS_MAX}
       note={time.isPast && shown.length > 0 && pastNote}
       empty={empty}

@@ -1,6 +1,7 @@
-// The nodes at the selected time, with their utilization and failing sources.
+// The nodes at the selected time, with their utilization, failing sources and findings.
 
 import { useMemo } from 'preact/hooks';
+import { INCIDENT_RULE, ruleTitle } from '../lib/findings';
 import { groupBy } from '../lib/group';
 import { nodeName, type NodeKey } from '../sql/nodes';
 import { sql } from '../sql/template';
@@ -26,7 +27,21 @@ interface SourceRow extends NodeKey {
   last_success: string | null;
 }
 
+interface FindingsRow extends NodeKey {
+  critical: string;
+  names: string;
+  started_at: string;
+}
+
+/** A node's active warnings and critical findings. */
+export interface NodeFindings {
+  severity: 'warning' | 'critical';
+  titles: string;
+  since: string;
+}
+
 export interface FleetNode extends NodeRow {
+  findings?: NodeFindings;
   /** Why a source of the node cannot be read. */
   failure?: string;
   /** When the node's health last changed. A failing source does not advance `status_since`. */
@@ -45,6 +60,12 @@ export function labelList(json: string | null): string[] {
     .map(([name, value]) => `${name}=${value}`);
 }
 
+const summarize = ({ critical, names, started_at }: FindingsRow): NodeFindings => ({
+  severity: Number(critical) > 0 ? 'critical' : 'warning',
+  titles: names.split(',').map(ruleTitle).sort().join(', '),
+  since: started_at,
+});
+
 export function useNodes() {
   const time = useTime();
   const query = useQuery<NodeRow>(sql`
@@ -57,8 +78,17 @@ LIMIT ${NODES_MAX}`);
 SELECT node_type, node_id, source, message, last_success FROM ${time.table(sql`cluster_sources`)}
 WHERE state = 'failing'
 LIMIT ${NODES_MAX}`);
+  const findings = useQuery<FindingsRow>(sql`
+SELECT node_type, node_id, COUNT(IF(severity = 'critical', 1, NULL)) AS critical, MIN(started_at) AS started_at,
+  GROUP_CONCAT(DISTINCT IF(rule = ${INCIDENT_RULE}, COALESCE(item, rule), rule)) AS names
+FROM inspection.findings
+WHERE node_id IS NOT NULL AND severity <> 'info' AND fired_at <= ${time.to}
+  AND (resolved_at IS NULL OR resolved_at > ${time.to})
+GROUP BY node_type, node_id
+LIMIT ${NODES_MAX}`);
 
   const nodes = useMemo(() => {
+    const findingsOf = new Map(findings.answer?.rows.map((row) => [nodeName(row), summarize(row)]));
     const failing = groupBy(sources.answer?.rows ?? [], nodeName);
     return (query.answer?.rows ?? []).map((row): FleetNode => {
       const failures = failing.get(nodeName(row));
@@ -66,14 +96,16 @@ LIMIT ${NODES_MAX}`);
         ?.map(({ source, message }) => `${source ?? 'source'}: ${message ?? 'failing'}`)
         .join('; ');
       const labels = labelList(row.labels);
-      const searchText = [nodeName(row), row.status, row.ip, row.version, ...labels].join(' ').toLowerCase();
-      const since = failures && row.status !== 'down' ? failures[0].last_success : row.status_since;
-      return { ...row, failure, since, labelList: labels, searchText };
+      const own = findingsOf.get(nodeName(row));
+      const words = [nodeName(row), row.status, row.ip, row.version, own?.severity, own?.titles, ...labels];
+      const findingsSince = row.status === 'up' ? own?.since : undefined;
+      const since = failures && row.status !== 'down' ? failures[0].last_success : (findingsSince ?? row.status_since);
+      return { ...row, failure, findings: own, since, labelList: labels, searchText: words.join(' ').toLowerCase() };
     });
-  }, [query.answer, sources.answer]);
-  return { query, sources, nodes };
+  }, [query.answer, sources.answer, findings.answer]);
+  return { query, sources, findings, nodes };
 }
 
 export type Fleet = ReturnType<typeof useNodes>;
 
-export const isHealthy = (node: FleetNode) => node.status === 'up' && !node.failure;
+export const isHealthy = (node: FleetNode) => node.status === 'up' && !node.failure && !node.findings;

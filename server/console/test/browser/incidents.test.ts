@@ -185,11 +185,19 @@ test('a finger selects a period on a chart', async () => {
 test("a lock's holder is one click from the Overview, and can be killed there", async () => {
   for (const server of servers) {
     const holder = ask(server, server.holder).join();
+    await tab.go('nodes?show=unhealthy&sort-nodes=Load.desc');
+    await sees(tab.rows('Nodes', `${server.type}/shop`), /critical|warning/, 'lock wait');
+    await sees(tab.rows('Nodes', `${server.type}/shop`).locator('[data-label=Load]'), /^[1-9]/);
     await tab.go('overview');
     const incident = tab.rows('Findings', `${server.type}/shop`).filter({ hasText: 'Cause' });
     await sees(incident, `Includes lock wait: session ${holder} batch`);
     await incident.locator('a[href^="#/incident"]').first().click();
-    await sees(tab.panel('Diagnosis').getByRole('listitem').filter({ hasText: 'Root cause' }), holder, 'batch');
+    await sees(
+      tab.panel('Diagnosis').getByRole('listitem').filter({ hasText: 'Root cause' }),
+      holder,
+      'batch',
+      'observed',
+    );
     await sees(tab.rows('Blocking tree').first(), `${holder} blocks ${WAITERS}`);
     if (server === postgres) {
       await sees(tab.panel('Diagnosis'), `application ${MARKUP}`);

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { nodeKind } from '../../src/lib/nodeKind';
+import { health } from '../../src/pages/nodes/health';
 import { labelList } from '../../src/state/nodes';
 
 const builtIn = (...names: string[]) => names.map((table_name) => ({ table_name, kind: 'built-in' }));
@@ -16,6 +17,17 @@ function tabs(tables: { table_name: string; kind?: string }[], engine?: string):
 
 test('internal labels are hidden', () => {
   assert.deepEqual(labelList('{"unum.push_keys":"0 f6","unumber":"1","zone":"unum.a"}'), ['unumber=1', 'zone=unum.a']);
+});
+
+test("a node's health is its worst problem", () => {
+  const label = (status: string, severity?: 'warning' | 'critical', failure?: string) =>
+    health({ status, failure, findings: severity && { severity, titles: '', since: '' } }).label;
+  assert.equal(label('up'), 'up');
+  assert.equal(label('up', 'warning'), 'warning');
+  assert.equal(label('up', 'critical', 'timeout'), 'critical');
+  assert.equal(label('stale', 'warning'), 'stale');
+  assert.equal(label('stale', 'critical', 'refused'), 'unreachable');
+  assert.equal(label('down', 'critical'), 'down');
 });
 
 test('a program opens on its tables, even if they have the names of database tables', () => {

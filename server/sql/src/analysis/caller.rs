@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use unum_catalog::State;
-use unum_catalog::rules::{Rules, is_visible};
-use unum_proto::stored::Finding;
+use unum_catalog::rules::{INCIDENT_RULE, Rules, is_visible};
+use unum_proto::model::FeatureLevel;
+use unum_proto::stored::{Finding, IncidentDetails, Severity};
 
 use crate::QueryMemory;
 use crate::syntax::names::DEFAULT_SCHEMA;
@@ -37,6 +38,24 @@ impl Caller {
     /// The current rules and findings, regardless of privileges.
     pub fn rules(&self) -> &Rules {
         self.view.reader.rule.as_ref().map_or(self.view.state.rules(), |rule| &rule.findings)
+    }
+
+    /// Whether the caller is a rule whose findings take their severity from their incidents.
+    ///
+    /// The details travel beside the rule's columns, so the rule of an upgraded cluster needs no new text, and no column
+    /// of a user's rule gains a meaning.
+    pub fn pages_by_impact(&self) -> bool {
+        let definition = self.rules().rule(INCIDENT_RULE).and_then(|rule| rule.definition.as_ref());
+        self.rule() == Some(INCIDENT_RULE)
+            && self.state().level() >= FeatureLevel::V4
+            && definition.is_some_and(|definition| definition.severity() == Severity::Warning)
+    }
+
+    /// Attaches details to the calling rule's row with this node (`type/id`) and item. As with rows, the first counts.
+    pub fn describe_incident(&self, node: &str, item: &str, details: IncidentDetails) {
+        if let Some(rule) = &self.view.reader.rule {
+            rule.incidents.lock().entry((node.to_owned(), item.to_owned())).or_insert(details);
+        }
     }
 
     /// Whether the caller has the privileges to see `finding`.

@@ -8,13 +8,14 @@ mod call;
 mod caller;
 mod nested;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use unum_catalog::rules::Rules;
 use unum_proto::model::Row;
-use unum_proto::stored::RuleStatus;
+use unum_proto::stored::{IncidentDetails, RuleRow, RuleStatus};
 
 pub(crate) use self::call::{CURRENT_INCIDENTS, Call, exists};
 pub use self::caller::Caller;
@@ -77,16 +78,29 @@ pub(crate) struct RuleContext {
     /// The current findings. Those in the sample may lack the results of the previous evaluation.
     findings: Rules,
     gaps: Mutex<Gaps>,
+    /// By node, as `type/id`, and kind.
+    incidents: Mutex<BTreeMap<(String, String), IncidentDetails>>,
 }
 
 impl RuleContext {
     pub(crate) fn new(name: &str, findings: &Rules) -> Arc<Self> {
-        Arc::new(Self { name: name.to_owned(), findings: findings.clone(), gaps: Mutex::default() })
+        Arc::new(Self {
+            name: name.to_owned(),
+            findings: findings.clone(),
+            gaps: Mutex::default(),
+            incidents: Mutex::default(),
+        })
     }
 
     /// The gaps of all analyses so far.
     pub(crate) fn gaps(&self) -> Gaps {
         self.gaps.lock().clone()
+    }
+
+    /// The details of the incident that a row of the rule stands for.
+    pub(crate) fn incident(&self, row: &RuleRow) -> Option<IncidentDetails> {
+        let incidents = self.incidents.lock();
+        incidents.get(&(format!("{}/{}", row.node_type, row.node_id), row.item.clone())).cloned()
     }
 
     fn add(&self, gaps: Gaps) {

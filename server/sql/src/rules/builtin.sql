@@ -25,6 +25,64 @@ AS SELECT node_type, id AS node_id, 'status' AS item,
 FROM nodes
 WHERE status = 'down' AND {expects_pushes};
 
+-- Writes are attempted, and practically none succeeds. The leader also runs this rule between samples.
+-- MySQL counts a statement when it starts, except one that read-only mode rejects, and does not tell whether a failed
+-- prepared statement is a write. Its Handler_write includes temporary tables. MariaDB has no Innodb_rows_inserted.
+-- PostgreSQL's tup_inserted, tup_updated and tup_deleted also show writes inside functions. A server without rates has
+-- no `succeeded`, and so no finding.
+CREATE RULE writes_failing SEVERITY CRITICAL FOR '10s'
+HINT 'Applications cannot write to this database. See cluster_lock_waits and cluster_processlist for what writes wait for, and cluster_database_errors for why they fail.'
+AS WITH readings AS (
+  SELECT node_type, node_id,
+    SUM(IF(name LIKE 'Com%', per_second, NULL)) AS started,
+    COALESCE(MAX(IF(name = 'Innodb_rows_inserted', per_second, NULL)), MAX(IF(name = 'Handler_write', per_second, NULL)))
+      + SUM(IF(name IN ('Handler_update', 'Handler_delete'), per_second, 0)) AS changed,
+    SUM(IF(name IN ('writes.failed', 'writes.logged_errors', 'statements.write_errors'), per_second, 0)) AS errors,
+    SUM(IF(name = 'statements.prepared_errors', per_second, 0)) AS prepared_errors,
+    SUM(IF(name = 'Access_denied_errors', per_second, 0)) AS denied,
+    SUM(IF(name = 'writes.read_only', number, 0)) AS read_only,
+    MAX(IF(name = 'writes.succeeded', per_second, NULL)) AS commands,
+    MAX(IF(name = 'writes.attempted_per_second', number, NULL)) AS attempted,
+    MAX(IF(name = 'writes.completed_per_second', number, NULL)) AS completed,
+    SUM(IF(name LIKE '%.tup%', per_second, NULL)) AS tuples
+  FROM cluster_status
+  WHERE status = 'up' AND (name IN ('Com_insert', 'Com_insert_select', 'Com_update', 'Com_update_multi', 'Com_delete',
+      'Com_delete_multi', 'Com_replace', 'Com_replace_select', 'Com_load', 'Innodb_rows_inserted', 'Handler_write',
+      'Handler_update', 'Handler_delete', 'Access_denied_errors', 'statements.write_errors', 'statements.prepared_errors',
+      'writes.read_only', 'writes.succeeded', 'writes.failed', 'writes.logged_errors', 'writes.attempted_per_second',
+      'writes.completed_per_second')
+    OR name LIKE '%.tup%ted')
+  GROUP BY node_type, node_id
+), failures AS (
+  SELECT node_type, node_id, started, changed, commands, completed, tuples,
+    GREATEST(errors + IF(read_only > 0, prepared_errors, LEAST(prepared_errors, COALESCE(started, 0))),
+      LEAST(denied, COALESCE(started, 0)), COALESCE(attempted - completed, 0)) AS failed
+  FROM readings
+), outcomes AS (
+  SELECT node_type, node_id, failed, COALESCE(started, 0) AS started,
+    COALESCE(commands, GREATEST(tuples, COALESCE(completed, 0)), LEAST(changed, GREATEST(started - failed, 0))) AS succeeded
+  FROM failures
+), queues AS (
+  SELECT node_type, node_id, COUNT(*) AS waiting, MAX(`time`) AS seconds
+  FROM cluster_processlist
+  WHERE status = 'up' AND `time` >= 1 AND CASE
+    WHEN state = 'blocked' THEN NOT REGEXP_LIKE(command, '^(b[lrz]|xread|wait)|[.]')
+    WHEN wait = 'IPC: SyncRep' THEN command = 'client backend'
+    WHEN wait = 'Lock: advisory' OR state = 'User lock' OR `user` = 'system user' THEN FALSE
+    WHEN blocked_by <> '' OR wait LIKE 'Lock:%' OR LOWER(state) LIKE 'waiting%' OR LOWER(state) IN ('commit', 'query end')
+      THEN REGEXP_LIKE(LOWER(info), '^[[:space:]]*(insert|update|delete|replace|merge|commit)([^a-z]|$)')
+    END
+  GROUP BY node_type, node_id
+)
+SELECT o.node_type, o.node_id, 'writes' AS item,
+  CONCAT_WS(', ', IF(o.failed > 0, CONCAT(ROUND(o.failed, 1), ' writes a second fail'), NULL),
+    CONCAT(q.waiting, ' writes wait for up to ', q.seconds, ' s'), CONCAT(ROUND(o.succeeded, 1), ' a second succeed')) AS value,
+  'writes succeed' AS reference
+FROM outcomes o
+LEFT JOIN queues q ON q.node_type = o.node_type AND q.node_id = o.node_id
+WHERE (q.waiting >= 2 OR (o.failed >= 1 AND o.failed >= 0.9 * o.started))
+  AND o.succeeded <= 0.05 * (o.failed + COALESCE(q.waiting, 0));
+
 CREATE RULE source_failing SEVERITY WARNING FOR '1m'
 HINT 'A command, file or Prometheus source fails, so its table is out of date. Run unum agent --check on the host of the agent.'
 AS SELECT node_type, node_id, source AS item, COALESCE(message, state) AS value, 'ok' AS reference
@@ -106,19 +164,22 @@ HAVING MAX(IF(c.is_advisory, 0, c.seconds)) >= 10;
 
 -- This and the next two rules report a node once, with its oldest session, so that a pile-up is one finding.
 -- An active transaction without a user is PostgreSQL's autovacuum. One in pg_advisory_lock() is a standby worker.
+-- A logical backup runs for long by design, so all three allow it six hours. If it blocks others, lock_wait reports it.
 CREATE RULE long_transaction SEVERITY WARNING
 HINT 'A long transaction holds locks and keeps old row versions from being removed. Find it in cluster_transactions, and commit it or end its session.'
 AS SELECT node_type, node_id, 'transactions' AS item,
   CONCAT_WS('', ROUND(seconds), ' s in ', COALESCE(CONCAT('session ', NULLIF(session_id, 0)), CONCAT('transaction ', id)),
     CONCAT(' of ', `user`), IF(total > 1, CONCAT(', and ', total - 1, ' more'), ''), CONCAT(': ', NULLIF(query, ''))) AS value,
-  '< 1800 s' AS reference
+  '< 1800 s' AS reference, FALSE AS stale
 FROM (
-  SELECT node_type, node_id, id, session_id, `user`, query, seconds,
-    COUNT(*) OVER (PARTITION BY node_type, node_id) AS total,
-    ROW_NUMBER() OVER (PARTITION BY node_type, node_id ORDER BY seconds DESC, id) AS place
-  FROM cluster_transactions
-  WHERE status = 'up' AND seconds >= 1800 AND (`user` IS NOT NULL OR state <> 'active')
-    AND NOT (state = 'active' AND LOWER(COALESCE(query, '')) LIKE 'select pg_advisory_lock%')
+  SELECT t.node_type, t.node_id, t.id, t.session_id, t.`user`, t.query, t.seconds,
+    COUNT(*) OVER (PARTITION BY t.node_type, t.node_id) AS total,
+    ROW_NUMBER() OVER (PARTITION BY t.node_type, t.node_id ORDER BY t.seconds DESC, t.id) AS place
+  FROM cluster_transactions t
+  LEFT JOIN cluster_processlist p ON p.node_type = t.node_type AND p.node_id = t.node_id AND p.id = t.session_id
+  WHERE t.status = 'up' AND t.seconds >= 1800 AND (t.`user` IS NOT NULL OR t.state <> 'active')
+    AND NOT (t.state = 'active' AND LOWER(COALESCE(t.query, '')) LIKE 'select pg_advisory_lock%')
+    AND (t.seconds >= 21600 OR COALESCE(p.application, '') NOT IN ('pg_dump', 'mysqldump', 'mariadb-dump', 'mydumper'))
 ) t
 WHERE place = 1;
 
@@ -136,6 +197,7 @@ FROM (
   JOIN cluster_processlist p ON p.node_type = t.node_type AND p.node_id = t.node_id AND p.id = t.session_id
   WHERE t.status = 'up' AND p.status = 'up' AND t.seconds >= 300 AND p.`time` >= 300
     AND (p.command = 'Sleep' OR p.state LIKE 'idle in transaction%')
+    AND (p.`time` >= 21600 OR COALESCE(p.application, '') NOT IN ('pg_dump', 'mysqldump', 'mariadb-dump', 'mydumper'))
 ) s
 WHERE place = 1;
 
@@ -154,6 +216,7 @@ FROM (
   FROM cluster_processlist
   WHERE status = 'up' AND `time` >= 300 AND node_type <> 'unum' AND COALESCE(blocked_by, '') = ''
     AND COALESCE(state, '') <> 'User lock'
+    AND (`time` >= 21600 OR COALESCE(application, '') NOT IN ('pg_dump', 'mysqldump', 'mariadb-dump', 'mydumper'))
     AND ((command IN ('Query', 'Execute') AND COALESCE(`user`, '') <> 'system user')
       OR (command = 'client backend' AND state = 'active'))
 ) s

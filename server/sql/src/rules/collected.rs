@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::Schema;
 use unum_catalog::rules::{ROWS_MAX, VALUE_BYTES_MAX, identity};
-use unum_proto::stored::RuleRow;
+use unum_proto::stored::{IncidentDetails, RuleRow};
 
 use crate::Error;
 use crate::values::BatchValues;
@@ -25,6 +25,12 @@ pub(super) fn shortened(text: &str, bytes_max: usize) -> String {
         true => format!("{}{ELLIPSIS}", &text[..text.floor_char_boundary(bytes_max - ELLIPSIS.len())]),
         false => text.to_owned(),
     }
+}
+
+/// Cuts the texts of an incident to the length of a value.
+pub(super) fn shortened_details(details: IncidentDetails) -> IncidentDetails {
+    let [runner_up, impact] = [&details.runner_up, &details.impact].map(|text| shortened(text, VALUE_BYTES_MAX));
+    IncidentDetails { runner_up, impact, ..details }
 }
 
 /// The positions of a rule's columns in its result.
@@ -85,7 +91,7 @@ impl Collected {
                 break;
             }
             let [node_type, node_id, item, value, reference] = texts;
-            let row = RuleRow { node_type, node_id, item, value, reference };
+            let row = RuleRow { node_type, node_id, item, value, reference, incident: None };
             let declared = at.stale.and_then(|column| columns[column].get(index).to_bool());
             if declared.unwrap_or_else(|| is_stale(&row)) { &mut self.stale } else { &mut self.current }.push(row);
         }

@@ -10,7 +10,7 @@ use unum_proto::model::{FeatureLevel, Principal, Who};
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::{CreateRule, Rule, RuleDefinition, RuleResult, RuleRow, RuleStatus};
 
-use super::collected::{Collected, Positions, RESULT_BYTES_MAX, shortened};
+use super::collected::{Collected, Positions, RESULT_BYTES_MAX, shortened, shortened_details};
 use super::inputs::Inputs;
 use crate::analysis::{Gaps, RuleContext};
 use crate::plan::{Planner, plan};
@@ -125,7 +125,7 @@ impl Engine {
                 return RuleResult { status: RuleStatus::NoData.into(), reads, ..failed(rule, why) };
             }
             self.rule_results.retain(findings);
-            let rows = match self.collect(&definition.name, &select, &view, &inputs, memory).await {
+            let mut rows = match self.collect(&definition.name, &select, &view, &inputs, memory).await {
                 Ok(rows) => rows,
                 // A built-in table has only the columns that nodes have pushed.
                 Err(Error::Unknown(Named::Column, why)) if rule.is_builtin => {
@@ -156,6 +156,9 @@ impl Engine {
                 ),
                 false => problem.unwrap_or_else(|| (RuleStatus::Ok, collision.unwrap_or_default().to_owned())),
             };
+            for row in &mut rows.current {
+                row.incident = context.incident(row).map(shortened_details);
+            }
             RuleResult { status: status.into(), reads, rows: rows.current, stale_findings, ..failed(rule, &message) }
         }
         .boxed()

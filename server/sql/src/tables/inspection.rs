@@ -1,6 +1,6 @@
 //! Rules and findings: schema `inspection`, and TiDB's `inspection_result` and `inspection_rules`.
 
-use unum_catalog::rules::{is_visible, severity_name, state_name};
+use unum_catalog::rules::{Explanations, is_visible, severity_name, state_name};
 use unum_common::clock;
 use unum_common::text::timestamp_text;
 use unum_proto::model::NodeKey;
@@ -120,7 +120,7 @@ pub(super) fn rule_rows(view: &ReadContext) -> RowIter<'_> {
 
 typed_rows! {
     const FINDING_COLUMNS;
-    fn finding_row(view: &ReadContext, id: u64, finding: &Finding, row: &RuleRow) {
+    fn finding_row(view: &ReadContext, id: u64, finding: &Finding, row: &RuleRow, incident_id: Option<u64>) {
         let resolved_at = finding.cleared_at_us.filter(|_| finding.resolution > 0);
     }
     "id": UInt64, "Finding ID, for ACKNOWLEDGE FINDING" => id;
@@ -142,6 +142,7 @@ typed_rows! {
     "last_seen_at": Timestamp, "Time of that sample" => finding.last_seen_at_us;
     "acknowledged_by": Text, "User who acknowledged it; NULL if authentication is disabled" => nullable(&finding.acknowledged_by);
     "acknowledged_at": Timestamp, "Time at which it was acknowledged" => finding.acknowledged_at_us;
+    "incident_id": UInt64, "Open finding of the rule incident that explains this open finding; NULL if there is none" => incident_id;
 }
 
 static FINDINGS: SystemTable = SystemTable {
@@ -155,7 +156,11 @@ static FINDINGS: SystemTable = SystemTable {
 
 pub(super) fn finding_rows(view: &ReadContext) -> RowIter<'_> {
     let findings = visible_findings(view, view.state.rules().findings());
-    Box::new(findings.map(move |(id, finding, row)| finding_row(view, id, finding, row)))
+    let explanations = Explanations::of(view.state.rules());
+    Box::new(findings.map(move |(id, finding, row)| {
+        let incident = explanations.incident_of(finding).filter(|(_, own)| is_visible(&own.reads, view.rights()));
+        finding_row(view, id, finding, row, incident.map(|(incident_id, _)| incident_id))
+    }))
 }
 
 typed_rows! {

@@ -6,9 +6,10 @@ use std::time::Duration;
 use chrono::{DateTime, SecondsFormat};
 use unum_catalog::rules::{Rules, severity_name, state_name};
 use unum_common::clock;
-use unum_proto::stored::Finding;
+use unum_proto::stored::{Finding, Severity};
 
 use super::alarms::AlarmKey;
+use super::incident;
 use super::outbox::{Notice, Subject};
 use super::settings::AlertsSection;
 
@@ -57,6 +58,14 @@ pub(super) struct Alert {
     pub(super) ended_at_us: Option<i64>,
     /// How long Alertmanager keeps the alert active unless it is resent.
     pub(super) lifetime: Duration,
+    /// The start of the annotation `summary`.
+    pub(super) headline: String,
+    /// The rest of an incident's `summary`, by sentence.
+    pub(super) diagnosis: Vec<String>,
+    /// In chat, the incident that explains this alert.
+    pub(super) incident: Option<Box<Alert>>,
+    /// In chat, the rules of the findings that this incident explains, and that are not in the same message.
+    pub(super) also_explains: Vec<String>,
 }
 
 pub(super) fn time(us: i64) -> String {
@@ -79,14 +88,19 @@ impl Alert {
             let present = own.iter().copied().chain([common]).filter(|(_, value)| !value.is_empty());
             present.map(|(name, value)| (name, value.to_owned())).collect()
         };
+        let annotations = fields(annotations, ("cluster_name", origin.name.as_deref().unwrap_or_default()));
         Self {
             id: format!("{}/{id}", origin.label),
             labels: fields(labels, ("unum_cluster", &origin.label)),
-            annotations: fields(annotations, ("cluster_name", origin.name.as_deref().unwrap_or_default())),
+            headline: annotations.get("summary").cloned().unwrap_or_default(),
+            annotations,
             url: origin.link("overview"),
             started_at_us: clock::now_us(),
             ended_at_us: None,
             lifetime: HEARTBEAT_LIFETIME,
+            diagnosis: Vec::new(),
+            incident: None,
+            also_explains: Vec::new(),
         }
     }
 
@@ -102,7 +116,19 @@ impl Alert {
         alert
     }
 
-    fn of_finding(origin: &Origin, rules: &Rules, id: u64, finding: &Finding) -> Self {
+    /// The resolution of the warning that an incident was before it became critical. Alertmanager identifies alerts by
+    /// their labels, so it would keep both.
+    pub(super) fn superseded(origin: &Origin, rules: &Rules, notice: &Notice) -> Option<Self> {
+        let Subject::Finding(_, finding) = &notice.subject else { return None };
+        let ended = Notice { subject: notice.subject.clone(), ended_at_us: Some(finding.raised_at_us?) };
+        let mut alert = Self::of(origin, rules, &ended);
+        alert.labels.insert("severity", severity_name(Severity::Warning).to_owned());
+        let summary = phrase(&[("The incident became critical: ", &alert.headline)]);
+        alert.annotations.insert("summary", summary);
+        Some(alert)
+    }
+
+    pub(super) fn of_finding(origin: &Origin, rules: &Rules, id: u64, finding: &Finding) -> Self {
         let row = finding.row.clone().unwrap_or_default();
         let definition = rules.rule(&finding.rule).and_then(|rule| rule.definition.as_ref());
         let node = phrase(&[("", &row.node_type), ("/", &row.node_id)]);
@@ -110,14 +136,16 @@ impl Alert {
         let (item, reference, cause): (&str, &str, &str) =
             if is_incident { ("", "", &row.reference) } else { (&row.item, &row.reference, "") };
         let before_value = if item.is_empty() { ": " } else { " = " };
-        let summary = phrase(&[
+        let headline = phrase(&[
             ("", &finding.rule),
             (" on ", node.trim_start_matches('/')),
             (": ", item),
             (before_value, &row.value),
             (", reference ", reference),
-            (" Cause: ", cause),
         ]);
+        let diagnosis = incident::diagnosis(cause, row.incident.as_ref());
+        let summary = phrase(&[("", &headline), (" ", &diagnosis.join(" "))]);
+        let details = row.incident.clone().unwrap_or_default();
         let alert = Self::new(
             origin,
             // Include the start time, because a restored cluster reuses finding IDs.
@@ -135,6 +163,11 @@ impl Alert {
                 ("value", &row.value),
                 ("reference", reference),
                 ("cause", cause),
+                ("grade", &details.grade),
+                ("runner_up", &details.runner_up),
+                ("runner_up_grade", &details.runner_up_grade),
+                ("impact", &details.impact),
+                ("revised_at", &finding.revised_at_us.map(time).unwrap_or_default()),
                 ("state", state_name(finding)),
                 ("finding_id", &id.to_string()),
                 ("sample_id", &unless_zero(finding.sample_id)),
@@ -146,6 +179,8 @@ impl Alert {
             url: origin.link(&format!("{}?finding={id}", if is_incident { "incident" } else { "overview" })),
             started_at_us: finding.started_at_us,
             lifetime: FINDING_LIFETIME,
+            headline,
+            diagnosis,
             ..alert
         }
     }

@@ -62,7 +62,9 @@ impl Alertmanager {
         post(client, origin, self.has_heartbeat.then(|| Alert::heartbeat(origin)).as_slice()).await?;
 
         let ended = changes.iter().filter(|notice| notice.ended_at_us.is_some());
-        let ended: Vec<_> = ended.map(|notice| (now, Alert::of(origin, current.rules, notice))).collect();
+        let ended = ended.map(|notice| Alert::of(origin, current.rules, notice));
+        let superseded = changes.iter().filter_map(|notice| Alert::superseded(origin, current.rules, notice));
+        let ended: Vec<_> = superseded.chain(ended).map(|alert| (now, alert)).collect();
         self.resolved.retain(|(at, _)| now - *at < RESOLUTIONS_REPEATED_FOR);
         let mut resolved: BTreeMap<&Fields, &Alert> =
             self.resolved.iter().chain(&ended).map(|(_, alert)| (&alert.labels, alert)).collect();

@@ -10,6 +10,7 @@
 //! - `alarms`: selects the alarms that become alerts.
 //! - `outbox`: computes what a destination has not received yet.
 //! - `alert`: an alert's labels and texts.
+//! - `incident`: an incident's texts, and its links to the alerts that it explains.
 //! - `alertmanager`, `webhook`, `slack`: when and in which format each kind of destination is notified.
 //! - `http`: requests, with their secrets and certificates.
 
@@ -18,10 +19,13 @@ mod alert;
 mod alertmanager;
 mod health;
 mod http;
+mod incident;
 mod outbox;
 mod settings;
 mod slack;
 mod stream;
+#[cfg(test)]
+mod tests;
 mod webhook;
 
 use std::net::SocketAddr;

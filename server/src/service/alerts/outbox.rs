@@ -11,6 +11,7 @@ use unum_common::clock;
 use unum_proto::stored::{AlarmAlert, Delivery, Finding, RuleRow, Severity};
 
 use super::alarms::{AlarmKey, Recent};
+use crate::service::rules::URGENT_RULE;
 
 /// An alert before it is formatted.
 #[derive(Debug, Clone)]
@@ -30,6 +31,12 @@ impl Notice {
         let finding = rules.shared_finding(id)?;
         let ended_at_us = finding.cleared_at_us.filter(|_| finding.resolution > 0);
         Some(Self { subject: Subject::Finding(id, finding), ended_at_us })
+    }
+
+    /// Whether it announces an outage, which must not wait for other changes to share its message.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.ended_at_us.is_none()
+            && matches!(&self.subject, Subject::Finding(_, finding) if finding.rule == URGENT_RULE)
     }
 
     fn severity(&self) -> Severity {
@@ -157,7 +164,8 @@ impl Outbox {
         }
         let firing = self.firing(Current { rules: if has_updates { rules } else { &no_findings }, alarms });
         changes.extend(firing.into_iter().filter(|notice| match &notice.subject {
-            Subject::Finding(id, _) => !self.findings.contains_key(id),
+            // A revised incident has a new firing sequence number.
+            Subject::Finding(id, finding) => self.findings.get(id).is_none_or(|sent| sent.firing != finding.firing),
             Subject::Alarm { key, .. } => !self.alarms.contains_key(key),
         }));
         if changes.is_empty() {
@@ -192,6 +200,11 @@ impl Outbox {
 
 /// Copies a purged or evicted finding without its measured values, keeping the fields that identify its alert.
 fn without_values(finding: &Finding) -> Arc<Finding> {
-    let row = finding.row.clone().map(|row| RuleRow { value: String::new(), reference: String::new(), ..row });
+    let row = finding.row.clone().map(|row| RuleRow {
+        value: String::new(),
+        reference: String::new(),
+        incident: None,
+        ..row
+    });
     Arc::new(Finding { row, resolution: 0, ..finding.clone() })
 }

@@ -8,9 +8,9 @@ use tokio::time::Instant;
 
 use super::alert::{Alert, Origin, time};
 use super::http::{Client, Rejected};
-use super::outbox::{Current, Outbox};
+use super::outbox::{Current, Notice, Outbox};
 use super::settings::Format;
-use super::{BATCH_ALERTS, REPEAT_INTERVAL, slack};
+use super::{BATCH_ALERTS, REPEAT_INTERVAL, incident, slack};
 
 /// How long to collect further changes before sending. One evaluation of all rules commits its results in several
 /// batches.
@@ -41,23 +41,29 @@ impl Webhook {
         outbox: &mut Outbox,
     ) -> anyhow::Result<bool> {
         let now = Instant::now();
-        if self.due_at.is_some_and(|at| now < at) {
-            return Ok(false);
-        }
         if self.format == Format::Heartbeat {
+            if self.due_at.is_some_and(|at| now < at) {
+                return Ok(false);
+            }
             let origin = &origin();
             client.post(&body(self.format, origin, &[Alert::heartbeat(origin)], 0)).await?;
             self.due_at = Some(now + REPEAT_INTERVAL);
             return Ok(true);
         }
         let changes = outbox.changes(current);
-        if changes.is_empty() || self.due_at.is_none() {
-            self.due_at = (!changes.is_empty()).then(|| now + GROUP_WAIT);
+        if changes.is_empty() {
+            self.due_at = None;
+            return Ok(false);
+        }
+        if now < *self.due_at.get_or_insert(now + GROUP_WAIT) && !changes.iter().any(Notice::is_urgent) {
             return Ok(false);
         }
         let origin = &origin();
         let (batch, rest) = changes.split_at(changes.len().min(self.batch_alerts));
-        let alerts: Vec<_> = batch.iter().map(|notice| Alert::of(origin, current.rules, notice)).collect();
+        let mut alerts: Vec<_> = batch.iter().map(|notice| Alert::of(origin, current.rules, notice)).collect();
+        if self.format == Format::Slack {
+            incident::link(origin, current.rules, batch, &mut alerts);
+        }
         if let Err(error) = client.post(&body(self.format, origin, &alerts, rest.len())).await {
             let status = error.downcast_ref::<Rejected>().map(|rejected| rejected.status);
             if status != Some(StatusCode::PAYLOAD_TOO_LARGE) || batch.len() == 1 {

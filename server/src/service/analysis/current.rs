@@ -3,13 +3,16 @@
 //! The only state between calls is the calling rule's findings. They determine each node's reference period (see
 //! `periods`), and keep the `kind` of an incident stable while its diagnosis changes.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use unum_catalog::rules::INCIDENT_RULE;
 use unum_catalog::{Node, NodeStatus, State};
 use unum_common::clock;
-use unum_proto::stored::{Finding, RuleStatus};
+use unum_proto::stored::{Finding, RuleStatus, Severity};
 use unum_report::{Nodes, Timestamp};
 use unum_sql::Error;
 
@@ -18,17 +21,14 @@ use super::queries::Queries;
 use super::rows::{Incident, Outcome};
 use crate::service::pushed_rows;
 
-/// The rule whose findings apply when the analysis is not called from a rule.
-const BUILTIN_RULE: &str = "incident";
-
 /// Tables that describe a database's workload. A node that has pushed any of them is treated as a database.
 const WORKLOAD_TABLES: [&str; 4] = ["status", "statements_summary", "session_samples", "session_activity"];
 
 /// The other tables that show symptoms.
 const SYMPTOM_TABLES: [&str; 3] = ["replication", "lock_waits", "database_errors"];
 
-/// Time limit after which the analysis starts no further group of nodes, so that a widespread incident yields a result
-/// before the rule times out.
+/// Time limit after which the analysis starts no further node, so that a widespread incident or a starved replica
+/// yields the worst nodes' results before the rule times out.
 const TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The subject of the caveat that reports omitted nodes. That caveat is dropped, because the omitted nodes are analyzed
@@ -101,7 +101,7 @@ pub(super) async fn analyze(queries: &Queries<'_>) -> Result<Outcome, Error> {
     if caller.rule().is_none() && !is_history_current(state) {
         return no_data("history has no recent sample; see information_schema.history_policy and alarms".to_owned());
     }
-    let rule = caller.rule().unwrap_or(BUILTIN_RULE);
+    let rule = caller.rule().unwrap_or(INCIDENT_RULE);
     let findings = caller.rules().findings().map(|(_, finding)| finding);
     let databases = databases(state, findings.filter(|finding| finding.rule == rule && caller.may_see(finding)));
     // The findings of dropped nodes must still resolve.
@@ -116,7 +116,9 @@ pub(super) async fn analyze(queries: &Queries<'_>) -> Result<Outcome, Error> {
     // Earlier samples were screened by the previous evaluation, unless it failed or left nodes out.
     let is_screened = previous.is_some_and(|rule| rule.status() == RuleStatus::Ok);
     let unscreened = is_screened.then_some(Timestamp(reported_after_us));
-    let mut outcome = diagnose_groups(queries, &timeline, groups(&timeline, recent, &databases, unscreened)).await?;
+    let is_behind = previous.is_some_and(|rule| matches!(rule.status(), RuleStatus::Truncated | RuleStatus::Error));
+    let groups = groups(&timeline, recent, &databases, unscreened);
+    let mut outcome = diagnose_groups(queries, &timeline, groups, is_behind).await?;
     // Warn about skipped samples: an incident that began in them may now be part of the reference period.
     if previous.is_some_and(|rule| rule.status() == RuleStatus::Ok && timeline.precedes(recent, rule.sampled_at_us)) {
         let why =
@@ -124,16 +126,24 @@ pub(super) async fn analyze(queries: &Queries<'_>) -> Result<Outcome, Error> {
         outcome.skipped = Some(why.to_owned());
     }
     outcome.incidents.retain(|incident| incident.details.last_seen.0 > reported_after_us);
-    outcome.incidents.sort_by_key(|incident| incident.details.severity != "critical");
+    let pages_by_impact = caller.pages_by_impact();
+    outcome.incidents.retain(|incident| !pages_by_impact || incident.severity() > Severity::Info);
+    outcome.incidents.sort_by_key(|incident| Reverse(incident.severity()));
     for (name, database) in databases.iter().filter(|(_, database)| database.open().next().is_some()) {
         let mut incidents: Vec<_> = outcome.incidents.iter_mut().filter(|incident| incident.node == *name).collect();
         let symptoms: Vec<_> = incidents.iter().map(|one| (one.kind.as_str(), one.details.onset.from.0)).collect();
         for (index, finding) in continued(&symptoms, database.open().collect()) {
             let (incident, row) = (&mut incidents[index], finding.row.clone().unwrap_or_default());
             incident.kind = row.item;
-            if timeline.has_lost_onset(recent, finding) && !row.reference.is_empty() {
-                incident.cause.get_or_insert(row.reference);
+            if timeline.has_lost_onset(recent, finding) && !row.reference.is_empty() && incident.cause.is_none() {
+                incident.cause = Some(row.reference);
+                incident.grade = row.incident.map(|details| details.grade).filter(|grade| !grade.is_empty());
             }
+        }
+    }
+    if pages_by_impact {
+        for incident in &outcome.incidents {
+            caller.describe_incident(&incident.node, &incident.kind, incident.stored());
         }
     }
     let is_stale =
@@ -179,18 +189,40 @@ fn groups(
     groups.into()
 }
 
+/// Decides which suspect nodes there is time for.
+struct Budget {
+    deadline: Instant,
+    has_begun: AtomicBool,
+}
+
+impl Budget {
+    fn new(time: Duration) -> Self {
+        Self { deadline: Instant::now() + time, has_begun: AtomicBool::new(false) }
+    }
+
+    /// Whether to examine one more node. The worst one is examined even if screening has used up the time.
+    fn admit(&self) -> bool {
+        !self.has_begun.swap(true, Ordering::Relaxed) || Instant::now() < self.deadline
+    }
+}
+
+/// `is_behind` says that the previous evaluation did not finish.
 async fn diagnose_groups(
     queries: &Queries<'_>,
     timeline: &Timeline,
     mut groups: VecDeque<Group>,
+    is_behind: bool,
 ) -> Result<Outcome, Error> {
-    let (started, mut outcome) = (Instant::now(), Outcome::default());
-    while started.elapsed() < TIME_MAX
+    let (budget, mut outcome) = (Budget::new(TIME_MAX), Outcome::default());
+    while Instant::now() < budget.deadline
         && let Some(Group { period, members, is_fleet, since }) = groups.pop_front()
     {
         let nodes = if is_fleet { Nodes::default() } else { Nodes::named(&members) };
         let request = timeline.request(period, nodes);
-        let diagnosis = queries.diagnose(&request, since.unwrap_or(request.from)).await?;
+        // The fleet's suspects include nodes of other groups. They help to merge incidents across nodes, but would use
+        // up the time of every evaluation of a replica that is behind.
+        let examines = |node: &str| (!is_behind || members.contains(node)) && budget.admit();
+        let diagnosis = queries.diagnose(&request, since.unwrap_or(request.from), &examines).await?;
         for finding in diagnosis.findings.into_iter().map(Arc::new) {
             let affected = finding.nodes.iter().filter(|node| members.contains(*node));
             outcome.incidents.extend(affected.map(|node| Incident::on(node, &finding)));
@@ -232,6 +264,14 @@ mod tests {
     use unum_proto::stored::RuleRow;
 
     use super::*;
+
+    #[test]
+    fn only_the_worst_node_is_examined_after_the_time_limit() {
+        for (time, expected) in [(Duration::ZERO, [true, false, false]), (Duration::from_secs(3600), [true; 3])] {
+            let budget = Budget::new(time);
+            assert_eq!([(); 3].map(|()| budget.admit()), expected);
+        }
+    }
 
     #[test]
     fn incident_keeps_its_finding_when_its_diagnosis_changes_but_a_new_incident_does_not_reuse_it() {

@@ -11,6 +11,7 @@ mod queries;
 mod rows;
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use futures::future::BoxFuture;
 use unum_common::clock;
@@ -39,7 +40,7 @@ impl Analyzer for ReportAnalyzer {
 
     fn analyze<'a>(&'a self, subject: &'a Subject, caller: &'a Caller) -> BoxFuture<'a, Result<Analysis, Error>> {
         Box::pin(async move {
-            let queries = Queries { engine: &self.0, caller };
+            let queries = Queries { engine: &self.0, caller, started: Instant::now() };
             let request = match subject {
                 Subject::Current => return current::analyze(&queries).await?.into_analysis(),
                 Subject::Finding(id) => request_for_finding(caller, *id)?,
@@ -51,7 +52,7 @@ impl Analyzer for ReportAnalyzer {
                         .map_or(Reference::Preceding, |(from, to)| Reference::Range(Timestamp(from), Timestamp(to))),
                 },
             };
-            let diagnosis = queries.diagnose(&request, request.from).await?;
+            let diagnosis = queries.diagnose(&request, request.from, &|_: &str| true).await?;
             let outcome = Outcome {
                 incidents: diagnosis.findings.into_iter().map(Incident::new).collect(),
                 caveats: diagnosis.caveats,

@@ -1,6 +1,6 @@
 //! Runs the report's analysis inside the calling statement.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
@@ -11,14 +11,25 @@ use unum_sdk::QueryResult;
 use unum_sql::analysis::Caller;
 use unum_sql::{Engine, Error, Named};
 
+/// After this time, the remaining queries of a rule's analysis fail at once. The analysis then returns the incidents
+/// that it has finished, which the rule's wall-clock limit of 120 seconds would discard.
+const RULE_TIME_MAX: Duration = Duration::from_secs(100);
+
 pub(super) struct Queries<'a> {
     pub(super) engine: &'a Engine,
     pub(super) caller: &'a Caller,
+    pub(super) started: Instant,
 }
 
 impl Queries<'_> {
-    pub(super) async fn diagnose(&self, request: &Request, since: Timestamp) -> Result<Diagnosis, Error> {
-        unum_report::diagnose_since(self, request, since).await.map_err(|error| match error {
+    /// `examines` is asked before each suspect node, worst first. The nodes that it rejects are reported as omitted.
+    pub(super) async fn diagnose(
+        &self,
+        request: &Request,
+        since: Timestamp,
+        examines: &(dyn Fn(&str) -> bool + Sync),
+    ) -> Result<Diagnosis, Error> {
+        unum_report::diagnose_selected(self, request, since, examines).await.map_err(|error| match error {
             unum_sdk::Error::NotPermitted(why) => unum_catalog::rbac::Denied(why).into(),
             unum_sdk::Error::Refused(why) => Error::Invalid(why),
             other => Error::Invalid(other.to_string()),
@@ -43,6 +54,9 @@ pub(crate) fn records_of(batch: RecordBatch) -> Result<Vec<Record>, String> {
 #[async_trait]
 impl Sql for Queries<'_> {
     async fn select(&self, sql: &str) -> Result<Rows, Failure> {
+        if self.caller.rule().is_some() && self.started.elapsed() >= RULE_TIME_MAX {
+            return Err(Failure::Failed(format!("the analysis took longer than {} s", RULE_TIME_MAX.as_secs())));
+        }
         // Lets the thread pool cancel the statement, or lower its priority.
         tokio::task::yield_now().await;
         let (batches, warnings) = self.caller.select_coded(self.engine, sql).await.map_err(|error| match error {

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use unum_proto::stored::RuleStatus;
+use unum_proto::stored::{IncidentDetails, RuleStatus, Severity};
 use unum_proto::typed_rows;
 use unum_report::model::{Cause, Caveat, Finding, Status};
 use unum_sql::Error;
 use unum_sql::analysis::{Analysis, Gaps};
 use unum_sql::tables::read_context::{Reads, SystemTable};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// An incident as it affects one node.
 #[derive(Debug, Clone)]
@@ -17,6 +18,8 @@ pub(super) struct Incident {
     pub(super) kind: String,
     pub(super) summary: String,
     pub(super) cause: Option<String>,
+    /// The grade of `cause`.
+    pub(super) grade: Option<String>,
     pub(super) details: Arc<Finding>,
 }
 
@@ -43,7 +46,46 @@ impl Incident {
             None => (finding.kind, format!("As on {}: {}", finding.node, finding.summary)),
         };
         let cause = finding.cause.as_ref().map(|cause| cause_text(cause, node));
-        Self { node: node.to_owned(), kind: kind.to_owned(), summary, cause, details: Arc::clone(finding) }
+        let grade = finding.cause.as_ref().map(|cause| cause.grade.name().to_owned());
+        Self { node: node.to_owned(), kind: kind.to_owned(), summary, cause, grade, details: Arc::clone(finding) }
+    }
+
+    pub(super) fn severity(&self) -> Severity {
+        match self.details.severity {
+            "critical" => Severity::Critical,
+            "info" => Severity::Info,
+            _ => Severity::Warning,
+        }
+    }
+
+    fn runner_up(&self) -> Option<String> {
+        self.details.runner_up.as_ref().map(|cause| cause_text(cause, &self.node))
+    }
+
+    fn runner_up_grade(&self) -> Option<&'static str> {
+        self.details.runner_up.as_ref().map(|cause| cause.grade.name())
+    }
+
+    /// The impact is measured only on the most affected node.
+    fn impact(&self) -> Option<&str> {
+        self.details.impact.as_ref().filter(|_| self.details.node == self.node).map(|impact| impact.summary.as_str())
+    }
+
+    fn culprit(&self) -> Option<String> {
+        self.details.cause.as_ref().map(Cause::culprit)
+    }
+
+    /// What its finding stores beside the rule's columns.
+    pub(super) fn stored(&self) -> IncidentDetails {
+        IncidentDetails {
+            severity: self.severity().into(),
+            culprit: self.culprit().map_or(0, |culprit| xxh3_64(culprit.as_bytes())),
+            grade: self.grade.clone().unwrap_or_default(),
+            runner_up: self.runner_up().unwrap_or_default(),
+            runner_up_grade: self.runner_up_grade().unwrap_or_default().to_owned(),
+            impact: self.impact().unwrap_or_default().to_owned(),
+            explained_rules: self.details.explained_rules(&self.node).into_iter().map(str::to_owned).collect(),
+        }
     }
 }
 
@@ -101,10 +143,11 @@ typed_rows! {
         let (node_type, node_id) = incident.and_then(|incident| incident.node.split_once('/')).unzip();
         let details = incident.map(|incident| &*incident.details);
         let step = details.and_then(|details| details.next_steps.first());
+        let (runner_up, culprit) = (incident.and_then(Incident::runner_up), incident.and_then(Incident::culprit));
     }
     "ordinal": UInt64, "Position, from 1 for the most important" => index as u64 + 1;
     "status": Text, "incident or, for a check that was not made: no data, withheld or failed" => status;
-    "severity": Text, "warning or critical" => details.map(|details| details.severity);
+    "severity": Text, "critical, warning, or info for load without a victim" => details.map(|details| details.severity);
     "kind": Text, "Kind of symptom, or the check that was not made" => kind;
     "node_type": Text, "Node type" => node_type;
     "node_id": Text, "Node ID" => node_id;
@@ -120,6 +163,11 @@ typed_rows! {
     "last_seen_at": Timestamp, "Time of the last sample that shows it" => details.map(|details| details.last_seen.0);
     "db_time_s": Float64, "Database time that it cost, in seconds" => details.and_then(|details| details.db_time_s);
     "details": Text, "The report's finding as JSON" => json;
+    "grade": Text, "Evidence for the cause: observed or measured" => incident.and_then(|incident| incident.grade.as_deref());
+    "runner_up": Text, "Next best explanation; only a possibility if it is coincident" => runner_up.as_deref();
+    "runner_up_grade": Text, "Evidence for it: observed, measured or coincident" => incident.and_then(Incident::runner_up_grade);
+    "impact": Text, "Harm to the node's work; NULL if it was not measured" => incident.and_then(Incident::impact);
+    "culprit": Text, "Key of the cause that stays the same while its figures change" => culprit.as_deref();
 }
 
 /// The result schema of `history.diagnose`. It is not registered as a table.

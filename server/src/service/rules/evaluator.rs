@@ -23,7 +23,7 @@ use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{Rule, RuleResults, UnsampledResults};
 use unum_raft::Group;
 
-use super::{POLL_INTERVAL, builtin, follows_incidents, propose};
+use super::{POLL_INTERVAL, builtin, follows_incidents, propose, urgent};
 use crate::service::history::HistoryService;
 use crate::service::query::QueryService;
 
@@ -57,7 +57,7 @@ struct Lane {
 pub(super) async fn run(group: Group, queries: Arc<QueryService>, history: HistoryService) {
     let lanes = [false, true].map(|is_for_analyses| Lane { is_for_analyses, ..Lane::default() });
     let [rules, analyses] = lanes.each_ref().map(|lane| lane.run(&group, &queries, &history));
-    tokio::join!(schedule(&group, &history, &lanes), rules, analyses);
+    tokio::join!(schedule(&group, &history, &lanes), rules, analyses, urgent::run(&group, &queries));
 }
 
 async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
@@ -86,7 +86,9 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
             builtin::install(group).await;
         }
         let state = group.state_reader().newest();
-        let evaluated = state.rules().all().map(|(_, rule)| rule.evaluated_revision);
+        // The urgent rule's frequent evaluations must not postpone the other rules while history is off.
+        let evaluated =
+            state.rules().all().filter(|(name, _)| *name != urgent::RULE).map(|(_, rule)| rule.evaluated_revision);
         let latest = evaluated.chain(state.history().latest().map(|sample| sample.revision)).max().unwrap_or(0);
         if latest > last_round {
             (last_round, last_round_at) = (latest, Instant::now());

@@ -3,10 +3,14 @@
 //! - `builtin`: installs the built-in rules.
 //! - `evaluator`: runs the rules on each sample and commits their results.
 //! - `monitor`: raises alarms for rules that fail or do not run, and for late rollout guards.
+//! - `urgent`: runs the rule that detects outages between samples.
 
 mod builtin;
 mod evaluator;
 mod monitor;
+mod urgent;
+
+pub(super) use self::urgent::RULE as URGENT_RULE;
 
 /// The settings of [`start`].
 pub mod alertmanager {

@@ -22,7 +22,11 @@ fn cells(rule: &RuleDefinition) -> String {
         seconds if seconds % 60 == 0 => format!("{} min", seconds / 60),
         seconds => format!("{seconds} s"),
     };
-    format!("`{}` | {:?} | {duration} | {}", rule.name, rule.severity(), tables(&rule.select))
+    let severity = match unum_sql::rules::follows_incidents(rule) {
+        true => "Warning or critical, [by impact](RULES.md#incidents)".to_owned(),
+        false => format!("{:?}", rule.severity()),
+    };
+    format!("`{}` | {severity} | {duration} | {}", rule.name, tables(&rule.select))
 }
 
 #[test]

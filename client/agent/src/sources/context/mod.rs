@@ -216,6 +216,11 @@ impl Context {
         self.state().evidence.add(Record::Log(entry), format, false);
     }
 
+    /// The number of failed writes that the log has reported.
+    pub(crate) fn failed_writes(&self) -> u64 {
+        self.state().evidence.failed_writes()
+    }
+
     pub(crate) fn plan(&self, plan: Plan) {
         self.state().evidence.add_plan(plan);
     }

@@ -10,6 +10,7 @@ use super::LogEntry;
 use crate::sources::redact::hash;
 use crate::sources::rows::{Rows, now_us};
 use crate::sources::samples::{IDLE_MAX, IDLE_MIN};
+use crate::sources::status::writes::is_write;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
@@ -34,16 +35,19 @@ struct Counts {
 pub(super) struct Errors {
     rows_max: usize,
     counts: BTreeMap<Key, Counts>,
+    /// The number of errors whose statement is a write.
+    pub(super) writes: u64,
 }
 
 impl Errors {
     pub(super) fn new(rows_max: usize) -> Self {
-        Self { rows_max, counts: BTreeMap::new() }
+        Self { rows_max, counts: BTreeMap::new(), writes: 0 }
     }
 
     /// Counts a redacted log entry. Once the table is half full, new rows are keyed only by error code. Once it is
     /// full, new errors share a row without a key.
     pub(super) fn count(&mut self, entry: &LogEntry) {
+        self.writes += u64::from(entry.statement.as_deref().is_some_and(is_write));
         let by_code = || Key { code: entry.code.clone(), ..Key::default() };
         let mut full =
             Key { schema: entry.schema.clone(), user: entry.user.clone(), digest: entry.digest.clone(), ..by_code() };

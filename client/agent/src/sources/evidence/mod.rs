@@ -103,6 +103,11 @@ pub(super) struct Evidence {
 }
 
 impl Evidence {
+    /// The number of failed writes that the log has reported.
+    pub(crate) fn failed_writes(&self) -> u64 {
+        self.errors.writes
+    }
+
     pub(super) fn new(spec: &SourceSpec, keeps_plans: bool) -> Self {
         Self {
             dialect: if spec.kind == Kind::Postgres { Dialect::Postgres } else { Dialect::MySql },

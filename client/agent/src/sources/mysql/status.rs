@@ -25,7 +25,11 @@ const INNODB_METRICS: &str = "SELECT IF(NAME = 'lock_deadlocks', 'Innodb_deadloc
 
 /// Selects the total count, time and errors of all statements. Unlike the digest summary, the totals include prepared
 /// statements. Statements inside stored programs have other event names and are excluded.
-pub(super) const STATEMENT_TOTALS: &str = "SELECT SUM(COUNT_STAR) AS count, SUM(SUM_TIMER_WAIT) / 1e12 AS time_s, SUM(SUM_ERRORS) AS errors \
+pub(super) const STATEMENT_TOTALS: &str = "SELECT SUM(COUNT_STAR) AS count, SUM(SUM_TIMER_WAIT) / 1e12 AS time_s, SUM(SUM_ERRORS) AS errors, \
+    SUM(IF(SUBSTRING_INDEX(SUBSTRING_INDEX(EVENT_NAME, '/', -1), '_', 1) IN ('insert', 'update', 'delete', 'replace', 'load'), \
+        SUM_ERRORS, 0)) AS write_errors, \
+    SUM(IF(EVENT_NAME IN ('statement/com/Prepare', 'statement/com/Execute'), SUM_ERRORS, 0)) AS prepared_errors, \
+    @@GLOBAL.read_only + 0 AS read_only \
     FROM performance_schema.events_statements_summary_global_by_event_name \
     WHERE EVENT_NAME LIKE 'statement/sql/%' OR EVENT_NAME LIKE 'statement/com/%'";
 
@@ -47,7 +51,9 @@ impl Variables {
         if parts.server.has_performance_schema {
             let totals = parts.optional("statement totals", STATEMENT_TOTALS).await?.concat();
             let total = |name| Some((format!("statements.{name}"), text(&totals, name)?));
-            found.0.extend(["count", "time_s", "errors"].into_iter().filter_map(total));
+            let names = ["count", "time_s", "errors", "write_errors", "prepared_errors"];
+            found.0.extend(names.into_iter().filter_map(total));
+            found.0.extend(text(&totals, "read_only").map(|value| ("writes.read_only".to_owned(), value)));
         }
         Ok(found)
     }

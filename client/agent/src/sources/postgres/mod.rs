@@ -64,7 +64,7 @@ use super::rows::Named;
 use super::samples::Samples;
 use super::source::{Reading, SetOutcome, Source, TableSelection, Updated};
 use super::spec::SourceSpec;
-use super::status::{Counters, Names};
+use super::status::{Counters, Names, writes};
 use crate::transaction::{Target, apply_once};
 
 #[derive(Debug)]
@@ -85,6 +85,8 @@ struct Memory {
     counters: Counters,
     database_counters: DatabaseCounters,
     summary: Summary,
+    /// The rate of successful writes in the latest `statements_summary`, until `status` has published it.
+    writes_per_second: Option<f64>,
     samples: Samples,
     digests: Digests,
     slow: SlowQueries,
@@ -102,6 +104,7 @@ impl Memory {
             counters: Counters::new(Names::Postgres),
             database_counters: DatabaseCounters::default(),
             summary: Summary::default(),
+            writes_per_second: None,
             samples,
             digests: Digests::new(Dialect::Postgres),
             slow: SlowQueries::default(),
@@ -197,6 +200,7 @@ impl Postgres {
                     }
                     self.report([gap], reading);
                 }
+                ("statements_summary", _) => memory.writes_per_second = writes::executions_per_second(&reading.tables),
                 ("session_samples", _) => {
                     let digest_of = |schema: &str, statement: &str| memory.digests.find(schema, statement);
                     reading.tables.extend(memory.samples.tables(wanted, digest_of));

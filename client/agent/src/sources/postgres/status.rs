@@ -8,7 +8,7 @@ use super::activity::{self, IN_TRANSACTION};
 use super::replication::POSITION;
 use super::session::Server;
 use crate::sources::rows::{Named, text, text_ref};
-use crate::sources::status::Variable;
+use crate::sources::status::{Variable, writes};
 
 /// The maximum number of databases whose counters are listed individually. Each has about 30 variables, so hundreds of
 /// databases would exceed the size limit of a push.
@@ -60,6 +60,21 @@ pub(super) fn queries(server: &Server) -> Vec<String> {
         ),
         variable("'slot.' || slot_name || '.retained_bytes'", &retained, "pg_replication_slots"),
     ];
+    // No counter reliably shows failed statements, but an idle session shows its last one. That gives a lower estimate
+    // of the rate of writes, whatever their outcome. A session that has only just finished one suggests a higher rate.
+    let is_recent_write = |start: &str, query: &str| {
+        let keywords = writes::KEYWORDS.join("|");
+        format!("{start} > now() - interval '2 s' AND {query} ~* '^[[:space:]]*({keywords})[[:space:]]'")
+    };
+    let writers = activity::sessions(
+        server,
+        &is_recent_write("pg_stat_get_backend_activity_start(backend)", "pg_stat_get_backend_activity(backend)"),
+    );
+    all.push(variable(
+        "'writes.attempted_per_second'",
+        "coalesce(sum(CASE WHEN query_start > now() - interval '250 ms' THEN 1 ELSE 0.5 END), 0)",
+        &format!("{writers} WHERE state <> 'active' AND {}", is_recent_write("query_start", "query")),
+    ));
     all.extend((server.number >= 140_000).then(|| counters("wal")));
     all.extend((server.number >= 170_000).then(|| counters("checkpointer")));
     if server.is_standby {

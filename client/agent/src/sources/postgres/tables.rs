@@ -120,7 +120,11 @@ impl Postgres {
         let Some(mut rows) = rows else { return Ok(()) };
         match table {
             "status" => {
-                let variables = memory.database_counters.variables(&rows);
+                let mut variables = memory.database_counters.variables(&rows);
+                variables.push(("writes.logged_errors".to_owned(), self.context.failed_writes().to_string()).into());
+                if let Some(rate) = memory.writes_per_second.take() {
+                    variables.push(("writes.completed_per_second".to_owned(), format!("{rate:.3}")).into());
+                }
                 reading.tables.push(memory.counters.table(variables, self.context.servers()));
                 return Ok(());
             }

@@ -3,6 +3,7 @@
 use ::redis::Value as Reply;
 
 use super::Info;
+use crate::sources::status::writes;
 
 /// All fields of `INFO` except the command statistics, the numbers within them, and the latency events.
 pub(super) fn pairs(info: &Info<'_>, latency_events: &[Vec<Reply>]) -> Vec<(String, String)> {
@@ -39,6 +40,11 @@ pub(super) fn pairs(info: &Info<'_>, latency_events: &[Vec<Reply>]) -> Vec<(Stri
         pairs.extend(fields.map(|(field, seconds)| (format!("latency_events.{name}.{field}"), seconds.to_string())));
     }
     pairs
+}
+
+/// The counters of writes. Earlier versions do not count failed commands.
+pub(super) fn write_pairs(info: &Info<'_>) -> Vec<(String, String)> {
+    if info.is_6_2_or_later() { writes::of_redis(&info.0).into() } else { Vec::new() }
 }
 
 /// The state and the slot counts in a reply to `CLUSTER INFO`.

@@ -38,6 +38,7 @@ impl Redis {
                 let mut pairs = status::pairs(info, &self.latency_events(connection, &mut reading.missing).await?);
                 pairs.retain(|(name, _)| !redact || !errors::is_free_text(name.trim_end_matches(".count")));
                 pairs.extend(self.cluster_state(connection, info).await?);
+                pairs.extend(status::write_pairs(info));
                 reading.tables.push(memory.counters.table(pairs, self.context.servers()));
             }
             "replication" => reading.tables.push(replication::table(info)),

@@ -1,6 +1,7 @@
 //! The `status` table: counter values and their rates.
 
 mod names;
+pub(super) mod writes;
 
 use std::collections::HashMap;
 use std::time::Instant;

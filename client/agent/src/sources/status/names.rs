@@ -16,7 +16,7 @@ const MYSQL_KINDS: Rules = &[
     (COUNTER, r"^aborted_clients$"),
     (
         GAUGE,
-        r"^(acl_|open_|threads_(cached|connected|running)|threadpool_|max_used_|memory_used|global_connection_memory
+        r"^(writes\.|acl_|open_|threads_(cached|connected|running)|threadpool_|max_used_|memory_used|global_connection_memory
             |ddl_schema_version|prepared_stmt_count|not_flushed_|ongoing_|slaves_|slave_heartbeat_period|delayed_insert_threads
             |error_log_(buffered|latest)|key_blocks_|aria_pagecache_blocks_|tc_log_(max_pages_used|page_size)
             |qcache_(free|total|queries)|table_open_cache_active|binlog_(total_bytes|snapshot|disk_use)
@@ -53,11 +53,12 @@ const MYSQL_UNITS: Rules = &[
 ];
 
 const POSTGRES_KINDS: Rules = &[
-    (GAUGE, r"^(numbackends|connections|slot\..*)$ | _age(_s)?$"),
+    (GAUGE, r"^(numbackends|connections|slot\..*)$ | _age(_s)?$ | _per_second$"),
     (
         COUNTER,
         r"^(xact_|blks?_|tup_|temp_|session|parallel_workers|conflicts|deadlocks|checksum_failures|active_time
-            |idle_in_transaction_time|bgwriter\.|wal\.|checkpointer\.|archiver\.\w+_count|statements\.dealloc)",
+            |idle_in_transaction_time|bgwriter\.|wal\.|checkpointer\.|archiver\.\w+_count|statements\.dealloc
+            |writes\.)",
     ),
 ];
 
@@ -71,7 +72,7 @@ const REDIS_KINDS: Rules = &[
             |expired_(keys|fields|subkeys)$|expired_time_cap|expire_cycle_cpu|evicted_|keyspace_|used_cpu_|lazyfreed
             |active_defrag_(hits|misses|key_)|rdb_saves|aof_rewrites$|aof_delayed_fsync|io_threaded_|acl_access_denied
             |errorstat_|eventloop_(cycles|duration_(cmd_)?sum)|reply_buffer_|unexpected_error|uptime_in_
-            |(master|slave)_repl_offset) | _disconnections$",
+            |(master|slave)_repl_offset|writes\.) | _disconnections$",
     ),
     (
         GAUGE,

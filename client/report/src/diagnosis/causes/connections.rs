@@ -3,12 +3,14 @@
 use unum_proto::schemas::measures::Measure;
 
 use super::errors::{counter_rise, either, matching, role_default, with_code};
+use super::settings::Trigger::{Changed, Lowered, SetTo};
 use super::{Cause, DEFAULTS, Depth, Explanation};
 use crate::Record;
 use crate::diagnosis::case::{Case, Outcome, found, heaviest, require};
 use crate::diagnosis::symptoms::Class::{Churn, Connections, Down, Drop, Errors, Surge};
 use crate::diagnosis::symptoms::connection_limit;
 use crate::diagnosis::text::{client, from_to, mentions, starts_with};
+use crate::model::{Grade, Link};
 use crate::units::number;
 
 /// Returns the client whose session count in `case` most exceeds its count in `other`, together with the count in
@@ -29,7 +31,7 @@ pub(super) const LIMIT: Cause = Cause {
     id: "connection_limit",
     title: "Connections used up",
     symptoms: &[Connections, Errors, Down],
-    settings: &["max_connections", "max_user_connections", "maxclients"],
+    settings: &[Lowered("max_connections max_user_connections maxclients")],
     test: |case, symptom| {
         const MESSAGES: &[&str] = &[
             "too many connections",
@@ -59,7 +61,7 @@ pub(super) const LIMIT: Cause = Cause {
         let explanation = explanation
             .through(error)
             .detail(connection_limit(case)?.map(|(_, claim)| claim))
-            .because(role_default(case)?);
+            .because(role_default(case, &["connection"])?);
         if 2.0 * idle < sessions || case.activity()?.seconds(|_| true) > 0.3 * sessions * case.range.seconds {
             return Ok(explanation
                 .depth(Depth::Consequence)
@@ -84,7 +86,7 @@ pub(super) const LOGIN: Cause = Cause {
     title: "Rejected logins",
     symptoms: &[Errors, Down, Drop],
     needs: &["database_errors"],
-    settings: &["requirepass", "require_secure", "ssl", "offline_mode"],
+    settings: &[Changed("requirepass"), SetTo("require_secure* offline_mode", "on"), SetTo("ssl", "off")],
     test: |case, symptom| {
         const MESSAGES: &[&str] =
             &["authentication failed", "using password", "pg_hba", "wrongpass", "noauth", "is blocked", "certificate"];
@@ -97,7 +99,18 @@ pub(super) const LOGIN: Cause = Cause {
             case,
             &["28P01", "28000", "1045", "1129", "1130", "1820", "1862", "3118", "3159", "4151", "WRONGPASS", "NOAUTH"],
         )?;
-        let mut change = role_default(case)?;
+        const LOCKOUTS: &[&str] = &[
+            "password",
+            "identified",
+            "nologin",
+            "valid until",
+            "connection limit",
+            "account lock",
+            "require",
+            "drop ",
+            "acl ",
+        ];
+        let mut change = role_default(case, LOCKOUTS)?;
         if let Some(link) = &mut change
             && mentions(link.statement.as_deref().unwrap_or_default(), &["password", "identified"])
         {
@@ -107,12 +120,11 @@ pub(super) const LOGIN: Cause = Cause {
             let count = counter_rise(case, Measure::FailedLogins.variables(), "failed logins")?;
             error = if count.is_some() { case.logged(MESSAGES)?.or(count) } else { None };
         }
-        let is_lockout = |text: &str| mentions(text, &["password", "nologin", "valid until", "connection limit"]);
-        require(
-            error.is_some()
-                || symptom.class == Drop
-                    && change.as_ref().and_then(|link| link.statement.as_deref()).is_some_and(is_lockout),
-        )?;
+        // Fewer requests alone do not show that logins were rejected.
+        if error.is_none() {
+            require(symptom.class == Drop)?;
+            change = change.filter(|link| link.grade > Grade::Coincident).map(Link::coincident);
+        }
         Ok(either(error, change)?.advise("Give the client the current credentials, or restore the account."))
     },
     ..DEFAULTS
@@ -123,13 +135,15 @@ pub(super) const TERMINATED: Cause = Cause {
     id: "sessions_terminated",
     title: "Terminated sessions",
     symptoms: &[Errors],
-    settings: &["idle_", "wait_timeout", "transaction_timeout", "net_", "max_allowed_packet"],
+    settings: &[Lowered("idle_* wait_timeout *transaction_timeout net_* max_allowed_packet timeout")],
     test: |case, _| {
         let error = with_code(case, &["57P01", "57P05", "25P03", "25P04", "1927", "4031"])?;
-        let killer = case.ran("Another session killed them.", |text| {
-            starts_with(text, &["kill", "client kill"])
-                || mentions(text, &["pg_terminate_backend", "pg_cancel_backend"])
-        })?;
+        let killer = case
+            .ran("Another session killed them.", |text| {
+                starts_with(text, &["kill", "client kill"])
+                    || mentions(text, &["pg_terminate_backend", "pg_cancel_backend"])
+            })?
+            .map(Link::measured);
         let count = counter_rise(
             case,
             &["sessions_killed", "sessions_fatal", "Com_kill", "Aborted_clients"],

@@ -1,12 +1,15 @@
 //! Why statements fail. Codes are MySQL's and TiDB's numbers, PostgreSQL's SQLSTATEs and Redis's prefixes.
 
-use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES};
+use super::settings::Trigger::{Changed, Lowered, SetTo};
+use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES, settings};
 use crate::Record;
-use crate::diagnosis::case::{Case, Outcome, found, heaviest, require};
+use crate::diagnosis::case::{Case, Outcome, found, heaviest, optional, require};
 use crate::diagnosis::evidence::Engine;
 use crate::diagnosis::symptoms::Class::{Crash, Down, Errors};
 use crate::diagnosis::symptoms::Symptom;
-use crate::diagnosis::text::{from_to, is_ddl, is_write, mentions, names, shares_table, starts_with};
+use crate::diagnosis::text::{
+    from_to, is_ddl, is_write, mentions, names, quoted, removed, shares_table, starts_with, tables,
+};
 use crate::events::is_account_change;
 use crate::model::Link;
 use crate::units::{counted, number};
@@ -25,7 +28,7 @@ pub(super) fn matching(case: Case<'_>, test: impl Fn(&Record) -> bool) -> Outcom
     let all: f64 = errors.iter().map(|(_, count)| count).sum();
     errors.retain(|(row, _)| test(row));
     let own: f64 = errors.iter().map(|(_, count)| count).sum();
-    let Some((row, _)) = heaviest(errors, |(_, count)| *count).filter(|_| own >= (SHARE_MIN * all).max(2.0)) else {
+    let Some((row, _)) = heaviest(&errors, |(_, count)| *count).filter(|_| own >= (SHARE_MIN * all).max(2.0)) else {
         return Ok(None);
     };
     let (evidence, code) = (case.errors()?, row.string("code"));
@@ -36,7 +39,8 @@ pub(super) fn matching(case: Case<'_>, test: impl Fn(&Record) -> bool) -> Outcom
     let (name, user, message) =
         (part("error_name", " (", ")"), part("user", " for user ", ""), part("message", ": \"", "\""));
     let text = format!("Error {code}{name} occurred {}{user}{message}.", counted(count as u64, "time"));
-    Ok(Some(evidence.claim(text).about(row.text("digest_text"))))
+    let extra: f64 = errors.iter().filter(|(other, _)| other.string("code") == code).map(|(_, count)| count).sum();
+    Ok(Some(evidence.claim(text).about(row.text("digest_text")).observed().sharing(extra / all)))
 }
 
 pub(super) fn with_code(case: Case<'_>, codes: &[&str]) -> Outcome<Option<Link>> {
@@ -60,19 +64,24 @@ pub(super) fn counter_rise(case: Case<'_>, names: &[&str], what: &str) -> Outcom
 
 /// Builds an explanation from an effect, its reason, or both.
 pub(super) fn either(effect: Option<Link>, reason: Option<Link>) -> Outcome<Explanation> {
-    Ok(match reason {
-        Some(reason) => Explanation::new(reason).through(effect),
-        None => Explanation::new(found(effect)?),
+    Ok(match effect {
+        Some(effect) => Explanation::new(effect).because(reason),
+        None => Explanation::new(found(reason)?),
     })
 }
 
-fn related_ddl(case: Case<'_>, symptom: &Symptom) -> Outcome<Option<Link>> {
-    let is_related = |ddl: &str| {
-        let changes_routine = starts_with(ddl, &["drop", "alter"])
-            && ddl.split([' ', '(']).nth(2).is_some_and(|name| names(symptom.statement(), name));
-        is_ddl(ddl) && (shares_table(symptom.statement(), ddl) || changes_routine)
-    };
-    case.onset().ran("The schema of an object that the statement uses changed.", is_related)
+/// Finds a schema change of an object that the failing statement uses. It is measured if it removes what the statement
+/// names, or is about a column, constraint or index that the error names.
+fn related_ddl(case: Case<'_>, symptom: &Symptom, error: Option<&Link>) -> Outcome<Option<Link>> {
+    let statement = error.and_then(|error| error.statement.as_deref()).unwrap_or(symptom.statement());
+    let removes = |ddl: &str| removed(ddl).iter().any(|name| names(statement, name));
+    let mut subjects = quoted(error.map_or("", |error| &error.text));
+    subjects.retain(|name| !tables(statement).contains(name));
+    case.onset().ran_connected(
+        "The schema of an object that the statement uses changed.",
+        |ddl| is_ddl(ddl) && (shares_table(statement, ddl) || starts_with(ddl, &["drop"]) && removes(ddl)),
+        |ddl| removes(ddl) || subjects.iter().any(|name| names(ddl, name)),
+    )
 }
 
 /// Errors, checksum failures or log messages report damaged pages, tables or indexes.
@@ -133,7 +142,7 @@ pub(super) const READ_ONLY: Cause = Cause {
     id: "read_only",
     title: "Writes to a read-only server",
     engines: &[],
-    settings: &["read_only", "replicaof"],
+    settings: &[SetTo("*read_only", "on"), Changed("replicaof")],
     test: |case, symptom| {
         let error = code_unless_unknown(case, &["25006", "1290", "1792", "1836", "READONLY"])?;
         let names = ["read_only", "default_transaction_read_only", "in_hot_standby"];
@@ -144,8 +153,8 @@ pub(super) const READ_ONLY: Cause = Cause {
             settings = case.widened(0, 1).settings(&names)?;
         }
         let setting = settings.find(is_on);
-        let state =
-            setting.map(|row| settings.claim(format!("The server is read-only: {} is on.", row.string("name"))));
+        let state = setting
+            .map(|row| settings.claim(format!("The server is read-only: {} is on.", row.string("name"))).observed());
         let is_new_client = symptom.statement().is_empty()
             && case.rates(&["conflicts"])?.1 == 0.0
             && case.rates(&["xact_rollback"])?.1 > 0.0;
@@ -162,7 +171,7 @@ pub(super) const RECOVERY_CONFLICT: Cause = Cause {
     title: "Conflict with recovery",
     engines: &[Engine::Postgres],
     needs: &[],
-    settings: &["hot_standby_feedback", "max_standby"],
+    settings: &[SetTo("hot_standby_feedback", "off"), Lowered("max_standby*")],
     test: |case, _| {
         let count = counter_rise(case, &["conflicts"], "queries that were canceled by a conflict with recovery")?;
         let error = matching(case, |row| mentions(row.string("message"), &["conflict with recovery"]))?;
@@ -184,11 +193,14 @@ pub(super) const PRIVILEGES: Cause = Cause {
     id: "missing_privilege",
     title: "Missing privilege",
     engines: &[],
-    test: |case, _| {
+    test: |case, symptom| {
         let error = code_unless_unknown(case, &["42501", "1044", "1142", "1143", "1227", "1370", "1449", "NOPERM"])?;
-        let change = case.onset().ran("Privileges were changed.", |text| {
-            starts_with(text, &["revoke"]) || error.is_some() && is_account_change(text)
-        })?;
+        let statement = error.as_ref().and_then(|error| error.statement.as_deref()).unwrap_or(symptom.statement());
+        let change = case.onset().ran_connected(
+            "Privileges were changed.",
+            |text| starts_with(text, &["revoke"]) || error.is_some() && is_account_change(text),
+            |text| shares_table(statement, text) || error.is_some() && mentions(text, &["*", "all tables", "acl "]),
+        )?;
         Ok(either(error, change)?.advise("Grant the privilege to the application's user."))
     },
     ..ERRORS
@@ -198,11 +210,12 @@ pub(super) const PRIVILEGES: Cause = Cause {
 pub(super) const SCHEMA_MISMATCH: Cause = Cause {
     id: "schema_mismatch",
     title: "Statement and schema do not match",
-    settings: &["sql_mode", "search_path"],
+    settings: &[Changed("sql_mode search_path")],
     test: |case, symptom| {
         const CODES: &str = "42703 42P01 42883 42804 42702 42601 42P10 0A000 1049 1052 1054 1055 1064 1136 1146 1176 1267 1305 1356 1412";
         let error = code_unless_unknown(case, &CODES.split(' ').collect::<Vec<_>>())?;
-        Ok(either(error, related_ddl(case, symptom)?)?
+        let change = related_ddl(case, symptom, error.as_ref())?;
+        Ok(either(error, change)?
             .advise("Revert the migration or the deployment, so that application and schema match."))
     },
     ..ERRORS
@@ -213,8 +226,7 @@ pub(super) const SCHEMA_MISMATCH: Cause = Cause {
 pub(super) const RESOURCE_LIMIT: Cause = Cause {
     id: "resource_limit",
     title: "Exceeded server limit",
-    settings: &["max_", "_limit", "quota", "tmp_table", "sort_buffer"],
-    test: |case, _| {
+    test: |case, symptom| {
         const CODES: &str =
             "53000 53200 53400 54000 54001 1016 1038 1104 1114 1135 1153 1197 1206 1301 1461 8004 8175 8176";
         let error = code_unless_unknown(case, &CODES.split(' ').collect::<Vec<_>>())?;
@@ -227,23 +239,30 @@ pub(super) const RESOURCE_LIMIT: Cause = Cause {
                 number(limit)
             ));
             let sql = "SELECT OWNER_THREAD_ID, SQL_TEXT, COUNT(*) FROM performance_schema.prepared_statements_instances GROUP BY 1, 2 ORDER BY 3 DESC LIMIT 10";
-            return Ok(Explanation::new(leak).through(error).run(
+            let advice = "Find the client that does not close its statements.";
+            return lowered_limit(
                 case,
-                "Find the client that does not close its statements.",
-                sql.to_owned(),
-            ));
+                symptom,
+                Explanation::new(leak).through(error).run(case, advice, sql.to_owned()),
+            );
         }
-        Ok(Explanation::new(found(error)?)
-            .advise("Reduce what the statement needs, or raise the limit. A full table can mean a full disk."))
+        let advice = "Reduce what the statement needs, or raise the limit. A full table can mean a full disk.";
+        lowered_limit(case, symptom, Explanation::new(found(error)?).advise(advice))
     },
     ..ERRORS
 };
+
+/// Continues the chain with a limit that was lowered at the onset, if the culprit's text names it.
+fn lowered_limit(case: Case<'_>, symptom: &Symptom, explanation: Explanation) -> Outcome<Explanation> {
+    let words = explanation.culprit().text.to_lowercase().replace(|c: char| !c.is_alphanumeric() && c != '_', " ");
+    Ok(explanation.caused_by(optional(settings::changed(case.onset(), symptom, &[Lowered(&words)]))?))
+}
 
 /// Concurrent transactions fail with serialization errors or optimistic write conflicts.
 pub(super) const WRITE_CONFLICT: Cause = Cause {
     id: "write_conflict",
     title: "Conflicting transactions",
-    settings: &["isolation", "txn_mode"],
+    settings: &[SetTo("*isolation", "serializable repeatable*"), SetTo("*txn_mode", "optimistic")],
     test: |case, _| {
         let error = found(with_code(case, &["40001", "1020", "3101", "9007", "8002"])?)?;
         Ok(Explanation::new(error)
@@ -256,7 +275,7 @@ pub(super) const WRITE_CONFLICT: Cause = Cause {
 pub(super) const REJECTED_DATA: Cause = Cause {
     id: "rejected_data",
     title: "Rejected values",
-    settings: &["sql_mode", "foreign_key"],
+    settings: &[Changed("sql_mode"), SetTo("foreign_key_checks", "on")],
     test: |case, symptom| {
         const CODES: &str = "1048 1062 1264 1265 1292 1364 1366 1406 1451 1452 1526 1644 1690 3819 4025 P0001";
         let is_data = |code: &str| {
@@ -264,40 +283,52 @@ pub(super) const REJECTED_DATA: Cause = Cause {
                 || code.len() == 5 && (code.starts_with("22") || code.starts_with("23"))
         };
         let error = found(matching(case, |row| is_data(row.string("code")))?)?;
-        let reset = case
-            .onset()
-            .ran("A sequence was set to another value.", |text| mentions(text, &["setval", "alter sequence"]))?;
+        let reset = case.onset().ran_connected(
+            "A sequence was set to another value.",
+            |text| mentions(text, &["setval", "alter sequence"]),
+            |_| mentions(&error.text, &["23505", "1062"]),
+        )?;
+        let change =
+            [reset, related_ddl(case, symptom, Some(&error))?].into_iter().flatten().max_by_key(|link| link.grade);
         Ok(Explanation::new(error)
-            .because(related_ddl(case, symptom)?.or(reset))
+            .because(change)
             .advise("Correct the values that the application sends, or the table's definition."))
     },
     ..ERRORS
 };
 
-/// Statements are canceled by a statement or lock timeout. The cause of the slowness continues the chain.
+/// Statements are canceled by a statement or lock timeout. The cause of the slowness continues the chain. A lowered
+/// timeout does so only if the server was not busier than usual.
 pub(super) const TIMEOUT: Cause = Cause {
     id: "timeout",
     title: "Timeouts",
-    settings: &["statement_timeout", "lock_timeout", "lock_wait_timeout", "max_execution_time", "max_statement_time"],
-    test: |case, _| {
+    test: |case, symptom| {
+        const LIMITS: &str = "statement_timeout lock_timeout *lock_wait_timeout max_execution_time max_statement_time";
         let error = with_code(case, &["57014", "55P03", "1205", "1317", "1969", "3024", "3572"])?;
         let count =
             counter_rise(case, &["Max_execution_time_exceeded", "Max_statement_time_exceeded"], "statement timeouts")?;
         let explanation = Explanation::new(found(error.or(count))?)
             .advise("Find out why the statement is slow before you raise the timeout.");
-        Ok(match role_default(case)? {
-            Some(change) => explanation.because(change),
-            None => explanation.depth(Depth::Consequence),
-        })
+        let change = match optional(settings::changed(case.onset(), symptom, &[Lowered(LIMITS)]))? {
+            None => role_default(case, &["timeout", "_time"])?.map(Explanation::new),
+            change => change,
+        };
+        // A lower timeout ends statements sooner, so it cannot add database time.
+        let is_busier = case.activity()?.seconds(|_| true) >= 0.2 * case.range.seconds;
+        let change = change.map(|change| if is_busier { change.measured_if(false) } else { change });
+        Ok(explanation.depth(Depth::Consequence).caused_by(change))
     },
     ..ERRORS
 };
 
-/// Finds an ALTER of a user or database, whose defaults do not appear in the server's settings.
-pub(super) fn role_default(case: Case<'_>) -> Outcome<Option<Link>> {
-    case.onset().ran("A user or database was altered.", |text| {
-        is_account_change(text) || starts_with(text, &["alter database"])
-    })
+/// Finds an ALTER of a user or database, whose defaults do not appear in the server's settings. It is measured if it
+/// contains one of `parts`.
+pub(super) fn role_default(case: Case<'_>, parts: &[&str]) -> Outcome<Option<Link>> {
+    case.onset().ran_connected(
+        "A user or database was altered.",
+        |text| is_account_change(text) || starts_with(text, &["alter database"]),
+        |text| mentions(text, parts),
+    )
 }
 
 /// Any other error accounts for most of the new failures.
@@ -306,11 +337,14 @@ pub(super) const OTHER: Cause = Cause {
     title: "Other error",
     engines: &[],
     test: |case, symptom| {
-        let change = related_ddl(case, symptom)?.or(role_default(case)?);
-        let flush = case
-            .onset()
-            .ran("The server's scripts were removed.", |text| starts_with(text, &["script flush", "function flush"]))?;
-        let explanation = either(matching(case, |_| true)?, change.or(flush))?.depth(Depth::Proximate);
+        let error = matching(case, |_| true)?;
+        let flush = case.onset().ran_connected(
+            "The server's scripts were removed.",
+            |text| starts_with(text, &["script flush", "function flush"]),
+            |_| error.as_ref().is_some_and(|error| mentions(&error.text, &["script", "function"])),
+        )?;
+        let change = related_ddl(case, symptom, error.as_ref())?.or(flush).or(role_default(case, &[])?);
+        let explanation = either(error, change)?.depth(Depth::Proximate);
         let select = "code, `user`, message, digest_text, error_count, last_seen FROM cluster_database_errors";
         Ok(explanation.inspect(case, "List the latest errors.", select, "ORDER BY last_seen DESC"))
     },

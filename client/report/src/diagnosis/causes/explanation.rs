@@ -2,10 +2,10 @@
 
 use crate::Record;
 use crate::diagnosis::case::Case;
-use crate::model::{Action, Link, Step};
+use crate::model::{Action, Grade, Link, Step};
 use crate::sql::quote;
 
-/// How close an explanation is to the root cause. A deeper explanation of a simultaneous symptom extends its chain.
+/// How close an explanation is to the root cause. A deeper explanation of a related symptom extends its chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::diagnosis) enum Depth {
     /// The explanation is usually itself the result of another problem, as a timeout is.
@@ -33,6 +33,23 @@ impl Explanation {
         &self.chain[self.chain.len() - 1]
     }
 
+    /// The grade of the weakest link.
+    pub(in crate::diagnosis) fn grade(&self) -> Grade {
+        self.chain.iter().map(|link| link.grade).fold(Grade::Observed, Ord::min)
+    }
+
+    /// The fraction of the symptom that is explained, if a link has measured it.
+    pub(super) fn share(&self) -> Option<f64> {
+        self.chain.iter().filter_map(|link| link.share).reduce(f64::min)
+    }
+
+    /// Grades the culprit, as [`Link::measured_if`] does.
+    pub(super) fn measured_if(mut self, is_connected: bool) -> Self {
+        let culprit = self.chain.pop().map(|link| link.measured_if(is_connected));
+        self.chain.extend(culprit);
+        self
+    }
+
     pub(super) fn depth(self, depth: Depth) -> Self {
         Self { depth, ..self }
     }
@@ -43,9 +60,26 @@ impl Explanation {
         self
     }
 
-    /// Appends a deeper cause to the causal chain.
+    /// Appends a deeper cause to the causal chain. A coincident one becomes a detail instead.
     pub(super) fn because(mut self, link: impl Into<Option<Link>>) -> Self {
-        self.chain.extend(link.into());
+        match link.into() {
+            Some(link) if link.grade == Grade::Coincident => self.details.push(link.worded()),
+            link => self.chain.extend(link),
+        }
+        self
+    }
+
+    /// Continues the causal chain with a deeper explanation, whose steps come first. A coincident one only adds a
+    /// detail.
+    pub(super) fn caused_by(mut self, deeper: impl Into<Option<Self>>) -> Self {
+        let Some(deeper) = deeper.into() else { return self };
+        if deeper.grade() == Grade::Coincident {
+            return self.because(deeper.culprit().clone().coincident());
+        }
+        self.depth = deeper.depth;
+        self.chain.extend(deeper.chain);
+        self.details.extend(deeper.details);
+        self.steps.splice(..0, deeper.steps);
         self
     }
 
@@ -73,29 +107,31 @@ impl Explanation {
         self
     }
 
-    /// Advises ending a session, if `seen` is a row of the last sample. A session ID from an earlier sample may have
-    /// been reused, and the head of a truncated lock chain may be only a waiter.
+    /// Adds the [`kill_step`], unless a link is coincident.
     pub(super) fn kill(mut self, case: Case<'_>, session_id: u64, seen: &Record, query_only: bool) -> Self {
-        if session_id > 0
-            && seen.count("sample_id") == case.history.range.last_sample
-            && seen.count("is_truncated") == 0
-            && seen.text("status").is_none_or(|status| status == "up")
-        {
-            let (verb, text) = match query_only {
-                true => ("KILL QUERY", format!("If session {session_id} is still running this statement, cancel it.")),
-                false => (
-                    "KILL",
-                    format!("If session {session_id} is still in this state, end it. Its transaction is rolled back."),
-                ),
-            };
-            let action = Some(Action::Kill { node: case.node.into(), session_id, query_only });
-            self.steps.push(Step {
-                text,
-                sql: Some(format!("{verb} {session_id} ON NODE {}", quote(case.node))),
-                run_on: None,
-                action,
-            });
-        }
+        let step = kill_step(case, session_id, seen, query_only).filter(|_| self.grade() > Grade::Coincident);
+        self.steps.extend(step);
         self
     }
+}
+
+/// Advises ending a session or its statement, if `seen` is a row of the last sample. A session ID from an earlier
+/// sample may have been reused, and the head of a truncated lock chain may be only a waiter.
+pub(super) fn kill_step(case: Case<'_>, session_id: u64, seen: &Record, query_only: bool) -> Option<Step> {
+    let is_certain = session_id > 0
+        && seen.count("sample_id") == case.history.range.last_sample
+        && seen.count("is_truncated") == 0
+        && seen.text("status").is_none_or(|status| status == "up");
+    let (verb, text) = match query_only {
+        true => ("KILL QUERY", format!("If session {session_id} is still running this statement, cancel it.")),
+        false => {
+            ("KILL", format!("If session {session_id} is still in this state, end it. Its transaction is rolled back."))
+        }
+    };
+    is_certain.then(|| Step {
+        text,
+        sql: Some(format!("{verb} {session_id} ON NODE {}", quote(case.node))),
+        run_on: None,
+        action: Some(Action::Kill { node: case.node.into(), session_id, query_only }),
+    })
 }

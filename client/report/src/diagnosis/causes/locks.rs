@@ -3,19 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::errors::{counter_rise, either, matching, with_code};
+use super::explanation::kill_step;
+use super::settings::Trigger::SetTo;
 use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES, waits};
 use crate::Record;
-use crate::diagnosis::case::{Case, Evidence, Outcome, Stop, found, heaviest, require};
+use crate::diagnosis::case::{Case, Evidence, Outcome, Stop, found, heaviest, optional, require};
 use crate::diagnosis::evidence::{in_class, in_event};
 use crate::diagnosis::symptoms::Class::{Errors, Heavier, Locks, Slower};
 use crate::diagnosis::symptoms::{APPLICATION_LOCKS, Symptom};
-use crate::diagnosis::text::{client, is_maintenance, is_write, mentions, shape, shares_table, starts_with};
-use crate::model::Link;
+use crate::diagnosis::text::{client, is_maintenance, is_write, mentions, shape, starts_with};
+use crate::model::{Link, Step};
 use crate::units::{counted, number, seconds};
 
 /// The minimum time for which a lock must be held to blame its holder. Shorter waits count as contention among many
 /// sessions.
-const HOLD_MIN_S: f64 = 2.0;
+pub(super) const HOLD_MIN_S: f64 = 2.0;
 
 /// Replaces `HOLD_MIN_S` if holder and waiter run the same statement, because the holder probably had to wait too.
 const TURN_MAX_S: f64 = 10.0;
@@ -23,11 +25,16 @@ const TURN_MAX_S: f64 = 10.0;
 /// The maximum number of samples in which the holder of a contended lock is looked up.
 const HOLDERS_MAX: usize = 7;
 
-const LOCKS: Cause =
+pub(super) const LOCKS: Cause =
     Cause { symptoms: &[Locks, Slower, Heavier], engines: SQL_ENGINES, needs: &["lock_waits"], ..DEFAULTS };
 
-fn require_lock_waits(case: Case<'_>, symptom: &Symptom) -> Outcome<()> {
-    require(symptom.class == Locks || waits(case, symptom)?.share(in_class(&["lock"])) >= 0.5)
+/// The share of lock waits in a slowdown, which must be at least half.
+pub(super) fn lock_share(case: Case<'_>, symptom: &Symptom) -> Outcome<Option<f64>> {
+    if symptom.class == Locks {
+        return Ok(None);
+    }
+    let share = waits(case, symptom)?.share(in_class(&["lock"]));
+    require(share >= 0.5).map(|()| Some(share))
 }
 
 /// The lock waits whose blocker was not itself waiting, each with the total number of waiters in its sample.
@@ -60,19 +67,13 @@ fn object(wait: &Record) -> &str {
     }
 }
 
-fn takes_table_lock(statement: &str) -> bool {
+pub(super) fn takes_table_lock(statement: &str) -> bool {
     is_maintenance(statement) || starts_with(statement, &["lock", "flush", "backup"])
 }
 
-/// Describes a session in the sample of `seen`, and advises ending it unless it is waiting itself.
-pub(super) fn blame(
-    case: Case<'_>,
-    id: u64,
-    seen: &Record,
-    deed: &str,
-    statement: Option<&str>,
-    source: &Evidence,
-) -> Outcome<Explanation> {
+/// Describes a session in the sample of `seen`, and advises ending it unless it is waiting itself. The text of `deed`
+/// says what the session did.
+pub(super) fn blame(case: Case<'_>, id: u64, seen: &Record, deed: Link) -> Outcome<Explanation> {
     if id == 0 {
         let (advice, sql) = match case.engine()? {
             super::Engine::Postgres => {
@@ -86,12 +87,13 @@ pub(super) fn blame(
             transactions
                 .claim(format!("The oldest prepared transaction, {id} of {}, had been open for {age}.", client(row)))
         });
-        let claim = source.claim(format!("A prepared (two-phase) transaction without a session {deed}."));
+        let text = format!("A prepared (two-phase) transaction without a session {}.", deed.text);
+        let claim = Link { text, statement: None, ..deed };
         return Ok(Explanation::new(claim).detail(oldest).run(case, advice, sql.to_owned()));
     }
     let sessions = case.session(id, seen.count("sample_id"))?;
     let Some(session) = sessions.rows.first() else {
-        return Ok(Explanation::new(source.claim(format!("Session {id} {deed}.")).about(statement)));
+        return Ok(Explanation::new(Link { text: format!("Session {id} {}.", deed.text), ..deed }));
     };
     let wait = session.text("wait").unwrap_or(session.string("state"));
     let is_running = session.text("info").is_some();
@@ -106,8 +108,9 @@ pub(super) fn blame(
         }
         _ => format!("It had been idle for {length}"),
     };
-    let claim = sessions.claim(format!("Session {id} ({}) {deed}. {state}.", client(session)));
-    let explanation = Explanation::new(claim.about(session.text("info").or(statement)));
+    let claim = sessions.claim(format!("Session {id} ({}) {}. {state}.", client(session), deed.text));
+    let claim = claim.about(session.text("info").or(deed.statement.as_deref()));
+    let explanation = Explanation::new(Link { grade: deed.grade, ..claim });
     // Replication and anti-wraparound vacuums must finish, and so must a rollback.
     let is_essential = session.string("user") == "system user"
         || mentions(session.string("info"), &["wraparound"])
@@ -115,11 +118,12 @@ pub(super) fn blame(
     Ok(match (is_victim, is_essential) {
         (true, _) => explanation.depth(Depth::Consequence),
         (_, true) => explanation.advise("Let this session finish: ending it would not help."),
+        _ if is_running => explanation.kill(case, id, seen, true).kill(case, id, seen, false),
         _ => explanation.kill(case, id, seen, false),
     })
 }
 
-/// Finds the root blocker of the longest sampled lock wait: the session that blocks others without waiting itself.
+/// Finds the session that held up the most work without waiting itself.
 pub(super) fn holder(case: Case<'_>) -> Outcome<Explanation> {
     let (heads, transactions) = (heads(case)?, case.transactions()?);
     let age = |wait: &Record| {
@@ -129,7 +133,10 @@ pub(super) fn holder(case: Case<'_>) -> Outcome<Explanation> {
         own.map(|row| row.value("seconds"))
     };
     let known = heads.rows.iter().filter(|wait| wait.number("blocking_id").is_some() && !is_standing(case, wait));
-    let longest = found(heaviest(known.clone(), |wait| wait.value("seconds") + age(wait).unwrap_or_default()))?;
+    let longest = found(heaviest(known.clone(), |wait| {
+        wait.value("seconds") * wait.value("head_waiters").max(1.0)
+            + age(wait).unwrap_or_default().min(wait.value("seconds") + 60.0)
+    }))?;
     let id = longest.count("blocking_id");
     let own: Vec<_> = known.filter(|wait| wait.count("blocking_id") == id).collect();
     let latest = *found(own.iter().max_by_key(|wait| wait.count("sample_id")))?;
@@ -169,8 +176,21 @@ pub(super) fn holder(case: Case<'_>) -> Outcome<Explanation> {
         false if id == 0 => "Find out why the transaction manager did not finish it.",
         false => "Change the client to hold its locks for less time.",
     };
-    let explanation = blame(place, id, latest, "held the lock", latest.text("blocking_query"), heads)?;
-    Ok(explanation.through(heads.claim(text).about(statement)).advise(advice))
+    // The head of a truncated chain did block others, but may have been waiting too.
+    let deed = heads.claim("held the lock").about(latest.text("blocking_query"));
+    let deed = if latest.count("is_truncated") == 0 { deed.observed() } else { deed };
+    let queue = Explanation::new(heads.claim(text).about(statement).observed());
+    let mut explanation = queue.caused_by(blame(place, id, latest, deed)?).advise(advice);
+    // Canceling the statement at the front of a queue frees the others, and rolls back none of the holder's work.
+    let waiter = longest.count("waiting_id");
+    let waits = own.iter().filter(|wait| is_queue && wait.count("waiting_id") == waiter);
+    if let Some(step) = waits.filter_map(|wait| kill_step(case, waiter, wait, true)).next() {
+        let text = format!(
+            "If session {waiter} is still waiting, cancel its statement to release the queue. Run it again later."
+        );
+        explanation.steps.insert(0, Step { text, ..step });
+    }
+    Ok(explanation)
 }
 
 /// A sample caught a session or prepared transaction at the head of a chain of waits, with a lock that was at least
@@ -181,103 +201,13 @@ pub(super) const HOLDER: Cause = Cause {
     test: |case, symptom| {
         // Statistics include a statement only when it ends, which can be one interval after its lock wait.
         let case = case.widened(u64::from(symptom.class.is_about_statement()), 0);
-        require_lock_waits(case, symptom)?;
+        let share = lock_share(case, symptom)?;
         if heads(case)?.find(|wait| wait.number("blocking_id").is_some()).is_none() {
             return Err(Stop::Unavailable("no sample has the holder of a lock".into()));
         }
-        holder(case)
-    },
-    ..LOCKS
-};
-
-/// Infers the holder of a lock from open transactions and running statements, if the database did not report it.
-pub(super) fn probable_holder(case: Case<'_>, statement: &str, is_table_lock: bool) -> Outcome<Explanation> {
-    let activity = case.activity()?;
-    let has_waited =
-        |text: &str| -> Outcome<bool> { Ok(case.activity()?.of(text, None).share(in_class(&["lock"])) >= 0.5) };
-    let (sessions, transactions) = (case.sessions()?, case.transactions()?);
-    let is_waiting = |row: &Record| {
-        row.string("state").starts_with("Waiting for") && mentions(row.string("state"), &[" lock", "table flush"])
-    };
-    if let Some(waiter) = sessions.find(is_waiting) {
-        let is_older = |row: &Record, id, age| {
-            let is_free = sessions.find(|other| other.count("id") == row.count(id) && is_waiting(other)).is_none();
-            is_free
-                && row.count("sample_id") == waiter.count("sample_id")
-                && row.value(age) + 1.0 >= waiter.value("time")
-        };
-        let transaction =
-            transactions.find(|row| is_older(row, "session_id", "seconds")).map(|row| (row, "session_id"));
-        let running =
-            sessions.find(|row| row.text("info").is_some() && is_older(row, "id", "time")).map(|row| (row, "id"));
-        if let Some((row, id)) = transaction.or(running) {
-            let deed = "probably held the lock: its work began before the wait";
-            return blame(case, row.count(id), row, deed, row.text("query"), transactions);
-        }
-    }
-    let could_block = |text: &str| {
-        shares_table(statement, text) && (is_table_lock || is_write(text) || mentions(text, &["for update"]))
-    };
-    let slow = case.slow_queries()?;
-    for row in slow
-        .rows
-        .iter()
-        .filter(|row| row.value("query_time") >= HOLD_MIN_S && could_block(row.string("query")))
-        .take(20)
-    {
-        if !has_waited(row.string("query"))? {
-            let (id, length) = (row.count("conn_id"), seconds(row.value("query_time")));
-            let text = format!(
-                "Session {id} ({}) probably held the lock: it used the table for {length} without waiting.",
-                client(row)
-            );
-            return Ok(Explanation::new(slow.claim(text).about(row.text("query"))));
-        }
-    }
-    let workload = case.workload()?;
-    if let Some(long) = workload.top(|one| {
-        if could_block(one.text) && one.is_new() && one.now.latency_s() >= 1.0 { one.now.latency_s() } else { 0.0 }
-    }) && !has_waited(long.text)?
-    {
-        let by = activity
-            .top(|row| shape(row.string("digest_text")) == shape(long.text))
-            .map_or("an unknown client".into(), client);
-        let text = format!(
-            "A statement of {by} probably held the lock: it used the table for {}.",
-            seconds(long.now.latency_s())
-        );
-        return Ok(Explanation::new(workload.claim(text, long)));
-    }
-    let locks_tables = |text: &str| {
-        takes_table_lock(text)
-            && (shares_table(statement, text) || starts_with(text, &["flush", "backup", "lock instance"]))
-    };
-    require(is_table_lock)?;
-    Ok(Explanation::new(found(case.widened(1, 0).ran("A statement locked the table.", locks_tables)?)?))
-}
-
-/// The database did not name the holder, or the wait fell between two samples. An older transaction, a long statement
-/// on the same table, or a statement that locks tables is named as the probable holder.
-pub(super) const UNSAMPLED_HOLDER: Cause = Cause {
-    id: "probable_lock_holder",
-    title: "Lock held by a long or locking statement",
-    test: |case, symptom| {
-        require_lock_waits(case, symptom)?;
-        let activity = case.activity()?;
-        let wait = found(activity.top(in_class(&["lock"])))?;
-        let queue =
-            activity.top(|row| in_class(&["lock"])(row) && takes_table_lock(row.string("digest_text"))).map(|row| {
-                let text = format!(
-                    "A statement of {} waited for an exclusive lock, and others queued behind it.",
-                    client(row)
-                );
-                activity.evidence.claim(text).about(row.text("digest_text"))
-            });
-        let explanation =
-            probable_holder(case, wait.string("digest_text"), in_event(&["relation", "waiting for"])(wait))?;
-        Ok(explanation
-            .through(queue)
-            .advise("Run such work with a short lock timeout, in small steps, or on a replica."))
+        let mut explanation = holder(case)?;
+        explanation.chain[0].share = share;
+        Ok(explanation)
     },
     ..LOCKS
 };
@@ -286,9 +216,10 @@ pub(super) const UNSAMPLED_HOLDER: Cause = Cause {
 pub(super) const HOT_ROWS: Cause = Cause {
     id: "hot_rows",
     title: "Contention for the same rows",
-    settings: &["isolation", "autoinc_lock"],
+    settings: &[SetTo("*isolation", "serializable repeatable*"), SetTo("*autoinc_lock_mode", "0 1")],
     test: |case, symptom| {
-        require_lock_waits(case, symptom)?;
+        let share = lock_share(case, symptom)?;
+        require(optional(holder(case))?.is_none())?;
         let activity = case.activity()?;
         let wait = found(activity.top(in_class(&["lock"])))?;
         require(!in_event(&["relation", "metadata", "global", "backup", "flush"])(wait))?;
@@ -301,7 +232,8 @@ pub(super) const HOT_ROWS: Cause = Cause {
         )?;
         let text = format!("Transactions of {} queued for the same locks.", client(wait));
         let mut explanation =
-            Explanation::new(activity.evidence.claim(text).about(wait.text("digest_text"))).depth(Depth::Proximate);
+            Explanation::new(activity.evidence.claim(text).about(wait.text("digest_text")).sharing(share))
+                .depth(Depth::Proximate);
         let mut holders = Vec::new();
         for (sample, head) in held.into_iter().take(HOLDERS_MAX) {
             let sessions = case.session(head.count("blocking_id"), sample)?;
@@ -339,11 +271,11 @@ pub(super) const DEADLOCK: Cause = Cause {
     title: "Deadlocks",
     symptoms: &[Errors],
     engines: SQL_ENGINES,
-    settings: &["isolation"],
+    settings: &[SetTo("*isolation", "serializable repeatable*")],
     test: |case, symptom| {
         let error = with_code(case, &["40P01", "1213"])?;
         require(error.is_some() || matching(case, |_| true)?.is_none())?;
-        let count = found(counter_rise(case, &["deadlocks", "Innodb_deadlocks"], "deadlocks")?.or(error))?;
+        let count = found(error.or(counter_rise(case, &["deadlocks", "Innodb_deadlocks"], "deadlocks")?))?;
         let (events, event) = (case.events()?, case.event("deadlock")?);
         let victim = event.map(|row| {
             let place = row.text("object").map(|object| format!(" on {object}")).unwrap_or_default();
@@ -353,6 +285,7 @@ pub(super) const DEADLOCK: Cause = Cause {
                     client(row)
                 ))
                 .about(row.text("digest_text"))
+                .observed()
         });
         let other = event.and_then(|row| row.text("other_digest_text"));
         let activity = case.activity()?;

@@ -10,6 +10,7 @@ mod explanation;
 mod locks;
 mod outages;
 mod plans;
+mod ranking;
 mod redis;
 mod replication;
 mod resources;
@@ -18,6 +19,7 @@ mod storage;
 #[cfg(test)]
 mod tests;
 mod traffic;
+mod unnamed_holders;
 mod vacuum;
 
 use std::cell::RefCell;
@@ -25,7 +27,9 @@ use std::cell::RefCell;
 use unum_sdk::Error;
 
 pub(super) use self::explanation::{Depth, Explanation};
-use super::case::{Case, Outcome, Reader, Stop};
+pub(super) use self::ranking::Candidate;
+use self::settings::Trigger;
+use super::case::{Case, Outcome, Reader, Stop, optional};
 use super::evidence::{Activity, Engine};
 use super::symptoms::{Class, Symptom};
 use crate::model::{Check, Status, Unchecked};
@@ -41,9 +45,8 @@ pub(super) struct Cause {
     engines: &'static [Engine],
     /// The tables needed to rule out this cause.
     needs: &'static [&'static str],
-    /// Substrings of the names of settings that can trigger this cause. A recent change of such a setting is added to
-    /// the causal chain.
-    settings: &'static [&'static str],
+    /// The changes of settings that set this cause off. One at the onset continues the causal chain.
+    settings: &'static [Trigger<'static>],
     test: fn(Case<'_>, &Symptom) -> Outcome<Explanation>,
 }
 
@@ -59,7 +62,7 @@ const DEFAULTS: Cause = Cause {
 
 const SQL_ENGINES: &[Engine] = &[Engine::Mysql, Engine::Postgres, Engine::Tidb];
 
-/// In the order of testing: direct evidence first, circumstantial evidence last.
+/// The more specific of two causes comes first, and wins if the evidence for both is equally good.
 pub(super) const CAUSES: &[Cause] = &[
     storage::DISK_FULL,
     resources::OUT_OF_MEMORY,
@@ -101,15 +104,15 @@ pub(super) const CAUSES: &[Cause] = &[
     connections::TERMINATED,
     errors::TIMEOUT,
     locks::HOLDER,
-    locks::UNSAMPLED_HOLDER,
+    unnamed_holders::UNSAMPLED_HOLDER,
     plans::INDEX_REMOVED,
     vacuum::OLD_SNAPSHOT,
     plans::LARGER_RESULTS,
     plans::SPILL,
     plans::PLANNER_SETTING,
-    changes::SCHEMA,
     vacuum::DEAD_ROWS,
     plans::TABLE_GROWTH,
+    changes::SCHEMA,
     plans::STATISTICS,
     plans::PLAN_CHANGE,
     locks::HOT_ROWS,
@@ -139,7 +142,9 @@ pub(super) const CAUSES: &[Cause] = &[
 
 #[derive(Debug, Default)]
 pub(super) struct Verdict {
-    pub(super) cause: Option<(&'static Cause, Explanation)>,
+    /// The best cause that was observed or measured.
+    pub(super) cause: Option<Candidate>,
+    pub(super) runner_up: Option<Candidate>,
     pub(super) ruled_out: Vec<Check>,
     pub(super) not_checked: Vec<Unchecked>,
 }
@@ -154,17 +159,18 @@ enum Trial {
     NotChecked(String),
 }
 
-/// Tests the causes of a symptom until the evidence supports one.
+/// Tests all causes of a symptom, and ranks those that the evidence supports.
 pub(super) async fn explain(reader: &mut Reader<'_>, symptom: &Symptom) -> Result<Verdict, Error> {
-    let mut verdict = Verdict::default();
+    let (mut verdict, mut candidates) = (Verdict::default(), Vec::new());
     for cause @ &Cause { id, title, .. } in CAUSES {
         match reader.evaluate(&symptom.claim.node, symptom.range, |case| cause.try_on(case, symptom)).await? {
             Trial::Inapplicable => {}
-            Trial::Supported(explanation) => return Ok(Verdict { cause: Some((cause, explanation)), ..verdict }),
+            Trial::Supported(explanation) => candidates.push(Candidate { cause, explanation }),
             Trial::RuledOut(sql) => verdict.ruled_out.push(Check { id, title, sql }),
             Trial::NotChecked(reason) => verdict.not_checked.push(Unchecked { id, title, reason }),
         }
     }
+    (verdict.cause, verdict.runner_up) = ranking::choose(candidates);
     Ok(verdict)
 }
 
@@ -176,9 +182,11 @@ impl Cause {
             return Ok(Trial::Inapplicable);
         }
         let consulted = RefCell::default();
-        let reason = match (self.test)(Case { consulted: &consulted, ..case }, symptom) {
+        let steady_failure = symptom.is_steady.then(|| symptom.statement());
+        let reason = match (self.test)(Case { consulted: &consulted, steady_failure, ..case }, symptom) {
             Ok(explanation) => {
-                return settings::with_settings(case, symptom, explanation, self.settings).map(Trial::Supported);
+                let change = optional(settings::changed(case.onset(), symptom, self.settings))?;
+                return Ok(Trial::Supported(explanation.caused_by(change)));
             }
             Err(Stop::Unsupported) => missing_table(case, self)?,
             Err(Stop::Unavailable(reason)) => Some(reason),

@@ -4,6 +4,7 @@ use super::{Cause, DEFAULTS, Depth, Explanation};
 use crate::diagnosis::case::{Case, Outcome, found, optional, require};
 use crate::diagnosis::evidence::Engine;
 use crate::diagnosis::symptoms::Class::{Crash, Down, Drop, Errors, Failover, Restart, Slower, Waits};
+use crate::diagnosis::symptoms::Symptom;
 use crate::diagnosis::text::client;
 use crate::events;
 use crate::model::Link;
@@ -30,7 +31,7 @@ pub(super) fn outage(case: Case<'_>) -> Outcome<Option<Link>> {
 
 fn promotion(case: Case<'_>) -> Outcome<Link> {
     let time = found(case.event("promotion")?)?.time("time");
-    Ok(case.events()?.claim(format!("{} was promoted to primary.", case.node)).at(time))
+    Ok(case.events()?.claim(format!("{} was promoted to primary.", case.node)).at(time).observed())
 }
 
 fn read_log(case: Case<'_>, explanation: Explanation) -> Outcome<Explanation> {
@@ -93,7 +94,7 @@ pub(super) const HOST_REBOOT: Cause = Cause {
         let usage = case.widened(0, 1).usage()?;
         let booted = found(usage.rows.first().and_then(|row| row.time("booted_at")))?;
         require(booted > case.widened(1, 0).range.from)?;
-        Ok(Explanation::new(usage.claim("The host rebooted.").at(Some(booted)))
+        Ok(Explanation::new(usage.claim("The host rebooted.").at(Some(booted)).observed())
             .advise("Read the end of the previous boot's system log: journalctl -b -1 -e."))
     },
     ..DEFAULTS
@@ -109,7 +110,7 @@ pub(super) const PROCESS_CRASH: Cause = Cause {
         let around = case.widened(0, 1);
         let crash = found(around.event("crash")?)?;
         let text = format!("The agent reported a crash: {}.", crash.string("message").trim_end_matches('.'));
-        let event = around.events()?.claim(text).about(crash.text("digest_text")).at(crash.time("time"));
+        let event = around.events()?.claim(text).about(crash.text("digest_text")).at(crash.time("time")).observed();
         let signal = around.logged(&["by signal", "got signal", "assertion"])?;
         let running =
             if signal.as_ref().is_some_and(|link| link.statement.is_some()) { None } else { last_running(case)? };
@@ -118,6 +119,16 @@ pub(super) const PROCESS_CRASH: Cause = Cause {
     },
     ..DEFAULTS
 };
+
+/// Starts the chain with the server's crash, if the symptom is one, so that the explanation extends that of the crash.
+pub(super) fn after_crash(case: Case<'_>, symptom: &Symptom, mut explanation: Explanation) -> Outcome<Explanation> {
+    if PROCESS_CRASH.symptoms.contains(&symptom.class)
+        && let Some(crash) = optional((PROCESS_CRASH.test)(case, symptom))?
+    {
+        explanation.chain.splice(..0, crash.chain);
+    }
+    Ok(explanation)
+}
 
 /// Finds a long-running statement from around the time when the server stopped.
 pub(super) fn last_running(case: Case<'_>) -> Outcome<Option<Link>> {
@@ -145,6 +156,7 @@ pub(super) const SHUTDOWN: Cause = Cause {
     symptoms: &[Down, Restart],
     test: |case, _| {
         let around = case.widened(0, 1);
+        require(around.event("crash")?.is_none())?;
         let request = around.logged(&[
             "shutdown request",
             "received shutdown",
@@ -202,7 +214,8 @@ pub(super) const UNREACHABLE: Cause = Cause {
                 "Check whether the process is stopped or waits for its disk, and check the network.",
             ),
         };
-        let explanation = Explanation::new(error).depth(Depth::Proximate).because(optional(suspended_process(case))?);
+        let suspended = optional(suspended_process(case))?.map(Explanation::new);
+        let explanation = Explanation::new(error).depth(Depth::Consequence).caused_by(suspended);
         read_log(case, explanation.detail(last_running(case)?).advise(advice))
     },
     ..DEFAULTS
@@ -228,10 +241,11 @@ pub(super) const AGENT_SILENT: Cause = Cause {
     title: "Lost host, network or agent",
     symptoms: &[Down],
     test: |case, _| {
+        require(case.poll_error(&[""])?.is_none())?;
         let text = "The agent sent nothing: the host, the network or the agent itself was down.".into();
         let silence = Link { text, ..found(outage(case)?)? };
         Ok(Explanation::new(silence)
-            .depth(Depth::Proximate)
+            .depth(Depth::Consequence)
             .advise("Check that the host is reachable and that its agent is running."))
     },
     ..DEFAULTS

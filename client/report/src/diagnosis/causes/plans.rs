@@ -1,5 +1,6 @@
 //! Why a statement does more work per execution.
 
+use super::settings::Trigger::{Changed, Lowered};
 use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES, settings};
 use crate::diagnosis::case::{Case, Outcome, found, heaviest, optional, require};
 use crate::diagnosis::evidence::Engine;
@@ -7,7 +8,7 @@ use crate::diagnosis::symptoms::Class::{SlightlySlower, Slower, Waits};
 use crate::diagnosis::symptoms::Symptom;
 use crate::diagnosis::text::{from_to, mentions, names, plain, shares_table, starts_with, tables};
 use crate::diagnosis::workload::{Statement, Totals};
-use crate::model::{Link, Range};
+use crate::model::{Grade, Link, Range};
 use crate::sql::{quote, quote_all};
 use crate::units::{bytes, number};
 
@@ -26,7 +27,9 @@ pub(super) fn statement<'a>(case: Case<'a>, symptom: &Symptom) -> Outcome<Statem
 pub(super) fn more_work(case: Case<'_>, symptom: &Symptom) -> Outcome<Link> {
     if let Some(statement) = optional(statement(case, symptom))?.filter(|one| one.now.rate() > 0.0) {
         return match statement.more_work() {
-            Some(text) => Ok(case.statement_totals()?.claim(text)),
+            Some(text) => {
+                Ok(case.statement_totals()?.claim(text).sharing(statement.share_of_slowdown(statement.work_factor())))
+            }
             None => new_scans(case, &statement),
         };
     }
@@ -43,9 +46,9 @@ fn new_scans(case: Case<'_>, statement: &Statement<'_>) -> Outcome<Link> {
         !statement.is_new()
             && (blocks(&statement.now) - blocks(&statement.usual)).abs() > 0.1 * blocks(&statement.usual),
     )?;
-    let scans = |range: Range| {
+    let scans = |range: Range, rows_min: u32| {
         let from = format!(
-            "{} WHERE {} AND rows_scanned > 1000 * table_scans",
+            "{} WHERE {} AND rows_scanned > {rows_min} * table_scans",
             range.call("totals", "table_activity"),
             case.own()
         );
@@ -56,7 +59,7 @@ fn new_scans(case: Case<'_>, statement: &Statement<'_>) -> Outcome<Link> {
             ),
         )
     };
-    let (now, usual) = (scans(case.widened(0, 1).range)?, scans(case.history.reference)?);
+    let (now, usual) = (scans(case.widened(0, 1).range, 1000)?, scans(case.history.reference, 0)?);
     let table = found(now.find(|row| names(statement.text, row.string("name"))))?;
     let (name, rate) = (table.string("name"), table.value("rate"));
     let usual = usual.named(&[name], "rate");
@@ -77,7 +80,26 @@ fn new_plan_digest(case: Case<'_>, symptom: &Symptom) -> Outcome<Link> {
     };
     let (old, new) = (main(&statement.usual)?, main(&statement.now)?);
     require(old != new)?;
-    Ok(case.statement_totals()?.claim(format!("The statement's plan changed from {old} to {new}.")))
+    Ok(case.statement_totals()?.claim(format!("The statement's plan changed from {old} to {new}.")).observed())
+}
+
+/// Finds evidence that the statement's plan changed, rather than only the amount of its data.
+fn new_plan(case: Case<'_>, symptom: &Symptom) -> Outcome<Link> {
+    match &recorded_plans(case, symptom)?[..] {
+        [new, _] if new.time >= Some(case.onset().range.from) => {
+            Ok(Link { text: "The statement's plan changed.".into(), statement: None, ..new.clone() }.observed())
+        }
+        _ => new_plan_digest(case, symptom),
+    }
+}
+
+/// Whether the statement has a new plan, or now scans a table that it used to read through an index.
+fn has_new_plan(case: Case<'_>, symptom: &Symptom) -> Outcome<bool> {
+    if optional(new_plan(case, symptom))?.is_some() {
+        return Ok(true);
+    }
+    let Some(one) = optional(statement(case, symptom))? else { return Ok(false) };
+    Ok(one.rise("", &["sum_no_index_used"], 0.3).is_some() || optional(new_scans(case, &one))?.is_some())
 }
 
 /// The statement's current plan, and the one before it.
@@ -172,13 +194,20 @@ WHERE sample_id IN ({}, {}) AND {} GROUP BY 1, 2 ORDER BY 3, 1, 2 LIMIT 5000",
         const TEXT: &str = "An index was dropped or disabled.";
         // A dropped index has its effect at once, so a setting that changed later is the better explanation.
         if case.ran(TEXT, removes_index)?.is_none() {
-            require(optional((PLANNER_SETTING.test)(case, symptom))?.is_none())?;
+            let setting = optional((PLANNER_SETTING.test)(case, symptom))?;
+            require(setting.is_none_or(|setting| setting.grade() == Grade::Coincident))?;
         }
-        let mut removal = case.onset().ran(TEXT, removes_index)?;
+        let is_replanned = has_new_plan(case, symptom)?;
+        let is_connected = |ddl: &str| {
+            is_replanned
+                || shares_table(symptom.statement(), ddl)
+                || indexes.find(|row| is_own(row) && names(ddl, row.string("index_name"))).is_some()
+        };
+        let mut removal = case.onset().ran_connected(TEXT, removes_index, is_connected)?;
         if removal.is_none()
             && let Some(source) = optional(case.upstream())?
         {
-            removal = source.onset().ran(TEXT, removes_index)?;
+            removal = source.onset().ran_connected(TEXT, removes_index, is_connected)?;
         }
         let latest = indexes.rows.iter().map(|row| row.count("last_sample")).max().unwrap_or_default();
         let gone = indexes.find(|row| is_own(row) && (1..latest).contains(&row.count("last_sample"))).map(|row| {
@@ -190,7 +219,13 @@ WHERE sample_id IN ({}, {}) AND {} GROUP BY 1, 2 ORDER BY 3, 1, 2 LIMIT 5000",
         });
         let advice = "Restore the index. On PostgreSQL, use CREATE INDEX CONCURRENTLY, which does not block writes.";
         let advice = if case.engine()? == Engine::Postgres { advice } else { "Restore the index." };
-        with_plan(case, symptom, Explanation::new(found(removal.or(gone))?).through(work).advise(advice))
+        with_plan(
+            case,
+            symptom,
+            Explanation::new(found(gone.into_iter().chain(removal).max_by_key(|link| link.grade))?)
+                .through(work)
+                .advise(advice),
+        )
     },
     ..PLANS
 };
@@ -215,7 +250,7 @@ pub(super) const LARGER_RESULTS: Cause = Cause {
 pub(super) const SPILL: Cause = Cause {
     id: "temporary_files",
     title: "Spill to temporary files",
-    settings: &["work_mem", "hash_mem", "tmp_table_size", "tmp_memory", "max_heap_table", "temptable", "sort_buffer"],
+    settings: &[Lowered("work_mem hash_mem* tmp_*table_size max_heap_table_size temptable* sort_buffer_size")],
     test: |case, symptom| {
         let one = statement(case, symptom)?;
         let files = one.rise("", &["sum_temp_bytes"], 100_000.0).map(|_| {
@@ -233,19 +268,18 @@ pub(super) const SPILL: Cause = Cause {
     ..PLANS
 };
 
-/// The statement reads more, or is clearly slower, since a setting of the planner changed.
+/// The statement reads more, or is clearly slower, since a setting of the planner changed. This is measured only with
+/// evidence of a new plan.
 pub(super) const PLANNER_SETTING: Cause = Cause {
     id: "planner_setting",
     title: "Changed planner setting",
     test: |case, symptom| {
-        const NAMES: &str = "enable_ _cost optimizer effective_cache plan_cache collapse_limit work_mem join_ eq_range max_seeks tidb_opt use_stat_tables";
+        const NAMES: &str = "enable_* *_cost optimizer* effective_cache_size plan_cache_mode *collapse_limit join_* \
+            eq_range* max_seeks* tidb_opt* use_stat_tables";
         let work = optional(changed_work(case, symptom))?;
         require(work.is_some() || symptom.class == Slower)?;
-        with_plan(
-            case,
-            symptom,
-            settings::changed(case.onset(), symptom, &NAMES.split(' ').collect::<Vec<_>>())?.through(work),
-        )
+        let change = settings::changed(case.onset(), symptom, &[Changed(NAMES), Lowered("work_mem")])?;
+        with_plan(case, symptom, change.measured_if(has_new_plan(case, symptom)?).through(work))
     },
     ..PLANS
 };
@@ -294,7 +328,7 @@ fn analyze(case: Case<'_>, table: &str) -> Outcome<Option<String>> {
     Ok(plain(table).map(|table| format!("{verb} {table}")))
 }
 
-/// The statement reads more since one of its tables was analyzed.
+/// The statement reads more since one of its tables was analyzed. This is measured only with evidence of a new plan.
 pub(super) const STATISTICS: Cause = Cause {
     id: "new_statistics",
     title: "Plan changed by new statistics",
@@ -327,6 +361,7 @@ WHERE {} AND last_analyze BETWEEN {} AND {} GROUP BY 1 ORDER BY 2 DESC LIMIT 200
                 || mentions(text, &["innodb_index_stats", "innodb_table_stats"])
         };
         let change = found(automatic.or(onset.ran("The table's statistics changed.", is_analysis)?))?;
+        let change = change.measured_if(has_new_plan(case, symptom)?);
         let advice = "Add an index that fits both the filter and the order, or collect more detailed statistics for the filtered columns.";
         with_plan(case, symptom, Explanation::new(change).through(work).advise(advice))
     },
@@ -339,13 +374,7 @@ pub(super) const PLAN_CHANGE: Cause = Cause {
     title: "Changed plan",
     needs: &["statement_plans"],
     test: |case, symptom| {
-        let change = match &recorded_plans(case, symptom)?[..] {
-            [new, _] if new.time >= Some(case.onset().range.from) => {
-                Link { text: "The statement's plan changed.".into(), statement: None, ..new.clone() }
-            }
-            _ => new_plan_digest(case, symptom)?,
-        };
-        let explanation = Explanation::new(change).through(optional(more_work(case, symptom))?);
+        let explanation = Explanation::new(new_plan(case, symptom)?).through(optional(more_work(case, symptom))?);
         with_plan(
             case,
             symptom,

@@ -1,6 +1,7 @@
 //! Failures that are specific to Redis and Valkey.
 
 use super::errors::{counter_rise, either, with_code};
+use super::settings::Trigger::{Changed, Lowered, SetTo};
 use super::{Cause, DEFAULTS, Depth, Explanation, plans};
 use crate::diagnosis::case::{Case, Outcome, found, optional, require};
 use crate::diagnosis::evidence::{Engine, in_event};
@@ -24,7 +25,7 @@ fn slowest(case: Case<'_>, least_s: f64, test: impl Fn(&str) -> bool) -> Outcome
             client(row),
             seconds(row.value("query_time"))
         );
-        log.claim(text).about(row.text("query")).at(row.time("time"))
+        log.claim(text).about(row.text("query")).at(row.time("time")).observed()
     }))
 }
 
@@ -73,15 +74,17 @@ pub(super) const PERSISTENCE: Cause = Cause {
     id: "persistence_failing",
     title: "Failing persistence",
     symptoms: &[Errors],
-    settings: &["dir", "dbfilename", "save"],
+    settings: &[Changed("dir dbfilename save")],
     test: |case, _| {
         let error = found(with_code(case, &["MISCONF"])?)?;
         let status = case.gauges(&["rdb_last_bgsave_status", "aof_last_write_status"])?;
         let failed = status.find(|row| row.string("text") == "err").map(|row| {
-            status.claim(format!(
-                "The server could not save to disk ({} is err), and refuses writes until it can.",
-                row.string("name")
-            ))
+            status
+                .claim(format!(
+                    "The server could not save to disk ({} is err), and refuses writes until it can.",
+                    row.string("name")
+                ))
+                .observed()
         });
         Ok(Explanation::new(error)
             .because(failed)
@@ -96,7 +99,7 @@ pub(super) const CLIENT_BUFFERS: Cause = Cause {
     id: "client_buffers",
     title: "Client output buffers",
     symptoms: &[Errors, Evictions, Memory, Misses, Resyncs],
-    settings: &["output-buffer", "maxmemory-clients"],
+    settings: &[Lowered("client-output-buffer-limit maxmemory-clients")],
     test: |case, _| {
         let clients = case.query(
             "Client buffers",
@@ -130,7 +133,7 @@ pub(super) const MEMORY_LIMIT: Cause = Cause {
     id: "memory_limit",
     title: "Data outgrows the memory",
     symptoms: &[Errors, Evictions, Misses, Memory],
-    settings: &["maxmemory"],
+    settings: &[Lowered("maxmemory"), SetTo("maxmemory-policy", "noeviction")],
     test: |case, symptom| {
         let error = with_code(case, &["OOM"])?;
         require(
@@ -178,7 +181,9 @@ pub(super) const KEYS_REMOVED: Cause = Cause {
         let removes = |text: &str| starts_with(text, &["flushall", "flushdb", "swapdb"]);
         let expired = counter_rise(case.onset(), &["expired_keys"], "expired keys, far more than usual")?;
         let deleted = case.onset().ran("Keys were deleted.", |text| starts_with(text, &["del", "unlink"]))?;
-        let removal = found(case.onset().ran("A client removed all keys.", removes)?.or(expired).or(deleted))?;
+        let removal = found(
+            case.onset().ran("A client removed all keys.", removes)?.map(Link::measured).or(expired).or(deleted),
+        )?;
         let client =
             removal.statement.as_ref().map(|command| sender(case, &command.to_lowercase())).transpose()?.flatten();
         Ok(Explanation::new(removal).detail(client).advise(
@@ -199,7 +204,8 @@ pub(super) const PAUSE: Cause = Cause {
             .then(|| activity.evidence.claim("Clients were blocked by a pause or a module."));
         let pause = case
             .widened(1, 1)
-            .ran("A client paused the server.", |text| starts_with(text, &["client pause", "failover"]))?;
+            .ran("A client paused the server.", |text| starts_with(text, &["client pause", "failover"]))?
+            .map(Link::measured);
         Ok(either(blocked, pause)?.run(
             case,
             "Unless a failover is in progress, resume the clients.",
@@ -251,7 +257,7 @@ pub(super) const FORK: Cause = Cause {
     id: "fork_stalls",
     title: "Forks for persistence",
     symptoms: &[Slower, Waits, Drop, Down],
-    settings: &["save", "aof-rewrite"],
+    settings: &[Changed("save"), Lowered("auto-aof-rewrite-*")],
     test: |case, _| {
         let (status, (_, rate)) = (case.gauges(&["latest_fork_usec"])?, case.rates(&["total_forks"])?);
         let each_s = status.first("high") / 1e6;

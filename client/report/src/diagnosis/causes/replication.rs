@@ -1,8 +1,9 @@
 //! Why replicas lag or stop, and how they hold up their primary.
 
-use super::errors::{either, with_code};
+use super::errors::{either, matching, with_code};
 use super::outages::outage;
-use super::{Cause, DEFAULTS, Depth, Explanation, locks, waits};
+use super::settings::Trigger::{Changed, Lowered, Raised, SetTo};
+use super::{Cause, DEFAULTS, Depth, Explanation, locks, settings, vacuum, waits};
 use crate::Record;
 use crate::diagnosis::case::{Case, Outcome, found, heaviest, optional, require};
 use crate::diagnosis::evidence::{Engine, in_class, in_event};
@@ -31,7 +32,10 @@ fn applier(case: Case<'_>, states: &[&str]) -> Outcome<Option<Link>> {
     let sessions = case.sessions()?;
     let session = sessions.find(|row| mentions(applier_state(row), states));
     Ok(session.map(|row| {
-        sessions.claim(format!("The applier was in the state \"{}\".", applier_state(row))).about(row.text("info"))
+        sessions
+            .claim(format!("The applier was in the state \"{}\".", applier_state(row)))
+            .about(row.text("info"))
+            .observed()
     }))
 }
 
@@ -77,16 +81,23 @@ pub(super) const SYNCHRONOUS: Cause = Cause {
                 activity
                     .evidence
                     .claim(format!("Commits waited for a synchronous replica, in \"{}\".", row.string("wait_event")))
+                    .observed()
+                    .sharing(activity.share(is_synchronous))
             }),
         };
         require(wait.is_some() || symptom.class == Unprotected)?;
         let replica = failed_replica(case)?;
-        let settings: &[&str] = if replica.is_some() { &[] } else { &["synchronous_", "semi_sync", "min-replicas"] };
+        let triggers = [
+            Changed("synchronous_standby_names"),
+            SetTo("synchronous_commit rpl_semi_sync_*", "on remote*"),
+            Raised("min-replicas-to-write"),
+        ];
+        let change = optional(settings::changed(case.onset(), symptom, &triggers))?.filter(|_| replica.is_none());
         let advice = "Restore the replica. If that takes too long, turn synchronous replication off, at the risk of losing commits in a failover.";
         let select = "channel, peer_host, sync_state, is_connected FROM cluster_replication_topology";
         let explanation =
             either(wait, replica)?.advise(advice).inspect(case, "See which replicas are connected.", select, "");
-        super::settings::with_settings(case, symptom, explanation, settings)
+        Ok(explanation.caused_by(change))
     },
     ..DEFAULTS
 };
@@ -108,12 +119,12 @@ pub(super) const ERROR: Cause = Cause {
     id: "replication_error",
     title: "Replication error",
     symptoms: &[Stopped],
-    settings: &["primary_conninfo", "primary_slot", "masterauth"],
+    settings: &[Changed("primary_conninfo primary_slot_name masterauth")],
     test: |case, _| {
         let links = case.replication()?;
         let reported = links
             .find(|row| !row.string("error").is_empty())
-            .map(|row| links.claim(format!("The replica reported: {}", row.string("error"))));
+            .map(|row| links.claim(format!("The replica reported: {}", row.string("error"))).observed());
         let messages = [
             "already been removed",
             "could not connect to the primary",
@@ -128,7 +139,12 @@ pub(super) const ERROR: Cause = Cause {
         };
         let write = case.since(900.0).ran("This statement ran on the replica itself.", is_conflicting)?;
         let advice = "Fix what the error names, and start replication again. If the data has diverged or the log is gone, rebuild the replica.";
-        Ok(Explanation::new(error).detail(write).advise(advice))
+        // PostgreSQL's views do not say why a subscription's worker fails. Its errors have no user.
+        let worker = match case.engine()? {
+            Engine::Postgres => matching(case, |row| row.text("user").is_none())?.map(|link| link.sharing(None)),
+            _ => None,
+        };
+        Ok(Explanation::new(error).because(worker).detail(write).advise(advice))
     },
     ..DEFAULTS
 };
@@ -138,14 +154,17 @@ pub(super) const SUSPENDED: Cause = Cause {
     id: "replication_suspended",
     title: "Replication stopped, paused or delayed on purpose",
     symptoms: &[Stopped, Lag],
-    settings: &["apply_delay"],
+    settings: &[Raised("*apply_delay")],
     test: |case, symptom| {
         let state = applier(case, &["recoverypause", "applydelay", "_delay"])?;
         let suspends = |text: &str| {
             symptom.class == Stopped && starts_with(text, &["stop"])
                 || mentions(text, &["pg_wal_replay_pause", "master_delay", "source_delay"])
         };
-        let explanation = either(state, build_up(case).ran("Replication was suspended by a statement.", suspends)?)?;
+        let explanation = either(
+            state,
+            build_up(case).ran("Replication was suspended by a statement.", suspends)?.map(Link::measured),
+        )?;
         let sql = if case.engine()? == Engine::Postgres { "SELECT pg_wal_replay_resume()" } else { "START REPLICA" };
         Ok(explanation.run(case, "Unless this is intended, remove any delay and resume replication.", sql.to_owned()))
     },
@@ -166,21 +185,28 @@ pub(super) const APPLIER_BLOCKED: Cause = Cause {
                     .find(|row| row.string("state") == "LOCK WAIT" && is_applier(row.count("session_id")))
                     .is_some(),
         )?;
-        let oldest = transactions.find(|row| row.value("seconds") >= 10.0 && !is_applier(row.count("session_id")));
-        let explanation = match (optional(locks::holder(case))?, oldest) {
-            (Some(holder), _) => holder,
-            (None, Some(row)) => {
-                let deed = "had the oldest transaction on the replica, which conflicts with replay";
-                locks::blame(case, row.count("session_id"), row, deed, row.text("query"), transactions)?
+        let holder = match optional(locks::holder(case))? {
+            None if case.engine()? == Engine::Postgres => {
+                optional(vacuum::snapshot_holder(case, "", "conflicts with replay"))?
             }
-            (None, None) => {
-                let locking = build_up(case).ran("A session on the replica locked tables.", |text| {
-                    starts_with(text, &["flush", "lock", "backup"])
-                })?;
-                return Ok(either(state, locking)?.advise("End the backup or session that holds the lock."));
+            None => {
+                let locks_tables = |text: &str| starts_with(text, &["flush", "lock", "backup"]);
+                let locking = build_up(case).ran("A session on the replica locked tables.", locks_tables)?;
+                match transactions.find(|row| row.value("seconds") >= 10.0 && !is_applier(row.count("session_id"))) {
+                    Some(row) if locking.is_none() => {
+                        let deed =
+                            transactions.claim("had the oldest transaction on the replica").about(row.text("query"));
+                        Some(locks::blame(case, row.count("session_id"), row, deed.coincident())?)
+                    }
+                    _ => locking.map(|link| {
+                        Explanation::new(link.measured()).advise("End the backup or session that holds the lock.")
+                    }),
+                }
             }
+            holder => holder,
         };
-        Ok(explanation.through(state).advise("Run long queries and backups on a replica that may lag."))
+        let state = state.unwrap_or_else(|| transactions.claim("The applier waited for a row lock.").observed());
+        Ok(Explanation::new(state).caused_by(holder).advise("Run long queries and backups on a replica that may lag."))
     },
     ..REPLICA
 };
@@ -280,9 +306,10 @@ pub(super) const LINK: Cause = Cause {
     title: "Broken replication link",
     symptoms: &[Stopped, Resyncs],
     engines: &[Engine::Postgres, Engine::Redis],
-    settings: &["primary_", "master", "replicaof", "repl-", "output-buffer"],
+    settings: &[Changed("primary_* masterauth masteruser replicaof"), Lowered("repl-* client-output-buffer-limit")],
     test: |case, symptom| {
         let source = if symptom.class == Resyncs { case } else { case.upstream()? };
+        require(outage(source)?.is_none())?;
         let logged = source.logged(&[
             "output buffer",
             "timedout replica",
@@ -301,11 +328,14 @@ pub(super) const LINK: Cause = Cause {
         let state = state.map(|row| {
             links.claim(format!("The link was \"{}\", although {} was up.", row.string("state"), source.node))
         });
-        let advice = "Check the network, the replica's credentials, and how much log the source keeps for it.";
-        let explanation = either(state, logged.or(counted))?.depth(Depth::Proximate).advise(advice);
-        let settings: &[&str] =
-            if symptom.class == Resyncs { &[] } else { &["requirepass", "output-buffer", "wal_keep"] };
-        super::settings::with_settings(source, symptom, explanation, settings)
+        let advice = match logged.is_some() || counted.is_some() {
+            true => "Raise the limit that the source reached, or reduce its writes until the replica has caught up.",
+            false => "Check the network, the replica's credentials, and how much log the source keeps for it.",
+        };
+        let triggers = [Changed("requirepass"), Lowered("client-output-buffer-limit wal_keep* max_slot_wal_keep_size")];
+        let change =
+            optional(settings::changed(source.onset(), symptom, &triggers))?.filter(|_| source.node != case.node);
+        Ok(either(state, logged.or(counted))?.depth(Depth::Proximate).advise(advice).caused_by(change))
     },
     ..DEFAULTS
 };
@@ -327,7 +357,8 @@ pub(super) fn retainer(case: Case<'_>, least: f64) -> Outcome<Explanation> {
     let sql = plain(name).map(|name| format!("SELECT pg_drop_replication_slot('{name}')"));
     Ok(Explanation::new(links.claim(format!("Replication slot {name} has no consumer, and retains {size} of WAL.")))
         .detail(failed_replica(case)?)
-        .run(case, "Restart the slot's consumer. Drop the slot only if the consumer is retired.", sql)
+        .advise("Restart the slot's consumer.")
+        .run(case, "Drop the slot only if its consumer is retired.", sql)
         .advise("Set max_slot_wal_keep_size, so that a slot cannot fill the disk."))
 }
 
@@ -356,7 +387,7 @@ pub(super) const ARCHIVE: Cause = Cause {
     title: "Failing archive command",
     symptoms: &[Archiving],
     engines: &[Engine::Postgres],
-    settings: &["archive_"],
+    settings: &[Changed("archive_command archive_library")],
     test: |case, _| {
         let status = case.gauges(&["archiver.last_failed_wal"])?;
         let file = status.rows.first().map(|row| {

@@ -2,6 +2,7 @@
 
 use super::errors::counter_rise;
 use super::outages::is_server;
+use super::settings::Trigger::Lowered;
 use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES, outages, plans, waits};
 use crate::Record;
 use crate::diagnosis::case::{Case, Evidence, Outcome, found, heaviest, optional, require};
@@ -12,6 +13,9 @@ use crate::model::Link;
 use crate::units::{bytes, number, percent};
 
 pub(super) const MIB: f64 = 1024.0 * 1024.0;
+
+/// The slowdown that competition for the CPU usually causes at most.
+const CPU_SLOWDOWN_MAX: f64 = 3.0;
 
 const SLOWNESS: Cause = Cause { symptoms: &[Slower, Waits, Lag], ..DEFAULTS };
 
@@ -52,7 +56,6 @@ pub(super) const OUT_OF_MEMORY: Cause = Cause {
     title: "Host out of memory",
     symptoms: &[Crash, Down, Restart, Errors],
     needs: &["database_log"],
-    settings: &["work_mem", "buffer", "maxmemory"],
     test: |case, symptom| {
         let before = case.between(case.range.first_sample, case.range.first_sample);
         let usage = before.usage()?;
@@ -63,7 +66,7 @@ pub(super) const OUT_OF_MEMORY: Cause = Cause {
             ))
         });
         let sign = found(case.logged(&["out of memory", "cannot allocate memory"])?.or(full))?;
-        Ok(Explanation::new(sign)
+        Ok(outages::after_crash(case, symptom, Explanation::new(sign))?
             .because(optional(memory_consumer(before))?)
             .detail(outages::last_running(case)?)
             .advise("Lower the memory per session or the number of sessions, or add memory."))
@@ -98,7 +101,7 @@ pub(super) const CACHE_MISSES: Cause = Cause {
     title: "Data no longer fits the buffer cache",
     symptoms: &[Slower, SlightlySlower],
     engines: &[Engine::Mysql, Engine::Postgres],
-    settings: &["buffer_pool_size", "shared_buffers"],
+    settings: &[Lowered("innodb_buffer_pool_size shared_buffers")],
     test: |case, symptom| {
         let (usual, now) = case.rates(&["Innodb_buffer_pool_reads", "Innodb_buffer_pool_read_ahead", "blks_read"])?;
         require(now >= 10.0 * usual.max(10.0))?;
@@ -130,7 +133,7 @@ pub(super) const CHECKPOINTS: Cause = Cause {
     id: "checkpoint_pressure",
     title: "Forced checkpoints",
     engines: &[Engine::Mysql, Engine::Postgres],
-    settings: &["max_wal_size", "checkpoint", "redo_log", "log_file_size", "log_buffer"],
+    settings: &[Lowered("max_wal_size checkpoint_timeout innodb_redo_log_capacity *log_file_size *log_buffer_size")],
     test: |case, symptom| {
         let forced =
             counter_rise(case, &["checkpointer.num_requested", "bgwriter.checkpoints_req"], "forced checkpoints")?;
@@ -161,7 +164,8 @@ pub(super) const CONTENTION: Cause = Cause {
         let activity = waits(case, symptom)?;
         let is_internal =
             |row: &Record| in_class(&["latch", "other"])(row) || in_event(&["opening tables", "closing tables"])(row);
-        require(activity.share(is_internal) >= 0.5)?;
+        let share = activity.share(is_internal);
+        require(share >= 0.5)?;
         let top = found(activity.top(is_internal))?;
         let hints = [
             ("subtrans", "Use fewer savepoints, and end long transactions."),
@@ -174,7 +178,7 @@ pub(super) const CONTENTION: Cause = Cause {
             .find(|(event, _)| in_event(&[event])(top))
             .map_or("Reduce the number of concurrent sessions.", |(_, advice)| advice);
         let text = format!("Sessions contended inside the server, mostly in \"{}\".", top.string("wait_event"));
-        Ok(Explanation::new(activity.evidence.claim(text).about(top.text("digest_text")))
+        Ok(Explanation::new(activity.evidence.claim(text).about(top.text("digest_text")).sharing(share))
             .depth(Depth::Proximate)
             .advise(advice))
     },
@@ -197,7 +201,8 @@ pub(super) const OTHER_PROCESS: Cause = Cause {
             describe_process(process),
             number(growth / 100.0)
         );
-        let mut explanation = Explanation::new(processes(host)?.claim(text));
+        let share = optional(plans::statement(case, symptom))?.and_then(|one| one.share_of_slowdown(CPU_SLOWDOWN_MAX));
+        let mut explanation = Explanation::new(processes(host)?.claim(text).sharing(share));
         let before = processes(host.usual())?;
         for other in
             processes(host)?.rows.iter().filter(|row| *row != process && !is_server(engine, row.string("name")))

@@ -1,10 +1,9 @@
 //! Finds the changed settings that bear on a symptom, and the statements that undo them.
 
-use super::{Depth, Explanation};
+use super::Explanation;
 use crate::Record;
-use crate::diagnosis::case::{Case, Outcome, found, optional};
+use crate::diagnosis::case::{Case, Outcome, found, require};
 use crate::diagnosis::symptoms::Symptom;
-use crate::diagnosis::text::mentions;
 use crate::events::{SETTING_CHARS_MAX, describe_setting};
 use crate::model::{Action, Step};
 use crate::sql::quote;
@@ -12,13 +11,75 @@ use crate::sql::quote;
 /// The maximum number of settings that one explanation names.
 const SETTINGS_MAX: usize = 3;
 
-/// The latest changes in the range to settings whose names contain one of `parts`.
-pub(super) fn changed(case: Case<'_>, symptom: &Symptom, parts: &[&str]) -> Outcome<Explanation> {
+/// A change that sets a mechanism off. The names are separated by spaces, and can start or end with `*`.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Trigger<'a> {
+    /// A limit became stricter. Zero and negative values mean that there is none.
+    Lowered(&'a str),
+    Raised(&'a str),
+    /// The new value matches one of the second list.
+    SetTo(&'a str, &'a str),
+    /// For settings without an order, such as an address.
+    Changed(&'a str),
+}
+
+impl Trigger<'_> {
+    fn matches(self, change: &Record) -> bool {
+        let (old, new) = (change.string("old_value"), change.string("new_value"));
+        let mut pairs = amounts(old).zip(amounts(new));
+        let (names, is_harmful) = match self {
+            Self::Lowered(names) => (names, pairs.any(|(old, new)| new > 0.0 && (old <= 0.0 || new < old))),
+            Self::Raised(names) => (names, pairs.any(|(old, new)| new > old)),
+            Self::SetTo(names, values) => (names, is_listed(new, values)),
+            Self::Changed(names) => (names, true),
+        };
+        is_harmful && is_listed(change.string("setting"), names)
+    }
+}
+
+fn is_listed(text: &str, patterns: &str) -> bool {
+    let text = text.to_lowercase();
+    patterns.split_whitespace().any(|pattern| {
+        let part = pattern.trim_matches('*');
+        match (pattern.starts_with('*'), pattern.ends_with('*')) {
+            (true, true) => text.contains(part),
+            (true, false) => text.ends_with(part),
+            (false, true) => text.starts_with(part),
+            (false, false) => text == part,
+        }
+    })
+}
+
+/// The numbers in a value, with sizes in bytes and durations in milliseconds.
+fn amounts(value: &str) -> impl Iterator<Item = f64> {
+    value.split_whitespace().filter_map(|word| {
+        let number = word.trim_end_matches(char::is_alphabetic);
+        let unit = match word[number.len()..].to_lowercase().as_str() {
+            "" | "b" | "ms" => 1.0,
+            "kb" => 1024.0,
+            "mb" => 1024.0_f64.powi(2),
+            "gb" => 1024.0_f64.powi(3),
+            "tb" => 1024.0_f64.powi(4),
+            "us" => 1e-3,
+            "s" => 1e3,
+            "min" => 60e3,
+            "h" => 3600e3,
+            "d" => 86_400e3,
+            _ => return None,
+        };
+        Some(unit * number.parse::<f64>().ok()?)
+    })
+}
+
+/// The latest changes in the range that match a trigger, and that may precede the symptom.
+pub(super) fn changed(case: Case<'_>, symptom: &Symptom, triggers: &[Trigger<'_>]) -> Outcome<Explanation> {
+    require(!triggers.is_empty() && !symptom.is_steady)?;
     let changes = case.changed_settings()?;
     let first_seen = case.history.samples.after(symptom.range.first_sample).map(|sample| sample.at);
-    let mut rows: Vec<_> = changes.rows.iter().filter(|row| mentions(row.string("setting"), parts)).collect();
+    let mut rows: Vec<_> = changes.rows.iter().filter(|row| triggers.iter().any(|one| one.matches(row))).collect();
     rows.retain(|row| row.time("applied_at") <= first_seen);
-    // A change after the symptom's first sample can be an attempt to fix it.
+    // Agents read settings less often than counters, so a trigger can show one sample after its effect. A change that
+    // was seen in time is more likely.
     if rows.iter().any(|row| row.time("seen_at") <= first_seen) || symptom.range.intervals() == 1 {
         rows.retain(|row| row.time("seen_at") <= first_seen || row.time("applied_at").is_some());
     }
@@ -59,23 +120,34 @@ fn undo(change: &Record) -> Option<Step> {
     })
 }
 
-/// Extends a causal chain with a recent change of a setting that can trigger the cause.
-pub(super) fn with_settings(
-    case: Case<'_>,
-    symptom: &Symptom,
-    mut explanation: Explanation,
-    parts: &[&str],
-) -> Outcome<Explanation> {
-    if !parts.is_empty()
-        && let Some(change) = optional(changed(case.onset().since(DELAY_MAX_S), symptom, parts))?
-    {
-        explanation.depth = Depth::Root;
-        explanation.chain.extend(change.chain);
-        explanation.details.extend(change.details);
-        explanation.steps.splice(..0, change.steps);
-    }
-    Ok(explanation)
-}
+#[cfg(test)]
+mod tests {
+    use super::Trigger::{Lowered, Raised, SetTo};
+    use crate::{Cell, Record};
 
-/// How long a lowered limit or a disabled process can take to show its effect.
-const DELAY_MAX_S: f64 = 900.0;
+    #[test]
+    fn only_a_change_in_the_harmful_direction_is_a_trigger() {
+        for (trigger, setting, old, new, expected) in [
+            (Lowered("*work_mem"), "work_mem", "4MB", "64kB", true),
+            (Lowered("*work_mem"), "work_mem", "512kB", "8MB", false),
+            (Lowered("*_timeout"), "statement_timeout", "0", "2s", true),
+            (Lowered("*_timeout"), "statement_timeout", "1min", "0", false),
+            (Lowered("*_timeout"), "statement_timeout", "500ms", "1s", false),
+            (Lowered("maxmemory"), "maxmemory-samples", "5", "3", false),
+            (
+                Lowered("client-*"),
+                "client-output-buffer-limit",
+                "normal 0 0 slave 900 6",
+                "normal 0 0 slave 20 6",
+                true,
+            ),
+            (Raised("*_delay"), "commit_delay", "0", "1000", true),
+            (SetTo("*read_only", "on"), "read_only", "OFF", "ON", true),
+            (SetTo("*read_only", "on"), "read_only", "ON", "OFF", false),
+        ] {
+            let cells = [("setting", setting), ("old_value", old), ("new_value", new)];
+            let change = Record(cells.map(|(name, text)| (name.to_owned(), Cell::Text(text.into()))).into());
+            assert_eq!(trigger.matches(&change), expected, "{setting}: {old} to {new}");
+        }
+    }
+}

@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use super::errors::{counter_rise, matching};
-use super::outages::is_server;
+use super::outages::{after_crash, is_server};
 use super::resources::{MIB, describe_process};
-use super::{Cause, DEFAULTS, Depth, plans, replication, waits};
+use super::settings::Trigger::{Raised, SetTo};
+use super::{Cause, DEFAULTS, Depth, plans, replication, settings, waits};
 use crate::diagnosis::case::{Case, Outcome, found, heaviest, optional, require};
 use crate::diagnosis::evidence::{in_class, in_event};
 use crate::diagnosis::symptoms::Class::{Archiving, Crash, Down, Drop, Errors, Lag, Slower, Stopped, Waits};
@@ -122,12 +123,9 @@ pub(super) const DISK_FULL: Cause = Cause {
             // Without the host's disk metrics, this cause cannot be ruled out.
             case.host()?;
         }
-        let mut explanation = super::errors::either(report, disk)?;
         let before = case.since(300.0);
-        if let Some(slot) = optional(replication::retainer(before, 32.0 * MIB))? {
-            explanation.chain.extend(slot.chain);
-            explanation.steps.extend(slot.steps);
-        }
+        let explanation = after_crash(case, symptom, super::errors::either(report, disk)?)?
+            .caused_by(optional(replication::retainer(before, 32.0 * MIB))?);
         let workload = before.workload()?;
         let writer = workload
             .top(|one| one.growth("sum_wal_bytes") + one.growth("sum_temp_bytes") + one.growth("sum_affected_rows"));
@@ -183,10 +181,12 @@ fn io_latency(case: Case<'_>, cost_s: f64) -> Outcome<Option<Link>> {
         (before > 0.0 && each >= (5.0 * before).max(0.002)).then(|| (text, row.value(&time)))
     });
     let least_s = 0.2 * cost_s.min(case.range.seconds);
-    Ok(heaviest(slowed, |(_, time_s)| time_s - least_s).map(|(text, _)| now.claim(text)))
+    Ok(heaviest(slowed, |(_, time_s)| time_s - least_s)
+        .map(|(text, time_s)| now.claim(text).sharing(time_s / cost_s.max(time_s))))
 }
 
-/// File operations take five times as long, or most extra time is spent in I/O and log flushes without more work.
+/// File operations take five times as long, or most extra time is spent in I/O and log flushes without more work. A
+/// setting that makes commits wait for the disk continues the chain.
 pub(super) const SLOW_STORAGE: Cause = Cause {
     id: "slow_storage",
     title: "Slow storage",
@@ -200,10 +200,13 @@ pub(super) const SLOW_STORAGE: Cause = Cause {
         let share = activity.share(is_storage);
         let wait = activity.top(is_storage).filter(|_| share >= 0.5 && is_same_work).map(|row| {
             let event = row.text("wait_event").unwrap_or(row.string("wait_class"));
-            activity.evidence.claim(format!(
-                "{} of the extra time was spent waiting for storage, mostly in \"{event}\".",
-                percent(100.0 * share)
-            ))
+            activity
+                .evidence
+                .claim(format!(
+                    "{} of the extra time was spent waiting for storage, mostly in \"{event}\".",
+                    percent(100.0 * share)
+                ))
+                .sharing(share)
         });
         let latency = io_latency(case, symptom.cost_s.unwrap_or(case.range.seconds))?;
         let latency = latency.or(counter_rise(
@@ -212,8 +215,15 @@ pub(super) const SLOW_STORAGE: Cause = Cause {
             "writes that were delayed by a slow fsync of the append-only file",
         )?);
         let explanation = super::errors::either(wait, latency.or(optional(super::redis::blocked_on_disk(case))?))?;
-        let explanation = explanation.because(optional(flush_latency(case))?).because(optional(slow_device(case))?);
+        let triggers = [
+            SetTo("fsync synchronous_commit innodb_flush_log_at_trx_commit sync_binlog appendfsync", "on 1 always"),
+            Raised("commit_delay binlog_group_commit_sync_delay binlog_commit_wait_*"),
+        ];
         let explanation = explanation.depth(if is_same_work { Depth::Root } else { Depth::Consequence });
+        let explanation = match optional(settings::changed(case.onset(), symptom, &triggers))? {
+            Some(change) => explanation.caused_by(change),
+            None => explanation.because(optional(flush_latency(case))?).because(optional(slow_device(case))?),
+        };
         let (usage, usual) = (case.usage()?, case.usual().usage()?.first("iowait"));
         let now = usage.first("iowait");
         let iowait = (now >= 2.0 * usual + 5.0)

@@ -21,9 +21,11 @@ fn record(text: &str) -> Record {
         let (name, value) = pair.split_once('=').expect(pair);
         let cell = match value.strip_prefix('@') {
             Some(number) => Cell::Time(minute(number.parse().unwrap())),
-            None => {
-                value.parse().ok().filter(|_| name != "code").map_or_else(|| Cell::Text(value.into()), Cell::Number)
-            }
+            None => value
+                .parse()
+                .ok()
+                .filter(|_| !["code", "old_value", "new_value"].contains(&name))
+                .map_or_else(|| Cell::Text(value.into()), Cell::Number),
         };
         (name.to_owned(), cell)
     };
@@ -49,9 +51,10 @@ fn rows(lines: &[&str], query: &Query) -> Vec<Record> {
 fn trial(cause: &Cause, engine: &str, class: Class, lines: &[&str], status: Status) -> Trial {
     let samples = Samples((1..=33).map(|id| Sample { id, at: minute(id as f64) }).collect());
     let (reference, range) = (samples.span(1, 3).unwrap(), samples.span(30, 33).unwrap());
-    let statement = Some("UPDATE t SET a = ?".into());
-    let claim = Link { node: NODE.into(), text: String::new(), statement, time: None, sql: String::new() };
-    let symptom = Symptom { digest: Some("d".into()), cost_s: Some(100.0), ..Symptom::new(class, range, claim) };
+    let claim = Link::new(NODE, String::new(), String::new()).about("UPDATE t SET a = ?");
+    let is_steady = lines.contains(&"The symptom is steady.");
+    let symptom =
+        Symptom { digest: Some("d".into()), cost_s: Some(100.0), is_steady, ..Symptom::new(class, range, claim) };
     let mut history = History {
         samples: &samples,
         range,
@@ -61,9 +64,7 @@ fn trial(cause: &Cause, engine: &str, class: Class, lines: &[&str], status: Stat
         results: HashMap::new(),
     };
     loop {
-        let query = match cause
-            .try_on(Case { history: &history, consulted: &RefCell::default(), node: NODE, range }, &symptom)
-        {
+        let query = match cause.try_on(Case::new(&history, &RefCell::default(), NODE, range), &symptom) {
             Err(Stop::Pending(query)) => query,
             outcome => return outcome.unwrap(),
         };
@@ -90,20 +91,37 @@ fn classes() -> BTreeSet<Class> {
     CAUSES.iter().flat_map(|cause| cause.symptoms).copied().collect()
 }
 
+/// Each example's lines, starting with its heading.
+fn examples() -> impl Iterator<Item = Vec<&'static str>> {
+    include_str!("examples.txt").split("\n== ").skip(1).map(|example| example.lines().collect())
+}
+
+/// The cause and the runner-up of an example, with further rows.
+fn diagnose(example: &[&str], further: &[&str]) -> (Option<Candidate>, Option<Candidate>) {
+    let [engine, class, _] = example[0].split(' ').collect::<Vec<_>>()[..] else { panic!("{example:?}") };
+    let class = classes().into_iter().find(|own| format!("{own:?}") == class).expect(class);
+    let lines = [further, example].concat();
+    let supported = CAUSES.iter().filter_map(|cause| match trial(cause, engine, class, &lines, Status::Ok) {
+        Trial::Supported(explanation) => Some(Candidate { cause, explanation }),
+        _ => None,
+    });
+    ranking::choose(supported.collect())
+}
+
 #[test]
 fn every_example_incident_is_diagnosed_with_its_expected_cause() {
     let (mut untested, mut failures): (BTreeSet<_>, _) = (CAUSES.iter().map(|cause| cause.id).collect(), Vec::new());
-    for example in include_str!("examples.txt").split("\n== ").skip(1) {
-        let lines: Vec<_> = example.lines().collect();
-        let [engine, class, expected] = lines[0].split(' ').collect::<Vec<_>>()[..] else { panic!("{example}") };
-        let class = classes().into_iter().find(|own| format!("{own:?}") == class).expect(class);
-        let first = CAUSES.iter().find_map(|cause| match trial(cause, engine, class, &lines, Status::Ok) {
-            Trial::Supported(explanation) => Some((cause.id, explanation)),
-            _ => None,
-        });
-        let (id, text) = first.map_or(("none", String::new()), |(id, Explanation { chain, details, steps, .. })| {
+    for lines in examples() {
+        let (cause, runner_up) = diagnose(&lines, &[]);
+        let mut id = cause.as_ref().map_or("none", |one| one.cause.id).to_owned();
+        let expected = lines[0].rsplit(' ').next().unwrap();
+        if expected.contains('/') {
+            write!(id, "/{}", runner_up.as_ref().map_or("none", |one| one.cause.id)).unwrap();
+        }
+        let text = cause.map_or(String::new(), |Candidate { explanation, .. }| {
+            let (grade, Explanation { chain, details, steps, .. }) = (explanation.grade(), explanation);
             let claims: Vec<_> = chain.into_iter().chain(details).map(|link| (link.text, link.statement)).collect();
-            (id, format!("{claims:?} {steps:?}"))
+            format!("{} {claims:?} {steps:?}", grade.name())
         });
         let holds = |line: &&str| match line.split_at_checked(2) {
             Some(("+ ", part)) => text.contains(part),
@@ -113,9 +131,61 @@ fn every_example_incident_is_diagnosed_with_its_expected_cause() {
         if id != expected || !lines.iter().all(holds) {
             failures.push(format!("{}: got {id}: {text}", lines[0]));
         }
-        untested.remove(expected);
+        untested.retain(|id| expected.split('/').all(|own| own != *id));
     }
     assert!(failures.is_empty() && untested.is_empty(), "{}\nwithout an example: {untested:?}", failures.join("\n"));
+}
+
+/// Rows that have nothing to do with any example. `{minute}` is their time, and `{age}` their age in seconds.
+const BYSTANDERS: &[&str] = &[
+    "Changed settings: node=db/a; setting=work_mem; old_value=4MB; new_value=8MB; seen_at=@{minute}",
+    "Changed settings: node=db/a; setting=sort_buffer_size; old_value=262144; new_value=524288; seen_at=@{minute}",
+    "Changed settings: node=db/a; setting=innodb_lock_wait_timeout; old_value=50; new_value=90; seen_at=@{minute}",
+    "Changed settings: node=db/a; setting=max_connections; old_value=100; new_value=200; seen_at=@{minute}",
+    "Changed settings: node=db/a; setting=max_wal_size; old_value=1GB; new_value=4GB; seen_at=@{minute}",
+    "Changed settings: node=db/a; setting=log_min_duration_statement; old_value=-1; new_value=1s; seen_at=@{minute}",
+    "Changed settings: node=db/a; setting=maxmemory-samples; old_value=5; new_value=3; seen_at=@{minute}",
+    "Changed settings: node=db/a; setting=max_error_count; old_value=1024; new_value=64; seen_at=@{minute}",
+    "Statements: digest=z; exec_count=1; digest_text=CREATE INDEX by_name ON audit (name)",
+    "Statements: digest=z; exec_count=1; digest_text=DROP TABLE audit",
+    "Statements: digest=z; exec_count=1; digest_text=ALTER TABLE audit DROP COLUMN a",
+    "Statements: digest=z; exec_count=1; digest_text=ALTER TABLE t ADD COLUMN note text",
+    "Statements: digest=z; exec_count=1; digest_text=REVOKE SELECT ON audit FROM intern",
+    "Statements: digest=z; exec_count=1; digest_text=ALTER ROLE intern SET application_name TO ?",
+    "Events: node_type=unum; kind=deploy; message=web 7.1; time=@{minute}",
+    "Transactions: session_id=99; seconds={age}; started_at=@{minute}; isolation=READ COMMITTED; state=idle in transaction",
+];
+
+#[test]
+fn bystander_changes_neither_the_culprit_nor_the_advice() {
+    let verdict = |example: &[&str], further: &[&str]| {
+        diagnose(example, further).0.map(|Candidate { cause, explanation }| {
+            let Link { text, statement, .. } = explanation.culprit().clone();
+            (
+                cause.id,
+                text,
+                statement,
+                explanation.steps.into_iter().filter_map(|step| step.action).collect::<Vec<_>>(),
+            )
+        })
+    };
+    let mut failures = Vec::new();
+    for example in examples() {
+        let expected = verdict(&example, &[]);
+        // The examples' rows answer a query whatever its range, so only a row's own time places it after the onset.
+        for row in BYSTANDERS {
+            for (minute, age) in
+                [("29", "2400"), ("32", "60")].into_iter().take(1 + usize::from(row.contains("{minute}")))
+            {
+                let row = row.replace("{minute}", minute).replace("{age}", age);
+                let found = verdict(&example, &[&row]);
+                if found != expected {
+                    failures.push(format!("{} with {row}: {found:?}", example[0]));
+                }
+            }
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]
@@ -140,8 +210,8 @@ fn manual_lists_every_cause() {
 
 <!-- Generated from client/report/src/diagnosis/causes by its tests, with UNUM_DOCS_UPDATE=1. -->
 
-For each [symptom](REPORT.md#symptoms), Unum tests these causes in this order, and reports the first that the evidence \
-supports. MySQL includes MariaDB, and Redis includes Valkey.
+For each [symptom](REPORT.md#symptoms), Unum tests all of these causes, and [ranks](design/ranking.md) those that \
+the evidence supports. The order of this list breaks ties. MySQL includes MariaDB, and Redis includes Valkey.
 
 | `cause.id` | Evidence | Explains | Engines |
 |---|---|---|---|

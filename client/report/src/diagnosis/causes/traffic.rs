@@ -13,6 +13,9 @@ use crate::units::{number, percent, seconds};
 /// A single execution that runs longer than this can be reported as the cause.
 const LONG_S: f64 = 20.0;
 
+/// Fewer open transactions than this are not taken for an exhausted pool.
+const POOL_MIN: usize = 3;
+
 /// Describes who sent a statement.
 pub(super) fn sender(case: Case<'_>, statement: &Statement<'_>) -> Outcome<Option<Link>> {
     let activity = case.activity()?.of(statement.text, Some(statement.digest));
@@ -30,7 +33,6 @@ pub(super) const MAINTENANCE: Cause = Cause {
     title: "Backup or maintenance job",
     symptoms: &[Waits, Heavier],
     engines: SQL_ENGINES,
-    settings: &["vacuum_cost"],
     test: |case, symptom| {
         let is_job = |row: &Record| {
             let text = row.string("digest_text");
@@ -43,9 +45,11 @@ pub(super) const MAINTENANCE: Cause = Cause {
         let job = found(activity.top(is_job))?;
         let text =
             format!("A backup or maintenance job of {} took about {}.", client(job), seconds(activity.seconds(is_job)));
-        Ok(Explanation::new(activity.evidence.claim(text).about(job.text("digest_text")))
-            .depth(Depth::Proximate)
-            .advise("If the job disturbs the application, throttle it, or move it to a quiet hour or a replica."))
+        Ok(Explanation::new(
+            activity.evidence.claim(text).about(job.text("digest_text")).sharing(activity.share(is_job)),
+        )
+        .depth(Depth::Proximate)
+        .advise("If the job disturbs the application, throttle it, or move it to a quiet hour or a replica."))
     },
     ..DEFAULTS
 };
@@ -58,10 +62,11 @@ pub(super) const SLOW_CLIENT: Cause = Cause {
     engines: SQL_ENGINES,
     test: |case, symptom| {
         let activity = waits(case, symptom)?;
-        require(activity.share(in_class(&["client"])) >= 0.6)?;
+        let share = activity.share(in_class(&["client"]));
+        require(share >= 0.6)?;
         let top = found(activity.top(in_class(&["client"])))?;
         let text = format!("The server waited for its client ({}), in \"{}\".", client(top), top.string("wait_event"));
-        Ok(Explanation::new(activity.evidence.claim(text).about(top.text("digest_text")))
+        Ok(Explanation::new(activity.evidence.claim(text).about(top.text("digest_text")).sharing(share))
             .advise("Check the client and its network, and fetch fewer rows."))
     },
     ..DEFAULTS
@@ -239,15 +244,25 @@ pub(super) const CLIENTS_STOPPED: Cause = Cause {
                 .advise("Check whether the client's or the proxy's pool is exhausted."));
         }
         let transactions = case.transactions()?;
-        if let Some(open) = transactions
-            .find(|row| row.value("seconds") >= 10.0 && row.time("started_at") >= Some(case.onset().range.from))
-        {
-            let together =
-                transactions.rows.iter().filter(|row| row.count("sample_id") == open.count("sample_id")).count();
-            let deed = format!("had the oldest of {together} open transactions, which can exhaust a connection pool");
-            let explanation =
-                super::locks::blame(case, open.count("session_id"), open, &deed, open.text("query"), transactions)?;
-            return Ok(explanation.depth(Depth::Proximate).advise("Find the code that leaves its transactions open."));
+        let is_stuck =
+            |row: &Record| row.value("seconds") >= 10.0 && row.time("started_at") >= Some(case.onset().range.from);
+        let oldest = transactions.find(is_stuck).map(|open| {
+            let deed = transactions.claim("had the oldest open transaction").about(open.text("query")).coincident();
+            super::locks::blame(case, open.count("session_id"), open, deed)
+        });
+        let oldest = oldest.transpose()?;
+        let last = transactions.rows.iter().map(|row| row.count("sample_id")).max().unwrap_or_default();
+        let stuck: Vec<_> =
+            transactions.rows.iter().filter(|row| is_stuck(row) && row.count("sample_id") == last).collect();
+        if stuck.len() >= POOL_MIN {
+            let (count, who) = (stuck.len(), client(stuck[0]));
+            let text = format!(
+                "{count} sessions stayed in open transactions, which can exhaust a connection pool. The oldest belonged to {who}."
+            );
+            return Ok(Explanation::new(transactions.claim(text).about(stuck[0].text("query")))
+                .depth(Depth::Proximate)
+                .caused_by(oldest)
+                .advise("Find the code that leaves its transactions open."));
         }
         let (workload, clients) = (case.workload()?, case.usual().clients()?);
         let top = found(workload.top(|one| -one.growth("exec_count")))?;
@@ -261,6 +276,7 @@ pub(super) const CLIENTS_STOPPED: Cause = Cause {
         Ok(Explanation::new(case.usual().statement_totals()?.claim(text).about(top.text))
             .depth(Depth::Consequence)
             .because(gone)
+            .caused_by(oldest)
             .advise("Check the application, its pool or proxy, DNS and the network."))
     },
     ..DEFAULTS

@@ -1,17 +1,21 @@
 //! Old row versions that are not removed.
 
 use super::plans::{PLANS, more_work};
-use super::{Cause, DEFAULTS, Explanation, errors, locks};
+use super::settings::Trigger::{Raised, SetTo};
+use super::{Cause, DEFAULTS, Explanation, errors, locks, settings};
+use crate::Record;
 use crate::diagnosis::case::{Case, Outcome, found, heaviest, optional, require};
 use crate::diagnosis::evidence::Engine;
 use crate::diagnosis::symptoms::Class::{Errors, Purge, SlightlySlower, Slower, Waits};
 use crate::diagnosis::symptoms::Symptom;
 use crate::diagnosis::text::{from_to, is_maintenance, is_write, mentions, names, plain, shape, shares_table};
-use crate::model::Link;
+use crate::model::{Grade, Link};
 use crate::units::{number, seconds};
 
 /// The minimum age for a transaction to be blamed for old row versions.
 const AGE_MIN_S: f64 = 30.0;
+
+const KEEPS_VERSIONS: &str = "keeps old row versions from being removed";
 
 /// Finds a table of the statement whose dead rows have multiplied. Returns its name and the evidence.
 fn dead_rows<'a>(case: Case<'a>, symptom: &Symptom) -> Outcome<(&'a str, Link)> {
@@ -23,20 +27,41 @@ fn dead_rows<'a>(case: Case<'a>, symptom: &Symptom) -> Outcome<(&'a str, Link)> 
     Ok((name, tables.claim(format!("Dead rows in table {name} rose {}.", from_to(fewest, most)))))
 }
 
+/// Finds the transaction on the case's node that prevents the removal of old row versions. If the server does not show
+/// which transactions have a snapshot, the oldest one is coincident.
+pub(super) fn snapshot_holder(case: Case<'_>, statement: &str, effect: &str) -> Outcome<Explanation> {
+    let (transactions, sessions) = (case.transactions()?, case.sessions()?);
+    let is_other = |query: &str| query.is_empty() || !is_maintenance(query) && shape(query) != shape(statement);
+    let old = transactions.rows.iter().filter(|row| row.value("seconds") >= AGE_MIN_S && is_other(row.string("query")));
+    // Later snapshots inherit the horizon of a transaction that has written, so that one wins a tie.
+    let horizon = |row: &&Record| row.value("xmin_age") + row.number("backend_xid").map_or(0.0, |_| 0.5);
+    // InnoDB keeps a snapshot for a whole transaction from REPEATABLE READ on, and otherwise for one statement.
+    let has_view = |row: &&Record| {
+        let is_running = |session: &Record| session.text("info").is_some() && session.value("time") >= AGE_MIN_S;
+        mentions(row.string("isolation"), &["repeatable", "serializable"])
+            || sessions.find(|session| session.count("id") == row.count("session_id") && is_running(session)).is_some()
+    };
+    let (row, grade) = match (heaviest(old.clone(), horizon), old.clone().find(has_view)) {
+        (Some(row), _) => (row, Grade::Observed),
+        (None, Some(row)) if case.engine()? == Engine::Mysql => (row, Grade::Measured),
+        _ => (found(old.clone().next())?, Grade::Coincident),
+    };
+    let effect = if grade == Grade::Coincident { String::new() } else { format!(", which {effect}") };
+    let deed = transactions.claim(format!("stayed in one transaction for {}{effect}", seconds(row.value("seconds"))));
+    locks::blame(case, row.count("session_id"), row, Link { grade, ..deed.about(row.text("query")) })
+}
+
 /// Finds the transaction, standby or replication slot that prevents the removal of old row versions.
 fn horizon_holder(case: Case<'_>, symptom: &Symptom) -> Outcome<Explanation> {
-    let transactions = case.transactions()?;
-    let is_other =
-        |query: &str| query.is_empty() || !is_maintenance(query) && shape(query) != shape(symptom.statement());
-    if let Some(oldest) = transactions.find(|row| row.value("seconds") >= AGE_MIN_S && is_other(row.string("query"))) {
-        let deed = format!(
-            "stayed in one transaction for {}, which keeps old row versions from being removed",
-            seconds(oldest.value("seconds"))
-        );
-        let explanation =
-            locks::blame(case, oldest.count("session_id"), oldest, &deed, oldest.text("query"), transactions)?;
-        return Ok(explanation.advise("Limit how long transactions may stay open."));
+    let local = optional(snapshot_holder(case, symptom.statement(), KEEPS_VERSIONS))?;
+    let local = local.map(|holder| holder.advise("Limit how long transactions may stay open."));
+    match optional(standby_feedback(case))? {
+        Some(standby) if local.as_ref().is_none_or(|holder| holder.grade() == Grade::Coincident) => Ok(standby),
+        _ => found(local),
     }
+}
+
+fn standby_feedback(case: Case<'_>) -> Outcome<Explanation> {
     let from = format!("history.replication_topology WHERE {} AND xmin_age >= 100", case.sampled());
     let links =
         case.query("Standby feedback", format!("SELECT channel, xmin_age FROM {from} ORDER BY xmin_age DESC LIMIT 1"))?;
@@ -44,27 +69,19 @@ fn horizon_holder(case: Case<'_>, symptom: &Symptom) -> Outcome<Explanation> {
     let (name, age) = (link.string("channel"), number(link.value("xmin_age")));
     let feedback = links
         .claim(format!("Standby or slot {name} held back vacuum by {age} transactions, through hot_standby_feedback."));
+    let explanation = Explanation::new(feedback.observed())
+        .advise("End the long query on that standby, or drop the slot if it is unused.");
     for replica in case.replicas()? {
-        let transactions = replica.transactions()?;
-        if let Some(oldest) = transactions.find(|row| row.value("seconds") >= AGE_MIN_S) {
-            let deed =
-                format!("on {} stayed in one transaction for {}", replica.node, seconds(oldest.value("seconds")));
-            return Ok(locks::blame(
-                replica,
-                oldest.count("session_id"),
-                oldest,
-                &deed,
-                oldest.text("query"),
-                transactions,
-            )?
-            .through(feedback));
+        if let Some(holder) = optional(snapshot_holder(replica, "", KEEPS_VERSIONS))? {
+            return Ok(explanation.caused_by(holder));
         }
     }
-    Ok(Explanation::new(feedback).advise("End the long query on that standby, or drop the slot if it is unused."))
+    Ok(explanation)
 }
 
 /// Dead rows or InnoDB's history list grow while an old transaction, a prepared transaction, a standby or a slot
-/// prevents their removal.
+/// prevents their removal. PostgreSQL names the holder of the oldest snapshot. In InnoDB, it follows from the isolation
+/// level.
 pub(super) const OLD_SNAPSHOT: Cause = Cause {
     id: "old_snapshot",
     title: "Old transaction holds back cleanup",
@@ -107,16 +124,19 @@ pub(super) const DEAD_ROWS: Cause = Cause {
     title: "Vacuum is behind",
     engines: &[Engine::Postgres],
     needs: &["table_activity"],
-    settings: &["vacuum", "track_counts"],
     test: |case, symptom| {
         let work = more_work(case, symptom)?;
         let (table, claim) = dead_rows(case, symptom)?;
         let is_tuning = |text: &str| names(text, table) && mentions(text, &["autovacuum_"]);
-        let tuning = case.since(900.0).ran("The table's autovacuum options were changed.", is_tuning)?;
+        let tuning =
+            case.since(900.0).ran("The table's autovacuum options were changed.", is_tuning)?.map(Link::measured);
+        // Dead rows take time to accumulate, so the change can be older than the onset.
+        let triggers = [SetTo("autovacuum track_counts", "off"), Raised("autovacuum_vacuum_* autovacuum_naptime")];
+        let change = optional(settings::changed(case.onset().since(900.0), symptom, &triggers))?;
         let writer =
             case.onset().ran("This statement changed the table.", |text| is_write(text) && names(text, table))?;
         let sql = plain(table).map(|table| format!("VACUUM (VERBOSE, ANALYZE) {table}"));
-        Ok(Explanation::new(claim).through(work).because(tuning).detail(writer).run(
+        Ok(Explanation::new(claim).through(work).because(tuning).caused_by(change).detail(writer).run(
             case,
             "Vacuum the table, and check why autovacuum did not.",
             sql,
@@ -139,10 +159,7 @@ pub(super) const WRAPAROUND: Cause = Cause {
             age.string("name"),
             number(age.value("high"))
         ));
-        let explanation = match optional(horizon_holder(case, symptom))? {
-            Some(holder) => holder.through(claim),
-            None => Explanation::new(claim),
-        };
+        let explanation = Explanation::new(claim).caused_by(optional(horizon_holder(case, symptom))?);
         let select = "schema_name, table_name, xid_age FROM cluster_table_activity";
         Ok(explanation.through(errors::with_code(case, &["54000"])?).inspect(
             case,

@@ -62,5 +62,5 @@ pub(in crate::diagnosis) fn steady_lag(case: Case<'_>) -> Outcome<Option<Symptom
     let periods = HIGH_LAG.symptoms(case, |one| {
         format!("Replication lagged by up to {}. It also lagged in the reference period.", seconds(one.peak))
     })?;
-    Ok(periods.into_iter().next())
+    Ok(periods.into_iter().next().map(|symptom| Symptom { is_steady: true, ..symptom }))
 }

@@ -42,6 +42,34 @@ pub(super) struct Episode {
     pub(super) excess: f64,
 }
 
+impl Episode {
+    /// Splits the episode where a level that had lasted rose fivefold, so that a second, worse problem has its own
+    /// onset.
+    pub(super) fn split_at_step(&self, points: &[Point]) -> Vec<Self> {
+        let run: Vec<_> =
+            points.iter().filter(|point| (self.first..=self.last).contains(&point.sample)).copied().collect();
+        // The first interval is partly healthy.
+        let level = worst(&run[..run.len().min(2)], 1);
+        match run.iter().position(|point| point.value > 2.0 * level).filter(|_| self.peak >= 5.0 * level) {
+            Some(step) => vec![Self::of(&run[..step], self.usual), Self::of(&run[step..], self.usual)],
+            None => vec![*self],
+        }
+    }
+
+    fn of(run: &[Point], usual: f64) -> Self {
+        let (first, last) = (run[0].sample, run[run.len() - 1].sample);
+        Self {
+            first,
+            last,
+            mean: mean(run),
+            peak: worst(run, 1),
+            total: total(run),
+            usual,
+            excess: total(run) - usual * weight(run),
+        }
+    }
+}
+
 fn total(points: &[Point]) -> f64 {
     points.iter().fold(0.0, |sum, point| sum + point.value * point.weight)
 }
@@ -68,17 +96,8 @@ pub(super) fn find(points: &[Point], reference: &[Point], threshold: Threshold) 
     let raised: Vec<_> = (0..points.len()).filter(|at| points[*at].value >= raised_from).collect();
     let episode = |positions: &[usize]| {
         let run = &points[positions[0]..=positions[positions.len() - 1]];
-        let excess = total(run) - usual * weight(run);
         let exceeds = |length| worst(run, length) >= threshold.above(worst(reference, length));
-        (excess >= threshold.total && (exceeds(1) || exceeds(run.len()))).then(|| Episode {
-            first: run[0].sample,
-            last: run[run.len() - 1].sample,
-            mean: mean(run),
-            peak: worst(run, 1),
-            total: total(run),
-            usual,
-            excess,
-        })
+        Some(Episode::of(run, usual)).filter(|one| one.excess >= threshold.total && (exceeds(1) || exceeds(run.len())))
     };
     // One normal interval does not end an episode.
     let mut episodes: Vec<_> = raised.chunk_by(|a, b| b - a <= 2).filter_map(episode).collect();
@@ -117,6 +136,16 @@ mod tests {
     #[test]
     fn spike_in_the_reference_period_does_not_hide_a_lasting_rise() {
         assert_eq!(episodes(&[0.0, 4.0, 0.0, 0.0], &[4.0; 4]), [(1, 4, 720.0)]);
+    }
+
+    #[test]
+    fn worse_problem_during_an_episode_has_its_own_onset() {
+        for (values, expected) in [(vec![0.1, 0.5, 0.5, 3.0, 8.0], vec![1, 4]), (vec![0.1, 8.0, 9.0], vec![1])] {
+            let points: Vec<_> =
+                (1..).zip(values).map(|(sample, value)| Point { sample, value, weight: 60.0 }).collect();
+            let parts = Episode::of(&points, 0.0).split_at_step(&points);
+            assert_eq!(parts.iter().map(|part| part.first).collect::<Vec<_>>(), expected);
+        }
     }
 
     #[test]

@@ -2,16 +2,22 @@
 
 use unum_proto::schemas::measures::Measure;
 
-use super::episodes::{Episode, mean};
+use super::episodes::{Episode, Point, mean};
 use super::signals::{
     ABORTS, CODED_ERRORS, CONNECTED, DENIALS, DISCONNECTS, FAILED_LOGINS, LOST_CLIENTS, REFUSED, ROLLBACKS,
     SERVER_ERRORS, SERVER_REQUESTS, STATEMENT_ERRORS, TIMEOUTS,
 };
 use super::{Class, Symptom, add_distinct};
 use crate::diagnosis::case::{Case, Outcome, heaviest};
-use crate::diagnosis::text::{abridged, from_to, starts_with};
+use crate::diagnosis::text::{abridged, from_to, is_write, shape, starts_with, tables};
+use crate::diagnosis::workload::Statement;
 use crate::model::Link;
 use crate::units::{counted, number, percent};
+
+/// A statement that fails this often per second, with at most this share of successes, is reported without a healthy
+/// reference period.
+pub(super) const STEADY_RATE_MIN: f64 = 0.5;
+pub(super) const SUCCESS_SHARE_MAX: f64 = 0.01;
 
 /// The maximum number of connections that ordinary users can have, and the evidence for that limit.
 pub(in crate::diagnosis) fn connection_limit(case: Case<'_>) -> Outcome<Option<(f64, Link)>> {
@@ -66,23 +72,72 @@ pub(super) fn errors(case: Case<'_>) -> Outcome<Vec<Symptom>> {
         (DISCONNECTS, "sessions were terminated"),
         (LOST_CLIENTS, "connections were aborted"),
     ] {
-        for episode in signal.episodes(case)? {
+        let points = signal.points(case)?;
+        for episode in signal.episodes(case)?.iter().flat_map(|episode| episode.split_at_step(&points)) {
             let during = episode.within(case);
-            if follows_traffic(case, &episode)? || signal.name == ROLLBACKS.name && is_deliberate(during, &episode)? {
+            // Rollbacks only stand in for errors that are not counted.
+            let is_rollback = signal.name == ROLLBACKS.name;
+            if follows_traffic(case, &episode)?
+                || is_rollback && (case.has_error_codes()? || is_deliberate(during, &episode)?)
+            {
                 continue;
             }
             let (count, rate, usual) = (number(episode.total.round()), number(episode.mean), number(episode.usual));
             let text = format!("{count} {what}: {rate} a second, against {usual} in the reference.");
-            add_distinct(
-                &mut symptoms,
-                vec![Symptom::new(Class::Errors, during.range, signal.evidence(case)?.claim(text))],
-            );
+            let symptom = Symptom::new(Class::Errors, during.range, signal.evidence(case)?.claim(text));
+            add_distinct(&mut symptoms, vec![Symptom { rate: episode.peak - episode.usual, ..symptom }]);
         }
     }
     for symptom in &mut symptoms {
         name_statement(case.during(symptom.range), symptom)?;
     }
+    let is_new = |steady: &Symptom| symptoms.iter().all(|known| shape(known.statement()) != shape(steady.statement()));
+    let steady = never_succeeding(case)?.filter(is_new);
+    symptoms.extend(steady);
     Ok(symptoms)
+}
+
+/// Finds a write, or a fifth of the requests, that fails every time. That is an outage whatever the reference period
+/// shows, whereas occasional errors such as duplicate keys can be part of an application's design.
+fn never_succeeding(case: Case<'_>) -> Outcome<Option<Symptom>> {
+    let (workload, errors) = (case.workload()?, case.errors()?);
+    // Redis does not count a rejected command as an execution.
+    let always_fails = |one: &&Statement<'_>| {
+        let (all, failed) = (one.now.sum("exec_count"), one.now.sum("sum_errors"));
+        all.min((all - failed).abs()) <= SUCCESS_SHARE_MAX * failed
+    };
+    let counted = workload.statements.iter().filter(always_fails);
+    let counted = counted.map(|one| (&STATEMENT_ERRORS, one.text, Some(one.digest), one.now.per_second("sum_errors")));
+    // PostgreSQL counts only successes, and its log can spell a statement differently, so any similar success counts.
+    let logged = errors.rows.iter().filter(|_| !workload.statements.is_empty()).filter_map(|row| {
+        let (text, rate) = (row.text("digest_text")?, row.ratio("error_count", "interval_s"));
+        let kind = |text: &str| (shape(text).split(' ').next().map(str::to_owned), tables(text).into_iter().next());
+        let own = (rate >= STEADY_RATE_MIN).then(|| kind(text))?;
+        let successes = workload.total(|one| if kind(one.text) == own { one.now.successes() } else { 0.0 });
+        (successes <= SUCCESS_SHARE_MAX * rate).then_some((&CODED_ERRORS, text, row.text("digest"), rate))
+    });
+    let successes = workload.total(|one| one.now.successes());
+    let serious = counted
+        .chain(logged)
+        .filter(|(_, text, _, rate)| *rate >= STEADY_RATE_MIN && (is_write(text) || *rate >= 0.2 * (rate + successes)));
+    let Some((signal, statement, digest, rate)) = heaviest(serious, |(.., rate)| *rate) else { return Ok(None) };
+    let is_failing = |point: &&Point| point.value >= 0.5 * rate;
+    if !signal.points(case.usual())?.iter().any(|point| is_failing(&point)) {
+        return Ok(None);
+    }
+    let Some(last) = signal.points(case)?.iter().rfind(is_failing).copied() else { return Ok(None) };
+    let text = format!(
+        "A statement failed every time, {} times a second. It also failed in the reference period.",
+        number(rate)
+    );
+    let (range, claim) = (case.between(case.range.first_sample, last.sample).range, signal.evidence(case)?.claim(text));
+    Ok(Some(Symptom {
+        kind: "failing_statement",
+        digest: digest.map(Into::into),
+        rate,
+        is_steady: true,
+        ..Symptom::new(Class::Errors, range, claim.about(statement))
+    }))
 }
 
 /// Whether the failures merely grew in proportion to the requests, or are a negligible share of the requests.

@@ -55,7 +55,7 @@ pub(super) enum Class {
 }
 
 impl Class {
-    /// The severity tier, where 0 is the most severe. Findings are ranked by tier, then by extra database time.
+    /// The severity tier, where 0 is the most severe. Findings of one severity are ranked by tier, then by extra database time.
     pub(super) fn tier(self) -> u8 {
         match self {
             Self::Crash | Self::Down | Self::Failover | Self::Restart => 0,
@@ -104,6 +104,10 @@ pub(super) struct Symptom {
     pub(super) range: Range,
     /// The extra database time.
     pub(super) cost_s: Option<f64>,
+    /// The extra failures, executions or other events per second; 0 if the symptom is not a count.
+    pub(super) rate: f64,
+    /// Whether the reference period has the same problem, so that its onset is unknown.
+    pub(super) is_steady: bool,
     pub(super) is_lower_bound: bool,
     pub(super) details: Vec<Link>,
 }
@@ -117,6 +121,8 @@ impl Symptom {
             digest: None,
             range,
             cost_s: None,
+            rate: 0.0,
+            is_steady: false,
             is_lower_bound: false,
             details: Vec::new(),
         }
@@ -129,6 +135,10 @@ impl Symptom {
     pub(super) fn is_about(&self, statement: &Statement<'_>) -> bool {
         statement.digests().any(|digest| Some(digest) == self.digest.as_deref())
             || !self.statement().is_empty() && statement.shape == shape(self.statement())
+    }
+
+    pub(super) fn began_with(&self, other: &Self) -> bool {
+        !self.is_steady && !other.is_steady && self.range.first_sample.abs_diff(other.range.first_sample) <= 1
     }
 
     pub(super) fn start(&self) -> Timestamp {
@@ -148,6 +158,7 @@ impl Signal {
         let evidence = self.evidence(case)?;
         let symptom = |episode: &Episode| Symptom {
             cost_s: (self.feed == Feed::Sessions).then_some(episode.excess),
+            rate: if matches!(self.feed, Feed::Status | Feed::Statements) { episode.mean - episode.usual } else { 0.0 },
             ..Symptom::new(self.class, episode.within(case).range, evidence.claim(describe(episode)))
         };
         Ok(self.episodes(case)?.iter().map(symptom).collect())

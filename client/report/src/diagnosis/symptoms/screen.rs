@@ -9,6 +9,7 @@ use unum_proto::schemas::measures::MAY_BE_APPLICATION;
 use unum_sdk::Error;
 
 use super::Class;
+use super::failures::{STEADY_RATE_MIN, SUCCESS_SHARE_MAX};
 use super::signals::{DROP_RATE_MIN, DROP_RATIO, EXECUTIONS, Feed, HIGH_LAG, STATEMENT_TIME, Signal};
 use super::statements::{LOAD_SHARE_MIN, SLOWER_SESSIONS_MIN};
 use crate::context::NODE;
@@ -82,7 +83,7 @@ impl Reading {
 
 /// The suspects, the most serious first.
 pub(in crate::diagnosis) async fn suspects(reader: &mut Reader<'_>) -> Result<Vec<Suspect>, Error> {
-    let (mut suspects, mut busier) = (Vec::new(), BTreeSet::new());
+    let (mut suspects, mut busier, mut failing) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
     for feed in Feed::ALL {
         for reading in unusual(reader, feed).await? {
             let weight = (reading.now.peak - reading.usual.mean) / reading.signal.threshold.margin;
@@ -93,10 +94,16 @@ pub(in crate::diagnosis) async fn suspects(reader: &mut Reader<'_>) -> Result<Ve
                 suspects.push(Suspect { node: reading.node, range: reading.range, classes, weight });
             } else if reading.may_hide_statement() {
                 busier.insert(reading.node);
+            } else if reading.signal.class == Class::Errors
+                && feed != Feed::Status
+                && reading.now.peak >= STEADY_RATE_MIN
+            {
+                failing.insert(reading.node);
             }
         }
     }
     suspects.extend(with_regressed_statement(reader, &busier).await?);
+    suspects.extend(with_failing_statement(reader, &failing).await?);
     // An episode may have begun before the screened samples.
     if reader.context.screened != reader.context.range {
         suspects.iter_mut().for_each(|suspect| suspect.range = reader.context.range);
@@ -177,6 +184,39 @@ async fn unusual(reader: &mut Reader<'_>, feed: Feed) -> Result<Vec<Reading>, Er
         }
     }
     Ok(readings)
+}
+
+/// Among `nodes`, whose errors have not risen, finds those where a statement may fail every time.
+async fn with_failing_statement(reader: &mut Reader<'_>, nodes: &BTreeSet<String>) -> Result<Vec<Suspect>, Error> {
+    if nodes.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (range, selected) = (reader.context.screened, condition(reader, nodes));
+    let statements = reader.context.counters.totals(STATEMENTS, &range);
+    let counted = format!(
+        "SELECT {NODE} AS node, MAX(sum_errors / interval_s) AS rate FROM {statements} t WHERE {selected}
+  AND sum_errors >= {STEADY_RATE_MIN} * interval_s AND exec_count <= (1 + {SUCCESS_SHARE_MAX}) * sum_errors GROUP BY 1"
+    );
+    let logged = format!(
+        "SELECT e.node, MAX(rate) AS rate
+FROM (SELECT {NODE} AS node, digest, error_count, error_count / interval_s AS rate FROM {}
+  WHERE {selected} AND digest_text IS NOT NULL AND error_count >= {STEADY_RATE_MIN} * interval_s) e
+LEFT JOIN (SELECT {NODE} AS node, digest, exec_count FROM {statements} t WHERE {selected}) s
+  ON s.node = e.node AND s.digest = e.digest
+WHERE COALESCE(exec_count, 0) <= {SUCCESS_SHARE_MAX} * error_count GROUP BY 1",
+        range.call("totals", "database_errors")
+    );
+    let mut suspects = Vec::new();
+    for (feed, sql) in [(Feed::Statements, counted), (Feed::Errors, logged)] {
+        let suspect = |row: &Record| Suspect {
+            node: row.node(),
+            range,
+            classes: [Class::Errors].into(),
+            weight: row.value("rate"),
+        };
+        suspects.extend(reader.run(feed.subject(), sql).await?.1.iter().map(suspect));
+    }
+    Ok(suspects)
 }
 
 /// Among `nodes`, whose total statement time has hardly changed, finds those where one statement exceeds its peaks from

@@ -182,7 +182,11 @@ fn heavier(case: Case<'_>, statement: &Statement<'_>) -> Outcome<Vec<Symptom>> {
         } else {
             continue;
         };
-        symptoms.push(Symptom { kind, ..symptom(case, Class::Heavier, statement, &episode, text)? });
+        symptoms.push(Symptom {
+            kind,
+            rate: rate - statement.usual.rate(),
+            ..symptom(case, Class::Heavier, statement, &episode, text)?
+        });
     }
     Ok(symptoms)
 }

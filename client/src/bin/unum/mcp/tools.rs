@@ -33,7 +33,9 @@ pub(super) fn list() -> Vec<Tool> {
         tool::<Diagnose>(
             "diagnose",
             "Find incidents with their root cause, evidence and next steps: around a finding, in a period, or, without \
-             arguments, right now. A row whose status is not 'incident' is something that could not be checked.",
+             arguments, right now. A row whose status is not 'incident' is something that could not be checked. \
+             A cause's grade is observed or measured. A runner_up whose grade is coincident is only a possibility; do \
+             not act on it.",
         ),
     ]
 }

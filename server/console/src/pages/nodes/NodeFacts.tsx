@@ -7,11 +7,12 @@ import { Notice } from '../../components/messages';
 import { Panel } from '../../components/Panel';
 import { formatBytes, formatTime } from '../../lib/format';
 import { sql } from '../../sql/template';
-import { labelList } from '../../state/nodes';
+import { labelList, type FleetNode } from '../../state/nodes';
 import { href } from '../../state/route';
 import { useScope } from '../../state/scope';
 import { useTime } from '../../state/time';
 import { useQuery } from '../../state/useQuery';
+import { health } from './health';
 
 interface Facts {
   status: string;
@@ -27,7 +28,7 @@ interface Facts {
   started_at: string | null;
 }
 
-function FactList({ row, hasHostTab }: { row: Facts; hasHostTab: boolean }) {
+function FactList({ row, node, hasHostTab }: { row: Facts; node?: FleetNode; hasHostTab: boolean }) {
   const facts = {
     'Last push': formatTime(row.received_at),
     Started: row.started_at && formatTime(row.started_at),
@@ -48,11 +49,20 @@ function FactList({ row, hasHostTab }: { row: Facts; hasHostTab: boolean }) {
         </Notice>
       )}
       <dl class="facts">
+        {node?.findings && (
+          <div>
+            <dt>Health</dt>
+            <dd>
+              <Badge tone={health(node).tone}>{health(node).label}</Badge> <LongText text={node.findings.titles} />
+            </dd>
+          </div>
+        )}
         <div>
           <dt>Status</dt>
           <dd>
             {/* A failing source makes a node stale without advancing status_since. */}
-            <Badge>{row.status}</Badge> {row.status !== 'stale' && `since ${formatTime(row.status_since)}`}
+            <Badge tone={node?.findings && row.status === 'up' ? 'neutral' : undefined}>{row.status}</Badge>{' '}
+            {row.status !== 'stale' && `since ${formatTime(row.status_since)}`}
           </dd>
         </div>
         {Object.entries(facts).map(
@@ -74,13 +84,14 @@ function FactList({ row, hasHostTab }: { row: Facts; hasHostTab: boolean }) {
 interface Props {
   type: string;
   id: string;
+  node?: FleetNode;
   isDatabase: boolean;
   hasHostTab: boolean;
   /** Further notices. */
   children: ComponentChildren;
 }
 
-export function NodeFacts({ type, id, isDatabase, hasHostTab, children }: Props) {
+export function NodeFacts({ type, id, node, isDatabase, hasHostTab, children }: Props) {
   const time = useTime();
   const { nodes } = useScope();
   const query = useQuery<Facts>(sql`
@@ -100,7 +111,7 @@ WHERE n.node_type = ${type} AND n.id = ${id}`);
         row && (
           <>
             {children}
-            <FactList row={row} hasHostTab={hasHostTab} />
+            <FactList row={row} node={node} hasHostTab={hasHostTab} />
           </>
         )
       }

@@ -53,7 +53,13 @@ WHERE ${nodeCondition(node)} AND kind IN ('mysql', 'postgres', 'redis') LIMIT 1`
   const current = hasTab(tab) ? tab : tabs[0]?.name;
   return (
     <Scope nodes={nodes}>
-      <NodeFacts type={type} id={id} isDatabase={isDatabase} hasHostTab={hasTab('host')}>
+      <NodeFacts
+        type={type}
+        id={id}
+        node={fleet.nodes.find((own) => nodeName(own) === node)}
+        isDatabase={isDatabase}
+        hasHostTab={hasTab('host')}
+      >
         {database && <FailingLogin source={database} />}
         {!isDatabase && <PushProblems node={node} tables={tables} />}
       </NodeFacts>

@@ -15,12 +15,18 @@ export function utilizationTone(percent: number | null): Tone | undefined {
   return percent < CRITICAL_PERCENT ? 'warning' : 'critical';
 }
 
-/** A node whose agent pushes but cannot read its database is `stale` in SQL, which understates the problem. */
-export function health(node: FleetNode): { label: string; tone: Tone } {
-  if (node.status === 'down') return { label: 'down', tone: 'critical' };
-  if (node.failure)
-    return node.status === 'up'
-      ? { label: 'source failing', tone: 'warning' }
-      : { label: 'unreachable', tone: 'critical' };
-  return { label: node.status, tone: node.status === 'up' ? 'good' : 'warning' };
+type Condition = Pick<FleetNode, 'status' | 'failure' | 'findings'>;
+
+/** The node's worst problem. */
+export function health({ status, failure, findings }: Condition): { label: string; tone: Tone } {
+  if (status === 'down') return { label: 'down', tone: 'critical' };
+  // A node whose agent pushes but cannot read its database is `stale` in SQL, which understates the problem.
+  if (failure && status !== 'up') return { label: 'unreachable', tone: 'critical' };
+  if (findings?.severity === 'critical') return { label: 'critical', tone: 'critical' };
+  if (failure) return { label: 'source failing', tone: 'warning' };
+  if (status !== 'up') return { label: status, tone: 'warning' };
+  return findings ? { label: 'warning', tone: 'warning' } : { label: 'up', tone: 'good' };
 }
+
+/** Sorts the least healthy nodes first. */
+export const healthRank = (node: Condition) => ['critical', 'warning', 'good'].indexOf(health(node).tone);

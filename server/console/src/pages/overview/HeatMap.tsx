@@ -1,4 +1,4 @@
-// All nodes as tiles, colored by utilization. Unhealthy nodes come first.
+// All nodes as tiles, colored by utilization. The least healthy nodes come first.
 
 import { Segmented } from '../../components/inputs';
 import { Panel } from '../../components/Panel';
@@ -6,7 +6,8 @@ import { formatNumber, formatPercent } from '../../lib/format';
 import { nodeName } from '../../sql/nodes';
 import { isHealthy, NODES_MAX, useNodes, type FleetNode } from '../../state/nodes';
 import { href, useChoice } from '../../state/route';
-import { CRITICAL_PERCENT, health, HIGH_PERCENT, METRICS, type Metric } from '../nodes/health';
+import { isSettled } from '../../state/useQuery';
+import { CRITICAL_PERCENT, health, healthRank, HIGH_PERCENT, METRICS, type Metric } from '../nodes/health';
 
 /** With more nodes, only the most notable ones have a label. */
 const LABELLED_MAX = 30;
@@ -21,8 +22,9 @@ function Tile({ node, metric, isLabelled }: { node: FleetNode; metric: Metric; i
   const { label, tone } = health(node);
   const level = LEVELS.findLastIndex((least) => percent !== null && percent >= least);
   const color = isHealthy(node) ? `level-${level}` : `unhealthy ${tone}`;
-  const value = isHealthy(node) ? formatPercent(percent) : label;
-  const title = `${nodeName(node)}: ${node.failure ?? value}`;
+  const problem = node.status === 'up' && percent !== null ? `${label} · ${formatPercent(percent)}` : label;
+  const value = isHealthy(node) ? formatPercent(percent) : problem;
+  const title = `${nodeName(node)}: ${node.failure ?? node.findings?.titles ?? value}`;
   const link = href(`nodes/${nodeName(node)}`);
   // Hundreds of tab stops would trap keyboard users, who have the Nodes page.
   if (!isLabelled) return <a class={`tile ${color}`} href={link} title={title} tabIndex={-1} />;
@@ -39,7 +41,7 @@ function Tile({ node, metric, isLabelled }: { node: FleetNode; metric: Metric; i
 function Tiles({ nodes, metric }: { nodes: FleetNode[]; metric: Metric }) {
   const isLarge = nodes.length > LABELLED_MAX;
   const load = (node: FleetNode) => (isLarge ? (node[metric] ?? -1) : 0);
-  const sorted = nodes.toSorted((a, b) => Number(isHealthy(a)) - Number(isHealthy(b)) || load(b) - load(a));
+  const sorted = nodes.toSorted((a, b) => healthRank(a) - healthRank(b) || load(b) - load(a));
   const labelled = isLarge ? LABELLED_IN_LARGE_FLEET : nodes.length;
   const tiles = (start: number, end: number) =>
     sorted
@@ -64,16 +66,22 @@ function Tiles({ nodes, metric }: { nodes: FleetNode[]; metric: Metric }) {
   );
 }
 
+function counts(nodes: FleetNode[]): string {
+  const critical = nodes.filter((node) => health(node).tone === 'critical').length;
+  const healthy = `${formatNumber(nodes.filter(isHealthy).length)} of ${formatNumber(nodes.length)} healthy`;
+  return critical > 0 ? `${healthy} · ${formatNumber(critical)} critical` : healthy;
+}
+
 export function HeatMap() {
-  const { query, sources, nodes } = useNodes();
+  const { query, sources, findings, nodes } = useNodes();
   const [metric, setMetric] = useChoice('color', METRICS, 'cpu');
   return (
     <Panel
       title="Nodes"
-      subtitle={`${formatNumber(nodes.filter(isHealthy).length)} of ${formatNumber(nodes.length)} healthy`}
+      subtitle={isSettled(findings) && counts(nodes)}
       tools={<Segmented label="Color by" options={METRICS} value={metric} onChange={setMetric} />}
       query={query}
-      extras={[sources]}
+      extras={[sources, findings]}
       limit={NODES_MAX}
       empty="No node has pushed yet. Start one with unum agent."
     >
