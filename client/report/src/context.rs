@@ -11,7 +11,7 @@ use crate::model::{Caveat, Column, Gap, Range, Source, Status, Table};
 use crate::range::{Sample, Samples};
 use crate::sql::quote;
 use crate::units::{counted, seconds};
-use crate::{Failure, Nodes, Record, Reference, Request, Rows, Sql, Timestamp};
+use crate::{Failure, Nodes, Record, Reference, Request, Rows, Screening, Sql, Timestamp};
 
 /// The length of the default reference period.
 const REFERENCE_S: f64 = 3600.0;
@@ -45,6 +45,8 @@ pub(crate) struct Context<'a> {
     pub(crate) range: Range,
     /// The part of the range in which a node must look unusual to be examined.
     pub(crate) screened: Range,
+    /// What earlier analyses of all nodes have read.
+    pub(crate) screening: Option<&'a Screening>,
     pub(crate) reference: Range,
     pub(crate) reference_origin: String,
     pub(crate) gaps: Vec<Gap>,
@@ -228,6 +230,7 @@ impl<'a> Context<'a> {
             samples,
             range,
             screened: range,
+            screening: None,
             reference,
             reference_origin,
             gaps,

@@ -34,7 +34,7 @@ mod units;
 use unum_sdk::Error;
 
 use self::context::Context;
-pub use self::diagnosis::{TABLES, statement_shape};
+pub use self::diagnosis::{Screening, TABLES, statement_shape};
 pub use self::model::{Diagnosis, Report};
 pub use self::nodes::Nodes;
 pub use self::render::{Format, RenderError, render};
@@ -120,11 +120,13 @@ pub async fn diagnose(sql: &dyn Sql, request: &Request) -> Result<Diagnosis, Err
 /// # Errors
 /// As [`collect`].
 pub async fn diagnose_since(sql: &dyn Sql, request: &Request, since: Timestamp) -> Result<Diagnosis, Error> {
-    diagnose_selected(sql, request, since, &|_| true).await
+    diagnose_selected(sql, request, since, &|_| true, None).await
 }
 
 /// Like [`diagnose_since`], but asks `examines` just before it examines each suspect node, the worst first. A rejected
 /// node is listed as omitted.
+///
+/// With the `screening` of earlier calls, it reads only the new samples of the nodes that are not suspects.
 ///
 /// # Errors
 /// As [`collect`].
@@ -133,9 +135,11 @@ pub async fn diagnose_selected(
     request: &Request,
     since: Timestamp,
     examines: &(dyn Fn(&str) -> bool + Sync),
+    screening: Option<&Screening>,
 ) -> Result<Diagnosis, Error> {
     let mut context = Context::open(sql, request).await?;
     context.screened = context.samples.tail(&context.range, since);
+    context.screening = screening.filter(|_| request.nodes.names().is_empty());
     let mut diagnosis = diagnosis::run(&context, diagnosis::Scope::Incidents, usize::MAX, examines).await?;
     diagnosis.caveats.extend(gaps::caveats(&context, &[]).await?);
     // Report blind spots, or a database that cannot show a symptom would look healthy.

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use serde::{Deserialize, Serialize};
 use unum_catalog::{Command, StampedPush};
 use unum_history::{Budget, Refused, Reservation, SampleRef, ScanRequest, Store, Unit, UnitInfo, Writer, nodes_table};
-use unum_proto::model::{NodeDescription, NodeKey, Push, TableName};
+use unum_proto::model::{FeatureLevel, NodeDescription, NodeKey, Push, TableName};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::everything;
@@ -19,9 +19,18 @@ const MEMORY_BYTES_MAX: usize = 64 * 1024 * 1024;
 const TABLES: [&str; 2] = ["load", "log"];
 const COLUMNS: [&str; 8] = ["flag", "number", "large", "share", "text", "bytes", "at", "n"];
 
+/// The files of versions 1 and 2.
+static FILES: LazyLock<[Vec<Vec<u8>>; 2]> = LazyLock::new(|| [FeatureLevel::V1, FeatureLevel::V4].map(files));
+
+/// The first byte of a manifest of version 2.
+const VERSION_2: u8 = 2;
+
 /// A complete sample, a delta on top of it, and their block.
-static FILES: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
+fn files(level: FeatureLevel) -> Vec<Vec<u8>> {
     let ((_directory, store), mut state) = (store(), everything::state());
+    for level in state.level().get() + 1..=level.get() {
+        state.apply(state.revision + 1, Command::SetLevel { at_us: 1, level: FeatureLevel::new(level) });
+    }
     let tables = TABLES.map(|table| (table.parse().expect("a legal name"), 1));
     let mut writer = Writer::new(store.clone());
     // The catalog's hash varies between runs, and saved inputs must keep matching their base.
@@ -37,7 +46,7 @@ static FILES: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
     store.seal(&samples).expect("a complete block");
     units.extend(store.pin());
     units.iter().map(|unit| unit.read(0, unit.info().bytes as usize - 8).expect("an intact file")).collect()
-});
+}
 
 /// Refuses large requests, as a query's budget does.
 #[derive(Debug)]
@@ -78,7 +87,8 @@ fn is_readable(input: &[u8]) -> bool {
         return false;
     };
     if info.base.is_some() {
-        install(&store, &FILES[0]).expect("a valid base");
+        let is_version_2 = manifest_of(input).starts_with(&[VERSION_2]);
+        install(&store, &FILES[usize::from(is_version_2)][0]).expect("a valid base");
     }
     let samples: Vec<_> = info.base.into_iter().chain(info.samples).collect();
     // The store catches the panics of the Parquet decoder.
@@ -107,7 +117,7 @@ fn read(store: &Store, samples: &[SampleRef]) -> unum_history::Result<()> {
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {
-    let seeds: Vec<_> = FILES.iter().map(|file| with_uncompressed_indexes(file)).collect();
+    let seeds: Vec<_> = FILES.iter().flatten().map(|file| with_uncompressed_indexes(file)).collect();
     assert!(seeds.iter().all(|seed| is_readable(seed)));
     seeds
 }
@@ -125,12 +135,19 @@ struct Section {
     rows: u64,
 }
 
+fn manifest_of(file: &[u8]) -> &[u8] {
+    let (body, length) = file.split_last_chunk().expect("a trailer");
+    &body[body.len() - u32::from_le_bytes(*length) as usize..]
+}
+
 /// Stores each index as a raw zstd block, so that a mutation changes its fields instead of breaking its compression.
 fn with_uncompressed_indexes(file: &[u8]) -> Vec<u8> {
     /// The magic number, and the descriptor of a single segment with a four-byte size.
     const FRAME_START: [u8; 5] = [0x28, 0xB5, 0x2F, 0xFD, 0xA0];
-    let (body, length) = file.split_last_chunk().expect("a trailer");
-    let manifest = &body[body.len() - u32::from_le_bytes(*length) as usize..];
+    // Version 2 starts with the number of sections, and a byte for the layout of each.
+    let manifest = manifest_of(file);
+    let (layouts, manifest) =
+        manifest.split_at(if manifest[0] == VERSION_2 { 2 + usize::from(manifest[1]) } else { 0 });
     let (mut manifest, mut result) = (postcard::from_bytes::<Manifest>(manifest).expect("a manifest"), Vec::new());
     for section in &mut manifest.3 {
         let (chunks, index) = file[section.offset..][..section.bytes].split_at(section.bytes - section.index_bytes);
@@ -140,6 +157,6 @@ fn with_uncompressed_indexes(file: &[u8]) -> Vec<u8> {
         (section.offset, section.bytes, section.index_bytes) = (result.len(), chunks.len() + frame.len(), frame.len());
         result.extend([chunks, &frame].concat());
     }
-    let manifest = postcard::to_stdvec(&manifest).expect("a manifest");
+    let manifest = [layouts, &postcard::to_stdvec(&manifest).expect("a manifest")].concat();
     [&result[..], &manifest, &(manifest.len() as u32).to_le_bytes()].concat()
 }

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, RecordBatch, new_null_array};
+use arrow::array::{Array, ArrayRef, NullArray, RecordBatch, new_null_array};
 use arrow::datatypes::{DataType, Fields, Schema};
 use bytes::Bytes;
 use parquet::arrow::ProjectionMask;
@@ -19,6 +19,10 @@ use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPrope
 use parquet::schema::types::ColumnPath;
 
 const ZSTD_LEVEL: i32 = 3;
+
+/// The start of the field names of the cell layout. Most of their columns are absent, and are decoded as a `NullArray`,
+/// which takes no memory.
+pub(crate) const CELL_PREFIX: &str = "$+";
 
 /// The compression and encodings for these fields, without statistics.
 pub(crate) fn properties(fields: &Fields) -> Result<WriterPropertiesBuilder> {
@@ -34,6 +38,10 @@ pub(crate) fn properties(fields: &Fields) -> Result<WriterPropertiesBuilder> {
             // Row hashes do not compress.
             _ if field.name().starts_with("$hash_") => {
                 properties.set_column_compression(path, Compression::UNCOMPRESSED)
+            }
+            // Differences are small, but do not resemble those of the previous row.
+            DataType::UInt64 if field.name().starts_with(CELL_PREFIX) => {
+                properties.set_column_encoding(path, Encoding::BYTE_STREAM_SPLIT)
             }
             DataType::Utf8 | DataType::Binary => properties.set_column_dictionary_enabled(path, true),
             DataType::Int64 | DataType::UInt64 | DataType::Timestamp(..) => {
@@ -67,6 +75,7 @@ pub(crate) fn decode(chunk: Vec<u8>, fields: &Fields, rows: Range<usize>) -> Res
     let batch = catch_unwind(read).map_err(|_| ParquetError::General("malformed chunk".into()))??;
     let columns =
         fields.iter().map(|field| match batch.as_ref().and_then(|batch| batch.column_by_name(field.name())) {
+            None if field.name().starts_with(CELL_PREFIX) => Ok(Arc::new(NullArray::new(rows.len())) as ArrayRef),
             None => Ok(new_null_array(field.data_type(), rows.len())),
             Some(column) if column.data_type() == field.data_type() && column.len() == rows.len() => {
                 Ok(Arc::clone(column))

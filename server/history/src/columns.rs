@@ -5,7 +5,9 @@
 use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, NullArray, TimestampMicrosecondArray, UInt64Array};
+use arrow::array::{
+    Array, ArrayRef, AsArray, BooleanArray, NullArray, TimestampMicrosecondArray, UInt64Array, new_null_array,
+};
 use arrow::compute::concat;
 use arrow::datatypes::{DataType as ArrowType, Fields, Float64Type, Int64Type, TimestampMicrosecondType, UInt64Type};
 use unum_catalog::{NodeStatus, Provenance, StoredRow, columnar};
@@ -18,7 +20,7 @@ type Definition = (&'static str, DataType);
 const LIFETIME: [Definition; 2] = [("$first_sample", DataType::UInt64), ("$last_sample", DataType::UInt64)];
 
 /// The per-row provenance columns. They are NULL unless the table is append-only.
-const PROVENANCE: [Definition; 3] =
+pub(crate) const PROVENANCE: [Definition; 3] =
     [("$collected_at", DataType::Timestamp), ("$received_at", DataType::Timestamp), ("$revision", DataType::UInt64)];
 
 /// The number of internal columns that precede the table's own columns in a stored row.
@@ -199,9 +201,20 @@ impl Encode for Vec<ArrayRef> {
     }
 }
 
-/// Concatenates slices that have the same columns.
+/// Concatenates slices that have the same columns. A column without values may have the null type.
 pub(crate) fn concatenate(slices: &[Vec<ArrayRef>]) -> Result<Vec<ArrayRef>> {
-    let column = |at: usize| concat(&slices.iter().map(|slice| slice[at].as_ref()).collect::<Vec<&dyn Array>>());
+    let column = |at: usize| {
+        let pieces = || slices.iter().map(|slice| &slice[at]);
+        let Some(data_type) = pieces().map(|piece| piece.data_type()).find(|own| **own != ArrowType::Null) else {
+            return Ok(Arc::new(NullArray::new(pieces().map(|piece| piece.len()).sum())) as ArrayRef);
+        };
+        let typed = |piece: &ArrayRef| match piece.data_type() {
+            ArrowType::Null => new_null_array(data_type, piece.len()),
+            _ => Arc::clone(piece),
+        };
+        let pieces: Vec<ArrayRef> = pieces().map(typed).collect();
+        concat(&pieces.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>())
+    };
     (0..slices.first().map_or(0, Vec::len)).map(|at| column(at).map_err(Error::encoding)).collect()
 }
 
@@ -252,7 +265,7 @@ fn provenance_columns(rows: impl Iterator<Item = Option<Provenance>> + Clone) ->
     [times(|came| came.collected_at_us), times(|came| came.received_at_us), revisions]
 }
 
-fn provenance_at(columns: &[ArrayRef], row: usize) -> Option<Provenance> {
+pub(crate) fn provenance_at(columns: &[ArrayRef], row: usize) -> Option<Provenance> {
     let time =
         |column: &ArrayRef| column.is_valid(row).then(|| column.as_primitive::<TimestampMicrosecondType>().value(row));
     Some(Provenance {

@@ -65,9 +65,20 @@ impl Cursor {
     pub(crate) fn visit(
         &mut self,
         node: usize,
+        visit: impl FnMut(&[ArrayRef], Range<usize>) -> Result<()>,
+    ) -> Result<()> {
+        self.visit_first(node, self.count(node), visit)
+    }
+
+    /// Like [`Self::visit`], for the first `count` of the node's records.
+    pub(crate) fn visit_first(
+        &mut self,
+        node: usize,
+        count: u64,
         mut visit: impl FnMut(&[ArrayRef], Range<usize>) -> Result<()>,
     ) -> Result<()> {
         let mut rows = (self.series)(&self.index).rows_of(node);
+        rows.end = rows.end.min(rows.start + count);
         while !rows.is_empty() {
             if !self.decoded.contains(&rows.start) {
                 self.decode(rows.start..rows.end.max(self.end))?;

@@ -1,7 +1,7 @@
 //! Row identity, and the multiset difference between two samples of a node's table.
 
 use unum_catalog::columnar;
-use unum_proto::model::{TableSchema, ValueRef};
+use unum_proto::model::{DataType, TableSchema, ValueRef};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::columns::{RowHash, StateRow};
@@ -21,22 +21,30 @@ pub(crate) fn hash_row(schema: &TableSchema, row: StateRow<'_>, buffer: &mut Vec
         buffer.extend(came.revision.to_le_bytes());
     }
     for (position, value) in row.values.non_null() {
-        let column = schema.columns.get(position);
-        let is_exact = column.is_some_and(|column| value.data_type() == Some(column.data_type));
-        let Some(column) = column.filter(|column| is_exact || value.fits(column.data_type)) else {
-            return Err(Error::encoding(format!("value {} of a row does not fit table {}", position + 1, schema.name)));
-        };
+        let data_type = column_type(schema, position, value)?;
         buffer.extend((position as u16).to_le_bytes());
-        match is_exact {
+        match value.data_type() == Some(data_type) {
             true => append(buffer, value),
-            false => append(buffer, (&columnar::converted(value.into(), column.data_type)).into()),
+            false => append(buffer, (&columnar::converted(value.into(), data_type)).into()),
         }
     }
     Ok(xxh3_128(buffer))
 }
 
+/// The type of the column at a position.
+///
+/// # Errors
+/// If there is no such column, or it cannot hold `value` without loss.
 #[inline]
-fn append(buffer: &mut Vec<u8>, value: ValueRef<'_>) {
+pub(crate) fn column_type(schema: &TableSchema, position: usize, value: ValueRef<'_>) -> Result<DataType> {
+    let data_type = schema.columns.get(position).map(|column| column.data_type);
+    data_type
+        .filter(|data_type| value.data_type() == Some(*data_type) || value.fits(*data_type))
+        .ok_or_else(|| Error::encoding(format!("value {} of a row does not fit table {}", position + 1, schema.name)))
+}
+
+#[inline]
+pub(crate) fn append(buffer: &mut Vec<u8>, value: ValueRef<'_>) {
     let mut with_length = |bytes: &[u8]| {
         buffer.extend_from_slice(&(bytes.len() as u32).to_le_bytes());
         buffer.extend_from_slice(bytes);
@@ -82,7 +90,7 @@ pub(crate) fn difference(previous: &[RowHash], current: &[RowHash]) -> Differenc
 #[cfg(test)]
 mod tests {
     use unum_catalog::Provenance;
-    use unum_proto::model::{DataType, PackedRows, Value};
+    use unum_proto::model::{PackedRows, Value};
 
     use super::*;
 

@@ -108,7 +108,7 @@ impl UnitFile {
         if length > end.min(MANIFEST_BYTES_MAX) {
             return Err(corrupt("invalid manifest length"));
         }
-        let manifest: Manifest = postcard::from_bytes(&frames.read(end - length..end)?)
+        let manifest = Manifest::decode(&frames.read(end - length..end)?)
             .map_err(|error| corrupt(&format!("invalid manifest: {error}")))?;
         manifest.validate(end - length).map_err(corrupt)?;
         Ok(Self { manifest, generation, digest, frames, is_corrupt: false.into(), is_obsolete: false.into() })
@@ -222,7 +222,7 @@ impl FileWriter {
     /// Appends the manifest and the trailer, and syncs the file.
     pub(crate) fn finish(mut self, manifest: &Manifest) -> Result<StagedFile> {
         manifest.validate(self.position()).map_err(Error::encoding)?;
-        let encoded = postcard::to_stdvec(manifest).map_err(Error::encoding)?;
+        let encoded = manifest.encode().map_err(Error::encoding)?;
         self.write(&encoded)?;
         self.write(&u32::try_from(encoded.len()).map_err(Error::encoding)?.to_le_bytes())?;
         let digest = self.hash.digest();

@@ -33,7 +33,7 @@ pub(crate) struct Index {
     pub(crate) nodes: Vec<NodeKey>,
     pub(crate) readings: Series,
     pub(crate) rows: Series,
-    /// The row additions and removals. Empty in a sealed block.
+    /// What each sample added and removed. In the row layout, it is empty in a sealed block.
     pub(crate) changes: Series,
 }
 

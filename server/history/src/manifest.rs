@@ -5,9 +5,17 @@
 use std::fmt;
 use std::ops::Range;
 
+use arrow::datatypes::Fields;
 use serde::{Deserialize, Serialize};
 use unum_catalog::history::{Sample, block_of};
-use unum_proto::model::TableName;
+use unum_catalog::{Hashed, KnownSchema};
+use unum_proto::model::{Column, TableName};
+
+use crate::{cells, columns};
+
+/// The first byte of a manifest of file version 2, which is followed by the sections' layouts. In version 1, the first
+/// byte is the variant of [`Unit`], so 0.3.0 rejects this one.
+const VERSION_2: u8 = 2;
 
 /// Identifies a sample and the state that it captured. A file made from another state does not match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -74,11 +82,45 @@ pub(crate) struct TableVersion {
     pub(crate) schema_hash: u64,
 }
 
+impl TableVersion {
+    pub(crate) fn of(schema: &Hashed<KnownSchema>, since: u64) -> Self {
+        Self { name: schema.name.clone(), since, schema_hash: schema.part().hash }
+    }
+}
+
+/// What the rows and changes of a section mean. A block in which the feature level rose has sections of both layouts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Layout {
+    /// Whole rows. The only layout of file version 1.
+    #[default]
+    Rows,
+    /// See [`cells`].
+    Cells,
+}
+
+impl Layout {
+    pub(crate) fn row_fields(self, columns: &[Column]) -> Fields {
+        match self {
+            Self::Rows => columns::row_fields(columns),
+            Self::Cells => cells::patch_fields(columns),
+        }
+    }
+
+    pub(crate) fn change_fields(self) -> &'static Fields {
+        match self {
+            Self::Rows => &columns::CHANGE_FIELDS,
+            Self::Cells => &cells::EDIT_FIELDS,
+        }
+    }
+}
+
 /// One table version in a file: Parquet chunks followed by their index. Offsets inside it are relative, so it can be
 /// copied to another file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Section {
     pub(crate) table: TableVersion,
+    #[serde(skip)]
+    pub(crate) layout: Layout,
     /// The section covers each of the file's samples from this one to `last_sample`.
     pub(crate) first_sample: u64,
     pub(crate) last_sample: u64,
@@ -102,6 +144,25 @@ impl Section {
 }
 
 impl Manifest {
+    /// Uses file version 1 if that can describe all sections.
+    pub(crate) fn encode(&self) -> postcard::Result<Vec<u8>> {
+        let layouts: Vec<Layout> = self.sections.iter().map(|section| section.layout).collect();
+        match layouts.contains(&Layout::Cells) {
+            true => postcard::to_stdvec(&(VERSION_2, layouts, self)),
+            false => postcard::to_stdvec(self),
+        }
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> postcard::Result<Self> {
+        let [VERSION_2, rest @ ..] = bytes else { return postcard::from_bytes(bytes) };
+        let (layouts, mut manifest): (Vec<Layout>, Self) = postcard::from_bytes(rest)?;
+        if layouts.len() != manifest.sections.len() {
+            return Err(postcard::Error::DeserializeBadEncoding);
+        }
+        manifest.sections.iter_mut().zip(layouts).for_each(|(section, layout)| section.layout = layout);
+        Ok(manifest)
+    }
+
     pub(crate) fn contains(&self, sample: SampleRef) -> bool {
         self.samples.binary_search_by_key(&sample.id, |known| known.id).is_ok_and(|at| self.samples[at] == sample)
     }

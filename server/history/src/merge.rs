@@ -1,6 +1,7 @@
 //! Reads the readings and row versions of a span, one node at a time.
 //!
-//! A sealed block stores row versions. For an open block they are computed in two passes per node. The first replays
+//! `cells` reads its own layout. In the row layout, a sealed block stores row versions. For an open block they are
+//! computed in two passes per node. The first replays
 //! the hashes of added and removed rows to find each row's last sample; the second reads the requested columns. Queries
 //! and sealing share this merge. Its memory is one chunk per sample and series, and about 100 bytes per version of the
 //! current node.
@@ -11,15 +12,17 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, BooleanArray};
 use arrow::compute::FilterBuilder;
 use unum_catalog::KnownSchema;
+use unum_catalog::history::BLOCK_SAMPLES;
 use unum_proto::model::{Column, DataType, NodeKey};
 
 use crate::chunk::{SAMPLE_CHUNK_BYTES_MAX, SEALED_CHUNK_BYTES_MAX};
 use crate::columns::{
-    CHANGE_FIELDS, Change, INTERNAL_ROW_COLUMNS, READING_FIELDS, Reading, RowHash, Version, has_row_provenance,
-    row_fields, row_lifetime, row_provenance,
+    Change, INTERNAL_ROW_COLUMNS, READING_FIELDS, Reading, RowHash, Version, has_row_provenance, row_lifetime,
+    row_provenance,
 };
 use crate::cursor::Cursor;
 use crate::index::Index;
+use crate::manifest::Layout;
 use crate::units::{Source, Span};
 use crate::{Error, Reservation, Result, Store};
 
@@ -45,22 +48,40 @@ pub(crate) struct SpanReader {
     pub(crate) columns: Vec<Column>,
     /// The selected nodes that have not been read, in descending order.
     nodes: Vec<NodeKey>,
-    parts: Vec<Part>,
-    replay_memory: Reservation,
+    pub(crate) layout: Layout,
+    pub(crate) parts: Vec<Part>,
+    pub(crate) replay_memory: Reservation,
 }
 
+/// One section of a span.
 #[derive(Debug)]
-struct Part {
-    source: Source,
+pub(crate) struct Part {
+    pub(crate) source: Source,
     index: Arc<Index>,
     readings: Cursor,
-    rows: Cursor,
-    changes: Cursor,
+    pub(crate) rows: Cursor,
+    pub(crate) changes: Cursor,
 }
 
 impl Part {
-    fn position_of(&self, node: &NodeKey) -> Option<usize> {
+    pub(crate) fn position_of(&self, node: &NodeKey) -> Option<usize> {
         self.index.nodes.binary_search(node).ok()
+    }
+
+    /// All readings of the node at a position of the index.
+    pub(crate) fn readings_of(&mut self, node: &NodeKey, position: usize) -> Result<Vec<Reading>> {
+        let invalid = || self.source.file.corrupt(format!("invalid reading of node {node}"));
+        if self.readings.count(position) > BLOCK_SAMPLES {
+            return Err(invalid());
+        }
+        let mut readings = Vec::new();
+        self.readings.visit(position, |columns, rows| {
+            for row in rows {
+                readings.push(Reading::decode(columns, row).ok_or_else(invalid)?);
+            }
+            Ok(())
+        })?;
+        Ok(readings)
     }
 }
 
@@ -78,7 +99,8 @@ impl SpanReader {
         let schema = Arc::clone(&indexes[0].schema);
         let is_requested = |column: &&Column| columns.is_none_or(|all| all.iter().any(|c| c == column.name.as_str()));
         let columns: Vec<Column> = schema.columns.iter().filter(is_requested).cloned().collect();
-        let fields = row_fields(&columns);
+        let layout = span.layout();
+        let fields = layout.row_fields(&columns);
         let has_strings = columns.iter().any(|column| matches!(column.data_type, DataType::Text | DataType::Bytes));
         let chunk_bytes = if span.sources[0].is_sealed() { SEALED_CHUNK_BYTES_MAX } else { SAMPLE_CHUNK_BYTES_MAX };
         let string_bytes = if has_strings { chunk_bytes } else { 0 };
@@ -98,14 +120,22 @@ impl SpanReader {
             Part {
                 readings: Cursor::new(section, index, |index| &index.readings, &READING_FIELDS, last, memory, 0),
                 rows: Cursor::new(section, index, |index| &index.rows, &fields, last, memory, string_bytes),
-                changes: Cursor::new(section, index, |index| &index.changes, &CHANGE_FIELDS, last, memory, 0),
+                changes: Cursor::new(section, index, |index| &index.changes, layout.change_fields(), last, memory, 0),
                 index: Arc::clone(index),
                 source,
             }
         });
         let parts = parts.collect();
         let nodes = nodes.into_iter().rev().collect();
-        Ok(Self { schema, samples: span.samples.into(), columns, nodes, parts, replay_memory: memory.new_empty() })
+        Ok(Self {
+            schema,
+            samples: span.samples.into(),
+            columns,
+            nodes,
+            layout,
+            parts,
+            replay_memory: memory.new_empty(),
+        })
     }
 
     /// Returns the next node that has readings in the requested samples.
@@ -125,17 +155,14 @@ impl SpanReader {
             let section = part.source.section();
             let is_requested = clip(&self.samples, section.first_sample, section.last_sample).is_some();
             let Some(position) = part.position_of(node).filter(|_| is_requested) else { continue };
-            part.readings.visit(position, |columns, rows| {
-                for row in rows {
-                    let reading = Reading::decode(columns, row)
-                        .filter(|reading| readings.last().is_none_or(|last| last.sample < reading.sample))
-                        .ok_or_else(|| part.source.file.corrupt(format!("invalid reading of node {node}")))?;
-                    if self.samples.binary_search(&reading.sample).is_ok() {
-                        readings.push(reading);
-                    }
+            for reading in part.readings_of(node, position)? {
+                if readings.last().is_some_and(|last| last.sample >= reading.sample) {
+                    return Err(part.source.file.corrupt(format!("invalid reading of node {node}")));
                 }
-                Ok(())
-            })?;
+                if self.samples.binary_search(&reading.sample).is_ok() {
+                    readings.push(reading);
+                }
+            }
         }
         Ok(readings)
     }
@@ -148,6 +175,9 @@ impl SpanReader {
         readings: &[Reading],
         mut emit: impl FnMut(Slice) -> Result<()>,
     ) -> Result<()> {
+        if self.layout == Layout::Cells {
+            return self.cell_versions(node, emit);
+        }
         let is_sealed = self.parts[0].source.is_sealed();
         let mut last_samples = if is_sealed { Vec::new() } else { self.replay(node)? }.into_iter();
         // For each sample, its number of rows minus that of the previous sample.
@@ -249,7 +279,7 @@ impl SpanReader {
 }
 
 /// The positions of the first and last of the ascending `samples` that lie within `first..=last`.
-fn clip(samples: &[u64], first: u64, last: u64) -> Option<(usize, usize)> {
+pub(crate) fn clip(samples: &[u64], first: u64, last: u64) -> Option<(usize, usize)> {
     if last < *samples.first()? {
         return None;
     }

@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, LazyLock};
 
-use unum_catalog::{KnownSchema, Node, State};
-use unum_proto::model::{DataType, NodeDescription, NodeKey, Row, TableName, TableSchema, Value};
+use unum_catalog::{KnownSchema, Node, Provenance, State};
+use unum_proto::model::{DataType, NodeDescription, NodeKey, PackedRows, Row, TableName, TableSchema, Value};
 
 use crate::columns::parse_status;
-use crate::{Error, Result};
+use crate::{Error, Reading, Result};
 
 const COLUMNS: [(&str, DataType, &str); 12] = [
     ("ip", DataType::Text, "IP address that the node reported"),
@@ -40,8 +40,19 @@ pub fn node_columns() -> Vec<String> {
     COLUMNS.iter().map(|(name, ..)| (*name).to_owned()).collect()
 }
 
+/// One row for each node, in ascending order.
+pub(crate) fn rows(state: &State) -> Result<PackedRows> {
+    Ok(state.nodes.values().map(|node| to_row(state, node)).collect::<Result<Vec<_>>>()?.into())
+}
+
+/// The reading that goes with a node's row.
+pub(crate) fn reading(node: &Node, sample: u64) -> Reading {
+    let Node { status, received_at_us, revision, .. } = *node;
+    Reading { sample, status, came: Provenance { collected_at_us: received_at_us, received_at_us, revision }, rows: 1 }
+}
+
 /// Converts a node record to a row. Omits [`Node::repeated`], whose timestamps are stored with each table's `Reading`.
-pub(crate) fn to_row(state: &State, node: &Node) -> Result<Row> {
+fn to_row(state: &State, node: &Node) -> Result<Row> {
     let NodeDescription { ip, version, labels, ttl_ms, .. } = &node.description;
     Ok(vec![
         ip.as_str().into(),

@@ -71,8 +71,8 @@ pub struct NodeHistory {
     pub samples: Arc<[u64]>,
     /// One [`Reading`] for each sample in which the node had the table, in ascending order. Never empty.
     pub readings: Vec<Reading>,
-    /// The row versions, in no particular order. A row that continues in the next span, or after skipped samples, can
-    /// appear as two versions.
+    /// The row versions, in no particular order. A row that continues in the next span, after skipped samples or after
+    /// a restart can appear as two versions.
     pub versions: Vec<Version>,
     /// The requested columns, with one value per version. A column that the schema lacks is a `NullArray`.
     pub columns: Vec<ArrayRef>,

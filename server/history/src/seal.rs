@@ -1,4 +1,4 @@
-//! Sealing: merges the samples of a finished block into one file that stores each row version once.
+//! Sealing: merges the samples of a finished block into one file, in which the records of each node are adjacent.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::chunk::SEALED_CHUNK_BYTES_MAX;
 use crate::columns::{INTERNAL_ROW_COLUMNS, concatenate, memory_bytes, version_columns};
 use crate::file::FileWriter;
 use crate::index::CHUNK_ROWS_MAX;
-use crate::manifest::{Manifest, Section};
+use crate::manifest::{Layout, Manifest, Section};
 use crate::merge::{Slice, SpanReader};
 use crate::section::{SectionHeader, SectionWriter};
 use crate::units::{Span, Units};
@@ -21,6 +21,8 @@ use crate::{Error, Result, SampleRef, Store, Unit, Version};
 /// The maximum decoded size of the row versions sorted in one batch. Sorting only improves compression, so a larger
 /// node is sorted in several batches.
 const SORT_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+pub(crate) type BlockWriter<'f> = SectionWriter<'f, Vec<ArrayRef>, Vec<ArrayRef>>;
 
 impl Store {
     /// Seals a block with `samples`, which are ascending, and deletes their files once their readers finish. The result
@@ -54,6 +56,7 @@ impl Store {
         let mut reader = SpanReader::open(self, span, None, &None, &Default::default())?;
         let header = SectionHeader {
             table,
+            layout: reader.layout,
             schema: Arc::clone(&reader.schema),
             first_sample: reader.samples[0],
             last_sample: reader.samples[reader.samples.len() - 1],
@@ -62,10 +65,14 @@ impl Store {
         };
         let mut section = SectionWriter::new(file, header);
         while let Some((node, readings)) = reader.next_node()? {
-            let mut sorter = Sorter::default();
-            reader.versions(&node, &readings, |slice| sorter.push(slice, &mut section))?;
-            sorter.flush(&mut section)?;
-            section.end_node(&node, &readings)?;
+            if reader.layout == Layout::Cells {
+                reader.copy_cells(&node, &mut section)?;
+            } else {
+                let mut sorter = Sorter::default();
+                reader.versions(&node, &readings, |slice| sorter.push(slice, &mut section))?;
+                sorter.flush(&mut section)?;
+                section.end_node(&node, &readings)?;
+            }
             pause();
         }
         section.finish()
@@ -86,7 +93,7 @@ fn plan(units: &Units, samples: &[SampleRef]) -> Result<Vec<Span>> {
     Ok(spans)
 }
 
-/// Buffers the versions of one node.
+/// Buffers the versions of one node in the row layout.
 #[derive(Default)]
 struct Sorter {
     versions: Vec<Version>,
@@ -95,14 +102,14 @@ struct Sorter {
 }
 
 impl Sorter {
-    fn push(&mut self, slice: Slice, section: &mut SectionWriter<'_, Vec<ArrayRef>>) -> Result<()> {
+    fn push(&mut self, slice: Slice, section: &mut BlockWriter<'_>) -> Result<()> {
         self.bytes += memory_bytes(&slice.columns) + size_of_val(slice.versions.as_slice());
         self.versions.extend(slice.versions);
         self.slices.push(slice.columns);
         if self.bytes >= SORT_BYTES_MAX { self.flush(section) } else { Ok(()) }
     }
 
-    fn flush(&mut self, section: &mut SectionWriter<'_, Vec<ArrayRef>>) -> Result<()> {
+    fn flush(&mut self, section: &mut BlockWriter<'_>) -> Result<()> {
         let Self { versions, slices, .. } = std::mem::take(self);
         if versions.is_empty() {
             return Ok(());

@@ -3,25 +3,47 @@
 use std::sync::Arc;
 
 use arrow::datatypes::Fields;
-use unum_catalog::KnownSchema;
+use unum_catalog::{Hashed, KnownSchema};
 use unum_proto::model::NodeKey;
 
-use crate::columns::{CHANGE_FIELDS, Change, Encode, READING_FIELDS, Reading, row_fields};
+use crate::columns::{Change, Encode, READING_FIELDS, Reading};
 use crate::file::FileWriter;
 use crate::index::{CHUNK_ROWS_MAX, Chunk, Index, Series};
-use crate::manifest::{Section, TableVersion};
+use crate::manifest::{Layout, Section, TableVersion};
 use crate::{Error, Result, chunk};
 
 /// The table version and samples that a section covers.
 #[derive(Debug)]
 pub(crate) struct SectionHeader {
     pub(crate) table: TableVersion,
+    pub(crate) layout: Layout,
     pub(crate) schema: Arc<KnownSchema>,
     pub(crate) first_sample: u64,
     pub(crate) last_sample: u64,
     pub(crate) is_complete: bool,
     /// The decoded size at which a chunk of rows ends.
     pub(crate) chunk_bytes_max: usize,
+}
+
+impl SectionHeader {
+    /// The header of a table in the file of one sample. `since` is the first sample of the table's version.
+    pub(crate) fn of_sample(
+        layout: Layout,
+        sample: u64,
+        schema: &Hashed<KnownSchema>,
+        since: u64,
+        is_complete: bool,
+    ) -> Self {
+        Self {
+            table: TableVersion::of(schema, since),
+            layout,
+            schema: Arc::new(schema.value().clone()),
+            first_sample: sample,
+            last_sample: sample,
+            is_complete,
+            chunk_bytes_max: chunk::SAMPLE_CHUNK_BYTES_MAX,
+        }
+    }
 }
 
 /// Where chunks are written.
@@ -31,22 +53,22 @@ struct Output<'f> {
     header: SectionHeader,
 }
 
-/// Writes a section whose rows are buffered as items of type `R`.
-pub(crate) struct SectionWriter<'f, R> {
+/// Writes a section whose rows and changes are buffered as items of the types `R` and `C`.
+pub(crate) struct SectionWriter<'f, R, C = Change> {
     output: Output<'f>,
     nodes: Vec<NodeKey>,
     readings: SeriesWriter<Reading>,
     rows: SeriesWriter<R>,
-    changes: SeriesWriter<Change>,
+    changes: SeriesWriter<C>,
 }
 
-impl<'f, R: Encode> SectionWriter<'f, R> {
+impl<'f, R: Encode, C: Encode> SectionWriter<'f, R, C> {
     pub(crate) fn new(file: &'f mut FileWriter, header: SectionHeader) -> Self {
         Self {
             nodes: Vec::new(),
             readings: SeriesWriter::new(READING_FIELDS.clone()),
-            rows: SeriesWriter::new(row_fields(&header.schema.columns)),
-            changes: SeriesWriter::new(CHANGE_FIELDS.clone()),
+            rows: SeriesWriter::new(header.layout.row_fields(&header.schema.columns)),
+            changes: SeriesWriter::new(header.layout.change_fields().clone()),
             output: Output { offset: file.position(), file, header },
         }
     }
@@ -56,8 +78,9 @@ impl<'f, R: Encode> SectionWriter<'f, R> {
         self.rows.push(&mut self.output, item, rows, bytes)
     }
 
-    pub(crate) fn push_change(&mut self, change: Change) -> Result<()> {
-        self.changes.push(&mut self.output, change, 1, 0)
+    /// Adds at most [`CHUNK_ROWS_MAX`] changes of the current node.
+    pub(crate) fn push_changes(&mut self, item: C, changes: usize) -> Result<()> {
+        self.changes.push(&mut self.output, item, changes, 0)
     }
 
     /// Assigns everything since the previous call to a node. Nodes must be in ascending order.
@@ -82,9 +105,9 @@ impl<'f, R: Encode> SectionWriter<'f, R> {
         let index = index.encode()?;
         let Output { file, offset, header } = self.output;
         file.write(&index)?;
-        let SectionHeader { table, first_sample, last_sample, is_complete, .. } = header;
+        let SectionHeader { table, layout, first_sample, last_sample, is_complete, .. } = header;
         let (bytes, index_bytes) = (file.position() - offset, index.len() as u64);
-        Ok(Section { table, first_sample, last_sample, is_complete, offset, bytes, index_bytes, rows })
+        Ok(Section { table, layout, first_sample, last_sample, is_complete, offset, bytes, index_bytes, rows })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, NullArray};
-use unum_catalog::{Snapshot, State, Table, columnar};
+use unum_catalog::{Provenance, Snapshot, State, StoredRows, Table, columnar};
 use unum_proto::model::{NodeKey, ValueRef};
 
 use crate::columns::{Reading, StateRow, Version};
@@ -34,13 +34,27 @@ pub(crate) fn node_rows<'a>(
         }
         let count = table.packed_runs(key, snapshot).map(|run| run.rows.len() as u64).sum();
         let reading = Reading { sample, status: node.status_of(Some(name.as_str())), came, rows: count };
-        let is_log = is_append_only(table, key, snapshot);
-        let rows = table.packed_runs(key, snapshot).flat_map(move |run| {
-            let came = is_log.then_some(run.came);
-            run.rows.refs().map(move |values| StateRow { values, came })
-        });
         let record_hash = (!is_segmented(snapshot)).then(|| snapshot.part().hash);
-        Ok(NodeRows { key, reading, record_hash, rows })
+        Ok(NodeRows { key, reading, record_hash, rows: rows_of(table, key) })
+    })
+}
+
+/// A node's rows; none if it does not have the table.
+pub(crate) fn rows_of<'a>(table: &'a Table, node: &'a NodeKey) -> impl Iterator<Item = StateRow<'a>> {
+    runs(table, node).flat_map(|(rows, came)| rows.refs().map(move |values| StateRow { values, came }))
+}
+
+/// Whether two versions of a table share the memory of all rows of a node.
+pub(crate) fn has_same_rows(old: &Table, new: &Table, node: &NodeKey) -> bool {
+    let address = |(rows, came): (&StoredRows, Option<Provenance>)| (std::ptr::from_ref(rows), came);
+    runs(old, node).map(address).eq(runs(new, node).map(address))
+}
+
+/// The runs of a node's rows, each with its provenance if the table is append-only.
+fn runs<'a>(table: &'a Table, node: &'a NodeKey) -> impl Iterator<Item = (&'a StoredRows, Option<Provenance>)> {
+    table.snapshots.get(node).into_iter().flat_map(move |snapshot| {
+        let is_log = is_append_only(table, node, snapshot);
+        table.packed_runs(node, snapshot).map(move |run| (run.rows, is_log.then_some(run.came)))
     })
 }
 

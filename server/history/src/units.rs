@@ -7,7 +7,7 @@ use unum_catalog::history::{block_of, samples_of};
 use unum_proto::model::TableName;
 
 use crate::file::UnitFile;
-use crate::manifest::{Section, TableVersion};
+use crate::manifest::{Layout, Section, TableVersion};
 use crate::{Error, Result, SampleRef, Unit};
 
 /// The current file of each unsealed sample and each sealed block.
@@ -37,7 +37,7 @@ impl Source {
     }
 }
 
-/// A group of requested samples that are in the same block and have the same table version.
+/// A group of requested samples that are in the same block, and have the same table version and layout.
 #[derive(Debug)]
 pub(crate) struct Span {
     /// The sample IDs, in ascending order. Never empty.
@@ -50,6 +50,10 @@ pub(crate) struct Span {
 impl Span {
     pub(crate) fn table(&self) -> &TableVersion {
         &self.sources[0].section().table
+    }
+
+    pub(crate) fn layout(&self) -> Layout {
+        self.sources[0].section().layout
     }
 
     fn last_source(&self) -> &Source {
@@ -170,9 +174,9 @@ impl Units {
             if known.is_some_and(|known| known.file.manifest.contains(base)) {
                 break;
             }
-            let table = &source.section().table;
+            let Section { table, layout, .. } = source.section();
             let found = self.sample_file(base).and_then(|file| Source::of(file, &table.name, base.id).ok());
-            let found = found.filter(|found| found.section().table == *table);
+            let found = found.filter(|found| found.section().table == *table && found.section().layout == *layout);
             chain.push(std::mem::replace(&mut source, found.ok_or(Error::Missing { sample: base.id })?));
         }
         chain.push(source);
@@ -185,7 +189,10 @@ fn continues(span: &Span, source: &Source, sample: u64) -> bool {
     let last = span.last_source();
     match (last.is_sealed(), source.is_sealed()) {
         (true, true) => Arc::ptr_eq(&last.file, &source.file) && last.position == source.position,
-        (false, false) => block_of(span.samples[0]) == block_of(sample) && *span.table() == source.section().table,
+        (false, false) => {
+            let Section { table, layout, .. } = source.section();
+            block_of(span.samples[0]) == block_of(sample) && span.table() == table && span.layout() == *layout
+        }
         _ => false,
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use unum_proto::model::{NodeKey, TableName};
 
+use crate::derived::Content;
 use crate::index::Index;
 use crate::{Result, Store};
 
@@ -35,8 +36,9 @@ impl Store {
             }
         }
         for file in self.derived() {
-            if let Some((bytes, _)) = totals.get_mut(&(file.header().block(), file.header().table.clone())) {
-                *bytes += file.disk_bytes();
+            let key = (file.header().block(), file.header().table.clone());
+            if file.header().content == Content::Summary || totals.contains_key(&key) {
+                totals.entry(key).or_default().0 += file.disk_bytes();
             }
         }
         totals.into_iter().map(|((block, table), (bytes, rows))| Usage { block, table, bytes, rows }).collect()

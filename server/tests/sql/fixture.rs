@@ -28,6 +28,7 @@ pub(crate) const LIMITS: Limits = Limits { memory_bytes: 256 << 20, rows: 1_000_
 #[derive(Debug)]
 struct OneReplica {
     store: Option<unum_history::Store>,
+    delayed_sample: Option<u64>,
     now_us: Option<i64>,
     overdue: Arc<OverdueNodes>,
 }
@@ -59,6 +60,10 @@ impl Live for OneReplica {
         self.store.clone()
     }
 
+    fn delayed_sample(&self) -> Option<u64> {
+        self.delayed_sample
+    }
+
     fn overdue_nodes(&self) -> Option<(&OverdueNodes, i64)> {
         self.now_us.map(|now_us| (self.overdue.as_ref(), now_us))
     }
@@ -81,6 +86,8 @@ pub(crate) struct Fixture {
     pub state: Arc<State>,
     /// The history files of the replica.
     pub store: Option<unum_history::Store>,
+    /// The sample that the replica is slow to write.
+    pub delayed_sample: Option<u64>,
     /// The replica's clock. Without it, no node is overdue.
     pub now_us: Option<i64>,
     overdue: Arc<OverdueNodes>,
@@ -117,6 +124,7 @@ impl Fixture {
         Self {
             state: Arc::new(state),
             store: None,
+            delayed_sample: None,
             now_us: None,
             overdue: Arc::default(),
             engine,
@@ -219,6 +227,7 @@ impl Fixture {
             own: NodeKey::parse("unum", "unum_1").unwrap(),
             live: Arc::new(OneReplica {
                 store: self.store.clone(),
+                delayed_sample: self.delayed_sample,
                 now_us: self.now_us,
                 overdue: Arc::clone(&self.overdue),
             }),

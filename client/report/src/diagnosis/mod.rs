@@ -29,6 +29,7 @@ use self::case::{Case, Outcome, Reader};
 use self::causes::Verdict;
 use self::impact::Harm;
 use self::incidents::{Incident, Member};
+pub use self::symptoms::screening::Screening;
 use self::symptoms::{Class, Symptom};
 pub use self::text::shape as statement_shape;
 use crate::context::Context;

@@ -13,7 +13,7 @@ use super::recorder::{Recorder, Workload};
 use crate::Command;
 use crate::change::CatalogChange;
 
-pub(super) const WORKLOADS: &[Workload] = &[samples, policy_limits, expiry, purged_kills];
+pub(super) const WORKLOADS: &[Workload] = &[samples, policy_limits, expiry, summaries, purged_kills];
 pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_baselines];
 
 pub(super) fn statement(change: Change) -> Kind {
@@ -101,6 +101,21 @@ fn expiry(log: &mut Recorder) {
     }
     (0..15).for_each(|_| sample(log));
     step(log, Step::ExpireThrough(u64::MAX));
+}
+
+/// Summarized blocks keep their schemas and purges, and expire like the others.
+fn summaries(log: &mut Recorder) {
+    for block in 0..5 {
+        log.push("a", one(&format!("t{block}"), 1));
+        (0..60).for_each(|_| sample(log));
+        log.statement(statement(Change::Purge(format!("t{block}"))));
+    }
+    create_baseline(log, "kept", 70, 80);
+    [2, 2, u64::MAX].into_iter().for_each(|block| step(log, Step::SummarizeThrough(block)));
+    create_baseline(log, "late", 130, 140);
+    step(log, Step::Lost(SampleRange { first: 1, last: 3 }));
+    step(log, Step::ExpireThrough(0));
+    alter(log, AlterHistory { retention_s: Some(100), ..AlterHistory::default() });
 }
 
 fn too_many_baselines(log: &mut Recorder) {

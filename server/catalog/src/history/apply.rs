@@ -35,7 +35,8 @@ const RETENTION_S: RangeInclusive<u64> = 1..=3650 * DAY_S;
 const BYTES: RangeInclusive<u64> = 1 << 10..=1 << 50;
 
 impl Transition<'_> {
-    /// Applies a step proposed by a background task: takes a sample, expires blocks, or marks samples as lost or found.
+    /// Applies a step proposed by a background task: takes a sample, summarizes or expires blocks, or marks samples as
+    /// lost or found.
     pub(crate) fn step_history(&mut self, step: Step) -> Changed {
         let hash = self.state.hash();
         let history = self.state.history.clone();
@@ -44,8 +45,15 @@ impl Transition<'_> {
             Step::SampleAfter(id) if id != history.latest_id() || history.policy().is_paused => {}
             Step::SampleAfter(_) => self.take_sample(false),
             Step::ExpireThrough(last) => {
-                let blocks = history.expirable_blocks().into_iter().take_while(|block| *block <= last);
+                let blocks = history.removable_blocks().into_iter().take_while(|block| *block <= last);
                 blocks.for_each(|block| self.expire_block(block));
+            }
+            Step::SummarizeThrough(last) => {
+                let blocks = history.expirable_blocks().into_iter().take_while(|block| *block <= last);
+                for sample in blocks.flat_map(|block| history.samples_in(samples_of(block))) {
+                    let sample = Sample { is_summarized: true, ..*sample };
+                    self.put_history(HistoryKey::Sample(sample.id), Some(HistoryRecord::Sample(sample)));
+                }
             }
             Step::Lost(SampleRange { first, last }) | Step::Found(SampleRange { first, last }) => {
                 for sample in history.samples_in(first..=last).take(LOST_PER_COMMAND_MAX as usize) {
@@ -95,6 +103,7 @@ impl Transition<'_> {
             elapsed_us,
             is_manual,
             is_lost: false,
+            is_summarized: false,
         };
         self.put_history(HistoryKey::Sample(id), Some(HistoryRecord::Sample(sample)));
         self.record_schemas(id, &policy);
@@ -126,11 +135,13 @@ impl Transition<'_> {
     fn expire_by_policy(&mut self) {
         let retention_us = self.state.history.policy().retention_s.saturating_mul(1_000_000);
         let now_us = self.state.history.latest().map_or(0, |latest| latest.elapsed_us);
-        for block in self.state.history.expirable_blocks() {
+        for block in self.state.history.removable_blocks() {
             let history = &self.state.history;
-            let last = history.sample(*samples_of(block).end());
+            let last_id = *samples_of(block).end();
+            let last = history.sample(last_id).or(history.summarized(last_id));
             let is_old = last.is_none_or(|last| now_us.saturating_sub(last.elapsed_us) > retention_us);
-            if !is_old && history.samples.len() <= SAMPLES_MAX && history.version_count() <= VERSIONS_MAX {
+            let count = history.samples.len() + history.summarized.len();
+            if !is_old && count <= SAMPLES_MAX && history.version_count() <= VERSIONS_MAX {
                 break;
             }
             self.expire_block(block);
@@ -141,7 +152,10 @@ impl Transition<'_> {
     fn expire_block(&mut self, block: u64) {
         samples_of(block).for_each(|id| self.put_history(HistoryKey::Sample(id), None));
         let history = self.state.history.clone();
-        let is_expired = |ids| history.samples_in(ids).next().is_none();
+        let is_expired = |ids: RangeInclusive<u64>| {
+            let is_summarized = history.summarized.get_next(ids.start()).is_some_and(|(id, _)| id <= ids.end());
+            !is_summarized && history.samples_in(ids).next().is_none()
+        };
         for table in history.tables() {
             for version in history.versions(table) {
                 if is_expired(version.first_sample..=version.last_sample) {
@@ -270,6 +284,13 @@ impl Transition<'_> {
 }
 
 impl History {
+    /// The expirable and the summarized blocks, oldest first.
+    fn removable_blocks(&self) -> Vec<u64> {
+        let mut blocks = [self.summarized_blocks(), self.expirable_blocks()].concat();
+        blocks.sort();
+        blocks
+    }
+
     fn version_count(&self) -> usize {
         self.schemas.values().map(imbl::OrdMap::len).sum()
     }

@@ -59,6 +59,7 @@ pub(crate) fn level_of(step: &Step) -> FeatureLevel {
     match step {
         Step::SampleAfter(_) | Step::ExpireThrough(_) | Step::Lost(_) => FeatureLevel::V2,
         Step::Found(_) => FeatureLevel::V3,
+        Step::SummarizeThrough(_) => FeatureLevel::V4,
     }
 }
 
@@ -76,6 +77,8 @@ pub struct History {
     /// Absent until it is first changed.
     policy: Option<Arc<Policy>>,
     samples: OrdMap<u64, Sample>,
+    /// The samples whose rows have expired, but whose counter totals are kept. Other lookups treat them as expired.
+    summarized: OrdMap<u64, Sample>,
     /// Schema versions, keyed by table and by the first sample that uses them.
     schemas: OrdMap<TableName, OrdMap<u64, Version>>,
     /// The last purged sample of each table.
@@ -113,6 +116,11 @@ impl State {
     pub fn history(&self) -> &History {
         &self.history
     }
+}
+
+fn blocks_of(samples: &OrdMap<u64, Sample>) -> Vec<u64> {
+    let first_from = |id: u64| samples.get_next(&id).map(|(id, _)| block_of(*id));
+    std::iter::successors(first_from(0), |block| first_from(*samples_of(block + 1).start())).collect()
 }
 
 impl History {
@@ -159,8 +167,25 @@ impl History {
 
     /// The retained blocks, oldest first.
     pub fn blocks(&self) -> Vec<u64> {
-        let first_from = |id: u64| self.samples.get_next(&id).map(|(id, _)| block_of(*id));
-        std::iter::successors(first_from(0), |block| first_from(*samples_of(block + 1).start())).collect()
+        blocks_of(&self.samples)
+    }
+
+    /// The blocks of which only the counter totals are kept, oldest first.
+    pub fn summarized_blocks(&self) -> Vec<u64> {
+        blocks_of(&self.summarized)
+    }
+
+    /// A sample of a summarized block.
+    pub fn summarized(&self, id: u64) -> Option<&Sample> {
+        self.summarized.get(&id)
+    }
+
+    /// An index for reading totals, in which the summarized samples count as retained.
+    #[must_use]
+    pub fn with_summarized(&self) -> Self {
+        let mut all = self.clone();
+        all.samples.extend(std::mem::take(&mut all.summarized));
+        all
     }
 
     /// The retained samples whose files no replica has.

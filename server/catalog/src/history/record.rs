@@ -136,7 +136,7 @@ impl History {
     pub(crate) fn get(&self, key: &HistoryKey) -> Option<HistoryRecord> {
         Some(match key {
             HistoryKey::Policy => HistoryRecord::Policy(self.policy.as_deref()?.clone()),
-            HistoryKey::Sample(id) => HistoryRecord::Sample(*self.samples.get(id)?),
+            HistoryKey::Sample(id) => HistoryRecord::Sample(*self.samples.get(id).or(self.summarized.get(id))?),
             HistoryKey::Schema(table, first) => {
                 let Version { last_sample, schema } = self.schemas.get(table)?.get(first)?.clone();
                 HistoryRecord::Schema { last_sample, schema }
@@ -151,8 +151,10 @@ impl History {
             .schemas
             .iter()
             .flat_map(|(table, versions)| versions.keys().map(|first| HistoryKey::Schema(table.clone(), *first)));
+        let mut samples: Vec<u64> = self.summarized.keys().chain(self.samples.keys()).copied().collect();
+        samples.sort();
         std::iter::once(HistoryKey::Policy)
-            .chain(self.samples.keys().copied().map(HistoryKey::Sample))
+            .chain(samples.into_iter().map(HistoryKey::Sample))
             .chain(schemas)
             .chain(self.purges.keys().cloned().map(HistoryKey::Purge))
             .chain(self.baselines.keys().cloned().map(HistoryKey::Baseline))
@@ -164,7 +166,9 @@ impl History {
         match (key, record) {
             (HistoryKey::Policy, HistoryRecord::Policy(policy)) => self.policy = Some(Arc::new(policy)),
             (HistoryKey::Sample(id), HistoryRecord::Sample(sample)) => {
-                self.samples.insert(id, sample);
+                self.remove(&HistoryKey::Sample(id));
+                let samples = if sample.is_summarized { &mut self.summarized } else { &mut self.samples };
+                samples.insert(id, sample);
             }
             (HistoryKey::Schema(table, first), HistoryRecord::Schema { last_sample, schema }) => {
                 self.schemas.entry(table).or_default().insert(first, Version { last_sample, schema });
@@ -185,6 +189,7 @@ impl History {
             HistoryKey::Policy => self.policy = None,
             HistoryKey::Sample(id) => {
                 self.samples.remove(id);
+                self.summarized.remove(id);
             }
             HistoryKey::Schema(table, first) => {
                 let Some(versions) = self.schemas.get_mut(table) else { return };

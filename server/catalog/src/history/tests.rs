@@ -182,6 +182,34 @@ fn lost_samples_can_be_marked_as_recovered_from_feature_level_3() {
 }
 
 #[test]
+fn summarized_blocks_keep_their_schemas_until_they_expire() {
+    let mut catalog = Catalog::new();
+    catalog.push("t", "a");
+    catalog.sample(60);
+    catalog.push("t", "b");
+    catalog.sample(181);
+    catalog.change(baseline("kept", 61, 62)).unwrap();
+    let summarize = Step::SummarizeThrough(2);
+    catalog.apply(Command::SetLevel { at_us: 0, level: FeatureLevel::V3 });
+    assert!(matches!(catalog.apply(Command::StepHistory { at_us: 0, step: summarize }), Outcome::Illegal(_)));
+    catalog.apply(Command::SetLevel { at_us: 0, level: FeatureLevel::V4 });
+    assert_eq!([catalog.step(summarize), catalog.step(summarize)], [true, false]);
+    let blocks = |catalog: &mut Catalog| {
+        catalog.restore();
+        let history = catalog.state.history();
+        (history.summarized_blocks(), history.blocks(), catalog.versions("t").len())
+    };
+    assert_eq!(blocks(&mut catalog), (vec![0, 2], vec![1, 3, 4], 2));
+    assert!(catalog.change(baseline("late", 1, 2)).unwrap_err().contains("sample 1 has expired"));
+    assert_eq!(catalog.state.history().with_summarized().samples().count(), 241);
+
+    catalog.step(Step::ExpireThrough(0));
+    assert_eq!(blocks(&mut catalog), (vec![2], vec![1, 3, 4], 1));
+    catalog.change(retention(3600)).unwrap();
+    assert_eq!(blocks(&mut catalog), (vec![], vec![1, 3, 4], 1));
+}
+
+#[test]
 fn invalid_changes_are_rejected() {
     let mut catalog = Catalog::new();
     catalog.sample(3);

@@ -29,6 +29,8 @@ pub enum Content {
     IncreasesAndTotals,
     /// Only the sums.
     Totals,
+    /// What remains of [`Self::IncreasesAndTotals`] after its samples have expired. It cannot be computed again.
+    Summary,
 }
 
 /// Identifies a derived file.
@@ -60,6 +62,7 @@ impl Header {
         self.table == old.table
             && match (self.content, old.content) {
                 (Content::Totals, Content::Totals)
+                | (Content::Summary, Content::IncreasesAndTotals)
                 | (Content::IncreasesAndTotals, Content::IncreasesAndTotals | Content::Increases) => {
                     old.ids().end() > self.ids().start() && is_inside()
                 }

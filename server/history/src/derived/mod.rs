@@ -1,6 +1,7 @@
-//! Derived files: data that was computed from one table's samples, and that can be computed again.
+//! Derived files: data that was computed from one table's samples.
 //!
-//! They are local to a replica, and are neither synced, transferred nor backed up. The caller defines their series and
+//! They are local to a replica, and are neither transferred nor backed up. Only summaries are synced, because the
+//! others can be computed again. The caller defines their series and
 //! columns, and decides which files are still valid. They use the same frames and chunks as samples, so they have the
 //! same checksums and encryption.
 

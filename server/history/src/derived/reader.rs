@@ -27,6 +27,11 @@ impl DerivedReader {
         Ok(Self { file: Arc::clone(file), index: store.derived_index(file)? })
     }
 
+    /// The file's nodes, in ascending order.
+    pub fn nodes(&self) -> &[NodeKey] {
+        &self.index.nodes
+    }
+
     /// A reader for some fields of a series. A field that the file lacks is NULL. It uses the budget of `memory`.
     pub fn series(&self, number: usize, fields: Fields, memory: &Reservation) -> SeriesReader {
         let memory = memory.new_empty();

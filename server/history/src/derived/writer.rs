@@ -9,9 +9,9 @@ use unum_proto::model::NodeKey;
 use unum_storage::StoreKey;
 
 use super::directory::{DIRECTORY, EXTENSION};
-use super::file::{DerivedFile, Header, Index};
+use super::file::{Content, DerivedFile, Header, Index};
 use crate::columns::{CELL_BYTES, concatenate, memory_bytes};
-use crate::file::{Cleanup, TEMPORARY_EXTENSION};
+use crate::file::{Cleanup, TEMPORARY_EXTENSION, pieces};
 use crate::frames::FrameWriter;
 use crate::index::Chunk;
 use crate::{Error, Result, Store, chunk};
@@ -59,6 +59,28 @@ impl DerivedWriter {
         })
     }
 
+    /// Copies a file as a [`Content::Summary`], without the records of one series.
+    ///
+    /// # Errors
+    /// If the file is unreadable, or the copy cannot be written.
+    pub fn summarize(store: &Store, file: &DerivedFile, omitted_series: usize) -> Result<StagedDerived> {
+        let mut writer =
+            Self::create(store, Header { content: Content::Summary, ..file.header().clone() }, Vec::new())?;
+        writer.index = file.index()?;
+        for (number, (series, _)) in writer.index.series.iter_mut().enumerate() {
+            if number == omitted_series {
+                series.node_ends.fill(0);
+                series.chunks.clear();
+            }
+            for chunk in &mut series.chunks {
+                let start = writer.frames.position();
+                pieces(chunk.bytes.clone()).try_for_each(|range| writer.frames.write(&file.read(range)?))?;
+                chunk.bytes = start..writer.frames.position();
+            }
+        }
+        writer.finish()
+    }
+
     /// Adds a node's columns of each series. A series without records needs no columns. Nodes must be ascending.
     ///
     /// # Errors
@@ -92,7 +114,7 @@ impl DerivedWriter {
         Ok(())
     }
 
-    /// Completes the file, for [`Store::add_derived`]. It is not synced: the checksums detect a torn file.
+    /// Completes the file, for [`Store::add_derived`]. Only a summary is synced: the checksums detect a torn file.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -105,7 +127,10 @@ impl DerivedWriter {
             self.frames.write(&encoded)?;
         }
         self.frames.write(&lengths)?;
-        self.frames.finish_without_sync()?;
+        match self.header.content {
+            Content::Summary => self.frames.finish()?,
+            _ => self.frames.finish_without_sync()?,
+        }
         Ok(StagedDerived { file: DerivedFile::open(&self.cleanup.0, self.key.as_ref())?, cleanup: self.cleanup })
     }
 }

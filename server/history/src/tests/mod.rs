@@ -1,5 +1,6 @@
 //! Tests against a model: what `cluster_T` showed in the state that was sampled.
 
+mod cells;
 mod failures;
 mod rescan;
 mod round_trip;
@@ -9,7 +10,7 @@ mod workload;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use unum_catalog::columnar::chunks::whole_column;
+use unum_catalog::columnar::chunks::chunks;
 use unum_catalog::columnar::cluster_schema;
 use unum_catalog::history::block_of;
 use unum_catalog::{Node, Provenance, State};
@@ -149,7 +150,11 @@ fn shown(state: &State, table: &TableName) -> Vec<String> {
 fn shown_columns(state: &State, table: &TableName, names: &[String]) -> Vec<String> {
     let table = &state.tables[table];
     let schema = cluster_schema(table);
-    let column = |name: &str| whole_column(state, table, schema.index_of(name).ok()?);
+    let column = |name: &str| {
+        let position = schema.index_of(name).ok()?;
+        let parts: Vec<_> = chunks(state, table).map(|chunk| vec![chunk.column(position)]).collect();
+        columns::concatenate(&parts).unwrap().pop()
+    };
     let columns: Vec<_> = names.iter().map(String::as_str).chain(PROVENANCE).map(column).collect();
     assert!(columns.iter().flatten().all(|column| column.len() == table.rows()), "the catalog's columns are stale");
     let row = |row| {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rand::Rng;
-use unum_proto::model::{DataType, Kept, NodeKey, Row, Value};
+use unum_proto::model::{DataType, FeatureLevel, Kept, NodeKey, Row, Value};
 
 use super::workload::{TABLES, Workload, node, snapshot};
 use super::{Fixture, name};
@@ -36,11 +36,15 @@ fn check(fixture: &Fixture, rng: &mut impl Rng) {
 /// Set `UNUM_HISTORY_SEEDS` to try more workloads.
 #[test]
 fn random_samples_match_their_states_across_restarts_gaps_and_sealing() {
-    let seeds = std::env::var("UNUM_HISTORY_SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
+    let seeds = std::env::var("UNUM_HISTORY_SEEDS").map_or(6, |seeds| seeds.parse().unwrap());
     for seed in 0..seeds {
         println!("seed {seed}");
-        let (mut fixture, mut workload) = (Fixture::new(seed % 2 == 1), Workload::new(seed));
+        let (mut fixture, mut workload) = (Fixture::new(seed % 2 == 1), Workload::at(FeatureLevel::V2, seed));
         for id in 47..=66 {
+            // The layout changes at the start, inside the first block or never.
+            if [47, 54, 0][seed as usize % 3] == id {
+                workload.raise_level(FeatureLevel::V4);
+            }
             workload.advance();
             match workload.rng.random_range(0..12) {
                 0 => continue,
@@ -63,8 +67,8 @@ fn stored_rows(fixture: &Fixture, table: &str) -> u64 {
 }
 
 #[test]
-fn a_row_is_stored_once_per_block() {
-    let (mut fixture, mut workload) = (Fixture::new(false), Workload::new(0));
+fn the_row_layout_stores_a_row_once_per_block() {
+    let (mut fixture, mut workload) = (Fixture::new(false), Workload::at(FeatureLevel::V2, 0));
     let columns = [("name", DataType::Text), ("count", DataType::UInt64)];
     for id in 1..=61 {
         let rows = vec![vec!["constant".into(), 7_u64.into()], vec!["growing".into(), (id / 10_u64).into()]];
@@ -108,7 +112,11 @@ fn appended_row_is_stored_once_with_the_provenance_of_its_push() {
 
 #[test]
 fn nodes_and_rows_can_span_chunks() {
-    let (mut fixture, mut workload) = (Fixture::new(true), Workload::new(0));
+    [FeatureLevel::V2, FeatureLevel::V4].into_iter().for_each(span_chunks);
+}
+
+fn span_chunks(level: FeatureLevel) {
+    let (mut fixture, mut workload) = (Fixture::new(true), Workload::at(level, 0));
     let columns = [("number", DataType::Int64), ("text", DataType::Text)];
     let many = |from: i64| (from..from + CHUNK_ROWS_MAX as i64 + 100).map(|n| vec![n.into(), Value::Null]).collect();
     let large = |from: i64| (from..from + 150).map(|n| vec![n.into(), "x".repeat(60_000).into()]).collect();

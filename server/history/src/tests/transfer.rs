@@ -4,14 +4,27 @@ use rand::Rng;
 use unum_proto::model::DataType;
 use xxhash_rust::xxh3::xxh3_64;
 
+use unum_proto::model::FeatureLevel;
+
 use super::workload::{Workload, node, snapshot};
 use super::{Fixture, flip_bit, install, name, plaintext};
 use crate::{Error, Unit};
 
 #[test]
 fn history_is_readable_from_sample_files_downloaded_from_different_replicas() {
+    let sealed = mixed_samples(FeatureLevel::V4);
+    sealed.iter().for_each(Fixture::check_all);
+
+    // In the row layout, the sealed block has the same rows whether its samples were stored in full or as deltas.
+    let stored_rows = |fixture: Fixture| Vec::from_iter(fixture.store.usage().into_iter().map(|own| (own.table, own.rows)));
+    let [first, second, third] = mixed_samples(FeatureLevel::V2).map(stored_rows);
+    assert_eq!([&second, &third], [&first; 2]);
+}
+
+/// Seals the samples of a replica, of one that restarts, and of one that copies from both in turn.
+fn mixed_samples(level: FeatureLevel) -> [Fixture; 3] {
     let (mut first, mut second) = (Fixture::new(true), Fixture::new(false));
-    let mut workload = Workload::new(5);
+    let mut workload = Workload::at(level, 5);
     for id in 1..=10 {
         let state = workload.advance();
         first.write(id, state);
@@ -34,13 +47,9 @@ fn history_is_readable_from_sample_files_downloaded_from_different_replicas() {
     install(&third.store, &plaintext(&sources[0][6])).unwrap();
     assert_eq!(third.store.list(), before);
 
-    // The sealed block has the same rows whether its samples were stored in full or as deltas.
-    let stored_rows = |fixture: &Fixture| {
-        fixture.seal(0).unwrap();
-        fixture.store.usage().into_iter().map(|usage| (usage.table, usage.rows)).collect::<Vec<_>>()
-    };
-    assert_eq!(stored_rows(&first), stored_rows(&second));
-    assert_eq!(stored_rows(&first), stored_rows(&third));
+    let fixtures = [first, second, third];
+    fixtures.iter().for_each(|fixture| fixture.seal(0).unwrap());
+    fixtures
 }
 
 #[test]

@@ -43,9 +43,20 @@ pub(super) struct Workload {
 
 impl Workload {
     pub(super) fn new(seed: u64) -> Self {
+        Self::at(FeatureLevel::NEWEST, seed)
+    }
+
+    pub(super) fn at(level: FeatureLevel, seed: u64) -> Self {
         let mut workload = Self { state: State::default(), rng: StdRng::seed_from_u64(seed) };
-        workload.apply(Command::SetLevel { at_us: 1, level: FeatureLevel::V2 });
+        workload.raise_level(level);
         workload
+    }
+
+    pub(super) fn raise_level(&mut self, level: FeatureLevel) {
+        for level in self.state.level().get() + 1..=level.get() {
+            self.apply(Command::SetLevel { at_us: 1, level: FeatureLevel::new(level) });
+        }
+        assert_eq!(self.state.level(), level);
     }
 
     /// Applies a few random commands, and sometimes none.

@@ -8,6 +8,7 @@ use unum_proto::model::FeatureLevel;
 use unum_proto::stored::{Finding, IncidentDetails, Severity};
 
 use crate::QueryMemory;
+use crate::history::samples;
 use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::past::Past;
 use crate::tables::read_context::ReadContext;
@@ -33,6 +34,11 @@ impl Caller {
     /// The rule's name, if the caller is a rule.
     pub fn rule(&self) -> Option<&str> {
         self.view.reader.rule.as_ref().map(|rule| rule.name.as_str())
+    }
+
+    /// The time at which an analysis should end, and the reason, if the later samples are still being written.
+    pub fn readable_until(&self) -> Option<(i64, String)> {
+        samples::before_delayed(&self.view).map(|last| (last.at_us, samples::delay_message(last)))
     }
 
     /// The current rules and findings, regardless of privileges.

@@ -1,6 +1,7 @@
 //! Which columns of a table are cumulative counters, and how their source behaves.
 
-use super::keys;
+use unum_history::key_of;
+
 use super::visible_columns::Columns;
 use crate::Error;
 
@@ -130,7 +131,7 @@ impl Counters {
             is_counter(table, &column.name) && column.column_type.is_number()
         };
         let counters: Vec<usize> = (0..columns.visible.len()).filter(is_counter).collect();
-        let Some(key) = keys::of(table).filter(|_| !counters.is_empty()) else {
+        let Some(key) = key_of(table).filter(|_| !counters.is_empty()) else {
             return Err(Error::Invalid(format!(
                 "table {table} has no built-in counters that you may read; name them in the last two arguments, as in \
                  deltas('{table}', from, to, 'key columns', 'counter columns'), or read gauges from history.{table}"

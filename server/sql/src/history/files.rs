@@ -31,7 +31,7 @@ impl From<unum_history::Error> for Error {
 /// The replica's store, once the samples that it is still writing are on disk.
 pub(super) async fn store(view: &ReadContext, samples: &[Sample]) -> Result<Store, Error> {
     let store = view.live.history().ok_or_else(|| Error::unavailable("this replica stores no history"))?;
-    if samples.iter().rev().any(|sample| !store.has(sample.into())) {
+    if samples.iter().rev().any(|sample| !sample.is_summarized && !store.has(sample.into())) {
         view.live.wait_for_history(view.state.revision).await;
     }
     Ok(store)

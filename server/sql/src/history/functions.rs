@@ -4,19 +4,21 @@ use std::sync::Arc;
 
 use unum_catalog::history::{History, Sample};
 use unum_catalog::rbac::Denied;
+use unum_history::key_of;
 use unum_proto::fallback::TABLE_NOT_SAMPLED;
 use unum_proto::model::{Diagnostic, DiagnosticCode, TableName};
 
-use super::counters::{Counters, Grain, is_counter};
+use super::counters::{Counters, Grain, has_counters, is_counter};
 use super::increases::buckets::{Buckets, Step};
+use super::increases::summaries::whole_blocks;
 use super::increases::totals::Summing;
 use super::origin::Origin;
-use super::samples::Selected;
+use super::samples::{Point, Selected};
 use super::signatures::{SIGNATURES, usage};
 use super::table::{self, Function, HistoryTable};
 use super::types::{ALL_IDS, Ids, Stored};
 use super::visible_columns::Columns;
-use super::{keys, lookup, samples, time};
+use super::{lookup, samples, time};
 use crate::mysql::value::Value;
 use crate::mysql::warnings;
 use crate::syntax::names::cluster_table;
@@ -83,7 +85,9 @@ pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) 
     };
     let (table, denied) = resolve(view, &text(0)?)?;
     let (from, to) = (time::point(view, &arguments[1])?, time::point(view, &arguments[2])?);
-    let samples = select_samples(view, function, &table, from, to)?;
+    let reads_summaries =
+        matches!(function, "totals" | "rates" | "node_totals") && arguments.len() <= 4 && has_counters(table.as_str());
+    let samples = select_samples(view, function, &table, (from, to), reads_summaries)?;
     let ids = samples.first().zip(samples.last()).map_or(ALL_IDS, |(first, last)| first.id..=last.id);
     let mut columns = Columns::of(view, table, denied, &ids);
     let lists = |first: usize| (arguments.len() > first).then(|| Ok::<_, Error>((text(first)?, text(first + 1)?)));
@@ -101,13 +105,14 @@ pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) 
             let step =
                 arguments.get(3).map_or(Ok(if is_dense { Step::Samples(1) } else { Step::Whole }), Step::parse)?;
             let grain = if function == "node_totals" { Grain::Node } else { Grain::Key };
-            summing = Some(Arc::new(Summing { grain, buckets: Buckets::new(&samples, step, is_dense)?, is_dense }));
+            summing =
+                Some(Arc::new(Summing { grain, buckets: Buckets::new(&samples, step, grain, is_dense)?, is_dense }));
             let counter = if function == "rates" { Origin::Rate } else { Origin::Increase };
             totals(columns.counters(lists(4).transpose()?)?, grain, counter)
         }
         "diff" if arguments.len() == 4 => diff(&columns, Some(columns.list(&text(3)?)?)),
         // Without access to the whole key, rows can still be compared on the visible columns.
-        "diff" => diff(&columns, keys::of(columns.table.as_str()).and_then(|key| columns.existing(key).ok())),
+        "diff" => diff(&columns, key_of(columns.table.as_str()).and_then(|key| columns.existing(key).ok())),
         "changes" => {
             let mut origins = table::with_provenance(&columns.visible, &[Origin::NodeType, Origin::NodeId]);
             origins.extend([Origin::SampleId, Origin::SampledAt, Origin::ChangeType]);
@@ -126,17 +131,21 @@ fn select_samples(
     view: &ReadContext,
     function: &str,
     table: &TableName,
-    from: samples::Point,
-    to: samples::Point,
+    (from, to): (Point, Point),
+    reads_summaries: bool,
 ) -> Result<Vec<Sample>, Error> {
     let history = view.state.history();
-    let samples = match function {
+    let mut samples = match function {
         "diff" => match (samples::at(history, from)?, samples::at(history, to)?) {
             (first, last) if first.id > last.id => return Err(samples::reversed()),
             (first, last) => Ok(vec![first, last]),
         },
+        _ if reads_summaries => samples::between(&history.with_summarized(), from, to)?.and_then(whole_blocks),
         _ => samples::between(history, from, to)?,
     };
+    if let (Ok(samples), Point::Time(_), false) = (&mut samples, to, function == "diff") {
+        samples::omit_delayed(view, samples, 2);
+    }
     let is_absent = samples.as_ref().is_ok_and(|all| !all.iter().any(|sample| is_stored(history, table, sample)));
     let samples = match is_absent {
         true => Err(format!("{TABLE_NOT_SAMPLED} {table}; see information_schema.history_tables")),

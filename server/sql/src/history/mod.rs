@@ -13,7 +13,6 @@ mod deltas;
 mod files;
 pub(crate) mod functions;
 pub(crate) mod increases;
-mod keys;
 mod lookup;
 mod origin;
 mod output;

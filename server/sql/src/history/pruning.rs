@@ -131,6 +131,12 @@ impl Pruning {
         Ok(selected)
     }
 
+    /// Whether the condition would also match a sample right after the latest.
+    pub(super) fn is_open_ended(&self, history: &History) -> Result<bool, Error> {
+        let Some(latest) = history.latest() else { return Ok(false) };
+        Ok(self.match_times(&[(Some(latest.id + 1), latest.at_us.saturating_add(1))])?[0])
+    }
+
     pub(super) fn has_node_condition(&self) -> bool {
         self.nodes.is_some()
     }

@@ -7,6 +7,7 @@ use arrow::datatypes::SchemaRef;
 use datafusion::execution::memory_pool::MemoryReservation;
 use datafusion::physical_expr::PhysicalExpr;
 use unum_catalog::history::Sample;
+use unum_history::derived::{DerivedFile, DerivedReader};
 use unum_history::{SampleRef, Store};
 use unum_proto::model::{Diagnostic, DiagnosticCode, NodeKey};
 
@@ -44,22 +45,29 @@ impl Request {
         self.columns.iter().map(|position| self.table.columns[*position].0).collect()
     }
 
-    /// The samples that have the table.
+    /// The samples that have rows of the table.
     pub(super) fn stored(&self, samples: &[Sample]) -> Vec<SampleRef> {
-        files::references(
-            samples.iter().filter(|sample| is_stored(self.view.state.history(), &self.table.name, sample)),
-        )
+        let retained = samples.iter().filter(|sample| !sample.is_summarized);
+        files::references(retained.filter(|sample| is_stored(self.view.state.history(), &self.table.name, sample)))
     }
 
-    /// The nodes that the reader may see and that can match the condition, in ascending order.
+    /// The nodes of `samples` and `summaries` that the reader may see and that can match the condition, in ascending order.
     pub(super) async fn nodes(
         &self,
         store: &Store,
         pruning: &Pruning,
         samples: &[Sample],
+        summaries: Vec<Arc<DerivedFile>>,
     ) -> Result<Vec<NodeKey>, Error> {
         let (store, name, stored) = (store.clone(), self.table.name.clone(), self.stored(samples));
-        let mut nodes = files::blocking(&self.account, move || store.nodes(&name, &stored)).await??;
+        let list = move || {
+            let mut nodes = BTreeSet::from_iter(store.nodes(&name, &stored)?);
+            for file in summaries {
+                nodes.extend(DerivedReader::open(&store, &file)?.nodes().iter().cloned());
+            }
+            Ok::<_, Error>(Vec::from_iter(nodes))
+        };
+        let mut nodes = files::blocking(&self.account, list).await??;
         let permitted = files::permitted_nodes(&self.view, &self.table.name);
         nodes.retain(|node| permitted.as_ref().is_none_or(|is_permitted| is_permitted(node)));
         nodes.retain(|node| self.table.node.as_ref().is_none_or(|only| only == node));

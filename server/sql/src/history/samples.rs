@@ -6,6 +6,7 @@ use unum_proto::model::{Diagnostic, DiagnosticCode};
 
 use crate::Error;
 use crate::mysql::warnings;
+use crate::tables::read_context::ReadContext;
 
 /// The number of sampling intervals for which a sample remains valid.
 const INTERVALS_MAX: i64 = 2;
@@ -155,6 +156,29 @@ pub(crate) fn at(history: &History, point: Point) -> Result<Sample, Error> {
                 Err(no_sample(history, cause, |sample| sample.at_us > at_us))
             }
         },
+    }
+}
+
+/// The last sample before those that the replica needs several seconds more to write, if a range that ends now should
+/// stop there. Rules read exactly their own sample, and whoever takes a sample expects to find it.
+pub(crate) fn before_delayed(view: &ReadContext) -> Option<&Sample> {
+    let (history, first) = (view.state.history(), view.live.delayed_sample().filter(|_| !view.reader.is_rule())?);
+    let is_awaited = first > history.latest_id() || history.samples_in(first..=u64::MAX).any(|sample| sample.is_manual);
+    readable(history).rfind(|sample| sample.id < first).filter(|_| !is_awaited)
+}
+
+/// Why a range ends at the result of [`before_delayed`].
+pub(crate) fn delay_message(last: &Sample) -> String {
+    format!("this replica is still writing the latest sample, so the range ends at {}", describe(last))
+}
+
+/// Removes the samples that are still being written, with a warning, unless fewer than `samples_min` would remain.
+pub(super) fn omit_delayed(view: &ReadContext, samples: &mut Vec<Sample>, samples_min: usize) {
+    let Some(last) = before_delayed(view) else { return };
+    let count = samples.partition_point(|sample| sample.id <= last.id);
+    if (samples_min..samples.len()).contains(&count) {
+        samples.truncate(count);
+        warn(delay_message(&samples[count - 1]));
     }
 }
 

@@ -8,6 +8,7 @@ use futures::{Stream, TryStreamExt, stream};
 use super::functions::warn_of_absence;
 use super::pruning::Pruning;
 use super::request::Request;
+use super::samples::omit_delayed;
 use super::{files, increases, versions};
 use crate::Error;
 
@@ -35,7 +36,10 @@ async fn start(request: Request) -> Result<Scanner, Error> {
     let samples = match &table.samples {
         Some(samples) => samples.clone(),
         None => {
-            let samples = pruning.samples(view.state.history(), crate::variables::time_zone(&view.session))?;
+            let mut samples = pruning.samples(view.state.history(), crate::variables::time_zone(&view.session))?;
+            if pruning.is_open_ended(view.state.history())? {
+                omit_delayed(view, &mut samples, 1);
+            }
             warn_of_absence(view.state.history(), &table.name, &samples);
             samples
         }
@@ -45,6 +49,6 @@ async fn start(request: Request) -> Result<Scanner, Error> {
     let Some(plan) = increases::scan::Plan::new(&request, &store, &samples).await else {
         return Ok(Scanner::Versions(Box::new(versions::Scanner::start(request, store, pruning, samples).await?)));
     };
-    let nodes = request.nodes(&store, &pruning, &samples).await?;
+    let nodes = request.nodes(&store, &pruning, &samples, plan.summaries()).await?;
     Ok(Scanner::Increases(Box::new(increases::scan::Scanner::new(request, store, pruning, plan, &nodes))))
 }

@@ -80,7 +80,7 @@ impl Scanner {
         let groups = if is_rows && !pruning.has_node_condition() && table.node.is_none() {
             VecDeque::from([files::permitted_nodes(&request.view, &table.name)])
         } else {
-            let nodes = request.nodes(&store, &pruning, &samples).await?;
+            let nodes = request.nodes(&store, &pruning, &samples, Vec::new()).await?;
             let is_one_group = matches!(table.function, Function::Rows | Function::Readings);
             let size = if is_one_group { nodes.len().max(1) } else { GROUP_NODES };
             nodes.chunks(size).map(|group| files::only(group.to_vec())).collect()

@@ -1,6 +1,6 @@
 //! `current_incidents()`: the incidents of the latest samples, with a row for each affected database.
 //!
-//! The only state between calls is the calling rule's findings. They determine each node's reference period (see
+//! The only replicated state between calls is the calling rule's findings. They determine each node's reference period (see
 //! `periods`), and keep the `kind` of an incident stable while its diagnosis changes.
 
 use std::cmp::Reverse;
@@ -13,6 +13,7 @@ use unum_catalog::rules::INCIDENT_RULE;
 use unum_catalog::{Node, NodeStatus, State};
 use unum_common::clock;
 use unum_proto::stored::{Finding, RuleStatus, Severity};
+use unum_report::model::Caveat;
 use unum_report::{Nodes, Timestamp};
 use unum_sql::Error;
 
@@ -94,7 +95,8 @@ fn is_history_current(state: &State) -> bool {
 pub(super) async fn analyze(queries: &Queries<'_>) -> Result<Outcome, Error> {
     let (caller, state) = (queries.caller, queries.caller.state());
     let no_data = |why: String| Ok(Outcome { no_data: Some(why), ..Outcome::default() });
-    let timeline = Timeline::of(state.history());
+    let delay = caller.readable_until();
+    let timeline = Timeline::of(state.history()).until(delay.as_ref().map_or(i64::MAX, |(at_us, _)| *at_us));
     let Some(recent) = timeline.recent() else {
         return no_data(format!("the analysis needs {SAMPLES_MIN} history samples"));
     };
@@ -113,12 +115,17 @@ pub(super) async fn analyze(queries: &Queries<'_>) -> Result<Outcome, Error> {
     // Also report incidents that began and ended since the rule's previous evaluation.
     let previous = caller.rule().and_then(|name| caller.rules().rule(name)).filter(|rule| rule.sample_id > 0);
     let reported_after_us = previous.map_or(after_us, |rule| rule.sampled_at_us.min(after_us));
-    // Earlier samples were screened by the previous evaluation, unless it failed or left nodes out.
-    let is_screened = previous.is_some_and(|rule| rule.status() == RuleStatus::Ok);
-    let unscreened = is_screened.then_some(Timestamp(reported_after_us));
+    let unscreened = match previous.map(|rule| rule.status()) {
+        // The previous evaluation screened the earlier samples.
+        Some(RuleStatus::Ok) => Some(Timestamp(reported_after_us)),
+        // It may have run out of time, so this one must not have more to read.
+        Some(RuleStatus::Error) => Some(Timestamp(after_us)),
+        _ => None,
+    };
     let is_behind = previous.is_some_and(|rule| matches!(rule.status(), RuleStatus::Truncated | RuleStatus::Error));
     let groups = groups(&timeline, recent, &databases, unscreened);
     let mut outcome = diagnose_groups(queries, &timeline, groups, is_behind).await?;
+    outcome.caveats.extend(delay.map(|(_, why)| Caveat::no_data("Range", why)));
     // Warn about skipped samples: an incident that began in them may now be part of the reference period.
     if previous.is_some_and(|rule| rule.status() == RuleStatus::Ok && timeline.precedes(recent, rule.sampled_at_us)) {
         let why =

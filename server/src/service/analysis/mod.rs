@@ -14,9 +14,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures::future::BoxFuture;
+use unum_catalog::rules::INCIDENT_RULE;
 use unum_common::clock;
 use unum_proto::fallback::TOO_FEW_SAMPLES;
-use unum_report::{Nodes, Reference, Request, Timestamp};
+use unum_report::model::Caveat;
+use unum_report::{Nodes, Reference, Request, Screening, Timestamp};
 use unum_sql::analysis::{Analysis, Analyzer, Caller, Subject};
 use unum_sql::tables::read_context::SystemTable;
 use unum_sql::{Engine, Error};
@@ -27,7 +29,17 @@ pub(crate) use self::queries::records_of;
 use self::rows::{Incident, Outcome};
 
 #[derive(Debug, Clone)]
-pub(crate) struct ReportAnalyzer(pub(crate) Arc<Engine>);
+pub(crate) struct ReportAnalyzer {
+    engine: Arc<Engine>,
+    /// What the built-in rule has read. Other callers have other privileges.
+    screening: Arc<Screening>,
+}
+
+impl ReportAnalyzer {
+    pub(crate) fn new(engine: Arc<Engine>) -> Self {
+        Self { engine, screening: Arc::default() }
+    }
+}
 
 impl Analyzer for ReportAnalyzer {
     fn result(&self) -> &'static SystemTable {
@@ -40,8 +52,9 @@ impl Analyzer for ReportAnalyzer {
 
     fn analyze<'a>(&'a self, subject: &'a Subject, caller: &'a Caller) -> BoxFuture<'a, Result<Analysis, Error>> {
         Box::pin(async move {
-            let queries = Queries { engine: &self.0, caller, started: Instant::now() };
-            let request = match subject {
+            let screening = (caller.rule() == Some(INCIDENT_RULE)).then_some(&*self.screening);
+            let queries = Queries { engine: &self.engine, caller, screening, started: Instant::now() };
+            let mut request = match subject {
                 Subject::Current => return current::analyze(&queries).await?.into_analysis(),
                 Subject::Finding(id) => request_for_finding(caller, *id)?,
                 Subject::Period { range_us: (from, to), nodes, reference_us } => Request {
@@ -52,7 +65,10 @@ impl Analyzer for ReportAnalyzer {
                         .map_or(Reference::Preceding, |(from, to)| Reference::Range(Timestamp(from), Timestamp(to))),
                 },
             };
-            let diagnosis = queries.diagnose(&request, request.from, &|_: &str| true).await?;
+            let delay = caller.readable_until().filter(|(at_us, _)| request.from.0 < *at_us && *at_us < request.to.0);
+            request.to = delay.as_ref().map_or(request.to, |(at_us, _)| Timestamp(*at_us));
+            let mut diagnosis = queries.diagnose(&request, request.from, &|_: &str| true).await?;
+            diagnosis.caveats.extend(delay.map(|(_, why)| Caveat::no_data("Range", why)));
             let outcome = Outcome {
                 incidents: diagnosis.findings.into_iter().map(Incident::new).collect(),
                 caveats: diagnosis.caveats,

@@ -48,6 +48,12 @@ impl Timeline {
         Self(history.samples().filter(|sample| !sample.is_lost).map(|sample| sample.at_us).collect())
     }
 
+    /// Omits the samples after a time.
+    pub(super) fn until(mut self, at_us: i64) -> Self {
+        self.0.truncate(self.position(at_us) + 1);
+        self
+    }
+
     /// The period of nodes without findings, if there are enough samples.
     pub(super) fn recent(&self) -> Option<Period> {
         let end = self.0.len().saturating_sub(1);

@@ -6,7 +6,7 @@ use arrow::array::RecordBatch;
 use async_trait::async_trait;
 use unum_proto::model::{ReplicaId, ResultFooter, ResultHeader};
 use unum_report::model::Diagnosis;
-use unum_report::{Failure, Record, Request, Rows, Sql, Timestamp};
+use unum_report::{Failure, Record, Request, Rows, Screening, Sql, Timestamp};
 use unum_sdk::QueryResult;
 use unum_sql::analysis::Caller;
 use unum_sql::{Engine, Error, Named};
@@ -18,6 +18,7 @@ const RULE_TIME_MAX: Duration = Duration::from_secs(100);
 pub(super) struct Queries<'a> {
     pub(super) engine: &'a Engine,
     pub(super) caller: &'a Caller,
+    pub(super) screening: Option<&'a Screening>,
     pub(super) started: Instant,
 }
 
@@ -29,11 +30,13 @@ impl Queries<'_> {
         since: Timestamp,
         examines: &(dyn Fn(&str) -> bool + Sync),
     ) -> Result<Diagnosis, Error> {
-        unum_report::diagnose_selected(self, request, since, examines).await.map_err(|error| match error {
-            unum_sdk::Error::NotPermitted(why) => unum_catalog::rbac::Denied(why).into(),
-            unum_sdk::Error::Refused(why) => Error::Invalid(why),
-            other => Error::Invalid(other.to_string()),
-        })
+        unum_report::diagnose_selected(self, request, since, examines, self.screening).await.map_err(
+            |error| match error {
+                unum_sdk::Error::NotPermitted(why) => unum_catalog::rbac::Denied(why).into(),
+                unum_sdk::Error::Refused(why) => Error::Invalid(why),
+                other => Error::Invalid(other.to_string()),
+            },
+        )
     }
 }
 

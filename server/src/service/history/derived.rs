@@ -87,7 +87,7 @@ async fn build_missing(service: &HistoryService, failures: &mut Failures) -> Res
     let pending = metrics::gauge!("unum_history_underived_files");
     pending.set(missing.len() as f64);
     let blocks = service.block_bytes();
-    let mut spare_bytes = history.policy().bytes_max.saturating_sub(blocks.values().sum());
+    let mut spare_bytes = history.policy().bytes_max.saturating_sub(service.store.disk_bytes());
     failures.retain(|(_, ids), _| history.sample(*ids.end()).is_some());
     for header in missing {
         // Start over if there are newer samples, which have priority, or if a purge has invalidated the list of files.

@@ -2,7 +2,8 @@
 //!
 //! - `sampler`: on the leader, commits a sample marker once per interval.
 //! - `writer`: writes the state at each marker. It skips samples rather than delay a push or fill the disk.
-//! - `upkeep`: deletes purged data, seals finished blocks, verifies files and enforces the byte budget.
+//! - `upkeep`: deletes purged data, seals finished blocks, verifies files and writes summaries.
+//! - `budget`: chooses the blocks to summarize or expire, so that the history fits its size limit.
 //! - `derived`: stores the increases of counters, and rebuilds missing ones.
 //! - `backfill`: copies missing samples from other members, and commits those that no member has as lost.
 //! - `recovery`: notices files that disappear or return, and commits lost samples as found.
@@ -15,6 +16,7 @@
 
 pub mod archive;
 mod backfill;
+mod budget;
 mod derived;
 pub(crate) mod export;
 mod health;
@@ -28,7 +30,7 @@ mod writer;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::sync::{Mutex, MutexGuard, Semaphore, watch};
 use tokio::time::{Instant, timeout_at};
@@ -62,6 +64,8 @@ pub struct HistoryService {
     /// The result of the last disk space check, which is reported to other members.
     is_low_on_space: Arc<AtomicBool>,
     free_bytes: Arc<AtomicU64>,
+    /// Whether the previous sample took so long to write that queries should not wait for the next.
+    writes_slowly: Arc<AtomicBool>,
     export_slots: Arc<Semaphore>,
     /// Holds the catalog state of the latest sample until the rule evaluator consumes it.
     unevaluated: watch::Sender<Option<Arc<State>>>,
@@ -108,6 +112,7 @@ impl HistoryService {
             deletion: Arc::new(Mutex::new(Instant::now())),
             is_low_on_space: Arc::default(),
             free_bytes: Arc::default(),
+            writes_slowly: Arc::default(),
             export_slots,
             unevaluated,
             hides_schemas: false,
@@ -135,6 +140,11 @@ impl HistoryService {
     pub async fn wait_for_writes(&self, revision: u64, deadline: Instant) {
         // Reading a sample that is still pending fails with a retryable error.
         let _ = timeout_at(deadline, self.group.pending_samples().wait_through(revision)).await;
+    }
+
+    /// The oldest sample that is still being written, if writes are slow.
+    pub(crate) fn delayed_sample(&self) -> Option<u64> {
+        self.group.pending_samples().oldest().filter(|_| self.writes_slowly.load(Ordering::Relaxed))
     }
 
     /// Waits for a sample that this replica has written or skipped. Has a single consumer.

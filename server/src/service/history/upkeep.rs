@@ -7,14 +7,13 @@ use tokio::time::Instant;
 use unum_catalog::history::{BLOCK_SAMPLES, History, samples_of};
 use unum_common::ticker;
 use unum_history::{SampleRef, Store, Unit, UnitInfo};
-use unum_proto::stored::history_step::Kind as Step;
 use unum_raft::AlarmKind;
 
-use super::{Error, HistoryService};
+use super::{Error, HistoryService, budget};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The pause after sealing or purging has failed.
+/// The pause after sealing, purging or summarizing has failed.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 
 /// One file is verified this often, so that corruption is found while other members still have a copy.
@@ -41,9 +40,12 @@ pub(super) async fn run(service: HistoryService) {
 
         if Instant::now() >= purge_at {
             let history = history.clone();
-            let purge = move |store: &Store| history.purges().try_for_each(|(table, last)| store.purge(table, last));
-            if let Err(error) = service.blocking(purge).await {
-                tracing::warn!(%error, "cannot delete purged history");
+            let delete = move |store: &Store| {
+                history.purges().try_for_each(|(table, last)| store.purge(table, last))?;
+                unum_sql::increases::summarize(store, &history)
+            };
+            if let Err(error) = service.blocking(delete).await {
+                tracing::warn!(%error, "cannot delete purged or expired history");
                 purge_at = Instant::now() + RETRY_AFTER;
             }
         }
@@ -59,11 +61,8 @@ pub(super) async fn run(service: HistoryService) {
             verified = verify_next(&service, verified).await;
             verify_at = Instant::now() + VERIFY_INTERVAL;
         }
-        if service.group.leads_with_majority()
-            && let Some(block) = last_block_over_budget(&history, &service.block_bytes())
-            && service.propose(Step::ExpireThrough(block)).await
-        {
-            tracing::info!(block, "expired history early to stay within its size limit");
+        if service.group.leads_with_majority() {
+            budget::enforce(&service, &history).await;
         }
     }
 }
@@ -135,19 +134,4 @@ async fn verify_next(service: &HistoryService, previous: Option<Unit>) -> Option
         tracing::warn!(%error, "a history file failed verification");
     }
     Some(unit)
-}
-
-/// The last block that must expire for the others to fit the budget.
-fn last_block_over_budget(history: &History, block_bytes: &BTreeMap<u64, u64>) -> Option<u64> {
-    let bytes_of = |block: &u64| block_bytes.get(block).copied().unwrap_or(0);
-    let mut excess = history.blocks().iter().map(bytes_of).sum::<u64>().saturating_sub(history.policy().bytes_max);
-    let mut last = None;
-    for block in history.expirable_blocks() {
-        if excess == 0 {
-            break;
-        }
-        excess = excess.saturating_sub(bytes_of(&block));
-        last = Some(block);
-    }
-    last
 }

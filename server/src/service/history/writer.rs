@@ -1,6 +1,7 @@
 //! Writes the state at each sample marker to this replica's files.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -17,6 +18,9 @@ use super::{Error, HistoryService, derived};
 /// interval applies instead if that is longer.
 const PROMPT_WRITE: Duration = Duration::from_secs(2);
 
+/// The time for a sample and its increases above which a range that ends now omits the sample instead of waiting.
+const SLOW_WRITE: Duration = Duration::from_secs(3);
+
 pub(super) async fn run(service: HistoryService) {
     let pending = service.group.pending_samples();
     // The writer remembers the previous sample. After a failure, a new one starts with a complete sample.
@@ -25,10 +29,9 @@ pub(super) async fn run(service: HistoryService) {
     let mut increases = SampleWriter::default();
     loop {
         let state = pending.next().await;
-        let mut has_time = false;
+        let (started, mut has_time) = (Instant::now(), false);
         // Skip a sample whose file already exists, as happens when a restart replays the Raft log.
         if let Some(sample) = state.history().latest().copied().filter(|sample| !service.store.has(sample.into())) {
-            let started = Instant::now();
             writer = match service.space().await.is_some_and(Space::fits_sample) || service.make_space().await {
                 true => write(&service, writer, sample, Arc::clone(&state)).await.map_err(|error| error.to_string()),
                 false => Err("the disk is nearly full".to_owned()),
@@ -50,6 +53,7 @@ pub(super) async fn run(service: HistoryService) {
             increases = derived::write_sample(&service, increases, Arc::clone(&state)).await;
         }
         let unused = (!has_time).then(|| std::mem::take(&mut increases));
+        service.writes_slowly.store(started.elapsed() > SLOW_WRITE, Ordering::Relaxed);
         pending.finish();
         // Drop on a blocking thread, because this may free a copy of the whole catalog.
         tokio::task::spawn_blocking(move || drop((state, unused)));

@@ -86,6 +86,10 @@ impl Live for LiveReplica {
         Some((self.overdue.as_ref(), peer_monitor::slowest_clock_us()))
     }
 
+    fn delayed_sample(&self) -> Option<u64> {
+        self.history.delayed_sample()
+    }
+
     fn wait_for_history(&self, revision: u64) -> BoxFuture<'_, ()> {
         Box::pin(self.history.wait_for_writes(revision, Instant::now() + SAMPLE_WAIT_MAX))
     }

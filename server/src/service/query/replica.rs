@@ -52,7 +52,7 @@ impl Replica {
     ) -> Self {
         let history = Arc::new(history);
         let engine = Arc::new(unum_sql::Engine::new(limits));
-        let analyzer = ReportAnalyzer(Arc::clone(&engine));
+        let analyzer = ReportAnalyzer::new(Arc::clone(&engine));
         let live = Arc::new(LiveReplica {
             group: group.clone(),
             log: log.clone(),

@@ -69,8 +69,8 @@ impl Database {
     }
 }
 
-fn simulate(nodes: usize, samples: u64, derived_from: u64, random: &mut SmallRng) -> Replica {
-    let mut replica = Replica::new();
+pub(super) fn simulate(nodes: usize, samples: u64, derived_from: u64, random: &mut SmallRng) -> Replica {
+    let mut replica = Replica::current();
     let mut databases: Vec<Database> = (0..nodes).map(|_| Database::default()).collect();
     for sample in 1..=samples {
         for (number, database) in databases.iter_mut().enumerate() {
@@ -119,7 +119,7 @@ fn questions(from: u64, to: u64, step: u64) -> Vec<(String, String)> {
     [rows, status, rates].map(|sql| (sql.clone(), sql)).into_iter().chain([totals, by_node]).collect()
 }
 
-async fn sorted_rows(replica: &mut Replica, sql: &str) -> Vec<String> {
+pub(super) async fn sorted_rows(replica: &mut Replica, sql: &str) -> Vec<String> {
     let mut rows: Vec<String> = replica.query(sql).await.split("; ").map(str::to_owned).collect();
     rows.sort();
     rows
@@ -145,7 +145,7 @@ fn has_file(replica: &Replica, content: Content) -> bool {
 }
 
 /// `UNUM_SEED` selects another workload.
-fn seeded() -> SmallRng {
+pub(super) fn seeded() -> SmallRng {
     SmallRng::seed_from_u64(std::env::var("UNUM_SEED").map_or(73, |seed| seed.parse().unwrap()))
 }
 
@@ -169,7 +169,7 @@ async fn increases_backfilled_for_existing_history_equal_those_computed_at_query
 }
 
 /// Adds `count` samples, with a statement whose execution count grows by one per sample.
-fn add_samples(replica: &mut Replica, count: u64) {
+pub(super) fn add_samples(replica: &mut Replica, count: u64) {
     for _ in 0..count {
         let executions = replica.now_s / 60;
         replica.push("db/a", STATEMENTS, &format!("d,hunter2,1,{executions},0,"));

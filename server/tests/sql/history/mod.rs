@@ -10,6 +10,7 @@ mod memory;
 mod model;
 mod rates;
 mod report;
+mod summaries;
 mod tables;
 
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use unum_history::{SampleRef, Store, Writer};
 use unum_proto::model::{DataType, FeatureLevel, NodeDescription, NodeKey, Push, TableSchema, TableSnapshot, Value};
 use unum_proto::stored::history_step::Kind as Step;
 use unum_proto::stored::{HistoryChange, SampleRange, change, history_change};
-use unum_sql::increases::{Merge, SampleWriter, discard_invalid, missing_files};
+use unum_sql::increases::{Merge, SampleWriter, discard_invalid, missing_files, summarize};
 use unum_sql::running::{Running, scope};
 use unum_sql::{Error, Limits};
 
@@ -64,6 +65,15 @@ impl Replica {
             _directory: directory,
         };
         replica.apply(Command::SetLevel { at_us: START_US, level: FeatureLevel::V2 });
+        replica
+    }
+
+    /// A replica at the newest feature level.
+    fn current() -> Self {
+        let mut replica = Self::new();
+        for level in FeatureLevel::V3.get()..=FeatureLevel::NEWEST.get() {
+            replica.apply(Command::SetLevel { at_us: START_US, level: FeatureLevel::new(level) });
+        }
         replica
     }
 
@@ -143,6 +153,7 @@ impl Replica {
         let (store, history) = (&self.store, self.fixture.state.history());
         store.rescan_derived().unwrap();
         discard_invalid(store, history);
+        summarize(store, history).unwrap();
         store.delete_discarded();
         for header in missing_files(store, history, history.latest_id()) {
             store.add_derived(Merge::start(store, history, &header).unwrap().finish(&mut || {}).unwrap()).unwrap();

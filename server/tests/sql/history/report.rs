@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
 use unum_proto::model::{ResultFooter, ResultHeader};
 use unum_report::model::Status;
-use unum_report::{Failure, Nodes, Record, Reference, Request, Rows, Sql, Timestamp};
+use unum_report::{Failure, Nodes, Record, Reference, Request, Rows, Screening, Sql, Timestamp};
 use unum_sdk::QueryResult;
 use unum_sql::running::{Running, scope};
 use unum_sql::{Error, Named};
@@ -28,6 +28,13 @@ const LOCKS: &str = "lock_waits(waiting_id uint, blocking_id uint, object text, 
 struct Server<'a> {
     replica: Mutex<&'a mut Replica>,
     has_totals: bool,
+    queries: Mutex<Vec<String>>,
+}
+
+impl<'a> Server<'a> {
+    fn new(replica: &'a mut Replica, has_totals: bool) -> Self {
+        Self { replica: Mutex::new(replica), has_totals, queries: Mutex::default() }
+    }
 }
 
 #[async_trait]
@@ -37,6 +44,7 @@ impl Sql for Server<'_> {
             // The error message that release 0.2.0 returns.
             return Err(Failure::Missing("unknown table unum.totals; see SHOW TABLES".into()));
         }
+        self.queries.lock().await.push(sql.to_owned());
         let mut replica = self.replica.lock().await;
         let run = async { (replica.fixture.answer_once(sql, &[]).await, unum_sql::warnings::taken()) };
         let running = Running::default();
@@ -95,7 +103,7 @@ async fn report_of_problems(columns: &str, problems: &str) -> Json {
         replica.sample();
     }
     let request = Request { from: at(1), to: at(3), nodes: Nodes::default(), reference: Reference::Preceding };
-    let server = Server { replica: Mutex::new(&mut replica), has_totals: true };
+    let server = Server::new(&mut replica, true);
     json!(unum_report::collect(&server, &request, &mut |_| {}).await.unwrap())
 }
 
@@ -118,10 +126,39 @@ async fn report_reads_rows_of_problems_and_says_if_it_cannot() {
     );
 }
 
+#[tokio::test]
+async fn continuous_screening_reads_each_interval_once_and_finds_the_same_incidents() {
+    let (mut replica, screening, mut kinds) = (Replica::current(), Screening::default(), Vec::new());
+    for minute in 0..=13 {
+        push_minute(&mut replica, 217 + minute);
+        replica.sample();
+        replica.derive_sample();
+        let Some(start) = minute.checked_sub(6).filter(|start| *start >= 4) else { continue };
+        let reference = Reference::Range(at(start - 4), at(start));
+        let request = Request { from: at(start), to: at(minute), nodes: Nodes::default(), reference };
+        let server = Server::new(&mut replica, true);
+        let diagnose =
+            |screening| unum_report::diagnose_selected(&server, &request, at(minute - 3), &|_| true, screening);
+        let remembered = diagnose(Some(&screening)).await.unwrap();
+        let queries = std::mem::take(&mut *server.queries.lock().await);
+        let screened: Vec<_> = queries.iter().filter(|sql| sql.contains("AS node, t.* FROM")).collect();
+        if minute > 10 {
+            let latest = format!("node_totals('statements_summary', {minute}, {})", minute + 1);
+            assert!(screened.iter().any(|sql| sql.contains(&latest)), "{screened:#?}");
+            assert!(!queries.iter().any(|sql| sql.contains("AS avg_")), "{queries:#?}");
+        }
+        if minute >= 12 {
+            assert_eq!(json!(remembered.findings), json!(diagnose(None).await.unwrap().findings));
+            kinds.push(project(&json!(remembered.findings), &["/kind"]));
+        }
+    }
+    assert!(kinds[0] != kinds[1] && kinds[1].as_array().unwrap().contains(&json!(["slower_statement"])), "{kinds:?}");
+}
+
 async fn report(replica: &mut Replica, has_totals: bool) -> Json {
     let (from, to) = (at(REFERENCE_MINUTES), at(MINUTES));
     let request = Request { from, to, nodes: Nodes::default(), reference: Reference::Preceding };
-    let server = Server { replica: Mutex::new(replica), has_totals };
+    let server = Server::new(replica, has_totals);
     let report = unum_report::collect(&server, &request, &mut |_| {}).await.unwrap();
     assert!(!report.has(Status::Failed), "{report:#?}");
     json!(report)

@@ -98,6 +98,22 @@ async fn gaps_in_history_are_listed_and_reported_in_query_warnings() {
 }
 
 #[tokio::test]
+async fn a_range_that_ends_now_omits_a_sample_that_is_slow_to_write() {
+    let mut replica = three_samples();
+    replica.skip_sample();
+    replica.fixture.delayed_sample = Some(4);
+    for source in ["history.jobs", "history.jobs WHERE sample_id > 1", "changes('jobs', 1, '2026-01-01 00:03:30')"] {
+        replica.check(&format!("SELECT MAX(sample_id) FROM {source}"), "3").await;
+        replica.check_warnings(&["still writing the latest sample, so the range ends at sample 3"]);
+    }
+    for source in ["history.jobs WHERE sample_id <= 4", "history.jobs WHERE sample_id > 3", "changes('jobs', 1, 4)"] {
+        replica.fails(&format!("SELECT * FROM {source}"), "sample 4 is not available").await;
+    }
+    replica.change_history(Kind::CreateSample(Default::default()));
+    replica.fails("SELECT * FROM history.jobs", "sample 4 is not available").await;
+}
+
+#[tokio::test]
 async fn history_metadata_tables_describe_the_stored_history() {
     let mut replica = three_samples();
     let baseline = CreateBaseline { name: "calm".into(), first_sample: 1, last_sample: 2 };

@@ -5,6 +5,7 @@ mod episodes;
 mod failures;
 mod load;
 pub(super) mod screen;
+pub(super) mod screening;
 mod signals;
 mod statements;
 

@@ -3,28 +3,26 @@
 //! A signal is compared first with its margin, then with the start of the reference, and only then with all of it.
 //! Each step reads only the nodes that passed the one before it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use unum_proto::schemas::measures::MAY_BE_APPLICATION;
 use unum_sdk::Error;
 
 use super::Class;
 use super::failures::{STEADY_RATE_MIN, SUCCESS_SHARE_MAX};
+use super::screening::{Summary, all_nodes, summaries};
 use super::signals::{DROP_RATE_MIN, DROP_RATIO, EXECUTIONS, Feed, HIGH_LAG, STATEMENT_TIME, Signal};
 use super::statements::{LOAD_SHARE_MIN, SLOWER_SESSIONS_MIN};
 use crate::context::NODE;
 use crate::counters::{Counters, STATEMENTS};
 use crate::diagnosis::case::Reader;
-use crate::model::{Range, Status};
+use crate::model::Range;
 use crate::range::SLICE_INTERVALS;
 use crate::sections::regressions::{GROWTH_MIN, SLOWDOWN_MIN};
 use crate::{Nodes, Record};
 
 /// The number of intervals at the start of the reference period that are read for every busy node.
 const GLANCE_INTERVALS: u64 = 3;
-
-/// The maximum number of samples of a range whose status values are read for every node.
-const GAUGE_SAMPLES_MAX: u64 = 60;
 
 /// The maximum number of nodes that a query lists. With more, it reads all selected nodes.
 const LISTED_NODES_MAX: usize = 300;
@@ -44,22 +42,10 @@ struct Reading {
     node: String,
     range: Range,
     signal: &'static Signal,
+    /// The position of `signal` in its feed.
+    position: usize,
     now: Summary,
     usual: Summary,
-}
-
-#[derive(Clone, Copy, Default)]
-struct Summary {
-    low: f64,
-    mean: f64,
-    peak: f64,
-}
-
-impl Summary {
-    fn of(row: &Record, signal: &Signal) -> Self {
-        let [low, mean, peak] = ["min", "avg", "max"].map(|function| row.value(&format!("{function}_{}", signal.name)));
-        Self { low, mean, peak }
-    }
 }
 
 impl Reading {
@@ -84,6 +70,9 @@ impl Reading {
 /// The suspects, the most serious first.
 pub(in crate::diagnosis) async fn suspects(reader: &mut Reader<'_>) -> Result<Vec<Suspect>, Error> {
     let (mut suspects, mut busier, mut failing) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+    if let Some(screening) = reader.context.screening {
+        screening.forget_before(&reader.context.screened, &reader.context.reference);
+    }
     for feed in Feed::ALL {
         for reading in unusual(reader, feed).await? {
             let weight = (reading.now.peak - reading.usual.mean) / reading.signal.threshold.margin;
@@ -140,29 +129,17 @@ fn condition(reader: &Reader<'_>, nodes: &BTreeSet<String>) -> String {
     if nodes.len() <= LISTED_NODES_MAX { Nodes::named(nodes).condition() } else { reader.context.nodes.databases() }
 }
 
-fn summary_sql(feed: Feed, counters: Counters, range: &Range, nodes: &str, intervals: u64) -> String {
-    let columns = feed.signals().flat_map(|Signal { name, .. }| {
-        ["min", "avg", "max"].map(|function| format!("{function}(`{name}` * 1e0) AS {function}_{name}"))
-    });
-    let series = feed.sql(counters, range, nodes, intervals.div_ceil(GAUGE_SAMPLES_MAX).max(1));
-    format!("SELECT {NODE} AS node, {} FROM ({series}) t GROUP BY 1", columns.collect::<Vec<_>>().join(", "))
-}
-
 async fn unusual(reader: &mut Reader<'_>, feed: Feed) -> Result<Vec<Reading>, Error> {
     let context = reader.context;
-    let nodes = if feed == Feed::Nodes { context.nodes.condition() } else { context.nodes.databases() };
-    let mut readings = Vec::new();
+    let (nodes, mut readings) = (all_nodes(reader, feed), Vec::new());
     for range in context.samples.slices(&context.screened) {
-        let sql = summary_sql(feed, context.counters, &range, &nodes, context.screened.intervals());
-        let (source, rows) = reader.run(feed.subject(), sql).await?;
-        if matches!(source.status, Status::Failed | Status::Withheld) {
-            break;
-        }
-        for (row, signal) in rows.iter().flat_map(|row| feed.signals().map(move |signal| (row, signal))) {
-            let reading =
-                Reading { node: row.node(), range, signal, now: Summary::of(row, signal), usual: Summary::default() };
-            if reading.has_risen() || signal.name == EXECUTIONS.name {
-                readings.push(reading);
+        let Some(current) = summaries(reader, feed, &range, &nodes, context.screened.intervals()).await? else { break };
+        for (node, signals) in current {
+            for (position, (signal, now)) in feed.signals().zip(signals).enumerate() {
+                let reading = Reading { node: node.clone(), range, signal, position, now, usual: Summary::default() };
+                if reading.has_risen() || signal.name == EXECUTIONS.name {
+                    readings.push(reading);
+                }
             }
         }
     }
@@ -176,11 +153,10 @@ async fn unusual(reader: &mut Reader<'_>, feed: Feed) -> Result<Vec<Reading>, Er
             break;
         }
         let part = Range { last_sample: context.reference.first_sample + length, ..context.reference };
-        let sql = summary_sql(feed, context.counters, &part, &condition(reader, &nodes), length);
-        let rows: BTreeMap<_, _> =
-            reader.run(feed.subject(), sql).await?.1.into_iter().map(|row| (row.node(), row)).collect();
-        for reading in &mut readings {
-            reading.usual = rows.get(&reading.node).map_or(reading.usual, |row| Summary::of(row, reading.signal));
+        let selected = condition(reader, &nodes);
+        let usual = summaries(reader, feed, &part, &selected, length).await?.unwrap_or_default();
+        for reading in readings.iter_mut().filter(|reading| nodes.contains(&reading.node)) {
+            reading.usual = usual.get(&reading.node).map_or(reading.usual, |signals| signals[reading.position]);
         }
     }
     Ok(readings)

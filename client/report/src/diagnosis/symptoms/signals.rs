@@ -17,7 +17,7 @@ pub(in crate::diagnosis) const APPLICATION_LOCKS: [&str; 2] = ["advisory", "USER
 const MIB: f64 = 1024.0 * 1024.0;
 
 /// A query that computes several signals.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Feed {
     Nodes,
     Sources,

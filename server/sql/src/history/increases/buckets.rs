@@ -2,9 +2,10 @@
 
 use std::ops::Range;
 
-use unum_catalog::history::Sample;
+use unum_catalog::history::{Sample, block_of};
 
 use crate::Error;
+use crate::history::counters::Grain;
 use crate::history::samples::validity_us;
 use crate::mysql::value::Value;
 
@@ -59,11 +60,22 @@ pub(in crate::history) struct Buckets(pub(super) Vec<Bucket>);
 impl Buckets {
     /// Groups the intervals between `samples` into buckets of width `step`. Omits empty buckets between regularly
     /// spaced samples, so that a `step` shorter than the sampling interval does not look like missing data.
-    pub(in crate::history) fn new(samples: &[Sample], step: Step, includes_gaps: bool) -> Result<Self, Error> {
+    ///
+    /// A summarized block has one total per key, so for that grain it counts as one interval.
+    pub(in crate::history) fn new(
+        samples: &[Sample],
+        step: Step,
+        grain: Grain,
+        includes_gaps: bool,
+    ) -> Result<Self, Error> {
+        let is_joined =
+            |a: &Sample, b: &Sample| grain == Grain::Key && a.is_summarized && block_of(a.id) == block_of(b.id);
+        let ends = samples.chunk_by(is_joined).flat_map(|run| std::iter::repeat_n(&run[run.len() - 1], run.len()));
+        let numbers: Vec<i64> = ends.map(|end| step.number(end)).collect();
         let mut buckets: Vec<Bucket> = Vec::new();
         for (end, pair) in (1..).zip(samples.windows(2)) {
             let (before, after) = (&pair[0], &pair[1]);
-            let (previous, number) = (step.number(before), step.number(after));
+            let (previous, number) = (numbers[end - 1], numbers[end]);
             if let Some(last) = buckets.last_mut().filter(|_| number <= previous) {
                 last.ends.end = end + 1;
                 continue;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use unum_catalog::NodeStatus;
 use unum_catalog::history::Sample;
-use unum_history::derived::DerivedWriter;
+use unum_history::derived::{DerivedFile, DerivedWriter};
 use unum_history::{Reservation, Store};
-use unum_proto::model::NodeKey;
+use unum_proto::model::{Diagnostic, DiagnosticCode, NodeKey};
 
 use super::computed::Access;
 use super::part::{Part, Selection};
@@ -20,11 +20,14 @@ use crate::exec::batches::BATCHES_IN_FLIGHT;
 use crate::history::column::{self, ColumnType};
 use crate::history::counters::Grain;
 use crate::history::files;
+use crate::history::functions::is_stored;
 use crate::history::origin::Origin;
 use crate::history::pruning::Pruning;
 use crate::history::request::{Request, StaleNodes};
+use crate::history::samples::time;
 use crate::history::table::Function;
 use crate::history::timeline::arrow_failed;
+use crate::mysql::warnings;
 
 /// The size limit for one fetch of counter increases. Fetches are batched because each one switches threads.
 const FETCH_BYTES: usize = 512 * 1024;
@@ -53,8 +56,33 @@ impl Plan {
             view.live.wait_for_history(view.state.revision).await;
             pieces = plan();
         }
+        let mut holes = source::uncovered(&selection, &pieces).into_iter().map(|range| &samples[range]);
+        if let Some(hole) =
+            holes.find(|hole| hole[1..].iter().any(|one| is_stored(view.state.history(), &table.name, one)))
+        {
+            let (from, to) = (time(hole[0].at_us), time(hole[hole.len() - 1].at_us));
+            let message = format!(
+                "the samples from {from} to {to} have expired, and this replica has no totals of them for this query; \
+                 later periods can be missing too"
+            );
+            warnings::add(Diagnostic::new(DiagnosticCode::HistoryIncomplete, message).with_table(&table.name));
+        }
         let has_files = pieces.iter().any(|piece| matches!(piece, Piece::Stored(_)));
         (has_files || table.summing.is_some()).then_some(Self { selection, pieces })
+    }
+
+    /// The files that cover summarized samples. Only they list the nodes of those samples.
+    pub(in crate::history) fn summaries(&self) -> Vec<Arc<DerivedFile>> {
+        let summary = |piece: &Piece| match piece {
+            Piece::Stored(stretch)
+                if self.selection.samples[*stretch.positions.start()].is_summarized
+                    || self.selection.samples[*stretch.positions.end()].is_summarized =>
+            {
+                Some(Arc::clone(&stretch.file))
+            }
+            _ => None,
+        };
+        self.pieces.iter().filter_map(summary).collect()
     }
 }
 

@@ -23,7 +23,8 @@ pub(super) enum Piece {
     Computed(RangeInclusive<usize>),
 }
 
-/// Covers the selected samples with the largest usable derived files, and marks the gaps to be computed.
+/// Covers the selected samples with the largest usable derived files, and marks the gaps to be computed, as far
+/// as their samples exist.
 /// `accepts_totals` returns whether totals may replace the per-interval increases between two sample indexes.
 pub(super) fn plan(
     selection: &Selection,
@@ -37,14 +38,38 @@ pub(super) fn plan(
     for stretch in stretches {
         let (start, end) = stretch.positions.clone().into_inner();
         if start >= position {
-            pieces.extend((start > position).then_some(Piece::Computed(position..=start)));
+            pieces.extend(computable(selection, position..=start));
             pieces.push(Piece::Stored(stretch));
             position = end;
         }
     }
     let last = selection.samples.len().saturating_sub(1);
-    pieces.extend((last > position).then_some(Piece::Computed(position..=last)));
+    pieces.extend(computable(selection, position..=last));
     pieces.into()
+}
+
+/// The runs of intervals at `positions` that have no summarized sample.
+fn computable(selection: &Selection, positions: RangeInclusive<usize>) -> Vec<Piece> {
+    let (mut pieces, mut start) = (Vec::new(), *positions.start());
+    for run in selection.samples.get(positions).unwrap_or_default().split(|sample| sample.is_summarized) {
+        pieces.extend((run.len() > 1).then(|| Piece::Computed(start..=start + run.len() - 1)));
+        start += run.len() + 1;
+    }
+    pieces
+}
+
+/// The ranges of positions that `pieces` do not cover: summarized blocks without a usable file.
+pub(super) fn uncovered(selection: &Selection, pieces: &[Piece]) -> Vec<RangeInclusive<usize>> {
+    let last = selection.samples.len().saturating_sub(1);
+    let covered = pieces.iter().map(|piece| match piece {
+        Piece::Stored(Stretch { positions, .. }) | Piece::Computed(positions) => positions.clone(),
+    });
+    let (mut ranges, mut position) = (Vec::new(), 0);
+    for range in covered.chain([last..=last]) {
+        ranges.extend((*range.start() > position).then(|| position..=*range.start()));
+        position = *range.end();
+    }
+    ranges
 }
 
 /// Returns the range of samples for which `file` stores exactly the increases that `selection` would compute.
@@ -60,11 +85,16 @@ fn overlap(
     let wanted = selection.samples.get(start..end).filter(|wanted| wanted.len() > 1)?;
     let first_step = header.samples.partition_point(|sample| sample.id < wanted[0].id);
     let own = header.samples.get(first_step..first_step + wanted.len())?;
-    let is_totals = matches!(header.content, Content::IncreasesAndTotals | Content::Totals)
+    let is_totals = header.content != Content::Increases
         && selection.grain == Grain::Key
         && own.len() == header.samples.len()
         && accepts_totals(start, end - 1);
-    let is_usable = (is_totals || matches!(header.content, Content::Increases | Content::IncreasesAndTotals))
+    let has_increases = match header.content {
+        Content::Increases | Content::IncreasesAndTotals => true,
+        Content::Summary => selection.grain == Grain::Node,
+        Content::Totals => false,
+    };
+    let is_usable = (is_totals || has_increases)
         && wanted.iter().map(SampleRef::from).eq(own.iter().copied())
         && selection.has_same_types(&ids);
     is_usable.then(|| Stretch { file: Arc::clone(file), positions: start..=end - 1, first_step, is_totals })

@@ -20,13 +20,13 @@ use crate::history::counters::Grain;
 use crate::history::files;
 
 /// The format version of derived files. Increment it when the layout, the labels or the computation of increases
-/// changes. Replicas then rebuild their files.
+/// changes. Replicas then rebuild their files. Summaries cannot be rebuilt, so a new version must still read them.
 pub(super) const VERSION: u32 = 3;
 
 // The indexes of the record series in a derived file.
 const READINGS: usize = 0;
 const LABELS: usize = 1;
-const INCREASES: usize = 2;
+pub(super) const INCREASES: usize = 2;
 const TOTALS: usize = 3;
 const NODE_LABELS: usize = 4;
 const NODE_INCREASES: usize = 5;

@@ -1,8 +1,8 @@
-//! The `information_schema.history_*` tables: samples, gaps, baselines, policy, sampled tables and disk usage.
+//! The `information_schema.history_*` tables: samples, gaps, baselines, policy, retention, sampled tables and disk usage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use unum_catalog::history::{Baseline, History, Policy, Sample};
+use unum_catalog::history::{Baseline, History, Policy, Sample, samples_of};
 use unum_catalog::rbac::TableVisibility;
 use unum_proto::model::{Row, TableName};
 use unum_proto::typed_rows;
@@ -100,6 +100,36 @@ pub(super) static POLICY: SystemTable = SystemTable {
     columns: POLICY_COLUMNS,
     reads: Reads::Nothing,
     rows: |view| vec![policy_row(view, &view.state.history().policy())],
+};
+
+typed_rows! {
+    const RETENTION_COLUMNS;
+    fn retention_row(content: &str, first: &Sample, latest: &Sample) {}
+    "content": Text, "samples, or totals (of the built-in counters)" => content;
+    "first_sample_id": UInt64, "Sample from which the content is kept without a break by expiry" => first.id;
+    "started_at": Timestamp, "Time of that sample" => first.at_us;
+    "seconds": Float64, "Time from that sample to the latest" => latest.at_us.saturating_sub(first.at_us) as f64 / 1e6;
+}
+
+pub(super) static RETENTION: SystemTable = SystemTable {
+    schema: INFORMATION_SCHEMA,
+    name: "history_retention",
+    comment: "How far back samples and totals reach; one row for each",
+    columns: RETENTION_COLUMNS,
+    reads: Reads::Nothing,
+    rows: |view| {
+        let row = |(content, history): (&str, &History)| {
+            let blocks = history.blocks();
+            let run = blocks.chunk_by(|a, b| a + 1 == *b).next_back()?;
+            let first = history.sample(*samples_of(run[0]).start())?;
+            // The totals of a block start at the last sample of the previous one.
+            let is_partial = first.is_summarized && first.id > 1;
+            let first = if is_partial { history.sample(*samples_of(run[0]).end())? } else { first };
+            Some(retention_row(content, first, history.latest()?))
+        };
+        let history = view.state.history();
+        [("samples", history), ("totals", &history.with_summarized())].into_iter().filter_map(row).collect()
+    },
 };
 
 typed_rows! {

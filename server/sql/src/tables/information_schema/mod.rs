@@ -74,6 +74,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::small(&history::GAPS),
     Entry::small(&history::BASELINES),
     Entry::small(&history::POLICY),
+    Entry::small(&history::RETENTION),
     Entry::small(&history::TABLES),
     Entry::small(&history::USAGE),
     Entry::streamed(&cluster_info::TABLE, cluster_info::rows),

@@ -46,6 +46,11 @@ pub trait Live: std::fmt::Debug + Send + Sync {
     fn overdue_nodes(&self) -> Option<(&OverdueNodes, i64)> {
         None
     }
+    /// The ID of the oldest sample that the replica is still writing, if that will take several seconds.
+    #[doc(hidden)]
+    fn delayed_sample(&self) -> Option<u64> {
+        None
+    }
     /// Waits, for a limited time, until the replica has written the samples up to a revision.
     fn wait_for_history(&self, _revision: u64) -> BoxFuture<'_, ()> {
         std::future::ready(()).boxed()

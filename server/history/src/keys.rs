@@ -1,7 +1,7 @@
 //! The row keys of built-in tables. Pushed schemas declare none.
 
 /// The columns that identify a row of a built-in table within one node. Empty if each node has one row.
-pub(super) fn of(table: &str) -> Option<&'static [&'static str]> {
+pub fn key_of(table: &str) -> Option<&'static [&'static str]> {
     Some(match table {
         "nodes" | "node_info" | "raft_status" | "memory_usage" | "tidb_server" => &[],
         "config" => &["key"],

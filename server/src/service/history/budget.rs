@@ -1,0 +1,94 @@
+//! Keeps the history within its size limit. The oldest samples go first, and their totals later.
+
+use std::collections::BTreeMap;
+
+use unum_catalog::history::History;
+use unum_proto::model::FeatureLevel;
+use unum_proto::stored::history_step::Kind as Step;
+
+use super::HistoryService;
+
+/// The share of the limit that totals may keep while samples expire.
+const TOTALS_PERCENT_MAX: u64 = 75;
+
+/// Proposes one step, if the files of this replica exceed the limit. The summaries of `history` must be written.
+pub(super) async fn enforce(service: &HistoryService, history: &History) {
+    let block_bytes = service.block_bytes();
+    let bytes_of = |block: &u64| block_bytes.get(block).copied().unwrap_or(0);
+    let mut summarized: BTreeMap<u64, u64> = history.summarized_blocks().into_iter().map(|block| (block, 0)).collect();
+    for file in service.store.derived() {
+        summarized.entry(file.header().block()).and_modify(|bytes| *bytes += file.disk_bytes());
+    }
+    let sizes = Sizes {
+        limit: history.policy().bytes_max,
+        retained: history.blocks().iter().map(bytes_of).sum(),
+        expirable: history.expirable_blocks().iter().map(|block| (*block, bytes_of(block))).collect(),
+        summarized,
+    };
+    if let Some(step) = sizes.step(service.group.state_reader().newest().level())
+        && service.propose(step).await
+    {
+        tracing::info!(?step, "expired history early to stay within its size limit");
+    }
+}
+
+/// Sizes in bytes, in total or by block.
+struct Sizes {
+    limit: u64,
+    /// All blocks with samples.
+    retained: u64,
+    expirable: BTreeMap<u64, u64>,
+    summarized: BTreeMap<u64, u64>,
+}
+
+impl Sizes {
+    fn step(&self, level: FeatureLevel) -> Option<Step> {
+        let totals: u64 = self.summarized.values().sum();
+        let excess = (self.retained + totals).saturating_sub(self.limit);
+        let excess_totals = match self.expirable.is_empty() {
+            true => excess,
+            false => excess.min(totals.saturating_sub(self.limit / 100 * TOTALS_PERCENT_MAX)),
+        };
+        let for_samples = if level >= FeatureLevel::V4 { Step::SummarizeThrough } else { Step::ExpireThrough };
+        let for_totals = last_to_free(&self.summarized, excess_totals).map(Step::ExpireThrough);
+        for_totals.or_else(|| last_to_free(&self.expirable, excess).map(for_samples))
+    }
+}
+
+/// The last of the oldest blocks that together have `bytes`, or else the last block.
+fn last_to_free(blocks: &BTreeMap<u64, u64>, mut bytes: u64) -> Option<u64> {
+    let mut last = None;
+    for (block, size) in blocks {
+        if bytes == 0 {
+            break;
+        }
+        (bytes, last) = (bytes.saturating_sub(*size), Some(*block));
+    }
+    last
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn samples_give_way_to_totals_until_those_fill_their_share() {
+        let (old, new) = (FeatureLevel::V3, FeatureLevel::V4);
+        for (level, summarized, expirable, expected, case) in [
+            (new, 10, 8, None, "exactly at the limit"),
+            (new, 11, 8, Some(Step::SummarizeThrough(100)), "few totals"),
+            (old, 0, 11, Some(Step::ExpireThrough(101)), "before level 4"),
+            (new, 77, 2, Some(Step::ExpireThrough(1)), "too many totals"),
+            (new, 80, 1, None, "many totals that fit"),
+            (new, 92, 0, Some(Step::ExpireThrough(1)), "only the latest block has samples"),
+        ] {
+            let sizes = Sizes {
+                limit: 1000,
+                retained: 100 * (expirable + 1),
+                expirable: (100..100 + expirable).map(|block| (block, 100)).collect(),
+                summarized: (0..summarized).map(|block| (block, 10)).collect(),
+            };
+            assert_eq!(sizes.step(level), expected, "{case}");
+        }
+    }
+}
