@@ -274,6 +274,7 @@ class Postgres(System):
     """One durable server without replicas, whose buffers hold all data."""
 
     final_signal = signal.SIGQUIT
+    settings: tuple[str, ...] = ("--shared_buffers=4GB", "--max_wal_size=4GB")
 
     @staticmethod
     def program(name: str = "postgres") -> str:
@@ -291,8 +292,7 @@ class Postgres(System):
             user = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"]
         output(*user, self.program("initdb"), "-D", data, "-U", "bench", "-A", "trust", "--locale=C", "-EUTF8", cwd="/")
         self.spawn(
-            *user, self.program(), "-D", data, "-p", str(self.port), "-k", data, "-h", "127.0.0.1",
-            "--shared_buffers=4GB", "--max_wal_size=4GB",
+            *user, self.program(), "-D", data, "-p", str(self.port), "-k", data, "-h", "127.0.0.1", *self.settings,
         )
         self.wait_until(lambda: subprocess.call([self.program("pg_isready"), "-q", "-d", self.url]) == 0)
 

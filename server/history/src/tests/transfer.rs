@@ -16,7 +16,8 @@ fn history_is_readable_from_sample_files_downloaded_from_different_replicas() {
     sealed.iter().for_each(Fixture::check_all);
 
     // In the row layout, the sealed block has the same rows whether its samples were stored in full or as deltas.
-    let stored_rows = |fixture: Fixture| Vec::from_iter(fixture.store.usage().into_iter().map(|own| (own.table, own.rows)));
+    let stored_rows =
+        |fixture: Fixture| Vec::from_iter(fixture.store.usage().into_iter().map(|own| (own.table, own.rows)));
     let [first, second, third] = mixed_samples(FeatureLevel::V2).map(stored_rows);
     assert_eq!([&second, &third], [&first; 2]);
 }

@@ -20,7 +20,8 @@ use crate::tables::read_context::{ReadContext, Reads};
 use crate::tables::unum::nodes;
 
 /// System tables that need no privilege and are the same for every reader.
-const PUBLIC_TABLES: [&str; 5] = ["history_policy", "history_retention", "history_samples", "history_gaps", "history_baselines"];
+const PUBLIC_TABLES: [&str; 5] =
+    ["history_policy", "history_retention", "history_samples", "history_gaps", "history_baselines"];
 
 #[derive(Debug, Default)]
 pub(crate) struct Inputs {

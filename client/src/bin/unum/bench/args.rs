@@ -77,6 +77,9 @@ pub(crate) struct BenchArgs {
     /// File to write (record) or to replay (fleet). Repeat it to replay several kinds of node in equal shares.
     #[arg(long, value_name = "FILE")]
     pub(super) recording: Vec<PathBuf>,
+    /// Nodes that have the same statements and tables (fleet). By default, all do.
+    #[arg(long, value_name = "NODES")]
+    pub(super) copies: Option<std::num::NonZeroU32>,
     /// Node to record (record).
     #[arg(long, value_name = "TYPE/ID", value_parser = node_key)]
     pub(super) of_node: Option<NodeKey>,

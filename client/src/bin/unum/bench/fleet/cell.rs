@@ -4,6 +4,7 @@
 //! fleet. A value that is unchanged between two readings stays unchanged, and a counter never decreases.
 
 use std::borrow::Cow;
+use std::num::NonZeroU32;
 use std::ops::Range;
 
 use unum_sdk::Value;
@@ -27,8 +28,20 @@ pub(super) struct Variant {
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Cell {
     Fixed(Value),
-    Integer { kind: Kind, value: i64, growth: i64 },
-    Fraction { value: f64, growth: f64 },
+    /// A text that only this many consecutive nodes share.
+    Shared {
+        text: String,
+        copies: NonZeroU32,
+    },
+    Integer {
+        kind: Kind,
+        value: i64,
+        growth: i64,
+    },
+    Fraction {
+        value: f64,
+        growth: f64,
+    },
 }
 
 /// The type in which an integer is published.
@@ -102,6 +115,7 @@ impl Cell {
         let share = i64::from(node.wrapping_mul(2_654_435_761) >> 22) + 1;
         Cow::Owned(match *self {
             Self::Fixed(ref value) => return Cow::Borrowed(value),
+            Self::Shared { ref text, copies } => Value::Text(format!("{text}{:04x}", node / copies)),
             // Scale fractional values down, never up, so that ratios stay within their range.
             Self::Fraction { value, growth } => ((value + growth * lap as f64) * (1.0 - share as f64 / 8192.0)).into(),
             Self::Integer { kind, value, growth } => {

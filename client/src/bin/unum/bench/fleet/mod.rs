@@ -70,7 +70,8 @@ pub(super) async fn run(args: &BenchArgs, clients: Clients) -> Result<Vec<Report
     if args.recording.is_empty() {
         return Err(Error::Refused("fleet needs --recording FILE; create one with `unum bench record`".to_owned()));
     }
-    let replays = args.recording.iter().map(|path| Ok(Arc::new(Replay::new(&Recording::load(path)?))));
+    let replays =
+        args.recording.iter().map(|path| Ok(Arc::new(Replay::new(&Recording::load(path)?).with_copies(args.copies))));
     let replays = replays.collect::<Result<Vec<_>, Error>>()?;
     let nodes = match &args.postgres {
         Some(url) => {

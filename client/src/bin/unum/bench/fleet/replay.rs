@@ -4,6 +4,7 @@
 //! total growth in the recording. A row that is missing from some reading repeats without growth.
 
 use std::collections::{HashMap, HashSet};
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use unum_sdk::{DataType, NodeKey, TableSchema, TableSnapshot, Value};
@@ -13,6 +14,9 @@ use super::recording::Recording;
 
 /// The maximum number of leading text columns that identify a row. Rows that are equal in these are paired in order.
 const KEY_COLUMNS_MAX: usize = 4;
+
+/// The columns whose texts differ between applications.
+const APPLICATION_COLUMNS: [&str; 4] = ["digest", "digest_text", "query_sample_text", "table_name"];
 
 pub(super) struct Replay {
     pub(super) tables: Vec<ReplayedTable>,
@@ -45,6 +49,21 @@ impl Replay {
         let table =
             |table: usize| ReplayedTable::new(&readings.iter().map(|tables| &tables[table]).collect::<Vec<_>>());
         Self { tables: (0..readings[0].len()).map(table).collect(), steps: readings.len() - 1 }
+    }
+
+    /// Gives each group of `copies` nodes its own statements and tables.
+    pub(super) fn with_copies(mut self, copies: Option<NonZeroU32>) -> Self {
+        let Some(copies) = copies else { return self };
+        for ReplayedTable { schema, readings } in &mut self.tables {
+            for position in APPLICATION_COLUMNS.iter().filter_map(|column| schema.position(column)) {
+                for cell in readings.iter_mut().flatten().map(|row| &mut row.cells[position]) {
+                    if let Cell::Fixed(Value::Text(text)) = cell {
+                        *cell = Cell::Shared { text: std::mem::take(text), copies };
+                    }
+                }
+            }
+        }
+        self
     }
 
     pub(super) fn turn(&self, node: u32, count: usize) -> Turn {

@@ -30,6 +30,14 @@ fn looping_replay_keeps_counters_increasing_and_repeats_gauge_values() {
 }
 
 #[test]
+fn only_copies_of_an_application_have_the_same_statements() {
+    let columns = [("schema_name", DataType::Text, ""), ("digest", DataType::Text, "")];
+    let replay = replay(&columns, vec![vec![vec!["shop".into(), "d".into()]]; 2]).with_copies(2.try_into().ok());
+    let expected = ["d0000", "d0000", "d0001"].map(|digest| vec![vec!["shop".into(), digest.into()]]);
+    assert_eq!([0, 1, 2].map(|node| rows(&replay, node, 0)), expected);
+}
+
+#[test]
 fn delta_matches_the_example_of_the_protocol() {
     let reading = |rows: [(&str, u64); 3]| rows.map(|(key, number)| vec![key.into(), number.into()]).into();
     let (before, after) = ([("a", 10), ("b", 20), ("c", 30)], [("a", 10), ("c", 33), ("d", 1)]);
