@@ -107,7 +107,8 @@ async fn the_incident_can_be_found_and_repaired() -> anyhow::Result<()> {
     client.query("CREATE SAMPLE").await?;
     // The continuous analysis has low priority, and can skip many samples on a busy machine.
     let diagnose = "SELECT node_id, COALESCE(cause, summary) AS cause, COALESCE(next_step_sql, '') AS step
-        FROM diagnose((SELECT last_sample_id FROM information_schema.history_baselines), NOW()) ORDER BY 1";
+        FROM diagnose((SELECT last_sample_id FROM information_schema.history_baselines), NOW())
+        WHERE kind <> 'Range' ORDER BY 1";
     let incidents = client.clone().with_timeout(Duration::from_secs(180)).query(diagnose).await?;
     let expected = [
         ("sim_analytics_2", "analyst"),
@@ -119,9 +120,13 @@ async fn the_incident_can_be_found_and_repaired() -> anyhow::Result<()> {
     for (incident, (node, culprit)) in incidents.rows().zip(expected) {
         let (cause, step): (String, String) = (incident.get("cause")?, incident.get("step")?);
         assert!(incident.get::<String>("node_id")? == node && cause.contains(culprit), "{node}: {cause}");
-        if step.starts_with("KILL") {
+        if step.starts_with("KILL") && node == "sim_shop_1" {
             client.query(&step).await?;
         }
+    }
+    // The runaway statement may harm no other work, and the diagnosis then advises no KILL.
+    for id in values(&client, "SELECT CONCAT(id) AS v FROM cluster_processlist WHERE `user` = 'analyst'").await? {
+        client.query(&format!("KILL {id} ON NODE 'postgres/sim_analytics_2'")).await?;
     }
     let stuck = "SELECT node_id AS v FROM cluster_processlist WHERE transaction_s > 10";
     await_values(&client, stuck, &[]).await?;

@@ -5,7 +5,7 @@ use super::symptoms::{Class, Symptom};
 use super::text::{is_write, shape};
 use super::workload::{Statement, Workload};
 use crate::model::Impact;
-use crate::units::{percent, seconds};
+use crate::units::{number, percent, seconds};
 
 /// A statement is established if the reference period has this many executions of it.
 const EXECUTIONS_MIN: f64 = 3.0;
@@ -123,11 +123,11 @@ pub(super) fn measure(case: Case<'_>, symptoms: &[&Symptom]) -> Outcome<Option<H
         (failed_percent > 0.0).then(|| format!("{} of the {what} failed.", percent(failed_percent))),
         (lost_percent >= 10.0).then(|| format!("{} of the usual {what} did not complete.", percent(lost_percent))),
         (delay_percent >= 10.0).then(|| {
-            format!(
-                "The usual statements took {} longer, {} each on average.",
-                percent(delay_percent),
-                seconds(delay_s)
-            )
+            let growth = match delay_percent < 100.0 {
+                true => format!("{} longer", percent(delay_percent)),
+                false => format!("{} times as long", number(1.0 + delay_percent / 100.0)),
+            };
+            format!("The usual statements took {growth}, {} each on average.", seconds(delay_s))
         }),
     ];
     let summary = parts.into_iter().flatten().reduce(|a, b| format!("{a} {b}"));

@@ -67,6 +67,16 @@ impl Member {
             && self.depth().map_or(is_same, |depth| depth == Depth::Consequence && (is_same || !other.is_minor))
     }
 
+    /// Whether this is an unexplained failure that the root cause of `other` does not explain either. In one finding,
+    /// that cause would be only a possibility.
+    fn would_hide(&self, other: &Self) -> bool {
+        self.symptom.class.tier() == Class::Errors.tier()
+            && self.depth().is_none()
+            && other.depth() == Some(Depth::Root)
+            && !other.is_minor
+            && !self.follows_from(other)
+    }
+
     fn node(&self) -> &str {
         &self.symptom.claim.node
     }
@@ -170,7 +180,7 @@ pub(super) fn merge(mut members: Vec<Member>) -> Vec<Incident> {
             incidents.iter().position(|incident| {
                 let mut local = incident.0.iter().filter(|known| known.node() == member.node());
                 (member.depth() < Some(Depth::Root) || local.clone().all(|known| known.depth() < Some(Depth::Root)))
-                    && local.any(|known| known.coincides_with(&member))
+                    && local.any(|known| known.coincides_with(&member) && !known.would_hide(&member))
             })
         };
         match linked.or_else(coinciding) {
@@ -393,6 +403,11 @@ mod tests {
         let denied = ("a", Class::Errors, 20, Some(("missing_privilege", Depth::Root, "a")));
         let expected = ["node_down b none", "errors a missing_privilege", "lock_waits a lock_holder"];
         assert_eq!(findings(&[LOCKS, denied, ("b", Class::Down, 20, None)]), expected);
+    }
+
+    #[test]
+    fn unexplained_errors_do_not_hide_the_cause_of_another_symptom() {
+        assert_eq!(findings(&[LOCKS, ("a", Class::Errors, 20, None)]), ["errors a none", "lock_waits a lock_holder"]);
     }
 
     #[test]

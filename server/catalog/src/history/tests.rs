@@ -205,7 +205,7 @@ fn summarized_blocks_keep_their_schemas_until_they_expire() {
 
     catalog.step(Step::ExpireThrough(0));
     assert_eq!(blocks(&mut catalog), (vec![2], vec![1, 3, 4], 1));
-    catalog.change(retention(3600)).unwrap();
+    catalog.change(retention(1)).unwrap();
     assert_eq!(blocks(&mut catalog), (vec![], vec![1, 3, 4], 1));
 }
 

@@ -350,7 +350,8 @@ test('a reader can change nothing, and is logged out when the account is dropped
 });
 
 test('a finding is acknowledged', async () => {
-  await tab.go('overview');
+  // Among the active findings, this one is listed under the node's incident once that fires.
+  await tab.go('overview?findings=all');
   const finding = tab.rows('Findings', 'database down');
   await button(finding, 'Acknowledge').click();
   await tab.confirm('Acknowledge');

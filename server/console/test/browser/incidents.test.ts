@@ -186,8 +186,8 @@ test("a lock's holder is one click from the Overview, and can be killed there", 
   for (const server of servers) {
     const holder = ask(server, server.holder).join();
     await tab.go('nodes?show=unhealthy&sort-nodes=Load.desc');
-    await sees(tab.rows('Nodes', `${server.type}/shop`), /critical|warning/, 'lock wait');
-    await sees(tab.rows('Nodes', `${server.type}/shop`).locator('[data-label=Load]'), /^[1-9]/);
+    await sees(tab.rows('All nodes', `${server.type}/shop`), /critical|warning/, 'lock wait');
+    await sees(tab.rows('All nodes', `${server.type}/shop`).locator('[data-label=Load]'), /^[1-9]/);
     await tab.go('overview');
     const incident = tab.rows('Findings', `${server.type}/shop`).filter({ hasText: 'Cause' });
     await sees(incident, `Includes lock wait: session ${holder} batch`);

@@ -52,7 +52,8 @@ impl Analyzer for ReportAnalyzer {
 
     fn analyze<'a>(&'a self, subject: &'a Subject, caller: &'a Caller) -> BoxFuture<'a, Result<Analysis, Error>> {
         Box::pin(async move {
-            let screening = (caller.rule() == Some(INCIDENT_RULE)).then_some(&*self.screening);
+            let is_continuous = matches!(subject, Subject::Current) && caller.rule() == Some(INCIDENT_RULE);
+            let screening = is_continuous.then_some(&*self.screening);
             let queries = Queries { engine: &self.engine, caller, screening, started: Instant::now() };
             let mut request = match subject {
                 Subject::Current => return current::analyze(&queries).await?.into_analysis(),

@@ -131,6 +131,7 @@ async fn continuous_screening_reads_each_interval_once_and_finds_the_same_incide
     let (mut replica, screening, mut kinds) = (Replica::current(), Screening::default(), Vec::new());
     for minute in 0..=13 {
         push_minute(&mut replica, 217 + minute);
+        replica.push("mysql/a", LOCKS, "");
         replica.sample();
         replica.derive_sample();
         let Some(start) = minute.checked_sub(6).filter(|start| *start >= 4) else { continue };
@@ -152,7 +153,7 @@ async fn continuous_screening_reads_each_interval_once_and_finds_the_same_incide
             kinds.push(project(&json!(remembered.findings), &["/kind"]));
         }
     }
-    assert!(kinds[0] != kinds[1] && kinds[1].as_array().unwrap().contains(&json!(["slower_statement"])), "{kinds:?}");
+    assert_eq!(json!(kinds), json!([[], [["slower_statement"]]]));
 }
 
 async fn report(replica: &mut Replica, has_totals: bool) -> Json {

@@ -102,7 +102,7 @@ fn has_new_plan(case: Case<'_>, symptom: &Symptom) -> Outcome<bool> {
     Ok(one.rise("", &["sum_no_index_used"], 0.3).is_some() || optional(new_scans(case, &one))?.is_some())
 }
 
-/// The statement's current plan, and the one before it.
+/// The statement's plan during the symptom, and the one before it.
 fn recorded_plans(case: Case<'_>, symptom: &Symptom) -> Outcome<Vec<Link>> {
     let Some(digest) = &symptom.digest else { return Ok(Vec::new()) };
     let sql = format!(
@@ -113,7 +113,10 @@ ORDER BY is_current DESC, first_seen DESC LIMIT 2",
         quote(digest)
     );
     let plans = case.query("Plans", sql)?;
-    let labeled = plans.rows.iter().zip(["The statement ran with this plan.", "It had this plan before."]);
+    // A plan that appeared at the onset is the one to blame, even if a rollback has since restored the old one.
+    let mut rows: Vec<_> = plans.rows.iter().collect();
+    rows.sort_by_key(|row| row.time("first_seen") < Some(case.onset().range.from));
+    let labeled = rows.into_iter().zip(["The statement ran with this plan.", "It had this plan before."]);
     Ok(labeled.map(|(row, text)| plans.claim(text).about(row.text("plan")).at(row.time("first_seen"))).collect())
 }
 
