@@ -160,7 +160,7 @@ pub(crate) fn at(history: &History, point: Point) -> Result<Sample, Error> {
 }
 
 /// The last sample before those that the replica needs several seconds more to write, if a range that ends now should
-/// stop there. Rules read exactly their own sample, and whoever takes a sample expects to find it.
+/// stop there. Rules read exactly their own sample, and a range never omits a sample from `CREATE SAMPLE`.
 pub(crate) fn before_delayed(view: &ReadContext) -> Option<&Sample> {
     let (history, first) = (view.state.history(), view.live.delayed_sample().filter(|_| !view.reader.is_rule())?);
     let is_awaited = first > history.latest_id() || history.samples_in(first..=u64::MAX).any(|sample| sample.is_manual);
