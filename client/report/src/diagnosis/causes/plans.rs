@@ -1,6 +1,6 @@
 //! Why a statement does more work per execution.
 
-use super::settings::Trigger::{Changed, Lowered};
+use super::settings::Trigger::{Changed, Lowered, SetTo};
 use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES, settings};
 use crate::diagnosis::case::{Case, Outcome, found, heaviest, optional, require};
 use crate::diagnosis::evidence::Engine;
@@ -272,7 +272,7 @@ pub(super) const SPILL: Cause = Cause {
 };
 
 /// The statement reads more, or is clearly slower, since a setting of the planner changed. This is measured only with
-/// evidence of a new plan.
+/// evidence of a new plan, or if the statement reads more and the setting forbids reading through indexes.
 pub(super) const PLANNER_SETTING: Cause = Cause {
     id: "planner_setting",
     title: "Changed planner setting",
@@ -281,8 +281,12 @@ pub(super) const PLANNER_SETTING: Cause = Cause {
             eq_range* max_seeks* tidb_opt* use_stat_tables";
         let work = optional(changed_work(case, symptom))?;
         require(work.is_some() || symptom.class == Slower)?;
-        let change = settings::changed(case.onset(), symptom, &[Changed(NAMES), Lowered("work_mem")])?;
-        with_plan(case, symptom, change.measured_if(has_new_plan(case, symptom)?).through(work))
+        let changed = |triggers: &[_]| settings::changed(case.onset(), symptom, triggers);
+        let change = match optional(changed(&[SetTo("enable_index* enable_bitmapscan", "off")]))? {
+            Some(change) if work.is_some() => change,
+            _ => changed(&[Changed(NAMES), Lowered("work_mem")])?.measured_if(has_new_plan(case, symptom)?),
+        };
+        with_plan(case, symptom, change.through(work))
     },
     ..PLANS
 };
