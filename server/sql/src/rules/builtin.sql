@@ -28,8 +28,8 @@ WHERE status = 'down' AND {expects_pushes};
 -- Writes are attempted, and practically none succeeds. The leader also runs this rule between samples.
 -- MySQL counts a statement when it starts, except one that read-only mode rejects, and does not tell whether a failed
 -- prepared statement is a write. Its Handler_write includes temporary tables. MariaDB has no Innodb_rows_inserted.
--- PostgreSQL's tup_inserted, tup_updated and tup_deleted also show writes inside functions. A server without rates has
--- no `succeeded`, and so no finding.
+-- PostgreSQL's tup_inserted, tup_updated and tup_deleted also show writes inside functions, and writes.rows_per_second
+-- is their rate without single bursts. A server without rates has no `succeeded`, and so no finding.
 CREATE RULE writes_failing SEVERITY CRITICAL FOR '10s'
 HINT 'Applications cannot write to this database. See cluster_lock_waits and cluster_processlist for what writes wait for, and cluster_database_errors for why they fail.'
 AS WITH readings AS (
@@ -44,13 +44,13 @@ AS WITH readings AS (
     MAX(IF(name = 'writes.succeeded', per_second, NULL)) AS commands,
     MAX(IF(name = 'writes.attempted_per_second', number, NULL)) AS attempted,
     MAX(IF(name = 'writes.completed_per_second', number, NULL)) AS completed,
-    SUM(IF(name LIKE '%.tup%', per_second, NULL)) AS tuples
+    COALESCE(MAX(IF(name = 'writes.rows_per_second', number, NULL)), SUM(IF(name LIKE '%.tup%', per_second, NULL))) AS tuples
   FROM cluster_status
   WHERE status = 'up' AND (name IN ('Com_insert', 'Com_insert_select', 'Com_update', 'Com_update_multi', 'Com_delete',
       'Com_delete_multi', 'Com_replace', 'Com_replace_select', 'Com_load', 'Innodb_rows_inserted', 'Handler_write',
       'Handler_update', 'Handler_delete', 'Access_denied_errors', 'statements.write_errors', 'statements.prepared_errors',
       'writes.read_only', 'writes.succeeded', 'writes.failed', 'writes.logged_errors', 'writes.attempted_per_second',
-      'writes.completed_per_second')
+      'writes.completed_per_second', 'writes.rows_per_second')
     OR name LIKE '%.tup%ted')
   GROUP BY node_type, node_id
 ), failures AS (

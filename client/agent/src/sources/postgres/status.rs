@@ -1,6 +1,7 @@
 //! The `status` table.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
 use serde_json::{Map, Value as Json};
 
@@ -21,6 +22,8 @@ const OTHER_DATABASES: &str = "(other databases)";
 
 /// The only numeric column of `pg_stat_database` that is not a counter.
 const GAUGE: &str = "numbackends";
+
+const CHANGED_ROWS: [&str; 3] = ["tup_inserted", "tup_updated", "tup_deleted"];
 
 /// Queries of `schema`, `name` and `value`. Without a name, the value is a row of `pg_stat_database` in JSON.
 pub(super) fn queries(server: &Server) -> Vec<String> {
@@ -93,6 +96,7 @@ pub(super) struct DatabaseCounters {
     others: BTreeMap<String, Map<String, Json>>,
     /// The summed increases of the unlisted databases. They do not decrease when a database is dropped.
     sums: BTreeMap<String, f64>,
+    changed_rows: writes::SustainedRate,
 }
 
 impl DatabaseCounters {
@@ -109,6 +113,11 @@ impl DatabaseCounters {
         }
         if !databases.is_empty() {
             self.add_databases(databases, &mut variables);
+            let changes = variables.iter().filter(|variable| CHANGED_ROWS.contains(&variable.name.as_str()));
+            let total = changes.filter_map(|variable| variable.value.parse::<f64>().ok()).sum();
+            if let Some(rate) = self.changed_rows.next(Instant::now(), total) {
+                variables.push(("writes.rows_per_second".to_owned(), format!("{rate:.3}")).into());
+            }
         }
         variables.sort_by(|a, b| a.schema.cmp(&b.schema));
         variables

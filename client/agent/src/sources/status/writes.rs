@@ -1,5 +1,7 @@
 //! Recognizes writes, for the `writes.*` status variables that the rule `writes_failing` reads.
 
+use std::time::Instant;
+
 use unum_proto::model::{TableSnapshot, Value};
 use unum_proto::schemas::current::STATEMENTS_SUMMARY;
 
@@ -38,6 +40,24 @@ pub(in crate::sources) fn executions_per_second(tables: &[TableSnapshot]) -> Opt
     total
 }
 
+/// The rate of changed rows that has lasted for two polls. A server's own writes, such as those of PostgreSQL's
+/// automatic `ANALYZE`, come in single bursts and do not show that applications can write.
+#[derive(Debug, Default)]
+pub(in crate::sources) struct SustainedRate {
+    previous: Option<(Instant, f64)>,
+    rate: Option<f64>,
+}
+
+impl SustainedRate {
+    /// Takes a reading of the counter. Returns `None` for the first one, and after a reset.
+    pub(in crate::sources) fn next(&mut self, now: Instant, total: f64) -> Option<f64> {
+        let previous = self.previous.replace((now, total)).filter(|(at, before)| *at < now && *before <= total);
+        let rate = previous.map(|(at, before)| (total - before) / (now - at).as_secs_f64());
+        let earlier = std::mem::replace(&mut self.rate, rate);
+        rate.map(|rate| earlier.map_or(rate, |earlier| rate.min(earlier)))
+    }
+}
+
 /// The counters of succeeded and failed writes, from the fields of Redis's `INFO`. A module's command has a dot in its
 /// name and may be a write, so only its successes count.
 pub(in crate::sources) fn of_redis(fields: &[(&str, &str)]) -> [(String, String); 2] {
@@ -73,6 +93,16 @@ mod tests {
             ("role", "master"),
         ];
         assert_eq!(of_redis(&fields).map(|(_, count)| count), ["3", "22"]);
+    }
+
+    #[test]
+    fn a_single_burst_is_no_sustained_rate() {
+        let (mut rate, mut now) = (SustainedRate::default(), Instant::now());
+        let rates = [0.0, 0.0, 50.0, 50.0, 100.0, 200.0, 10.0].map(|total| {
+            now += std::time::Duration::from_secs(5);
+            rate.next(now, total)
+        });
+        assert_eq!(rates, [None, Some(0.0), Some(0.0), Some(0.0), Some(0.0), Some(10.0), None]);
     }
 
     #[test]
