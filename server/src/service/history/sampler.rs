@@ -14,6 +14,7 @@ use unum_proto::stored::history_step::Kind as Step;
 
 use super::HistoryService;
 use crate::service::pushed_rows;
+use crate::service::rules::URGENT_RULE;
 
 /// How often to check for a change of the history policy or the leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -30,20 +31,33 @@ fn nodes_with_sources(state: &State) -> usize {
     pushed_rows::table(state, "sources").map_or(0, |table| table.snapshots.len().min(EARLY_NODES_MAX))
 }
 
+/// Whether an outage was detected after the latest sample. Its cause can be analyzed only with another one.
+fn has_unsampled_outage(state: &State) -> bool {
+    let Some(latest) = state.history().latest() else { return false };
+    state.rules().open_of(URGENT_RULE).any(|(_, finding)| finding.fired_at_us > Some(latest.at_us))
+}
+
 pub(super) async fn run(service: HistoryService) {
     let group = &service.group;
     // Only the default interval is adjusted. Any other was chosen by the operator, and is kept exactly.
     let default_interval_s = History::default().policy().interval_s;
     let (mut scheduled_for, mut due) = (None, Instant::now());
     let (mut most_nodes, mut early_through_id) = (nodes_with_sources(&group.state_reader().newest()), 0);
+    // Outages bring at most one sample per interval forward.
+    let mut may_hasten_at = Instant::now();
     loop {
-        let (level, policy, latest, nodes) = {
+        let (level, policy, latest, nodes, has_outage) = {
             let state = group.state_reader().newest();
-            (state.level(), state.history().policy(), state.history().latest().copied(), nodes_with_sources(&state))
+            let (history, nodes) = (state.history(), nodes_with_sources(&state));
+            (state.level(), history.policy(), history.latest().copied(), nodes, has_unsampled_outage(&state))
         };
         let after_id = latest.map_or(0, |latest| latest.id);
         if nodes > most_nodes {
             (most_nodes, early_through_id) = (nodes, after_id + EARLY_SAMPLES);
+        }
+        if has_outage && Instant::now() >= may_hasten_at {
+            may_hasten_at = Instant::now() + Duration::from_secs(default_interval_s);
+            early_through_id = early_through_id.max(after_id + 1);
         }
         let is_early = after_id < early_through_id && policy.interval_s == default_interval_s;
         let interval_s = if is_early { EARLY_INTERVAL_S } else { policy.interval_s };
