@@ -46,6 +46,8 @@ export interface FleetNode extends NodeRow {
   failure?: string;
   /** When the node's health last changed. A failing source does not advance `status_since`. */
   since: string | null;
+  /** Whether the node stopped pushing because it was removed from its agent. */
+  isRetired?: boolean;
   labelList: string[];
   /** The lower-case text that the filter searches. */
   searchText: string;
@@ -54,8 +56,12 @@ export interface FleetNode extends NodeRow {
 /** Labels with this prefix are Unum's own bookkeeping. */
 const INTERNAL_PREFIX = 'unum.';
 
+const RETIRED_LABEL = 'unum.retired';
+
+const parseLabels = (json: string | null) => JSON.parse(json ?? '{}') as Record<string, string>;
+
 export function labelList(json: string | null): string[] {
-  return Object.entries(JSON.parse(json ?? '{}') as Record<string, string>)
+  return Object.entries(parseLabels(json))
     .filter(([name]) => !name.startsWith(INTERNAL_PREFIX))
     .map(([name, value]) => `${name}=${value}`);
 }
@@ -80,7 +86,8 @@ WHERE state = 'failing'
 LIMIT ${NODES_MAX}`);
   const findings = useQuery<FindingsRow>(sql`
 SELECT node_type, node_id, COUNT(IF(severity = 'critical', 1, NULL)) AS critical, MIN(started_at) AS started_at,
-  GROUP_CONCAT(DISTINCT IF(rule = ${INCIDENT_RULE}, COALESCE(item, rule), rule)) AS names
+  COALESCE(GROUP_CONCAT(DISTINCT CASE WHEN rule = ${INCIDENT_RULE} THEN COALESCE(item, rule)
+    WHEN incident_id IS NULL THEN rule END), MIN(rule)) AS names
 FROM inspection.findings
 WHERE node_id IS NOT NULL AND severity <> 'info' AND fired_at <= ${time.to}
   AND (resolved_at IS NULL OR resolved_at > ${time.to})
@@ -100,7 +107,9 @@ LIMIT ${NODES_MAX}`);
       const words = [nodeName(row), row.status, row.ip, row.version, own?.severity, own?.titles, ...labels];
       const findingsSince = row.status === 'up' ? own?.since : undefined;
       const since = failures && row.status !== 'down' ? failures[0].last_success : (findingsSince ?? row.status_since);
-      return { ...row, failure, findings: own, since, labelList: labels, searchText: words.join(' ').toLowerCase() };
+      const isRetired = row.status !== 'up' && RETIRED_LABEL in parseLabels(row.labels);
+      const searchText = words.join(' ').toLowerCase();
+      return { ...row, failure, findings: own, since, isRetired, labelList: labels, searchText };
     });
   }, [query.answer, sources.answer, findings.answer]);
   return { query, sources, findings, nodes };

@@ -28,6 +28,7 @@ test("a node's health is its worst problem", () => {
   assert.equal(label('stale', 'warning'), 'stale');
   assert.equal(label('stale', 'critical', 'refused'), 'unreachable');
   assert.equal(label('down', 'critical'), 'down');
+  assert.equal(health({ status: 'down', isRetired: true }).label, 'retired');
 });
 
 test('a program opens on its tables, even if they have the names of database tables', () => {

@@ -116,7 +116,9 @@ export function NodeList({ params, fleet }: { params: URLSearchParams; fleet: Fl
   const matches = useMemo(() => {
     const words = filter.toLowerCase().split(/\s+/);
     return nodes.filter(
-      (node) => (show === 'all' || !isHealthy(node)) && words.every((word) => node.searchText.includes(word)),
+      (node) =>
+        (show === 'all' || !(isHealthy(node) || node.isRetired)) &&
+        words.every((word) => node.searchText.includes(word)),
     );
   }, [nodes, filter, show]);
   return (

@@ -15,10 +15,11 @@ export function utilizationTone(percent: number | null): Tone | undefined {
   return percent < CRITICAL_PERCENT ? 'warning' : 'critical';
 }
 
-type Condition = Pick<FleetNode, 'status' | 'failure' | 'findings'>;
+type Condition = Pick<FleetNode, 'status' | 'failure' | 'findings' | 'isRetired'>;
 
 /** The node's worst problem. */
-export function health({ status, failure, findings }: Condition): { label: string; tone: Tone } {
+export function health({ status, failure, findings, isRetired }: Condition): { label: string; tone: Tone } {
+  if (isRetired) return { label: 'retired', tone: 'neutral' };
   if (status === 'down') return { label: 'down', tone: 'critical' };
   // A node whose agent pushes but cannot read its database is `stale` in SQL, which understates the problem.
   if (failure && status !== 'up') return { label: 'unreachable', tone: 'critical' };
@@ -29,4 +30,4 @@ export function health({ status, failure, findings }: Condition): { label: strin
 }
 
 /** Sorts the least healthy nodes first. */
-export const healthRank = (node: Condition) => ['critical', 'warning', 'good'].indexOf(health(node).tone);
+export const healthRank = (node: Condition) => ['critical', 'warning', 'good', 'neutral'].indexOf(health(node).tone);

@@ -73,7 +73,8 @@ function counts(nodes: FleetNode[]): string {
 }
 
 export function HeatMap() {
-  const { query, sources, findings, nodes } = useNodes();
+  const { query, sources, findings, nodes: all } = useNodes();
+  const nodes = all.filter((node) => !node.isRetired);
   const [metric, setMetric] = useChoice('color', METRICS, 'cpu');
   return (
     <Panel
