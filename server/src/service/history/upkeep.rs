@@ -45,7 +45,7 @@ pub(super) async fn run(service: HistoryService) {
                 unum_sql::increases::summarize(store, &history)
             };
             if let Err(error) = service.blocking(delete).await {
-                tracing::warn!(%error, "cannot delete purged or expired history");
+                tracing::warn!(%error, "cannot purge, expire or summarize history");
                 purge_at = Instant::now() + RETRY_AFTER;
             }
         }
