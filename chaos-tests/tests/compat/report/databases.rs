@@ -192,7 +192,11 @@ async fn real_database_incidents_appear_among_the_top_findings_of_the_report() -
     let findings = &report["findings"];
     // The blocked statements were slow too, but their time is part of the lock findings.
     assert_eq!(list(findings).len(), 5, "{:#}", without_sql(findings));
-    assert!(list(findings).is_sorted_by(|a, b| a["db_time_s"].as_f64() >= b["db_time_s"].as_f64()));
+    let rank = |finding: &serde_json::Value| {
+        let severity = ["info", "warning", "critical"].iter().position(|name| finding["severity"] == *name);
+        (severity.unwrap(), finding["db_time_s"].as_f64())
+    };
+    assert!(list(findings).is_sorted_by(|a, b| rank(a) >= rank(b)), "{:#}", without_sql(findings));
     for ((server, (executions, seconds)), session) in servers.iter().zip(scans).zip(holders) {
         let finding = only(findings, server.node, "statement", BY_CUSTOMER);
         assert_eq!(finding["kind"], "slower_statement");

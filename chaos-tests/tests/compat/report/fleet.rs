@@ -142,25 +142,31 @@ async fn report_ranks_and_groups_findings_and_omits_data_that_the_user_may_not_r
         |one: &serde_json::Value| json!([one["kind"], one["node"], one["other_nodes"], seconds(&one["db_time_s"])]);
     let mut ranked: Vec<_> = list(findings).iter().map(brief).collect();
     // Ignore this finding's cost, which depends on the lengths of the two sample intervals.
-    ranked[1][3].take();
+    ranked[3][3].take();
     let expected = json!([
         ["node_down", "host/gone", 0, null],
-        ["failing_statement", "mysql/busy", 0, null],
         ["replication", "redis/r", 0, null],
         ["slower_statement", "mysql/s0", SHARDS - 1, 2580],
-        ["new_statement", "redis/r", 0, 500],
+        ["failing_statement", "mysql/busy", 0, null],
         ["waits", "postgres/p", 0, 200],
+        ["new_statement", "redis/r", 0, 500],
     ]);
     assert_eq!(json!(ranked), expected);
+    let severities = Vec::from_iter(list(findings).iter().map(|finding| &finding["severity"]));
+    assert_eq!(severities, ["critical", "critical", "critical", "warning", "warning", "info"]);
     check_cited_sql(&client, &report).await?;
 
-    assert_eq!(findings[1]["cause"]["statement"], "SELECT frequent");
-    let setting = &findings[3]["cause"]["summary"];
-    assert_eq!(setting, "Setting optimizer was changed from old to new; no SET CONFIG statement is recorded.");
+    // Only timing connects the frequent statement to the errors, and the setting to the slowdown.
+    assert!(findings[3]["cause"].is_null() && findings[2]["cause"].is_null(), "{:#}", without_sql(findings));
+    assert_eq!(findings[3]["runner_up"]["statement"], "SELECT frequent");
+    assert_eq!(
+        findings[2]["runner_up"]["summary"],
+        "Possibly related: Setting optimizer was changed from old to new; no SET CONFIG statement is recorded."
+    );
     assert_eq!(only(&table(&report, "settings")["rows"], "mysql/s0", "setting", "")["nodes"], SHARDS);
-    let upgrade = only(&findings[2]["changes"], "redis/r", "text", "process");
+    let upgrade = only(&findings[1]["changes"], "redis/r", "text", "process");
     assert_eq!(upgrade["text"], "The process restarted with version 7.2, after 7.0.");
-    assert!(has(&only(&findings[2]["changes"], "redis/r", "kind", "new_statement")["statement"], "keys"));
+    assert!(has(&only(&findings[1]["changes"], "redis/r", "kind", "new_statement")["statement"], "keys"));
 
     let top = &table(&report, "top_statements")["rows"];
     assert_eq!(only(top, "mysql/s0", "digest", "hot")["executions"], 100 * SHARDS);
