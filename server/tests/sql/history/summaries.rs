@@ -49,6 +49,19 @@ async fn totals_are_the_same_after_their_samples_have_expired() {
 }
 
 #[tokio::test]
+async fn a_block_keeps_its_first_interval_if_its_predecessor_is_summarized_before_it_is_complete() {
+    for summarized_at in [61, 70] {
+        let mut replica = Replica::current();
+        add_samples(&mut replica, summarized_at);
+        step(&mut replica, Step::SummarizeThrough(0));
+        add_samples(&mut replica, 125 - summarized_at);
+        step(&mut replica, Step::SummarizeThrough(1));
+        replica.check("SELECT SUM(exec_count) FROM totals('statements_summary', 1, 125)", "124").await;
+        replica.check_warnings(&[]);
+    }
+}
+
+#[tokio::test]
 async fn a_query_says_which_totals_it_lacks() {
     const TOTAL: &str = "SELECT SUM(exec_count) FROM totals('statements_summary', ";
     const RETENTION: &str = "SELECT content, first_sample_id FROM information_schema.history_retention";

@@ -44,10 +44,14 @@ impl Merge {
     /// # Errors
     /// If a sample cannot be read, or the file cannot be created.
     pub fn start(store: &Store, history: &History, header: &Header) -> Result<Self, Error> {
-        let samples = header.samples.iter().map(|sample| history.sample(sample.id).copied()).collect::<Option<_>>();
+        let indexed = |id: u64| history.sample(id).or(history.summarized(id)).copied();
+        let samples = header.samples.iter().map(|sample| indexed(sample.id)).collect::<Option<_>>();
         let selection = samples.and_then(|samples| Selection::complete(history, &header.table, samples));
         let selection = selection.ok_or_else(|| Error::Internal("the samples have no increases to store".into()))?;
-        let stored = selection.samples.iter().filter(|sample| is_stored(history, &header.table, sample));
+        let stored = selection
+            .samples
+            .iter()
+            .filter(|sample| !sample.is_summarized && is_stored(history, &header.table, sample));
         let is_totals = header.content == Content::Totals;
         Ok(Self {
             access: Access { store: store.clone(), history: history.clone(), node_bytes_max: BYTES_MAX, budget: None },

@@ -31,10 +31,19 @@ pub fn missing_files(store: &Store, history: &History, through: u64) -> Vec<Head
 }
 
 fn missing_of(store: &Store, history: &History, table: &TableName, through: u64) -> Vec<Header> {
-    let mut samples: Vec<Sample> = samples::readable(history).copied().collect();
-    retain_known(history, table, &mut samples);
     let mut files = store.derived();
     files.retain(|file| file.header().table == *table);
+    // The interval from a summarized sample to the next block cannot be computed again, so merged files take it over.
+    let is_continued = |before: &&Sample| {
+        let mut headers = files.iter().map(|file| file.header());
+        headers.any(|header| header.content != Content::Totals && header.samples[0] == SampleRef::from(*before))
+    };
+    let mut samples: Vec<Sample> = Vec::new();
+    for sample in samples::readable(history) {
+        samples.extend(history.summarized(sample.id - 1).filter(is_continued));
+        samples.push(*sample);
+    }
+    retain_known(history, table, &mut samples);
     let mut missing = Vec::new();
     for length in [SHORT_RUN, BLOCK_SAMPLES, LONG_RUN] {
         let content = if length == LONG_RUN { Content::Totals } else { Content::IncreasesAndTotals };
@@ -58,7 +67,8 @@ fn missing_of(store: &Store, history: &History, table: &TableName, through: u64)
                 && last <= through
                 && !files.iter().any(|file| covers(file.header()))
                 && run.iter().any(|sample| is_stored(history, table, sample))
-                && run.iter().all(|sample| store.has(sample.into()))
+                && (run[0].is_summarized || store.has((&run[0]).into()))
+                && ends.iter().all(|sample| !sample.is_summarized && store.has(sample.into()))
                 && let Some(selection) = Selection::complete(history, table, run.to_vec())
             {
                 missing.push(stored::header(&selection, content));
