@@ -106,6 +106,8 @@ async fn a_range_that_ends_now_omits_a_sample_that_is_slow_to_write() {
         replica.check(&format!("SELECT MAX(sample_id) FROM {source}"), "3").await;
         replica.check_warnings(&["still writing the latest sample, so the range ends at sample 3"]);
     }
+    let latest = "SELECT MAX(sample_id) FROM information_schema.history_samples";
+    replica.check(&format!("SELECT MAX(sample_id) FROM history.jobs WHERE sample_id = ({latest})"), "3").await;
     for source in ["history.jobs WHERE sample_id <= 4", "history.jobs WHERE sample_id > 3", "changes('jobs', 1, 4)"] {
         replica.fails(&format!("SELECT * FROM {source}"), "sample 4 is not available").await;
     }

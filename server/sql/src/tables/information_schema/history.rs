@@ -8,7 +8,7 @@ use unum_proto::model::{Row, TableName};
 use unum_proto::typed_rows;
 
 use crate::history::HistoryTable;
-use crate::history::samples::{Gap, gaps};
+use crate::history::samples::{Gap, before_delayed, gaps};
 use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
@@ -31,8 +31,10 @@ pub(super) static SAMPLES: SystemTable = SystemTable {
     rows: |view| sample_rows(view).collect(),
 };
 
+/// Omits the samples that scans omit, so that a join or a subquery does not select a sample without rows.
 pub(crate) fn sample_rows(view: &ReadContext) -> RowIter<'_> {
-    Box::new(view.state.history().samples().map(sample_row))
+    let last = before_delayed(view).map_or(u64::MAX, |last| last.id);
+    Box::new(view.state.history().samples_in(0..=last).map(sample_row))
 }
 
 typed_rows! {
