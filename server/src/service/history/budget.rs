@@ -1,7 +1,9 @@
 //! Keeps the history within its size limit. The oldest samples go first, and their totals later.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use tokio::time::Instant;
 use unum_catalog::history::History;
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::history_step::Kind as Step;
@@ -11,24 +13,48 @@ use super::HistoryService;
 /// The share of the limit that totals may keep while samples expire.
 const TOTALS_PERCENT_MAX: u64 = 75;
 
+/// How long a replica may stay well above the limit before it deletes its own totals. The leader acts much sooner.
+const OVERRUN_TIME_MAX: Duration = Duration::from_secs(600);
+
 /// Proposes one step, if the files of this replica exceed the limit. The summaries of `history` must be written.
 pub(super) async fn enforce(service: &HistoryService, history: &History) {
-    let block_bytes = service.block_bytes();
-    let bytes_of = |block: &u64| block_bytes.get(block).copied().unwrap_or(0);
-    let mut summarized: BTreeMap<u64, u64> = history.summarized_blocks().into_iter().map(|block| (block, 0)).collect();
-    for file in service.store.derived() {
-        summarized.entry(file.header().block()).and_modify(|bytes| *bytes += file.disk_bytes());
-    }
-    let sizes = Sizes {
-        limit: history.policy().bytes_max,
-        retained: history.blocks().iter().map(bytes_of).sum(),
-        expirable: history.expirable_blocks().iter().map(|block| (*block, bytes_of(block))).collect(),
-        summarized,
-    };
-    if let Some(step) = sizes.step(service.group.state_reader().newest().level())
+    if let Some(step) = Sizes::of(service, history).step(service.group.state_reader().newest().level())
         && service.propose(step).await
     {
         tracing::info!(?step, "expired history early to stay within its size limit");
+    }
+}
+
+/// Deletes this replica's oldest totals if they keep it above the limit. That happens when the leader lacks them,
+/// because it joined later. `within_at` is when there was last no such excess.
+pub(super) fn trim_totals(service: &HistoryService, history: &History, within_at: &mut Instant) {
+    match Sizes::of(service, history).overrun() {
+        None => *within_at = Instant::now(),
+        Some(last) if within_at.elapsed() > OVERRUN_TIME_MAX => service.discard_totals(history, last),
+        Some(_) => {}
+    }
+}
+
+impl HistoryService {
+    /// The size of the totals of each summarized block for which this replica has any.
+    pub(super) fn totals_bytes(&self, history: &History) -> BTreeMap<u64, u64> {
+        let (mut bytes, summarized) = (BTreeMap::new(), history.summarized_blocks());
+        for file in self.store.derived().iter().filter(|file| summarized.contains(&file.header().block())) {
+            *bytes.entry(file.header().block()).or_default() += file.disk_bytes();
+        }
+        bytes
+    }
+
+    /// Discards this replica's totals of the summarized blocks up to `last`.
+    pub(super) fn discard_totals(&self, history: &History, last: u64) {
+        tracing::warn!(through_block = last, "deleting this replica's oldest history totals to free space");
+        let mut blocks = history.summarized_blocks();
+        blocks.retain(|block| *block <= last);
+        self.store
+            .derived()
+            .iter()
+            .filter(|file| blocks.contains(&file.header().block()))
+            .for_each(|file| file.discard());
     }
 }
 
@@ -42,6 +68,23 @@ struct Sizes {
 }
 
 impl Sizes {
+    fn of(service: &HistoryService, history: &History) -> Self {
+        let block_bytes = service.block_bytes();
+        let bytes_of = |block: &u64| block_bytes.get(block).copied().unwrap_or(0);
+        Self {
+            limit: history.policy().bytes_max,
+            retained: history.blocks().iter().map(bytes_of).sum(),
+            expirable: history.expirable_blocks().iter().map(|block| (*block, bytes_of(block))).collect(),
+            summarized: service.totals_bytes(history),
+        }
+    }
+
+    /// The last block of the totals that exceed the limit by more than replicas usually differ.
+    fn overrun(&self) -> Option<u64> {
+        let bytes = self.retained + self.summarized.values().sum::<u64>();
+        last_to_free(&self.summarized, bytes.saturating_sub(self.limit).saturating_sub(self.limit / 8))
+    }
+
     fn step(&self, level: FeatureLevel) -> Option<Step> {
         let totals: u64 = self.summarized.values().sum();
         let excess = (self.retained + totals).saturating_sub(self.limit);
@@ -70,6 +113,14 @@ fn last_to_free(blocks: &BTreeMap<u64, u64>, mut bytes: u64) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_replica_deletes_only_the_totals_that_keep_it_well_above_the_limit() {
+        for (retained, summarized, expected) in [(1000, 12, None), (1000, 75, Some(62)), (5000, 0, None)] {
+            let summarized = (0..summarized).map(|block| (block, 10)).collect();
+            assert_eq!(Sizes { limit: 1000, retained, expirable: BTreeMap::new(), summarized }.overrun(), expected);
+        }
+    }
 
     #[test]
     fn samples_give_way_to_totals_until_those_fill_their_share() {

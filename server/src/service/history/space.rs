@@ -144,8 +144,8 @@ impl HistoryService {
         }
     }
 
-    /// Tries to free disk space by dropping this replica's oldest expirable block. Returns whether the block was
-    /// deleted or expired.
+    /// Tries to free disk space by dropping this replica's oldest expirable block, or its oldest totals if the
+    /// samples alone would not suffice. Returns whether anything was deleted or expired.
     async fn give_up_block(&self, space: Space) -> bool {
         let (history, mut sizes) = (self.index(), self.block_bytes());
         let expirable = history.expirable_blocks();
@@ -154,7 +154,12 @@ impl HistoryService {
             sizes.iter().filter(|(block, _)| is_recent(&history, **block) == recent).map(|(_, bytes)| bytes).sum()
         };
         let oldest = sizes.keys().next().copied().filter(|_| space.needs_deletion(total(false), total(true)));
-        let Some(block) = oldest else { return false };
+        let Some(block) = oldest else {
+            let totals = self.totals_bytes(&history);
+            let is_enough = space.needs_deletion(total(false) + totals.values().sum::<u64>(), total(true));
+            let oldest = totals.keys().next().filter(|_| is_enough);
+            return oldest.inspect(|block| self.discard_totals(&history, **block)).is_some();
+        };
 
         let voters = self.voters();
         let is_voter = voters.iter().any(|voter| voter.id == self.group.replica());

@@ -25,7 +25,7 @@ const MISSING_GRACE: Duration = Duration::from_secs(10);
 pub(super) async fn run(service: HistoryService) {
     let (mut purge_at, mut seal_at) = (Instant::now(), Instant::now());
     let (mut verify_at, mut verified) = (Instant::now() + VERIFY_INTERVAL, None);
-    let mut complete_at = Instant::now();
+    let (mut complete_at, mut within_limit_at) = (Instant::now(), Instant::now());
     loop {
         ticker::next(INTERVAL).await;
         let history = service.index();
@@ -64,6 +64,7 @@ pub(super) async fn run(service: HistoryService) {
         if service.group.leads_with_majority() {
             budget::enforce(&service, &history).await;
         }
+        budget::trim_totals(&service, &history, &mut within_limit_at);
     }
 }
 
