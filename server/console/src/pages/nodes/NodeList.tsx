@@ -151,7 +151,7 @@ export function NodeList({ params, fleet }: { params: URLSearchParams; fleet: Fl
     >
       {() =>
         matches.length > 0 ? (
-          <DataTable label="Nodes" columns={columns} rows={matches} pageSize={PAGE_SIZE} />
+          <DataTable label="Nodes" columns={columns} rows={matches} rowKey={nodeName} pageSize={PAGE_SIZE} />
         ) : (
           <Empty>No node matches the filter.</Empty>
         )
