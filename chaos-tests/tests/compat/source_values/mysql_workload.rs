@@ -87,8 +87,8 @@ async fn workload(kind: Kind) -> anyhow::Result<()> {
     ask("SELECT SLEEP(0.15) AS newly")?;
     monitor.expect(&format!("SELECT exec_count {summary} AND digest_text LIKE '%newly%'"), "1").await;
 
-    // One session sleeps all the time, and one waits for its lock.
-    monitor.restart(&node("n", &url, ""))?;
+    // One session sleeps all the time, and one waits for its lock. On a busy host, the budget would slow the sampling.
+    monitor.restart(&node("n", &url, "cost_budget = 100"))?;
     let holds =
         format!("USE app; BEGIN; UPDATE t SET v = 'b' WHERE id = 1; {}", "SELECT SLEEP(0.1) AS busy;".repeat(3000));
     let _holder = server.begin(&holds)?;

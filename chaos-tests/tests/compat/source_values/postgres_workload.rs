@@ -34,7 +34,8 @@ async fn published_workload_statistics_match_the_postgres_server() -> anyhow::Re
     let counts = "SELECT seq_tup_read, n_tup_ins, n_tup_del, n_dead_tup, 'true 1' FROM pg_stat_user_tables WHERE relname = 't' \
         AND n_tup_del = 1 AND last_analyze IS NOT NULL";
     let counts = until("the statistics are flushed", async || ask(counts).ok().filter(|row| !row.is_empty())).await?;
-    let mut monitor = Monitor::start(&node("n", &url, "")).await?;
+    // On a busy host, the budget would slow the sampling of sessions.
+    let mut monitor = Monitor::start(&node("n", &url, "cost_budget = 100")).await?;
 
     let activity = "SELECT rows_scanned, rows_inserted, rows_deleted, dead_rows, has_primary_key, last_vacuum IS NULL \
         AND last_analyze IS NOT NULL AS analyzed FROM cluster_table_activity WHERE schema_name = 'app.public' AND table_name = 't'";
