@@ -29,7 +29,8 @@ WHERE status = 'down' AND {expects_pushes};
 -- MySQL counts a statement when it starts, except one that read-only mode rejects, and does not tell whether a failed
 -- prepared statement is a write. Its Handler_write includes temporary tables. MariaDB has no Innodb_rows_inserted.
 -- PostgreSQL's tup_inserted, tup_updated and tup_deleted also show writes inside functions, and writes.rows_per_second
--- is their rate without single bursts. A server without rates has no `succeeded`, and so no finding.
+-- is their rate without single bursts. A failed write can have counted a row first. A server without rates has no
+-- `succeeded`, and so no finding.
 CREATE RULE writes_failing SEVERITY CRITICAL FOR '10s'
 HINT 'Applications cannot write to this database. See cluster_lock_waits and cluster_processlist for what writes wait for, and cluster_database_errors for why they fail.'
 AS WITH readings AS (
@@ -60,7 +61,7 @@ AS WITH readings AS (
   FROM readings
 ), outcomes AS (
   SELECT node_type, node_id, failed, COALESCE(started, 0) AS started,
-    COALESCE(commands, GREATEST(tuples, COALESCE(completed, 0)), LEAST(changed, GREATEST(started - failed, 0))) AS succeeded
+    COALESCE(commands, GREATEST(tuples - failed, COALESCE(completed, 0)), LEAST(changed, GREATEST(started - failed, 0))) AS succeeded
   FROM failures
 ), queues AS (
   SELECT node_type, node_id, COUNT(*) AS waiting, MAX(`time`) AS seconds
