@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use tempfile::TempDir;
 
-use super::cluster::binary;
+use super::cluster::{binary, poll_pause};
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 const POLL: Duration = Duration::from_millis(100);
@@ -216,13 +216,14 @@ impl Shell {
         ensure!(!rows(expected).is_empty(), "the documented result is not a table");
         let started = Instant::now();
         loop {
+            let checked = Instant::now();
             self.run(&format!("({query}) >~/result || echo \"exit code $?\" >~/result"))?;
             let actual = read(&self.home.path().join("result"))?;
             if rows(&actual) == rows(expected) {
                 return Ok(());
             }
             ensure!(started.elapsed() < STEP_TIMEOUT, "expected:\n{expected}actual:\n{actual}");
-            sleep(POLL);
+            sleep(poll_pause(started, checked));
         }
     }
 

@@ -27,7 +27,7 @@ pub use hosts::{Filter, Host, filter_clients};
 pub use ports::free_address;
 pub use process::{Finished, Process, run, signal};
 pub use setup::{Member, Setup};
-pub use wait::{WAIT_TIMEOUT, until, until_in};
+pub use wait::{WAIT_TIMEOUT, poll_pause, until, until_in};
 
 /// The key file for encryption at rest.
 const KEY_FILE: &str = "unum.key";

@@ -21,11 +21,14 @@ mod settings;
 
 use std::time::{Duration, Instant};
 
-use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, run};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, poll_pause, run};
 use unum_client::Client;
 
 /// The shorter timeout for an expectation after an earlier expectation has failed.
 const TIMEOUT_AFTER_FAILURE: Duration = Duration::from_secs(5);
+
+/// The agent pushes no more often than this.
+const POLL_PAUSE_MIN: Duration = Duration::from_millis(300);
 
 /// A cluster and an agent. Failed expectations are collected, because each server takes long to start.
 struct Monitor {
@@ -92,8 +95,10 @@ impl Monitor {
 
     /// Waits until a query has this result.
     async fn expect(&mut self, sql: &str, expected: &str) {
-        let deadline = Instant::now() + if self.failures.is_empty() { WAIT_TIMEOUT } else { TIMEOUT_AFTER_FAILURE };
+        let started = Instant::now();
+        let deadline = started + if self.failures.is_empty() { WAIT_TIMEOUT } else { TIMEOUT_AFTER_FAILURE };
         loop {
+            let checked = Instant::now();
             let found = self.text(sql).await;
             if found == expected {
                 return;
@@ -105,7 +110,7 @@ impl Monitor {
                     .failures
                     .push(format!("{sql}\n  returned {found:?}\n  expected {expected:?}\n  {sources}"));
             }
-            tokio::time::sleep(Duration::from_millis(300)).await;
+            tokio::time::sleep(poll_pause(started, checked).max(POLL_PAUSE_MIN)).await;
         }
     }
 
