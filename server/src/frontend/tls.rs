@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use hyper::Request;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::oneshot;
 use tokio::time::Sleep;
 use tokio_rustls::FallibleAccept;
 use tokio_rustls::server::TlsStream;
@@ -53,7 +54,11 @@ struct PendingHandshake {
     until: Pin<Box<Sleep>>,
     /// Maps the peer's certificate to an identity.
     naming: Arc<IdentityMap>,
+    turn: Option<HandshakeTurn>,
 }
+
+/// A handshake's place among those in progress. Dropping it lets the next one start.
+pub(super) type HandshakeTurn = oneshot::Sender<()>;
 
 impl std::fmt::Debug for State {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -121,6 +126,7 @@ impl Secured {
                         accept: accept.into_fallible(),
                         until,
                         naming: certificates.naming(),
+                        turn: None,
                     }))
                 }
                 // Not expected: a replica's certificates can always serve connections.
@@ -130,10 +136,18 @@ impl Secured {
         Self { state, caller }
     }
 
+    /// Keeps `turn` until the handshake has ended.
+    pub(super) fn holding(mut self, turn: Option<HandshakeTurn>) -> Self {
+        if let State::Shows(handshake) = &mut self.state {
+            handshake.turn = turn;
+        }
+        self
+    }
+
     /// Drives the handshake and returns the stream once it completes.
     fn open(&mut self, context: &mut Context<'_>) -> Poll<Result<Pin<&mut Stream>>> {
         if let State::Shows(shows) = &mut self.state {
-            let PendingHandshake { accept, until, naming } = shows.as_mut();
+            let PendingHandshake { accept, until, naming, .. } = shows.as_mut();
             let shown = match Pin::new(accept).poll(context) {
                 Poll::Pending => {
                     ready!(until.as_mut().poll(context));

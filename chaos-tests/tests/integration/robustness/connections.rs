@@ -14,7 +14,8 @@ use tonic::{Code, Status};
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Cluster, Setup, WAIT_TIMEOUT, until};
 use unum_chaos_tests::harness::host::{print_line, skip, too_few_files};
-use unum_client::Certificates;
+use unum_chaos_tests::harness::proxy;
+use unum_client::{Certificates, Client, Error};
 use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire::query_client::QueryClient;
 use unum_proto::wire::{LookUpRequest, QueryRequest};
@@ -33,6 +34,25 @@ async fn start_with_file_limit(replicas: u64, limit: &str, certificates: bool) -
         cluster.wait_until_answers(id).await?;
     }
     Ok(cluster)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn publisher_waits_for_a_slow_handshake_that_a_query_abandons() -> anyhow::Result<()> {
+    let (cluster, authority) = Cluster::start_secured(1).await?;
+    let slow = proxy::start(cluster.member(1).addr.clone(), |requests, replies| {
+        tokio::spawn(requests.copy());
+        tokio::spawn(async move {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            replies.copy().await
+        });
+    });
+    let client = Client::builder([slow.await?]).connect_timeout(Duration::from_millis(300)).timeout(WAIT_TIMEOUT);
+    let client = client.certificates(Some(authority.certificates("node/test/a")?));
+
+    let error = client.clone().timeout(Duration::from_secs(2)).build()?.query("SELECT 1").await.unwrap_err();
+    assert!(matches!(error, Error::Unreachable { .. } | Error::Deadline { .. }), "{error:?}");
+    publisher(&client.build()?, "a").push(counter(1)).await?;
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -26,24 +26,31 @@ const QUERY_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longer than for queries, because a fleet that reconnects makes a slow replica slower.
 const PUBLISHER_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long a publisher's TLS handshake may take. It outlasts a replica's queue of handshakes, because a fleet that
+/// abandons its handshakes never gets connected. The attempts that wait for it have their own timeouts.
+const PUBLISHER_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// The maximum HTTP/2 frame size. A result chunk fits in one frame, instead of sixteen at the default size.
 const FRAME_BYTES_MAX: u32 = 512 * 1024;
 
-/// When a connection with open streams is pinged. Without pings, a half-open one hangs for minutes.
+/// How long a connection may be silent. Without pings, a half-open one with open streams hangs for minutes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Keepalive {
     /// The silence before a ping.
     interval: Duration,
     timeout: Duration,
+    /// The time for the TLS handshake, if that exceeds the connection timeout.
+    handshake: Duration,
 }
 
 impl Keepalive {
-    pub(super) const OF_QUERIES: Self = Self { interval: KEEPALIVE_INTERVAL_MIN, timeout: QUERY_KEEPALIVE_TIMEOUT };
+    pub(super) const OF_QUERIES: Self =
+        Self { interval: KEEPALIVE_INTERVAL_MIN, timeout: QUERY_KEEPALIVE_TIMEOUT, handshake: Duration::ZERO };
 
     /// A publisher that pushes three times per TTL gets replies often enough to need no pings.
     pub(super) fn of_publisher(ttl: Duration) -> Self {
         let interval = (ttl / 2).clamp(KEEPALIVE_INTERVAL_MIN, KEEPALIVE_INTERVAL_MAX);
-        Self { interval, timeout: PUBLISHER_KEEPALIVE_TIMEOUT }
+        Self { interval, timeout: PUBLISHER_KEEPALIVE_TIMEOUT, handshake: PUBLISHER_HANDSHAKE_TIMEOUT }
     }
 
     /// The TTL for which the interval was chosen, within the interval's bounds.
@@ -86,7 +93,8 @@ impl Dialer {
             .keep_alive_timeout(keepalive.timeout)
             .keep_alive_while_idle(false);
         let secured = self.certificates.clone().map(|certificates| Secured { certificates, to: None });
-        connector::connect_lazy(&endpoint, self.connect_timeout, secured)
+        let handshake_timeout = self.connect_timeout.max(keepalive.handshake);
+        connector::connect_lazy_with_handshake(&endpoint, self.connect_timeout, handshake_timeout, secured)
     }
 
     /// Checks that `addr` (`host:port`) accepts a TCP connection.

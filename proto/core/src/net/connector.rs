@@ -9,6 +9,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::codegen::StdError;
 use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
@@ -43,11 +44,32 @@ pub fn connect_lazy(endpoint: &Endpoint, timeout: Duration, secured: Option<Secu
     connect_lazy_or(endpoint, timeout, secured, |_| Vec::new())
 }
 
+/// Like [`connect_lazy`], with another timeout for the TLS handshake.
+#[doc(hidden)]
+pub fn connect_lazy_with_handshake(
+    endpoint: &Endpoint,
+    timeout: Duration,
+    handshake_timeout: Duration,
+    secured: Option<Secured>,
+) -> Channel {
+    channel(endpoint, timeout, handshake_timeout, secured, |_| Vec::new())
+}
+
 /// Like [`connect_lazy`], for a peer that may have moved. If connecting fails, tries the addresses that `elsewhere`
 /// returns for the endpoint's `host:port`.
 pub fn connect_lazy_or(
     endpoint: &Endpoint,
     timeout: Duration,
+    secured: Option<Secured>,
+    elsewhere: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
+) -> Channel {
+    channel(endpoint, timeout, timeout, secured, elsewhere)
+}
+
+fn channel(
+    endpoint: &Endpoint,
+    timeout: Duration,
+    handshake_timeout: Duration,
     secured: Option<Secured>,
     elsewhere: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
 ) -> Channel {
@@ -60,12 +82,12 @@ pub fn connect_lazy_or(
         let others = uri.authority().map_or_else(Vec::new, |authority| elsewhere(authority.as_str()));
         let (mut connector, secured) = (connector.clone(), secured.clone());
         async move {
-            let mut connected = connect(&mut connector, uri, secured.as_ref(), timeout).await;
+            let mut connected = connect(&mut connector, uri, secured.as_ref(), handshake_timeout).await;
             for other in others {
                 if connected.is_err()
                     && let Ok(uri) = format!("http://{other}").parse()
                 {
-                    connected = connect(&mut connector, uri, secured.as_ref(), timeout).await;
+                    connected = connect(&mut connector, uri, secured.as_ref(), handshake_timeout).await;
                 }
             }
             connected.map(|(stream, peer_trust)| TokioIo::new(CoalescingStream::new(stream).checking(peer_trust)))
@@ -79,13 +101,22 @@ async fn connect(
     connector: &mut HttpConnector<Resolver>,
     uri: Uri,
     secured: Option<&Secured>,
-    timeout: Duration,
+    handshake_timeout: Duration,
 ) -> std::result::Result<(Stream, Option<PeerTrust>), StdError> {
     let socket = connector.call(uri).await?.into_inner();
-    let Some(Secured { certificates, to }) = secured else { return Ok((Either::Left(socket), None)) };
+    let Some(secured) = secured else { return Ok((Either::Left(socket), None)) };
+    // A channel polls this future only while a request waits. A replica must not have to wait for the next request.
+    AbortOnDropHandle::new(tokio::spawn(handshake(socket, secured.clone(), handshake_timeout))).await?
+}
+
+async fn handshake(
+    socket: TcpStream,
+    Secured { certificates, to }: Secured,
+    timeout: Duration,
+) -> std::result::Result<(Stream, Option<PeerTrust>), StdError> {
     let late = |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out");
     let socket = BufReader::with_capacity(READ_BYTES, socket);
-    let mut stream = tokio::time::timeout(timeout, certificates.connect(*to, socket)).await.map_err(late)??;
+    let mut stream = tokio::time::timeout(timeout, certificates.connect(to, socket)).await.map_err(late)??;
     // In TLS 1.3, a rejection arrives after the client's handshake, and hyper discards it unless a request is in flight.
     // A replica that accepts the certificate sends its HTTP/2 settings at once. Peers reconnect, so they need not wait.
     if to.is_none()
