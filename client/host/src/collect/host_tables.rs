@@ -68,8 +68,8 @@ struct Static {
     table: PublishedTable,
     /// `None` until the first read.
     rows: Option<Vec<Row>>,
-    /// The rows that the cluster last acknowledged, and when.
-    acknowledged: Option<(Vec<Row>, Instant)>,
+    /// When the cluster last acknowledged these rows.
+    acknowledged: Option<Instant>,
     /// Whether the last collection included this table.
     collected: bool,
 }
@@ -143,8 +143,8 @@ impl HostTables {
         }
         unread.extend(self.processes_error.clone());
         if let (Some(hardware), Some(systeminfo)) = (read.hardware, read.systeminfo) {
-            self.statics[0].rows = Some(hardware);
-            self.statics[1].rows = Some(systeminfo);
+            self.statics[0].update(hardware);
+            self.statics[1].update(systeminfo);
         }
         for table in &mut self.statics {
             let due = table.due().cloned();
@@ -170,7 +170,7 @@ impl HostTables {
     pub fn acknowledged(&mut self) {
         for table in &mut self.statics {
             if std::mem::take(&mut table.collected) {
-                table.acknowledged = table.rows.clone().map(|rows| (rows, Instant::now()));
+                table.acknowledged = Some(Instant::now());
             }
         }
     }
@@ -231,11 +231,15 @@ fn other_answer() -> HelperError {
 }
 
 impl Static {
+    fn update(&mut self, rows: Vec<Row>) {
+        if self.rows.as_ref() != Some(&rows) {
+            (self.rows, self.acknowledged) = (Some(rows), None);
+        }
+    }
+
     /// Returns the rows if they need to be sent.
     fn due(&self) -> Option<&Vec<Row>> {
-        let rows = self.rows.as_ref()?;
-        let is_known = |(known, at): &(Vec<Row>, Instant)| known == rows && at.elapsed() < STATIC_SEND_INTERVAL;
-        (!self.acknowledged.as_ref().is_some_and(is_known)).then_some(rows)
+        self.rows.as_ref().filter(|_| self.acknowledged.is_none_or(|at| at.elapsed() >= STATIC_SEND_INTERVAL))
     }
 }
 
@@ -253,11 +257,12 @@ mod tests {
     fn static_table_is_collected_until_acknowledged_and_again_after_a_change() {
         let mut table = Static { table: hardware::TABLE, rows: None, acknowledged: None, collected: false };
         assert_eq!(table.due(), None, "the table has not been collected");
-        table.rows = Some(vec![vec!["a".into()]]);
+        table.update(vec![vec!["a".into()]]);
         assert!(table.due().is_some());
-        table.acknowledged = table.rows.clone().map(|rows| (rows, Instant::now()));
+        table.acknowledged = Some(Instant::now());
+        table.update(vec![vec!["a".into()]]);
         assert_eq!(table.due(), None);
-        table.rows = Some(Vec::new());
+        table.update(Vec::new());
         assert!(table.due().is_some());
     }
 

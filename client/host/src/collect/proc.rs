@@ -184,6 +184,11 @@ pub(crate) fn parse_process_times(text: &str) -> Option<(u64, u64)> {
     Some((stat_field(text, 14)?.saturating_add(stat_field(text, 15)?), stat_field(text, 22)?))
 }
 
+/// `/proc/PID/stat`: the number of the process's resident pages.
+pub(super) fn parse_resident_pages(text: &str) -> Option<u64> {
+    stat_field(text, 24)
+}
+
 /// `/proc/PID/stat`: the ID of the process's parent.
 #[cfg(any(test, target_os = "linux"))]
 pub(crate) fn parse_parent(text: &str) -> Option<i32> {
@@ -260,7 +265,7 @@ eth0:1:186560278    9922    1    2    3     0          0         0   701038    6
     fn process_times_are_read_past_a_name_with_spaces_and_parentheses() {
         let stat = "7 (a) b (c) S 1 7 7 0 -1 4194304 102 0 0 0 250 31 8 9 20 0 4 0 1525086 3133440 413\n";
         assert_eq!(parse_process_times(stat), Some((281, 1_525_086)));
-        assert_eq!(parse_parent(stat), Some(1));
+        assert_eq!((parse_parent(stat), parse_resident_pages(stat)), (Some(1), Some(413)));
         assert_eq!(parse_process_times("7 (a) S 1 7"), None);
         assert_eq!(parse_resident_bytes("VmHWM:\t    9000 kB\nVmRSS:\t    1652 kB\n"), Some(1_691_648));
     }

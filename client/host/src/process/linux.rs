@@ -150,8 +150,8 @@ impl Family {
     }
 
     fn is_current(&self, main: &Stat) -> bool {
-        // The walk reads about twice as many files per process as the host's process list.
-        self.main == (main.pid, main.starttime) && self.read_at.elapsed() < scan_pause(self.threads) * 2
+        // The walk reads four files for each process, and the host's process list only one.
+        self.main == (main.pid, main.starttime) && self.read_at.elapsed() < scan_pause(self.threads) * 4
     }
 
     /// The CPU time of the main process's living descendants, in ticks. Includes connections opened since the walk.

@@ -1,4 +1,4 @@
-//! Bounds the cost of reading `/proc` for many processes, which is about 50 µs for each.
+//! Bounds the cost of reading `/proc` for many processes, which is up to 50 µs for each file.
 
 use std::time::Duration;
 

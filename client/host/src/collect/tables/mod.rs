@@ -3,6 +3,7 @@
 pub(super) mod hardware;
 pub(super) mod load;
 pub(super) mod processes;
+mod ranking;
 pub(super) mod systeminfo;
 
 use std::collections::BTreeMap;

@@ -2,32 +2,31 @@
 
 use std::collections::HashMap;
 
-use sysinfo::{Pid, Process, ProcessRefreshKind, ProcessesToUpdate, System, UpdateKind};
+use sysinfo::{Pid, Process, ProcessesToUpdate, System, UpdateKind};
 use unum_proto::model::Row;
 use unum_proto::model::secrets::redacted;
 use unum_proto::schemas::PublishedTable;
 use unum_proto::typed_rows;
 
 use super::clipped;
+use super::ranking::{self, Ranking};
 use crate::collect::{files, proc};
 
 typed_rows! {
     const COLUMNS;
-    fn row(process: &Process, users: &HashMap<String, String>, has_command: bool) {
+    fn row(process: &Process, cpu: f64, users: &HashMap<String, String>, has_command: bool) {
         let pid = process.pid().as_u32();
         let user = process.user_id().map(|id| id.to_string());
         let threads = files::text(format!("/proc/{pid}/status")).and_then(|status| proc::parse_threads(&status));
-        // sysinfo keeps the name that a process had before `exec`.
-        let name = files::trimmed(format!("/proc/{pid}/comm"));
         let words: Vec<_> = process.cmd().iter().filter(|_| has_command).map(|word| word.to_string_lossy()).collect();
         let command = (!words.is_empty()).then(|| clipped(redacted(&words.join(" "), [])));
     }
     "pid": UInt64, "Process ID" => pid;
     "ppid": UInt64, "Parent process ID" => process.parent().map(Pid::as_u32);
     "user": Text, "Owner's user name, or user ID if there is no name" => user.map(|id| users.get(&id).cloned().unwrap_or(id));
-    "name": Text, "Process name" => clipped(name.unwrap_or_else(|| process.name().to_string_lossy().into_owned()));
+    "name": Text, "Process name" => clipped(process.name().to_string_lossy().into_owned());
     "state": Text, "Process state, such as running, sleeping or zombie" => process.status().to_string().to_lowercase();
-    "cpu": Float64, "CPU usage since the last push, in percent of one core" => (f64::from(process.cpu_usage()) * 100.0).round() / 100.0;
+    "cpu": Float64, "CPU usage since the last push, in percent of one core" => (cpu * 100.0).round() / 100.0;
     "memory": UInt64, "Resident memory in bytes" => process.memory();
     "threads": UInt64, "Number of threads (Linux only)" => threads;
     "started_at": Timestamp, "Process start time" => i64::try_from(process.start_time().saturating_mul(1_000_000)).unwrap_or(i64::MAX);
@@ -43,8 +42,7 @@ pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
 /// Reads the `processes` rows, keeping the previous CPU times to compute usage.
 #[derive(Debug)]
 pub(in crate::collect) struct Reader {
-    // Not shared with the host collector, whose refreshes would reset the CPU baselines.
-    system: Option<System>,
+    ranking: Ranking,
     rows_max: usize,
     command_lines: bool,
 }
@@ -52,40 +50,24 @@ pub(in crate::collect) struct Reader {
 impl Reader {
     /// Takes the CPU baseline. Command lines are opt-in because they may hold secrets that masking misses.
     pub(in crate::collect) fn new(rows_max: usize, command_lines: bool) -> Self {
-        let mut reader = Self { system: System::new().ok().filter(|_| rows_max > 0), rows_max, command_lines };
-        reader.busiest();
+        let mut reader = Self { ranking: Ranking::default(), rows_max, command_lines };
+        reader.ranking.busiest(0);
         reader
     }
 
     /// Returns a row per process, busiest first. Calls must be at least 200 ms apart to measure CPU usage.
     pub(in crate::collect) fn read(&mut self) -> Vec<Row> {
-        let pids = self.busiest();
-        let Some(system) = &mut self.system else { return Vec::new() };
-        // These details cost a file read, so fetch them only for the selected processes.
+        let busiest = self.ranking.busiest(self.rows_max);
+        // An earlier `System` would keep the name that a process had before `exec`.
+        let Ok(mut system) = System::new() else { return Vec::new() };
+        let pids: Vec<Pid> = busiest.iter().map(|usage| Pid::from_u32(usage.pid)).collect();
         let command = if self.command_lines { UpdateKind::Always } else { UpdateKind::Never };
-        let details = nothing().with_cmd(command).with_user(UpdateKind::OnlyIfNotSet);
+        let details = ranking::memory().with_cmd(command).with_user(UpdateKind::Always);
         system.refresh_processes_specifics(ProcessesToUpdate::Some(&pids), false, details);
         let users = proc::parse_passwd(&files::text("/etc/passwd").unwrap_or_default());
-        let processes = pids.iter().filter_map(|pid| system.process(*pid));
-        processes.map(|process| row(process, &users, self.command_lines)).collect()
+        let processes = pids.iter().zip(busiest).filter_map(|(pid, usage)| Some((system.process(*pid)?, usage.cpu)));
+        processes.map(|(process, cpu)| row(process, cpu, &users, self.command_lines)).collect()
     }
-
-    fn busiest(&mut self) -> Vec<Pid> {
-        let Some(system) = &mut self.system else { return Vec::new() };
-        let measures = nothing().with_cpu().with_memory();
-        system.refresh_processes_specifics(ProcessesToUpdate::All, true, measures);
-        let mut processes: Vec<_> = system.processes().values().collect();
-        processes.sort_by(|a, b| {
-            let by_cpu = b.cpu_usage().total_cmp(&a.cpu_usage());
-            by_cpu.then(b.memory().cmp(&a.memory())).then(a.pid().cmp(&b.pid()))
-        });
-        processes.into_iter().take(self.rows_max).map(Process::pid).collect()
-    }
-}
-
-/// Even `ProcessRefreshKind::nothing()` lists threads as processes unless they are excluded.
-fn nothing() -> ProcessRefreshKind {
-    ProcessRefreshKind::nothing().without_tasks()
 }
 
 #[cfg(all(test, target_os = "linux"))]
