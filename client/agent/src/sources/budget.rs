@@ -14,7 +14,7 @@ use super::source::URGENT;
 use super::spec::SourceSpec;
 
 /// The default budget in percent of one core. The goal is 2%, and an average run costs more than the fastest one.
-const PERCENT_DEFAULT: f64 = 1.5;
+const PERCENT_DEFAULT: f64 = 1.2;
 
 /// The collector of the requests with which a poll connects and checks the server.
 const CONNECTION: &str = "connection";

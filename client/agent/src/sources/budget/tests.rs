@@ -28,7 +28,8 @@ fn poll(budget: &Budget, times: usize, period: Duration, tables: &[(&'static str
 #[test]
 fn only_the_most_expensive_collector_is_slowed_and_only_from_its_second_run() {
     // The default allows 75 ms per poll, of which the two cheaper tables leave 50.
-    let (budget, tables) = (budget(None, INTERVAL), [("status", 20), ("io_stats", 5), ("statements_summary", 180)]);
+    let (budget, tables) =
+        (budget(Some(1.5), INTERVAL), [("status", 20), ("io_stats", 5), ("statements_summary", 180)]);
     let slowdowns = || tables.map(|(table, _)| budget.slowdown(table));
     poll(&budget, 1, INTERVAL, &tables);
     assert_eq!(slowdowns(), [1, 1, 1]);
@@ -44,7 +45,7 @@ fn only_the_most_expensive_collector_is_slowed_and_only_from_its_second_run() {
 
 #[test]
 fn saturated_server_keeps_the_intervals_of_sessions_for_minutes_and_of_status_always() {
-    let budget = budget(None, INTERVAL);
+    let budget = budget(Some(1.5), INTERVAL);
     let tables = |ms: u64| [("processlist", ms), ("status", ms), ("io_stats", ms)];
     let slowdowns = || tables(0).map(|(table, _)| budget.slowdown(table));
     poll(&budget, 2, INTERVAL, &tables(2));
@@ -58,7 +59,7 @@ fn saturated_server_keeps_the_intervals_of_sessions_for_minutes_and_of_status_al
 
 #[test]
 fn collector_that_cannot_fit_does_not_slow_the_others() {
-    let (budget, tables) = (budget(None, INTERVAL), [("processlist", 900), ("io_stats", 30), ("replication", 1)]);
+    let (budget, tables) = (budget(Some(1.5), INTERVAL), [("processlist", 900), ("io_stats", 30), ("replication", 1)]);
     poll(&budget, 2, INTERVAL, &tables);
     assert_eq!(tables.map(|(table, _)| budget.slowdown(table)), [3, 1, 1]);
 }
@@ -66,16 +67,16 @@ fn collector_that_cannot_fit_does_not_slow_the_others() {
 #[test]
 fn short_interval_raises_the_default_budget_but_not_a_configured_one() {
     let interval = Duration::from_millis(200);
-    for (percent, slowdown) in [(None, 1), (Some(4.0), 8)] {
+    for (percent, slowdown) in [(None, 1), (Some(4.0), 7)] {
         let budget = budget(percent, interval);
-        poll(&budget, 2, interval, &[("io_stats", 60)]);
+        poll(&budget, 2, interval, &[("io_stats", 50)]);
         assert_eq!(budget.slowdown("io_stats"), slowdown);
     }
 }
 
 #[test]
 fn sessions_and_locks_are_deferred_together() {
-    let (budget, tables) = (budget(None, INTERVAL), [("processlist", 1), ("lock_waits", 100), ("status", 1)]);
+    let (budget, tables) = (budget(Some(1.5), INTERVAL), [("processlist", 1), ("lock_waits", 100), ("status", 1)]);
     poll(&budget, 2, INTERVAL, &tables);
     let start = Instant::now();
     let read_at = BTreeMap::from(tables.map(|(table, _)| (table, start)));
