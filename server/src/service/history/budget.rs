@@ -16,19 +16,20 @@ const TOTALS_PERCENT_MAX: u64 = 75;
 /// How long a replica may stay well above the limit before it deletes its own totals. The leader acts much sooner.
 const OVERRUN_TIME_MAX: Duration = Duration::from_secs(600);
 
-/// Proposes one step, if the files of this replica exceed the limit. The summaries of `history` must be written.
-pub(super) async fn enforce(service: &HistoryService, history: &History) {
-    if let Some(step) = Sizes::of(service, history).step(service.group.state_reader().newest().level())
+/// Frees space if the files of this replica exceed the limit. The summaries of `history` must be written.
+///
+/// The leader proposes one step. Any replica deletes its oldest totals if they keep it above the limit, which happens
+/// when the leader joined later and lacks them. `within_at` is when there was last no such excess.
+pub(super) async fn enforce(service: &HistoryService, history: &History, within_at: &mut Instant) {
+    let sizes = Sizes::of(service, history);
+    if service.group.leads_with_majority()
+        && let Some(step) = sizes.step(service.group.state_reader().newest().level())
         && service.propose(step).await
     {
         tracing::info!(?step, "expired history early to stay within its size limit");
+        return;
     }
-}
-
-/// Deletes this replica's oldest totals if they keep it above the limit. That happens when the leader lacks them,
-/// because it joined later. `within_at` is when there was last no such excess.
-pub(super) fn trim_totals(service: &HistoryService, history: &History, within_at: &mut Instant) {
-    match Sizes::of(service, history).overrun() {
+    match sizes.overrun() {
         None => *within_at = Instant::now(),
         Some(last) if within_at.elapsed() > OVERRUN_TIME_MAX => service.discard_totals(history, last),
         Some(_) => {}

@@ -61,10 +61,7 @@ pub(super) async fn run(service: HistoryService) {
             verified = verify_next(&service, verified).await;
             verify_at = Instant::now() + VERIFY_INTERVAL;
         }
-        if service.group.leads_with_majority() {
-            budget::enforce(&service, &history).await;
-        }
-        budget::trim_totals(&service, &history, &mut within_limit_at);
+        budget::enforce(&service, &history, &mut within_limit_at).await;
     }
 }
 
