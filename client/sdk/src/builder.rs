@@ -62,7 +62,7 @@ impl ClientBuilder {
     }
 
     /// Sets how long to wait for a connection before trying the next endpoint. The default is 2 seconds.
-    /// A publisher treats a slow TLS handshake like a slow reply, so the timeout of its call applies to that.
+    /// While a publisher can reach no replica, TLS handshakes may take up to 20 seconds.
     #[must_use]
     pub fn connect_timeout(mut self, connect_timeout: Duration) -> Self {
         self.dialer.connect_timeout = connect_timeout;

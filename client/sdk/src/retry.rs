@@ -165,7 +165,7 @@ where
             // Retrying cannot help when only replicas of another cluster or version respond.
             Some(error) => return Err(if call.unknown { call.give_up() } else { error }),
             None => {
-                endpoints.expect_slow_replies();
+                endpoints.expect_slow_replies(backoff.is_background());
                 backoff.fail_unreached(began, now, timeout / UNREACHED_PAUSES_MIN)
             }
         };

@@ -54,7 +54,7 @@ struct PendingHandshake {
     until: Pin<Box<Sleep>>,
     /// Maps the peer's certificate to an identity.
     naming: Arc<IdentityMap>,
-    turn: Option<HandshakeTurn>,
+    turns: Vec<HandshakeTurn>,
 }
 
 /// A handshake's place among those in progress. Dropping it lets the next one start.
@@ -126,7 +126,7 @@ impl Secured {
                         accept: accept.into_fallible(),
                         until,
                         naming: certificates.naming(),
-                        turn: None,
+                        turns: Vec::new(),
                     }))
                 }
                 // Not expected: a replica's certificates can always serve connections.
@@ -136,10 +136,10 @@ impl Secured {
         Self { state, caller }
     }
 
-    /// Keeps `turn` until the handshake has ended.
-    pub(super) fn holding(mut self, turn: Option<HandshakeTurn>) -> Self {
+    /// Keeps `turns` until the handshake has ended.
+    pub(super) fn holding(mut self, turns: Vec<HandshakeTurn>) -> Self {
         if let State::Shows(handshake) = &mut self.state {
-            handshake.turn = turn;
+            handshake.turns = turns;
         }
         self
     }

@@ -2,6 +2,8 @@
 //!
 //! Apart from failure probes, the SDK opens all its sockets here.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tonic::transport::{Channel, Uri};
@@ -17,6 +19,10 @@ use super::status::connect_failure;
 /// The default connection timeout. It keeps an unreachable address from consuming the whole timeout of a call.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The handshake timeout while no replica can be reached. It outlasts a replica's queue of TLS handshakes, because a
+/// fleet that keeps abandoning its handshakes never gets connected.
+const PATIENT_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// The bounds of the silence before a keepalive ping.
 const KEEPALIVE_INTERVAL_MIN: Duration = Duration::from_secs(5);
 const KEEPALIVE_INTERVAL_MAX: Duration = Duration::from_secs(60);
@@ -26,31 +32,24 @@ const QUERY_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longer than for queries, because a fleet that reconnects makes a slow replica slower.
 const PUBLISHER_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a publisher's TLS handshake may take. It outlasts a replica's queue of handshakes, because a fleet that
-/// abandons its handshakes never gets connected. The attempts that wait for it have their own timeouts.
-const PUBLISHER_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
-
 /// The maximum HTTP/2 frame size. A result chunk fits in one frame, instead of sixteen at the default size.
 const FRAME_BYTES_MAX: u32 = 512 * 1024;
 
-/// How long a connection may be silent. Without pings, a half-open one with open streams hangs for minutes.
+/// When a connection with open streams is pinged. Without pings, a half-open one hangs for minutes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Keepalive {
     /// The silence before a ping.
     interval: Duration,
     timeout: Duration,
-    /// The time for the TLS handshake, if that exceeds the connection timeout.
-    handshake: Duration,
 }
 
 impl Keepalive {
-    pub(super) const OF_QUERIES: Self =
-        Self { interval: KEEPALIVE_INTERVAL_MIN, timeout: QUERY_KEEPALIVE_TIMEOUT, handshake: Duration::ZERO };
+    pub(super) const OF_QUERIES: Self = Self { interval: KEEPALIVE_INTERVAL_MIN, timeout: QUERY_KEEPALIVE_TIMEOUT };
 
     /// A publisher that pushes three times per TTL gets replies often enough to need no pings.
     pub(super) fn of_publisher(ttl: Duration) -> Self {
         let interval = (ttl / 2).clamp(KEEPALIVE_INTERVAL_MIN, KEEPALIVE_INTERVAL_MAX);
-        Self { interval, timeout: PUBLISHER_KEEPALIVE_TIMEOUT, handshake: PUBLISHER_HANDSHAKE_TIMEOUT }
+        Self { interval, timeout: PUBLISHER_KEEPALIVE_TIMEOUT }
     }
 
     /// The TTL for which the interval was chosen, within the interval's bounds.
@@ -85,16 +84,19 @@ impl Default for Dialer {
 }
 
 impl Dialer {
-    /// Creates a channel that connects on first use and reconnects after a failure.
-    pub(super) fn channel(&self, uri: Uri, keepalive: Keepalive) -> Channel {
+    /// Creates a channel that connects on first use and reconnects after a failure. While `is_patient` is set, it waits
+    /// longer for TLS handshakes.
+    pub(super) fn channel(&self, uri: Uri, keepalive: Keepalive, is_patient: Arc<AtomicBool>) -> Channel {
         let endpoint = tonic::transport::Endpoint::from(uri)
             .max_frame_size(FRAME_BYTES_MAX)
             .http2_keep_alive_interval(keepalive.interval)
             .keep_alive_timeout(keepalive.timeout)
             .keep_alive_while_idle(false);
         let secured = self.certificates.clone().map(|certificates| Secured { certificates, to: None });
-        let handshake_timeout = self.connect_timeout.max(keepalive.handshake);
-        connector::connect_lazy_with_handshake(&endpoint, self.connect_timeout, handshake_timeout, secured)
+        let timeout = self.connect_timeout;
+        let handshake_timeout =
+            move || if is_patient.load(Ordering::Relaxed) { timeout.max(PATIENT_HANDSHAKE_TIMEOUT) } else { timeout };
+        connector::connect_lazy_with_handshake(&endpoint, timeout, handshake_timeout, secured)
     }
 
     /// Checks that `addr` (`host:port`) accepts a TCP connection.

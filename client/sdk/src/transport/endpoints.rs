@@ -5,6 +5,7 @@
 //! so many publishers are divided into groups, each with its own.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -73,6 +74,8 @@ struct Pool {
     /// The configured replicas in order, followed by the discovered ones.
     replicas: Mutex<Vec<Replica>>,
     groups: Mutex<Vec<Group>>,
+    /// Set from a round of background work that reached no replica until the next successful call.
+    is_patient: Arc<AtomicBool>,
 }
 
 /// Publishers that share a connection, and so fail over together.
@@ -141,7 +144,8 @@ impl Endpoints {
         }
         let replicas = Mutex::new(configured.iter().map(Replica::at).collect::<Result<Vec<_>, _>>()?);
         let (known, runtime) = (PinnedCluster::new(dialer.cluster_id), Handle::current());
-        let pool = Pool { dialer: dialer.clone(), known, runtime, configured, replicas, groups: Mutex::default() };
+        let (groups, is_patient) = Default::default();
+        let pool = Pool { dialer: dialer.clone(), known, runtime, configured, replicas, groups, is_patient };
         let cursor = Cursor::new(0, Connections::default(), Keepalive::OF_QUERIES);
         Ok(Self { pool: Arc::new(pool), cursor, _slot: None })
     }
@@ -228,9 +232,9 @@ impl Endpoints {
         if let Some(used) = connections.iter().filter_map(Weak::upgrade).find(|used| used.addr == replica.addr) {
             return used;
         }
-        let Pool { dialer, known, runtime, .. } = &*self.pool;
+        let Pool { dialer, known, runtime, is_patient, .. } = &*self.pool;
         let _runtime = runtime.enter();
-        let channel = dialer.channel(replica.uri.clone(), self.cursor.keepalive);
+        let channel = dialer.channel(replica.uri.clone(), self.cursor.keepalive, Arc::clone(is_patient));
         let endpoint = Arc::new(Connection {
             addr: replica.addr.clone(),
             channel: Channel::new(channel, known.clone(), Arc::clone(&replica.seen), dialer.log_in.clone()),
@@ -276,14 +280,17 @@ impl Endpoints {
         lock(&self.cursor.position).silence.overloaded();
     }
 
-    /// Records an outage. A cluster that has restarted is slow, because all its nodes reconnect.
-    pub(crate) fn expect_slow_replies(&self) {
+    /// Records an outage. A cluster that has restarted is slow, because all its nodes reconnect. Background work
+    /// then also waits for slow TLS handshakes.
+    pub(crate) fn expect_slow_replies(&self, is_background: bool) {
+        self.pool.is_patient.fetch_or(is_background, Ordering::Relaxed);
         lock(&self.cursor.position).silence.blame_cluster();
     }
 
     /// Records that a call has succeeded at `endpoint`, in an attempt that `took` this long.
     pub(crate) fn confirm(&self, endpoint: &Endpoint, took: Duration) {
         endpoint.channel.pin_cluster();
+        self.pool.is_patient.store(false, Ordering::Relaxed);
         let mut position = lock(&self.cursor.position);
         if !position.is_at(endpoint) {
             return;

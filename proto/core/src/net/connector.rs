@@ -44,12 +44,12 @@ pub fn connect_lazy(endpoint: &Endpoint, timeout: Duration, secured: Option<Secu
     connect_lazy_or(endpoint, timeout, secured, |_| Vec::new())
 }
 
-/// Like [`connect_lazy`], with another timeout for the TLS handshake.
+/// Like [`connect_lazy`], with a timeout that is chosen for each TLS handshake.
 #[doc(hidden)]
 pub fn connect_lazy_with_handshake(
     endpoint: &Endpoint,
     timeout: Duration,
-    handshake_timeout: Duration,
+    handshake_timeout: impl Fn() -> Duration + Send + Sync + 'static,
     secured: Option<Secured>,
 ) -> Channel {
     channel(endpoint, timeout, handshake_timeout, secured, |_| Vec::new())
@@ -63,13 +63,13 @@ pub fn connect_lazy_or(
     secured: Option<Secured>,
     elsewhere: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
 ) -> Channel {
-    channel(endpoint, timeout, timeout, secured, elsewhere)
+    channel(endpoint, timeout, move || timeout, secured, elsewhere)
 }
 
 fn channel(
     endpoint: &Endpoint,
     timeout: Duration,
-    handshake_timeout: Duration,
+    handshake_timeout: impl Fn() -> Duration + Send + Sync + 'static,
     secured: Option<Secured>,
     elsewhere: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
 ) -> Channel {
@@ -80,7 +80,7 @@ fn channel(
     connector.set_nodelay(true);
     endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
         let others = uri.authority().map_or_else(Vec::new, |authority| elsewhere(authority.as_str()));
-        let (mut connector, secured) = (connector.clone(), secured.clone());
+        let (mut connector, secured, handshake_timeout) = (connector.clone(), secured.clone(), handshake_timeout());
         async move {
             let mut connected = connect(&mut connector, uri, secured.as_ref(), handshake_timeout).await;
             for other in others {

@@ -1,8 +1,10 @@
 //! An admitted connection, with timeouts for clients that do not send or read.
 
 use std::io::{Error, ErrorKind, Result};
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -45,10 +47,16 @@ impl Connection {
         tokio::time::timeout(FIRST_BYTES_TIMEOUT, peek).await?
     }
 
-    /// Whether the client is known to have closed the connection, even if its data is still unread.
+    /// The client's address.
+    pub(in crate::frontend) fn address(&self) -> IpAddr {
+        self.slot.activity.address
+    }
+
+    /// Whether the connection was evicted, or the client is known to have closed it, even if its data is still unread.
     pub(in crate::frontend) fn is_abandoned(&self) -> bool {
         let ready = self.stream.ready(Interest::READABLE).now_or_never();
-        ready.is_some_and(|ready| ready.is_ok_and(Ready::is_read_closed))
+        self.slot.activity.must_go.load(Ordering::Relaxed)
+            || ready.is_some_and(|ready| ready.is_ok_and(Ready::is_read_closed))
     }
 
     /// Returns a handle that can close this connection.

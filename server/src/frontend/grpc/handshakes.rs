@@ -3,22 +3,23 @@
 //! A handshake costs as much as many requests. If a whole fleet's handshakes ran at once, all would finish too late, and
 //! established connections would time out behind them.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
+use std::net::IpAddr;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 use crate::frontend::connections::Connection;
 use crate::frontend::tls::HandshakeTurn;
 
-/// How many handshakes are in progress at once.
-const TURNS_MAX: usize = 16;
+/// How many handshakes are in progress at once, and for how long each counts. However clients stall, 640 start per second.
+const TURNS_OF_PORT: (usize, Duration) = (64, Duration::from_millis(100));
 
-/// How long a handshake counts as in progress. A client that stalls, or is far away, then delays no other.
-const TURN_TIME_MAX: Duration = Duration::from_millis(250);
+/// The same for one address. A host that stalls its handshakes, or is overloaded itself, then delays only its own.
+const TURNS_OF_ADDRESS: (usize, Duration) = (16, Duration::from_millis(250));
 
 /// How long a handshake may wait to start. A publisher of the SDK then still has time to finish it.
 const WAIT_MAX: Duration = Duration::from_secs(15);
@@ -28,61 +29,88 @@ const ABANDONED_INTERVAL: Duration = Duration::from_secs(1);
 
 type Waiter = oneshot::Sender<HandshakeTurn>;
 
-/// The queue of handshakes that have not started. Clones share it, and the port's connection limit bounds it.
+/// A client's address, or `None` for the whole port.
+type Scope = Option<IpAddr>;
+
+/// The queues of handshakes that have not started. Clones share them, and the port's connection limit bounds them.
 #[derive(Debug, Clone)]
-pub(super) struct Handshakes(mpsc::UnboundedSender<Waiter>);
+pub(super) struct Handshakes(mpsc::UnboundedSender<(Scope, Waiter)>);
 
 impl Handshakes {
     pub(super) fn new() -> Self {
-        let (queue, arrivals) = mpsc::unbounded_channel();
+        let (queues, arrivals) = mpsc::unbounded_channel();
         tokio::spawn(give_turns(arrivals));
-        Self(queue)
+        Self(queues)
     }
 
     /// Waits until the handshake may start. Returns `None` if it has waited too long, or the client has given up.
-    pub(super) async fn admit(&self, connection: &Connection) -> Option<HandshakeTurn> {
-        let turn = self.wait(|| connection.is_abandoned()).await;
-        if turn.is_none() {
+    pub(super) async fn admit(&self, connection: &Connection) -> Option<Vec<HandshakeTurn>> {
+        let began = Instant::now();
+        let turns = self.wait(connection.address(), || connection.is_abandoned()).await;
+        if turns.is_none() && began.elapsed() >= ABANDONED_INTERVAL {
             metrics::counter!("unum_overload_refusals_total", "call" => "handshake").increment(1);
         }
-        turn
+        turns
     }
 
-    async fn wait(&self, is_abandoned: impl Fn() -> bool) -> Option<HandshakeTurn> {
-        let (waiter, mut turn) = oneshot::channel();
-        self.0.send(waiter).ok()?;
-        let until = Instant::now() + WAIT_MAX;
-        while Instant::now() < until && !is_abandoned() {
-            if let Ok(turn) = timeout(ABANDONED_INTERVAL, &mut turn).await {
-                return turn.ok().filter(|_| !is_abandoned());
+    async fn wait(&self, address: IpAddr, is_abandoned: impl Fn() -> bool) -> Option<Vec<HandshakeTurn>> {
+        let (until, mut turns) = (Instant::now() + WAIT_MAX, Vec::new());
+        for scope in [Some(address), None] {
+            let (waiter, mut turn) = oneshot::channel();
+            self.0.send((scope, waiter)).ok()?;
+            loop {
+                let given = timeout(ABANDONED_INTERVAL, &mut turn).await;
+                if Instant::now() >= until || is_abandoned() {
+                    return None;
+                }
+                if let Ok(turn) = given {
+                    turns.push(turn.ok()?);
+                    break;
+                }
             }
         }
-        None
+        Some(turns)
     }
+}
+
+#[derive(Default)]
+struct Queue {
+    waiting: VecDeque<Waiter>,
+    in_progress: usize,
 }
 
 /// Serves the newest waiter first. Queries and released agents give up after two seconds, so under overload the oldest
 /// would do so during its handshake.
-async fn give_turns(mut arrivals: mpsc::UnboundedReceiver<Waiter>) {
-    let (mut waiting, mut turns) = (VecDeque::<Waiter>::new(), FuturesUnordered::new());
+async fn give_turns(mut arrivals: mpsc::UnboundedReceiver<(Scope, Waiter)>) {
+    let (mut queues, mut turns) = (HashMap::<Scope, Queue>::new(), FuturesUnordered::new());
     loop {
-        tokio::select! {
+        let (scope, arrival): (Scope, Option<Waiter>) = tokio::select! {
             arrival = arrivals.recv() => match arrival {
-                Some(waiter) => waiting.push_back(waiter),
+                Some((scope, waiter)) => (scope, Some(waiter)),
                 None => return,
             },
-            Some(_) = turns.next() => {}
+            Some(scope) = turns.next() => (scope, None),
+        };
+        let queue = queues.entry(scope).or_default();
+        match arrival {
+            Some(waiter) => queue.waiting.push_back(waiter),
+            None => queue.in_progress -= 1,
         }
-        while waiting.front().is_some_and(Waiter::is_closed) {
-            waiting.pop_front();
+        while queue.waiting.front().is_some_and(Waiter::is_closed) {
+            queue.waiting.pop_front();
         }
-        while turns.len() < TURNS_MAX
-            && let Some(newest) = waiting.pop_back()
+        let (turns_max, time_max) = if scope.is_some() { TURNS_OF_ADDRESS } else { TURNS_OF_PORT };
+        while queue.in_progress < turns_max
+            && let Some(newest) = queue.waiting.pop_back()
         {
             let (turn, ended) = oneshot::channel();
             if newest.send(turn).is_ok() {
-                turns.push(timeout(TURN_TIME_MAX, ended));
+                queue.in_progress += 1;
+                turns.push(timeout(time_max, ended).map(move |_| scope));
             }
+        }
+        if queue.in_progress == 0 {
+            queues.remove(&scope);
         }
     }
 }
@@ -96,14 +124,31 @@ mod tests {
     use super::*;
     use crate::frontend::connections::{Accepted, Bounds, Connections, MemberAddresses};
 
+    /// When each of these clients gets its turns, if they arrive in this order and all stall.
+    async fn starts(hosts: impl Iterator<Item = u8>) -> Vec<Duration> {
+        let (handshakes, began) = (&Handshakes::new(), Instant::now());
+        let client = |host: u8| async move {
+            let turns = handshakes.wait(IpAddr::from([127, 0, 0, host]), || false).await;
+            (turns.unwrap(), began.elapsed())
+        };
+        join_all(hosts.map(client)).await.into_iter().map(|(_, start)| start).collect()
+    }
+
     #[tokio::test]
     async fn newest_waiters_start_when_stalled_handshakes_lose_their_turns() {
-        let (handshakes, began) = (Handshakes::new(), Instant::now());
-        let client = async |_| (handshakes.wait(|| false).await.unwrap(), began.elapsed());
-        let starts = join_all((0..3 * TURNS_MAX).map(client)).await;
-        let (oldest_waiter, newest_waiter) = (starts[TURNS_MAX].1, starts[3 * TURNS_MAX - 1].1);
-        assert!(newest_waiter >= TURN_TIME_MAX, "{newest_waiter:?}");
-        assert!(oldest_waiter >= 2 * TURN_TIME_MAX, "{oldest_waiter:?}");
+        let (count, time) = TURNS_OF_PORT;
+        let starts = starts((0..=u8::MAX).take(3 * count)).await;
+        assert!(starts.iter().filter(|start| **start >= time).count() >= 2 * count, "{starts:?}");
+        assert!(starts[count + count / 2] > starts[3 * count - 1], "{starts:?}");
+    }
+
+    #[tokio::test]
+    async fn stalling_host_delays_only_its_own_handshakes() {
+        let (count, time) = TURNS_OF_ADDRESS;
+        let starts =
+            starts(std::iter::repeat_n(1, 2 * count).chain([2]).chain(std::iter::repeat_n(1, 4 * count))).await;
+        assert!(starts[count] >= 5 * time, "{starts:?}");
+        assert!(starts[2 * count] < starts[6 * count], "{starts:?}");
     }
 
     #[tokio::test]

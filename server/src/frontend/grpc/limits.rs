@@ -72,12 +72,12 @@ pub(super) fn connections(
                 Opening::Silent => Protocol::MySql.reject(connection, "gRPC").await,
                 Opening::Other if certificates.is_some() => turned.reject_unauthenticated(connection.into_stream()),
                 Opening::Other | Opening::Tls => {
-                    let turn = match &handshakes {
-                        Some(handshakes) => Some(handshakes.admit(&connection).await?),
-                        None => None,
+                    let turns = match &handshakes {
+                        Some(handshakes) => handshakes.admit(&connection).await?,
+                        None => Vec::new(),
                     };
                     let secured = Secured::new(connection, certificates.as_ref(), callers, &revocations);
-                    return Some(Ok(CoalescingStream::new(secured.holding(turn))));
+                    return Some(Ok(CoalescingStream::new(secured.holding(turns))));
                 }
             }
             None

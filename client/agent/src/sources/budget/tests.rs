@@ -27,7 +27,7 @@ fn poll(budget: &Budget, times: usize, period: Duration, tables: &[(&'static str
 
 #[test]
 fn only_the_most_expensive_collector_is_slowed_and_only_from_its_second_run() {
-    // The default allows 75 ms per poll, of which the two cheaper tables leave 50.
+    // This allows 75 ms per poll, of which the two cheaper tables leave 50.
     let (budget, tables) =
         (budget(Some(1.5), INTERVAL), [("status", 20), ("io_stats", 5), ("statements_summary", 180)]);
     let slowdowns = || tables.map(|(table, _)| budget.slowdown(table));

@@ -24,7 +24,7 @@ typed_rows! {
     "pid": UInt64, "Process ID" => pid;
     "ppid": UInt64, "Parent process ID" => process.parent().map(Pid::as_u32);
     "user": Text, "Owner's user name, or user ID if there is no name" => user.map(|id| users.get(&id).cloned().unwrap_or(id));
-    "name": Text, "Process name" => clipped(process.name().to_string_lossy().into_owned());
+    "name": Text, "Process name" => clipped(process.name().to_string_lossy().trim().to_owned());
     "state": Text, "Process state, such as running, sleeping or zombie" => process.status().to_string().to_lowercase();
     "cpu": Float64, "CPU usage since the last push, in percent of one core" => (cpu * 100.0).round() / 100.0;
     "memory": UInt64, "Resident memory in bytes" => process.memory();
