@@ -30,6 +30,11 @@ const TIMEOUT_AFTER_FAILURE: Duration = Duration::from_secs(5);
 /// The agent pushes no more often than this.
 const POLL_PAUSE_MIN: Duration = Duration::from_millis(300);
 
+/// Selects the rows `s` of `session_samples` whose time fits one session. A slow poll delays the sampler, and a late
+/// sample stands for up to 5 s, so the time can exceed the number of samples.
+const OF_ONE_SESSION: &str =
+    "s.samples > 2 AND s.db_time_s BETWEEN s.samples - 2 AND TIMESTAMPDIFF(SECOND, s.first_seen, NOW()) + 7";
+
 /// A cluster and an agent. Failed expectations are collected, because each server takes long to start.
 struct Monitor {
     agent: Option<Process>,

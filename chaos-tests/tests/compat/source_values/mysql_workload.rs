@@ -4,7 +4,7 @@ use unum_chaos_tests::harness::cluster::until;
 use unum_chaos_tests::harness::databases::Kind;
 
 use super::mysql::start;
-use super::{Monitor, node};
+use super::{Monitor, OF_ONE_SESSION, node};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn published_workload_statistics_match_the_mysql_server() -> anyhow::Result<()> {
@@ -98,10 +98,12 @@ async fn workload(kind: Kind) -> anyhow::Result<()> {
     let costliest = "SELECT digest_text LIKE '%busy%' AS busy, db_time_per_second BETWEEN 0.7 AND 1.3 AS one_session \
         FROM cluster_statements_summary WHERE node_id = 'n' ORDER BY db_time_per_second DESC LIMIT 1";
     monitor.expect(costliest, "1 1").await;
-    let sampled = "SELECT s.wait_class, s.db_time_per_second, MAX(m.digest_text LIKE '%busy%') AS busy FROM cluster_session_samples s \
+    let sampled = format!(
+        "SELECT s.wait_class, s.db_time_per_second, MAX(m.digest_text LIKE '%busy%') AS busy FROM cluster_session_samples s \
         LEFT JOIN cluster_statements_summary m ON m.node_id = s.node_id AND m.digest = s.digest \
-        WHERE s.samples > 2 AND ABS(s.db_time_s - s.samples) < 2 AND s.wait_class <> 'cpu' GROUP BY 1, 2 ORDER BY 1";
-    monitor.expect(sampled, "lock 1 0\nsleep 1 1").await;
+        WHERE {OF_ONE_SESSION} AND s.wait_class <> 'cpu' GROUP BY 1, 2 ORDER BY 1"
+    );
+    monitor.expect(&sampled, "lock 1 0\nsleep 1 1").await;
     let blocked = "SELECT blocked_by, transaction_s >= 0 AS has_age FROM cluster_processlist WHERE info LIKE 'UPDATE%'";
     monitor.expect(blocked, &format!("{holder} 1")).await;
     monitor.finish()

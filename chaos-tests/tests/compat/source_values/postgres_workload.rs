@@ -4,7 +4,7 @@ use unum_chaos_tests::harness::cluster::until;
 use unum_chaos_tests::harness::release::Fixture;
 
 use super::postgres::start;
-use super::{Monitor, node};
+use super::{Monitor, OF_ONE_SESSION, node};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn published_workload_statistics_match_the_postgres_server() -> anyhow::Result<()> {
@@ -99,10 +99,12 @@ async fn published_workload_statistics_match_the_postgres_server() -> anyhow::Re
     until("the lock is held", async || server.query(held).ok().filter(|row| row == "1")).await?;
     server.query("SELECT pg_advisory_xact_lock(2) AS waits")?;
     let _waiter = server.begin("SELECT pg_advisory_xact_lock(1) AS waits")?;
-    let sampled = "SELECT s.wait_class, s.db_time_per_second, m.exec_count FROM cluster_session_samples s \
+    let sampled = format!(
+        "SELECT s.wait_class, s.db_time_per_second, m.exec_count FROM cluster_session_samples s \
         LEFT JOIN cluster_statements_summary m ON m.digest = s.digest AND m.schema_name = s.schema_name AND m.exec_count > 0 \
-        WHERE s.samples > 2 AND ABS(s.db_time_s - s.samples) < 2 ORDER BY 1";
-    monitor.expect(sampled, "lock 1 1\nsleep 1 NULL").await;
+        WHERE {OF_ONE_SESSION} ORDER BY 1"
+    );
+    monitor.expect(&sampled, "lock 1 1\nsleep 1 NULL").await;
     server.query("ALTER DATABASE app SET vacuum_cost_delay = 100; ALTER DATABASE app SET vacuum_cost_limit = 1")?;
     let _vacuum = server.begin_in("app", "VACUUM heap")?;
     let progress =
