@@ -392,6 +392,7 @@ async fn advice(client: &mut Conn) -> anyhow::Result<Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "by command: takes a minute of CPU time"]
 async fn differential_test_statements_get_no_advice() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let mut node = NodeDescription::new(NodeKey::parse("db", "n1")?);

@@ -79,7 +79,7 @@ async fn await_values(client: &Client, sql: &str, expected: &[&str]) -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "by command: takes four minutes"]
 async fn the_incident_can_be_found_and_repaired() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let args = ["demo", "--scenario", "incident"].map(str::to_owned);

@@ -92,7 +92,7 @@ async fn check_concurrent_pushes(parameters: &str, body: &str, expected: [usize;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "by command: takes minutes of CPU time"]
 async fn concurrent_sparse_pushes_stay_within_the_memory_limit() -> anyhow::Result<()> {
     check_concurrent_pushes("format=ndjson", &sparse_json(97_000), [97_000, 194, 194]).await
 }

@@ -121,6 +121,7 @@ async fn mysql_8_settings_are_validated_and_applied() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "by command: CI tests the current version"]
 async fn postgres_15_settings_are_validated_and_applied() -> anyhow::Result<()> {
     postgres(false).await
 }
@@ -168,6 +169,7 @@ async fn postgres(is_current: bool) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "by command: CI tests the current version"]
 async fn redis_7_settings_are_validated_and_applied() -> anyhow::Result<()> {
     redis(false).await
 }
