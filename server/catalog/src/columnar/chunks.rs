@@ -8,6 +8,7 @@
 //!
 //! The cache is not replicated state: the assignment of nodes to chunks has no meaning and is not hashed.
 
+use std::borrow::Cow;
 use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 
@@ -317,11 +318,23 @@ impl<'a> ChunkView<'a> {
 
     /// One column of `cluster_T`.
     pub fn column(&self, position: usize) -> ArrayRef {
-        if let Some(node) = self.columnar_node() {
-            return node_columns(self.state, self.table, node, &[position]).swap_remove(0);
+        match self.columnar_node() {
+            Some(node) => node_columns(self.state, self.table, node, &[position]).swap_remove(0),
+            None => Arc::clone(self.cached(position)),
         }
+    }
+
+    /// Like [`Self::columns`], but borrows the cached ones. Counting references is a large part of a lookup.
+    pub fn borrowed_columns(&self, positions: &[usize]) -> Vec<Cow<'a, ArrayRef>> {
+        match self.chunk.is_columnar {
+            true => self.columns(positions).into_iter().map(Cow::Owned).collect(),
+            false => positions.iter().map(|position| Cow::Borrowed(self.cached(*position))).collect(),
+        }
+    }
+
+    fn cached(&self, position: usize) -> &'a ArrayRef {
         let build = || build_column(self.state, self.table, position, self.runs());
-        Arc::clone(self.chunk.columns.get(self.table, position).values.get_or_init(build))
+        self.chunk.columns.get(self.table, position).values.get_or_init(build)
     }
 
     /// Whether the column may contain `text`. There are no false negatives.

@@ -112,10 +112,10 @@ impl Lookup {
         let (mut rows, mut cells) = (0, CellsWriter::with_capacity(CELL_BYTES * self.columns.len()));
         for run in self.runs(view, values)? {
             rows += run.rows;
-            let columns = run.chunk.columns(&self.columns);
+            let columns = run.chunk.borrowed_columns(&self.columns);
             for row in run.from..run.from + run.rows {
                 for column in &columns {
-                    cells.push(value(column.as_ref(), row)?);
+                    cells.push(value(&***column, row)?);
                 }
                 if cells.bytes() > bytes_max {
                     return None;

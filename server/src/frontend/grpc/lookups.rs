@@ -3,7 +3,7 @@
 //! One task runs all statements of a stream, and results that are ready together share one write. A separate RPC per
 //! statement would cost several times as much as the lookup itself.
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -99,9 +99,11 @@ async fn answer(
     let answer = match query {
         None => Ok(Answer::Other),
         Some(Err(invalid)) => Err(invalid),
-        Some(Ok(query)) => scope(context.clone(), service.look_up(query, &requester))
-            .await
-            .map_err(|error: Error| status::from_query(error)),
+        Some(Ok(query)) => {
+            // Passing the future itself would store and copy it twice.
+            let lookup = pin!(service.look_up(query, &requester));
+            scope(context.clone(), lookup).await.map_err(|error: Error| status::from_query(error))
+        }
     };
     Ok((id, answer, context))
 }
