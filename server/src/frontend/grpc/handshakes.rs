@@ -46,15 +46,20 @@ impl Handshakes {
     /// Waits until the handshake may start. Returns `None` if it has waited too long, or the client has given up.
     pub(super) async fn admit(&self, connection: &Connection) -> Option<Vec<HandshakeTurn>> {
         let began = Instant::now();
-        let turns = self.wait(connection.address(), || connection.is_abandoned()).await;
+        let turns = self.wait(connection.address(), began + WAIT_MAX, || connection.is_abandoned()).await;
         if turns.is_none() && began.elapsed() >= ABANDONED_INTERVAL {
             metrics::counter!("unum_overload_refusals_total", "call" => "handshake").increment(1);
         }
         turns
     }
 
-    async fn wait(&self, address: IpAddr, is_abandoned: impl Fn() -> bool) -> Option<Vec<HandshakeTurn>> {
-        let (until, mut turns) = (Instant::now() + WAIT_MAX, Vec::new());
+    async fn wait(
+        &self,
+        address: IpAddr,
+        until: Instant,
+        is_abandoned: impl Fn() -> bool,
+    ) -> Option<Vec<HandshakeTurn>> {
+        let mut turns = Vec::new();
         for scope in [Some(address), None] {
             let (waiter, mut turn) = oneshot::channel();
             self.0.send((scope, waiter)).ok()?;
@@ -128,7 +133,7 @@ mod tests {
     async fn starts(hosts: impl Iterator<Item = u8>) -> Vec<Duration> {
         let (handshakes, began) = (&Handshakes::new(), Instant::now());
         let client = |host: u8| async move {
-            let turns = handshakes.wait(IpAddr::from([127, 0, 0, host]), || false).await;
+            let turns = handshakes.wait(IpAddr::from([127, 0, 0, host]), began + WAIT_MAX, || false).await;
             (turns.unwrap(), began.elapsed())
         };
         join_all(hosts.map(client)).await.into_iter().map(|(_, start)| start).collect()
@@ -149,6 +154,14 @@ mod tests {
             starts(std::iter::repeat_n(1, 2 * count).chain([2]).chain(std::iter::repeat_n(1, 4 * count))).await;
         assert!(starts[count] >= 5 * time, "{starts:?}");
         assert!(starts[2 * count] < starts[6 * count], "{starts:?}");
+    }
+
+    #[tokio::test]
+    async fn no_handshake_starts_after_its_time_limit() {
+        let (handshakes, (count, time)) = (Handshakes::new(), TURNS_OF_ADDRESS);
+        let until = Instant::now() + time / 2;
+        let turns = join_all((0..=count).map(|_| handshakes.wait(IpAddr::from([127, 0, 0, 1]), until, || false))).await;
+        assert!(turns[count].is_none());
     }
 
     #[tokio::test]
