@@ -123,11 +123,7 @@ async fn compare(kind: Kind, server: &mut LargeServer, cluster: &Cluster) -> any
     server::write(kind, writer, WARM_UP).await?;
     let (with, in_agent) =
         tokio::try_join!(observe(kind, server, writer, MONITORED_RUNS), percent(agent.id(), RUN * MONITORED_RUNS))?;
-    let mut entries = server.log()?.split_off(logged);
-    // The agent's first connection finds out that the server has no TLS; see docs/SOURCES.md.
-    if entries.first().is_some_and(|entry| entry.contains("closed normally without authentication")) {
-        print_line(&format!("{kind:?}: logged at the start: {}", entries.remove(0)));
-    }
+    let entries = server.log()?.split_off(logged);
     let report = "SELECT CONCAT_WS(' ', state, `rows`, 'rows', message) AS line FROM cluster_sources \
         WHERE node_type = 'db' UNION ALL (SELECT CONCAT(collector, ': ', ROUND(1000 * last_time_s, 1), ' ms every ', \
         ROUND(interval_s), ' s') FROM cluster_source_costs ORDER BY last_time_s / interval_s DESC LIMIT 8)";

@@ -170,6 +170,11 @@ async fn mariadb_is_encrypted_once_it_offers_usable_tls() -> Result<()> {
     create_certificates(&server)?;
     let mut monitor = Monitor::start(&node("n", &url, "tables = ['processlist']")).await?;
     monitor.expect("SELECT state FROM cluster_sources", "ok").await;
+    let aborted =
+        "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'ABORTED_CONNECTS'";
+    let before = server.query(aborted)?;
+    check(&url, "tables = []").unwrap();
+    assert_eq!(server.query(aborted)?, before, "finding out about TLS abandons no connection");
 
     let certificate = format!("--ssl-cert={}", server.path("data/server.crt"));
     let key = format!("--ssl-key={}", server.path("data/server.key"));

@@ -3,29 +3,48 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::panic::AssertUnwindSafe;
+use std::time::Duration;
 
 use futures::FutureExt;
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder};
 use tokio::sync::Mutex;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
 
+use super::relay::Relay;
 use super::url;
 use crate::sources::spec::SourceSpec;
 use crate::sources::{Cause, SourceError};
 
-/// The hosts and ports where TLS was unavailable, each with the number of consecutive logins that it has rejected.
-///
-/// The driver cannot continue without TLS on the same connection. The server counts and logs the abandoned one, and
-/// blocks the client's host after `max_connect_errors` of them without a login. So TLS is not tried for every login.
-static WITHOUT_TLS: Mutex<BTreeMap<(String, u16), u64>> = Mutex::const_new(BTreeMap::new());
+/// How long to wait for a server to close a connection. The next login may need its slot.
+const CLOSE_TIME_MAX: Duration = Duration::from_millis(500);
+
+/// What is known about TLS at a host and port.
+#[derive(Clone, Copy)]
+enum Tls {
+    Works,
+    /// With the number of consecutive logins that the server has rejected.
+    Unavailable(u64),
+    /// Like `Unavailable`, but no login has finished since the check.
+    JustChecked(u64),
+}
+
+/// A server counts and logs a failed handshake, and blocks the client's host after `max_connect_errors` of them
+/// without a login. So TLS is not tried for every login.
+static SERVERS: Mutex<BTreeMap<(String, u16), Tls>> = Mutex::const_new(BTreeMap::new());
+
+fn rejections(known: Option<Tls>) -> u64 {
+    if let Some(Tls::Unavailable(count) | Tls::JustChecked(count)) = known { count } else { 0 }
+}
 
 fn address(opts: &Opts) -> (String, u16) {
     (opts.ip_or_hostname().to_owned(), opts.tcp_port())
 }
 
-/// Makes the next login try TLS, which a restarted server may have gained, unless the server is rejecting logins.
+/// Makes the next login check for TLS, which a restarted server may have gained, unless the server is rejecting logins.
 pub(super) async fn retry_tls(spec: &SourceSpec) -> Result<(), String> {
     let address = address(&url::parse(spec)?.0);
-    WITHOUT_TLS.lock().await.retain(|known, rejections| *known != address || *rejections > 0);
+    SERVERS.lock().await.retain(|known, tls| *known != address || !matches!(tls, Tls::Unavailable(0)));
     Ok(())
 }
 
@@ -37,28 +56,63 @@ pub(super) async fn connect(spec: &SourceSpec) -> Result<Conn, SourceError> {
     if let Some(password) = spec.password().await? {
         opts = opts.pass(Some(password));
     }
-    // The lack of TLS may be the reason for rejections, so try it again at growing intervals.
-    let is_due = WITHOUT_TLS.lock().await.get(&address).is_none_or(|rejections| rejections.is_power_of_two());
-    if is_due || !allows_plain {
+    if !allows_plain {
+        return Ok(log_in(opts).await??);
+    }
+    let known = SERVERS.lock().await.get(&address).copied();
+    let tries_tls = match known {
+        Some(Tls::Works) => true,
+        Some(Tls::JustChecked(_)) => false,
+        // The lack of TLS may be the reason for rejections, so check again at growing intervals.
+        Some(Tls::Unavailable(rejections)) if !rejections.is_power_of_two() => false,
+        _ if !Relay::is_possible().await => true,
+        _ => {
+            let has_tls = has_tls(opts.clone(), &address).await?;
+            // A slow server may leave no time for the second login.
+            let tls = if has_tls { Tls::Works } else { Tls::JustChecked(rejections(known)) };
+            SERVERS.lock().await.insert(address.clone(), tls);
+            has_tls
+        }
+    };
+    if tries_tls {
         match log_in(opts.clone()).await? {
-            Err(error) if allows_plain && is_tls_failure(&error) => tracing::debug!(%error, "cannot use TLS"),
+            Err(error) if is_tls_failure(&error) => tracing::debug!(%error, "cannot use TLS"),
             conn => {
-                if allows_plain {
-                    WITHOUT_TLS.lock().await.remove(&address);
-                }
-                return conn.map_err(SourceError::from);
+                SERVERS.lock().await.insert(address, Tls::Works);
+                return Ok(conn?);
             }
         }
     }
     let conn = log_in(opts.ssl_opts(None)).await?;
-    let mut known = WITHOUT_TLS.lock().await;
-    let rejections = known.remove(&address).unwrap_or(0);
+    let mut known = SERVERS.lock().await;
+    let rejections = rejections(known.remove(&address));
     match &conn {
-        Ok(_) => known.extend([(address, 0)]),
-        Err(Error::Server(_)) => known.extend([(address, rejections + 1)]),
+        Ok(_) => known.extend([(address, Tls::Unavailable(0))]),
+        Err(Error::Server(_)) => known.extend([(address, Tls::Unavailable(rejections + 1))]),
         Err(_) => {}
     }
-    conn.map_err(SourceError::from)
+    Ok(conn?)
+}
+
+/// Logs in and out, with TLS if the greeting offers it. Returns whether TLS has worked.
+async fn has_tls(opts: OptsBuilder, (host, port): &(String, u16)) -> Result<bool, SourceError> {
+    let mut relay = Relay::open(host, *port).await.map_err(Error::from)?;
+    let (uses_tls, own) = (relay.may_offer_tls, relay.address().map_err(Error::from)?);
+    let opts = if uses_tls { opts } else { opts.ssl_opts(None) };
+    // The task's result keeps the port bound. The driver reports the relay's errors as a broken connection.
+    let mut relaying = AbortOnDropHandle::new(tokio::spawn(async move { (relay.serve().await, relay) }));
+    let outcome = match log_in(opts.ip_or_hostname(own.ip().to_string()).tcp_port(own.port())).await? {
+        Ok(conn) => conn.disconnect().await.map(|()| uses_tls),
+        Err(error) if uses_tls && is_tls_failure(&error) => {
+            tracing::debug!(%error, "cannot use TLS");
+            Ok(false)
+        }
+        Err(error) => Err(error),
+    };
+    if timeout(CLOSE_TIME_MAX, &mut relaying).await.is_err() {
+        tracing::debug!("the server keeps a connection open after the logout");
+    }
+    Ok(outcome?)
 }
 
 /// Logs in without TLS, as another client may. `None` if the URL requires TLS, or does not use it anyway.

@@ -28,6 +28,7 @@ mod prepared;
 mod process_list;
 mod provider;
 mod refusals;
+mod relay;
 mod replication;
 mod sequences;
 mod session;
