@@ -7,11 +7,13 @@
 //! A sealed block has the same records as its samples, ordered by node and then by sample. A node's readings tell
 //! which edits belong to which sample.
 //!
-//! - `write`, with `pairing`: compares two states.
+//! - `write`, with `pairing`: compares two states, by row in `patch` and by column in `columnar`.
 //! - `replay`: follows the edits, to find each patch's predecessor and lifetime.
 //! - `read`, with `values`: applies the patches, or copies them to a sealed block.
 
+mod columnar;
 mod pairing;
+mod patch;
 mod read;
 mod replay;
 mod values;
@@ -22,7 +24,6 @@ use std::sync::{Arc, LazyLock};
 
 use arrow::array::{Array, ArrayRef, AsArray, UInt64Array};
 use arrow::datatypes::{Fields, UInt64Type};
-use unum_catalog::columnar;
 use unum_proto::model::{Column, DataType, TableSchema};
 
 use crate::Result;
@@ -40,13 +41,18 @@ pub(crate) fn patch_fields<'a>(columns: impl IntoIterator<Item = &'a Column>) ->
 }
 
 fn fields<'a>(definitions: impl IntoIterator<Item = (&'a str, DataType)>) -> Fields {
-    let field = |(name, data_type)| columnar::field(&format!("{CELL_PREFIX}{name}"), stored_type(data_type), "");
+    let field =
+        |(name, data_type)| unum_catalog::columnar::field(&format!("{CELL_PREFIX}{name}"), stored_type(data_type), "");
     definitions.into_iter().map(field).collect()
 }
 
 /// Every value but a string is stored as a *word*: its 64 bits.
 fn stored_type(data_type: DataType) -> DataType {
     if matches!(data_type, DataType::Text | DataType::Bytes) { data_type } else { DataType::UInt64 }
+}
+
+fn slices(columns: &[ArrayRef], rows: &Range<usize>) -> Vec<ArrayRef> {
+    columns.iter().map(|column| column.slice(rows.start, rows.len())).collect()
 }
 
 /// Encodes a difference, so that a small one of either sign has leading zeros.

@@ -1,14 +1,12 @@
 //! Turns a node's edits and patches into row versions, or copies them to a sealed block.
 
-use std::ops::Range;
-
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType as ArrowType;
 use unum_proto::model::NodeKey;
 
-use super::Edit;
 use super::replay::{Lifetime, PATCH_BYTES, Replay};
 use super::values::Values;
+use super::{Edit, slices};
 use crate::chunk::SEALED_CHUNK_BYTES_MAX;
 use crate::columns::{CELL_BYTES, PROVENANCE, Reading, Version, memory_bytes, provenance_at};
 use crate::merge::{Slice, SpanReader, clip};
@@ -32,10 +30,6 @@ struct Extent {
     node: usize,
     edits: usize,
     patches: usize,
-}
-
-fn slices(columns: &[ArrayRef], rows: &Range<usize>) -> Vec<ArrayRef> {
-    columns.iter().map(|column| column.slice(rows.start, rows.len())).collect()
 }
 
 impl SpanReader {
