@@ -13,7 +13,7 @@ mod writer;
 use std::sync::Arc;
 
 pub(crate) use self::directory::load;
-use self::directory::{EXTENSION, paths};
+use self::directory::{EXTENSION, adopt, paths};
 pub(crate) use self::file::Index as DerivedIndex;
 pub use self::file::{Content, DerivedFile, Header};
 pub use self::reader::{DerivedReader, SeriesReader};
@@ -42,7 +42,8 @@ impl Store {
         Ok(())
     }
 
-    /// Forgets the derived files that have disappeared, and deletes those that were copied in, which a purge would miss.
+    /// Forgets the derived files that have disappeared, and adopts those that have appeared. The caller discards any
+    /// that a purge has missed.
     ///
     /// # Errors
     /// If the directory cannot be listed.
@@ -51,7 +52,7 @@ impl Store {
             let mut unknown = paths(self.directory())?;
             files.retain(|file| unknown.remove(&file.frames.path));
             unknown.retain(|path| path.extension() == Some(EXTENSION.as_ref()));
-            unknown.iter().for_each(|path| crate::file::remove(path));
+            unknown.iter().for_each(|path| adopt(files, path, self.key()));
             Ok(())
         })
     }

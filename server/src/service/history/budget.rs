@@ -27,7 +27,6 @@ pub(super) async fn enforce(service: &HistoryService, history: &History, within_
         && service.propose(step).await
     {
         tracing::info!(?step, "expired history early to stay within its size limit");
-        return;
     }
     match sizes.overrun() {
         None => *within_at = Instant::now(),

@@ -62,6 +62,30 @@ async fn a_block_keeps_its_first_interval_if_its_predecessor_is_summarized_befor
 }
 
 #[tokio::test]
+async fn totals_return_with_their_files() {
+    const TOTAL: &str = "SELECT SUM(exec_count) FROM totals('statements_summary', 1, 66)";
+    let mut replica = Replica::current();
+    add_samples(&mut replica, 66);
+    step(&mut replica, Step::SummarizeThrough(0));
+    let [present, absent] = ["derived", "elsewhere"].map(|name| replica.store.directory().join(name));
+    std::fs::rename(&present, &absent).unwrap();
+    // This rebuilds the increases of the open block, without the interval from sample 60.
+    replica.maintain_derived();
+    assert_eq!(summaries(&replica), 0);
+
+    for entry in absent.read_dir().unwrap() {
+        let entry = entry.unwrap();
+        for extension in ["derived", "copy.derived"] {
+            std::fs::copy(entry.path(), present.join(entry.file_name()).with_extension(extension)).unwrap();
+        }
+    }
+    replica.maintain_derived();
+    assert_eq!(summaries(&replica), 1);
+    replica.check(TOTAL, "65").await;
+    replica.check_warnings(&[]);
+}
+
+#[tokio::test]
 async fn a_query_says_which_totals_it_lacks() {
     const TOTAL: &str = "SELECT SUM(exec_count) FROM totals('statements_summary', ";
     const RETENTION: &str = "SELECT content, first_sample_id FROM information_schema.history_retention";
@@ -75,6 +99,7 @@ async fn a_query_says_which_totals_it_lacks() {
     replica.check_warnings(&["widen the range"]);
     let rates = "SELECT sample_id, ROUND(60 * exec_count) FROM rates('statements_summary', 60, 182, '1m') ORDER BY 1";
     replica.check(rates, "120,1.0; 180,1.0; 181,1.0; 182,1.0").await;
+    replica.check_warnings(&["counts in the bucket of its last sample"]);
 
     step(&mut replica, Step::ExpireThrough(0));
     replica.check(RETENTION, "samples,181; totals,120").await;

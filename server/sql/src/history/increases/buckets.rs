@@ -2,12 +2,14 @@
 
 use std::ops::Range;
 
-use unum_catalog::history::{Sample, block_of};
+use unum_catalog::history::{BLOCK_SAMPLES, Sample, block_of};
+use unum_proto::model::{Diagnostic, DiagnosticCode};
 
 use crate::Error;
 use crate::history::counters::Grain;
 use crate::history::samples::validity_us;
 use crate::mysql::value::Value;
+use crate::mysql::warnings;
 
 /// The maximum number of buckets per function call, including those in gaps. It exceeds the number of samples that a
 /// cluster retains.
@@ -72,6 +74,13 @@ impl Buckets {
             |a: &Sample, b: &Sample| grain == Grain::Key && a.is_summarized && block_of(a.id) == block_of(b.id);
         let ends = samples.chunk_by(is_joined).flat_map(|run| std::iter::repeat_n(&run[run.len() - 1], run.len()));
         let numbers: Vec<i64> = ends.map(|end| step.number(end)).collect();
+        if samples.iter().zip(&numbers).skip(1).any(|(sample, number)| step.number(sample) != *number) {
+            let message = format!(
+                "samples of this range have expired, so the total of each block of {BLOCK_SAMPLES} counts in the \
+                 bucket of its last sample"
+            );
+            warnings::add(Diagnostic::new(DiagnosticCode::HistoryIncomplete, message));
+        }
         let mut buckets: Vec<Bucket> = Vec::new();
         for (end, pair) in (1..).zip(samples.windows(2)) {
             let (before, after) = (&pair[0], &pair[1]);
