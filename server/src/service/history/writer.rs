@@ -14,10 +14,6 @@ use unum_sql::increases::SampleWriter;
 use super::space::Space;
 use super::{Error, HistoryService, derived};
 
-/// The write duration below which there is still time to store a sample's counter increases. A third of the sample
-/// interval applies instead if that is longer.
-const PROMPT_WRITE: Duration = Duration::from_secs(2);
-
 /// The time for a sample and its increases above which a range that ends now omits the sample instead of waiting.
 const SLOW_WRITE: Duration = Duration::from_secs(3);
 
@@ -40,8 +36,8 @@ pub(super) async fn run(service: HistoryService) {
             .ok();
             if writer.is_some() {
                 skipped = 0;
-                has_time = started.elapsed() < PROMPT_WRITE.max(Duration::from_secs(sample.interval_s) / 3)
-                    && service.index().latest_id() == sample.id;
+                // Computing the increases later, from the files, costs more. Only a waiting sample justifies that.
+                has_time = service.index().latest_id() == sample.id;
                 metrics::histogram!("unum_history_write_seconds").record(started.elapsed().as_secs_f64());
             } else {
                 skipped += 1;
