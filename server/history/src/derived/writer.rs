@@ -2,8 +2,9 @@
 
 use std::fs;
 use std::io::ErrorKind;
+use std::sync::Arc;
 
-use arrow::array::ArrayRef;
+use arrow::array::{Array, ArrayRef, NullArray};
 use arrow::datatypes::Fields;
 use unum_proto::model::NodeKey;
 use unum_storage::StoreKey;
@@ -90,7 +91,11 @@ impl DerivedWriter {
             return Err(Error::encoding(format!("node {node} is out of order or incomplete")));
         }
         self.index.nodes.push(node.clone());
-        for (number, columns) in series.into_iter().enumerate() {
+        for (number, mut columns) in series.into_iter().enumerate() {
+            // Chunks omit such columns, so concatenating them would be wasted.
+            for column in columns.iter_mut().filter(|column| column.null_count() == column.len()) {
+                *column = Arc::new(NullArray::new(column.len()));
+            }
             let (ends, pending) = (&mut self.index.series[number].0.node_ends, &mut self.pending[number].1);
             let rows = columns.first().map_or(0, |column| column.len() as u64);
             ends.push(ends.last().unwrap_or(&0) + rows);

@@ -15,7 +15,7 @@ pub(super) enum Grain {
 }
 
 /// The counters of a table. Each `usize` is an index into the table's stored columns.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Counters {
     pub(super) key: Vec<usize>,
     /// The counter columns. The first counts events, and decreases only when it is reset.
@@ -47,7 +47,7 @@ pub(super) struct Counters {
 }
 
 /// The columns of `status` and `metrics` that classify a row.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Variables {
     pub(super) name: Option<usize>,
     pub(super) kind: usize,
@@ -67,7 +67,7 @@ impl Variables {
 }
 
 /// The columns of `statements_summary` that need special handling when increases are computed.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Statements {
     pub(super) digest: Option<usize>,
     pub(super) is_top_level: Option<usize>,

@@ -12,7 +12,7 @@ use unum_proto::model::{NodeKey, ValueRef};
 use super::part::{KINDS, Part, Reading, Records, Selection, SeriesBuilder, array};
 use super::sums;
 use crate::Error;
-use crate::history::counters::Grain;
+use crate::history::counters::{Counters, Grain};
 use crate::history::deltas::Deltas;
 use crate::history::files;
 use crate::history::functions::is_stored;
@@ -95,6 +95,14 @@ pub(super) fn columns(selection: &Selection, inputs: &[ArrayRef]) -> Vec<Option<
     columns
 }
 
+/// Most counters of a table are NULL for any one kind of database. The first stays, because its position has a meaning.
+fn without_null_counters(rules: &Counters, timeline: &Timeline) -> Counters {
+    let (mut rules, present) = (rules.clone(), Vec::from_iter(timeline.columns_with_values()));
+    let first = rules.counters.first().copied();
+    rules.counters.retain(|column| Some(*column) == first || present.contains(column));
+    rules
+}
+
 /// Computes the counter increases between the samples of one node's timeline.
 pub(super) fn part(
     selection: &Selection,
@@ -102,7 +110,7 @@ pub(super) fn part(
     resets: &Resets,
     mut memory: Reservation,
 ) -> Result<Part, Error> {
-    let rules = &selection.rules;
+    let rules = &without_null_counters(&selection.rules, timeline);
     let deltas = Deltas::new(timeline, rules, resets.of(&timeline.node));
     let (mut series, mut series_of_row) = (SeriesBuilder::default(), vec![0; timeline.rows()]);
     let selected = rules.counters.iter().map(|column| selection.counter_position(*column));
@@ -122,12 +130,12 @@ pub(super) fn part(
         }
         memory.resize((places.len() + before.len() + rows.len()) * (counters.len() + 1) * size_of::<ValueRef<'_>>())?;
         deltas.compare(timeline, rules, step, (&before, &rows), &mut events);
+        let records = places.len() + events.rows.len();
         for (event, increases) in events.rows.drain(..).zip(events.increases.chunks(selected.len())) {
             for (position, increase) in selected.iter().zip(increases) {
-                // Most counters of a table are NULL for any one kind of database.
                 if let Some(position) = position.filter(|_| !matches!(increase, ValueRef::Null)) {
-                    counters[position].resize(places.len(), ValueRef::Null);
-                    counters[position].push(*increase);
+                    counters[position].resize(records, ValueRef::Null);
+                    counters[position][places.len()] = *increase;
                 }
             }
             let row = event.new.or(event.old).expect("an increase has a row");

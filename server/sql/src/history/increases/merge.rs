@@ -67,7 +67,8 @@ impl Merge {
     /// Merges the increases of the next group of nodes and writes them to the file.
     fn step(&mut self, pause: &mut dyn FnMut()) -> Result<(), Error> {
         let count = self.group_nodes.min(self.nodes.len());
-        let mut source = Source::new(&self.access, &self.selection, &self.pieces, self.nodes[..count].to_vec());
+        let nodes = self.nodes[..count].to_vec();
+        let mut source = Source::new(&self.access, &self.selection, &self.pieces, nodes).without_repeated_labels();
         let (mut by_node, mut bytes) = (BTreeMap::<NodeKey, Vec<Part>>::new(), 0);
         while let Some(mut part) = source.next()? {
             pause();
@@ -110,15 +111,17 @@ impl Merge {
         for part in &mut parts {
             let offset = part.offset;
             readings[offset..offset + part.readings.len()].copy_from_slice(&part.readings);
-            let add = |(hash, presence): (&u64, &u64)| {
-                rows += 1;
+            // A part without labels has only series that an earlier part has added.
+            let first_row = rows;
+            rows += part.labels.first().map_or(0, |labels| labels.len());
+            let add = |(row, (hash, presence)): (usize, (&u64, &u64))| {
                 let presence = match self.is_totals {
                     true => u64::from(*presence > 1) << 1 | (presence & u64::from(offset == 0)),
                     false => presence << offset,
                 };
-                series.add(*hash, presence, rows - 1)
+                series.add(*hash, presence, first_row + row)
             };
-            let numbers: Vec<u64> = part.series.hashes.iter().zip(&part.series.presence).map(add).collect();
+            let numbers: Vec<u64> = part.series.hashes.iter().zip(&part.series.presence).enumerate().map(add).collect();
             part.records.map(Records::SERIES, |old| numbers[old as usize]);
             for column in [Records::STEP].into_iter().chain(self.is_totals.then_some(Records::FIRST_STEP)) {
                 part.records.map(column, |step| step + offset as u64);
@@ -138,9 +141,11 @@ impl Merge {
     }
 }
 
+/// Concatenates the columns of the parts that have any.
 fn concatenate(parts: &[Part], columns: fn(&Part) -> &[ArrayRef]) -> Result<Vec<ArrayRef>, Error> {
     let column = |position: usize| {
-        let arrays: Vec<&dyn Array> = parts.iter().map(|part| columns(part)[position].as_ref()).collect();
+        let arrays: Vec<&dyn Array> =
+            parts.iter().filter_map(|part| Some(columns(part).get(position)?.as_ref())).collect();
         column::concatenate(&arrays).map_err(arrow_failed)
     };
     (0..parts.first().map_or(0, |part| columns(part).len())).map(column).collect()

@@ -139,7 +139,10 @@ fn grouped(selection: &Selection, part: &Part, is_totals: bool) -> Records {
         ]);
     }
     for (counter, column_type) in selection.counter_types().enumerate() {
-        columns.push(column_type.build(used().map(|(sum, _)| sums.value(counter, sum))));
+        columns.push(match sums.values[counter].is_empty() {
+            true => column_type.nulls(columns[Records::SERIES].len()),
+            false => column_type.build(used().map(|(sum, _)| sums.value(counter, sum))),
+        });
     }
     Records { is_totals, columns }
 }
