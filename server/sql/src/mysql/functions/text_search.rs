@@ -191,6 +191,10 @@ pub(crate) fn is_like(mut text: &str, mut pattern: &str, escape: Option<char>) -
             return false;
         }
         (text, pattern) = (longer.as_str(), behind);
+        if let Some((Part::Exactly(wanted), _)) = first_part(pattern, escape) {
+            let Some(at) = text.find(wanted) else { return false };
+            text = &text[at..];
+        }
         way_back = Some((text, pattern));
     }
 }
