@@ -76,6 +76,11 @@ pub async fn hold_syncs(cluster: &Cluster, targets: &[u64], time: Duration) -> a
     Ok(tracers)
 }
 
+/// Delays the syncs of a replica's history files by `time`. The Raft log uses another system call.
+pub async fn hold_history_syncs(cluster: &Cluster, id: u64, time: Duration) -> anyhow::Result<Tracer> {
+    Tracer::attach(cluster, id, &format!("inject=fsync:delay_enter={}", time.as_micros())).await
+}
+
 /// An strace process that injects faults into a replica's system calls. Dropping it detaches it.
 #[derive(Debug)]
 pub struct Tracer {

@@ -1,10 +1,12 @@
 //! Tests of `diagnose()` and of the rule `incident`, on real replicas with a scripted database.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use unum_chaos_tests::counter::counter;
+use unum_chaos_tests::faults::disk::hold_history_syncs;
 use unum_chaos_tests::findings::{evaluate, rows, without_builtin_rules};
 use unum_chaos_tests::harness::cluster::{Cluster, until};
+use unum_chaos_tests::harness::host::skip_unless;
 use unum_chaos_tests::webhook_receiver::Receiver;
 use unum_client::{Client, NodeDescription, NodeKey, Publisher, Table, TableSnapshot, Value};
 use unum_proto::schemas::current;
@@ -93,6 +95,32 @@ impl Database {
         evaluate(&self.client).await?;
         rows(&self.client, STATES).await
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn analysis_waits_for_samples_that_take_longer_than_their_interval() -> anyhow::Result<()> {
+    const LACKS_SAMPLES: &str =
+        "SELECT 1 FROM inspection.rules WHERE name = 'incident' AND message LIKE '%no samples are being taken'";
+    if skip_unless(&["strace", "-o", "/dev/null", "true"]) {
+        return Ok(());
+    }
+    let cluster = Cluster::start(1).await?;
+    let client = without_builtin_rules(&cluster).await?;
+    let _database = Database::start(&client).await?;
+    // A sample has two syncs, so it takes longer than its interval and the grace period of 5 s together.
+    let tracer = hold_history_syncs(&cluster, 1, Duration::from_secs(4)).await?;
+    client.query("ALTER HISTORY ON").await?;
+    client.query("ALTER HISTORY INTERVAL 1 SECOND").await?;
+    let first = async |sql: &str| rows(&client, sql).await.ok()?.into_iter().next();
+    let analyzed = "SELECT 1 FROM inspection.rules WHERE name = 'incident' AND last_sample_id >= 8";
+    until("two slow samples are analyzed", async || first(analyzed).await).await?;
+    assert_eq!(first(LACKS_SAMPLES).await, None);
+
+    tracer.end(&cluster)?;
+    client.query("ALTER HISTORY OFF").await?;
+    until("the rule reports the lack of samples", async || first(LACKS_SAMPLES).await).await?;
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

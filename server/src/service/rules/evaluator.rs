@@ -34,9 +34,9 @@ const BATCH_TIME: Duration = Duration::from_secs(2);
 /// How late a sample can be before the rules run without it.
 const SAMPLE_GRACE: Duration = Duration::from_secs(5);
 
-/// How long an analysis waits for its sample's counter increases to be stored. Without them, the analysis must compute
-/// the increases by replaying the whole open block.
-const INCREASES_WAIT_MAX: Duration = Duration::from_secs(30);
+/// How long an analysis waits for its sample's counter increases to be stored. Without them, it must replay the
+/// whole open block or, on a slow replica, repeat the analysis of the previous sample.
+const INCREASES_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// One evaluation of all rules, and the catalog state that it reads.
 #[derive(Clone)]
@@ -61,8 +61,8 @@ pub(super) async fn run(group: Group, queries: Arc<QueryService>, history: Histo
 }
 
 async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
-    let start = |round: Round| {
-        for lane in lanes {
+    let start = |round: Round, includes_analyses: bool| {
+        for lane in lanes.iter().filter(|lane| includes_analyses || !lane.is_for_analyses) {
             release(lane.next.lock().replace(round.clone()));
             lane.has_next.notify_one();
         }
@@ -70,10 +70,11 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
     // Followers keep this timer too, so that a failover does not restart it.
     let (mut last_round, mut last_round_at) = (0, Instant::now());
     let mut previous_level = FeatureLevel::V1;
+    let mut seen_writing_at: Option<Instant> = None;
     loop {
         tokio::select! {
             biased;
-            state = history.next_sample() => start(Round { state, unsampled_at_us: None }),
+            state = history.next_sample() => start(Round { state, unsampled_at_us: None }, true),
             () = ticker::next(POLL_INTERVAL) => {
                 let latest_id = group.state_reader().newest().history().latest_id();
                 lanes.iter().for_each(|lane| lane.discard_before(latest_id));
@@ -93,9 +94,15 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
         if latest > last_round {
             (last_round, last_round_at) = (latest, Instant::now());
         }
+        if group.pending_samples().oldest().is_some() {
+            seen_writing_at = Some(Instant::now());
+        }
         if is_sample_overdue(&state, last_round_at.elapsed()) && group.leads_with_majority() {
             (last_round, last_round_at) = (state.revision, Instant::now());
-            start(Round { state, unsampled_at_us: Some(clock::now_us()) });
+            // A slow write only delays the next sample. Without a sample, an analysis finds nothing, and its result
+            // would supersede the analysis of the one that is being written.
+            let is_sampling = seen_writing_at.is_some_and(|at| at.elapsed() < SAMPLE_GRACE);
+            start(Round { state, unsampled_at_us: Some(clock::now_us()) }, !is_sampling);
         }
     }
 }
