@@ -13,7 +13,7 @@ use unum_common::ticker;
 use unum_history::Store;
 use unum_history::derived::Header;
 use unum_proto::model::TableName;
-use unum_sql::increases::{Merge, SampleWriter, missing_files};
+use unum_sql::increases::{Merge, SampleWriter, discard_invalid, missing_files};
 
 use super::HistoryService;
 use super::space::{Space, is_recent};
@@ -81,6 +81,8 @@ async fn build_missing(service: &HistoryService, failures: &mut Failures) -> Res
     let index = history.clone();
     let find = move |store: &Store| {
         store.rescan_derived()?;
+        // A file that has returned may have missed a purge, and a merge would copy its labels.
+        discard_invalid(store, &index);
         Ok(missing_files(store, &index, through))
     };
     let missing = service.blocking(find).await?;
