@@ -259,7 +259,10 @@ async fn mariadb_account_may_authenticate_with_ed25519() -> Result<()> {
     for password in ["", "wrong"] {
         host.rejects(&url, password, "UNUM_DB_PASSWORD")?;
     }
-    assert!(host.succeeds(&format!("database add {url}"), PASSWORD)?.contains("GRANT"));
+    // The driver drops the last byte of the random challenge if it is zero, so 1 login in 256 is rejected.
+    let add = || host.succeeds(&format!("database add {url}"), PASSWORD);
+    let added = add().or_else(|error| if error.to_string().contains("(1045)") { add() } else { Err(error) })?;
+    assert!(added.contains("GRANT"));
     Ok(())
 }
 
