@@ -4,6 +4,7 @@
 
 pub mod auto_id;
 pub(crate) mod join;
+mod ownership;
 pub mod restore;
 mod restore_history;
 mod restore_target;

@@ -23,6 +23,7 @@ use unum_raft::{Content, Contents, format_1, seed};
 use unum_sdk::backup::Reader;
 use unum_storage::{DataDir, Identity, SledEngine, Tree, keys};
 
+use super::ownership::give_to_owner;
 use super::restore_history::HistorySource;
 use super::restore_target::Target;
 use crate::config::{Flags, PEER_PORT, parse_members};
@@ -112,15 +113,27 @@ pub(crate) async fn inspect(path: &Path, key_file: Option<&Path>) -> anyhow::Res
         };
         anyhow::bail!("cannot read the directory: {error}; {remedy}");
     }
-    let no_data = || format!("{} contains no replica data; use the --data-dir of `unumd serve`", path.display());
     // Opening another program's directory would create a store in it and change its mode.
-    anyhow::ensure!(path.join("high-water").exists() || !SledEngine::is_new(path)?, no_data());
+    anyhow::ensure!(path.join("high-water").exists() || !SledEngine::is_new(path)?, no_data(path));
+    let inspected = read_directory(path, key_file).await;
+    // Opening a store creates files, even if it then fails. A directory of format 1 is only copied.
+    if !format_1::is_directory(path) {
+        give_to_owner(path)?;
+    }
+    inspected
+}
+
+fn no_data(path: &Path) -> String {
+    format!("{} contains no replica data; use the --data-dir of `unumd serve`", path.display())
+}
+
+async fn read_directory(path: &Path, key_file: Option<&Path>) -> anyhow::Result<Inspected> {
     let copy = format_1::is_directory(path).then(tempfile::tempdir).transpose()?;
     let dir = match &copy {
         Some(copy) => DataDir::open_copy_of_format_1(path, copy.path()).await?,
         None => DataDir::open_to_read(path, key_file).await?,
     };
-    let identity = dir.identity().with_context(no_data)?;
+    let identity = dir.identity().with_context(|| no_data(path))?;
     let (is_secured, is_left_behind) = (dir.is_secured()?, dir.store.contains(Tree::Meta, keys::CONTRADICTED)?);
     let history = HistorySource::Directory(path.to_owned(), dir.store_key().cloned());
     let inspected = if copy.is_some() {
@@ -296,6 +309,7 @@ impl NewReplica {
         dir.keep_secured(is_secured).await?;
         dir.close().await?;
         target.commit().with_context(|| format!("cannot create {}", path.display()))?;
+        give_to_owner(&path)?;
         let is_local = addr.rsplit_once(':').is_some_and(|(host, _)| unum_host::is_loopback(host));
         let (security, notes) = match (is_secured, is_local) {
             (true, _) => (" --certs DIR", ""),
