@@ -48,6 +48,12 @@ async fn cluster_starts_from_the_files_of_unum_setup() -> anyhow::Result<()> {
     // A password user is not authenticated as the owner of the profile's certificate.
     assert!(asked("bob")?.stdout.contains("bob"), "{:?}", asked("bob")?);
     assert_eq!(asked("ann")?.code, Some(4));
+    // An existing cluster gets its administrator only if it can be the one that the endpoints describe.
+    let too_many = format!("{},127.0.0.1:{}", hosts.join(","), ports::free_in_a_row(1)?);
+    let smaller = unum(&home, &["init", "--admin", "dba", "--profile", "default", "--endpoints", &too_many])?;
+    assert!(smaller.code == Some(1) && smaller.stderr.contains("already belongs to cluster"), "{smaller:?}");
+    let matching = unum(&home, &["init", "--admin", "dba"])?;
+    assert!(matching.stdout.contains("log in as dba"), "{matching:?}");
     let wrong = unum(&home, &["status", "--profile", "other"])?;
     assert!(wrong.code == Some(2) && wrong.stderr.contains("profiles/other"), "{wrong:?}");
 

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use unum_proto::model::{ROOT, UserName};
-use unum_sdk::Error;
+use unum_sdk::{Client, ClusterId, Error};
 
 use crate::connection::password_from_environment;
 use crate::{Connection, output, print, setup};
@@ -38,8 +38,13 @@ pub(crate) async fn run(InitArgs { admin, connection }: InitArgs) -> Result<(), 
         return Err(Error::Refused("the password is empty; enter one at the prompt or in UNUM_PASSWORD".into()));
     }
     // An earlier attempt may have failed after the bootstrap.
-    if client.status().await?.cluster_id.is_none() {
-        print(&client.init().await?)?;
+    let status = client.status().await?;
+    match status.cluster_id {
+        None => print(&client.init().await?)?,
+        Some(cluster) if status.members.len() < connection.endpoints.len() => {
+            check_endpoints(&client, cluster, status.members.len()).await?;
+        }
+        Some(_) => {}
     }
     client.query(&format!("CREATE USER '{admin}' IDENTIFIED BY '{password}'")).await?;
     client.query(&format!("GRANT admin TO '{admin}'")).await?;
@@ -47,6 +52,22 @@ pub(crate) async fn run(InitArgs { admin, connection }: InitArgs) -> Result<(), 
     print(&format!("log in as {admin} at {}", url.as_deref().unwrap_or("a replica's --http-listen address")))?;
     print("to make the browser trust the cluster's CA, see docs/SECURITY.md#browser-access")?;
     print("next, run `unum token create --host NAME` for each database host")
+}
+
+/// Fails unless all endpoints are in the existing cluster. A replica that once ran alone ignores its new list of members.
+async fn check_endpoints(client: &Client, cluster: ClusterId, member_count: usize) -> Result<(), Error> {
+    let mut others = client.statuses().await;
+    others.retain(|(_, status)| !status.as_ref().is_ok_and(|status| status.cluster_id == Some(cluster)));
+    if others.is_empty() {
+        return Ok(());
+    }
+    let others: Vec<String> = others.into_iter().map(|(address, _)| address).collect();
+    Err(Error::Refused(format!(
+        "a replica already belongs to cluster {cluster}, which has fewer members ({member_count}) than there are \
+         endpoints, and no member answers at {}. For a new cluster, stop all replicas, move their data directories \
+         aside and start them again. To keep this one, pass only its replicas in --endpoints",
+        others.join(", ")
+    )))
 }
 
 fn new_password(user: &UserName) -> Result<String, Error> {
