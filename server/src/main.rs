@@ -64,7 +64,7 @@ pub(crate) fn main() -> ExitCode {
     // Make new files accessible only to their owner.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let log = match LogLines::to(std::io::stderr()) {
-        Ok(log) => log,
+        Ok(log) => log.with_journal_priorities(),
         Err(error) => {
             let _ = writeln!(std::io::stderr(), "error: cannot start the logging thread: {error}");
             return ExitCode::FAILURE;

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::time::{Duration, Instant};
 
+use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
 /// Queue capacity. Further lines are dropped.
@@ -32,6 +33,21 @@ enum Message {
 pub struct LogLines {
     lines: SyncSender<Message>,
     lost: Arc<AtomicU64>,
+    is_journal: bool,
+    /// The syslog priority that precedes each line, which journald removes.
+    prefix: &'static str,
+}
+
+/// Whether standard error goes to the journal. The variable alone is not enough, because child processes inherit it.
+#[cfg(target_os = "linux")]
+fn is_journal() -> bool {
+    let stream = rustix::fs::fstat(std::io::stderr()).map(|stat| format!("{}:{}", stat.st_dev, stat.st_ino));
+    stream.is_ok_and(|stream| std::env::var("JOURNAL_STREAM").is_ok_and(|journal| journal == stream))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn is_journal() -> bool {
+    false
 }
 
 impl LogLines {
@@ -44,7 +60,24 @@ impl LogLines {
         let lost = Arc::<AtomicU64>::default();
         let counted = Arc::clone(&lost);
         std::thread::Builder::new().name("unum-log".into()).spawn(move || write_all(&waiting, sink, &counted))?;
-        Ok(Self { lines, lost })
+        Ok(Self { lines, lost, is_journal: false, prefix: "" })
+    }
+
+    /// Gives each line its priority if standard error, which must be the sink, goes to the systemd journal.
+    #[doc(hidden)]
+    pub fn with_journal_priorities(self) -> Self {
+        Self { is_journal: is_journal(), ..self }
+    }
+
+    fn at(&self, level: Level) -> Self {
+        let prefix = match level {
+            _ if !self.is_journal => "",
+            Level::ERROR => "<3>",
+            Level::WARN => "<4>",
+            Level::INFO => "<6>",
+            _ => "<7>",
+        };
+        Self { prefix, ..self.clone() }
     }
 
     /// Queues a line, bypassing the log filter.
@@ -55,7 +88,7 @@ impl LogLines {
 
     /// Routes panic messages to this log. The default hook writes to stderr, which can block forever.
     pub fn take_panics(&self) {
-        let log = self.clone();
+        let log = self.at(Level::ERROR);
         std::panic::set_hook(Box::new(move |panic| {
             let thread = std::thread::current();
             let trace = Backtrace::capture();
@@ -72,7 +105,7 @@ impl LogLines {
     /// Queues a final line and waits up to `time` for it to be written.
     pub fn last_line(&self, line: &str, time: Duration) {
         let until = Instant::now() + time;
-        self.send_until(Message::Line(format!("{line}\n").into()), until);
+        self.send_until(Message::Line(format!("{}{line}\n", self.at(Level::ERROR).prefix).into()), until);
         self.flush_until(until);
     }
 
@@ -127,8 +160,8 @@ fn write_all(lines: &Receiver<Message>, mut sink: impl Write, lost: &AtomicU64) 
 impl Write for LogLines {
     /// Queues a line. Never fails or blocks.
     fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
-        let mut kept = line[..line.len().min(LINE_BYTES_MAX)].to_vec();
-        if kept.len() < line.len() {
+        let mut kept = [self.prefix.as_bytes(), &line[..line.len().min(LINE_BYTES_MAX)]].concat();
+        if line.len() > LINE_BYTES_MAX {
             kept.extend("…\n".as_bytes());
         }
         if self.lines.try_send(Message::Line(kept)).is_err() {
@@ -147,6 +180,10 @@ impl MakeWriter<'_> for LogLines {
 
     fn make_writer(&self) -> Self {
         self.clone()
+    }
+
+    fn make_writer_for(&self, metadata: &Metadata<'_>) -> Self {
+        self.at(*metadata.level())
     }
 }
 
@@ -205,6 +242,18 @@ mod tests {
         log.last_line("last", Duration::from_secs(60));
         let written = gate.written();
         assert!(written.contains(" log lines dropped") && written.ends_with("last\n"), "{written}");
+    }
+
+    #[test]
+    fn only_lines_for_the_journal_start_with_their_priority() {
+        for (is_journal, expected) in [(true, "<4>slow\n<3>last\n"), (false, "slow\nlast\n")] {
+            let gate = Gate::default();
+            gate.open();
+            let log = LogLines { is_journal, ..LogLines::to(gate.clone()).unwrap() };
+            log.at(Level::WARN).line("slow");
+            log.last_line("last", Duration::from_secs(60));
+            assert_eq!(gate.written(), expected);
+        }
     }
 
     #[test]

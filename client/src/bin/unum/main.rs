@@ -194,6 +194,7 @@ async fn start(program: Program) -> ExitCode {
     let log = match command {
         Command::Agent(_) => match LogLines::to(EscapedLines(std::io::stderr())) {
             Ok(log) => {
+                let log = log.with_journal_priorities();
                 log.take_panics();
                 Some(log)
             }
