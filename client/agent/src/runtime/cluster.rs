@@ -11,6 +11,7 @@ use unum_host::Program;
 use unum_sdk::{Client, Error, NodeDescription, NodeKey};
 
 use super::feed::Feeder;
+use super::file_problem::FileProblem;
 use super::node_info::HostInfo;
 use super::poll::Numbered;
 use super::push_loop::{Node, ttl_of};
@@ -30,6 +31,7 @@ pub(super) struct Common {
     /// The allowlist for `SET CONFIG`.
     pub config_keys: SettableKeys,
     pub host: HostInfo,
+    pub file_problem: FileProblem,
     /// The tasks that publish cluster nodes. Shutdown waits for them to release their leases.
     pub clusters: TaskTracker,
 }

@@ -11,6 +11,7 @@ pub mod config;
 mod config_file;
 mod discovery;
 mod feed;
+pub mod file_problem;
 pub mod host;
 mod kill;
 pub mod lease;

@@ -15,6 +15,7 @@ use unum_sdk::config::{CONFIG_TABLE, ConfigTransactions, Subscription};
 use unum_sdk::{Error, NodeKey, Publisher, TableName, TableRefusal, TableSnapshot};
 
 use super::feed::{Feeder, RefreshTrigger, feeds};
+use super::file_problem::FileProblem;
 use super::merge::Deliveries;
 use super::update::{FeedUpdate, Outage};
 use crate::runtime::lease::{LIVE_TTL_MIN, release, retire};
@@ -109,6 +110,11 @@ impl Node {
     /// Runs a task from the moment the agent holds the node's lease until the node stops.
     pub(super) fn when_registered(&mut self, task: impl FnOnce(&Publisher) -> BoxFuture<'static, ()> + Send + 'static) {
         self.deferred.push(Box::new(task));
+    }
+
+    /// Includes the problem of the agent's file in each push.
+    pub fn report(&mut self, problem: FileProblem) {
+        self.refused.file = problem;
     }
 
     /// The handle through which feeds submit tables.
@@ -308,6 +314,7 @@ struct Refused {
     unread: Vec<String>,
     /// The outages of each source, keyed by its number.
     outages: BTreeMap<usize, Vec<Outage>>,
+    file: FileProblem,
 }
 
 impl Refused {
@@ -356,6 +363,7 @@ impl Refused {
             self.outages.values().flatten().filter(|outage| outage.since.is_none_or(|at| at.elapsed() >= ttl));
         let stale: BTreeMap<_, _> = outages.map(|outage| (&outage.table, &outage.why)).collect();
         let stale = stale.into_iter().map(|(table, why)| TableRefusal::stale(table, why));
-        tables.chain(stale).chain(self.unread.iter().map(TableRefusal::unread)).collect()
+        let unread = self.unread.iter().cloned().chain(self.file.get()).map(TableRefusal::unread);
+        tables.chain(stale).chain(unread).collect()
     }
 }

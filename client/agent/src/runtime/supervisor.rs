@@ -1,7 +1,7 @@
 //! Supervisor of the nodes and sources declared by `unum agent --config agent.toml`.
 //!
 //! The file is reloaded when it changes and on SIGHUP. Nodes whose definition is unchanged keep running. If the file is
-//! invalid, the error is reported and all existing nodes keep running.
+//! invalid, the error is logged and published, and all existing nodes keep running.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,6 +18,7 @@ use unum_sdk::{Client, Error, NodeDescription, NodeKey, state_directory};
 use super::cluster::{self, Common};
 use super::discovery::Discoveries;
 use super::feed::RefreshTrigger;
+use super::file_problem::FileProblem;
 use super::manifest::{File, Manifest, NodeSpec, interval};
 use super::poll::Numbered;
 use super::push_loop::{Node, ttl_of};
@@ -34,6 +35,8 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 /// Delay before a failed node is restarted.
 const RESTART_PAUSE: Duration = Duration::from_secs(10);
 
+const NEEDS_RESTART: &str = "changes to endpoints, state_dir and config_keys require a restart";
+
 #[derive(Debug)]
 struct Running {
     spec: NodeSpec,
@@ -49,6 +52,7 @@ pub async fn run(
     Manifest { mut shared, stamp: mut known, file }: Manifest,
     client: Client,
     state_dir: Option<PathBuf>,
+    file_problem: FileProblem,
     program: &Program,
     end: impl Future,
 ) -> Result<(), Error> {
@@ -69,6 +73,7 @@ pub async fn run(
             .clone()
             .map_or_else(|| Ok(SettableKeys::default()), |keys| keys.join(",").parse())?,
         host,
+        file_problem,
         clusters: TaskTracker::new(),
     };
     log_warnings(&file);
@@ -78,40 +83,50 @@ pub async fn run(
     apply(&applied, Omitted::Stop, &common, &mut nodes).await.map_err(to_error)?;
     tracing::info!(nodes = nodes.len(), file = %path.display(), "agent started");
     let mut ticks = tokio::time::interval(WATCH_INTERVAL);
+    // Why the contents that were last read are not in effect.
+    let mut rejection: Option<String> = None;
     loop {
         let is_asked = tokio::select! {
             _ = &mut end => break,
             () = hangups.next() => true,
             _ = ticks.tick() => false,
         };
-        // Record the stamp whatever the contents, so that the file is not parsed again until it changes.
+        let mut read_error = None;
         match shared.read(Some(known)).await {
             Ok(Some(contents)) => {
+                // Record the stamp whatever the contents, so that the file is not parsed again until it changes.
                 known = contents.stamp;
-                match File::parse_reloaded(&contents.bytes) {
+                let mut needs_restart = false;
+                let result = match File::parse_reloaded(&contents.bytes) {
                     Ok(changed) => {
                         log_warnings(&changed);
-                        if changed.endpoints != file.endpoints
+                        needs_restart = changed.endpoints != file.endpoints
                             || changed.state_dir != file.state_dir
-                            || changed.config_keys != file.config_keys
-                        {
-                            tracing::warn!(
-                                "changes to endpoints, state_dir and config_keys require a restart; reloading only the nodes"
-                            );
+                            || changed.config_keys != file.config_keys;
+                        if needs_restart {
+                            tracing::warn!("{NEEDS_RESTART}; reloading only the nodes");
                         }
                         let specs = discoveries.nodes(&changed.nodes);
-                        let result = apply(&specs, Omitted::Retire, &common, &mut nodes).await;
-                        log_failure(result.map(|()| declared = changed.nodes), &path);
+                        apply(&specs, Omitted::Retire, &common, &mut nodes).await.map(|()| declared = changed.nodes)
                     }
-                    Err(why) => log_failure(Err(why), &path),
-                }
+                    Err(why) => Err(why),
+                };
+                let why = result.clone().err().or(needs_restart.then(|| NEEDS_RESTART.to_owned()));
+                rejection = why.map(|why| format!("{}: {why}", path.display()));
+                log_failure(result, &path);
             }
             Ok(None) => {}
-            Err(why) if is_asked => {
-                tracing::warn!(why, "cannot read the configuration file; keeping the current configuration")
+            Err(why) => {
+                if is_asked {
+                    tracing::warn!(why, "cannot read the configuration file; keeping the current configuration");
+                } else {
+                    tracing::debug!(why, "cannot read the configuration file");
+                }
+                read_error = Some(why);
             }
-            Err(why) => tracing::debug!(why, "cannot read the configuration file"),
         }
+        let problem = read_error.or_else(|| rejection.clone());
+        common.file_problem.set(problem.map(|why| format!("the agent's file is not in effect: {why}")));
         discoveries.supervise(&declared);
         let wanted = discoveries.nodes(&declared);
         if wanted != applied {
@@ -228,6 +243,7 @@ fn begin(spec: &NodeSpec, sources: &[Numbered], common: &Common, again: &Refresh
     let follows_route = spec.ip.is_none();
     let publisher = publisher(&common.client, described.clone(), Kind::Agent, common.state_dir.as_deref())?;
     let mut node = Node::with(publisher, follows_route, again.clone());
+    node.report(common.file_problem.clone());
     let (shared, feeder) = (Shared::default(), node.feeder());
     if !sources.is_empty() {
         let (shared, feeder) = (shared.clone(), feeder.clone());

@@ -10,6 +10,7 @@ use clap::error::ErrorKind;
 use futures::FutureExt;
 use unum_agent::runtime::command_table::TablesArgs;
 use unum_agent::runtime::config::ConfigArgs;
+use unum_agent::runtime::file_problem::FileProblem;
 use unum_agent::runtime::lease::{Kind, state_answers};
 use unum_agent::runtime::manifest::Manifest;
 use unum_agent::runtime::push_loop::{Node, ttl_of};
@@ -159,14 +160,16 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
         let client = client.clone();
         tokio::spawn(async move { keep_renewed(&dir, &client).await });
     }
+    let problem = FileProblem::default();
     match manifest {
-        None => publish_host(host, &client, program, end, hangups).await,
-        Some(manifest) if !is_default => supervisor::run(manifest, client, None, program, end).await,
+        None => publish_host(host, &client, problem, program, end, hangups).await,
+        Some(manifest) if !is_default => supervisor::run(manifest, client, None, problem, program, end).await,
         Some(manifest) => {
             host.identity.name_after(AgentIdentity::of(&connection)?.host_name());
             let _announcement = RunningAgent::of(&connection).announce(&state_dir)?;
-            let databases = supervisor::run(manifest, client.clone(), Some(state_dir), program, end.clone());
-            tokio::try_join!(publish_host(host, &client, program, end, hangups), databases).map(drop)
+            let databases =
+                supervisor::run(manifest, client.clone(), Some(state_dir), problem.clone(), program, end.clone());
+            tokio::try_join!(publish_host(host, &client, problem, program, end, hangups), databases).map(drop)
         }
     }
 }
@@ -195,6 +198,7 @@ async fn run_checks(manifest: Option<Manifest>, flags: Named, program: &Program)
 async fn publish_host(
     args: HostArgs,
     client: &Client,
+    file_problem: FileProblem,
     program: &Program,
     end: impl Future,
     mut hangups: signal::Requests,
@@ -222,6 +226,7 @@ async fn publish_host(
     tracing::info!(node = %publisher.node().key, ip = publisher.node().ip, interval = ?args.interval, "agent started");
     let described = publisher.node().clone();
     let mut node = Node::new(publisher, follows_route);
+    node.report(file_problem);
     config::start(args.settings, program, args.interval, state_dir.as_deref(), &mut node)?;
     command_table::start(args.tables, program, &mut node)?;
     let feeder = node.feeder();
