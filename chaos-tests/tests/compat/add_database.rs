@@ -307,6 +307,39 @@ async fn admin_leaves_redis_files_alone_and_prints_the_line_that_keeps_the_accou
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn configure_saves_only_the_redis_account() -> Result<()> {
+    let Some(mut database) = Database::start_current(Kind::Redis, &[]).await? else { return Ok(()) };
+    database.query("ACL SETUSER temporary on nopass")?;
+    let (host, path) = (Host::start().await?, database.path("redis.conf"));
+    let before = std::fs::read_to_string(&path)?;
+    let add = format!("database add redis://127.0.0.1:{} --admin default --configure", database.port);
+    let added = host.run(&add, "hush")?;
+    ensure!(added.code == Some(0) && added.stderr.contains("redis.conf: saved the user unum"), "{added:?}");
+    let after = std::fs::read_to_string(&path)?;
+    let new = after.strip_prefix(before.as_str()).unwrap();
+    assert!(new.starts_with("user unum on ") && new.lines().count() == 1, "{after}");
+
+    database.kill()?;
+    database.serve(&[]).await?;
+    let repeated = host.run(&add, "")?;
+    ensure!(repeated.code == Some(0) && !repeated.stderr.contains("Created"), "{repeated:?}");
+    assert_eq!(std::fs::read_to_string(&path)?, after);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn configure_fails_if_the_command_line_overrides_the_libraries() -> Result<()> {
+    let options = ["-c", "shared_preload_libraries="];
+    let Some(database) = Database::start_current(Kind::Postgres, &options).await? else { return Ok(()) };
+    let host = Host::start().await?;
+    let arguments = format!("postgres://127.0.0.1:{} --admin postgres --configure", database.port);
+    host.rejects(&arguments, "", "on the server's command line")?;
+    assert_eq!(database.query("SELECT count(*) FROM pg_file_settings WHERE name = 'shared_preload_libraries'")?, "0");
+    assert!(host.succeeds("database list", "")?.contains("postgres"), "the entry is saved");
+    Ok(())
+}
+
 /// The UID of an agent's user. No other test uses it.
 const AGENT_USER: u32 = 65_432;
 

@@ -4,6 +4,7 @@
 //! then stays in the root process, which answers [`Request`]s. It does not trust them: the server, the account and the
 //! capabilities come from its own arguments, and it chooses the statements itself.
 
+use std::fs::Metadata;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
@@ -17,6 +18,10 @@ use unum_sdk::Error;
 
 use super::add::AddArgs;
 use super::capability::Capability;
+use super::remedies;
+use super::service::Service;
+use super::system_login::SystemLogin;
+use super::system_user::SystemUser;
 use super::target::{REDIS_DEFAULT_USER, Target};
 use crate::runtime::check::{Print, SCRIPT_TIMEOUT, within};
 use crate::sources::context::Options;
@@ -64,6 +69,10 @@ pub(super) enum Request {
     Grant { access: Access, password: Option<String>, exclude_databases: Vec<String>, allow_kill: bool },
     /// Asks the user for the account's password, and returns it.
     Prompt,
+    /// Changes the server's settings, and returns [`crate::sources::grants::Configured`]. Needs `--configure`.
+    Configure(Access),
+    /// Lets the agent's service read the system's logs, and describes the change, if any. Needs `--configure`.
+    AllowLogs,
 }
 
 /// What advice about a failed login needs to know of the administrator's password.
@@ -90,12 +99,23 @@ impl Access {
     }
 }
 
+/// Who chose the server and the account.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    Caller,
+    /// A file that another user can edit. The prompt then also serves as the caller's confirmation.
+    UntrustedFile,
+}
+
 /// The login that `--admin` names.
 pub struct Administrator {
     name: String,
     password: Option<String>,
+    /// Replaces the password and the target's address.
+    system_login: Option<SystemLogin>,
     target: Target,
     tls_ca: Option<PathBuf>,
+    may_configure: bool,
     /// What the account gets besides monitoring.
     capabilities: Vec<Capability>,
     program: Program,
@@ -108,14 +128,14 @@ impl Administrator {
     pub async fn of(args: &AddArgs, program: &Program, prompt: Prompt, note: Print) -> Result<Option<Self>, Error> {
         let Some(name) = args.admin.clone() else { return Ok(None) };
         let target = Target::resolve(&args.url, true).await?;
-        let administrator = Self::new(name, target, Vec::new(), program, (prompt, note))?;
-        Ok(Some(Self { tls_ca: args.tls_ca.clone(), ..administrator }))
+        let administrator = Self::new(name, (target, Origin::Caller), Vec::new(), program, (prompt, note))?;
+        Ok(Some(Self { tls_ca: args.tls_ca.clone(), may_configure: args.configure, ..administrator }))
     }
 
-    /// Reads the password, or prompts for it.
+    /// Reads the password, or prompts for it unless the server recognizes the system user.
     pub(super) fn new(
         name: String,
-        target: Target,
+        (target, origin): (Target, Origin),
         capabilities: Vec<Capability>,
         program: &Program,
         (prompt, note): (Prompt, Print),
@@ -126,24 +146,34 @@ impl Administrator {
                 "--admin takes only a user name; enter its password at the prompt, or set {ADMIN_PASSWORD_VARIABLE}"
             )));
         }
-        let password = variable(ADMIN_PASSWORD_VARIABLE)?.map_or_else(|| prompt(&name), |set| Ok(Some(set)))?;
+        let mut password = variable(ADMIN_PASSWORD_VARIABLE)?;
+        if password.is_none() && origin == Origin::UntrustedFile {
+            password = prompt(&name)?;
+        }
+        let system_login = if password.is_none() { SystemLogin::find(&target, &name, program) } else { None };
+        if password.is_none() && system_login.is_none() && origin == Origin::Caller {
+            password = prompt(&name)?;
+        }
         if login(&target, &SourceSpec::new(target.kind), &name, password.as_deref()).is_none() {
             return Err(Error::Refused(format!("{name} needs a password; set {ADMIN_PASSWORD_VARIABLE}")));
         }
-        Ok(Self { name, password, target, tls_ca: None, capabilities, program: program.clone(), prompt, note })
+        let (tls_ca, may_configure, program) = (None, false, program.clone());
+        Ok(Self { name, password, system_login, target, tls_ca, may_configure, capabilities, program, prompt, note })
     }
 
-    /// Answers the process at the other end of `channel`, until that process closes it.
-    pub async fn serve(&self, channel: UnixStream) -> Result<(), Error> {
+    /// Answers the process at the other end of `channel`, until that process closes it. It runs as the owner of
+    /// `state_dir`.
+    pub async fn serve(&self, channel: UnixStream, state_dir: Option<&Metadata>) -> Result<(), Error> {
+        let agent = state_dir.map(SystemUser::owning);
         let failed = |error: io::Error| Error::Refused(format!("cannot act as {}: {error}", self.name));
         for _ in 0..REQUESTS_MAX {
             let Some(request) = receive(&channel).map_err(failed)? else { return Ok(()) };
-            send(&channel, &self.answer(request).await).map_err(failed)?;
+            send(&channel, &self.answer(request, agent).await).map_err(failed)?;
         }
         Err(failed(io::Error::other("too many requests")))
     }
 
-    async fn answer(&self, request: Request) -> Result<Value, SourceError> {
+    async fn answer(&self, request: Request, agent: Option<SystemUser>) -> Result<Value, SourceError> {
         let user = &self.target.user;
         Ok(match request {
             Request::Describe(password) => json!(PasswordFacts {
@@ -152,49 +182,97 @@ impl Administrator {
             }),
             Request::Exists(access) => {
                 let admin = self.own_login(&access)?;
-                Value::Bool(within(access.timeout, admin.exists(user)).await?)
+                Value::Bool(self.call(access.timeout, admin.exists(user)).await?)
             }
             Request::Create(access, password) => {
                 let admin = self.own_login(&access)?;
                 // Redis would add the password to an existing account.
-                if within(access.timeout, admin.exists(user)).await? {
+                if self.call(access.timeout, admin.exists(user)).await? {
                     return Err("the account already exists; repeat the command".into());
                 }
-                within(access.timeout, admin.create(user, &password)).await?;
+                let create = match self.system_login.is_some() && self.target.loopback_port().is_some() {
+                    true => admin.create_for_loopback(user, &password),
+                    false => admin.create(user, &password),
+                };
+                self.call(access.timeout, create).await?;
                 Value::Null
             }
             Request::Grant { access, password, exclude_databases, allow_kill } => {
                 let options = Options { exclude_databases, ..Options::default() };
                 let account = self.login_of(user, password.as_deref(), &access, &options)?;
-                self.grant(account.as_ref(), &access, allow_kill).await?;
+                self.grant(account.as_ref(), &access, allow_kill, agent).await?;
                 Value::Null
             }
             Request::Prompt => {
                 let typed = (self.prompt)(self.target.shown_user()).map_err(|error| error.to_string())?;
                 typed.map_or(Value::Null, Value::String)
             }
+            Request::Configure(_) | Request::AllowLogs if !self.may_configure => {
+                return Err("--configure was not passed".into());
+            }
+            Request::Configure(access) => {
+                let admin = self.own_login(&access)?;
+                let configured = self.call(access.timeout, admin.configure(user)).await?;
+                json!(configured)
+            }
+            Request::AllowLogs => match (Service::find()?, agent) {
+                (Some(service), Some(agent)) if service.uid == agent.uid => {
+                    service.allow_logs()?.map_or(Value::Null, Value::String)
+                }
+                _ => Value::Null,
+            },
         })
     }
 
-    async fn grant(&self, account: &dyn Accounts, access: &Access, allow_kill: bool) -> Result<(), String> {
+    /// Makes a call of [`Self::own_login`].
+    async fn call<T: Send>(
+        &self,
+        limit: Duration,
+        call: impl Future<Output = Result<T, SourceError>> + Send,
+    ) -> Result<T, SourceError> {
+        match &self.system_login {
+            Some(login) => login.user.call(limit, call),
+            None => within(limit, call).await,
+        }
+    }
+
+    async fn grant(
+        &self,
+        account: &dyn Accounts,
+        access: &Access,
+        allow_kill: bool,
+        agent: Option<SystemUser>,
+    ) -> Result<(), String> {
         let note = |line: String| (self.note)(&line).map_err(|error| error.to_string());
         let admin = self.own_login(access)?;
         let mut capabilities = self.capabilities.clone();
         capabilities.extend(allow_kill.then_some(Capability::Kill));
-        let script = within(SCRIPT_TIMEOUT, account.missing(&capabilities)).await?;
+        let mut script = within(SCRIPT_TIMEOUT, account.missing(&capabilities)).await;
+        if let Some(agent) = agent.filter(|_| script.as_ref().is_err_and(remedies::uses_system_user)) {
+            script = agent.call(SCRIPT_TIMEOUT, account.missing(&capabilities));
+        }
+        let script = script?;
         for statement in script.statements.iter().filter(|statement| !statement.needs_consent) {
             let place = statement.database.as_ref().map_or_else(String::new, |name| format!(" in {name}"));
             note(format!("Running{place}: {}", statement.text))?;
             // A statement that fails stays in the script.
-            if let Err(why) = within(access.timeout, admin.execute(statement)).await {
+            if let Err(why) = self.call(access.timeout, admin.execute(statement)).await {
                 note(format!("warning: {why}"))?;
             }
+        }
+        if self.may_configure {
+            return Ok(());
         }
         admin.how_to_persist(&self.target.user).await.map_or(Ok(()), |advice| note(format!("warning: {advice}")))
     }
 
     fn own_login(&self, access: &Access) -> Result<Box<dyn Accounts>, String> {
-        self.login_of(&self.name, self.password.as_deref(), access, &Options::default())
+        let Some(system) = &self.system_login else {
+            return self.login_of(&self.name, self.password.as_deref(), access, &Options::default());
+        };
+        let url = Some(system.target.url(&self.name, None));
+        let spec = SourceSpec { url, timeout: access.timeout, ..SourceSpec::new(self.target.kind) };
+        accounts(&spec, &Options::default(), &self.program)
     }
 
     fn login_of(
@@ -222,7 +300,7 @@ pub(super) enum Admin<'a> {
 impl Admin<'_> {
     pub(super) async fn ask<T: DeserializeOwned>(&self, request: Request) -> Result<T, SourceError> {
         let answer: Result<Value, SourceError> = match self {
-            Self::ThisProcess(administrator) => administrator.answer(request).await,
+            Self::ThisProcess(administrator) => administrator.answer(request, None).await,
             Self::RootProcess(channel) => send(channel, &request)
                 .and_then(|()| {
                     receive::<Result<Value, SourceError>>(channel)?.ok_or_else(|| io::Error::other("it has exited"))

@@ -9,7 +9,7 @@ use unum_proto::schemas::evidence::LOG;
 use unum_sdk::{DiagnosticCode, Error};
 
 use super::add::path_value;
-use super::administrator::{ADMIN_PASSWORD_VARIABLE, Access, Admin, Administrator, Prompt, Request, variable};
+use super::administrator::{ADMIN_PASSWORD_VARIABLE, Access, Admin, Administrator, Origin, Prompt, Request, variable};
 use super::advice::advise;
 use super::capability::Capability;
 use super::edit::{AgentFile, name};
@@ -120,7 +120,7 @@ impl AllowArgs {
         let Some(admin) = &self.admin else { return Ok(None) };
         if self.is_url() {
             let target = Target::resolve(&self.node, false).await?;
-            return self.administrator(admin, target, program, terminal).map(Some);
+            return self.administrator(admin, (target, Origin::Caller), program, terminal).map(Some);
         }
         let (target, _) = self.find(file).await?.target()?;
         let url = own_url(&target);
@@ -132,13 +132,13 @@ impl AllowArgs {
             )));
         }
         (terminal.note)(&format!("Enter the password only if this is the right server and account: {url}"))?;
-        self.administrator(admin, target, program, terminal).map(Some)
+        self.administrator(admin, (target, Origin::UntrustedFile), program, terminal).map(Some)
     }
 
     fn administrator(
         &self,
         admin: &str,
-        target: Target,
+        target: (Target, Origin),
         program: &Program,
         terminal: &Terminal,
     ) -> Result<Administrator, Error> {
@@ -261,7 +261,11 @@ async fn grant(
     let (target, inline_password) = database.target()?;
     let admin = match root_process {
         Some(channel) => Admin::RootProcess(channel),
-        None => Admin::ThisProcess(Box::new(args.administrator(admin_name, target, program, terminal)?)),
+        None => {
+            // With --config, root stays in this process, and the file may be another user's.
+            let origin = if args.is_url() { Origin::Caller } else { Origin::UntrustedFile };
+            Admin::ThisProcess(Box::new(args.administrator(admin_name, (target, origin), program, terminal)?))
+        }
     };
     // Without this check, a rejected login would be only a warning for each statement.
     if let Err(why) = admin.ask::<bool>(Request::Exists(Access::of(&source.spec))).await {

@@ -20,7 +20,7 @@ const SOCKET_FORMS: &str =
     "for a socket, use postgres:///?host=DIR, mysql://localhost?socket=PATH or redis+unix://PATH";
 
 /// A database server and the account that monitors it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Target {
     pub kind: Kind,
     pub user: String,
@@ -249,6 +249,32 @@ impl Target {
         server(self.kind, &self.url).unwrap_or_default()
     }
 
+    /// The port, if the URL names this host's IPv4 loopback address.
+    pub(super) fn loopback_port(&self) -> Option<u16> {
+        let port = port(self.kind, &self.url).filter(|_| parameter(&self.url, &["hostaddr"]).is_none())?;
+        (self.server() == format!("127.0.0.1:{port}")).then_some(port)
+    }
+
+    /// The path of the Unix socket that the URL selects.
+    pub(super) fn socket(&self) -> Option<String> {
+        if self.kind != Kind::Postgres {
+            return socket_file(self.kind, &self.url);
+        }
+        let directory = parameter(&self.url, &["host"]).filter(|host| host.starts_with('/') && !self.url.has_host())?;
+        Some(format!("{directory}/.s.PGSQL.{}", port(self.kind, &self.url)?))
+    }
+
+    /// The same database and account at a MySQL socket, or in PostgreSQL's directory of sockets.
+    pub(super) fn at_socket(&self, path: &str) -> Option<Self> {
+        let text = match self.kind {
+            Kind::Postgres => {
+                format!("postgres://{}?host={path}&port={}", self.url.path(), port(self.kind, &self.url)?)
+            }
+            _ => format!("mysql://localhost?socket={path}"),
+        };
+        Some(Self { url: Url::parse(&text).ok()?, ..self.clone() })
+    }
+
     /// Distinguishes the servers of one host: the port, or the name of a socket file.
     pub(super) fn instance(&self) -> String {
         match socket_file(self.kind, &self.url) {
@@ -378,6 +404,23 @@ mod tests {
             let target = Target::resolve(text, false).await.unwrap();
             assert_eq!([target.server(), target.instance()], [server, instance]);
         }
+    }
+
+    #[tokio::test]
+    async fn only_a_loopback_url_leads_to_a_local_socket() {
+        for (text, port) in [
+            ("postgres://localhost", Some(5432)),
+            ("mysql://127.0.0.1:3307", Some(3307)),
+            ("postgres://db", None),
+            ("postgres://localhost?hostaddr=10.0.0.1", None),
+            ("mysql://localhost?socket=/run/a.sock", None),
+        ] {
+            assert_eq!(Target::resolve(text, true).await.unwrap().loopback_port(), port, "{text}");
+        }
+        let target = Target::resolve("postgres://localhost:5433/app?sslmode=require", true).await.unwrap();
+        let local = target.at_socket("/run/postgresql").unwrap();
+        assert_eq!(local.url("postgres", None), "postgres:///app?host=/run/postgresql&port=5433&user=postgres");
+        assert_eq!((target.socket(), local.socket().as_deref()), (None, Some("/run/postgresql/.s.PGSQL.5433")));
     }
 
     #[tokio::test]

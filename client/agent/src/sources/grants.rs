@@ -1,6 +1,7 @@
 //! The privileges that a monitoring account needs, as one script.
 
 use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
 
 use super::error::SourceError;
 use super::postgres;
@@ -9,6 +10,18 @@ use crate::setup::capability::Capability;
 
 /// Starts a MariaDB statement that contains semicolons.
 pub(super) const COMPOUND: &str = "BEGIN NOT ATOMIC";
+
+/// The note of a script for a PostgreSQL server that has `pg_stat_statements`, but does not load it.
+pub(super) const PRELOAD_NOTE: &str =
+    "for statement statistics, add pg_stat_statements to shared_preload_libraries, and restart the server";
+
+/// What [`Accounts::configure`] did, in sentences for the user.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Configured {
+    pub changes: Vec<String>,
+    /// How to restart the server, if this call's or an earlier call's changes wait for that.
+    pub restart: Option<String>,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Statement {
@@ -36,6 +49,10 @@ impl Script {
     /// Whether `--admin` would run a statement.
     pub(crate) fn has_work_for_admin(&self) -> bool {
         self.statements.iter().any(|statement| !statement.needs_consent)
+    }
+
+    pub(crate) fn omit_preload_note(&mut self) {
+        self.notes.retain(|note| note != PRELOAD_NOTE);
     }
 
     /// The input for `psql`, `mysql` or `redis-cli`.
@@ -68,6 +85,19 @@ pub(crate) trait Accounts: Send + Sync {
 
     /// Creates an account without privileges, keeping the password out of the server's logs.
     async fn create(&self, user: &str, password: &str) -> Result<(), SourceError>;
+
+    /// Like [`Self::create`], over a Unix socket, for an agent that connects to 127.0.0.1.
+    async fn create_for_loopback(&self, user: &str, password: &str) -> Result<(), SourceError> {
+        self.create(user, password).await
+    }
+
+    /// Whether the server listens on this port of 127.0.0.1.
+    async fn listens_on_loopback(&self, _port: u16) -> Result<bool, SourceError> {
+        Ok(false)
+    }
+
+    /// Changes the server's configuration so that `user` can monitor all of it, also after a restart.
+    async fn configure(&self, user: &str) -> Result<Configured, SourceError>;
 
     /// Runs a statement of a script.
     async fn execute(&self, statement: &Statement) -> Result<(), SourceError>;

@@ -42,6 +42,7 @@ mod tidb;
 mod tikv;
 mod tls;
 mod unified_log;
+mod units;
 
 use unum_host::Program;
 pub use unum_host::process::{ProcessFacts, ProcessWatch};

@@ -26,7 +26,7 @@ use crate::default_agent::{CONFIG_FILE, RunningAgent};
 use crate::enrollment::{self, AgentIdentity, Token};
 use crate::identity::Identity;
 use crate::owner::{Inherit, become_owner};
-use crate::print;
+use crate::{print, service};
 
 /// Delay between enrollment attempts.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -137,6 +137,9 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
     let state_dir = manifest.as_ref().and_then(Manifest::state_dir).or(host.identity.state_dir());
     let state_dir = state_dir.map_or_else(state_directory, Path::to_owned);
     state_answers(program, Some(&state_dir)).await?;
+    if check {
+        service::join(&state_dir, config.as_deref(), Inherit::AllButAdmin)?;
+    }
     if is_default {
         // The configuration file can define commands, so drop root privileges if another user owns its directory.
         become_owner(&state_dir, Inherit::AllButAdmin)?;

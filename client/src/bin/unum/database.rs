@@ -3,8 +3,9 @@
 //! Standard output carries only the grant script or the list, so that it can be piped.
 
 use std::io::{IsTerminal, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use unum_agent::setup::{self, AddArgs, Administrator, AgentFile, AllowArgs, Environment, Terminal};
@@ -15,7 +16,11 @@ use crate::connection::{Connection, Named};
 use crate::default_agent::{CONFIG_FILE, RunningAgent};
 use crate::enrollment::{self, AgentIdentity, Token};
 use crate::owner::{self, Inherit, become_owner};
-use crate::print;
+use crate::{print, service};
+
+/// How long a service that has just started may take to announce its agent.
+const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(5);
+const ANNOUNCEMENT_PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DatabaseCommand {
@@ -73,6 +78,14 @@ impl Location {
         self.state_dir.clone().unwrap_or_else(state_directory)
     }
 
+    /// Like [`Self::open`], for a command that checks a database.
+    fn open_in_service(&self) -> Result<AgentFile, Error> {
+        if self.config.is_none() {
+            service::join(&self.state_dir(), None, Inherit::Known)?;
+        }
+        self.open()
+    }
+
     fn open(&self) -> Result<AgentFile, Error> {
         match &self.config {
             Some(path) => AgentFile::new(path),
@@ -128,7 +141,7 @@ pub(crate) async fn run(command: DatabaseCommand, program: &Program) -> Result<E
 }
 
 async fn add(Add { database, location, enroll, connection }: Add, program: &Program) -> Result<(), Error> {
-    let file = location.open()?;
+    let file = location.open_in_service()?;
     let state_dir = file.state_dir()?.filter(|_| location.config.is_some()).unwrap_or_else(|| location.state_dir());
     if connection.user.is_some() && connection.certs.is_none() {
         let why =
@@ -144,9 +157,12 @@ async fn add(Add { database, location, enroll, connection }: Add, program: &Prog
     start
         .extend((!connection.endpoints.is_empty()).then(|| format!(" --endpoints {}", connection.endpoints.join(","))));
 
-    let running = if location.config.is_none() { RunningAgent::find(&state_dir)? } else { None };
+    let running = if location.config.is_none() { running_agent(&state_dir).await? } else { None };
     let mut flags = connection;
-    if let Some(running) = running.as_ref().filter(|_| flags.endpoints.is_empty() && token.is_none()) {
+    if let Some(running) = &running
+        && token.is_none()
+        && (flags.endpoints.is_empty() || flags.endpoints == running.endpoints)
+    {
         (flags.endpoints, flags.certs) = (running.endpoints.clone(), flags.certs.or(running.certs.clone()));
     }
     let connection = Connection::from(enrollment::complete(flags, &file.endpoints()?, token.as_ref(), &state_dir)?);
@@ -169,12 +185,26 @@ async fn add(Add { database, location, enroll, connection }: Add, program: &Prog
         None if location.config.is_some() => {
             format!("Unless it is running, start the agent as the file's owner: {start}")
         }
+        None if service::is_running() == Some(false) => {
+            "No agent is running for this file. Start it with: sudo systemctl enable --now unum-agent".into()
+        }
         None => format!("No agent is running for this file. Start it with: {start}"),
     })
 }
 
+async fn running_agent(state_dir: &Path) -> Result<Option<RunningAgent>, Error> {
+    let started = Instant::now();
+    loop {
+        let found = RunningAgent::find(state_dir)?;
+        if found.is_some() || service::is_running() != Some(true) || started.elapsed() >= ANNOUNCEMENT_TIMEOUT {
+            return Ok(found);
+        }
+        tokio::time::sleep(ANNOUNCEMENT_PAUSE).await;
+    }
+}
+
 async fn allow(args: &AllowArgs, location: &Location, program: &Program, terminal: &Terminal) -> Result<(), Error> {
-    let file = location.open()?;
+    let file = location.open_in_service()?;
     let channel = owner::root_process()?;
     if !setup::allow(args, &file, program, channel.as_ref(), terminal).await? {
         return Ok(());

@@ -28,6 +28,7 @@ mod push_input;
 mod push_log;
 mod report;
 mod rollout;
+mod service;
 mod setup;
 mod sql;
 mod token;

@@ -1,5 +1,6 @@
 //! Continues a command that root started as the owner of the agent's state directory, without root's credentials.
 
+use std::ffi::OsString;
 use std::fs::Metadata;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -54,7 +55,7 @@ impl Inherit {
     }
 }
 
-fn other_owner(state_dir: &Path) -> Option<Metadata> {
+pub(crate) fn other_owner(state_dir: &Path) -> Option<Metadata> {
     state_dir.metadata().ok().filter(|owner| owner.uid() != 0 && rustix::process::geteuid().is_root())
 }
 
@@ -63,23 +64,25 @@ pub(crate) fn must_keep_admin(state_dir: &Path) -> bool {
     other_owner(state_dir).is_some() && std::env::var_os(CHANNEL_VARIABLE).is_none()
 }
 
-/// The current command with a filtered environment.
-fn this_command(state_dir: &Path, inherit: Inherit) -> io::Result<Command> {
-    let mut command = Command::new(std::env::current_exe()?);
-    command.args(std::env::args_os().skip(1)).env_clear();
+/// The current command with a filtered environment, after the words of `wrapper`.
+pub(crate) fn this_command(wrapper: &[String], state_dir: &Path, inherit: Inherit) -> io::Result<Command> {
+    let mut words: Vec<OsString> = wrapper.iter().map(OsString::from).collect();
+    words.push(std::env::current_exe()?.into_os_string());
+    let mut command = Command::new(&words[0]);
+    command.args(&words[1..]).args(std::env::args_os().skip(1)).env_clear();
     command.envs(std::env::vars_os().filter(|(name, _)| inherit.includes(&name.to_string_lossy())));
     command.env("UNUM_STATE_DIR", state_dir).env(FILTERED_VARIABLE, "1");
     Ok(command)
 }
 
 /// If run as root, re-executes the command as the owner of the state directory. The agent can then read the files that
-/// the command creates, and checks run with the agent's permissions.
+/// the command creates.
 pub(crate) fn become_owner(state_dir: &Path, inherit: Inherit) -> Result<(), Error> {
     let Some(owner) = other_owner(state_dir) else { return Ok(()) };
     // The user changes before the memory is replaced, so a process with withheld variables first restarts as root.
     let is_filtered = std::env::var_os(FILTERED_VARIABLE).is_some()
         || std::env::vars_os().all(|(name, _)| inherit.includes(&name.to_string_lossy()));
-    let error = match this_command(state_dir, inherit) {
+    let error = match this_command(&[], state_dir, inherit) {
         Ok(mut command) if is_filtered => command.uid(owner.uid()).gid(owner.gid()).exec(),
         Ok(mut command) => command.exec(),
         Err(error) => error,
@@ -95,11 +98,11 @@ pub(crate) fn become_owner(state_dir: &Path, inherit: Inherit) -> Result<(), Err
 pub(crate) async fn serve_child(state_dir: &Path, administrator: &Administrator) -> Result<ExitCode, Error> {
     let failed = |error: io::Error| Error::Refused(format!("cannot run a process for the agent's user: {error}"));
     let (ours, theirs) = UnixStream::pair().map_err(failed)?;
-    let mut command = this_command(state_dir, Inherit::Known).map_err(failed)?;
+    let mut command = this_command(&[], state_dir, Inherit::Known).map_err(failed)?;
     let mut child = command.env(CHANNEL_VARIABLE, "1").stdin(OwnedFd::from(theirs)).spawn().map_err(failed)?;
     // The command holds a copy of the child's end, which would keep the channel open.
     drop(command);
-    let served = administrator.serve(ours).await;
+    let served = administrator.serve(ours, other_owner(state_dir).as_ref()).await;
     let status = child.wait().map_err(failed)?;
     served?;
     let code = status.code().and_then(|code| u8::try_from(code).ok());

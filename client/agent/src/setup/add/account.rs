@@ -50,7 +50,7 @@ impl Addition<'_> {
             }
             Err(why) if remedies::uses_system_user(&why) => Err(Error::Refused(format!(
                 "cannot log in as {admin}: {why}; the account is authenticated by its system user, or does not exist. \
-                 Use an administrator with a password over TCP, or omit --admin after running in the database's client: {}",
+                 Run this command with sudo on the server's host, use an administrator with a password, or omit --admin after running in the database's client: {}",
                 self.create_statement(&why)
             ))),
             Err(why) if remedies::is_rejected_login(&why) => Err(Error::Refused(format!(
@@ -138,7 +138,7 @@ impl Addition<'_> {
         };
         format!(
             "On a new installation, {} often has no password and can log in only with `{client}` on the server. \
-             Omit --admin after running there: {create}",
+             Run this command there with sudo and no password, or omit --admin after running in that client: {create}",
             self.usual_admin()
         )
     }

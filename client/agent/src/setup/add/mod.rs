@@ -1,6 +1,7 @@
 //! `unum database add`: logs in, finds or grants the missing privileges, reads the database once and saves the entry.
 
 mod account;
+mod configure;
 
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -43,6 +44,10 @@ pub struct AddArgs {
     /// is read from UNUM_ADMIN_PASSWORD or prompted for, and is not stored.
     #[arg(long, value_name = "USER")]
     pub(super) admin: Option<String>,
+    /// Also turn on statement statistics, save a Redis account in the server's file, and let the agent's service read
+    /// the logs. Prints each change, and never restarts the database.
+    #[arg(long, requires = "admin")]
+    pub(super) configure: bool,
     /// File from which the agent reads the monitoring account's password.
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
@@ -208,11 +213,11 @@ impl Addition<'_> {
                 false => format!("the user {} needs a password; set {PASSWORD_VARIABLE}", self.target.user),
             })
         })?;
-        let script =
+        let mut script =
             self.grant((&source.spec, password.clone()), &source.options, source.allow_kill, admin.as_ref()).await?;
 
         let source = node.numbered(Some(program)).map_err(Error::Refused)?.remove(0);
-        let (version, gaps) = match check::read(&source).await {
+        let (version, mut gaps) = match check::read(&source).await {
             Ok(reading) => {
                 if let Some(warning) = warnings::of_server(&reading) {
                     note(&format!("warning: {warning}"))?;
@@ -240,7 +245,11 @@ impl Addition<'_> {
             appended.map_err(|error| file.discard_password(new_file.as_ref(), error))?;
             note(&format!("Added {node_type}/{id} to {}.", file.path().display()))?;
         }
-        advise(&script, &gaps, self.target.kind, self.args.admin.as_deref(), (*note, *print))
+        let configured = match admin.as_ref().filter(|_| self.args.configure) {
+            Some(admin) => self.configure(admin, (&source.spec, &source.context), &mut script, &mut gaps).await,
+            None => Ok(()),
+        };
+        advise(&script, &gaps, self.target.kind, self.args.admin.as_deref(), (*note, *print)).and(configured)
     }
 
     fn id(&self) -> Result<String, Error> {
@@ -365,6 +374,9 @@ impl Addition<'_> {
                 let create = self.create_statement(&why);
                 advice += &format!("\nIf the account does not exist, pass --admin USER, or run: {create}");
             }
+        }
+        if target.kind == Kind::Postgres && target.socket().is_some() && remedies::uses_system_user(&why) {
+            advice += "\nOr use TCP, or name the role after the agent's system user, as in &user=unum-agent.";
         }
         if matches!(self.configured_password.get(), Some(Secret::Env(name)) if std::env::var_os(name).is_none()) {
             advice +=

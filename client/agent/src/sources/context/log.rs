@@ -82,6 +82,11 @@ impl Context {
         }
     }
 
+    /// Whether the log's location is known, even if it cannot be read.
+    pub(crate) fn knows_log(&self) -> bool {
+        self.state().logs.current().is_some()
+    }
+
     /// Sets the time zone of the log.
     pub(crate) fn set_utc_offset(&self, seconds: i32) {
         self.state().evidence.utc_offset_s = Some(seconds);

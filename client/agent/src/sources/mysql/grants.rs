@@ -7,13 +7,14 @@ use mysql_async::{Conn, Error};
 use super::connection::connect;
 use super::flavor::Flavor;
 use super::gaps::{Parts, grant, hidden_databases};
+use super::option_file;
 use super::provider::Provider;
 use super::sequences::sequences;
 use super::session::{Server, Session, identifier, is_forbidden, is_refusal, literal, one, rows};
 use crate::setup::capability::Capability;
 use crate::sources::SourceError;
 use crate::sources::context::Options;
-use crate::sources::grants::{Accounts, COMPOUND, Script, Statement};
+use crate::sources::grants::{Accounts, COMPOUND, Configured, Script, Statement};
 use crate::sources::spec::SourceSpec;
 
 /// MariaDB rejects a hashed password with this code if it has to validate passwords.
@@ -25,6 +26,9 @@ const METADATA: &str = "REFERENCES ON *.*";
 
 /// The host from which the server sees this client connect.
 const CLIENT_HOST: &str = "SELECT SUBSTRING_INDEX(USER(), '@', -1)";
+
+/// The host from which the server sees a client of 127.0.0.1 connect.
+const LOOPBACK_HOST: &str = "SELECT IF(@@skip_name_resolve, '127.0.0.1', 'localhost')";
 
 const APPLICATION_DATABASES: &str = "SELECT SCHEMA_NAME FROM information_schema.SCHEMATA \
     WHERE SCHEMA_NAME NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys') ORDER BY 1";
@@ -138,6 +142,14 @@ impl MysqlAccounts {
         Ok(session)
     }
 
+    /// Creates an account for the host that `host_query` selects.
+    async fn create_at(&self, host_query: &str, user: &str, password: &str) -> Result<(), SourceError> {
+        let mut session = self.open_primary().await?;
+        let host = one(&mut session.conn, host_query).await?.ok_or("the server reports no client host")?;
+        let created = create_user(&mut session, &format!("{}@{}", identifier(user), identifier(&host)), password).await;
+        finish(session, created).await
+    }
+
     /// What `SET CONFIG` needs besides privileges.
     fn config_note(&self, server: &Server) -> Option<String> {
         let managed =
@@ -234,10 +246,32 @@ impl Accounts for MysqlAccounts {
     }
 
     async fn create(&self, user: &str, password: &str) -> Result<(), SourceError> {
-        let mut session = self.open_primary().await?;
-        let host = one(&mut session.conn, CLIENT_HOST).await?.ok_or("the server reports no client host")?;
-        let created = create_user(&mut session, &format!("{}@{}", identifier(user), identifier(&host)), password).await;
-        finish(session, created).await
+        self.create_at(CLIENT_HOST, user, password).await
+    }
+
+    async fn create_for_loopback(&self, user: &str, password: &str) -> Result<(), SourceError> {
+        self.create_at(LOOPBACK_HOST, user, password).await
+    }
+
+    async fn listens_on_loopback(&self, port: u16) -> Result<bool, SourceError> {
+        let sql = format!(
+            "SELECT 1 FROM DUAL WHERE @@port = {port} AND NOT @@skip_networking \
+             AND COALESCE(@@bind_address, '*') REGEXP '(^|,)([*]|::|0.0.0.0|localhost|127.0.0.1)?(,|$)'"
+        );
+        let mut session = self.open().await?;
+        let found = rows(&mut session.conn, &sql).await;
+        Ok(!finish(session, found).await?.is_empty())
+    }
+
+    /// MySQL and TiDB collect statement statistics by default.
+    async fn configure(&self, _user: &str) -> Result<Configured, SourceError> {
+        let mut session = self.open().await?;
+        if session.server.flavor != Flavor::Mariadb {
+            return finish(session, Ok(Configured::default())).await;
+        }
+        let facts = rows(&mut session.conn, option_file::FACTS).await;
+        let facts = finish(session, facts).await?.concat();
+        Ok(option_file::configure(&facts, self.spec.is_local())?)
     }
 
     async fn execute(&self, statement: &Statement) -> Result<(), SourceError> {

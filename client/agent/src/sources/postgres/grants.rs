@@ -8,9 +8,10 @@ use sha2::{Digest, Sha256};
 use super::Postgres;
 use super::quoting::{literal, quoted};
 use super::session::{OpenError, Session};
+use super::settings::preload_statistics;
 use crate::setup::capability::Capability;
 use crate::sources::SourceError;
-use crate::sources::grants::{Accounts, Script, Statement, random_bytes};
+use crate::sources::grants::{Accounts, Configured, PRELOAD_NOTE, Script, Statement, random_bytes};
 use crate::sources::rows::{text, text_ref};
 
 /// PostgreSQL's default.
@@ -144,10 +145,8 @@ impl Postgres {
             }
         }
         if !is("is_loaded") {
-            let install = if is("is_available") { "" } else { "install PostgreSQL's contrib package, " };
-            notes.push(format!(
-                "for statement statistics, {install}add pg_stat_statements to shared_preload_libraries, and restart the server"
-            ));
+            let install = if is("is_available") { "" } else { "; first install PostgreSQL's contrib package" };
+            notes.push(format!("{PRELOAD_NOTE}{install}"));
         }
         for row in self.list_databases(session).await? {
             let name = text(&row, "datname").unwrap_or_default();
@@ -219,6 +218,24 @@ impl Accounts for Postgres {
         }
         let verifier = scram_verifier(password, &random_bytes::<16>()?);
         self.execute(&format!("CREATE ROLE {} LOGIN PASSWORD '{verifier}'", quoted(user)).into()).await
+    }
+
+    async fn listens_on_loopback(&self, port: u16) -> Result<bool, SourceError> {
+        let sql = format!(
+            "SELECT 1 WHERE current_setting('port') = '{port}' \
+             AND current_setting('listen_addresses') ~ '(^|,) *([*]|0.0.0.0|localhost|127.0.0.1) *(,|$)'"
+        );
+        let session = self.open(None).await?;
+        let rows = session.rows(&sql).await;
+        session.close().await;
+        Ok(!rows?.is_empty())
+    }
+
+    async fn configure(&self, _user: &str) -> Result<Configured, SourceError> {
+        let session = self.open(None).await?;
+        let configured = preload_statistics(&session, self.spec.is_local()).await;
+        session.close().await;
+        configured
     }
 
     async fn execute(&self, statement: &Statement) -> Result<(), SourceError> {

@@ -67,6 +67,9 @@ use super::spec::SourceSpec;
 use super::status::{Counters, Names, writes};
 use crate::transaction::{Target, apply_once};
 
+/// The names of the server's processes.
+const PROGRAMS: [&str; 2] = ["postgres", "postmaster"];
+
 #[derive(Debug)]
 pub(super) struct Postgres {
     login: Login,

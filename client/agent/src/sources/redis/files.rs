@@ -11,7 +11,7 @@ use super::settings::bytes;
 use crate::config::file::{redis_directives, redis_name};
 use crate::sources::metrics::matches;
 
-const FILE_BYTES_MAX: u64 = 1024 * 1024;
+pub(super) const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// The limit on files, which also ends a cycle of includes.
 const FILES_MAX: usize = 100;
@@ -23,6 +23,8 @@ const CUMULATIVE: [&str; 2] = ["client-output-buffer-limit", "save"];
 #[derive(Default)]
 pub(super) struct Files {
     directives: BTreeMap<String, Vec<String>>,
+    /// The name in each `user` directive.
+    users: Vec<String>,
     count: usize,
 }
 
@@ -38,7 +40,7 @@ impl Files {
         source.context.read_files(read).await.flatten()
     }
 
-    fn load(path: &Path) -> Option<Self> {
+    pub(super) fn load(path: &Path) -> Option<Self> {
         let mut files = Self::default();
         files.add(path)?;
         Some(files)
@@ -53,6 +55,9 @@ impl Files {
             if name == "include" {
                 included(Path::new(arguments.first()?))?.iter().try_for_each(|path| self.add(path))?;
                 continue;
+            }
+            if name == "user" {
+                self.users.extend(arguments.first().cloned());
             }
             let adds_up = CUMULATIVE.contains(&name.as_str()) && arguments.iter().all(|word| !word.is_empty());
             let known = self.directives.entry(name).or_default();
@@ -73,6 +78,15 @@ impl Files {
             || (in_file.is_empty() == in_effect.is_empty()
                 && (in_file.is_subset(&in_effect) || in_effect.is_subset(&in_file)));
         Some(if is_same { running } else { bytes(&written).map_or(written, |bytes| bytes.to_string()) })
+    }
+
+    /// The number of lines that define a user.
+    pub(super) fn definitions(&self, user: &str) -> usize {
+        self.users.iter().filter(|name| *name == user).count()
+    }
+
+    pub(super) fn has_acl_file(&self) -> bool {
+        self.directives.get("aclfile").is_some_and(|arguments| !arguments.is_empty())
     }
 
     /// Whether `CONFIG REWRITE` would replace the file's value with another one.

@@ -4,10 +4,10 @@ use ::redis::{RedisError, Value as Reply, cmd};
 use async_trait::async_trait;
 use sha2::{Digest, Sha256};
 
-use super::{Info, MultiplexedConnection, Redis, error_text, gaps, is_refusal, text};
+use super::{Info, MultiplexedConnection, Redis, error_text, gaps, is_refusal, saved_user, text};
 use crate::setup::capability::Capability;
 use crate::sources::SourceError;
-use crate::sources::grants::{Accounts, Script, Statement};
+use crate::sources::grants::{Accounts, Configured, Script, Statement};
 
 /// Each ACL rule, with a command that is denied without it and has no effect.
 const READ: [(&str, &str); 5] = [
@@ -113,6 +113,17 @@ impl Accounts for Redis {
 
     async fn execute(&self, statement: &Statement) -> Result<(), SourceError> {
         run(&mut self.open().await?, &statement.text).await.map(drop).map_err(SourceError::from)
+    }
+
+    async fn configure(&self, user: &str) -> Result<Configured, SourceError> {
+        // The default user is the applications' too, and a line for it would override `requirepass`.
+        if user == "default" {
+            return Ok(Configured::default());
+        }
+        let (file, line) = self.definition(user).await?;
+        saved_user::save(self, user, &line).await.map_err(|why| {
+            SourceError::from(format!("{why}; to keep the account across a restart, add this line to {file}:\n{line}"))
+        })
     }
 
     /// `CONFIG REWRITE` and `ACL SAVE` are not used, because they replace a whole file with the server's current state.

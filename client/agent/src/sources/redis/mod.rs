@@ -17,6 +17,7 @@ mod kill;
 pub(super) mod log;
 mod refusals;
 mod replication;
+mod saved_user;
 mod sessions;
 mod settings;
 mod slow_log;

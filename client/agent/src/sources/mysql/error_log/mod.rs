@@ -15,14 +15,16 @@ use super::session::{integer, rows, system_utc_offset_s};
 use super::status::Status;
 use crate::sources::context::Context;
 use crate::sources::evidence::{Event, LogEntry, LogTime};
+use crate::sources::logs::{Location, Log};
 use crate::sources::redact::{Installation, Origin};
 use crate::sources::rows::text_ref;
 use crate::sources::source::Missing;
+use crate::sources::units;
 
 /// The maximum number of entries that one poll reads from the table.
 const ENTRIES_MAX: usize = 2_000;
 
-/// How often the server's message files are looked up. An upgrade can replace them.
+/// How often the server's message files and its systemd unit are looked up. An upgrade can replace them.
 const MESSAGES_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
@@ -31,6 +33,8 @@ pub(super) struct ErrorLog {
     latest_us: u64,
     crashes: Crashes,
     messages_loaded_at: Option<Instant>,
+    /// The unit whose journal has the server's standard error.
+    unit: Option<String>,
 }
 
 impl ErrorLog {
@@ -47,6 +51,9 @@ impl ErrorLog {
         if self.messages_loaded_at.is_none_or(|at| at.elapsed() >= MESSAGES_INTERVAL) {
             let is_loaded = context.load_messages(installation(parts, is_local).await?).await;
             self.messages_loaded_at = is_loaded.then(Instant::now);
+            if is_local && let Some(unit) = context.read_files(units::of_mysql).await {
+                self.unit = unit;
+            }
         }
         if context.options().names_log() {
             return Ok(());
@@ -57,7 +64,7 @@ impl ErrorLog {
         match written_us.filter(|_| parts.server.has_performance_schema) {
             Some(written_us) if written_us == self.latest_us => Ok(()),
             Some(_) => self.read_table(parts, context).await,
-            None => follow_file(parts, context, is_local).await,
+            None => follow_file(parts, context, is_local, self.unit.as_deref()).await,
         }
     }
 
@@ -101,7 +108,12 @@ async fn installation(parts: &mut Parts<'_>, is_local: bool) -> Result<Installat
     Ok(Installation::Mysql { base_dir, is_mariadb: parts.server.flavor == Flavor::Mariadb })
 }
 
-async fn follow_file(parts: &mut Parts<'_>, context: &Context, is_local: bool) -> Result<(), Error> {
+async fn follow_file(
+    parts: &mut Parts<'_>,
+    context: &Context,
+    is_local: bool,
+    unit: Option<&str>,
+) -> Result<(), Error> {
     let paths =
         rows(parts.conn, "SELECT @@GLOBAL.datadir AS directory, @@GLOBAL.log_error AS file, @@GLOBAL.hostname AS host")
             .await?
@@ -111,6 +123,10 @@ async fn follow_file(parts: &mut Parts<'_>, context: &Context, is_local: bool) -
     // log on this host.
     let is_same_host = || sysinfo::System::host_name().is_ok_and(|own| text_ref(&paths, "host") == Some(&own));
     let is_local = is_local && context.options().local.unwrap_or_else(is_same_host);
+    if let Some(unit) = unit.filter(|_| is_local && matches!(file, "" | "stderr")) {
+        context.follow_log(Log::new(Location::Journal(unit.to_owned()), &FORMAT));
+        return Ok(());
+    }
     let missing = match file {
         _ if !is_local => {
             Missing::new(parts.table, "the error log is a file on the server's host", "set error_log to a local copy")

@@ -4,15 +4,14 @@ use std::path::{Path, PathBuf};
 
 use super::STDERR;
 use crate::sources::logs::Location;
+use crate::sources::postgres::PROGRAMS;
+use crate::sources::units;
 
 /// `pid` is a process of the server. Blocks on the file system.
 pub(super) fn find(pid: u32, config_file: &Path) -> Option<Location> {
     let process = PathBuf::from(format!("/proc/{pid}"));
-    let read = |name: &str| std::fs::read_to_string(process.join(name)).unwrap_or_default();
     let file = |path: PathBuf| path.is_file().then(|| Location::of(path, &STDERR));
-    // A server in a container reports an ID that means another process on this host.
-    let is_server = matches!(read("comm").trim(), "postgres" | "postmaster");
-    let unit = service(&read("cgroup")).filter(|_| is_server);
+    let (is_server, unit) = (units::runs(pid, &PROGRAMS), units::of_process(pid, &PROGRAMS));
     // Only the server's user and root can read the link.
     match std::fs::read_link(process.join("fd/2")).ok().filter(|_| is_server) {
         Some(target) if target.is_absolute() => file(target),
@@ -22,12 +21,6 @@ pub(super) fn find(pid: u32, config_file: &Path) -> Option<Location> {
             None => file(debian_log(config_file)?),
         },
     }
-}
-
-/// The system service in the text of `/proc/PID/cgroup`.
-fn service(cgroups: &str) -> Option<String> {
-    let mut names = cgroups.lines().filter_map(|line| line.split_once(":/system.slice/")?.1.rsplit('/').next());
-    names.find(|name| name.ends_with(".service")).map(str::to_owned)
 }
 
 /// The file to which Debian's `pg_ctlcluster` redirects the server that has this configuration file.
@@ -41,15 +34,6 @@ fn debian_log(config_file: &Path) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_a_system_service_has_a_journal() {
-        let debian = "0::/system.slice/system-postgresql.slice/postgresql@15-main.service\n";
-        assert_eq!(service(debian).as_deref(), Some("postgresql@15-main.service"));
-        for other in ["0::/user.slice/user-0.slice/user@0.service", "0::/system.slice/docker-1f.scope", "0::/"] {
-            assert_eq!(service(other), None);
-        }
-    }
 
     #[test]
     fn a_debian_cluster_has_a_conventional_log_and_another_program_has_none() {

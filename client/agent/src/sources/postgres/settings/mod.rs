@@ -7,6 +7,7 @@ mod adapter;
 mod change;
 mod files;
 mod parameter;
+mod preload;
 mod reload_log;
 mod values;
 
@@ -17,6 +18,7 @@ use unum_sdk::config::ConfigEntry;
 
 use self::files::{Access, Files};
 use self::parameter::Parameter;
+pub(super) use self::preload::preload_statistics;
 use super::session::Session;
 use crate::sources::rows::{Named, text, text_ref};
 use crate::sources::source::{Facts, Missing};

@@ -1,0 +1,111 @@
+//! Continues a command that root started inside `unum-agent.service`, so that its checks agree with the agent.
+//!
+//! The command restarts twice. As root, it enters the service's namespaces and takes its user and groups. As that user,
+//! it takes the service's environment, which the agent can alter and so must not reach a program that runs as root.
+
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+
+use unum_agent::setup::Service;
+use unum_sdk::Error;
+
+use crate::output;
+use crate::owner::{Inherit, other_owner, this_command};
+
+/// The process ID of the service that this command has joined, or 0 if the service is stopped.
+const PID_VARIABLE: &str = "UNUM_SERVICE_PID";
+
+/// The caller's working directory, which entering a mount namespace resets. Set only between the two restarts.
+const DIRECTORY_VARIABLE: &str = "UNUM_CALLER_DIRECTORY";
+
+/// Whether the service is running, if this command has joined it.
+pub(crate) fn is_running() -> Option<bool> {
+    std::env::var_os(PID_VARIABLE).map(|pid| pid != "0")
+}
+
+/// Restarts the command in the service, if that uses `config` or, without one, owns `state_dir`.
+pub(crate) fn join(state_dir: &Path, config: Option<&Path>, inherit: Inherit) -> Result<(), Error> {
+    let restarted = match (std::env::var(PID_VARIABLE).ok(), std::env::var_os(DIRECTORY_VARIABLE)) {
+        (Some(pid), Some(directory)) => take_environment(&pid, &directory, state_dir, inherit),
+        (Some(_), None) => Ok(()),
+        (None, _) => find(state_dir, config).map_or(Ok(()), |service| enter(&service, state_dir, inherit)),
+    };
+    restarted.map_err(|error| {
+        Error::Refused(format!("cannot join {}, which needs nsenter and setpriv: {error}", Service::UNIT))
+    })
+}
+
+fn find(state_dir: &Path, config: Option<&Path>) -> Option<Service> {
+    let is_used = |service: &Service| match config {
+        Some(path) => service.has_argument(path),
+        None => other_owner(state_dir).is_some_and(|owner| owner.uid() == service.uid),
+    };
+    match Service::find() {
+        Ok(service) => service.filter(is_used),
+        Err(why) => {
+            output::warn(&format!("the checks run outside {}: {why}", Service::UNIT));
+            None
+        }
+    }
+}
+
+/// Returns only if it fails.
+fn enter(service: &Service, state_dir: &Path, inherit: Inherit) -> io::Result<()> {
+    let mut command = this_command(&service.wrapper(), &std::path::absolute(state_dir)?, inherit)?;
+    command.env(PID_VARIABLE, service.pid.unwrap_or(0).to_string());
+    if service.pid.is_some() {
+        command.env(DIRECTORY_VARIABLE, std::env::current_dir()?);
+    } else {
+        output::note(&format!(
+            "{} is stopped, so the checks lack its sandbox and credentials; once it runs, use `sudo unum agent --check`",
+            Service::UNIT
+        ));
+    }
+    Err(command.exec())
+}
+
+/// Returns only if it fails. Of the caller's variables, only Unum's own remain.
+fn take_environment(pid: &str, directory: &OsStr, state_dir: &Path, inherit: Inherit) -> io::Result<()> {
+    if let Err(error) = std::env::set_current_dir(directory) {
+        tracing::debug!(%error, "the service cannot use the working directory, so relative paths start at /");
+    }
+    // These would act as the command's arguments.
+    let withheld: &[&str] = match inherit {
+        Inherit::Known => &["UNUM_ENROLL", "UNUM_DB_PASSWORD"],
+        Inherit::AllButAdmin => &["UNUM_ENROLL"],
+    };
+    let mut command = this_command(&[], state_dir, inherit)?;
+    command.env_clear().envs(variables(&std::fs::read(format!("/proc/{pid}/environ"))?, withheld));
+    let is_own = |name: &OsString| name.as_bytes().starts_with(b"UNUM_") || name == "RUST_LOG";
+    command.envs(std::env::vars_os().filter(|(name, _)| is_own(name))).env_remove(DIRECTORY_VARIABLE);
+    Err(command.exec())
+}
+
+/// Parses the contents of `/proc/PID/environ`.
+fn variables(environ: &[u8], withheld: &[&str]) -> Vec<(OsString, OsString)> {
+    let mut variables = Vec::new();
+    for entry in environ.split(|byte| *byte == 0) {
+        let Some(at) = entry.iter().position(|byte| *byte == b'=') else { continue };
+        let (name, value) = (&entry[..at], &entry[at + 1..]);
+        if !withheld.iter().any(|other| other.as_bytes() == name) {
+            variables.push((OsStr::from_bytes(name).to_owned(), OsStr::from_bytes(value).to_owned()));
+        }
+    }
+    variables
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn service_variables_keep_equals_signs_and_omit_withheld_names() {
+        let found = variables(b"A=b=c\0UNUM_ENROLL=token\0EMPTY=\0", &["UNUM_ENROLL"]);
+        let expected = [("A", "b=c"), ("EMPTY", "")].map(|(name, value)| (OsString::from(name), OsString::from(value)));
+        assert_eq!(found, expected);
+    }
+}
