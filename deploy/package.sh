@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Makes the Debian packages, a tarball and SHA256SUMS from binaries that are already built for this host.
-# Requires cargo-deb, dpkg-dev, help2man and xz.
+# Requires dpkg-dev and help2man. --fast is for tests: it strips the binaries, and omits the tarball, the compression
+# and the versions of the required libraries.
 set -euo pipefail
 umask 022
 
@@ -9,8 +10,12 @@ fail() {
     exit 1
 }
 
-[ $# -ge 2 ] || fail "usage: $0 BINARY_DIR OUTPUT_DIR [CARGO_DEB_OPTION...]"
-for tool in cargo-deb dpkg-shlibdeps help2man xz; do
+case "$#:${3-}" in
+2:) compression=xz ;;
+3:--fast) compression=none ;;
+*) fail "usage: $0 BINARY_DIR OUTPUT_DIR [--fast]" ;;
+esac
+for tool in dpkg-shlibdeps help2man; do
     command -v "$tool" >/dev/null || fail "$tool is not installed; see docs/INSTALL.md#build-packages"
 done
 for program in unum unumd; do
@@ -28,6 +33,7 @@ trap 'rm -rf "$stage"' EXIT
 name=unum-$version-linux-$(uname -m)
 tree=$stage/$name
 install -D -t "$tree/bin" "$1/unum" "$1/unumd"
+[ $compression != none ] || strip "$tree"/bin/*
 "$root/deploy/copy-manual.sh" "$stage/manual"
 cp -rT "$stage/manual" "$tree"
 install -Dm644 -t "$tree/etc" "$root/deploy/debian/unum-server/unumd.toml" "$root"/client/src/bin/unum/systemd/*
@@ -51,23 +57,54 @@ server_page "" "the Unum server"
     [ "$command" = help ] || server_page "$command" "$summary"
 done
 
-files=("$name.tar.gz")
-tar -C "$stage" --owner=0 --group=0 --sort=name -czf "$out/$name.tar.gz" "$name"
+files=()
+if [ $compression != none ]; then
+    files+=("$name.tar.gz")
+    tar -C "$stage" --owner=0 --group=0 --sort=name -czf "$out/$name.tar.gz" "$name"
+fi
 
-for package in unum:unum-agent unum-server:unumd; do
-    unit=${package#*:} package=${package%:*}
-    dir=$stage/$package
-    cp -r "$root/deploy/debian/$package" "$dir"
-    mv "$dir/manifest.toml" "$dir/Cargo.toml"
-    cp "$tree/LICENSE" "$tree/etc/$unit.service" "$dir/"
-    ln -s "$tree" "$dir/tree"
-    ln -s "$stage/manual" "$dir/manual"
-    # Cargo rejects a manifest without a target.
-    install -Dm644 /dev/null "$dir/src/lib.rs"
-    files+=("${package}_$version-1_$(dpkg --print-architecture).deb")
-    (cd "$dir" && CARGO_TARGET_DIR=$dir/target cargo deb --no-build --no-strip --compress-system "${@:3}" \
-        --maintainer "${DEB_MAINTAINER:-The Unum project}" --deb-version "$version-1" --output "$out/${files[-1]}")
-done
+# put PACKAGE DIRECTORY FILE...
+put() { install -Dm644 -t "$stage/$1/$2" "${@:3}"; }
+put unum usr/share/man/man1 "$man"/unum.1 "$man"/unum-*
+put unum usr/share/fish/vendor_completions.d "$tree/share/completions/unum.fish"
+install -Dm644 "$tree/share/completions/unum.bash" "$stage/unum/usr/share/bash-completion/completions/unum"
+install -Dm644 "$tree/share/completions/unum.zsh" "$stage/unum/usr/share/zsh/vendor-completions/_unum"
+install -Dm600 -t "$stage/unum/etc" "$tree/etc/unum-agent.env"
+put unum-server usr/share/man/man1 "$man"/unumd*
+put unum-server usr/share/unum "$tree"/share/unum/*
+put unum-server etc/unum "$tree/etc/unumd.toml"
+
+# build PACKAGE PROGRAM UNIT
+build() {
+    local dir=$stage/$1 sources=$root/deploy/debian architecture libraries=libc6 script
+    architecture=$(dpkg --print-architecture)
+    mkdir -p "$dir/DEBIAN" "$dir/usr/bin" "$dir/usr/share/doc"
+    ln "$tree/bin/$2" "$dir/usr/bin/"
+    put "$1" lib/systemd/system "$tree/etc/$3"
+    cp -r "$stage/manual" "$dir/usr/share/doc/$1"
+    cp "$tree/LICENSE" "$dir/usr/share/doc/$1/copyright"
+    gzip -9n "$dir"/usr/share/man/man1/*
+    for script in "$1/postinst" prerm postrm; do
+        sed "s/@UNIT@/$3/" "$sources/$script" | install /dev/stdin "$dir/DEBIAN/${script#*/}"
+    done
+    (cd "$dir" && find etc -type f -printf '/%p\n') >"$dir/DEBIAN/conffiles"
+    if [ $compression != none ]; then
+        # dpkg-shlibdeps runs only in a source package.
+        install -D /dev/null "$stage/debian/control"
+        libraries=$(cd "$stage" && dpkg-shlibdeps -O "$dir/usr/bin/$2")
+    fi
+    {
+        sed "s/^Depends: /&${libraries#shlibs:Depends=}, /" "$sources/$1/control"
+        echo "Version: $version-1"
+        echo "Architecture: $architecture"
+        echo "Maintainer: ${DEB_MAINTAINER:-The Unum project}"
+        echo "Installed-Size: $(du -sk --apparent-size "$dir" | cut -f1)"
+    } >"$dir/DEBIAN/control"
+    files+=("$1_$version-1_$architecture.deb")
+    dpkg-deb --root-owner-group "-Z$compression" --build "$dir" "$out/${files[-1]}" >/dev/null
+}
+build unum unum unum-agent.service
+build unum-server unumd unumd.service
 
 cd "$out"
 sha256sum "${files[@]}" | tee SHA256SUMS
