@@ -1,4 +1,4 @@
-//! Follows the README, the installation page and the tutorial with a real PostgreSQL server. Only addresses are changed.
+//! Follows the installation page and the tutorial with a real PostgreSQL server. Only addresses are changed.
 
 use std::path::Path;
 
@@ -50,9 +50,9 @@ fn check_console(shell: &mut Shell, name: &str, arguments: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn readme_shows_postgres_in_the_console_after_three_commands() -> Result<()> {
+async fn three_commands_show_postgres_in_the_console() -> Result<()> {
     let Some(database) = postgres().await? else { return Ok(()) };
-    let commands = commands("README.md", "Monitor a database")?;
+    let commands = commands("docs/INSTALL.md", "Run without systemd")?;
     assert!(commands.len() <= 3, "{commands:?}");
     let (mut shell, port) = (Shell::start()?, ports::free_in_a_row(PORT_COUNT)?);
     let defaults = "export UNUM_ENDPOINTS=127.0.0.1:7400 UNUMD_LISTEN=127.0.0.1:7400 UNUMD_HTTP_LISTEN=127.0.0.1:7401";
