@@ -1,27 +1,32 @@
 #!/usr/bin/env bash
-# Installs the packages from package.sh in a clean Debian made with debootstrap, and runs debian/smoke-test.sh there.
-# Requires root and about 1 GB in TMPDIR. DEBIAN_MIRROR overrides debootstrap's default mirror.
+# Installs the packages from package.sh beside Debian's databases under systemd, and runs the manual's code blocks.
+# Requires root, mmdebstrap, systemd-container and iproute2.
+#
+# usage: deploy/test-packages.sh PACKAGE_DIR [single]   one host, as in CI
+#        deploy/test-packages.sh PACKAGE_DIR cluster    three hosts with mutual TLS
 set -euo pipefail
 
-if [ $# != 1 ] || [ "$(id -u)" != 0 ]; then
-    echo "usage, as root: $0 PACKAGE_DIR" >&2
+repository=$(realpath "$(dirname "$0")/..")
+tests=$repository/deploy/debian/test
+scenario=$tests/${2:-single}.sh
+if [ ! -d "${1-}" ] || [ ! -f "$scenario" ] || [ "$(id -u)" != 0 ]; then
+    echo "usage, as root: $0 PACKAGE_DIR [single|cluster]" >&2
     exit 2
 fi
-(cd "$1" && sha256sum --check SHA256SUMS)
-root=$(mktemp -d)
-trap 'rm -rf --one-file-system "$root"' EXIT
-chmod 755 "$root"
+packages=$(realpath "$1")
+tree=$("$tests/make-tree.sh")
 
-# All mounts and processes are in private namespaces, so none of them outlives its command.
-isolated=(unshare --mount --pid --fork --kill-child)
-"${isolated[@]}" --mount-proc debootstrap --variant=minbase --include=adduser,ca-certificates,procps,systemd \
-    bookworm "$root" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} | tail -n 1
-install -Dm644 -t "$root/packages" "$1"/*.deb
-install "$(dirname "$0")/debian/smoke-test.sh" "$root/"
-# shellcheck disable=SC2016  # The inner shell expands $1.
-"${isolated[@]}" --net --uts sh -ec '
-    ip link set lo up
-    hostname test-host
-    mount -t proc proc "$1/proc"
-    mount -t sysfs -o ro sysfs "$1/sys"
-    exec chroot "$1" env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin /smoke-test.sh' sh "$root"
+# systemd needs a cgroup to manage. A host with cgroup v1 has two hierarchies for that.
+cgroups=()
+for hierarchy in /sys/fs/cgroup/{systemd,unified}; do
+    [ ! -e "$hierarchy/cgroup.procs" ] || cgroups+=("$hierarchy/unum-test-$$")
+done
+[ ${#cgroups[@]} -gt 0 ] || cgroups=("/sys/fs/cgroup/unum-test-$$")
+work=$(mktemp -d)
+trap 'rm -rf --one-file-system "$work"; find "${cgroups[@]}" -depth -type d -exec rmdir {} +' EXIT
+mkdir "${cgroups[@]}"
+
+# The hosts' processes, mounts and network are in private namespaces, so none of them outlives this command.
+REPOSITORY=$repository PACKAGES=$packages TREE=$tree WORK=$work CGROUPS=${cgroups[*]} \
+    unshare --mount --net --pid --fork --kill-child --mount-proc bash "$scenario"
+echo "== passed in $SECONDS s"

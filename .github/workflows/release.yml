@@ -46,15 +46,15 @@ jobs:
           mkdir dist
           docker run --rm --volume "$PWD:/checkout" unum-build bash -euc '
             apt-get update
-            apt-get install --yes --no-install-recommends dpkg-dev help2man xz-utils
-            cargo install --locked --version "^3" cargo-deb
+            apt-get install --yes --no-install-recommends dpkg-dev help2man
             /checkout/deploy/package.sh /src/target/release /checkout/dist'
           docker save "unum:$VERSION" | gzip >"dist/unum-$VERSION-image-${{ matrix.arch }}.tar.gz"
       - name: Test the packages in a clean Debian
         run: |
           sudo apt-get update
-          sudo apt-get install --yes debootstrap debian-archive-keyring
+          sudo apt-get install --yes mmdebstrap systemd-container debian-archive-keyring
           sudo deploy/test-packages.sh dist
+          sudo deploy/test-packages.sh dist cluster
       - uses: actions/upload-artifact@v5
         with:
           name: unum-${{ matrix.arch }}

@@ -1,8 +1,28 @@
-//! The manual as `deploy/package.sh` ships it.
+//! The packages of `deploy/package.sh`, and the manual in them.
 
-use anyhow::Result;
-use unum_chaos_tests::harness::cluster::run;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use unum_chaos_tests::harness::cluster::{binary, run};
+use unum_chaos_tests::harness::host::{missing, skip};
 use unum_chaos_tests::harness::manual::{Page, files, has_extension, read, root};
+
+/// The steps are in `deploy/debian/test/single.sh`.
+#[test]
+#[ignore = "slow tier"]
+fn manual_works_under_systemd() -> Result<()> {
+    if let Some(why) = missing(true, &["help2man", "mmdebstrap", "systemd-nspawn"]) {
+        skip(&why);
+        return Ok(());
+    }
+    let (deploy, server, packages) = (root()?.join("deploy"), binary("unumd")?, tempfile::tempdir()?);
+    let binaries = server.parent().context("the server has no directory")?;
+    let built = Command::new(deploy.join("package.sh")).arg(binaries).arg(packages.path()).arg("--fast").status()?;
+    ensure!(built.success(), "package.sh failed: {built}");
+    let tested = Command::new(deploy.join("test-packages.sh")).arg(packages.path()).status()?;
+    ensure!(tested.success(), "test-packages.sh failed: {tested}");
+    Ok(())
+}
 
 #[test]
 #[ignore = "slow tier"]
