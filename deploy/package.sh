@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes the Debian packages, a tarball and SHA256SUMS from binaries that are already built for this host.
-# Requires dpkg-dev and help2man. --fast is for tests: it strips the binaries, and omits the tarball, the compression
-# and the versions of the required libraries.
+# Requires dpkg-dev and help2man. --for-tests strips the binaries, and omits the tarball, the compression and the
+# versions of the required libraries. Any other option is cargo-deb's, which then builds the packages; that is deprecated.
 set -euo pipefail
 umask 022
 
@@ -10,12 +10,14 @@ fail() {
     exit 1
 }
 
-case "$#:${3-}" in
-2:) compression=xz ;;
-3:--fast) compression=none ;;
-*) fail "usage: $0 BINARY_DIR OUTPUT_DIR [--fast]" ;;
-esac
-for tool in dpkg-shlibdeps help2man; do
+[ $# -ge 2 ] || fail "usage: $0 BINARY_DIR OUTPUT_DIR [--for-tests | CARGO_DEB_OPTION...]"
+compression=xz cargo_deb_options=("${@:3}") tools=(dpkg-shlibdeps help2man)
+if [ "${*:3}" = --for-tests ]; then
+    compression=none cargo_deb_options=()
+elif [ $# -gt 2 ]; then
+    tools+=(cargo-deb xz)
+fi
+for tool in "${tools[@]}"; do
     command -v "$tool" >/dev/null || fail "$tool is not installed; see docs/INSTALL.md#build-packages"
 done
 for program in unum unumd; do
@@ -65,14 +67,17 @@ fi
 
 # put PACKAGE DIRECTORY FILE...
 put() { install -Dm644 -t "$stage/$1/$2" "${@:3}"; }
-put unum usr/share/man/man1 "$man"/unum.1 "$man"/unum-*
-put unum usr/share/fish/vendor_completions.d "$tree/share/completions/unum.fish"
-install -Dm644 "$tree/share/completions/unum.bash" "$stage/unum/usr/share/bash-completion/completions/unum"
-install -Dm644 "$tree/share/completions/unum.zsh" "$stage/unum/usr/share/zsh/vendor-completions/_unum"
-install -Dm600 -t "$stage/unum/etc" "$tree/etc/unum-agent.env"
-put unum-server usr/share/man/man1 "$man"/unumd*
-put unum-server usr/share/unum "$tree"/share/unum/*
-put unum-server etc/unum "$tree/etc/unumd.toml"
+
+put_assets() {
+    put unum usr/share/man/man1 "$man"/unum.1 "$man"/unum-*
+    put unum usr/share/fish/vendor_completions.d "$tree/share/completions/unum.fish"
+    install -Dm644 "$tree/share/completions/unum.bash" "$stage/unum/usr/share/bash-completion/completions/unum"
+    install -Dm644 "$tree/share/completions/unum.zsh" "$stage/unum/usr/share/zsh/vendor-completions/_unum"
+    install -Dm600 -t "$stage/unum/etc" "$tree/etc/unum-agent.env"
+    put unum-server usr/share/man/man1 "$man"/unumd*
+    put unum-server usr/share/unum "$tree"/share/unum/*
+    put unum-server etc/unum "$tree/etc/unumd.toml"
+}
 
 # build PACKAGE PROGRAM UNIT
 build() {
@@ -85,7 +90,8 @@ build() {
     cp "$tree/LICENSE" "$dir/usr/share/doc/$1/copyright"
     gzip -9n "$dir"/usr/share/man/man1/*
     for script in "$1/postinst" prerm postrm; do
-        sed "s/@UNIT@/$3/" "$sources/$script" | install /dev/stdin "$dir/DEBIAN/${script#*/}"
+        sed -e "/^#DEBHELPER#/r $sources/postinst.systemd" -e '/^#DEBHELPER#/d' "$sources/$script" |
+            sed "s/@UNIT@/$3/" | install /dev/stdin "$dir/DEBIAN/${script#*/}"
     done
     (cd "$dir" && find etc -type f -printf '/%p\n') >"$dir/DEBIAN/conffiles"
     if [ $compression != none ]; then
@@ -103,8 +109,30 @@ build() {
     files+=("$1_$version-1_$architecture.deb")
     dpkg-deb --root-owner-group "-Z$compression" --build "$dir" "$out/${files[-1]}" >/dev/null
 }
-build unum unum unum-agent.service
-build unum-server unumd unumd.service
+
+# build_with_cargo_deb PACKAGE UNIT
+build_with_cargo_deb() {
+    local dir=$stage/$1
+    cp -r "$root/deploy/debian/$1" "$dir"
+    mv "$dir/manifest.toml" "$dir/Cargo.toml"
+    cp "$tree/LICENSE" "$tree/etc/$2" "$dir/"
+    ln -s "$tree" "$dir/tree"
+    ln -s "$stage/manual" "$dir/manual"
+    # Cargo rejects a manifest without a target.
+    install -Dm644 /dev/null "$dir/src/lib.rs"
+    files+=("$1_$version-1_$(dpkg --print-architecture).deb")
+    (cd "$dir" && CARGO_TARGET_DIR=$dir/target cargo deb --no-build --no-strip --compress-system "${cargo_deb_options[@]}" \
+        --maintainer "${DEB_MAINTAINER:-The Unum project}" --deb-version "$version-1" --output "$out/${files[-1]}")
+}
+
+if [ ${#cargo_deb_options[@]} -gt 0 ]; then
+    build_with_cargo_deb unum unum-agent.service
+    build_with_cargo_deb unum-server unumd.service
+else
+    put_assets
+    build unum unum unum-agent.service
+    build unum-server unumd unumd.service
+fi
 
 cd "$out"
 sha256sum "${files[@]}" | tee SHA256SUMS

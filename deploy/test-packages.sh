@@ -14,6 +14,7 @@ if [ ! -d "${1-}" ] || [ ! -f "$scenario" ] || [ "$(id -u)" != 0 ]; then
     exit 2
 fi
 packages=$(realpath "$1")
+(cd "$packages" && sha256sum --check --quiet SHA256SUMS)
 tree=$("$tests/make-tree.sh")
 
 # systemd needs a cgroup to manage. A host with cgroup v1 has two hierarchies for that.

@@ -17,7 +17,8 @@ fn manual_works_under_systemd() -> Result<()> {
     }
     let (deploy, server, packages) = (root()?.join("deploy"), binary("unumd")?, tempfile::tempdir()?);
     let binaries = server.parent().context("the server has no directory")?;
-    let built = Command::new(deploy.join("package.sh")).arg(binaries).arg(packages.path()).arg("--fast").status()?;
+    let built =
+        Command::new(deploy.join("package.sh")).arg(binaries).arg(packages.path()).arg("--for-tests").status()?;
     ensure!(built.success(), "package.sh failed: {built}");
     let tested = Command::new(deploy.join("test-packages.sh")).arg(packages.path()).status()?;
     ensure!(tested.success(), "test-packages.sh failed: {tested}");
