@@ -38,6 +38,7 @@ step "bootstrap and enroll"
 follow 1 docs/INSTALL.md "Set up a secure cluster" 3 's/unum init/UNUM_PASSWORD=hush &/'
 token=$(grep '^unum_enroll_' "$WORK/output")
 follow 3 docs/INSTALL.md "Run an agent with systemd" 2 "s/TOKEN/$token/"
+printed 'unum-agent.service is stopped'
 on 3 "$(grep -o 'sudo systemctl restart .*' "$WORK/output")"
 expect ok "SELECT state FROM cluster_sources WHERE capabilities LIKE '%logs%'"
 on 1 'printf "answer\n42\n" | unum push --node-type test --id test_1 --table kept --file -'

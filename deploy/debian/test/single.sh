@@ -63,6 +63,8 @@ follow 1 docs/INSTALL.md "Check the agent's access" 1 >/dev/null
 printed '^redis/db1__group .*: 7\.'
 did_not_print 'Permission denied|permissions'
 on 1 'sudo unum database remove db1__group'
+attempt 1 0 'sudo install -d -o unum-agent /srv/other && sudo unum agent --check --state-dir /srv/other'
+printed 'outside unum-agent.service: it cannot write to /srv/other'
 
 step "a rejected file shows in SQL and in the journal"
 on 1 'echo "misspelled = 1" | sudo tee -a /var/lib/unum-agent/agent.toml'

@@ -4,7 +4,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::Command;
 
-use super::system_user::process_status;
+use super::system_user::{SystemUser, process_status};
 
 /// The group that may read the databases' log files on Debian, and the journal.
 const LOG_GROUP: &str = "adm";
@@ -35,7 +35,7 @@ impl Service {
     /// The name of the unit.
     pub const UNIT: &'static str = "unum-agent.service";
 
-    /// Returns `None` unless this process is root, and systemd has the unit with a `User=`.
+    /// Returns `None` unless this process is root, and systemd has the unit with another user.
     pub fn find() -> Result<Option<Self>, String> {
         if !rustix::process::geteuid().is_root() || !Path::new("/run/systemd/system").exists() {
             return Ok(None);
@@ -45,8 +45,14 @@ impl Service {
         if user.is_empty() {
             return Ok(None);
         }
-        let uid = output("id", &["-u", &user])?.parse().map_err(|_| format!("the user {user} has no ID"))?;
-        let pid = property("MainPID")?.parse::<u32>().ok().filter(|pid| *pid != 0);
+        let uid = output("id", &["-u", &user])?.parse::<u32>().map_err(|_| format!("the user {user} has no ID"))?;
+        // A command that joined it would be root with all capabilities, in an environment that the agent can alter.
+        if uid == 0 {
+            return Ok(None);
+        }
+        // A process that systemd is still setting up has root's groups. The ID of a stopped service is 0.
+        let has_user = |pid: &u32| SystemUser::running(*pid).is_some_and(|running| running.uid == uid);
+        let pid = property("MainPID")?.parse::<u32>().ok().filter(has_user);
         let groups = match pid {
             // A running process lacks the groups that its user has gained since.
             Some(pid) => [process_status(pid, "Gid")?, process_status(pid, "Groups")?],
@@ -65,10 +71,14 @@ impl Service {
 
     /// The words that make root run a command with the service's user, groups and, if it is running, namespaces.
     pub fn wrapper(&self) -> Vec<String> {
-        let enter = self.pid.map(|pid| format!("nsenter --target={pid} --mount --net --")).unwrap_or_default();
         let (uid, groups) = (self.uid, self.groups.join(","));
         let group = self.groups.first().map_or("", String::as_str);
-        let words = format!("{enter} setpriv --reuid={uid} --regid={group} --groups={groups} --no-new-privs --");
+        // The service may control its mounts, so nsenter changes the user itself, before it runs a program from them.
+        let become_user = match self.pid {
+            Some(pid) => format!("-- nsenter --target={pid} --mount --net --setuid={uid}"),
+            None => format!("--reuid={uid}"),
+        };
+        let words = format!("setpriv --regid={group} --groups={groups} --no-new-privs {become_user} --");
         words.split_whitespace().map(str::to_owned).collect()
     }
 

@@ -1,6 +1,6 @@
 //! Continues a command that root started as the owner of the agent's state directory, without root's credentials.
 
-use std::ffi::OsString;
+use std::ffi::OsStr;
 use std::fs::Metadata;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -64,13 +64,19 @@ pub(crate) fn must_keep_admin(state_dir: &Path) -> bool {
     other_owner(state_dir).is_some() && std::env::var_os(CHANNEL_VARIABLE).is_none()
 }
 
-/// The current command with a filtered environment, after the words of `wrapper`.
-pub(crate) fn this_command(wrapper: &[String], state_dir: &Path, inherit: Inherit) -> io::Result<Command> {
-    let mut words: Vec<OsString> = wrapper.iter().map(OsString::from).collect();
-    words.push(std::env::current_exe()?.into_os_string());
-    let mut command = Command::new(&words[0]);
-    command.args(&words[1..]).args(std::env::args_os().skip(1)).env_clear();
+/// Runs `program` with a filtered environment, after the words of `wrapper`.
+pub(crate) fn wrapped(wrapper: &[String], program: &Path, inherit: Inherit) -> Command {
+    let words: Vec<&OsStr> = wrapper.iter().map(OsStr::new).chain([program.as_os_str()]).collect();
+    let mut command = Command::new(words[0]);
+    command.args(&words[1..]).env_clear();
     command.envs(std::env::vars_os().filter(|(name, _)| inherit.includes(&name.to_string_lossy())));
+    command
+}
+
+/// The current command, [`wrapped`].
+pub(crate) fn this_command(wrapper: &[String], state_dir: &Path, inherit: Inherit) -> io::Result<Command> {
+    let mut command = wrapped(wrapper, &std::env::current_exe()?, inherit);
+    command.args(std::env::args_os().skip(1));
     command.env("UNUM_STATE_DIR", state_dir).env(FILTERED_VARIABLE, "1");
     Ok(command)
 }

@@ -14,7 +14,7 @@ use unum_agent::setup::Service;
 use unum_sdk::Error;
 
 use crate::output;
-use crate::owner::{Inherit, other_owner, this_command};
+use crate::owner::{Inherit, other_owner, this_command, wrapped};
 
 /// The process ID of the service that this command has joined, or 0 if the service is stopped.
 const PID_VARIABLE: &str = "UNUM_SERVICE_PID";
@@ -27,29 +27,44 @@ pub(crate) fn is_running() -> Option<bool> {
     std::env::var_os(PID_VARIABLE).map(|pid| pid != "0")
 }
 
-/// Restarts the command in the service, if that uses `config` or, without one, owns `state_dir`.
+/// Restarts the command in the service, if that uses `config` or, without one, owns `state_dir`. If the command could not
+/// run there, warns and returns.
 pub(crate) fn join(state_dir: &Path, config: Option<&Path>, inherit: Inherit) -> Result<(), Error> {
     let restarted = match (std::env::var(PID_VARIABLE).ok(), std::env::var_os(DIRECTORY_VARIABLE)) {
         (Some(pid), Some(directory)) => take_environment(&pid, &directory, state_dir, inherit),
         (Some(_), None) => Ok(()),
-        (None, _) => find(state_dir, config).map_or(Ok(()), |service| enter(&service, state_dir, inherit)),
+        (None, _) => match find(state_dir, config) {
+            Ok(service) => service.map_or(Ok(()), |service| enter(&service, state_dir, inherit)),
+            Err(why) => {
+                output::warn(&format!("the checks run outside {}: {why}", Service::UNIT));
+                Ok(())
+            }
+        },
     };
-    restarted.map_err(|error| {
-        Error::Refused(format!("cannot join {}, which needs nsenter and setpriv: {error}", Service::UNIT))
-    })
+    restarted.map_err(|error| Error::Refused(format!("cannot join {}: {error}", Service::UNIT)))
 }
 
-fn find(state_dir: &Path, config: Option<&Path>) -> Option<Service> {
+fn find(state_dir: &Path, config: Option<&Path>) -> Result<Option<Service>, String> {
     let is_used = |service: &Service| match config {
         Some(path) => service.has_argument(path),
         None => other_owner(state_dir).is_some_and(|owner| owner.uid() == service.uid),
     };
-    match Service::find() {
-        Ok(service) => service.filter(is_used),
-        Err(why) => {
-            output::warn(&format!("the checks run outside {}: {why}", Service::UNIT));
-            None
-        }
+    let Some(service) = Service::find()?.filter(is_used) else { return Ok(None) };
+    require(&service, ("-x", "run"), &std::env::current_exe().map_err(|error| error.to_string())?)?;
+    if config.is_none() {
+        require(&service, ("-w", "write to"), &std::path::absolute(state_dir).map_err(|error| error.to_string())?)?;
+    }
+    Ok(Some(service))
+}
+
+/// Fails unless `test FLAG PATH` succeeds in the service.
+fn require(service: &Service, (flag, verb): (&str, &str), path: &Path) -> Result<(), String> {
+    let tested = wrapped(&service.wrapper(), Path::new("test"), Inherit::Known).arg(flag).arg(path).output();
+    let tested = tested.map_err(|error| format!("cannot run setpriv: {error}"))?;
+    match String::from_utf8_lossy(&tested.stderr).trim() {
+        _ if tested.status.success() => Ok(()),
+        "" => Err(format!("it cannot {verb} {}", path.display())),
+        printed => Err(printed.to_owned()),
     }
 }
 
@@ -58,7 +73,7 @@ fn enter(service: &Service, state_dir: &Path, inherit: Inherit) -> io::Result<()
     let mut command = this_command(&service.wrapper(), &std::path::absolute(state_dir)?, inherit)?;
     command.env(PID_VARIABLE, service.pid.unwrap_or(0).to_string());
     if service.pid.is_some() {
-        command.env(DIRECTORY_VARIABLE, std::env::current_dir()?);
+        command.env(DIRECTORY_VARIABLE, std::env::current_dir().unwrap_or_else(|_| "/".into()));
     } else {
         output::note(&format!(
             "{} is stopped, so the checks lack its sandbox and credentials; once it runs, use `sudo unum agent --check`",
@@ -68,7 +83,7 @@ fn enter(service: &Service, state_dir: &Path, inherit: Inherit) -> io::Result<()
     Err(command.exec())
 }
 
-/// Returns only if it fails. Of the caller's variables, only Unum's own remain.
+/// Restarts the command with the service's variables. Of the caller's, only Unum's own remain.
 fn take_environment(pid: &str, directory: &OsStr, state_dir: &Path, inherit: Inherit) -> io::Result<()> {
     if let Err(error) = std::env::set_current_dir(directory) {
         tracing::debug!(%error, "the service cannot use the working directory, so relative paths start at /");
@@ -78,8 +93,16 @@ fn take_environment(pid: &str, directory: &OsStr, state_dir: &Path, inherit: Inh
         Inherit::Known => &["UNUM_ENROLL", "UNUM_DB_PASSWORD"],
         Inherit::AllButAdmin => &["UNUM_ENROLL"],
     };
+    let environ = match std::fs::read(format!("/proc/{pid}/environ")) {
+        Ok(environ) => environ,
+        // The service has just exited, or has capabilities that this process lacks.
+        Err(error) => {
+            output::warn(&format!("the checks lack the environment of {}: {error}", Service::UNIT));
+            return Ok(());
+        }
+    };
     let mut command = this_command(&[], state_dir, inherit)?;
-    command.env_clear().envs(variables(&std::fs::read(format!("/proc/{pid}/environ"))?, withheld));
+    command.env_clear().envs(variables(&environ, withheld));
     let is_own = |name: &OsString| name.as_bytes().starts_with(b"UNUM_") || name == "RUST_LOG";
     command.envs(std::env::vars_os().filter(|(name, _)| is_own(name))).env_remove(DIRECTORY_VARIABLE);
     Err(command.exec())
