@@ -85,6 +85,10 @@ for number in 1 2; do follow 1 docs/BACKUP.md "Restore a backup" $number "$LOOPB
 on 1 'sudo unumd check --data-dir /var/lib/unum.old >/dev/null'
 attempt 1 0 'sudo find /var/lib/unum /var/lib/unum.old /var/lib/unum-agent -user root'
 did_not_print .
+on 1 'sudo touch /root/kept && sudo -u unum ln -sf /root/kept /var/lib/unum.old/LOCK'
+on 1 '! sudo unumd check --data-dir /var/lib/unum.old 2>&1' >"$WORK/output"
+printed 'LOCK does not lead to'
+on 1 'sudo test ! -s /root/kept'
 follow 1 docs/BACKUP.md "Restore a backup" 3
 expect 42 'SELECT answer FROM cluster_kept'
 expect_nodes "$NODES"

@@ -23,7 +23,7 @@ use unum_raft::{Content, Contents, format_1, seed};
 use unum_sdk::backup::Reader;
 use unum_storage::{DataDir, Identity, SledEngine, Tree, keys};
 
-use super::ownership::give_to_owner;
+use super::ownership::{check_links, give_to_owner};
 use super::restore_history::HistorySource;
 use super::restore_target::Target;
 use crate::config::{Flags, PEER_PORT, parse_members};
@@ -115,12 +115,11 @@ pub(crate) async fn inspect(path: &Path, key_file: Option<&Path>) -> anyhow::Res
     }
     // Opening another program's directory would create a store in it and change its mode.
     anyhow::ensure!(path.join("high-water").exists() || !SledEngine::is_new(path)?, no_data(path));
+    check_links(path)?;
     let inspected = read_directory(path, key_file).await;
     // Opening a store creates files, even if it then fails. A directory of format 1 is only copied.
-    if !format_1::is_directory(path) {
-        give_to_owner(path)?;
-    }
-    inspected
+    let given = if format_1::is_directory(path) { Ok(()) } else { give_to_owner(path) };
+    inspected.and_then(|inspected| given.map(|()| inspected))
 }
 
 fn no_data(path: &Path) -> String {
