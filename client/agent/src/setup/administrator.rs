@@ -103,8 +103,10 @@ impl Access {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
     Caller,
-    /// A file that another user can edit. The prompt then also serves as the caller's confirmation.
-    UntrustedFile,
+    /// A file that another user can edit. The caller sees the URL, and confirms it by answering the prompt.
+    ShownFile,
+    /// Such a file, without confirmation. Root does not log in as a system user for it.
+    UnseenFile,
 }
 
 /// The login that `--admin` names.
@@ -147,10 +149,11 @@ impl Administrator {
             )));
         }
         let mut password = variable(ADMIN_PASSWORD_VARIABLE)?;
-        if password.is_none() && origin == Origin::UntrustedFile {
+        if password.is_none() && origin != Origin::Caller {
             password = prompt(&name)?;
         }
-        let system_login = if password.is_none() { SystemLogin::find(&target, &name, program) } else { None };
+        let may_use_system_user = password.is_none() && origin != Origin::UnseenFile;
+        let system_login = if may_use_system_user { SystemLogin::find(&target, &name, program) } else { None };
         if password.is_none() && system_login.is_none() && origin == Origin::Caller {
             password = prompt(&name)?;
         }
@@ -260,7 +263,8 @@ impl Administrator {
                 note(format!("warning: {why}"))?;
             }
         }
-        if self.may_configure {
+        // `--configure` saves any Redis account but the default one.
+        if self.may_configure && self.target.user != REDIS_DEFAULT_USER {
             return Ok(());
         }
         admin.how_to_persist(&self.target.user).await.map_or(Ok(()), |advice| note(format!("warning: {advice}")))

@@ -132,7 +132,7 @@ impl AllowArgs {
             )));
         }
         (terminal.note)(&format!("Enter the password only if this is the right server and account: {url}"))?;
-        self.administrator(admin, (target, Origin::UntrustedFile), program, terminal).map(Some)
+        self.administrator(admin, (target, Origin::ShownFile), program, terminal).map(Some)
     }
 
     fn administrator(
@@ -263,7 +263,7 @@ async fn grant(
         Some(channel) => Admin::RootProcess(channel),
         None => {
             // With --config, root stays in this process, and the file may be another user's.
-            let origin = if args.is_url() { Origin::Caller } else { Origin::UntrustedFile };
+            let origin = if args.is_url() { Origin::Caller } else { Origin::UnseenFile };
             Admin::ThisProcess(Box::new(args.administrator(admin_name, (target, origin), program, terminal)?))
         }
     };

@@ -53,10 +53,13 @@ impl SystemUser {
         })?
     }
 
-    /// Changes only the thread's effective IDs. The user therefore cannot inspect or signal this process.
+    /// Changes only the thread's groups and effective IDs. The user therefore cannot inspect or signal this process.
     #[cfg(target_os = "linux")]
     fn assume(self) -> io::Result<()> {
-        use rustix::thread::{Gid, Uid, set_thread_res_gid, set_thread_res_uid};
+        use rustix::thread::{Gid, Uid, set_thread_groups, set_thread_res_gid, set_thread_res_uid};
+        if self.uid != 0 && rustix::process::geteuid().is_root() {
+            set_thread_groups(&[])?;
+        }
         set_thread_res_gid(None::<Gid>, Gid::from_raw(self.gid), None::<Gid>)?;
         set_thread_res_uid(None::<Uid>, Uid::from_raw(self.uid), None::<Uid>)?;
         Ok(())

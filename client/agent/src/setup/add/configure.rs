@@ -36,7 +36,9 @@ impl Addition<'_> {
             script.omit_preload_note();
         }
         let Some(log_gap) = log_gap else { return Ok(()) };
-        let change: Option<String> = match context.knows_log() {
+        // The group opens only the journal and /var/log, so it must not replace the warning about another file.
+        let may_help = context.knows_log() && context.log_path().is_none_or(|path| path.starts_with("/var/log"));
+        let change: Option<String> = match may_help {
             true => admin.ask(Request::AllowLogs).await.map_err(failed)?,
             false => None,
         };

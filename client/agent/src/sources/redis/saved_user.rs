@@ -1,6 +1,7 @@
 //! Saves one user in the file from which a local server loads its users. No other line changes.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use unum_host::shared_file::{look, replace};
@@ -8,7 +9,7 @@ use url::Url;
 
 use super::files::{FILE_BYTES_MAX, Files};
 use super::{Info, Redis, settings, text};
-use crate::setup::system_user::SystemUser;
+use crate::setup::system_user::{SystemUser, process_status};
 use crate::sources::grants::Configured;
 use crate::sources::{SourceError, units};
 
@@ -28,27 +29,34 @@ pub(super) async fn save(source: &Redis, user: &str, line: &str) -> Result<Confi
     };
     // The server chooses the path and the line, so the edit gets only the server's own permissions.
     let pid = info.get("process_id").and_then(|pid| pid.parse::<u32>().ok());
-    let pid = pid.filter(|pid| is_server(source, *pid));
-    let owner = pid.and_then(SystemUser::running).ok_or("the server is not a process of this host")?;
+    let owner = pid.and_then(|pid| server_user(source, pid)).ok_or("the server is not a process of this host")?;
     let is_changed = owner.run(|| edit(&path, user, line, acl_file.is_empty()))?;
     let is_changed = is_changed.map_err(|why| format!("{}: {why}", path.display()))?;
     let change = is_changed.then(|| format!("Changed {}: saved the user {user}.", path.display()));
     Ok(Configured { changes: Vec::from_iter(change), restart: None })
 }
 
-/// Whether this process serves the source's address, as its title shows. The ID of a server behind a tunnel or in a
-/// container can belong to another one here.
-fn is_server(source: &Redis, pid: u32) -> bool {
-    let url = source.spec.url.as_deref().and_then(|url| Url::parse(url).ok());
-    let port = url.filter(Url::has_host).map(|url| format!(":{}", url.port().unwrap_or(DEFAULT_PORT)));
-    let title = units::read(pid, "cmdline");
-    source.spec.is_local()
-        && units::runs(pid, &["redis-server", "valkey-server"])
-        && port.is_none_or(|port| title.split([' ', '\0']).any(|word| word.ends_with(&port)))
+/// The user of this process, if it serves the source's address. The ID of a server behind a tunnel or in a container can
+/// belong to another one here.
+fn server_user(source: &Redis, pid: u32) -> Option<SystemUser> {
+    let (url, user) = (Url::parse(source.spec.url.as_deref()?).ok()?, SystemUser::running(pid)?);
+    let has_address = if url.has_host() {
+        let port = format!(":{}", url.port().unwrap_or(DEFAULT_PORT));
+        units::read(pid, "cmdline").split([' ', '\0']).any(|word| word.ends_with(&port))
+    } else {
+        url.to_file_path().is_ok_and(|socket| socket.metadata().is_ok_and(|socket| socket.uid() == user.uid))
+    };
+    // A container's paths and users are not this host's.
+    let is_contained = process_status(pid, "NSpid").is_ok_and(|ids| ids.split_whitespace().count() > 1);
+    let is_redis = units::runs(pid, &["redis-server", "valkey-server"]);
+    (source.spec.is_local() && is_redis && has_address && !is_contained).then_some(user)
 }
 
 /// Returns whether the file changed.
 fn edit(path: &Path, user: &str, line: &str, is_config_file: bool) -> Result<bool, String> {
+    if line.contains(char::is_control) || !defines(line, user) {
+        return Err("the server's definition of the user is not one line".into());
+    }
     let before = look(path, FILE_BYTES_MAX)?;
     let text = std::str::from_utf8(&before.bytes).map_err(|error| error.to_string())?;
     let (old, others): (Vec<&str>, Vec<&str>) = text.split_inclusive('\n').partition(|line| defines(line, user));
@@ -86,6 +94,7 @@ mod tests {
         std::fs::write(&path, "# user unum\nuser unum off\nuser unum2 on\nport 1").unwrap();
         assert_eq!(edit(&path, "unum", "user unum on +a +b", true), Ok(true));
         assert_eq!(edit(&path, "unum", "user unum on +b +a", true), Ok(false));
+        assert!(edit(&path, "unum", "user unum on\nport 2", true).unwrap_err().contains("not one line"));
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "# user unum\nuser unum2 on\nport 1\nuser unum on +a +b\n");
     }
 
