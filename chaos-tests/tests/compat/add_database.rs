@@ -309,22 +309,32 @@ async fn admin_leaves_redis_files_alone_and_prints_the_line_that_keeps_the_accou
 
 #[tokio::test(flavor = "multi_thread")]
 async fn configure_saves_only_the_redis_account() -> Result<()> {
-    let Some(mut database) = Database::start_current(Kind::Redis, &[]).await? else { return Ok(()) };
-    database.query("ACL SETUSER temporary on nopass")?;
-    let (host, path) = (Host::start().await?, database.path("redis.conf"));
-    let before = std::fs::read_to_string(&path)?;
-    let add = format!("database add redis://127.0.0.1:{} --admin default --configure", database.port);
-    let added = host.run(&add, "hush")?;
-    ensure!(added.code == Some(0) && added.stderr.contains("redis.conf: saved the user unum"), "{added:?}");
-    let after = std::fs::read_to_string(&path)?;
-    let new = after.strip_prefix(before.as_str()).unwrap();
-    assert!(new.starts_with("user unum on ") && new.lines().count() == 1, "{after}");
+    for name in ["redis.conf", "users.acl"] {
+        let Some(mut database) = Database::start_current(Kind::Redis, &[]).await? else { return Ok(()) };
+        let path = database.path(name);
+        let options = if name == "users.acl" { vec!["--aclfile", path.as_str()] } else { Vec::new() };
+        let before = "user app on nopass +ping\n";
+        std::fs::write(&path, before)?;
+        let owner = std::fs::metadata(database.path("redis.conf"))?;
+        std::os::unix::fs::chown(&path, Some(owner.uid()), Some(owner.gid()))?;
+        database.kill()?;
+        database.serve(&options).await?;
+        database.query("ACL SETUSER temporary on nopass")?;
 
-    database.kill()?;
-    database.serve(&[]).await?;
-    let repeated = host.run(&add, "")?;
-    ensure!(repeated.code == Some(0) && !repeated.stderr.contains("Created"), "{repeated:?}");
-    assert_eq!(std::fs::read_to_string(&path)?, after);
+        let host = Host::start().await?;
+        let add = format!("database add redis://127.0.0.1:{} --admin default --configure", database.port);
+        let added = host.run(&add, "hush")?;
+        ensure!(added.code == Some(0) && added.stderr.contains(&format!("{name}: saved the user unum")), "{added:?}");
+        let after = std::fs::read_to_string(&path)?;
+        let new = after.strip_prefix(before).unwrap();
+        assert!(new.starts_with("user unum on ") && new.lines().count() == 1, "{after}");
+
+        database.kill()?;
+        database.serve(&options).await?;
+        let repeated = host.run(&add, "")?;
+        ensure!(repeated.code == Some(0) && !repeated.stderr.contains("Created"), "{repeated:?}");
+        assert_eq!(std::fs::read_to_string(&path)?, after);
+    }
     Ok(())
 }
 

@@ -43,6 +43,12 @@ follow 1 README.md "Monitor a database" 1
 did_not_print 'warning|Created|Changed|restart'
 on 1 'curl -fsS http://127.0.0.1:7401/ | grep -i "<title>"'
 
+step "a login by system user needs the URL's port and no password"
+attempt 1 1 'sudo unum database add mysql://other@localhost:3307 --admin root'
+did_not_print Created
+attempt 1 1 'sudo UNUM_ADMIN_PASSWORD=wrong unum database add postgres://localhost:5432 --admin postgres'
+printed 'cannot log in as postgres'
+
 step "checks agree with the service"
 on 1 'sudo groupadd cache
     sudo install -d -g cache -m 750 /run/cache
@@ -68,12 +74,16 @@ printed 'outside unum-agent.service: it cannot write to /srv/other'
 
 step "a rejected file shows in SQL and in the journal"
 on 1 'echo "misspelled = 1" | sudo tee -a /var/lib/unum-agent/agent.toml'
-problems="SELECT COUNT(*) FROM cluster_agents WHERE node_id = 'db1' AND message LIKE '%agent.toml%misspelled%'"
-expect 1 "$problems"
+problems="SELECT COUNT(*) FROM cluster_agents WHERE node_id = 'db1' AND message LIKE '%agent.toml%'"
+expect 1 "$problems AND message LIKE '%misspelled%'"
 attempt 1 0 'sudo journalctl --priority err --unit unum-agent'
 printed 'invalid configuration file'
 did_not_print ' INFO '
-on 1 'sudo sed -i /^misspelled/d /var/lib/unum-agent/agent.toml'
+on 1 'sudo sed -i -e "1i config_keys = []" -e /^misspelled/d /var/lib/unum-agent/agent.toml'
+expect 1 "$problems AND message LIKE '%require a restart%'"
+on 1 'sudo chmod u-r /var/lib/unum-agent/agent.toml'
+expect 1 "$problems AND message LIKE '%cannot be read%'"
+on 1 'sudo chmod u+r /var/lib/unum-agent/agent.toml && sudo sed -i 1d /var/lib/unum-agent/agent.toml'
 expect 0 "$problems"
 on 1 'sudo unum database add "postgres:///?host=/run/postgresql&user=unum-agent" --admin postgres --id db1__peer
     sudo unum database remove db1__peer'

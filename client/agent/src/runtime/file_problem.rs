@@ -3,14 +3,8 @@
 use tokio::sync::watch;
 
 /// The current problem, if any. Clones share it.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct FileProblem(watch::Sender<Option<String>>);
-
-impl Default for FileProblem {
-    fn default() -> Self {
-        Self(watch::Sender::new(None))
-    }
-}
 
 impl FileProblem {
     pub(super) fn set(&self, problem: Option<String>) {
