@@ -27,7 +27,7 @@ class Attempts:
         # The current round: its start, its number of attempts, and the longest delay that they were given.
         self._began, self._tried, self._delay_s = time.monotonic(), 0, 0.0
         self._deadline = self._began + retry_for
-        self._count = self._not_connected = self._costly = 0
+        self._count = self._hopeless = self._costly = 0
         # The errors since the last attempt that may have reached the pinned cluster.
         self._missed: list[errors.Error] = []
 
@@ -41,7 +41,8 @@ class Attempts:
         is_ambiguous = isinstance(error, NoResponseError) or error.status == 504
         self.may_have_written |= self._writes and is_ambiguous
         self._count += 1
-        self._not_connected += isinstance(error, NotConnectedError)
+        # In the background, the caller reports an outage at once, and retries by itself.
+        self._hopeless += isinstance(error, NotConnectedError) and not (error._may_pass and self._is_interactive)
         self._costly += error.code in COSTLY_CODES
         # After 412, a push retries with a newer revision, which is safe only if no attempt can have been applied.
         should_retry = error.status == 412 and not self.may_have_written
@@ -55,8 +56,8 @@ class Attempts:
             is_round_over |= pauses
             if not pauses or self._backoff.leaves_overloaded_replica():
                 self.replica = self._transport.preferred = (self.replica + 1) % replicas
-            is_unreachable = self._not_connected == self._count == replicas
-            should_retry = not is_unreachable and self._costly < replicas and time.monotonic() < self._deadline
+            is_hopeless = self._hopeless == self._count == replicas
+            should_retry = not is_hopeless and self._costly < replicas and time.monotonic() < self._deadline
             # Retrying cannot help when only replicas of another cluster respond.
             others = [missed for missed in self._missed if isinstance(missed, errors.OtherClusterError)]
             if others and len(self._missed) == replicas:

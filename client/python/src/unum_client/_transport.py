@@ -40,6 +40,9 @@ _ARGUMENTS = {
 class NotConnectedError(errors.OperationalError):
     """The request did not reach a replica's HTTP API."""
 
+    # Whether a restarting replica, or a proxy without a backend, would cause it. A wrong certificate or port would not.
+    _may_pass = False
+
 
 class NoResponseError(errors.OperationalError):
     """The request was sent, and its response is missing or incomplete."""
@@ -226,8 +229,9 @@ class Transport:
             try:
                 connection.connect()
             except OSError as error:
-                remedy = _connect_remedy(error)
-                raise NotConnectedError(f"cannot connect to {host}:{port}: {error}; {remedy}") from error
+                failure = NotConnectedError(f"cannot connect to {host}:{port}: {error}; {_connect_remedy(error)}")
+                failure._may_pass = isinstance(error, ssl.SSLEOFError) or not isinstance(error, ssl.SSLError)
+                raise failure from error
             try:
                 connection.sock.settimeout(timeout + grace)
                 if on_connect:
