@@ -35,6 +35,7 @@ mod manual;
 mod membership;
 mod mysql_warnings;
 mod nodes;
+mod one_address;
 mod operations;
 mod operator_errors;
 mod outages;

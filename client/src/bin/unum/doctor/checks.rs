@@ -41,6 +41,14 @@ fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }
 
+/// A remark about the members that were examined through another replica, if there are any.
+fn if_relayed(survey: &Survey, remark: &str) -> String {
+    if survey.relayed.is_empty() {
+        return String::new();
+    }
+    format!("; replica {}: {remark}", list(survey.relayed.iter().map(|member| member.id)))
+}
+
 /// Marks the check as incomplete unless every member responded.
 fn require_all_members(check: &mut Check, survey: &Survey) {
     let missing = survey.missing();
@@ -53,9 +61,8 @@ fn require_all_members(check: &mut Check, survey: &Survey) {
 
 /// Adds the alarms that belong to the check `name`.
 fn with_alarms(mut check: Check, name: &str, survey: &Survey) -> Check {
-    for replica in &survey.replicas {
-        let id = replica.status.replica;
-        match &replica.alarms {
+    for (id, alarms_of_replica) in survey.alarms() {
+        match alarms_of_replica {
             Ok(raised) => {
                 for alarm in raised {
                     let (owner, verdict, remedy) = alarms::classify(alarm);
@@ -79,10 +86,10 @@ fn from_alarms(mut check: Check, name: &str, survey: &Survey) -> Check {
 fn quorum(survey: &Survey) -> Check {
     let voters = survey.members().iter().filter(|member| member.role != "learner").count();
     let spare = voters.saturating_sub(1) / 2;
-    let mut check = Check::new(
-        QUORUM,
-        format!("all members respond and a linearizable read succeeded; voters: {voters}, failures tolerated: {spare}"),
-    );
+    let passed =
+        format!("all members respond and a linearizable read succeeded; voters: {voters}, failures tolerated: {spare}");
+    let relayed = if_relayed(survey, "not reachable from this host, so examined through the cluster");
+    let mut check = Check::new(QUORUM, format!("{passed}{relayed}"));
     let verdict = if survey.replicas.is_empty() { Failed } else { Warning };
     for (endpoint, why) in &survey.dead_endpoints {
         let remedy = "check the address, the credentials and that the replica is running; see docs/TROUBLESHOOTING.md";
@@ -117,12 +124,11 @@ fn quorum(survey: &Survey) -> Check {
 }
 
 fn versions(survey: &Survey) -> Check {
-    let statuses = || survey.replicas.iter().map(|replica| &replica.status);
-    let versions: BTreeSet<_> = statuses().map(|status| &status.version).collect();
+    let versions: BTreeSet<_> = survey.versions().map(|(_, version)| version).collect();
     let mut check = Check::new("versions", format!("all members run {}", list(&versions)));
     require_all_members(&mut check, survey);
     if versions.len() > 1 {
-        let each = statuses().map(|status| format!("replica {} runs {}", status.replica, status.version));
+        let each = survey.versions().map(|(id, version)| format!("replica {id} runs {version}"));
         check.add(Warning, list(each), "complete the upgrade; see docs/UPGRADES.md#rolling-upgrade");
     }
     match &survey.upgrade {
@@ -155,7 +161,8 @@ fn clocks(survey: &Survey) -> Check {
     const REMEDY: &str = "synchronize the clocks with NTP; `timedatectl` shows the state on each host";
     let measured = || survey.replicas.iter().filter_map(|r| Some((r.status.replica, *r.clock.as_ref().ok()?)));
     let offsets = list(measured().map(|(id, clock)| format!("replica {id} {:+.3} s", clock.offset_s)));
-    let mut check = Check::new("clocks", format!("relative to this host: {offsets}"));
+    let relayed = if_relayed(survey, "covered only by the alarm clock_offset");
+    let mut check = Check::new("clocks", format!("relative to this host: {offsets}{relayed}"));
     require_all_members(&mut check, survey);
     for replica in &survey.replicas {
         let id = replica.status.replica;
@@ -188,14 +195,14 @@ fn peer_latency(survey: &Survey) -> Check {
     }
     let mut check =
         Check::new(PEER_LATENCY, "no replica reports round trips above two thirds of the heartbeat interval");
-    for status in survey.replicas.iter().map(|replica| &replica.status) {
-        if status.version == VERSION_WITHOUT_LATENCY {
-            let message = format!("replica {} runs {}, which does not measure it", status.replica, status.version);
+    for (id, version) in survey.versions() {
+        if version == VERSION_WITHOUT_LATENCY {
+            let message = format!("replica {id} runs {version}, which does not measure it");
             check.add(Unknown, message, "upgrade the replica; see docs/UPGRADES.md#rolling-upgrade");
         }
     }
     // A probe that gets no reply raises no latency alarm.
-    let mut raised = survey.replicas.iter().flat_map(|replica| replica.alarms.iter().flatten());
+    let mut raised = survey.alarms().flat_map(|(_, raised)| raised.iter().flatten());
     let is_partitioned = survey.read.is_err() || raised.any(|alarm| alarms::classify(alarm).0 == QUORUM);
     if is_partitioned && !survey.replicas.is_empty() && survey.missing().is_empty() {
         check.add(Unknown, "not measured between replicas that cannot reach each other", FIX_QUORUM);
@@ -224,7 +231,7 @@ fn certificates(survey: &Survey) -> Check {
 mod tests {
     use unum_sdk::{ClusterId, FeatureLevel, MemberStatus, ReplicaStatus, UpgradeStatus};
 
-    use super::super::survey::{Alarm, Replica};
+    use super::super::survey::{Alarm, Relayed, Replica};
     use super::*;
 
     fn healthy() -> Survey {
@@ -246,6 +253,7 @@ mod tests {
         };
         Survey {
             replicas: (1..=3).map(replica).collect(),
+            relayed: Vec::new(),
             dead_endpoints: Vec::new(),
             read: Ok(()),
             upgrade: Ok(UpgradeStatus::new(FeatureLevel::NEWEST, Vec::new())),
@@ -258,12 +266,19 @@ mod tests {
         survey.replicas[0].alarms = Ok(vec![Alarm { name: name.into(), value, message: "a\nok b".into() }]);
     }
 
+    /// Makes replica 3 reachable only through the cluster.
+    fn relay(survey: &mut Survey, version: &str, alarm: Option<&str>) {
+        let alarms = alarm.into_iter().map(|name| Alarm { name: name.into(), value: 1, message: String::new() });
+        survey.replicas.truncate(2);
+        survey.relayed.push(Relayed { id: 3.into(), version: version.into(), alarms: Ok(alarms.collect()) });
+    }
+
     /// Each case lists the first label of every check: quorum, versions, clocks, peer latency, disk, certificates and
     /// other alarms.
     #[test]
     fn checks_warn_on_faults_and_report_unknown_without_data() {
         type Case = (fn(&mut Survey), &'static str);
-        let cases: [Case; 10] = [
+        let cases: [Case; 14] = [
             (|_| {}, "ok ok ok ok ok skipped ok"),
             (|s| s.replicas[1].status.version = "0.3.0".into(), "ok WARNING ok ok ok skipped ok"),
             (|s| s.replicas[1].status.version = "0.1.0".into(), "ok WARNING ok UNKNOWN ok skipped ok"),
@@ -274,6 +289,10 @@ mod tests {
             (|s| raise(s, "silent", 2), "FAILED ok ok UNKNOWN ok skipped ok"),
             (|s| raise(s, "certificate_ends", 0), "ok ok ok ok ok FAILED ok"),
             (|s| raise(s, "added_later", 0), "ok ok ok ok ok skipped FAILED"),
+            (|s| s.replicas.truncate(2), "FAILED UNKNOWN UNKNOWN UNKNOWN UNKNOWN UNKNOWN UNKNOWN"),
+            (|s| relay(s, "0.2.0", None), "ok ok ok ok ok skipped ok"),
+            (|s| relay(s, "0.3.0", None), "ok WARNING ok ok ok skipped ok"),
+            (|s| relay(s, "0.2.0", Some("disk_full")), "ok ok ok ok FAILED skipped ok"),
         ];
         for (change, expected) in cases {
             let mut survey = healthy();

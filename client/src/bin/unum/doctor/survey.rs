@@ -1,4 +1,6 @@
 //! Collects the facts that the checks judge. Each replica reports on itself, so a lost quorum hides nothing.
+//!
+//! Behind a proxy, this host reaches only one replica. The others are then examined through it, which needs a quorum.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -17,6 +19,8 @@ const CLOCK_READINGS: usize = 3;
 pub(super) struct Survey {
     /// The replicas that responded, each once.
     pub replicas: Vec<Replica>,
+    /// The members that respond to the cluster, but not to this host.
+    pub relayed: Vec<Relayed>,
     /// The endpoints that did not respond, with the reason.
     pub dead_endpoints: Vec<(String, String)>,
     /// The outcome of a linearizable read.
@@ -31,6 +35,14 @@ pub(super) struct Replica {
     pub status: ReplicaStatus,
     pub clock: Result<Clock, String>,
     /// The alarms that this replica raised. Its copies of other replicas' alarms can be outdated.
+    pub alarms: Result<Vec<Alarm>, String>,
+}
+
+/// A member as another replica reports it.
+#[derive(Debug)]
+pub(super) struct Relayed {
+    pub id: ReplicaId,
+    pub version: String,
     pub alarms: Result<Vec<Alarm>, String>,
 }
 
@@ -61,10 +73,22 @@ impl Survey {
         self.newest().map_or(&[], |status| &status.members)
     }
 
-    /// The members that did not respond.
+    /// The members that responded neither to this host nor to the cluster.
     pub(super) fn missing(&self) -> Vec<ReplicaId> {
         let ids = self.members().iter().map(|member| member.id);
-        ids.filter(|id| !self.replicas.iter().any(|replica| replica.status.replica == *id)).collect()
+        ids.filter(|id| self.versions().all(|(examined, _)| examined != *id)).collect()
+    }
+
+    /// The version of each replica that was examined.
+    pub(super) fn versions(&self) -> impl Iterator<Item = (ReplicaId, &str)> {
+        let direct = self.replicas.iter().map(|replica| (replica.status.replica, replica.status.version.as_str()));
+        direct.chain(self.relayed.iter().map(|member| (member.id, member.version.as_str())))
+    }
+
+    /// The alarms of each replica that was examined.
+    pub(super) fn alarms(&self) -> impl Iterator<Item = (ReplicaId, &Result<Vec<Alarm>, String>)> {
+        let direct = self.replicas.iter().map(|replica| (replica.status.replica, &replica.alarms));
+        direct.chain(self.relayed.iter().map(|member| (member.id, &member.alarms)))
     }
 }
 
@@ -73,6 +97,7 @@ pub(super) async fn collect(connection: &Connection, certificates: Option<Certif
     let not_asked = || "no replica responded".to_owned();
     let mut survey = Survey {
         replicas: Vec::new(),
+        relayed: Vec::new(),
         dead_endpoints: Vec::new(),
         read: Err(not_asked()),
         upgrade: Err(not_asked()),
@@ -99,8 +124,28 @@ pub(super) async fn collect(connection: &Connection, certificates: Option<Certif
         let (read, upgrade) = tokio::join!(client.query("SELECT 1"), client.upgrade_status());
         survey.read = read.map(drop).map_err(|e| e.to_string());
         survey.upgrade = upgrade.map_err(|e| e.to_string());
+        survey.relayed = examine_missing(&client, &survey).await;
+    }
+    // A discovered address matters only as the reason why a member is missing.
+    if survey.missing().is_empty() {
+        survey.dead_endpoints.retain(|(endpoint, _)| connection.endpoints.contains(endpoint));
     }
     Ok(survey)
+}
+
+/// Examines the missing members that have just told the serving replica their version.
+async fn examine_missing(client: &Client, survey: &Survey) -> Vec<Relayed> {
+    let (missing, leader) = (survey.missing(), survey.newest().and_then(|status| status.leader));
+    let mut relayed = Vec::new();
+    for member in survey.upgrade.iter().flat_map(|upgrade| &upgrade.members) {
+        if let Ok(build) = &member.build
+            && missing.contains(&member.id)
+        {
+            let alarms = read_alarms(client, member.id, leader).await.map_err(|e| e.to_string());
+            relayed.push(Relayed { id: member.id, version: build.version.clone(), alarms });
+        }
+    }
+    relayed
 }
 
 /// Examines the endpoints concurrently, adds the results to the survey, and returns the endpoints that responded.
@@ -125,14 +170,20 @@ async fn visit(
 
 /// Examines the replica at the client's only endpoint.
 async fn examine(client: &Client) -> Result<Replica, String> {
-    let status = client.statuses().await.pop().ok_or("the client has no endpoint")?.1?;
+    let status = read_status(client).await?;
     if status.cluster_id.is_none() {
         let why = "it is not part of a bootstrapped cluster yet";
         return Ok(Replica { status, clock: Err(why.into()), alarms: Err(why.into()) });
     }
     let clock = read_clock(client).await.map_err(|e| e.to_string());
-    let alarms = read_alarms(client, &status).await.map_err(|e| e.to_string());
+    // Only a query keeps its connection open, and a load balancer may have given that one to another replica.
+    let status = read_status(client).await?;
+    let alarms = read_alarms(client, status.replica, status.leader).await.map_err(|e| e.to_string());
     Ok(Replica { status, clock, alarms })
+}
+
+async fn read_status(client: &Client) -> Result<ReplicaStatus, String> {
+    client.statuses().await.pop().ok_or("the client has no endpoint")?.1
 }
 
 async fn read_clock(client: &Client) -> Result<Clock, Error> {
@@ -149,10 +200,9 @@ async fn read_clock(client: &Client) -> Result<Clock, Error> {
     Ok(best)
 }
 
-async fn read_alarms(client: &Client, status: &ReplicaStatus) -> Result<Vec<Alarm>, Error> {
-    let id = status.replica;
+async fn read_alarms(client: &Client, id: ReplicaId, leader: Option<ReplicaId>) -> Result<Vec<Alarm>, Error> {
     // The leader raises `silent`, but the table lists it under the unreachable member.
-    let silent = if status.leader == Some(id) { "OR alarm = 'silent'" } else { "AND alarm <> 'silent'" };
+    let silent = if leader == Some(id) { "OR alarm = 'silent'" } else { "AND alarm <> 'silent'" };
     let sql = format!("SELECT alarm, value, message FROM unum.alarms WHERE replica = {id} {silent}");
     let result = client.query(&sql).await?;
     let alarms = result
