@@ -1,7 +1,7 @@
 //! `unumd serve`: runs a replica as a system service, with signal handling and service manager notifications.
 //!
-//! SIGINT and SIGTERM stop the replica at any time, including during startup. SIGHUP reloads the configuration file.
-//! SIGUSR1 reports the replica's status.
+//! SIGINT and SIGTERM stop the replica at any time, including during startup. SIGHUP reloads the configuration file,
+//! as does an edit of it. SIGUSR1 reports the replica's status.
 
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -9,10 +9,12 @@ use std::sync::OnceLock;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::Duration;
 
+use futures::StreamExt;
 use sd_notify::NotifyState;
 use unum_common::process;
 use unum_host::log_writer::LogLines;
 use unum_host::{Program, signal};
+use unum_raft::AlarmKind;
 use unum_sdk::Invalid;
 
 use crate::bootstrap::auto_id::{AutoFlags, AutoId};
@@ -91,6 +93,8 @@ async fn serve(
     program: &Program,
 ) -> anyhow::Result<()> {
     reject_database_directory(&flags.data_dir)?;
+    // Watch before reading, so that no edit is missed.
+    let mut edits = pin!(config::edits(config.clone()));
     let file = read(config.as_deref())?;
     let initial_flags = file.replica.clone();
     // Install the handlers now. Until this point, a signal terminates the process.
@@ -149,7 +153,12 @@ async fn serve(
                 break Some(why);
             }
             why = &mut membership => break Some(why),
-            () = hangups.next() => reload(&replica, config.as_deref(), &initial_flags),
+            () = hangups.next() => {
+                // Start over, or the edit that preceded the signal would be loaded twice.
+                edits.set(config::edits(config.clone()));
+                reload(&replica, config.as_deref(), &initial_flags);
+            }
+            Some(()) = edits.next() => reload(&replica, config.as_deref(), &initial_flags),
             () = questions.next() => describe(&replica, &log),
             () = manager.next() => manager.notify_status(&replica).await,
         }
@@ -177,6 +186,11 @@ fn reload(replica: &Replica, config: Option<&Path>, initial_flags: &toml::Table)
         let changed_flags = (file.replica != *initial_flags).then_some("[replica]");
         Ok(replica.reload(file)?.into_iter().chain(changed_flags).collect::<Vec<_>>())
     });
+    let unapplied = match &reloaded {
+        Ok(at_start) => (!at_start.is_empty()).then_some(at_start.len() as u64),
+        Err(_) => Some(0),
+    };
+    replica.group().raise(AlarmKind::ConfigNotApplied, unapplied);
     match reloaded {
         Ok(at_start) if at_start.is_empty() => tracing::info!("configuration reloaded and applied"),
         Ok(at_start) => {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
-use unum_chaos_tests::harness::query::number;
+use unum_chaos_tests::harness::query::{number, reaches};
 
 /// The time limit for exiting on SIGTERM. `BUSY` adds slack for a loaded machine.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -91,6 +91,24 @@ async fn signals_reload_the_config_and_log_the_status() -> anyhow::Result<()> {
             .then_some(())
     })
     .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn edited_config_is_reloaded_or_raises_an_alarm() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let (client, file) = (cluster.client(1)?, cluster.dir().join("unum.toml"));
+    let alarm = "SELECT CONCAT(value) AS v FROM alarms WHERE alarm = 'config_not_applied'";
+    let rows_max = "SELECT value FROM cluster_config WHERE `key` = 'sql.result_rows_max'";
+
+    std::fs::write(&file, "[sql]\nmisspelled = 1\n")?;
+    reaches(&client, alarm, &["0"]).await?;
+    std::fs::write(&file, "[sql]\nresult_rows_max = 700\n[raft]\nheartbeat_interval_ms = 50\n")?;
+    reaches(&client, alarm, &["1"]).await?;
+    reaches(&client, rows_max, &["700"]).await?;
+    std::fs::write(&file, "[sql]\nresult_rows_max = 800\n")?;
+    reaches(&client, alarm, &[]).await?;
+    reaches(&client, rows_max, &["800"]).await
 }
 
 /// The sd_notify protocol: a socket named in the environment, and one assignment per line.
