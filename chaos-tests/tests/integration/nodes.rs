@@ -424,3 +424,21 @@ async fn long_down_nodes_are_reaped_and_return_on_push() -> anyhow::Result<()> {
     assert_eq!(nodes("up").await, Some(vec!["here".into()]));
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn silent_ephemeral_node_is_removed_and_causes_no_warning() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    for (id, label) in [("lasting", "zone"), ("pod", "unum.ephemeral")] {
+        let mut node = NodeDescription::new(NodeKey::parse("test", id)?);
+        node.ttl_ms = 500;
+        node.labels.insert(label.to_owned(), "true".to_owned());
+        client.publisher(node).push(counter(1)).await?;
+    }
+    for (id, expected) in [("pod", "removed"), ("lasting", "down")] {
+        until(expected, async || status(&client, id).await.filter(|status| status == expected)).await?;
+    }
+    let warnings = client.query("SELECT id FROM nodes").await?.warnings.join("\n");
+    assert!(warnings.contains("test/lasting") && !warnings.contains("test/pod"), "{warnings}");
+    Ok(())
+}

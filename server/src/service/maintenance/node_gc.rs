@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use unum_catalog::rbac::ActiveRoles;
-use unum_catalog::{NodeStatus, Proposal, State};
+use unum_catalog::{Node, NodeStatus, Proposal, State};
 use unum_common::tunable::Tunable;
 use unum_common::{clock, ticker};
 use unum_proto::model::{NodeKey, NodeName, Principal};
@@ -15,6 +15,12 @@ use crate::service::builtin_tables::replica_named;
 
 /// How often to check for removed replicas.
 const REPLICAS_POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The label of a node that ends with its process, such as a Kubernetes pod. Its value is ignored.
+const EPHEMERAL_LABEL: &str = "unum.ephemeral";
+
+/// How often to check for ephemeral nodes. It is well below the SDKs' shortest TTL.
+const EPHEMERAL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum nodes per command.
 const NODES_MAX: usize = 256;
@@ -47,14 +53,43 @@ pub async fn run_for_replicas(group: Group) {
         let is_silent = |status: NodeStatus| matches!(status, NodeStatus::Stale | NodeStatus::Down);
         let gone = state.nodes.iter().filter(|(key, node)| is_silent(node.status) && has_left(key));
         for (node, _) in gone {
-            let removed =
-                Proposal::remove_node(clock::now_us(), node.clone()).by(&Principal::Anybody, &ActiveRoles::All);
-            match group.propose(&removed).await {
-                Ok(Ok(())) => tracing::info!(%node, "removed the node of a former member"),
-                Ok(Err(why)) => tracing::debug!(%node, why, "cannot remove the node of a former member"),
-                Err(error) => tracing::debug!(%node, %error, "cannot remove the node of a former member"),
+            remove(&group, node, "the node of a former member").await;
+        }
+    }
+}
+
+/// While this replica leads, removes ephemeral nodes after two TTLs without a push, before `node_down` reports them.
+pub(crate) async fn run_for_ephemeral(group: Group) {
+    loop {
+        ticker::next(EPHEMERAL_POLL_INTERVAL).await;
+        if !group.leads_with_majority() {
+            continue;
+        }
+        let (state, now_us) = (group.state_reader().newest(), clock::now_us());
+        for (key, node) in state.nodes.iter() {
+            if is_abandoned(node, now_us) {
+                remove(&group, key, "an ephemeral node that stopped pushing").await;
             }
         }
+    }
+}
+
+fn is_abandoned(node: &Node, now_us: i64) -> bool {
+    let is_silent = match node.status {
+        NodeStatus::Stale => now_us.saturating_sub(node.status_since_us) >= 1000 * i64::from(node.description.ttl_ms),
+        NodeStatus::Down => true,
+        NodeStatus::Up | NodeStatus::Removed => false,
+    };
+    is_silent && node.description.labels.contains_key(EPHEMERAL_LABEL)
+}
+
+/// A failure is only logged, because the caller's next round tries again.
+async fn remove(group: &Group, node: &NodeKey, what: &str) {
+    let removed = Proposal::remove_node(clock::now_us(), node.clone()).by(&Principal::Anybody, &ActiveRoles::All);
+    match group.propose(&removed).await {
+        Ok(Ok(())) => tracing::info!(%node, "removed {what}"),
+        Ok(Err(why)) => tracing::debug!(%node, why, "cannot remove {what}"),
+        Err(error) => tracing::debug!(%node, %error, "cannot remove {what}"),
     }
 }
 
